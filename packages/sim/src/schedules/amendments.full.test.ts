@@ -202,6 +202,7 @@ function proposerMeetsLateExpiry(k: OneKey): readonly string[] {
 testPlanted([
   {
     bug: "EXPIRE writes the value again",
+    problem: /in the end: "new \| old", not "new"/,
     patches: [
       patch(AMENDMENT, "import { amend }", 'import { writeOver } from "./build-record.ts"; import { amend }'),
       patch(
@@ -214,36 +215,43 @@ testPlanted([
   },
   {
     bug: "an amendment holds only for the dot that it has read",
+    problem: /the expiry: /,
     patches: [patch(RECONCILE, 'version.kind === "value" ? others : []', "[]")],
     run: onOneKey(expireWithinIncrement),
   },
   {
     bug: "SET XX stays in the life of the old value",
+    problem: /the expiry: /,
     patches: [patch(VERDICT, "keepsLife ? live : null", "live")],
     run: onOneKey(expireWithinSetIfPresent),
   },
   {
     bug: "EXPIRE GT begins a new life",
+    problem: /the expiry: /,
     patches: [patch(VERDICT, "keepsLife ? live : null", "null")],
     run: onOneKey(expireWithinExpireIfGreater),
   },
   {
     bug: "a watched transaction undoes an amendment that it has not seen",
+    problem: /the expiry: 0/,
     patches: [patch(VERDICT, ' || condition === "fingerprint";', ";")],
     run: onOneKey(expireWithinWatchedSet),
   },
   {
     bug: "EXPIRE bypasses Paxos",
+    problem: /EXEC: "OK", not "CONDITION"/,
     patches: [patch("coordinator/coordinator.ts", 'kind === "expire" && w === QUORUM', "false")],
     run: onOneKey(readAfterExpireBesideTransaction),
   },
   {
     bug: "DEL of an expired value writes nothing",
+    problem: /in the end: "value", not ""/,
     patches: [patch("coordinator/write/writes.ts", "!hasLive(record, 0)", "live === null")],
     run: onOneKey(deleteWhileExtended),
   },
   {
     bug: "a freed value wins over a later amendment",
+    problem: /in the end: ""/,
     patches: [
       patch(
         RECONCILE,
@@ -255,6 +263,7 @@ testPlanted([
   },
   {
     bug: "a proposer that has a promise decides without a look",
+    problem: /the second owner: "OK", not "CONDITION"/,
     patches: [
       patch(
         "coordinator/cas/proposal-operation.ts",
@@ -267,16 +276,19 @@ testPlanted([
   },
   {
     bug: "an amendment is acknowledged although the old expiry has passed",
+    problem: /the extension: "OK", not "UNKNOWN"/,
     patches: [patch(AMENDMENT, "this.#isAmended && before !== null", "false")],
     run: onOneKey(lockExpiresWhileExtended),
   },
   {
     bug: "the ledger misses a write that an amendment makes expire before its own clock",
+    problem: /the ledger: "", not "2"/,
     patches: [patch(RECONCILE, 'now?.kind !== "value" ||', "true ||")],
     run: onOneKey(incrementAfterLateExpiry),
   },
   {
     bug: "an accepted record counts as committed although its amendment is not",
+    problem: /the expiry at B and C/,
     patches: [
       patch(
         ACCEPTOR,
@@ -293,11 +305,13 @@ testPlanted([
   },
   {
     bug: "the ledger notes a write that a later EXPIRE has read",
+    problem: /the ledger: "1", not ""/,
     patches: [patch(RECONCILE, "return clock <= dot.clock ?", "return true ?")],
     run: onOneKey(shortExpiryWhileClocksAreAhead, { ahead: X }),
   },
   {
     bug: "the ledger misses a write that expires in a proposer's merge",
+    problem: /the ledger: "", not "2"/,
     patches: [patch("coordinator/cas/promises.ts", "this.#allSame && carried.length === 0", "true")],
     run: onOneKey(proposerMeetsLateExpiry),
   },

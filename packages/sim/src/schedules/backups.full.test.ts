@@ -293,21 +293,25 @@ const FEED = "changes/feed-reader.ts";
 testPlanted([
   {
     bug: "the log is read from one journal",
+    problem: /restored: a read missed an acknowledged write/,
     patches: [patch(FOLLOWER, "this.#buffer.add(", "if (member === 3) this.#buffer.add(")],
     run: inOneJournal,
   },
   {
     bug: "a new write is marked as a copy",
+    problem: /restored: a read missed an acknowledged write/,
     patches: [patch("replica/record-merge.ts", "isCopy = false;", "isCopy = true;")],
     run: inOneJournal,
   },
   {
     bug: "the last entry of a key wins, without a merge",
+    problem: /restored: a read missed an acknowledged write/,
     patches: [patch(REPLAY, "mergeRecords(known.records[at] ?? null, record)", "record")],
     run: oldValueLast,
   },
   {
     bug: "one time is the cursor of all journals",
+    problem: /restored: a read missed an acknowledged write/,
     patches: [
       patch(
         "backup/chunk-buffer.ts",
@@ -319,21 +323,25 @@ testPlanted([
   },
   {
     bug: "the backup counts as complete while two journals are unread",
+    problem: /restored: a read missed an acknowledged write/,
     patches: [patch("changes/coverage.ts", "open.slice(0, at)", "[]")],
     run: twoJournalsLate,
   },
   {
     bug: "a base is read from one replica",
+    problem: /restored: a read missed an acknowledged write/,
     patches: [patch(EXPORT, "replicasNeeded(QUORUM, members.length, extra)", "1")],
     run: baseAtStaleReplica,
   },
   {
     bug: "the log counts from a base's page on, without a margin",
+    problem: /restored: a read missed an acknowledged write/,
     patches: [patch(EXPORT, "marginMsOf(limits)", "0")],
     run: writeAcrossBase,
   },
   {
     bug: "a base has no tombstones",
+    problem: /restored: a read missed an acknowledged write/,
     patches: [
       patch(
         EXPORT,
@@ -350,11 +358,13 @@ testPlanted([
   },
   {
     bug: "gaps are not declared",
+    problem: /restored: a read returned what had been replaced/,
     patches: [patch(FOLLOWER, "onPage(member, page)", "onPage(member, { ...page, isHole: false })")],
     run: longOutage,
   },
   {
     bug: "the log has no lower bound",
+    problem: /restored: a read returned what had been replaced/,
     patches: [
       patch(REPLAY, "Math.max(1, logFrom)", "1"),
       patch(REPLAY, "stamp >= base.logFromOf(storageKey)", "true"),
@@ -363,6 +373,7 @@ testPlanted([
   },
   {
     bug: "a base serves instants before its end",
+    problem: /restored: a read returned what cannot be/,
     patches: [
       patch(
         "backup/catalogue.ts",
@@ -374,11 +385,13 @@ testPlanted([
   },
   {
     bug: "a feed passes over a gap",
+    problem: /the feed ends stale: key has \[\], and its copy/,
     patches: [patch(FEED, "gapMs === NEVER", "true")],
     run: longOutage,
   },
   {
     bug: "rounds are served before they are synced",
+    problem: /there is a needless gap/,
     patches: [
       patch(
         "storage/journal/journal.ts",
@@ -390,21 +403,25 @@ testPlanted([
   },
   {
     bug: "a position counts as saved before the upload",
+    problem: /there is a needless gap/,
     patches: [patch(FOLLOWER, "this.#saved.get(member) ?? null", "cursor.position")],
     run: killedBeforeUpload,
   },
   {
     bug: "a start removes kept segments",
+    problem: /there is a needless gap/,
     patches: [patch("storage/journal/journaled-storage.ts", "parts.awaitsReaders", "false")],
     run: killedBeforeUpload,
   },
   {
     bug: "a restored directory continues its old journal",
+    problem: /restored: a read missed an acknowledged write/,
     patches: [patch("changes/journal-server.ts", "directory === directoryId", "true")],
     run: directoryRestored,
   },
   {
     bug: "pruning forgets the margin",
+    problem: /pruning has removed too much/,
     patches: [
       patch("backup/prune.ts", "({ logFrom }) => logFrom", "({ beganStamp }) => beganStamp"),
       patch("backup/prune.ts", "assert(kept", "assert(true || kept"),
@@ -413,6 +430,7 @@ testPlanted([
   },
   {
     bug: "an undo compares values to find later changes",
+    problem: /an undo of key would overwrite #3/,
     patches: [
       patch(
         "backup/values.ts",
@@ -424,6 +442,7 @@ testPlanted([
   },
   {
     bug: "a restore drops the type",
+    problem: /restored: b has a string, and #2 wrote a set/,
     patches: [
       patch(
         "backup/values.ts",
@@ -435,6 +454,7 @@ testPlanted([
   },
   {
     bug: "a feed returns the journals' records",
+    problem: /the feed went back: key had \[2\], then \[1\]/,
     patches: [
       patch("changes/journal-server.ts", "storageKey, EMPTY_BYTES", "storageKey, record ?? EMPTY_BYTES"),
       patch(FEED, "{ isLiveVersion }", "{ isLiveVersion, versionsOf }"),
@@ -450,11 +470,13 @@ testPlanted([
   },
   {
     bug: "a feed reads without repair",
+    problem: /the feed went back: key had \[2\], then \[1\]/,
     patches: [patch(FEED, 'repair: "before"', 'repair: "none"')],
     run: stateOfOneReplica,
   },
   {
     bug: "a feed reads only a majority",
+    problem: /the feed ends stale: key has/,
     patches: [patch(FEED, "Math.max(reachable, ", "Math.max(0, ")],
     run: stateOfOneReplica,
   },

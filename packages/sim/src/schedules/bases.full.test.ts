@@ -171,26 +171,31 @@ const NOTHING_IS_OWED = { regions: 2, limits: { regionWindowMax: 0 } };
 testPlanted([
   {
     bug: "no plain write overtakes a conditional one",
+    problem: /in the end: "2", not ""/,
     patches: [patch(RECORD, "compareStamps(stampOf(claim), base) > 0", "false")],
     run: onOneKey(deleteWithinIncrement),
   },
   {
     bug: "a conditional write stands at its own clock",
+    problem: /in the end: "2", not ""/,
     patches: [patch(VERDICT, "baseOf(record, clock, rules))", "{ clock, member: 0, region: rules.region })")],
     run: onOneKey(deleteWithinIncrement),
   },
   {
     bug: "a base has no floor, and an old SET turns up",
+    problem: /in the end: "set", not "2 \| set"/,
     patches: [NO_FLOOR],
     run: onOneKey(oldSetTurnsUp, { limits: { ...FORGETS_SOON, exchangeEveryMs: 1e9, hintsMax: 0 } }),
   },
   {
     bug: "a base has no floor, and one replica has not forgotten a tombstone",
+    problem: /in the end: "", not "lock"/,
     patches: [NO_FLOOR],
     run: onOneKey(lockOnHalfForgottenKey, { limits: FORGETS_SOON }),
   },
   {
     bug: "another region's SET overtakes a conditional write",
+    problem: /in the end: "far", not "1 \| far"/,
     patches: [
       patch(
         RECORD,
@@ -202,11 +207,13 @@ testPlanted([
   },
   {
     bug: "the ledger misses a conditional write that an older SET overtakes",
+    problem: /the ledger: "", not "2"/,
     patches: [patch("version/reconcile.ts", "by !== null && by.clock < dot.clock", "false")],
     run: onOneKey(incrementMissesWriteToOneReplica),
   },
   {
     bug: "the proposer logs replaced siblings only when it commits",
+    problem: /the ledger: "", not "one \| two"/,
     patches: [
       patch(PROPOSAL, "!this.#logDropped(plan)", "true"),
       patch(
@@ -219,16 +226,19 @@ testPlanted([
   },
   {
     bug: "the proposer sends ACCEPT before its ledger entries are on disk",
+    problem: /the ledger: "", not "one \| two"/,
     patches: [patch(PROPOSAL, "!this.#logDropped(plan)", "(this.#logDropped(plan), true)")],
     run: onOneKey(proposerOfOverwriteFails(true)),
   },
   {
     bug: "a write that timed out while the ledger was fsynced is proposed",
+    problem: /in the end: "new", not "one \| two"/,
     patches: [patch(PROPOSAL, "this.jobs.some(({ isDone }) => isDone)", "false")],
     run: onOneKey(timeoutWhileLogging),
   },
   {
     bug: "lww orders conditional writes by their dots",
+    problem: /in the end: "", not "far"/,
     patches: [
       patch(
         "version/last-writer.ts",
@@ -240,16 +250,19 @@ testPlanted([
   },
   {
     bug: "a base counts only the shared run of the region that decides",
+    problem: /in the end: ""/,
     patches: [patch(VERDICT, "claim.member !== CAS_MEMBER", "Math.floor(claim.start / 2 ** 32) === region")],
     run: onOneKey(incrementOfFarWrite, { regions: 2, policy: "lww" }),
   },
   {
     bug: "the proposer ignores the record of the asking region",
+    problem: /the increment: "1", not "11"/,
     patches: [patch("coordinator/cas/plan.ts", "record = mergeRecords(record, carried);", ";")],
     run: onOneKey(clientInRegionThatDoesNotDecide, NOTHING_IS_OWED),
   },
   {
     bug: "the asking region does not store the result before it answers",
+    problem: /the client's region/,
     patches: [patch("coordinator/cas/ask.ts", "if (local === null || record.length === 0", "if (true")],
     run: onOneKey(clientInRegionThatDoesNotDecide, NOTHING_IS_OWED),
   },

@@ -357,68 +357,91 @@ const SPARES = { ...THREE_REGIONS, spares: 3 };
 testPlanted([
   ...RACES.map((race) => ({
     bug: `a takeover copies no acceptor rows, and ${race.name} arrives late`,
+    problem: /the second has ignored/,
     patches: [NO_ROWS],
     run: (code: CoreCode) => arriveLate(race, code),
   })),
   {
     bug: "a region ignores its rows when it decides again",
+    problem: /a lock that was chosen is given again/,
     patches: [ROWS_IGNORED],
     run: lockAcross(thereAndBack),
   },
   {
     bug: "a region ignores its rows after a cancelled takeover",
+    problem: /a lock that was chosen is given again/,
     patches: [ROWS_IGNORED],
     run: lockAcross(cancel),
   },
   {
     bug: "a redirected takeover copies no rows",
+    problem: /a lock that was chosen is given again/,
     patches: [NO_ROWS],
     run: lockAcross(redirect, THREE_REGIONS),
   },
-  { bug: "two takeovers in a row copy no rows", patches: [NO_ROWS], run: lockAcross(passOn, THREE_REGIONS) },
+  {
+    bug: "two takeovers in a row copy no rows",
+    problem: /a lock that was chosen is given again/,
+    patches: [NO_ROWS],
+    run: lockAcross(passOn, THREE_REGIONS),
+  },
   {
     bug: "a takeover with a split and a power cut copies no rows",
+    problem: /a lock that was chosen is given again/,
     patches: [NO_ROWS],
     run: lockAcross(splitAndRestart),
   },
-  { bug: "the rows are lost with the old region", patches: [NO_ROWS], run: lockAcross(removeOldRegion) },
+  {
+    bug: "the rows are lost with the old region",
+    problem: /a lock that was chosen is given again/,
+    patches: [NO_ROWS],
+    run: lockAcross(removeOldRegion),
+  },
   {
     bug: "the rows are lost when the namespace leaves",
+    problem: /a lock that was chosen is given again/,
     patches: [NO_ROWS],
     run: lockAcross(leaveAndReturn, { limits: FORGETS_SOON }),
   },
   {
     bug: "a move after a takeover finds no rows",
+    problem: /a lock that was chosen is given again/,
     patches: [NO_ROWS],
     run: lockAcross(moveAfterwards, SPARES),
   },
   {
     bug: "a takeover during a move copies no rows",
+    problem: /a lock that was chosen is given again/,
     patches: [NO_ROWS],
     run: lockAcross(moveMeanwhile, SPARES),
   },
   ...[1, 2, 3, 4].map((seed) => ({
     bug: `mix ${seed} of takeovers and faults copies no rows`,
+    problem: /a lock that was chosen is given again/,
     patches: [NO_ROWS],
     run: lockAcross(mix(seed), THREE_REGIONS),
   })),
   {
     bug: "a member that was ready recovers its rows from its neighbours alone",
+    problem: /a lock that was chosen is given again/,
     patches: [patch("recovery/recovery-goal.ts", "isHandover: true", "isHandover: false")],
     run: lockAcross(recoverBeforeTheEnd),
   },
   {
     bug: "a recovery does not compare again when a handover ends",
+    problem: /a lock that was chosen is given again/,
     patches: [patch("recovery/recovery.ts", "this.#handovers !== handoversOf(topology)", "false")],
     run: lockAcross(recoverAcrossTheEnd),
   },
   {
     bug: "a recovery after a takeover copies no rows",
+    problem: /a lock that was chosen is given again/,
     patches: [patch(SCHEDULER, "else if (isLocal)", "else if (false)")],
     run: lockAcross(recoverAfterTheEnd),
   },
   {
     bug: "a recovery takes part in a handover only if the member is listed as ready",
+    problem: /a lock that was chosen is given again/,
     patches: [
       patch(
         "recovery/recovery-goal.ts",
@@ -430,6 +453,7 @@ testPlanted([
   },
   {
     bug: "a takeover copies rows before records",
+    problem: /a lock that was chosen is given again/,
     patches: [
       patch(
         SCHEDULER,
@@ -444,6 +468,7 @@ testPlanted([
   },
   {
     bug: "a takeover copies rows without their outcomes",
+    problem: /one increment of 1 gives 3/,
     patches: [
       patch(
         "antientropy/acceptor-fetch.ts",
@@ -455,6 +480,7 @@ testPlanted([
   },
   {
     bug: "tombstones are removed during a takeover",
+    problem: /a tombstone is removed while acceptor rows are being copied/,
     patches: [patch("forgetting/forget-server.ts", "placement.isInTakeover(storageKey)", "false")],
     run: forgetMeanwhile,
   },

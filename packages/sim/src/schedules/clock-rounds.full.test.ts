@@ -290,6 +290,7 @@ function coordinatorBecomesReplica(k: OneKey): readonly string[] {
 testPlanted([
   {
     bug: "a SET is minted without a clock round",
+    problem: /in the end: "first", not "second"/,
     patches: [
       patch(
         "coordinator/write/clock-round.ts",
@@ -301,6 +302,7 @@ testPlanted([
   },
   {
     bug: "the second round mints again",
+    problem: /in the end: "new", not ""/,
     patches: [
       patch(
         PUT,
@@ -312,6 +314,7 @@ testPlanted([
   },
   {
     bug: "a second coordinator takes a forwarded write over",
+    problem: /in the end: "value", not ""/,
     patches: [
       patch(
         "coordinator/write/forward-operation.ts",
@@ -323,6 +326,7 @@ testPlanted([
   },
   {
     bug: "replicas mint SETs in their own runs",
+    problem: /in the end: "first \| second", not "second"/,
     patches: [
       patch(
         WRITES,
@@ -334,31 +338,37 @@ testPlanted([
   },
   {
     bug: "the minting member does not break ties between equal clocks",
+    problem: /in the end: "", not "of Y"/,
     patches: [patch("version/causal-context.ts", " - (start > readU64(context, at + 4) ? 1 : 0)", "")],
     run: onOneKey(equalClocks),
   },
   {
     bug: "a replica acknowledges clocks above its ceiling",
+    problem: /in the end: "first", not "second"/,
     patches: [patch("replica/minter.ts", "if (clock <= this.clock.ceiling)", "if (true)")],
     run: onOneKey(restartAfterAcknowledging, { ahead: X }),
   },
   {
     bug: "a write with W 1 is acknowledged before a majority has its clock",
+    problem: /in the end: "first", not "second"/,
     patches: [patch(PUT, "!(this.#isCovering || this.#isClockKnown())", "false")],
     run: onOneKey(setAfterWriteToOneReplica, { ahead: A }),
   },
   {
     bug: "no second round covers other runs",
+    problem: /in the end: "new \| old", not "new"/,
     patches: [patch(PUT, "if (!this.#needsCover)", "if (true)")],
     run: onOneKey(setOverAnotherRun),
   },
   {
     bug: "only versions cause a second round, and claims do not",
+    problem: /B and C: "new \| old", not "new"/,
     patches: [patch(PUT, " || (this.#reported !== null && !bytesEqual(this.#reported, claims))", "")],
     run: onOneKey(onlyAClaimIsLeft),
   },
   {
     bug: "the second round covers newer writes",
+    problem: /in the end: "set", not "newer \| set"/,
     patches: [
       patch("version/reconcile.ts", "contextUpTo(contextOf(held), clock - 1)", "contextOf(held)"),
       patch(PUT, " && contextMaxClock(claims) < clock", ""),
@@ -367,6 +377,7 @@ testPlanted([
   },
   {
     bug: "a merge drops what is older than a SET without a claim on it",
+    problem: /in the end: "set", not "cut off \| set"/,
     patches: [
       patch(
         "version/reconcile.ts",
@@ -379,16 +390,19 @@ testPlanted([
   },
   {
     bug: "a DEL writes nothing if the merge of different heads has no value",
+    problem: /B and C: "value", not ""/,
     patches: [patch(WRITES, "!hasLive(record, 0) && !read.isDivergent", "!hasLive(record, 0)")],
     run: onOneKey(repeatedDelete),
   },
   {
     bug: "nobody keeps hints for a coordinator that is no replica",
+    problem: /C: "", not "value"/,
     patches: [patch("coordinator/write/replication.ts", "this.#askToKeep(replica);", ";")],
     run: onOneKey(replicaMissesSet, { limits: { hintsMax: DEFAULT_LIMITS.hintsMax } }),
   },
   {
     bug: "nobody owes other regions the write of a coordinator that is no replica",
+    problem: /the other region: "", not "value"/,
     patches: [
       patch(
         "coordinator/write/replication.ts",
@@ -400,16 +414,19 @@ testPlanted([
   },
   {
     bug: "other regions are not owed the second round",
+    problem: /the other region: "new \| old", not "new"/,
     patches: [patch(PUT, "this.isOwed = false;", "")],
     run: onOneKey(secondRoundCrosses, { regions: 2 }),
   },
   {
     bug: "a write overtakes one that waits for a shared round",
+    problem: /A and B: "second", not "third"/,
     patches: [patch(WRITES, "this.#shared.flush(storageKey);", "")],
     run: onOneKey(unsharedBehindSets),
   },
   {
     bug: "a region that hands its data over acknowledges a write that had begun before",
+    problem: /the answer: "OK", not "LOADING"/,
     patches: [
       patch(
         "coordinator/write/replicated-write.ts",
@@ -421,6 +438,7 @@ testPlanted([
   },
   {
     bug: "writes that have shared a clock round are not all forwarded",
+    problem: /answers: "OK,OK,", not "OK,OK,OK"/,
     patches: [
       patch(WRITES, "one of write.round?.asked ?? [write]", "one of [write.round?.asked[0] ?? write]"),
     ],
@@ -428,6 +446,7 @@ testPlanted([
   },
   {
     bug: "a coordinator that has become a replica acknowledges EACH_QUORUM without the other regions",
+    problem: /acknowledged writes: 2, not 0/,
     patches: [
       patch(
         "coordinator/write/replicated-write.ts",

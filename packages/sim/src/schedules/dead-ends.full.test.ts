@@ -264,16 +264,19 @@ test("a step that would make an unsound topology is not proposed, and is reporte
 testPlanted([
   {
     bug: "a member that replaces a lost one is needed for quorums before it has arrived",
+    problem: /is not served/,
     patches: [patch("ring/placement.ts", 'replaced?.state === "lost"', "false")],
     run: (code) => newcomerDies(code, 3, true, "joint"),
   },
   {
     bug: "the advice is to remove members one by one, though too few are left to decide that",
+    problem: /following the advice leads nowhere/,
     patches: [patch("moves/advice.ts", "isRegionGone || !canDecide(sources)", "isRegionGone")],
     run: (code) => majorityLost(code, 3, [2, 3]),
   },
   {
     bug: "a full disk refuses the repairs without which a partition cannot move",
+    problem: /the new member does not get its share/,
     patches: [patch("replica/admission.ts", "move?.member === sender", "false")],
     run: disksAtReserve,
   },

@@ -118,11 +118,13 @@ function alone(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a merge prefers the value to the tombstone",
+    problem: /bytes were freed/,
     patches: [patch("version/reconcile.ts", "versionIsTombstone(held, there) && ", "false && ")],
     run: freed,
   },
   {
     bug: "the wall clock of one member decides",
+    problem: /a value has left the disks of/,
     patches: [
       patch("forgetting/expired-values.ts", "? clock.nowMs() : 0", "? clock.expiry.wallMs() : 0"),
       patch(
@@ -136,11 +138,13 @@ testPlanted([
   },
   {
     bug: "a clock that leapt ahead is believed at once",
+    problem: /a value has left the disks of/,
     patches: [patch("forgetting/expired-values.ts", "= this.#longAgo.instantMs;", "= clock.nowMs();")],
     run: leapt,
   },
   {
     bug: "a member believes its own clock alone",
+    problem: /a value has left the disks of/,
     patches: [patch("forgetting/expired-values.ts", "clock.expiry.clocks * 2 > near.length", "true")],
     run: alone,
   },

@@ -77,6 +77,7 @@ function revived(code: CoreCode, earlyMs: number): string[] {
 const schedules: readonly Schedule[] = [
   {
     bug: "expiry by the hybrid clock, which follows the furthest member",
+    problem: /granted the lock after/,
     patches: [patch("version/hlc.ts", "return this.expiry.nowMs();", "return msOfHlc(this.reading());")],
     run: (code) =>
       // The key's first replica decides on the lock. Try both a member with the right clock and the member with the wrong one.
@@ -87,11 +88,13 @@ const schedules: readonly Schedule[] = [
   },
   {
     bug: "expiry by one's own clock",
+    problem: /it expired for member/,
     patches: [patch("version/expiry-clock.ts", "if (judgedMs > this.nowMs() &&", "if (false &&")],
     run: (code) => revived(code, 0),
   },
   {
     bug: "expiry during a read is not told to the replicas that answered",
+    problem: /it expired for member/,
     patches: [
       patch(
         "coordinator/read/get-operation.ts",

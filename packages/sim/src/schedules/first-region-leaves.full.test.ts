@@ -71,12 +71,19 @@ function proposeAcross(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "the first region decides system keys while it leaves",
+    problem: /an acknowledged write has left with its region/,
     patches: [patch("topology/key-placement.ts", "isTopologyKey(keyOfRecordKey(storageKey))", "true")],
     run: writeAfterTheCopy,
   },
-  { bug: "the rows of system keys leave with the first region", patches: [NO_ROWS], run: chooseBefore },
+  {
+    bug: "the rows of system keys leave with the first region",
+    problem: /a lock that was chosen is given again/,
+    patches: [NO_ROWS],
+    run: chooseBefore,
+  },
   {
     bug: "the next region decides an epoch for a second time",
+    problem: /an acknowledged change is not made/,
     patches: [patch("moves/topology-changes.ts", "this.#decider !== decisionOf(topology).region", "false")],
     run: proposeAcross,
   },

@@ -85,6 +85,7 @@ const FUTURE_ACCEPTED = patch("version/seen-context.ts", "contextMaxClock(unconf
 testPlanted([
   {
     bug: "a context may add any number of runs that no replica knows",
+    problem: /the answer: "LIMIT", not "OK"/,
     patches: [
       patch("version/seen-context.ts", "UNCONFIRMED_RUNS_MAX = 32", "UNCONFIRMED_RUNS_MAX = Infinity"),
     ],
@@ -92,11 +93,13 @@ testPlanted([
   },
   {
     bug: "a context may claim future writes of another region",
+    problem: /the later write is kept: false, not true/,
     patches: [FUTURE_ACCEPTED],
     run: onOneKey(futureClaimed, { regions: 2 }),
   },
   {
     bug: "a context may claim future conditional writes",
+    problem: /in the end: "", not "alice"/,
     patches: [FUTURE_ACCEPTED],
     run: onOneKey(futureLockClaimed),
   },

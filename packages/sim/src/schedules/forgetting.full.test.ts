@@ -185,6 +185,7 @@ function missedOrder(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "copies that are kept for others do not count",
+    problem: /write 1 is back/,
     patches: [
       patch("forgetting/forget-server.ts", "if (hints.keepsCopy(storageKey))", "if (false)"),
       // Also disable the check for recent repair: members 3 and 4 cannot repair each other, which blocks forgetting too
@@ -199,6 +200,7 @@ testPlanted([
   },
   {
     bug: "a restored member delivers hints before it knows what others have forgotten",
+    problem: /write 1 is back/,
     patches: [
       patch("hints/hints.ts", "!isRecovering() && peers.reachable(target)", "peers.reachable(target)"),
     ],
@@ -206,11 +208,13 @@ testPlanted([
   },
   {
     bug: "a restored member keeps the copies that it had for others",
+    problem: /write 1 is back/,
     patches: [patch("hints/hints.ts", "!isKept(copy.storageKey)", "false")],
     run: restoredCopy,
   },
   {
     bug: "acceptors keep what they have accepted",
+    problem: /write 1 ended CONDITION/,
     patches: [
       patch("forgetting/forget-server.ts", "state.record.length > 0)", "false)"),
       patch("forgetting/forget-server.ts", "if (hasRow &&", "if (false &&"),
@@ -219,6 +223,7 @@ testPlanted([
   },
   {
     bug: "acceptors keep what they have accepted until the order comes",
+    problem: /the deleted value is back/,
     patches: [patch("forgetting/forget-server.ts", "state.record.length > 0)", "false)")],
     run: missedOrder,
   },

@@ -204,6 +204,7 @@ function moveAll(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "members that an order to forget has not reached remove all that they have",
+    problem: /write 3 is lost/,
     patches: [patch("forgetting/forget-server.ts", "clocks.noteAnswered(partition, clock);", ";")],
     run: moveAll,
   },

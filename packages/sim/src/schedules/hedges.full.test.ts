@@ -86,26 +86,31 @@ test("no read waits for a replica that is paused", () => {
 testPlanted([
   {
     bug: "reads leave a slow replica for another slow one",
+    problem: /hedges at once/,
     patches: [patch("coordinator/read/get-operation.ts", "!probes.isSlow(replica)", "true")],
     run: (code) => allStall(code, pause),
   },
   {
     bug: "hedges wait for the longest delay",
+    problem: /a read waits for/,
     patches: [patch(HEDGES, "LATE_SHARE = 0.03", "LATE_SHARE = 0")],
     run: (code) => oneStalls(code, hangReads),
   },
   {
     bug: "a slow replica is not passed over",
+    problem: /the replica that stalls is asked first again/,
     patches: [patch(HEDGES, "nowMs + PASS_OVER_MS", "nowMs")],
     run: (code) => oneStalls(code, hangReads),
   },
   {
     bug: "every slow read hedges",
+    problem: /hedges at once/,
     patches: [patch(HEDGES, "this.#credit -= READS_PER_HEDGE;", "")],
     run: (code) => allStall(code, hangReads),
   },
   {
     bug: "a read without a hedge waits for one replica for ever",
+    problem: /overdue reads have not asked all replicas/,
     patches: [patch("coordinator/read/get-operation.ts", "OVERDUE_HEDGES = 4", "OVERDUE_HEDGES = 1e9")],
     run: (code) => allStall(code, hangReads),
   },

@@ -78,21 +78,25 @@ function slowRounds(k: OneKey): readonly string[] {
 testPlanted([
   {
     bug: "the clients of a hot key take turns in two groups",
+    problem: /rounds for \d+ requests/,
     patches: [NO_LINGER],
     run: onOneKey(closedLoop((k) => k.set(B, "value"), 1)),
   },
   {
     bug: "the clients of a hot counter take turns in two groups",
+    problem: /rounds for \d+ requests/,
     patches: [NO_LINGER],
     run: onOneKey(closedLoop((k) => k.incr(B), 2)),
   },
   {
     bug: "a busy proposer is replaced for a pause that is shorter than its usual answer takes",
+    problem: /requests to a second proposer: 1, not 0/,
     patches: [patch("coordinator/cas/proposer-hedges.ts", "TOLERATED_TIMES = 2", "TOLERATED_TIMES = 0")],
     run: onOneKey(busyProposer),
   },
   {
     bug: "the longest backoff is shorter than a round, so two proposers preempt each other until the deadline",
+    problem: /the answer: "TIMEOUT", not "OK"/,
     patches: [patch("coordinator/cas/proposal-frame.ts", "REST_ANSWERS_MAX = 16", "REST_ANSWERS_MAX = 0")],
     run: onOneKey(slowRounds, {
       disk: { writeUs: 20, readUs: 20, syncUs: 100_000 },

@@ -103,11 +103,13 @@ test("a pause of the process is not taken for a stall of the disk", () => {
 testPlanted([
   {
     bug: "a member does not look at its disk",
+    problem: /ms, and the member has not noticed/,
     patches: [patch("peers/links.ts", "this.#parts.disk.onBeat();", "")],
     run: (code) => hang(code, "syncs"),
   },
   {
     bug: "writes that wait for a stalled disk are left to time out",
+    problem: /an early write ended in TIMEOUT/,
     patches: [patch("member/member.ts", "operation.onDiskStalled()", "operation")],
     run: (code) => hang(code, "reads"),
   },

@@ -37,6 +37,7 @@ const fill = (disk: SimDisk): void => void (disk.isFull = true);
 testPlanted([
   {
     bug: "fallbacks stand in for replicas that are only late",
+    problem: /acknowledged while all replicas were up/,
     patches: [
       ANY_REPLICA,
       patch(REPLICATION, "&& (member === self || peers.linked(member))", "&& member === self"),
@@ -45,11 +46,13 @@ testPlanted([
   },
   {
     bug: "fallbacks stand in for replicas that refuse the write and still serve reads",
+    problem: /acknowledged while all replicas were up/,
     patches: [ANY_REPLICA],
     run: (code) => readAfterWrite(code, [2, 3], fill),
   },
   {
     bug: "a fallback coordinates a write that all replicas have refused",
+    problem: /acknowledged while all replicas were up/,
     patches: [ANY_REPLICA, patch("coordinator/write/writes.ts", "present < replicas.length ?", "true ?")],
     // Try both kinds of write: a fallback stores a write itself only if it mints in its own run, as it does for a write
     // with a context.

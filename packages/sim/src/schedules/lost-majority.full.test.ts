@@ -70,6 +70,7 @@ function run(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "members that are lost have to agree to the epochs that follow",
+    problem: /partitions do not arrive/,
     patches: [
       patch("ring/placement.ts", "members: members.filter((member) => !lost.has(member))", "members"),
     ],

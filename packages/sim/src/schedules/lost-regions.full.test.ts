@@ -152,11 +152,13 @@ function askNew(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a region that has lost all its disks counts before it has its data",
+    problem: /member 1 has  of key/,
     patches: [patch("recovery/recovery-goal.ts", "of needsOf(topology))", "of [])")],
     run: startEmpty,
   },
   {
     bug: "a member with a new directory believes that it never had another one",
+    problem: /the lock is taken again: OK CONDITION/,
     patches: [
       patch("recovery/founding.ts", 'return "unfounded";', 'return "new";'),
       patch("recovery/recovery.ts", "assert(links.remembered().clusterId !== 0,", "assert(true,"),
@@ -165,6 +167,7 @@ testPlanted([
   },
   {
     bug: "a region that has lost its data, too, is enough",
+    problem: /member 1 serves with an old copy/,
     patches: [
       patch(
         "recovery/recovery-goal.ts",
@@ -176,16 +179,19 @@ testPlanted([
   },
   {
     bug: "what was compared with a recovering member is never compared again",
+    problem: /member 1 does not recover/,
     patches: [patch("recovery/recovery-goal.ts", "|| hasRecovered(replica))", ")")],
     run: restoreTwo,
   },
   {
     bug: "members that have no replica of a namespace vouch for its data",
+    problem: /was written, and member/,
     patches: [patch("recovery/recovery-goal.ts", "replicas.slice(0, need.n)", "replicas")],
     run: loseOnly,
   },
   {
     bug: "a region that has no data yet is enough",
+    problem: /member 2 serves with an old copy/,
     patches: [patch("recovery/recovery-goal.ts", 'change?.kind !== "fills" &&', "")],
     run: askNew,
   },

@@ -211,6 +211,7 @@ function pausedStrays(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "nothing is planned while any partition moves",
+    problem: /partition \d+ at \S+ waits/,
     patches: [
       patch("topology/balance.ts", "const isStill = ", "const isStill = lists.some(({ move }) => move) || "),
     ],
@@ -218,21 +219,25 @@ testPlanted([
   },
   {
     bug: "a draining replica waits for every absent member",
+    problem: /waits: .*draining/,
     patches: [patch("moves/moves.ts", "awaitsAbsent || links.linked(id)", "true")],
     run: repairBesideAbsence,
   },
   {
     bug: "a report of one stage counts for the next",
+    problem: /has gone on without a comparison/,
     patches: [patch("moves/planner.ts", "current.epoch === epoch ? advanced(", "true ? advanced(")],
     run: repeatedReport,
   },
   {
     bug: "a link rests while a request waits for it",
+    problem: /is not suspected/,
     patches: [patch("peers/heartbeat.ts", "waitedMs > peer.roundTripMs.value", "false")],
     run: silentStrangers,
   },
   {
     bug: "every member is asked",
+    problem: /the tombstone stays/,
     patches: [
       patch(
         "forgetting/forget-scope.ts",
@@ -244,21 +249,25 @@ testPlanted([
   },
   {
     bug: "former members are not asked",
+    problem: /write \d+ is back/,
     patches: [patch("ring/placement.ts", "if (after === before)", "return after;\nif (after === before)")],
     run: formerFallback,
   },
   {
     bug: "a former member leaves the list with a copy",
+    problem: /write 1 is back/,
     patches: [patch("forgetting/holdings.ts", "due.filter(([partition]) => !holds(partition))", "due")],
     run: formerFallback,
   },
   {
     bug: "a fallback takes copies before a replica knows of it",
+    problem: /write \d+ is back/,
     patches: [patch("forgetting/holdings.ts", "return topology.epoch === 1 ||", "return true ||")],
     run: unknownFallback,
   },
   {
     bug: "forgetting goes on while a restored member has strays",
+    problem: /is back, or was never forgotten/,
     patches: [patch("forgetting/forget-history.ts", "kept.length === 0", "true")],
     run: pausedStrays,
   },

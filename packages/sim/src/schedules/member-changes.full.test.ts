@@ -92,6 +92,7 @@ function joinBesideStaleReplica(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a partition moves on before it is the same at the newcomer",
+    problem: /is not found at/,
     patches: [
       patch("moves/moves.ts", "!this.#parts.log.isVerifiedSince(peer, partition, step.sinceMs)", "false"),
     ],

@@ -31,16 +31,19 @@ function moveAll(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a member that calls to be called back is not asked where it is",
+    problem: /member 3 has moved, and is not found/,
     patches: [patch("peers/links.ts", "this.#learnAddresses(link, addresses);", "")],
     run: moveAll,
   },
   {
     bug: "addresses that are forgotten with the process",
+    problem: /member 3 has moved, and is not found/,
     patches: [patch("storage/metadata-store.ts", "storage.append(ADDRESSES_KEY,", "(() => undefined)(")],
     run: moveAll,
   },
   {
     bug: "a member that lost its disk begins to count its addresses anew",
+    problem: /has moved without its disk, and is not found/,
     patches: [patch("topology/address-book.ts", "version: heard.version + 1", "version: known.version")],
     run: moveAll,
   },

@@ -2,11 +2,26 @@
  * Tests that a conditional write that reaches two proposers takes effect once (ADR 57). Each rule has a schedule that
  * fails when the rule is patched out.
  */
+import * as core from "@kvorum/core";
 import { type ConditionalRequest, toyChange } from "@kvorum/core";
+import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { keyBytes } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../world/core-code.ts";
-import { A, B, BULKY_BYTES, C, FAR, type OneKey, REPLICAS, X, Y, onOneKey } from "./one-key.fixture.ts";
+import {
+  A,
+  B,
+  BULKY_BYTES,
+  C,
+  F,
+  FAR,
+  type OneKey,
+  REPLICAS,
+  SUSPICION_MS,
+  X,
+  Y,
+  onOneKey,
+} from "./one-key.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { takeOver } from "./regions.fixture.ts";
 
@@ -204,8 +219,7 @@ function largeRefusalIsLost(isFollowed: boolean): (k: OneKey) => readonly string
 }
 
 /**
- * A has decided the increment, but X has not received the answer. Then another region takes over, whose acceptors have
- * no record of the outcome. The increment must not be applied again.
+ * A has decided the increment, but X has not received the answer. Then another region takes over. The increment must not be applied again.
  */
 function anotherRegionTakesOver(k: OneKey): readonly string[] {
   k.hold(A, X, /CONDITIONAL_DONE/);
@@ -221,39 +235,66 @@ function anotherRegionTakesOver(k: OneKey): readonly string[] {
   return k.endsWith("1");
 }
 
+/** The deciding region is lost with the outcome of an increment, whose value the other region has. It must not be applied again. */
+function decidingRegionIsLost(k: OneKey): readonly string[] {
+  k.hold(REPLICAS, F, /CONDITIONAL_DONE/);
+  const incr = k.conditional(F, "", { ...toyChange("increment"), timeoutMs: 30_000 });
+  k.pass(100);
+  const members = [A, B, C, X, Y];
+  // The others give the region up while F still waits for its proposer.
+  const [, teller, ...others] = FAR;
+  for (const one of members) for (const other of [teller, ...others]) k.world.cut(one, other);
+  k.pass(SUSPICION_MS);
+  k.world.member(teller).process?.api?.changeMembers({ kind: "abandon", members }, 5_000, () => undefined);
+  k.ended(incr);
+  k.expect("the increment", `${incr.code} ${incr.value}`, "UNKNOWN ");
+  return k.wrong;
+}
+
+test("a request is not applied again after a takeover", () => {
+  expect(onOneKey(anotherRegionTakesOver, { regions: 2 })(core)).toEqual([]);
+});
+
 testPlanted([
   {
     bug: "a proposer ignores the outcomes",
+    problem: /the increment: "2", not "1"/,
     patches: [patch(PLAN, "const outcome = outcomes.find(asker, id);", "const outcome = null;")],
     run: onOneKey(proposerStopsBeforeCommit),
   },
   {
     bug: "an outcome is repeated before its record is committed",
+    problem: /B and C: "0", not "1"/,
     patches: ANSWERS_WHAT_IT_FINDS,
     run: onOneKey(proposerStopsBeforeCommit),
   },
   {
     bug: "an outcome is repeated before it is chosen",
+    problem: /the next increment: "1", not "2"/,
     patches: ANSWERS_WHAT_IT_FINDS,
     run: onOneKey(proposalAtOneAcceptor),
   },
   {
     bug: "the second proposer does not record a refusal",
+    problem: /in the end: "second", not ""/,
     patches: [patch(PLAN, "needsRound ||= mustRecord ||", "needsRound ||="), CALLS_ALL_RECORDED],
     run: onOneKey(refusedCopyArrivesLate),
   },
   {
     bug: "an unrecorded answer is taken while a copy is under way",
+    problem: /in the end: "second", not ""/,
     patches: [patch(ASK, "(!isFailure && isOnlyCopy)", "!isFailure")],
     run: onOneKey(refusalWhileCopyIsUnderWay),
   },
   {
     bug: "a request below the floor is decided again",
+    problem: /in the end: "3", not "2"/,
     patches: [patch(PLAN, "if (outcomes.isOver(asker, id))", "if (false)")],
     run: onOneKey(copyArrivesAfterItsOutcomeIsDropped),
   },
   {
     bug: "a request joins a look that left before it came",
+    problem: /the second increment/,
     patches: [
       patch(
         PROPOSAL,
@@ -265,16 +306,19 @@ testPlanted([
   },
   {
     bug: "a pipelined request is decided before the one that it follows",
+    problem: /in the end: "v/,
     patches: [patch(PLAN, "return after === 0 ||", "return true ||")],
     run: onOneKey(pipelinedRequestOvertakes),
   },
   {
     bug: "an answer that was left out of the outcomes is repeated as nil",
+    problem: /GETSET: "OK", not "UNKNOWN"/,
     patches: [patch(PLAN, "if (!outcome.isLeftOut)", "if (true)")],
     run: onOneKey(largeAnswerIsLost, ONE_LINK),
   },
   {
     bug: "a proposer takes another's attempt for its own if their timestamps are equal",
+    problem: /in the end: /,
     patches: [
       patch(
         PLAN,
@@ -286,27 +330,32 @@ testPlanted([
   },
   {
     bug: "a write ends in UNKNOWN although its first proposer still has the reply",
+    problem: /the reply: "UNKNOWN/,
     patches: [TAKES_ANSWER_WITHOUT_REPLY],
     run: onOneKey(largeAnswerIsLate({}, "OK"), ONE_LINK),
   },
   {
     bug: "a failed condition ends in QUORUM although its first proposer still has the reply",
+    problem: /the reply: "QUORUM/,
     patches: [TAKES_ANSWER_WITHOUT_REPLY],
     run: onOneKey(largeAnswerIsLate({ condition: "absent" }, "CONDITION"), ONE_LINK),
   },
   {
     bug: "a lost reply is not computed anew",
+    problem: /SET NX GET: "QUORUM/,
     patches: [patch(PLAN, "outcomes.hasWriteAfter(asker, asking.id)", "true")],
     run: onOneKey(largeRefusalIsLost(false), ONE_LINK),
   },
   {
     bug: "a lost reply is computed after a later write of its pipeline",
+    problem: /SET NX GET: "CONDITION 5", not "QUORUM 0"/,
     patches: [patch(PLAN, "outcomes.hasWriteAfter(asker, asking.id)", "false")],
     run: onOneKey(largeRefusalIsLost(true), ONE_LINK),
   },
   {
     bug: "a request that may have taken effect is sent to another region",
+    problem: /the increment: "OK 2"/,
     patches: [patch(ASK, "if (this.#awaited.length === 0 && !this.#isUnsure)", "if (true)")],
-    run: onOneKey(anotherRegionTakesOver, { regions: 2 }),
+    run: onOneKey(decidingRegionIsLost, { regions: 2 }),
   },
 ]);

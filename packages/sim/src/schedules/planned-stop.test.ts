@@ -6,6 +6,7 @@ import { formed } from "../storms/script.ts";
 testPlanted([
   {
     bug: "a member that leaves is still asked to coordinate",
+    problem: /ended UNKNOWN/,
     patches: [
       patch(
         "peers/peer-table.ts",

@@ -14,7 +14,7 @@ export interface Schedule {
   /** Runs the schedule on `code`, and returns a description of each problem found. */
   readonly run: (code: CoreCode) => readonly string[];
   /** Matches the problem that the bug must cause. Any other problem would not show that the intended check works. */
-  readonly problem?: RegExp;
+  readonly problem: RegExp;
 }
 
 export function testPlanted(schedules: readonly Schedule[]): void {
@@ -28,7 +28,7 @@ export function testPlanted(schedules: readonly Schedule[]): void {
     for (const { patches } of schedules) expect(() => patchedSources(patches)).not.toThrow();
   });
   if (IS_NIGHTLY)
-    test.each(schedules)("planted: $bug", async ({ patches, run, problem = /./ }) => {
+    test.each(schedules)("planted: $bug", async ({ patches, run, problem }) => {
       expect(run(await loadPatchedCore(patches))).toContainEqual(expect.stringMatching(problem));
     });
 }

@@ -68,6 +68,7 @@ const schedules: readonly Schedule[] = [
   {
     // Bug: all boots of a member share one run of dots, so a new dot claims a write that the member has lost (kv679).
     bug: "dots per member",
+    problem: /write 3 is lost/,
     patches: [patch("replica/minter.ts", "this.#actorStart = start;", "this.#actorStart = 1;")],
     run: (code) => {
       const { script, world, key } = formed(code);
@@ -90,6 +91,7 @@ const schedules: readonly Schedule[] = [
   {
     // Bug: reads return a write that is not on the replica's disk yet, and a power cut then destroys it.
     bug: "uncommitted is served",
+    problem: /write 2 was read, and is lost/,
     patches: [
       patch("replica/replica.ts", "this.#latest ? entry.latest : entry.committed", "entry.latest"),
       patch(
@@ -118,6 +120,7 @@ const schedules: readonly Schedule[] = [
   {
     // Bug: the read answers as soon as its repairs are sent, so the next read can ask replicas that do not have them yet.
     bug: "read that levels first does not wait",
+    problem: /a read that levels first returned less than one before it/,
     patches: [
       patch(
         "coordinator/read/get-operation.ts",
@@ -142,6 +145,7 @@ const schedules: readonly Schedule[] = [
   {
     // A directory is restored from a copy, while no running peer knows what its member has acknowledged since.
     bug: "a copy counts as if it were the directory",
+    problem: /read 4 does not return write 3/,
     patches: ignoresDoubt,
     run: (code) => {
       let copy: DiskCopy;
@@ -154,6 +158,7 @@ const schedules: readonly Schedule[] = [
   {
     // Simulates an engine that was copied without the key range around a corrupt block that a compaction had found.
     bug: "rows left out of the engine pass for never written",
+    problem: /read 4 does not return write 3/,
     patches: ignoresDoubt,
     run: (code) =>
       forgets(code, {

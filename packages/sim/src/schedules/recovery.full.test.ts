@@ -62,6 +62,7 @@ const schedules: readonly Schedule[] = [
     // Member 1 accepts a value that reaches no other member, and members 2 and 3 choose a different one. Member 2 then
     // loses its disk, and with the bug learns only of the first value.
     bug: "what an acceptor has let go of is not taken over",
+    problem: /the lock was given twice/,
     patches: [
       patch(
         "antientropy/acceptor-fetch.ts",
@@ -106,6 +107,7 @@ const schedules: readonly Schedule[] = [
   {
     // Member 3 acknowledges a write, loses its disk, and recovers from members that have not committed the write yet.
     bug: "what a member acknowledged before it lost its disk is counted",
+    problem: /read \d+ does not return write \d+/,
     patches: [patch("member/member.ts", "operation.onPeerForgot(peer)", "void operation")],
     run: (code) => {
       const { script, world, key } = formed(code);
@@ -131,6 +133,7 @@ const schedules: readonly Schedule[] = [
     // Recovering member 3 compares itself with member 2 before that has the write. Member 1, unaware of the loss, then
     // counts the old acknowledgement of 3 and the new one of 2 as a quorum.
     bug: "an exchange counts that began before all had heard of the loss",
+    problem: /read \d+ does not return write \d+/,
     patches: [patch("recovery/recovery.ts", "const unmet = links.unmet();", "const unmet = [];")],
     run: (code) => {
       const { script, world, key } = formed(code);
@@ -168,6 +171,7 @@ const schedules: readonly Schedule[] = [
     // The volumes of two members are reverted to snapshots. Unlike an empty disk, they cannot notice that themselves.
     // Only the third member knows of their later state, and it is itself recovering, on a copy of its directory.
     bug: "what a member remembers that recovers itself is ignored",
+    problem: /read \d+ does not return write \d+/,
     patches: [
       patch(
         "peers/hello-check.ts",
@@ -199,6 +203,7 @@ const schedules: readonly Schedule[] = [
   {
     // Members 2 and 5 share no partition, so neither needs the other to recover. Each recovers while the other is down.
     bug: "a peer is known by its newest directory alone",
+    problem: /two members refuse each other/,
     patches: [
       patch("peers/hello-check.ts", "if (memory.formerDirectoryIds.includes(known))", "if (false)"),
       patch("peers/hello-check.ts", " && !formerDirectoryIds.includes(knownAs)", ""),
@@ -229,6 +234,7 @@ const schedules: readonly Schedule[] = [
   {
     // The journal has dropped the rounds that the engine had flushed, and then the engine's files are reverted to an older state.
     bug: "an engine that is older than its journal counts",
+    problem: /read \d+ does not return write \d+/,
     patches: [patch("storage/journal/recovery.ts", "markedThrough < flushedThrough", "false")],
     run: (code) => {
       const { script, world, key } = formed(code);
@@ -253,6 +259,7 @@ const schedules: readonly Schedule[] = [
   {
     // Simulates a copy of a directory that lacks a file. The saved hash trees still describe the missing records.
     bug: "sums on disk are believed of a directory that lacks records",
+    problem: /read \d+ does not return write \d+/,
     patches: [patch("member/boot.ts", "doubt !== null && doubt.onlyIn === undefined", "false")],
     run: (code) => {
       const { script, world, key } = formed(code);
@@ -275,6 +282,7 @@ const schedules: readonly Schedule[] = [
     // With the bug, a deadlock: member 1 needs recovering member 3 to replace its corrupt record, and member 3 waits
     // until that record matches at member 1.
     bug: "a corrupt record is not fetched from a member that recovers",
+    problem: /the recovery does not end/,
     patches: [
       patch(
         "coordinator/read/corrupt-record-repair.ts",
@@ -449,6 +457,7 @@ function snapshotIsReverted(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a directory that went back is not recognised",
+    problem: /read \d+ does not return write \d+/,
     patches: [patch("peers/hello-check.ts", "heardRound > startRound", "false")],
     run: snapshotIsReverted,
   },

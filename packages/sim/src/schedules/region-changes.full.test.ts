@@ -102,20 +102,33 @@ function gather(code: CoreCode): readonly string[] {
 const isReadyAtOnce = patch("moves/handover-sync.ts", "!log.isIntactSince(", "false && !log.isIntactSince(");
 
 testPlanted([
-  { bug: "a region serves before it has its data", patches: [isReadyAtOnce], run: grow },
-  { bug: "a region serves a namespace before it has its data", patches: [isReadyAtOnce], run: spread },
+  {
+    bug: "a region serves before it has its data",
+    problem: /key-\d+ at \d/,
+    patches: [isReadyAtOnce],
+    run: grow,
+  },
+  {
+    bug: "a region serves a namespace before it has its data",
+    problem: /was written, and member/,
+    patches: [isReadyAtOnce],
+    run: spread,
+  },
   {
     bug: "a region drops a namespace before others have what it has acknowledged",
+    problem: /was written, and member/,
     patches: [isReadyAtOnce],
     run: gather,
   },
   {
     bug: "a region that is to have nothing of a namespace any more says so at once",
+    problem: /holds keys of apart, which its region does not have/,
     patches: [patch("moves/clearing-pass.ts", "isGone(namespaceOfRow(borrowed, value))", "false")],
     run: gather,
   },
   {
     bug: "a region leaves before others have what it has acknowledged",
+    problem: /key-\d+ at \d/,
     patches: [isReadyAtOnce],
     run: shrink,
   },

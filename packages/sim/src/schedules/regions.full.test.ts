@@ -162,11 +162,13 @@ function writeApart(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a region gets what it does not have",
+    problem: /holds keys of apart, which its region does not have/,
     patches: [patch("ring/regions.ts", "return regions === undefined ||", "return true ||")],
     run: writeApart,
   },
   {
     bug: "another region goes on with the run of conditional writes",
+    problem: /the key has third: an acknowledged write is gone/,
     patches: [
       patch(
         "coordinator/cas/proposal-frame.ts",
@@ -179,22 +181,26 @@ testPlanted([
   },
   {
     bug: "a record counts as sent as it was when it left",
+    problem: /the other region has 1,1, not 2/,
     patches: [patch("hints/hint-sender.ts", "revision === hint.revision", "true")],
     // Try several counts, because the bug shows only if the last write comes while a record is in flight.
     run: (code) => [2, 3, 4, 5].flatMap((writes) => writeOften(code, writes)),
   },
   {
     bug: "a region passes nothing on",
+    problem: /member 3 has $/,
     patches: [patch("hints/region-delivery.ts", "member === this.parts.self", "true")],
     run: readAlone,
   },
   {
     bug: "what is owed is in memory alone",
+    problem: /the other region has , not 1/,
     patches: [patch("hints/backlog.ts", 'storage.append(key, row, "os", STORED, 0);', "")],
     run: writeWhileCut,
   },
   {
     bug: "the time says which replica compares with another region",
+    problem: /the write does not cross/,
     patches: [
       patch(
         "antientropy/routine-exchanges.ts",

@@ -41,6 +41,7 @@ function lacks(cluster: Formed): readonly string[] {
 testPlanted([
   {
     bug: "a hint is deleted when it is sent, and the link breaks",
+    problem: /member 3 has 1 of 2 records/,
     patches: [
       patch(
         "hints/hints.ts",
@@ -63,6 +64,7 @@ testPlanted([
   {
     // Put both keys in one slot, so that member 3's slot is not empty and the keys must be compared.
     bug: "leaves are compared by the keys that both have",
+    problem: /member 3 has 1 of 2 records/,
     patches: [
       patch("antientropy/range-sync.ts", "if (isOlder)", "if (isOlder || held === null)"),
       patch("antientropy/range-sync.ts", "if (lacking.has(at))", "if (false)"),

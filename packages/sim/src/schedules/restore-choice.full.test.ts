@@ -314,26 +314,31 @@ const BACKUP = "backup/backup.ts";
 testPlanted([
   {
     bug: "a lane that ends earlier is dropped",
+    problem: /restored: a read missed an acknowledged write/,
     patches: [patch(PLAN, "return { sources,", "return { sources: sources.slice(0, 1),")],
     run: lanesEndApart,
   },
   {
     bug: "an instant is complete if any region is",
+    problem: /a time is not refused/,
     patches: [patch("backup/catalogue.ts", "new Set(covered.map((each) => each.region))", "[]")],
     run: oneLaneEndsEarly,
   },
   {
     bug: "a stale lane is merged with newer bases",
+    problem: /restored: a read returned what had been replaced/,
     patches: [patch(PLAN, "timeOfBase(lane, base) <= safeMs", "true")],
     run: staleLane,
   },
   {
     bug: "a gap before the end of the archive is not reported",
+    problem: /the restore would exit with 0/,
     patches: [patch(PLAN, "atMs - LANE_LAG_MS", "0")],
     run: twoOfFiveDead,
   },
   {
     bug: "the longest chain counts as the newest",
+    problem: /a namespace is left out/,
     patches: [
       patch("backup/catalogue.ts", "b.head.coverage.looked.stamp - a.head.coverage.looked.stamp", "0"),
     ],
@@ -341,56 +346,67 @@ testPlanted([
   },
   {
     bug: "times that were ahead are not corrected",
+    problem: /restored: a read missed an acknowledged write/,
     patches: [patch(STEPS, "Math.min(timeMs, to.ms)", "timeMs")],
     run: wrongClocks(HOUR_MS, false),
   },
   {
     bug: "times that were behind are not corrected",
+    problem: /restored: a read returned what cannot be/,
     patches: [patch(STEPS, "Math.max(timeMs, from.ms)", "timeMs")],
     run: wrongClocks(-HOUR_MS, false),
   },
   {
     bug: "steps of the clock are noticed only while the backup runs",
+    problem: /restored: a read missed an acknowledged write/,
     patches: [patch("backup/log-follower.ts", "onReading(change);", ";")],
     run: wrongClocks(HOUR_MS, true),
   },
   {
     bug: "pruning trusts the wall clock",
+    problem: /is not restored/,
     patches: [patch("backup/prune.ts", "at.stamp <= since.stamp && ", "")],
     run: pruningUnderWrongClocks,
   },
   {
     bug: "a backup trusts its memory of bases",
+    problem: /a backup that cannot be restored is reported as complete/,
     patches: [patch(BACKUP, "[...unlisted, ...listed]", "this.#bases")],
     run: expired((name) => name.includes("/base/000-")),
   },
   {
     bug: "a backup trusts its memory of the log",
+    problem: /a backup that cannot be restored is reported as complete/,
     patches: [patch(BACKUP, "chain !== undefined || hasLog", "false")],
     run: expired((name) => name.includes("/log/")),
   },
   {
     bug: "a backup overlooks a name that restores refuse",
+    problem: /a refused archive is reported as complete/,
     patches: [patch(BACKUP, "foreign.length > 0", "false")],
     run: renamed,
   },
   {
     bug: "a backup does not learn of damage that a verification has found",
+    problem: /the backup is complete: true/,
     patches: [patch(BACKUP, "foreign.length + damaged.length", "foreign.length")],
     run: damaged,
   },
   {
     bug: "an older list of users stands in for a lost one",
+    problem: /without list/,
     patches: [patch("backup/choice.js", " || isOutdated", "")],
     run: lostUsers,
   },
   {
     bug: "a log that ends before the last drill counts as complete",
+    problem: /the restore would exit with 0/,
     patches: [patch(PLAN, "Math.max(drilledMs, ", "Math.max(0, ")],
     run: partialCopy,
   },
   {
     bug: "pruning waits for a new base",
+    problem: /nothing is freed/,
     patches: [
       patch(
         BACKUP,
@@ -402,6 +418,7 @@ testPlanted([
   },
   {
     bug: "the progress of a rehearsal is believed",
+    problem: /a restore has left c different from the archive, and has not named it/,
     patches: [
       patch(RESTORE, "first === null ? null : parseNote(text)", "parseNote(text)"),
       patch(RESTORE, "yield* this.#compare(earlier);", "return;"),
@@ -413,21 +430,25 @@ testPlanted([
   },
   {
     bug: "a repeated restore overwrites what clients have written",
+    problem: /a repeated restore has undone what a client did to b/,
     patches: [patch(RESTORE, "isForeign: found.some(", "isForeign: false && found.some(")],
     run: afterRestore((runs) => runs.write("b")),
   },
   {
     bug: "a repeated restore brings back what clients have deleted",
+    problem: /a repeated restore has undone what a client did to b/,
     patches: [patch(RESTORE, "++lacking.count > note.refused", "false")],
     run: afterRestore((runs) => runs.remove("b")),
   },
   {
     bug: "the values of an earlier run count as a client's",
+    problem: /the target has a,b,c/,
     patches: [patch(RESTORE, "[archived, ...past].some", "[archived].some")],
     run: sourceGoesOn,
   },
   {
     bug: "progress is noted before the writes have arrived",
+    problem: /a restore refuses to continue its own work/,
     patches: [
       patch(RESTORE, "refused: yield* target.flush()", "refused: done < 1 ? 0 : yield* target.flush()"),
     ],

@@ -152,61 +152,73 @@ const FILED_BY_ID = [
 testPlanted([
   {
     bug: "orders are filed by region id, and a region is added",
+    problem: /a copy brought back/,
     patches: FILED_BY_ID,
     run: secondRegionAdded,
   },
   {
     bug: "orders are filed by region id, and a region leaves",
+    problem: /a copy brought back/,
     patches: FILED_BY_ID,
     run: firstRegionRemoved,
   },
   {
     bug: "an order is not recorded for a region that lacks the namespace",
+    problem: /a copy brought back/,
     patches: [NO_OMISSION],
     run: restoredAfterReturn,
   },
   {
     bug: "a region that gets a namespace again does not learn of the orders that left it out",
+    problem: /a copy brought back/,
     patches: [patch("forgetting/forget-clocks.ts", "this.noteOmission(omission);", ";")],
     run: askedRegionRemoved,
   },
   {
     bug: "a restored member serves before it has removed a namespace that its region has given up",
+    problem: /a copy brought back/,
     patches: [patch("recovery/restore-check.ts", "clearing.uncleared()", "[]")],
     run: restoredBeforeReturn,
   },
   {
     bug: "an outdated namespace is removed although no newer replica has it",
+    problem: /the last copies are gone of/,
     patches: [patch("recovery/restore-check.ts", "returned.filter(() => holds(partition))", "[]")],
     run: returnedAndLost,
   },
   {
     bug: "a copy from after the return of a namespace counts as outdated",
+    problem: /a current copy is removed/,
     patches: [patch("moves/clearing.ts", "this.#arrivals.set(namespace, clock.reading());", "")],
     run: (code) => wholeRegionRestored(code, "after"),
   },
   {
     bug: "restored members count as current before they have met a later region",
+    problem: /a copy brought back/,
     patches: [CURRENT_AFTER_LOSS],
     run: (code) => restoredUnaware(code, "region"),
   },
   {
     bug: "restored members count as current before they have met later members",
+    problem: /a copy brought back/,
     patches: [CURRENT_AFTER_LOSS],
     run: (code) => restoredUnaware(code, "members"),
   },
   {
     bug: "a member that has served since its restore removes its data when it hears of an order",
+    problem: /is lost/,
     patches: [patch("recovery/restore-check.ts", "clock < own.lastLoss", "false")],
     run: (code) => restoredUnaware(code, "region"),
   },
   {
     bug: "orders are filed by region id, in the storm",
+    problem: /a copy brought back/,
     patches: FILED_BY_ID,
     run: (code) => restoreStorm(60, code),
   },
   {
     bug: "an order is not recorded for a region that lacks the namespace, in the storm",
+    problem: /a copy brought back/,
     patches: [NO_OMISSION],
     run: (code) => restoreStorm(29, code),
   },

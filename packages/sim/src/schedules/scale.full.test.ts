@@ -268,6 +268,7 @@ function regionOutage(code: CoreCode): string[] {
 testPlanted([
   {
     bug: "stored trees are not loaded",
+    problem: /records read at a start/,
     patches: [
       patch("hashtree/hash-trees.ts", "this.#disk.load(stored);", "this.#disk.load(stored.slice(1));"),
     ],
@@ -275,41 +276,49 @@ testPlanted([
   },
   {
     bug: "a snapshot hides the changes that are in flight",
+    problem: /slots with wrong sums/,
     patches: [patch("hashtree/tree-store.ts", "trees.pending[slot] !== 0", "false")],
     run: restart,
   },
   {
     bug: "two rebuilds share one read position",
+    problem: /a builder does not move while/,
     patches: [patch("hashtree/hash-tree-rebuild.ts", "if (this.#isBusy)\n            return;", "")],
     run: corruptBlocks,
   },
   {
     bug: "the trees of slots that lost records are believed",
+    problem: /differs between its replicas/,
     patches: [patch("member/member.ts", "this.#background.hashTrees.distrust(slots);", ";")],
     run: corruptBlocks,
   },
   {
     bug: "leaves do not grow with the data",
+    problem: /bytes to find one key/,
     patches: [patch("hashtree/hash-trees.ts", "depth < DEPTH_MAX &&", "false &&")],
     run: oneDifference,
   },
   {
     bug: "a leaf is read at the first sight of a difference",
+    problem: /keys that seemed to differ/,
     patches: [patch("antientropy/exchange.ts", "differing.length > 0 &&", "false &&")],
     run: writesInFlight,
   },
   {
     bug: "a page is merged into what was read before a client's write",
+    problem: /slots with wrong sums/,
     patches: [patch("storage/records/record-store.ts", " || !watch.isUnchanged(key)", "")],
     run: lostDisk,
   },
   {
     bug: "recovery has no floor",
+    problem: /ms to recover \d+ MB/,
     patches: [patch("antientropy/shared-partitions.ts", '? "recovery"', '? "exchange"')],
     run: lostDisk,
   },
   {
     bug: "partitions are reported when the whole exchange has ended",
+    problem: /partitions without a proof after the failure/,
     patches: [
       patch(
         "antientropy/exchange.ts",
@@ -321,6 +330,7 @@ testPlanted([
   },
   {
     bug: "a copy starts over",
+    problem: /MB that are sent after the crash/,
     patches: [
       patch(
         "antientropy/exchange.ts",
@@ -334,21 +344,25 @@ testPlanted([
   },
   {
     bug: "references on disk are not read back",
+    problem: /keys: Infinity/,
     patches: [patch("hints/backlog.ts", "if (this.#isReading ||", "if (true ||")],
     run: catchUp,
   },
   {
     bug: "exchanges go on while a member catches up",
+    problem: /times that a key was sent/,
     patches: [patch("hints/backlog.ts", "> CATCHING_UP_KEYS", "> Infinity")],
     run: catchUp,
   },
   {
     bug: "new writes wait for the budget to cross",
+    problem: /keys owed at/,
     patches: [patch("hints/region-backlog.ts", "sendsFresh: true", "sendsFresh: false")],
     run: busyRegion,
   },
   {
     bug: "one page at a time crosses",
+    problem: /ms to deliver/,
     patches: [patch("hints/hint-sender.ts", "old: 8", "old: 1")],
     run: regionOutage,
   },

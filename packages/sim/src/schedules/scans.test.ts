@@ -140,6 +140,7 @@ function scanAfterAbsence(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "one replica's word is enough to pass over a gap",
+    problem: /is not found/,
     patches: [
       patch(
         "coordinator/scan/scan-operation.ts",

@@ -84,6 +84,7 @@ function replaceAfterLeap(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a clock that leaps has forgotten",
+    problem: /write 3 was to replace 2, and stays beside it/,
     patches: [
       patch(
         "coordinator/write/put-operation.ts",
@@ -95,6 +96,7 @@ testPlanted([
   },
   {
     bug: "what one replica may know counts as forgotten",
+    problem: /write 5 was to replace 2, and stays beside it/,
     patches: [
       patch(
         "coordinator/write/put-operation.ts",

@@ -12,6 +12,7 @@ const joins = patch(
 const schedules: readonly Schedule[] = [
   {
     bug: "read joins a round under way",
+    problem: /a read misses what was acknowledged before it/,
     patches: [joins],
     run: (code) => {
       const { script, world, key } = formed(code);
@@ -30,6 +31,7 @@ const schedules: readonly Schedule[] = [
   },
   {
     bug: "write joins a round under way",
+    problem: /a write is acknowledged that was not minted/,
     patches: [joins],
     run: (code) => {
       const { script, key } = formed(code);

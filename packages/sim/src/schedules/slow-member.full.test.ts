@@ -28,22 +28,26 @@ function felt(fault: SlowFault, load: Partial<SlowLoad> = {}): (code: CoreCode) 
 testPlanted([
   {
     bug: "a small scan waits for a disk as long as a large one",
+    problem: /disk hangs: SCAN .* longer/,
     patches: [patch("coordinator/scan/scan-operation.ts", "HEDGE_FACTOR_MIN = 0.5", "HEDGE_FACTOR_MIN = 8")],
     // Few short loads show this bug. With this seed, two scans wait for the hanging disk.
     run: felt("disk hangs", { shortMs: 300, seed: 1 }),
   },
   {
     bug: "DBSIZE asks a slow replica",
+    problem: /hangs: DBSIZE .* longer/,
     patches: [patch("coordinator/scan/count-operation.ts", "=> !probes.isSlow(member)", "=> true")],
     run: felt("hangs", { shortMs: 300 }),
   },
   {
     bug: "each_quorum sends to one replica of the other region",
+    problem: /hangs: SET .* longer/,
     patches: [patch("hints/hint-sender.ts", "URGENT_RECEIVERS = 2", "URGENT_RECEIVERS = 1")],
     run: felt("hangs", { members: 8, client: "each_quorum", shortMs: 300 }),
   },
   {
     bug: "a peer that keeps pausing is allowed ever more time",
+    problem: /restarted: .* longer/,
     patches: [patch("replica/probes.ts", "this.#areOthersPrompt(peer)", "false")],
     run: felt("restarted", { members: 5, seed: 3 }),
   },

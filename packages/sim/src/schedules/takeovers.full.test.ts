@@ -145,16 +145,19 @@ function bytes(text: string): Uint8Array {
 testPlanted([
   {
     bug: "a member that was ready gets its data from its neighbours alone",
+    problem: /two regions have let a client take the lock: OK/,
     patches: [patch("recovery/recovery-goal.ts", "isHandover: true", "isHandover: false")],
     run: loseReady,
   },
   {
     bug: "a region decides before it has what the one before has acknowledged",
+    problem: /two regions have let a client take the lock: OK/,
     patches: [patch("moves/handover-sync.ts", "!log.isIntactSince(", "false && !log.isIntactSince(")],
     run: lockTwice,
   },
   {
     bug: "acceptors of the region before go on",
+    problem: /two clients have replaced the same value/,
     patches: [
       patch("topology/decisions.ts", "fencedIn(seen.preferenceLists, epoch + 1)", "seen.preferenceLists"),
     ],
@@ -162,11 +165,13 @@ testPlanted([
   },
   {
     bug: "a region that decides again does not copy the rows that replace its own",
+    problem: /what was never chosen stands beside what was: CONDITION/,
     patches: [patch("antientropy/sync-scheduler.ts", "takeovers.length === 0 ||", "true ||")],
     run: (code) => remember(code, (script) => takeOver(script, 5, "region-1")),
   },
   {
     bug: "what a region accepted counts after the loss of the region that decided since",
+    problem: /what was never chosen stands beside what was: CONDITION/,
     patches: [patch("storage/acceptor-store.ts", "state.accepted.epoch >= this.#epochs.runOf(key)", "true")],
     run: (code) => remember(code, loseSecondRegion),
   },

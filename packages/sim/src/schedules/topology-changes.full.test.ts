@@ -139,11 +139,13 @@ test("a change that comes second is proposed again, also if the answer that says
 testPlanted([
   {
     bug: "an epoch that is decided twice",
+    problem: /epoch 5 has two topologies/,
     patches: [patch(FILE, 'epoch, "absent",', 'epoch, "none",')],
     run: search,
   },
   {
     bug: "a topology that is not saved",
+    problem: /member 1 has no namespace space-0/,
     patches: [
       patch(
         "storage/metadata-store.ts",
