@@ -1,5 +1,5 @@
 /** Sets up the load and the checkers of `packages/sim/src/processes` for one test, and adapts client libraries to them. */
-import { spawn } from "node:child_process";
+import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import { createInterface } from "node:readline";
 import { IS_NIGHTLY, type LocalCluster } from "@kvorum/testkit";
 import { type Cluster, Command, type Redis } from "ioredis";
@@ -70,8 +70,8 @@ export async function nodeRedis(client: NodeRedis): Promise<Library> {
 }
 
 /** A library in another process, which reads lines of JSON `[id, ...command]`, and answers each with `[id, error, reply]`. */
-export function inProcess(file: string, ...args: string[]): Library {
-  const child = spawn(file, args, { stdio: ["pipe", "pipe", "inherit"] });
+export function inProcess(child: ChildProcessWithoutNullStreams): Library {
+  child.stderr.pipe(process.stderr);
   onTestFinished(() => void child.kill("SIGKILL"));
   const waiting: ((error: string | null, reply: unknown) => void)[] = [];
   createInterface({ input: child.stdout }).on("line", (line) => {

@@ -2,6 +2,7 @@
  * A cluster grows from three members to five or six and shrinks by two while clients write and read, and no request may fail.
  * Then a member loses its data directory, and every acknowledged write must still be there.
  */
+import { spawn } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { claimPorts, installedPackage, IS_NIGHTLY, needs, PYTHON } from "@kvorum/testkit";
@@ -54,7 +55,7 @@ test("members are added and removed, and no request fails", needs("redis-py"), a
   const rootNodes = [{ socket: { host: HOST, port: port(1) } }];
   load.add("node-redis", await nodeRedis(createCluster({ rootNodes, ...NODE_REDIS_DEFAULTS })));
   const script = fileURLToPath(new URL("redis-py-load.fixture.py", import.meta.url));
-  load.add("redis-py", inProcess(PYTHON, script, String(port(1))));
+  load.add("redis-py", inProcess(spawn(PYTHON, [script, String(port(1))])));
   await load.goesOn();
   const grow = async (name: string) => {
     const added = await shop.run("dev", "add");
@@ -71,8 +72,6 @@ test("members are added and removed, and no request fails", needs("redis-py"), a
   await joined.says("quince is ready");
   expect((await shop.run("moves", "--wait")).out).toBe(SETTLED);
   await load.goesOn();
-  // node-redis gives up its requests to a member that leaves the slot map (docs/resp.md, "Clients").
-  await load.remove("node-redis");
   const trial = await shop.run("member", "remove", "member-2", "--dry-run");
   expect(trial.out).toMatch(/member-2 +\d+ +0\n[^]*Nothing was changed\.\n$/);
   expect((await shop.run("moves")).out).toBe(SETTLED);

@@ -3,7 +3,7 @@
  * fails, a machine changes its address, and the CA and all certificates are replaced. No acknowledged write may be
  * lost. An intruder on a fifth machine must get no data and use little memory.
  */
-import { spawn } from "node:child_process";
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { eventually, installedPackage, needs, until } from "@kvorum/testkit";
@@ -36,11 +36,15 @@ function writeConfig(): string {
   return path;
 }
 
-/** The command that runs a script of this folder on one of the simulated machines. */
-function scriptOn(through: readonly string[], script: string, ...words: string[]): [string, ...string[]] {
+/** Runs a script of this folder on one of the simulated machines. */
+function scriptOn(
+  through: readonly string[],
+  script: string,
+  ...words: string[]
+): ChildProcessWithoutNullStreams {
   const path = fileURLToPath(new URL(script, import.meta.url));
   const [file = "", ...rest] = [...through, process.execPath, path, ...words];
-  return [file, ...rest];
+  return spawn(file, rest);
 }
 
 function residentBytes({ pid }: Running): number {
@@ -77,13 +81,12 @@ test("secure machines lose no write, and strangers get nothing", needs("network-
       });
     await untilWhole();
     const load = libraryLoad(shop.root);
-    load.add(
-      "shop",
-      inProcess(...scriptOn(lab.on("client"), "secure-load.fixture.mjs", ca, PASSWORD, ...MEMBERS)),
-    );
-    await load.goesOn();
+    const client = scriptOn(lab.on("client"), "secure-load.fixture.mjs", ca, PASSWORD, ...MEMBERS);
 
     await load.mayFailDuring(async () => {
+      // The first requests may time out while the client's process still connects.
+      load.add("shop", inProcess(client));
+      await load.goesOn();
       lab.link("plum", "down");
       await load.goesOn();
       lab.link("plum", "up");
@@ -114,8 +117,7 @@ test("secure machines lose no write, and strangers get nothing", needs("network-
     await makeCertificateFiles({ ...own, cluster: "elsewhere", certificates: as("foreign"), days: 1 });
     const stems = [shop.path("other", "apple"), shop.path("certs", "expired"), shop.path("certs", "foreign")];
     const before = { bytes: residentBytes(plum), descriptors: descriptors(plum) };
-    const [file, ...args] = scriptOn(lab.on("stranger"), "stranger.fixture.mjs", "plum", ...stems);
-    const stranger = new Running(spawn(file, args));
+    const stranger = new Running(scriptOn(lab.on("stranger"), "stranger.fixture.mjs", "plum", ...stems));
     onTestFinished(() => void stranger.child.kill("SIGKILL"));
     await stranger.says("busy");
     expect(stranger.out).toContain('busy ""\n');
@@ -124,6 +126,7 @@ test("secure machines lose no write, and strangers get nothing", needs("network-
     expect(residentBytes(plum) - before.bytes).toBeLessThan(MEMORY_BYTES_MAX);
     stranger.child.stdin?.end();
     await expectNoViolations(load);
+    client.kill();
 
     for (const { child } of members.values()) child.kill("SIGTERM");
     for (const member of members.values()) expect((await member.ended).code).toBe(0);

@@ -30,8 +30,8 @@ export interface LibraryLoadOptions {
 const CLIENTS_OF_EACH = 3;
 /** `goesOn` waits for this many rounds in a row without an error. */
 const ROUNDS_ENOUGH = 15;
-/** A client takes new keys after this many rounds, so that it visits all members. */
-const ROUNDS_OF_A_KEY = 4;
+/** A client takes new keys after this many rounds. A member sends `MOVED` only to a connection that has used many slots. */
+const ROUNDS_OF_A_KEY = 2;
 
 interface User {
   readonly name: string;
