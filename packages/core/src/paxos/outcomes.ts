@@ -60,7 +60,7 @@ export class Outcomes {
   constructor(bytes: Bytes, oldest: number) {
     this.#oldest = oldest;
     const reader = new ByteReader(bytes);
-    while (reader.left > 0 && !reader.failed) {
+    while (reader.left > 0) {
       const member = this.#of(reader.u32());
       member.floor = reader.u64();
       for (let count = reader.u32(); count > 0 && !reader.failed; count--)

@@ -44,8 +44,6 @@ export interface SlotContents {
 export interface ScanPageRequest {
   /** The namespace to scan; null for all namespaces. */
   readonly namespace: NamespaceId | null;
-  /** Returns true for namespaces that the page must omit. */
-  readonly isLeftOut?: (namespace: NamespaceId) => boolean;
   /** The storage key at which the page starts, inclusive. Retained, not copied. */
   readonly from: Bytes;
   /** The storage key at which the range ends, exclusive. Retained, not copied. */
@@ -154,7 +152,7 @@ class ScanPage implements StorageHandler {
       this.#answer(this.#tag, "CORRUPT", EMPTY_BYTES, EMPTY_BYTES);
       return;
     }
-    const { namespace: only, isLeftOut = () => false, to } = this.#request;
+    const { namespace: only, to } = this.#request;
     for (let i = 0; i < keys.length; i++) {
       const key = keys[i];
       const stored = values[i] ?? null;
@@ -163,8 +161,7 @@ class ScanPage implements StorageHandler {
         this.#end(copyBytes(key));
         return;
       }
-      const namespace = namespaceOfRecordKey(key);
-      if ((only === null || namespace === only) && !isLeftOut(namespace)) this.#add(key, stored);
+      if (only === null || namespaceOfRecordKey(key) === only) this.#add(key, stored);
     }
     this.#rowsLeft -= keys.length;
     for (const [i, key] of keys.entries()) this.#bytesLeft -= key.length + (values[i]?.length ?? 0);

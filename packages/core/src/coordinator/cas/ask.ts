@@ -275,7 +275,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
       // The preceding write is not decided yet. Park this request, and send it again when that write has ended.
       if (this.#awaited.length === 0) this.#state = "parked";
     } else if (code === "TIMEOUT" && this.#awaited.length === 0) this.#close(failure, proposer);
-    else if (this.#awaited.length === 0 || this.#isHeldUp) this.#askNext();
+    else if (this.#isHeldUp) this.#askNext();
   }
 
   /**
@@ -299,9 +299,9 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     );
   }
 
-  /** True if the request is waiting for proposers and all of them are slow. */
+  /** True if every proposer that the request is waiting for is slow, or if there is none. */
   get #isHeldUp(): boolean {
-    return this.#awaited.length > 0 && this.#awaited.every((member) => this.#isSlow(member));
+    return this.#awaited.every((member) => this.#isSlow(member));
   }
 
   #isSlow(proposer: MemberId): boolean {
@@ -330,7 +330,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     this.#awaited.splice(at, 1);
     this.#spent.push(peer);
     if (this.#line !== null) this.#isUnsure = true;
-    if (this.#awaited.length === 0 || this.#isHeldUp) this.#askNext();
+    if (this.#isHeldUp) this.#askNext();
   }
 
   /** The request or its answer may have been lost with the bulk link. The same peer may be asked again over the foreground link. */

@@ -61,12 +61,10 @@ export class Poll {
   }
 
   /**
-   * True if more replicas must be asked: the positive and pending answers cannot make a quorum, and some replica is still unasked.
+   * True if the positive and pending answers cannot make a quorum. Unless `isLost`, some replica is then still unasked.
    */
   get wantsMore(): boolean {
-    return (
-      countBits(this.#asked & ~this.#bad) < this.#needed && countBits(this.#asked) < this.#replicas.length
-    );
+    return countBits(this.#asked & ~this.#bad) < this.#needed;
   }
 
   /** The only replica whose acceptor is corrupt, provided that all others answered positively. Otherwise 0. */
