@@ -72,6 +72,7 @@ describe("an acceptor", () => {
     const proposal = { ballot, outcomes: new Uint8Array([2]), record: new Uint8Array([1]), next: NO_BALLOT };
     const state = acceptInto(NEW_ACCEPTOR, proposal) ?? NEW_ACCEPTOR;
     expect(isSecondValue(state, proposal)).toBe(false);
+    expect(isSecondValue({ ...state, record: new Uint8Array(0) }, proposal)).toBe(false);
     expect(isSecondValue(state, { ...proposal, record: new Uint8Array([2]) })).toBe(true);
   });
 });

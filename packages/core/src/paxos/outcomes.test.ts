@@ -77,3 +77,14 @@ test("an old outcome is dropped with its floor, and its request is refused by it
   expect(ahead.isOver(1, 10)).toBe(true);
   expect(ahead.encode()).toEqual(EMPTY_BYTES);
 });
+
+test("a later request counts as a write only if it has changed the key", () => {
+  const outcomes = new Outcomes(EMPTY_BYTES, 0);
+  outcomes.add(1, 10, OK);
+  outcomes.add(1, 11, { ...OK, code: "CONDITION", clock: 0 });
+  expect([outcomes.hasWriteAfter(1, 9), outcomes.hasWriteAfter(1, 10)]).toEqual([true, false]);
+});
+
+test("decoding ends with the bytes, even if they announce four billion outcomes", () => {
+  expect(new Outcomes(new Uint8Array(16).fill(0xff, 12), 1).encode()).toEqual(EMPTY_BYTES);
+});

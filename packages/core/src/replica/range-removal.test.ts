@@ -15,8 +15,7 @@ const OTHER = recordKey(6, 1, latin1Encode("other"));
  * Stores a record and an acceptor row in slot 5 and a record in slot 6, removes slot 5, and returns the number of rows
  * left. `isNeeded` turns true at call number `returnsAt`.
  */
-function leftOver(returnsAt: number): number {
-  const storage = new HeldStorage();
+function leftOver(returnsAt: number, storage = new HeldStorage()): number {
   for (const key of [KEY, OTHER, acceptorKey(KEY)]) storage.rows.set(latin1Decode(key), over(null, "v"));
   const store = new RecordStore(storage, DEFAULT_LIMITS);
   const acceptors = new AcceptorStore(storage, 1_000, { sinceOf: () => 1, runOf: () => 0 }, 0);
@@ -37,4 +36,10 @@ test("a partition that was left is deleted, and nothing else", () => {
 test("what a member holds of a partition that returns to it is not deleted", () => {
   expect(leftOver(1)).toBe(3);
   expect(leftOver(2)).toBe(3);
+});
+
+test("a partition whose rows cannot be read is deleted all the same", () => {
+  const storage = new HeldStorage();
+  storage.failRanges();
+  expect(leftOver(Infinity, storage)).toBe(1);
 });

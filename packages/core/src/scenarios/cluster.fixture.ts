@@ -456,3 +456,10 @@ export function keysAt(cluster: TestCluster, first: MemberId, count: number): st
     if (cluster.explain(1, `key-${i}`).replicas[0] === first) keys.push(`key-${i}`);
   return keys;
 }
+
+/** Finds a key whose replicas are `members`, in any order. */
+export function keyOn(cluster: TestCluster, ...members: readonly MemberId[]): string {
+  for (let i = 0; i < 1_000; i++)
+    if (cluster.explain(1, `key-${i}`).replicas.every((id) => members.includes(id))) return `key-${i}`;
+  throw new Error(`no key has the replicas ${members.join()}`);
+}

@@ -1,6 +1,7 @@
 /** Tests handing a namespace's conditional writes over from one deciding region to another. */
 import { expect, test } from "vitest";
-import { type Answer, TestCluster } from "./cluster.fixture.ts";
+import { QUORUM } from "../quorum/needed.ts";
+import { type Answer, TestCluster, keyAt } from "./cluster.fixture.ts";
 import { increment, propose } from "./conditional.fixture.ts";
 
 /** Members 1 to 3 are in the first region, which decides conditional writes. Members 4 to 6 are in the second. */
@@ -105,3 +106,31 @@ test("what cannot be is refused", () => {
   expect(decides(cluster, 1, "region-1")).toBe("OK ");
   expect(cluster.at(1).member?.topology.epoch).toBe(1);
 });
+
+test("a conditional write that is queued when another region takes over is not decided by the old one", () => {
+  const cluster = twoRegions();
+  const key = keyAt(cluster, 1);
+  const held = [1, 2, 3].map((id) => cluster.at(id).storage.holdRows(key));
+  const [, queued] = ["a", "b"].map((value) => propose(cluster, 1, key, { change: "put", value }));
+  expect(decides(cluster, 1, "region-2")).toBe("OK ");
+  for (const rows of held) rows.release();
+  cluster.run(1_000);
+  expect(queued?.result?.code).toBe("QUORUM");
+});
+
+test.each([
+  { w: 3, code: "OK" },
+  { w: QUORUM, code: "UNKNOWN" },
+])(
+  "a delete with W $w of another region's conditional write is $code if that region is lost",
+  ({ w, code }) => {
+    const cluster = twoRegions();
+    expect(count(cluster, 4)).toBe("OK 1");
+    for (const id of [1, 2, 3]) cluster.at(id).isAsleep = true;
+    const removal = cluster.put(4, "count", "", { kind: "delete", w });
+    cluster.pump();
+    expect(removal.result?.code).toBe(w === QUORUM ? undefined : "OK");
+    cutRegions(cluster);
+    expect(removal.result?.code).toBe(code);
+  },
+);

@@ -217,3 +217,41 @@ describe("a hint for a member that is no replica any more", () => {
     expect(copiesAt(cluster, d)).toBe(0);
   });
 });
+
+/** Starts five members, and returns the replicas of `KEY` followed by its fallbacks. */
+function fiveMembers() {
+  const cluster = sloppy(5);
+  const { replicas, fallbacks } = placeOf(cluster);
+  const [a = 0, b = 0, c = 0, first = 0, second = 0] = [...replicas, ...fallbacks];
+  return { cluster, a, b, c, first, second };
+}
+
+it("no fallback stands in for a replica that has acknowledged, so that none counts twice", () => {
+  const { cluster, a, b, c } = fiveMembers();
+  Object.assign(cluster.at(c), { isAsleep: true, freeBytes: 0 });
+  const put = cluster.put(a, KEY, "v", { w: 3, ...ALLOW });
+  cluster.pump();
+  cluster.isolate(b);
+  cluster.at(c).isAsleep = false;
+  expect(cluster.wait(put).code).toBe("UNKNOWN");
+});
+
+it("a fallback that is known to be silent is passed over", () => {
+  const { cluster, a, c, first, second } = fiveMembers();
+  cluster.isolate(c);
+  cluster.at(first).isAsleep = true;
+  cluster.run(1_000);
+  expect(cluster.set(a, KEY, "v", { w: 3, ...ALLOW }).receipt?.fallbacks).toEqual([second]);
+});
+
+it("a fallback's acknowledgement is void when its replica has lost data", () => {
+  const { cluster, a, b, c } = fiveMembers();
+  cluster.at(c).crash();
+  const held = cluster.at(b).storage.holdRows(KEY);
+  const put = cluster.put(a, KEY, "v", { w: 3, timeoutMs: 5_000, ...ALLOW });
+  cluster.pump();
+  cluster.at(c).doubt = "it was restored from a copy";
+  cluster.restart(c);
+  held.release();
+  expect(cluster.wait(put).code).toBe("UNKNOWN");
+});

@@ -1,7 +1,7 @@
 /** Tests requests whose key moves to another member while they are in flight. */
 import { expect, test } from "vitest";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
-import { latin1Decode, latin1Encode } from "../base/utf8.ts";
+import { hex, latin1Decode, latin1Encode } from "../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";
 import type { PreferenceList } from "../model/topology.ts";
@@ -16,6 +16,14 @@ import { hlcOfMs } from "../version/hlc.ts";
 import { followedBy } from "../topology/succession.ts";
 import { TestCluster } from "./cluster.fixture.ts";
 import { increment, isAccepted, propose, said } from "./conditional.fixture.ts";
+import { NOW, askFrom2, forgeReplies, recordOf } from "./forged-messages.fixture.ts";
+import { OUTCOMES } from "../base/outcome.ts";
+import { encode } from "../calls/codec.ts";
+import { storeRecords } from "../pages/merge-page.ts";
+import { NO_BALLOT } from "../paxos/ballot.ts";
+import { encodeCall } from "../wire/encode-calls.ts";
+import { encodeAccept } from "../wire/encode-paxos.ts";
+import { encodeReplicated, encodeScan } from "../wire/encode.ts";
 
 /** Finds a key whose replicas are members 1, 2 and 3, in that order. */
 function movingKey(cluster: TestCluster): string {
@@ -291,4 +299,49 @@ test("an acceptor whose partition moves while it writes does not complete a majo
   cluster.at(1).isAsleep = false;
   cluster.heal(6_000);
   expect([second, said(first), ...cluster.values(3, key, ALL)]).toEqual(["OK 2", "OK 12", "12"]);
+});
+
+test("a write that a replica refuses for its old topology goes on when the new one arrives", () => {
+  const cluster = new TestCluster(4);
+  const key = movingKey(cluster);
+  cluster.at(2).storage.holdRows(key);
+  const put = cluster.put(1, key, "v", { w: ALL });
+  cluster.pump();
+  forgeReplies(cluster, (...to) => encodeReplicated(...to, OUTCOMES.EPOCH.wire, false, false, EMPTY_BYTES));
+  replace(cluster, key, 1);
+  expect(cluster.wait(put).code).toBe("OK");
+});
+
+test("a scan that was routed before a move is refused", () => {
+  const cluster = new TestCluster(4);
+  replace(cluster, movingKey(cluster), 0);
+  const reply = askFrom2(cluster, (...head) => encodeScan(...head, 1, 10, 100, recordKey(0, 1, EMPTY_BYTES)));
+  expect(reply["code"]).toBe("EPOCH");
+});
+
+test("a joining replica does not fill its disk reserve", () => {
+  const cluster = new TestCluster(4);
+  const [key, record] = [storageKeyOf("k"), recordOf([2], NOW)];
+  const move = { member: 1, position: 0, stage: "joint" } as const;
+  adopt(cluster, partitionOf(cluster, "k"), { replicas: [2, 3, 4], fallbacks: [], move }, false);
+  cluster.at(1).freeBytes = cluster.limits.diskReserveBytes;
+  const ballot = { epoch: 1, clock: NOW, member: 2 };
+  const proposal = { ballot, outcomes: EMPTY_BYTES, next: NO_BALLOT, record };
+  expect(askFrom2(cluster, (...head) => encodeAccept(...head, 0, key, proposal))["code"]).toBe("DISKFULL");
+});
+
+test("a member that gives up a partition while it stores a page does not acknowledge the page", () => {
+  const cluster = new TestCluster(4);
+  const list = { replicas: [2, 3, 4], fallbacks: [] };
+  const move = { member: 1, position: 0, stage: "draining" } as const;
+  adopt(cluster, partitionOf(cluster, "key"), { ...list, move }, false);
+  const held = cluster.at(1).storage.holdRows("key");
+  const rows = [{ key: storageKeyOf("key"), value: recordOf([2], NOW) }];
+  const reply = askFrom2(cluster, (writer, id, deadline) =>
+    encodeCall(writer, id, deadline, storeRecords.number, encode(storeRecords.request, { rows, deadline })),
+  );
+  adopt(cluster, partitionOf(cluster, "key"), list, false);
+  held.release();
+  cluster.run(100);
+  expect(reply["body"]).toBe(hex(encode(storeRecords.reply, ["EPOCH"])));
 });

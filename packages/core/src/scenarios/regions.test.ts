@@ -191,3 +191,15 @@ test("a region that is lost for ever is given up, and the next one decides", () 
   expect(cluster.values(6, "count", 3)).toEqual(["3"]);
   expect(count(6)).toBe("OK 4");
 });
+
+test("a write to all regions waits for its own region too, and fails at once if that has no majority", () => {
+  const cluster = twoRegions();
+  const held = [2, 3].map((id) => cluster.at(id).storage.holdRows("key"));
+  const put = cluster.put(1, "key", "v", { w: EACH_QUORUM });
+  cluster.run(200);
+  expect([cluster.values(4, "key"), put.result]).toEqual([["v"], null]);
+  for (const rows of held) rows.release();
+  expect(cluster.wait(put).code).toBe("OK");
+  cluster.isolate(2, 3);
+  expect(cluster.set(1, "key", "w", { w: EACH_QUORUM }).code).toBe("QUORUM");
+});

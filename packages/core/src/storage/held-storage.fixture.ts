@@ -126,6 +126,18 @@ export class HeldStorage implements Storage {
     return { journal: 0, engineRead: 0, engineWrite: 0 };
   }
 
+  /** From now on reports a journal write that never ends, so that the member finds its disk stalled. Appends still complete. */
+  stall(): void {
+    this.pendingCalls = () => ({ journal: 1, engineRead: 0, engineWrite: 0 });
+  }
+
+  /** Makes all further range reads fail. */
+  failRanges(): void {
+    const error = { code: "CORRUPT", text: "a block is corrupt" };
+    this.range = (_from, _to, _rows, _bytes, handler, tag) =>
+      void this.#answers.push(() => handler.onRows(tag, error, [], [], false));
+  }
+
   sizes(): StorageSizes {
     return { journalBytes: 0, journalSegments: 0, queuedAppends: 0, rounds: 0, syncs: 0, engineLag: 0 };
   }
