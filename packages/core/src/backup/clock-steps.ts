@@ -61,6 +61,7 @@ export class Timeline {
   constructor(steps: readonly ClockStep[]) {
     const trusted: ClockStep[] = [];
     const reversing = new Set<ClockStep>();
+    const reversed: ClockStep[] = [];
     for (const step of steps.toSorted((a, b) => b.to.stamp - a.to.stamp)) {
       const isClose = (one: Moment, other: Moment): boolean =>
         Math.abs(offsetOf(one) - offsetOf(other)) < Math.abs(sizeOf(step)) / 2;
@@ -68,16 +69,26 @@ export class Timeline {
       for (const each of reversals) reversing.add(each);
       const first = reversals.at(-1);
       if (first === undefined) trusted.push(step);
-      else this.uncertain.push({ fromMs: step.from.ms, toMs: first.to.ms });
-      if (sizeOf(step) < 0) (first === undefined ? this.#corrections : this.#errors).push(step);
+      else {
+        reversed.push({ from: step.from, to: first.to });
+        this.uncertain.push({ fromMs: step.from.ms, toMs: first.to.ms });
+        if (sizeOf(step) < 0) this.#errors.push(step);
+      }
     }
-    // A lasting step back repeats a period, and a lasting step forward skips one.
-    for (const step of trusted)
+    for (const step of trusted) {
+      // A member's clock may reach a wrong time in several steps, none of which corrects it.
+      const isWithinError = reversed.some(
+        ({ from, to }) => from.stamp <= step.from.stamp && step.to.stamp < to.stamp,
+      );
+      if (isWithinError && !reversing.has(step)) continue;
+      if (sizeOf(step) < 0) this.#corrections.push(step);
+      // A lasting step back repeats a period, and a lasting step forward skips one.
       if (!reversing.has(step) && (sizeOf(step) < 0 || sizeOf(step) > STAMP_JUMP_MS))
         this.uncertain.push({
           fromMs: Math.min(step.from.ms, step.to.ms),
           toMs: Math.max(step.from.ms, step.to.ms),
         });
+    }
   }
 
   /** True if `timeOf` changes no time. */

@@ -17,7 +17,7 @@ import type { SlotRange } from "../ring/placement.ts";
 import { keyOfRecordKey, namespaceOfRecordKey } from "../storage/keyspace.ts";
 import type { Version } from "../version/dot.ts";
 import type { Archive } from "./archive.ts";
-import type { Catalogue } from "./catalogue.ts";
+import { type Catalogue, endMsOf } from "./catalogue.ts";
 import type { Choice } from "./choice.ts";
 import type { Omissions } from "./omissions.ts";
 import { LATEST, groupsOf } from "./plan.ts";
@@ -81,6 +81,8 @@ interface Note {
   readonly groups: number;
   /** The keys of that share that the cluster has refused. */
   readonly refused: number;
+  /** The `#extent` of the archive from which that share was written. */
+  readonly extent: number;
 }
 
 /** A key that the archive or the target has. */
@@ -100,6 +102,8 @@ interface Pair {
 export class Restore {
   readonly #parts: RestoreParts;
   readonly #noteName: string;
+  /** The sum of the times at which the lanes end. It changes when the archive grows. */
+  readonly #extent: number;
   /** By the id of the namespace in the archive. */
   readonly #targets = new Map<number, TargetNamespace>();
   /** Keys that were sent to the cluster, that it had already, and that have expired since the instant. */
@@ -111,6 +115,7 @@ export class Restore {
     const names = choice.namespaces.map(({ id, name }) => `${id}:${into ?? name}`).join();
     const what = `${archiveId} ${names} ${slots.first}-${slots.last} ${hex(prefix)}`;
     this.#parts = parts;
+    this.#extent = parts.catalogue.lanes.reduce((sum, lane) => sum + endMsOf(lane), 0);
     this.#noteName = `restore ${hex(digest16(utf8Encode(what)))}`;
   }
 
@@ -131,7 +136,14 @@ export class Restore {
     if (earlier !== null) yield* this.#compare(earlier);
     for (const source of choice.namespaces)
       this.#targets.set(source.id, yield* target.prepare(source, into ?? source.name));
-    const note = earlier ?? { instant, sinceMs: choice.completeMs, done: 0, groups: 0, refused: 0 };
+    const note = earlier ?? {
+      instant,
+      sinceMs: choice.completeMs,
+      done: 0,
+      groups: 0,
+      refused: 0,
+      extent: 0,
+    };
     while (text !== noteText(note) && earlier === null)
       text = yield* target.replaceNote(this.#noteName, text, noteText(note));
     yield* this.#write(note, earlier !== null);
@@ -154,13 +166,15 @@ export class Restore {
 
   /** Throws unless the target is as the earlier runs have left it. */
   *#compare(note: Note): Task {
-    const lacking = { count: 0 };
+    const [lacking, extent] = [{ count: 0 }, this.#extent];
     const notEmpty = (pair: Pair, text: string): TaskError => this.#notEmpty(pair, text);
     yield* this.#walk(note, true, "comparing", (pairs, { done, groups }) => {
       const isPassed = note.done === 1 || (groups === note.groups && done <= note.done);
       for (const pair of pairs) {
         if (pair.isForeign) throw notEmpty(pair, "since the last run of this restore, a client has written");
-        if (isPassed && pair.found.length === 0 && pair.wasAlwaysWanted && ++lacking.count > note.refused)
+        // If the archive has grown, a key that the target lacks may be new in it.
+        const wasWritten = note.extent === extent ? pair.archived.length > 0 : pair.wasAlwaysWanted;
+        if (isPassed && pair.found.length === 0 && wasWritten && ++lacking.count > note.refused)
           throw notEmpty(pair, "since the last run of this restore, a client has deleted keys, such as");
       }
       return null;
@@ -169,7 +183,7 @@ export class Restore {
 
   *#write(begun: Note, isResumed: boolean): Task {
     const { target, omissions, noteEveryMs } = this.#parts;
-    const [{ counts }, noteName] = [this, this.#noteName];
+    const [{ counts }, noteName, extent] = [this, this.#noteName, this.#extent];
     let [note, notedMs] = [begun, target.nowMs()];
     function* write(pairs: readonly Pair[], { done, groups }: Pick<Note, "done" | "groups">): Task {
       const due = new Map<TargetNamespace, RestoredKey[]>();
@@ -188,7 +202,7 @@ export class Restore {
       }
       for (const [namespace, keys] of due) yield* target.write(namespace, keys);
       if (done < 1 && Math.abs(target.nowMs() - notedMs) < noteEveryMs) return;
-      const next = { ...note, done, groups, refused: yield* target.flush() };
+      const next = { ...note, done, groups, extent, refused: yield* target.flush() };
       notedMs = target.nowMs();
       if (
         done >= note.done &&
@@ -319,12 +333,14 @@ function includes(versions: readonly Version[], { type = "string", value, expiry
   );
 }
 
-function noteText({ instant, sinceMs, done, groups, refused }: Note): string {
-  return [instant, sinceMs, done, groups, refused].join(" ");
+function noteText({ instant, sinceMs, done, groups, refused, extent }: Note): string {
+  return [instant, sinceMs, done, groups, refused, extent].join(" ");
 }
 
 function parseNote(text: string): Note | null {
-  const [instant = NaN, sinceMs = NaN, done = NaN, groups = NaN, refused = NaN] = text.split(" ").map(Number);
-  const note = { instant, sinceMs, done, groups, refused };
+  const [instant = NaN, sinceMs = NaN, done = NaN, groups = NaN, refused = NaN, extent = NaN] = text
+    .split(" ")
+    .map(Number);
+  const note = { instant, sinceMs, done, groups, refused, extent };
   return noteText(note) === text ? note : null;
 }

@@ -54,10 +54,10 @@ export class RestoreRuns {
       else if (
         what === 4 &&
         this.#finished === restored &&
-        this.#first === restored &&
+        this.#written.size === 0 &&
         this.target.refuses.size === 0
       )
-        this.remove(key);
+        this.remove(key, nowMs);
       else if (what === 5) {
         this.empty();
         this.target.refuses.add(key);
@@ -79,10 +79,14 @@ export class RestoreRuns {
     this.#written.set(key, versions);
   }
 
-  remove(key: string): void {
-    if (!this.target.keys.delete(key)) return;
+  remove(key: string, nowMs = 0): void {
+    const { keys } = this.target;
+    const isLive = (versions: readonly Version[] = []): boolean =>
+      versions.some((each) => isLiveVersion(each, nowMs));
+    if (!isLive(keys.get(key))) return;
+    keys.delete(key);
     this.#written.set(key, []);
-    if (this.target.keys.size === 0) this.empty();
+    if (![...keys.values()].some(isLive)) this.empty();
   }
 
   run(restored: Restored, nowMs: number, killAt = Infinity): string[] {
@@ -111,6 +115,7 @@ export class RestoreRuns {
     const undone = [...this.#written]
       .filter(([key, versions]) => textOf(this.target.keys.get(key)) !== textOf(versions))
       .map(([key]) => `a repeated restore has undone what a client did to ${key}`);
+    if (ending === "KILLED") this.#finished = null;
     if (undone.length > 0 || ending === "KILLED") return undone;
     // Once the archive has grown, the values of an earlier run may have been pruned from it, and then look like a client's.
     if (ending === "NOTEMPTY")

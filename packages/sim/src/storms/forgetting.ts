@@ -46,6 +46,7 @@ export const FORGETS_SOON = checkLimits({
   timeoutMsMax: 5_000,
   recordAgeMsMax: 15_000,
   expiredAgeMsMax: 15_000,
+  lostAfterMs: 1_000,
   exchangeEveryMs: 2_000,
   regionExchangeEveryMs: 4_000,
   // Heartbeats make up most of the events in such a long run.
