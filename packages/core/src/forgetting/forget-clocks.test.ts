@@ -72,3 +72,9 @@ test("only changed partitions are stored, and rows from before and after a split
   expect([read.of(6).isFallback, read.of(7).isFallback, read.ordered()]).toEqual([true, false, [6, 7]]);
   expect(decode(ForgetClocks.codec, rows[0]?.subarray(0, -1) ?? new Uint8Array())).toBeNull();
 });
+
+test("a history is unreadable unless its number of partitions is one that a ring can have", () => {
+  const having = (value: number) => Object.defineProperty(new ForgetClocks(), "count", { value });
+  const read = (count: number) => decode(ForgetClocks.codec, encode(ForgetClocks.codec, having(count)));
+  expect([16, 0, 24, 32_768].filter((count) => read(count) !== null)).toEqual([16]);
+});

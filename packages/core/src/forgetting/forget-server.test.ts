@@ -12,8 +12,10 @@ import { contextWith } from "../version/causal-context.ts";
 import { HLC_TICKS, hlcOfMs } from "../version/hlc.ts";
 import { contextOf, encodeSingle, versionsOf } from "../version/record.ts";
 import { ForgetClocks } from "./forget-clocks.ts";
+import { canForget, forget } from "./forget-calls.ts";
 import { ForgetServer, type Forgettable } from "./forget-server.ts";
-import { KEY, OneReplica, START_MS } from "./one-replica.fixture.ts";
+import { Holdings } from "./holdings.ts";
+import { KEY, OneReplica, START_MS, callerWith, lists } from "./one-replica.fixture.ts";
 
 const EMPTY = new Uint8Array(0);
 const AGE_MS = DEFAULT_LIMITS.recordAgeMsMax;
@@ -232,4 +234,64 @@ test("a record that was read before others may have forgotten it is not stored",
   merge(clock.reading());
   while (storage.pump());
   expect(codes.at(-1)).toBe("OK");
+});
+
+const MOVED = lists(1).map((list) => ({ ...list, since: 2 }));
+
+test.each<[string, string, (world: World) => unknown]>([
+  ["has not read its copies yet", "LOADING ", ({ hints }) => Object.assign(hints, { isKnown: false })],
+  ["recovers", "LOADING ", ({ parts }) => Object.assign(parts, { isRecovering: () => true })],
+  ["has records to hand over", "LOADING ", ({ server }) => (server.clocks.hasStrays = true)],
+  ["is busy", "OVERLOADED ", ({ parts }) => Object.assign(parts, { limits: { operationsMax: 1 } })],
+  ["knows of a later move", "EPOCH ", (world) => world.change({ preferenceLists: MOVED })],
+])("a member that %s refuses a question", (_, code, prepare) => {
+  const world = new World(TOMBSTONE);
+  prepare(world);
+  expect(world.ask()).toBe(code);
+});
+
+test("a question is refused if the partitions are split while its records are read", () => {
+  const world = new World(TOMBSTONE);
+  const codes: string[] = [];
+  world.server.ask([ITEM], { ...SCOPE, clock: 9, since: 0, waitedMs: 0 }, (code) => codes.push(code));
+  world.change({ preferenceLists: [...lists(1), ...lists(1)] });
+  world.run(0);
+  expect(codes).toEqual(["CONFLICT"]);
+});
+
+test("a member that cannot read its history assumes that it has missed orders", () => {
+  const world = new OneReplica(null);
+  world.failRanges();
+  const server = new ForgetServer(world.parts);
+  server.start();
+  expect(server.forgotten).toBe(world.clock.reading());
+});
+
+test("calls with a clock far ahead are refused and remove nothing, and a refused order is reported as such", () => {
+  const world = new World(TOMBSTONE);
+  const said: string[] = [];
+  const [caller, asked] = [callerWith(said), { ...SCOPE, records: [ITEM] }];
+  const parts = { clock: world.clock, forgetServer: world.server };
+  canForget.serve(parts, { ...asked, clock: hlcOfMs(START_MS + 1e9), first: null }, caller);
+  forget.serve(parts, { ...asked, firstClock: hlcOfMs(START_MS + 1e9) }, caller);
+  forget.serve(parts, { ...asked, members: [2], firstClock: 5 }, caller);
+  world.run(0);
+  expect([said, world.rowOf(KEY)]).toEqual([["CLOCK", "CLOCK", "EPOCH"], TOMBSTONE]);
+});
+
+test("a member does not claim to hold nothing before it has read the lists, or while it recovers", () => {
+  const world = new World(null);
+  let isRecovering = false;
+  const empty = { hashTrees: { mayHold: () => false }, hints: { isKnown: true, copiedKeys: () => [] } };
+  const stubs = { ...empty, forgetServer: world.server, isRecovering: () => isRecovering };
+  const holdings = new Holdings(world.partsWith(stubs));
+  world.change({ preferenceLists: lists(2).map((list) => ({ ...list, formers: [1] })) });
+  expect(holdings.hasStrays()).toBe(true);
+  holdings.onTopology();
+  const vacated = [true, false].map((state) => {
+    isRecovering = state;
+    world.run(2 * AGE_MS);
+    return holdings.vacated().length;
+  });
+  expect(vacated).toEqual([0, COUNT]);
 });
