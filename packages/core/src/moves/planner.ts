@@ -124,7 +124,7 @@ export class Planner extends Timer {
     this.#reports = { epoch: 0, ready: new Map() };
     if (ready.size > 0)
       this.#proposer.propose((current) => (current.epoch === epoch ? advanced(current, ready) : null));
-    else if (nowMs < this.#planMs) this.#wake(this.#planMs - nowMs);
+    else this.#wake(this.#planMs - nowMs);
   }
 
   #beginPlan(nowMs: number): void {

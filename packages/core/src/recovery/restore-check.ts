@@ -36,7 +36,6 @@ import { type Testimony, isKeptElsewhere } from "./last-copy.ts";
 import { fetchForgetHistory } from "../forgetting/forget-history.ts";
 import { isAskedIn } from "../forgetting/forget-scope.ts";
 import type { Holdings } from "../forgetting/holdings.ts";
-import { isGone } from "../topology/succession.ts";
 
 /** For some namespaces, the clock of the latest order that left this region out, or 0 if none is known. */
 type NamespaceOrders = ReadonlyMap<NamespaceId, number>;
@@ -174,8 +173,7 @@ export class RestoreCheck extends Timer {
     for (const [partition, { replicas }] of topology.preferenceLists.entries())
       for (const id of holds(partition) ? replicas : []) {
         const partitions = kept.get(id) ?? [];
-        if (partitions.push(partition) === 1 && id !== self && !isGone(topology, id))
-          kept.set(id, partitions);
+        if (partitions.push(partition) === 1 && id !== self) kept.set(id, partitions);
       }
     this.#witnesses = { epoch: topology.epoch, kept };
     return true;
