@@ -122,9 +122,14 @@ export async function contentsOf(client: Redis): Promise<Contents> {
     return value === null ? [] : [[key.toString("latin1"), `${value} until ${expiryMs}`]];
   };
   // Page by page: on a busy machine, KEYS and a burst of reads exceed their time limits.
+  const keys: Buffer[] = [];
+  for await (const page of client.scanBufferStream({ count: 200 }) as AsyncIterable<Buffer[]>)
+    keys.push(...page);
+  // A scan is in the order of slots. A client that reads in that order is taken for a cluster client, and gets MOVED.
+  keys.sort((one, other) => one.compare(other));
   const entries: [string, string][] = [];
-  for await (const keys of client.scanBufferStream({ count: 200 }) as AsyncIterable<Buffer[]>)
-    entries.push(...(await Promise.all(keys.map(entryOf))).flat());
+  for (let at = 0; at < keys.length; at += 200)
+    entries.push(...(await Promise.all(keys.slice(at, at + 200).map(entryOf))).flat());
   return Object.fromEntries(entries);
 }
 
