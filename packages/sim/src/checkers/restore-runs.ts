@@ -45,6 +45,8 @@ export class RestoreRuns {
   /** Does `count` runs, each after a random act of a client or an operator. Returns a description of each problem. */
   runMany(restored: Restored, nowMs: number, count: number): string[] {
     const random = this.#random;
+    // Once the archive has grown, a key that a client has deleted may look like one that is new in the archive (ADR 84).
+    if ([...this.#written.values()].some(({ length }) => length === 0)) this.empty();
     return Array.from({ length: count }, () => {
       const keys = [...this.target.keys.keys()];
       const [what, key = "new"] = [random.below(10), keys[random.below(keys.length || 1)]];

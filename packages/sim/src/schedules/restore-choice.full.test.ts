@@ -383,7 +383,7 @@ testPlanted([
   {
     bug: "a backup overlooks a name that restores refuse",
     problem: /a refused archive is reported as complete/,
-    patches: [patch(BACKUP, "foreign.length > 0", "false")],
+    patches: [patch(BACKUP, "foreign.length + damaged.length", "damaged.length")],
     run: renamed,
   },
   {
@@ -395,7 +395,7 @@ testPlanted([
   {
     bug: "an older list of users stands in for a lost one",
     problem: /without list/,
-    patches: [patch("backup/choice.js", " || isOutdated", "")],
+    patches: [patch("backup/choice.ts", " || isOutdated", "")],
     run: lostUsers,
   },
   {
@@ -439,6 +439,15 @@ testPlanted([
     problem: /a repeated restore has undone what a client did to b/,
     patches: [patch(RESTORE, "++lacking.count > note.refused", "false")],
     run: afterRestore((runs) => runs.remove("b")),
+  },
+  {
+    bug: "a restore from an archive that has grown brings back what clients have deleted",
+    problem: /a repeated restore has undone what a client did to b/,
+    patches: [patch(RESTORE, ": pair.wasAlwaysWanted", ": false")],
+    run: afterRestore((runs, scene) => {
+      runs.remove("b");
+      scene.put(1, "d");
+    }),
   },
   {
     bug: "the values of an earlier run count as a client's",
