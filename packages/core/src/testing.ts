@@ -24,3 +24,5 @@ export type { MessageHandler } from "./wire/messages.ts";
 export { changeOf, conditionHolds } from "./coordinator/cas/conditional-change.ts";
 /** Exports for simulator schedules, which match on a message's text to stop at that message. */
 export { MessageText } from "./scenarios/message-text.fixture.ts";
+/** Exports for tests of the commands that read archives. */
+export { archiveOf, written } from "./backup/archive.fixture.ts";

@@ -225,8 +225,13 @@ class Undoer {
       ];
     }
     const lacking = before.filter(
-      ({ type = "string", value }) =>
-        !current.some((each) => each.valueType() === type && each.bytes("value").equals(bufferOf(value))),
+      ({ type = "string", value, expiryMs }) =>
+        !current.some(
+          (each) =>
+            each.valueType() === type &&
+            each.optionalNumber("expires_ms") === expiryMs &&
+            each.bytes("value").equals(bufferOf(value)),
+        ),
     );
     const isBack = current.length === before.length - lacking.length;
     // An earlier attempt of this run was interrupted between two siblings.

@@ -1,0 +1,220 @@
+/** Tests `kvorum restore` with `--at` and with `--undo`, against a cluster and an archive in memory. */
+import { type Archive, type ExportRequest, type Version, dotText, recordKey, slotOf } from "@kvorum/core";
+import { contextWith, encodeRecord, versionsOf } from "@kvorum/core";
+import { archiveOf, written } from "@kvorum/core/testing";
+import { expect, onTestFinished, test, vi } from "vitest";
+import type { OpenArchive } from "../archive/open-archive.ts";
+import type { Words } from "../client/connection.ts";
+import { type RegionLink, mayPass } from "../client/region-link.ts";
+import { EXIT, Failure } from "../shell/failure.ts";
+import { pipe } from "../terminal.fixture.ts";
+import { type RestoreOptions, restore } from "./restore.ts";
+import { undo } from "./undo.ts";
+
+const PLAIN = { policy: "siblings", n: 3, severalKeys: "refuse", database: null as number | null };
+const TIMEOUT = new Failure(EXIT.unreachable, "UNREACHABLE", "no answer");
+const held = (values: string, ms = 8_500, more = {}) => versionsOf(written(ms, "k", values, more).record);
+const reply = (...words: unknown[]) =>
+  words.map((word) => (typeof word === "string" ? Buffer.from(word) : word));
+const claim = (context: Uint8Array, { dot }: Version) => contextWith(context, dot.member, 1, dot.clock);
+type Options = RestoreOptions & { yes?: boolean };
+
+class Cluster {
+  namespaces = [{ id: 1, name: "default", ...PLAIN }];
+  nowMs = 8_000;
+  /** By namespace and key, as in `default:k`. */
+  readonly keys = new Map<string, Version[]>();
+  readonly #notes = new Map<string, string>();
+  #commands = 0;
+  /** Gets the number of each command on a key, from 1 on, and runs it or not. */
+  intercept = (_number: number, run: () => unknown): unknown => run();
+
+  get values(): string {
+    const textOf = (versions: Version[]) => versions.map(({ value }) => Buffer.from(value)).join("|");
+    const texts = [...this.keys].map(([name, versions]) => `${name}=${textOf(versions)}`);
+    return texts.sort().join(" ");
+  }
+
+  /** Returns the exit code, and all that the command has printed. */
+  async run(archive: Archive, at: number | "latest" | [number, number], options: Options = {}) {
+    const one = (use: string, words: Words) =>
+      this.intercept(++this.#commands, () => this.#execute(use, words.map(String)));
+    const pipeline = async (_: number, [use, ...rest]: Words[]) => [
+      null,
+      ...rest.map((words) => one(String(use?.[1]), words)),
+    ];
+    const connection = { pipeline, call: async (...words: Words) => [words.slice(-1), []] };
+    const persist = (attempt: () => Promise<unknown>): unknown =>
+      attempt().catch((error: Error) => (mayPass(error) ? attempt() : Promise.reject(error)));
+    const link = {
+      cluster: { clusterId: 1 },
+      nowMs: () => this.nowMs,
+      persist,
+      admin: async (...words: string[]) => this.#admin(words),
+      export: async (request: ExportRequest) => ({ rows: this.#rows(request), next: [] }),
+      atAny: (use: (connection: object) => unknown) => use(connection),
+    } as unknown as RegionLink;
+    const open = { ...archive, isReadable: true, manifest: { id: "test", clusterId: 1 } } as OpenArchive;
+    let text = "";
+    const terminal = pipe({ out: (more) => (text += String(more)), err: (more) => (text += more) });
+    const ended = Array.isArray(at)
+      ? undo(link, open, { fromMs: at[0], toMs: at[1] }, options, terminal)
+      : restore(link, open, at, options, terminal);
+    return ended.then(
+      (code) => `${code} ${text}`,
+      ({ exitCode, message, next }: Failure) => `${exitCode} ${text}${message}; ${next}`,
+    );
+  }
+
+  #execute(namespace: string, [verb, key, value = "", ...rest]: string[]): unknown {
+    const versions = this.keys.get(`${namespace}:${key}`)?.filter(({ kind }) => kind === "value") ?? [];
+    const context = versions.map(({ dot }) => dotText(dot)).join();
+    const shown = versions.map(({ dot, value: bytes, type, expiryMs }) =>
+      reply("dot", dotText(dot), "value", Buffer.from(bytes), "type", type, "expires_ms", expiryMs),
+    );
+    if (verb === "KV.GET") return reply("context", context, "versions", shown);
+    if ([value, ...rest].includes("IFCONTEXT") && rest.at(-1) !== context)
+      return new Failure(EXIT.no, "CONDITION", "");
+    const seen = rest.includes("CONTEXT") ? String(rest.at(-1)) : context;
+    const kept = versions.filter(({ dot }) => !seen.includes(dotText(dot)));
+    const dot = { member: 10 + this.#commands, start: 1, clock: 9_000 };
+    const added = held(value).map((each) => ({ ...each, dot }));
+    this.keys.set(`${namespace}:${key}`, verb?.endsWith("DEL") === true ? [] : [...kept, ...added]);
+    return [];
+  }
+
+  #rows({ namespace }: ExportRequest) {
+    const rows = [...this.keys].flatMap(([name, versions]) => {
+      const id = this.namespaces.find((each) => name.startsWith(each.name))?.id ?? 0;
+      const key = Buffer.from(name.split(":")[1] ?? "");
+      const value = encodeRecord(versions.reduce(claim, new Uint8Array(0)), versions);
+      return [0, id].includes(namespace) ? [{ key: recordKey(slotOf(key), id, key), value }] : [];
+    });
+    return rows.sort((a, b) => Buffer.compare(a.key, b.key));
+  }
+
+  #admin([verb, name = "", ...words]: string[]): unknown {
+    const [text, found] = [this.#notes.get(name) ?? "", this.namespaces.find((each) => each.name === name)];
+    if (verb === "NOTE" && words[0] === text) this.#notes.set(name, words[1] ?? "");
+    const settings = { severalKeys: words[1], database: Number(words[3]) || null };
+    if (verb === "SET-NAMESPACE") Object.assign(found ?? {}, settings);
+    if (verb !== "CREATE-NAMESPACE") return verb === "NOTE" ? { text } : this.namespaces;
+    if (found !== undefined || (words[3] ?? "3") !== "3") throw new Failure(EXIT.refused, "ERR", "");
+    this.namespaces.push({ ...PLAIN, id: this.namespaces.length + 1, name });
+    return this.namespaces.at(-1);
+  }
+}
+
+const KEYS = [written(2_000, "a", "old"), written(6_000, "a", "new"), written(2_000, "b", "x|y")];
+KEYS.push(written(2_000, "c2", "z"));
+
+test.each<[number | "latest", RestoreOptions, string, RegExp]>([
+  [5_000, {}, "default:a=old default:b=x|y second:c2=z", /^0 .*3 keys; .*users alice\n$/s],
+  ["latest", { namespace: "second" }, "second:c2=z", /^0 .*1 keys; 0 more have expired since\n$/s],
+  [5_000, { into: "copy" }, "copy:a=old copy:b=x|y", /^0 restoring default into copy .*since\n$/s],
+  [5_000, { prefix: "a" }, "default:a=old", /^0 .*since\n$/s],
+  [5_000, { slots: { first: 15_000, last: 16_000 } }, "default:a=old", /^0 .*since\n$/s],
+  [5_000, { namespace: "other" }, "", /^2 the archive has no namespace other/],
+  [500, {}, "", /^4 the archive is not complete at \S+, but from/],
+  [9_500, { prefix: "a", incomplete: true }, "default:a=new", /^6 .*has every write until/s],
+  [500, { prefix: "a", incomplete: true }, "", /^6 .*since\nkvorum: the result is incomplete/s],
+])("a restore to %s with %j writes just that", async (at, options, values, output) => {
+  const cluster = new Cluster();
+  expect(await cluster.run(archiveOf(KEYS), at, options)).toMatch(output);
+  expect(cluster.values).toBe(values);
+});
+
+test.each<[string, Options, number, (cluster: Cluster) => unknown, RegExp]>([
+  ["a deleted key", {}, 5_000, ({ keys }) => keys.set("default:d", held("")), /^0 .*besides 3 of/s],
+  ["a new key", {}, 5_000, ({ keys }) => keys.set("second:d", held("v")), /^4 .*written d.*--undo$/s],
+  ["other keys", { prefix: "d" }, 4_000, ({ keys }) => keys.set("default:a", held("v")), /^0 /],
+  ["another instant", { prefix: "b" }, 4_000, () => undefined, /^4 .*under the prefix b is not empty/s],
+  ["one namespace", {}, 5_000, (it) => it.keys.delete("second:c2") && it.namespaces.pop(), /^4 .*has the/s],
+])("a repeated restore that finds %s", async (_, options, atMs, change, output) => {
+  const cluster = new Cluster();
+  await cluster.run(archiveOf(KEYS), 5_000, options);
+  change(cluster);
+  expect(await cluster.run(archiveOf(KEYS), atMs, options)).toMatch(output);
+});
+
+const BATCH = { severalKeys: "batch" };
+
+test.each<[Parameters<typeof archiveOf>[1], object, RestoreOptions, object]>([
+  [{ database: 4, n: 1 }, {}, {}, { database: 4, severalKeys: "refuse" }],
+  [{ allowsBatches: true }, {}, {}, { database: null, ...BATCH }],
+  [{ allowsBatches: true, database: 4 }, {}, { into: "copy" }, { database: null, ...BATCH }],
+  [{ allowsBatches: true, database: 4 }, { database: 4 }, {}, { database: null, ...BATCH }],
+  [{ database: 4 }, { name: "second", ...BATCH }, {}, { database: null, ...BATCH }],
+  [{ database: 4 }, { name: "second", database: 5 }, {}, { database: 5 }],
+])("settings %j are restored beside %j with %j", async (source, existing, options, settings) => {
+  const cluster = new Cluster();
+  cluster.namespaces = [{ id: 1, name: "default", ...PLAIN, ...existing }];
+  const output = await cluster.run(archiveOf([], source), 5_000, { namespace: "second", ...options });
+  expect([output[0], cluster.namespaces.at(-1)]).toMatchObject(["0", settings]);
+});
+
+/** A key that had the first of `states` before the period from 2,000 to 4,000 ms, the second in it, and the third after it. */
+function changed(states: string, current?: Version[]): [Cluster, Archive] {
+  const cluster = new Cluster();
+  const changes = states.split(",").map((values, at) => written(1_500 + 2_000 * at, "k2", values));
+  cluster.keys.set("second:k2", current ?? versionsOf(changes.at(-1)?.record ?? null));
+  return [cluster, archiveOf([...changes, written(1_500, "{k2}untouched", "v")])];
+}
+
+async function expectUndo([cluster, archive]: [Cluster, Archive], outcome: string, values: string) {
+  const output = await cluster.run(archive, [2_000, 4_000], { yes: true, json: true });
+  const counts = outcome === "left" ? ["6", '"left": 1', '"count": 1'] : ["0", `"${outcome}": 1`];
+  expect(output.match(/^\d|"\w+": [1-9]/g)).toEqual(counts);
+  expect(cluster.values).toBe(`second:k2=${values}`);
+}
+
+test.each<[string, string, string, string, Version[]?]>([
+  ["a,b", "nothing", "restored", "a"],
+  [",b", "nothing", "deleted", ""],
+  ["a|b,c", "nothing", "restored", "a|b"],
+  ["a,,", "a second delete", "left", ""],
+  ["a,b,a", "a write of the old value", "already", "a"],
+  ["a,b", "a write that the archive lacks", "left", "c", held("c")],
+  ["a,b", "a sibling", "left", "b|c", held("b|c", 3_500)],
+  ["a,b", "a new expiry", "left", "b", held("b", 3_500, { expiryMs: 99_000 })],
+  ["a,b", "the old value with an expiry", "left", "a", held("a", 8_500, { expiryMs: 99_000 })],
+  ["a,b", "the old bytes as another type", "left", "a", held("a", 8_500, { type: "set" })],
+  ["a,b", "the old value and a sibling", "left", "a|c", held("a|c")],
+  ["a|b,c", "one of the old siblings", "left", "a", held("a")],
+])("an undo of the states %s, followed by %s, counts the key as %s", (states, _, outcome, values, current) =>
+  expectUndo(changed(states, current), outcome, values),
+);
+
+test.each<[number, string, string, string, string?]>([
+  [1, "fails", "restored", "a|b"],
+  [2, "fails", "restored", "a|b"],
+  [3, "fails", "restored", "a|b"],
+  [3, "loses its reply", "restored", "a|b"],
+  [2, "runs", "left", "d", "d"],
+  [2, "fails", "left", "d", "d"],
+  [2, "fails", "left", "", ""],
+])("command %i of an undo %s: the key is %s as %j", (faulty, fault, outcome, values, write) => {
+  const [cluster, archive] = changed("a|b,c");
+  cluster.intercept = (number, run) => {
+    if (number === faulty && write !== undefined) cluster.keys.set("second:k2", held(write));
+    if (number === faulty && fault === "loses its reply") run();
+    return number !== faulty || fault === "runs" ? run() : TIMEOUT;
+  };
+  return expectUndo([cluster, archive], outcome, values);
+});
+
+test.each<[number, number, object, RegExp, string]>([
+  [2_000, 8_000, {}, /^4 .*1 keys would get.*would be deleted\nthis cannot be undone/s, "b"],
+  [2_000, 8_000, { json: true }, /^4 .*"isWritten": false.*\}\n$/s, "b"],
+  [2_000, 3_000, { yes: true }, /^2 --undo ends at/, "b"],
+  [2_000, 20_000, { yes: true }, /^4 the archive is complete only until/, "b"],
+  [500, 20_000, { yes: true }, /^4 the archive is not complete from/, "b"],
+  [2_000, 20_000, { yes: true, incomplete: true }, /^6 /, "a"],
+])("an undo from %i ms, at %i ms with %j", async (fromMs, nowMs, options, output, value) => {
+  let clockMs = 0;
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => (clockMs += 60_000));
+  onTestFinished(() => clock.mockRestore());
+  const [cluster, archive] = changed("a,b");
+  expect(await Object.assign(cluster, { nowMs }).run(archive, [fromMs, 4_000], options)).toMatch(output);
+  expect(cluster.values).toBe(`second:k2=${value}`);
+});
