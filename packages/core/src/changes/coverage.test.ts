@@ -142,3 +142,18 @@ test("a namespace has a gap for the time in which the region did not serve it", 
   coverage.onTopology({ ...TOPOLOGY, epoch: 3 }, at(3_000));
   expect(coverage.state.gaps).toEqual([{ namespace: 1, fromMs: 1_000, toStamp: at(3_000).stamp }]);
 });
+
+test("an older topology does not prove that nobody has joined", () => {
+  const coverage = following({ ...TOPOLOGY, epoch: 2 });
+  coverage.onTopology(TOPOLOGY, at(2_000));
+  expect(coverage.state.looked).toEqual(at(1_000));
+});
+
+test("unseen topologies may hide a member that is lost by now, and an absence of a namespace that is bound to regions", () => {
+  const namespaces = TOPOLOGY.namespaces.map((namespace) => ({ ...namespace, regions: [0] }));
+  const coverage = following({ ...TOPOLOGY, namespaces });
+  const lost = { ...memberAt(5, { host: "host-5", zone: "a", weight: 1 }), state: "lost" } as const;
+  const members = [...TOPOLOGY.members, lost];
+  coverage.onTopology({ ...TOPOLOGY, epoch: 9, namespaces, members, lastId: 5 }, at(2_000));
+  expect(coverage.state).toMatchObject({ holes: [{ member: 5 }], gaps: [{ namespace: 1, fromMs: 1_000 }] });
+});

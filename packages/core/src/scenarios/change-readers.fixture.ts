@@ -12,8 +12,15 @@ import type { Answer, TestCluster } from "./cluster.fixture.ts";
 import { changesText, keyText, recordText } from "./message-text.fixture.ts";
 
 const slots = { first: 0, last: SLOTS - 1 };
-const BACKUP = { reader: `${BACKUP_PREFIX}test`, saved: null, slots, keysOf: 0, completeMs: 0, drilledMs: 0 };
-const FEED = { name: "test", namespace: 1, count: 10, blockMs: 0, matches: () => true };
+const BACKUP = {
+  reader: `${BACKUP_PREFIX}test`,
+  saved: null,
+  slots,
+  keysOf: 0,
+  completeMs: 0,
+  drilledMs: 0,
+};
+export const FEED = { name: "test", namespace: 1, count: 10, blockMs: 0, matches: () => true };
 
 export class ChangeReaders {
   readonly #cluster: TestCluster;
@@ -32,7 +39,7 @@ export class ChangeReaders {
 
   journal(at: MemberId): string {
     const from = this.#positions.get(at) ?? FIRST_POSITION;
-    const { changes, next } = this.#run(at, (member) => member.journal({ ...BACKUP, from }));
+    const { changes, next } = runAt(this.#cluster, at, (member) => member.journal({ ...BACKUP, from }));
     this.#positions.set(at, next);
     return changesText(changes) || "nothing new";
   }
@@ -40,20 +47,22 @@ export class ChangeReaders {
   export(at: MemberId, key: string): string {
     const lastSlot = slotOf(latin1Encode(key));
     const request = { from: bucketStart(lastSlot, 0, 0), lastSlot, namespace: 0 };
-    const { rows } = this.#run(at, (member) => member.export(request));
+    const { rows } = runAt(this.#cluster, at, (member) => member.export(request));
     return rows.map((row) => `${keyText(row.key)} = ${recordText(row.value)}`).join(", ");
   }
 
   openFeed(): void {
     const scope = { namespace: 1, pattern: EMPTY_BYTES, slots };
     this.#unseen(() => {
-      this.#run(1, ({ feeds }) => feeds.create(FEED.name, scope, false));
+      runAt(this.#cluster, 1, ({ feeds }) => feeds.create(FEED.name, scope, false));
       this.readFeed();
     });
   }
 
   readFeed(): string {
-    const { events, cursor } = this.#run(1, ({ feeds }) => feeds.read({ ...FEED, cursor: this.#cursor }));
+    const { events, cursor } = runAt(this.#cluster, 1, ({ feeds }) =>
+      feeds.read({ ...FEED, cursor: this.#cursor }),
+    );
     this.#cursor = cursor;
     const texts = events.map(
       ({ key, versions }) =>
@@ -69,13 +78,18 @@ export class ChangeReaders {
     act();
     this.#cluster.onDelivery = onDelivery;
   }
+}
 
-  #run<Result>(at: MemberId, begin: (changes: Changes) => Task<Result>): Result {
-    const { member } = this.#cluster.at(at);
-    const answer: Answer<[Result | TaskError]> = { result: null };
-    if (member !== null) runTask(begin(member.changes), (outcome) => (answer.result = [outcome]));
-    const [outcome] = this.#cluster.wait(answer);
-    if (outcome instanceof TaskError) throw outcome;
-    return outcome;
-  }
+/** Runs a task of a member to its end, and throws its failure. */
+export function runAt<Result>(
+  cluster: TestCluster,
+  at: MemberId,
+  begin: (changes: Changes) => Task<Result>,
+): Result {
+  const { member } = cluster.at(at);
+  const answer: Answer<[Result | TaskError]> = { result: null };
+  if (member !== null) runTask(begin(member.changes), (outcome) => (answer.result = [outcome]));
+  const [outcome] = cluster.wait(answer);
+  if (outcome instanceof TaskError) throw outcome;
+  return outcome;
 }

@@ -1,0 +1,117 @@
+import { expect, test } from "vitest";
+import { ByteWriter } from "../base/byte-writer.ts";
+import { EMPTY_BYTES } from "../base/bytes.ts";
+import { latin1Decode } from "../base/utf8.ts";
+import { type Change, readChanges, writeChange } from "../changes/journal-call.ts";
+import { SLOTS } from "../ring/slot.ts";
+import { keyOfRecordKey } from "../storage/keyspace.ts";
+import { LANE, archiveOf, atOnce, finish, momentAt, written } from "./archive.fixture.ts";
+import { type Archive, DRILLS, parseName, partName, usersName } from "./archive.ts";
+import { lanesOf, readCatalogue } from "./catalogue.ts";
+import { ChunkBuffer } from "./chunk-buffer.ts";
+import { drill } from "./drill.ts";
+import { changesBetween, historyOf } from "./inspect.ts";
+import { prune } from "./prune.ts";
+import { replay } from "./replay.ts";
+
+const spill = { write: () => atOnce(0), read: () => atOnce(EMPTY_BYTES) };
+const catalogueOf = (archive: Archive) => finish(readCatalogue(archive));
+const add = (archive: Archive, ...names: string[]) =>
+  names.map((name) => finish(archive.put(name, EMPTY_BYTES, EMPTY_BYTES)));
+const usersAt = (ms: number, prior = 0, slots = LANE.slots) =>
+  usersName({ ...LANE, slots }, { ...momentAt(ms), prior });
+
+test("a name with a wrong checksum, or with slots that do not exist, is not that of a backup", () => {
+  const names = finish(archiveOf([]).list("")).map((name) => `${name}0`);
+  for (const name of [...names, usersAt(1, 0, { first: 0, last: SLOTS })]) expect(parseName(name)).toBeNull();
+});
+
+test("a base that lacks a part is not used, and a list of users that was pruned is not missed", () => {
+  const archive = archiveOf([]);
+  const base = catalogueOf(archive).lanes[0]?.bases[0] ?? expect.unreachable();
+  add(archive, partName(LANE, { ...base, id: 2, part: 1 }), usersAt(400, 7));
+  const missing = [partName(LANE, { stripe: 0, startMs: 1_000, id: 2, part: 0 })];
+  expect(catalogueOf(archive)).toMatchObject({ lanes: [{ bases: [base] }], missing });
+});
+
+test("a stripe is restored only from the lanes that have its slots", () => {
+  const archive = archiveOf([]);
+  add(archive, usersAt(1, 0, { first: 0, last: 8_191 }), usersAt(1, 0, { first: 8_192, last: SLOTS - 1 }));
+  const catalogue = { ...catalogueOf(archive), stripes: 2 };
+  expect([0, 1].map((stripe) => lanesOf(catalogue, stripe).length)).toEqual([2, 2]);
+});
+
+test("pruning keeps a base that is being taken and the users of the oldest instant, and removes an abandoned base", () => {
+  const archive = archiveOf([]);
+  add(archive, partName(LANE, { stripe: 0, startMs: 2_000, id: 2, part: 0 }), usersAt(3_000));
+  const kept = finish(archive.list(""));
+  add(archive, partName(LANE, { stripe: 0, startMs: 900, id: 3, part: 0 }));
+  finish(prune(archive, catalogueOf(archive).lanes[0] ?? expect.unreachable(), momentAt(8_000)));
+  expect(finish(archive.list(""))).toEqual(kept);
+});
+
+// The keys b, c and a are in the slots 3,300, 7,365 and 15,495.
+test.each([
+  [500, 0, 16_383, ["b", "c", "", "a"]],
+  [500, 7_300, 7_400, ["c"]],
+  [2_000, 7_300, 7_400, ["c"]],
+  [2_000, 0, 7_300, ["b", ""]],
+])("a replay visits each wanted key once: writes at %i ms, slots %i to %i", (ms, first, last, buckets) => {
+  const archive = archiveOf(["a", "b", "c", "{c}2", "{c}unwanted"].map((key) => written(ms, key, "v")));
+  const accepts = (key: Uint8Array) => !latin1Decode(key).endsWith("unwanted");
+  const wish = { namespaces: [1], slots: { first, last }, instants: [5_000], accepts };
+  const seen: string[] = [];
+  finish(
+    replay(archive, catalogueOf(archive), wish, spill, ({ keys }) =>
+      atOnce(seen.push(keys.map(({ key }) => latin1Decode(keyOfRecordKey(key))).join()) > 0),
+    ),
+  );
+  expect(seen).toEqual(buckets);
+});
+
+test("the history of a key has each of its states once, and the log of a period has only that period", () => {
+  const states = [500, 2_000, 4_000].map((ms) => written(ms, "a", "v"));
+  const archive = archiveOf([...states, ...states, written(600, "b", "v"), written(3_000, "b", "v")]);
+  const history = finish(historyOf(archive, catalogueOf(archive), written(1, "a", "v").storageKey));
+  expect(history).toEqual(states.map(({ ms, record }) => ({ ms: Math.max(ms, 1_000), record })));
+  const seen: number[] = [];
+  const period = { fromMs: 2_500, toMs: 3_500 };
+  finish(changesBetween(archive, catalogueOf(archive), period, ({ ms }) => seen.push(ms)));
+  expect(seen).toEqual([3_000]);
+});
+
+/** Drills against a cluster that has `stored` at `ms`, and returns the number of keys that differ. */
+function drilled(archive: Archive, stored: readonly Change[], ms = 5_000): number {
+  const rows = stored.map(({ storageKey: key, record: value }) => ({ key, value }));
+  const page = { rows, next: EMPTY_BYTES, namespaces: [1, 2], began: momentAt(ms), endedMs: ms, logFrom: 0 };
+  let nowMs = 0;
+  const sleep = (forMs: number) => atOnce(expect((nowMs += forMs)).toBeLessThan(100_000));
+  const host = { nowMs: () => nowMs, sleep, random: { u32: () => 0 }, events: { event: () => undefined } };
+  const parts = { region: { export: () => atOnce(page) }, regionName: LANE.region, archive, host, spill };
+  return finish(drill(parts, LANE.slots)).different.length;
+}
+
+test.each([
+  ["the same write", written(2_000, "a2", "v"), 0],
+  ["a later write of the same value", written(3_000, "a2", "v"), 1],
+  ["other bytes in the same write", written(2_000, "a2", "w"), 1],
+  ["another type in the same write", written(2_000, "a2", "v", { type: "set" }), 1],
+])("a drill is noted only if it finds no difference: the cluster has %s", (_, stored, different) => {
+  const archive = archiveOf([written(2_000, "a2", "v")]);
+  expect([drilled(archive, [stored]), drilled(archive, [stored])]).toEqual([different, different]);
+  expect(finish(archive.list(DRILLS))).toHaveLength(1 - different);
+});
+
+test.each([1_500, 20_000])("a drill at %i ms, for which the backup is not complete, gives up", (ms) => {
+  expect(() => drilled(archiveOf([]), [], ms)).toThrow("the backup is not complete");
+});
+
+test("a chunk drops a repeated entry, but not one that is much earlier, or another record with the same checksum", () => {
+  const [first, { record }] = [written(5_000, "a", "v"), written(5_001, "a", "w")];
+  record.set(first.record.subarray(12, 16), 12);
+  const [out, buffer] = [new ByteWriter(), new ChunkBuffer()];
+  const kept = [first, { ...first, ms: 4_000 }, { ...first, ms: 4_000, record }];
+  for (const change of [first, ...kept]) writeChange(out, change, change.storageKey, change.record);
+  buffer.add(out.view());
+  expect([...readChanges(buffer.cut().body)]).toEqual(kept);
+});
