@@ -96,3 +96,12 @@ test.each([2, 3])("nobody is sent anywhere while members come and go", (id) => {
   time.ms += 1_000;
   expect(ask(FOREIGN)).toContain("MOVED");
 });
+
+test("a client that reads keys in the order of SCAN, or in reverse, is served", () => {
+  const keys = Array.from({ length: 2_000 }, (_, i): Bytes => Buffer.from(`key-${i}`));
+  const scanned = keys.toSorted((a, b) => slotOf(a) - slotOf(b));
+  for (const order of [scanned, scanned.toReversed()]) {
+    const { ask } = start();
+    expect(order.filter((key) => ask(key) !== "")).toEqual([]);
+  }
+});

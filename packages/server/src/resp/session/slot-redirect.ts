@@ -96,6 +96,8 @@ export class SlotRedirect {
   #bits = 0;
   #strays = 0;
   #rest = 0;
+  #lastSlot = 0;
+  #wasAscending = true;
 
   constructor(masters: SlotMasters) {
     this.#masters = masters;
@@ -124,7 +126,13 @@ export class SlotRedirect {
   }
 
   #learn(slot: number, isOwn: boolean): void {
-    if (this.#slots.has(slot)) return;
+    if (this.#slots.has(slot) || slot === this.#lastSlot) return;
+    // `SCAN` returns keys in the order of their slots, so a client that reads them asks for long runs of one member's slots. Only a
+    // slot that breaks the order is evidence.
+    const isAscending = slot > this.#lastSlot;
+    const isInOrder = isAscending === this.#wasAscending;
+    [this.#lastSlot, this.#wasAscending] = [slot, isAscending];
+    if (isInOrder) return;
     this.#slots.add(slot);
     this.#bits = Math.max(0, this.#bits + (isOwn ? this.#masters.ownBits : this.#masters.strayBits));
     if (this.#slots.size >= SLOTS_MAX && this.#bits < PROVEN_BITS) this.#bits = 0;
