@@ -319,15 +319,16 @@ test("a scan that was routed before a move is refused", () => {
   expect(reply["code"]).toBe("EPOCH");
 });
 
-test("a joining replica does not fill its disk reserve", () => {
+test.each(["joint", "draining"] as const)("only a leaving replica may use its disk reserve: %s", (stage) => {
   const cluster = new TestCluster(4);
   const [key, record] = [storageKeyOf("k"), recordOf([2], NOW)];
-  const move = { member: 1, position: 0, stage: "joint" } as const;
+  const move = { member: 1, position: 0, stage } as const;
   adopt(cluster, partitionOf(cluster, "k"), { replicas: [2, 3, 4], fallbacks: [], move }, false);
   cluster.at(1).freeBytes = cluster.limits.diskReserveBytes;
   const ballot = { epoch: 1, clock: NOW, member: 2 };
   const proposal = { ballot, outcomes: EMPTY_BYTES, next: NO_BALLOT, record };
-  expect(askFrom2(cluster, (...head) => encodeAccept(...head, 0, key, proposal))["code"]).toBe("DISKFULL");
+  const { code } = askFrom2(cluster, (...head) => encodeAccept(...head, 0, key, proposal));
+  expect(code).toBe(stage === "draining" ? "OK" : "DISKFULL");
 });
 
 test("a member that gives up a partition while it stores a page does not acknowledge the page", () => {
