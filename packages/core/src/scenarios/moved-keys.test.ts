@@ -346,3 +346,19 @@ test("a member that gives up a partition while it stores a page does not acknowl
   cluster.run(100);
   expect(reply["body"]).toBe(hex(encode(storeRecords.reply, ["EPOCH"])));
 });
+
+test("a member keeps a partition that it hands over until the replicas have a write that only it had", () => {
+  const cluster = new TestCluster(4);
+  const key = movingKey(cluster);
+  cluster.isolate(1);
+  expect(cluster.set(1, key, "value", { w: 1 }).code).toBe("OK");
+  cluster.heal(3_000);
+  const full = [2, 3, 4].map((id) => cluster.at(id));
+  for (const member of full) member.freeBytes = 0;
+  const move = { member: 1, position: 0, stage: "draining" } as const;
+  adopt(cluster, partitionOf(cluster, key), { replicas: [4, 2, 3], fallbacks: [], move });
+  cluster.run(3_000);
+  for (const member of full) member.freeBytes = Infinity;
+  cluster.run(20_000);
+  expect(cluster.values(2, key, ALL)).toEqual(["value"]);
+});
