@@ -164,7 +164,8 @@ describe("on a small disk", needs("mounts"), () => {
     const { keys, error } = await fill(client, Infinity);
     expect(error).toContain("DISKFULL");
     await remove(client, keys.filter(isEven));
-    expect((await machine.compact()).code).toBe(0);
+    const { code, out } = await machine.compact();
+    expect(code, `${out}${machine.log}`).toBe(0);
     await eventually(() => client.set("more", VALUE));
     expect(await client.getBuffer("1")).toEqual(VALUE);
   });

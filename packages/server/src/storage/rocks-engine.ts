@@ -178,6 +178,10 @@ export class RocksEngine implements Engine {
     return Number(await this.#db.getProperty("rocksdb.background-errors")) > 0;
   }
 
+  async isCompacting(): Promise<boolean> {
+    return Number(await this.#db.getProperty("rocksdb.num-running-compactions")) > 0;
+  }
+
   /** Compacts a key range, dropping overwritten and deleted rows. Reads and writes continue meanwhile. */
   compact(from: Bytes, to: Bytes): Promise<void> {
     return this.#db.compactRange(from, to);

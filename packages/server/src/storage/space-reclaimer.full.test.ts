@@ -14,6 +14,7 @@ const KEYS = Array.from({ length: ROWS }, (_, i) => Uint8Array.of(...slotStart((
 const ROOMY = {
   freeDiskBytes: () => Promise.resolve(Infinity),
   hasFailedInBackground: () => Promise.resolve(false),
+  isCompacting: () => Promise.resolve(false),
 };
 
 function ended(call: (handler: Parameters<RocksEngine["flush"]>[0]) => void): Promise<void> {
@@ -119,16 +120,19 @@ test.each([
   { freeMb: 300, hasFailed: false, steps: 1 },
   { freeMb: 300, hasFailed: true, steps: 0 },
   { freeMb: 200, hasFailed: false, steps: 0 },
+  { freeMb: 300, hasFailed: false, steps: 1, busyLooks: 4 },
 ])(
   "1,000 MB, of which 100 are live, are compacted only if that fits: %j",
-  async ({ freeMb, hasFailed, steps }) => {
-    let compactions = 0;
+  async ({ freeMb, hasFailed, steps, busyLooks = 0 }) => {
+    // For `busyLooks` looks, a compaction of RocksDB's own takes all free space.
+    let [compactions, looks] = [0, 0];
     const reclaimer = new SpaceReclaimer({
       engine: {
         fileBytes: (from, to) =>
           Promise.resolve(to[0] !== 0xff ? (1_000 * MB) / 256 : from[0] === 0 ? 1_000 * MB : 0),
         compact: () => Promise.resolve(void compactions++),
-        freeDiskBytes: () => Promise.resolve(freeMb * MB),
+        freeDiskBytes: () => Promise.resolve(looks < busyLooks ? 0 : freeMb * MB),
+        isCompacting: () => Promise.resolve(looks++ < busyLooks),
         hasFailedInBackground: () => Promise.resolve(hasFailed),
       },
       recordBytes: () => (100 * MB) / 256,

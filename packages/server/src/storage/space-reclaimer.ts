@@ -7,12 +7,16 @@
  * hold them. A key range whose files are much larger than its live rows is compacted. Deletes are not counted, so this
  * works for any size of value or engine, and after a restart.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { type Bytes, type Events, SLOTS, type SlotRange, slotStart } from "@kvorum/core";
 import { compactionRoom } from "./compaction-room.ts";
 import { type RocksEngine, errorOf } from "./rocks-engine.ts";
 
 export interface ReclaimerParts {
-  readonly engine: Pick<RocksEngine, "fileBytes" | "compact" | "freeDiskBytes" | "hasFailedInBackground">;
+  readonly engine: Pick<
+    RocksEngine,
+    "fileBytes" | "compact" | "freeDiskBytes" | "hasFailedInBackground" | "isCompacting"
+  >;
   /** Returns the bytes of live records in `slots`, or null while that is unknown. */
   readonly recordBytes: (slots: SlotRange) => number | null;
   /** Returns the bytes of live rows other than records: hints, the backlog for other regions, and the conflict ledger. */
@@ -50,6 +54,8 @@ const LOOK_EVERY_MS = 30_000;
 const SLOTS_OF_RANGE = 64;
 /** A range is compacted when its files exceed this multiple of its live bytes. Freeing one byte then rewrites at most two. */
 const WASTE_FACTOR = 1.5;
+const ROOM_LOOK_MS = 200;
+
 /** Dead bytes that justify a compaction while the engine is idle, that is, while its size is unchanged since the last check. */
 const DEAD_BYTES_AT_REST = 4 * MIB;
 /** Dead bytes that justify a compaction while writes continue. RocksDB's own compactions soon remove smaller amounts. */
@@ -151,10 +157,23 @@ export class SpaceReclaimer {
   async #compact(ranges: readonly Range[]): Promise<void> {
     for (const step of stepsOf(this.#ranges, ranges)) {
       if (this.#isStopped) throw new Error("the member stops");
+      const neededBytes = await this.#lackedRoom();
+      if (neededBytes !== null) return this.#compactAtOnce(neededBytes);
+      await this.#compactStep(step);
+    }
+  }
+
+  /** The room that a step needs, or null if the disk has it. Waits for RocksDB's own compactions, which take that room while they run. */
+  async #lackedRoom(): Promise<number | null> {
+    const { engine } = this.#parts;
+    // The files that a compaction has replaced are removed just after it has ended, so the disk is looked at once more.
+    for (let quietLooks = 0; ; await sleep(ROOM_LOOK_MS)) {
       // A step also rewrites the files that only overlap it, with their dead rows, so it may write as much as the engine has.
       const neededBytes = compactionRoom(await this.#engineBytes());
-      if (neededBytes > (await this.#parts.engine.freeDiskBytes())) return this.#compactAtOnce(neededBytes);
-      await this.#compactStep(step);
+      if (neededBytes <= (await engine.freeDiskBytes())) return null;
+      quietLooks = (await engine.isCompacting()) ? 0 : quietLooks + 1;
+      if (this.#isStopped) throw new Error("the member stops");
+      if (quietLooks > 2) return neededBytes;
     }
   }
 
