@@ -24,7 +24,10 @@ import { type Trial, expectNone, violationsOf } from "./virtual-law.fixture.ts";
 const SEED = Number(process.env["KVORUM_LAW_SEED"] ?? 0);
 
 /** The gate tries one of this many pairs and random plans, and the nightly set all. */
-const THINNING = IS_NIGHTLY ? 1 : 11;
+const THINNING = IS_NIGHTLY ? 1 : 17;
+
+/** The number of random plans for each rare kind of race. */
+const PLANS = IS_NIGHTLY ? 128 : 48;
 
 const KINDS: readonly (Omit<Trial, "seed"> & { readonly kind: string })[] = [
   { kind: "equal clocks" },
@@ -74,7 +77,7 @@ describe.each([
   { kind: "one fast disk", seed: SEED + 1, skewMs: 50, members: 3, disturb: unevenDisks },
 ])("three and more requests, with $kind", (trial) => {
   test("transactions, scripts and reads beside changes of the expiry", () => {
-    expectNone(violationsOf({ ...trial, family: EXPIRIES }, crowds(128)));
+    expectNone(violationsOf({ ...trial, family: EXPIRIES }, crowds(PLANS)));
   });
 
   test("of several commands that set an expiry in the past, only one finds the key", () => {
@@ -83,7 +86,7 @@ describe.each([
   });
 
   test("WATCH beside changes of the expiry", () => {
-    expectNone(violationsOf({ ...trial, family: EXPIRIES }, watchers(128)));
+    expectNone(violationsOf({ ...trial, family: EXPIRIES }, watchers(PLANS)));
   });
 
   test("WATCH and reads beside plain writes", () => {
@@ -95,7 +98,7 @@ describe("requests that go to a second proposer", () => {
   const trial = { seed: SEED, skewMs: 3_000, members: 3, disturb: delay };
 
   test("a command that makes a random choice replies with the choice that took effect", () => {
-    expectNone(RANDOM_CHOICES.flatMap((family) => violationsOf({ ...trial, family }, crowds(128))));
+    expectNone(RANDOM_CHOICES.flatMap((family) => violationsOf({ ...trial, family }, crowds(PLANS))));
   });
 
   test.each(["$5kB", "$100kB"])("a reply of %s arrives", (value) => {
@@ -104,7 +107,7 @@ describe("requests that go to a second proposer", () => {
 
   test("a reply of 5 kB arrives although members crash", () => {
     const crashing = { seed: SEED, disturb: crash, asked: [1, 2, 3, 4], family: largeReplies("$5kB") };
-    expectNone(violationsOf(crashing, crowds(128)));
+    expectNone(violationsOf(crashing, crowds(PLANS)));
   });
 });
 

@@ -96,12 +96,13 @@ async function play(site: RealSite, system: "redis" | "kvorum"): Promise<() => v
   };
 }
 
-test("Redis keeps the law, without any exception", needs("redis-server"), async () => {
-  const redis = await RedisServer.start();
-  onTestFinished(() => redis.dispose());
-  const expectLawful = await play(realSite([redis.port], []), "redis");
-  expectLawful();
-});
+if (IS_NIGHTLY)
+  test("Redis keeps the law, without any exception", needs("redis-server"), async () => {
+    const redis = await RedisServer.start();
+    onTestFinished(() => redis.dispose());
+    const expectLawful = await play(realSite([redis.port], []), "redis");
+    expectLawful();
+  });
 
 test("five real members keep the law", async () => {
   const cluster = await LocalCluster.start({ members: 5 });

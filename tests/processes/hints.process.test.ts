@@ -2,7 +2,7 @@
  * Tests hinted handoff: a member is down during writes, every member holding its hints is killed and restarted, and
  * then it returns. Writes use `W all`, so a fallback takes each one for the member that is down.
  */
-import { LocalCluster, pause, until } from "@kvorum/testkit";
+import { IS_NIGHTLY, LocalCluster, pause, until } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ask, hintsFor, type Hints } from "./requests.fixture.ts";
@@ -10,7 +10,7 @@ import { ask, hintsFor, type Hints } from "./requests.fixture.ts";
 const MEMBERS = 5;
 const AWAY = 3;
 const OTHERS = [1, 2, 4, 5];
-const WRITES = 20_000;
+const WRITES = IS_NIGHTLY ? 20_000 : 5_000;
 const AT_ONCE = 100;
 const VALUE = "v".repeat(256);
 /** Number of keys whose replicas are compared at the end. */
@@ -40,7 +40,7 @@ async function writeOne(client: Redis, key: string): Promise<void> {
 }
 
 test(
-  "a member that was away for 20,000 writes has them soon after its return",
+  "a member that was away for thousands of writes has them soon after its return",
   { timeout: 300_000 },
   async () => {
     const clients = OTHERS.map((member) => cluster.client(member));

@@ -46,13 +46,14 @@ async function putBack(cluster: LocalCluster, members: readonly number[]): Promi
 
 /** Deletes the keys in `DELETED`, and waits until the members have removed their tombstones. */
 async function forget(cluster: LocalCluster): Promise<void> {
-  const clients = await Promise.all(cluster.members.map((member) => cluster.connected(member)));
-  await clients[0]?.call("KV.DEFAULTS", "TIMEOUT", "60000");
-  await clients[0]?.del(DELETED);
+  const client = await cluster.connected(1);
+  await client.call("KV.DEFAULTS", "TIMEOUT", "60000");
+  await client.del(DELETED);
+  // The members' counters would not do: they miss an order whose replies a jump of the clock has expired.
   await cluster.clock.fastForwardUntil("the tombstones are removed", async () => {
-    const texts = await Promise.all(clients.map((client) => client.call("KV.ADMIN", "STATUS")));
-    const counts = texts.map((text) => JSON.parse(String(text)) as { forgetting: { forgotten: number } });
-    return counts.reduce((sum, { forgetting }) => sum + forgetting.forgotten, 0) >= DELETED.length;
+    for (const key of DELETED)
+      if (JSON.stringify(await client.call("KV.EXPLAIN", key)).includes("tombstone")) return false;
+    return true;
   });
 }
 

@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { needs } from "@kvorum/testkit";
+import { IS_NIGHTLY, needs } from "@kvorum/testkit";
 import { transformSync } from "esbuild";
 import { describe, expect, test } from "vitest";
 import { type Patch, patchedSources } from "../mutants/patched-core.ts";
@@ -42,11 +42,12 @@ test("without Go, the command says how to get it", async () => {
 });
 
 describe("with Go", needs("go"), () => {
-  test("Redis is accepted", needs("redis-server"), async () => {
-    const { code, output } = await run("--redis --minutes 0.05");
-    expect(output).toMatch(/\n\d{4,} operations, \d+ keys, 0 faults, 0 failed\n$/);
-    expect(code).toBe(0);
-  });
+  if (IS_NIGHTLY)
+    test("Redis is accepted", needs("redis-server"), async () => {
+      const { code, output } = await run("--redis --minutes 0.05");
+      expect(output).toMatch(/\n\d{4,} operations, \d+ keys, 0 faults, 0 failed\n$/);
+      expect(code).toBe(0);
+    });
 
   test("kvorum is accepted under faults", async () => {
     const { code, output } = await run("--minutes 0.4 --seed 4");
@@ -54,16 +55,17 @@ describe("with Go", needs("go"), () => {
     expect(code).toBe(0);
   });
 
-  test("members whose EXEC ignores WATCH are rejected, and the evidence is kept", async () => {
-    const find = 'if (request.condition !== "fingerprint")';
-    const replace = `if (request.condition === "fingerprint") return true; ${find}`;
-    const bug = planted({ file: "coordinator/cas/verdict.ts", find, replace });
-    const { code, output } = await run("--minutes 0 --seed 4", bug);
-    expect(output).toMatch(/: not linearizable; see .*\.html\n/);
-    const [, folder = "", page = ""] = /see (.*)\/(.*\.html)\n/.exec(output) ?? [];
-    const kept = [page, "history.jsonl", "log"].map((name) => existsSync(join(folder, name)));
-    rmSync(folder, { recursive: true });
-    expect(kept).toEqual([true, true, true]);
-    expect(code).toBe(1);
-  });
+  if (IS_NIGHTLY)
+    test("members whose EXEC ignores WATCH are rejected, and the evidence is kept", async () => {
+      const find = 'if (request.condition !== "fingerprint")';
+      const replace = `if (request.condition === "fingerprint") return true; ${find}`;
+      const bug = planted({ file: "coordinator/cas/verdict.ts", find, replace });
+      const { code, output } = await run("--minutes 0 --seed 4", bug);
+      expect(output).toMatch(/: not linearizable; see .*\.html\n/);
+      const [, folder = "", page = ""] = /see (.*)\/(.*\.html)\n/.exec(output) ?? [];
+      const kept = [page, "history.jsonl", "log"].map((name) => existsSync(join(folder, name)));
+      rmSync(folder, { recursive: true });
+      expect(kept).toEqual([true, true, true]);
+      expect(code).toBe(1);
+    });
 });

@@ -40,27 +40,29 @@ test("regions that are cut off from each other lose nothing, and come to hold th
   expect(struck.some(({ strike }) => strike.kind === "cut-region")).toBe(true);
 });
 
-test("writes that are acknowledged and never sent are noticed", async () => {
-  const { violations, kept } = await run({
-    durationMs: 8_000,
-    between: (wire) => new LosingWire(wire, 25),
+if (IS_NIGHTLY)
+  test("writes that are acknowledged and never sent are noticed", async () => {
+    const { violations, kept } = await run({
+      durationMs: 8_000,
+      between: (wire) => new LosingWire(wire, 25),
+    });
+    const checkers = new Set(violations.map(({ checker }) => checker));
+    expect(checkers.has("quorum") || checkers.has("durability")).toBe(true);
+    expect(readdirSync(kept)).toEqual(expect.arrayContaining(["history.json", "log"]));
+    rmSync(kept, { recursive: true });
   });
-  const checkers = new Set(violations.map(({ checker }) => checker));
-  expect(checkers.has("quorum") || checkers.has("durability")).toBe(true);
-  expect(readdirSync(kept)).toEqual(expect.arrayContaining(["history.json", "log"]));
-  rmSync(kept, { recursive: true });
-});
 
-test("told to end, it ends soon and leaves nothing behind", async () => {
-  const ending = new AbortController();
-  const running = runNemesis({
-    seed: 5,
-    members: 3,
-    durationMs: 60_000,
-    log: (text) => {
-      if (text.includes("workload 1")) setTimeout(() => ending.abort(), 1_000);
-    },
-    signal: ending.signal,
+if (IS_NIGHTLY)
+  test("told to end, it ends soon and leaves nothing behind", async () => {
+    const ending = new AbortController();
+    const running = runNemesis({
+      seed: 5,
+      members: 3,
+      durationMs: 60_000,
+      log: (text) => {
+        if (text.includes("workload 1")) setTimeout(() => ending.abort(), 1_000);
+      },
+      signal: ending.signal,
+    });
+    expect(await running).toBeNull();
   });
-  expect(await running).toBeNull();
-});
