@@ -6,6 +6,7 @@
  * time in which two members that share a partition are blind within the margin (`marginMsOf`) of each other. With one replica, one
  * member is enough. A gap with a hole on both sides is final. Others close when the members are read again.
  */
+import { assert } from "../base/assert.ts";
 import { bool, fields, list, nullable, oneOf, text, u8, u16, u32, u64 } from "../calls/codec.ts";
 import type { MemberId } from "../model/member.ts";
 import type { NamespaceId, NamespaceInfo } from "../model/namespace.ts";
@@ -167,6 +168,7 @@ export class Coverage {
       this.#unseenStamp = Math.max(this.#unseenStamp, page.now.stamp);
     if (page.isHole) this.#addHole({ member, from: cursor.through, toStamp: page.through.stamp });
     const through = advanced(cursor.through, page.through);
+    assert(through.stamp >= cursor.through.stamp, "the stamp up to which a journal is read never goes back");
     this.#cursors.set(member, { member, position: page.next, through, isRetired: page.isRetired });
   }
 
@@ -365,6 +367,8 @@ function joined(gaps: readonly Gap[]): Gap[] {
     if (last === undefined || kindOf(last) !== kindOf(gap) || msOfHlc(last.toStamp) < gap.fromMs)
       result.push(gap);
     else result[result.length - 1] = { ...last, toStamp: Math.max(last.toStamp, gap.toStamp) };
+    const { fromMs, toStamp } = result.at(-1) ?? gap;
+    assert(fromMs <= gap.fromMs && gap.toStamp <= toStamp, "joining gaps shortens none of them");
   }
   return result;
 }

@@ -2,6 +2,7 @@
  * Reads a page of whole records, merged from a majority of their replicas, for the base of a backup and for `kvorum export`. Pages
  * include tombstones: a restore merges journal entries from shortly before the page, which may still have the deleted value.
  */
+import { assert } from "../base/assert.ts";
 import { type Bytes, EMPTY_BYTES, compareBytes } from "../base/bytes.ts";
 import { OUTCOMES } from "../base/outcome.ts";
 import { type Task, TaskError, all, wait } from "../base/task.ts";
@@ -205,6 +206,10 @@ function majorityOf(
       );
     }
     for (const id of able.sort((a, b) => rank(a) - rank(b)).slice(0, needed)) chosen.add(id);
+    assert(
+      members.filter((id) => chosen.has(id)).length >= needed,
+      "a page is read from a quorum of each namespace",
+    );
   }
   return [...chosen];
 }

@@ -4,6 +4,7 @@
  *
  * How far a reader has come is known only in memory. After a restart the member keeps everything until each reader has called.
  */
+import { assert } from "../base/assert.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { Timer } from "../base/timer-wheel.ts";
@@ -144,6 +145,7 @@ export class JournalServer extends Timer {
         writeChange(out, written, storageKey, record);
     };
     const ended = (outcome: TailOutcome): void => {
+      assert(this.#reads > 0, "each read of the journal ends once");
       this.#reads--;
       if (outcome === "busy") return caller.refuse("OVERLOADED");
       const next = outcome === "lost" ? end : outcome;
