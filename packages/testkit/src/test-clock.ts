@@ -53,7 +53,7 @@ export class TestClock {
     return { ...process.env, NODE_OPTIONS: `${own} ${process.env["NODE_OPTIONS"] ?? ""}` };
   }
 
-  /** What `Date.now()` returns in the processes. */
+  /** The time that `Date.now()` returns in the processes. */
   nowMs(): number {
     return Date.now() + this.#skippedMs;
   }

@@ -85,7 +85,7 @@ export class Backup {
     this.#stripes = stripesIn(parts.lane.slots, parts.archive.stripes);
   }
 
-  /** What members show of this backup in their status and metrics. */
+  /** The state of this backup, which members show in their status and metrics. */
   report(): ReaderReport {
     const isRestorable = !this.hasFailedDrill && !this.#hasBadObject;
     return { completeMs: isRestorable ? this.completeMs : 0, drilledMs: this.drilledMs };

@@ -131,7 +131,7 @@ function sourceOf(lane: LaneContents, base: Base | null, logFrom: number): Sourc
   return { lane, timeline, base, logFrom: base?.logFrom ?? logFrom, baseMs: 0, chunks, loggedBytes };
 }
 
-/** What an archive can vouch for in a restore. */
+/** How complete a restore from an archive would be. */
 export interface Assessment {
   /** The instant that is restored. For `LATEST`, this is where the archive ends. */
   readonly atMs: number;

@@ -29,7 +29,7 @@ export class RestoreRuns {
   readonly #random: Prng;
   readonly #policy: RestoreTerms["policy"];
   readonly target: MemoryTarget;
-  /** What clients have written since the target was last empty; no versions for a delete. */
+  /** The writes of clients since the target was last empty; no versions for a delete. */
   readonly #written = new Map<string, readonly Version[]>();
   /** The archive as the first run into this target saw it, and as the last run that came to its end did. */
   #first: Restored | null = null;

@@ -58,7 +58,7 @@ export class Restored {
     this.periods = code.periodsOf(this.#catalogue, [NAMESPACE], ALL_SLOTS);
   }
 
-  /** What the command would restore at an instant; null if it refuses. */
+  /** The command's choice for an instant; null if it refuses. */
   choose(instant: number, omissions: Omissions): Choice | null {
     const request = { namespace: null, slots: ALL_SLOTS, allowsIncomplete: false, timeText: String };
     try {
@@ -162,7 +162,7 @@ export class Restored {
     });
   }
 
-  /** What a replay needs. Every request is answered at once. */
+  /** The parts that a replay needs. Every request is answered at once. */
   parts() {
     const pieces: Bytes[] = [];
     const spill = {
