@@ -1,6 +1,7 @@
 import { availableParallelism } from "node:os";
 import { defaultServerConditions } from "vite";
 import { defineConfig } from "vitest/config";
+import { plainExports } from "./scripts/house/plain-exports.mjs";
 import TestOrder from "./scripts/house/test-order.mjs";
 
 // Tests read the packages' sources, never a dist that may be stale; real processes run the built command. Nothing is
@@ -43,6 +44,7 @@ export function project(
   { exclude = [], cases = 1_000, isAlone = false }: Choices = {},
 ) {
   return {
+    plugins: [plainExports],
     resolve: { conditions },
     ssr: { resolve: { conditions } },
     test: {
@@ -59,6 +61,7 @@ export function project(
       testTimeout: HANG_MS,
       hookTimeout: HANG_MS,
       retry: 0,
+      experimental: { fsModuleCache: true },
       // No module keeps anything that a later file could meet, and loading all of them for each file took half the time.
       isolate: false,
       maxWorkers: isAlone ? 1 : workers,

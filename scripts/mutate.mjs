@@ -38,8 +38,8 @@ function testFiles() {
 }
 
 /** @param {string[]} files @param {import("./mutations/results.mjs").Plan["trials"]} trials */
-function runTests(files, trials) {
-  writeFileSync(PLAN, JSON.stringify({ guards, files, trials }));
+function runTests(files, trials, groupSize = 1) {
+  writeFileSync(PLAN, JSON.stringify({ guards, files, trials, groupSize }));
   const vitest = [join(ROOT, "node_modules/vitest/vitest.mjs"), "run", "--maxWorkers", options.workers];
   spawnSync(process.execPath, [...vitest, "--config", "scripts/mutations/vitest.config.mjs"], {
     cwd: ROOT,
@@ -103,7 +103,8 @@ function tryMutations(chosen, budgetMs) {
       files.add(file);
     }
   console.log(`${alive.length} not caught yet; trying each for up to ${budgetMs / 1_000} s`);
-  if (files.size > 0) runTests([...files], trials);
+  if (files.size > 0)
+    runTests([...files], trials, Math.min(Math.ceil(alive.length / 20), budgetMs < 500 ? 3 : 16));
 }
 
 if (options.fresh) rmSync(STATE, { recursive: true, force: true });

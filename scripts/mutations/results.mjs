@@ -11,6 +11,7 @@ const LOG = join(STATE, "results.jsonl");
  * @typedef {object} Plan
  * @property {import("./guards.mjs").Guard[]} guards
  * @property {string[]} files
+ * @property {number} groupSize How many mutations are switched on together.
  * @property {Record<string, { ms: number, calls: number, keys: string[] }> | null} trials The mutations to try, by test. Null in the
  *   run that measures the tests.
  *

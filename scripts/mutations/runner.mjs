@@ -1,4 +1,5 @@
-// A vitest runner that repeats each test once for each mutation that the plan assigns to it, in the same process.
+// A vitest runner that repeats each test with the mutations that the plan assigns to it, in the same process. Most trials pass, so
+// several mutations are switched on together, and a group that fails is halved until one mutation fails alone (Dorfman, 1943).
 import { relative } from "node:path";
 import { TestRunner } from "vitest";
 import { ROOT } from "./guards.mjs";
@@ -6,15 +7,16 @@ import { PLAN, readJson, record } from "./results.mjs";
 
 /** @typedef {import("vitest").RunnerTestCase} Test */
 
-const { guards, trials } = /** @type {import("./results.mjs").Plan} */ (readJson(PLAN));
+const { guards, trials, groupSize } = /** @type {import("./results.mjs").Plan} */ (readJson(PLAN));
 const { setTimeout: setRealTimeout, clearTimeout: clearRealTimeout } = globalThis;
 const values = guards.map(({ value }) => value);
+const active = new Uint8Array(guards.length);
 const differs = new Uint8Array(guards.length);
 /** A test that takes this many times as long as usual counts as hanging, which the gate would notice too. */
 const HANG_FACTOR = 30;
 /** @type {Set<string>} */
 const caught = new Set();
-let [active, calls, callsMax] = [-1, 0, Infinity];
+let [calls, callsMax] = [0, Infinity];
 
 Object.assign(globalThis, {
   /** @param {number} index @param {unknown} value */
@@ -22,7 +24,7 @@ Object.assign(globalThis, {
     if (++calls > callsMax) throw new Error("the mutation causes an endless loop");
     if (Boolean(value) === values[index]) return value;
     differs[index] = 1;
-    return index === active ? values[index] : value;
+    return active[index] === 1 ? values[index] : value;
   },
 });
 
@@ -44,20 +46,29 @@ async function passes(test, hangMs) {
     return false;
   } finally {
     clearRealTimeout(timer);
-    [active, callsMax] = [-1, Infinity];
+    active.fill(0);
+    callsMax = Infinity;
   }
+}
+
+/** Deals the keys into `count` groups. That separates neighbouring guards, which could hide each other. @param {string[]} keys @param {number} count */
+function dealt(keys, count) {
+  return Array.from({ length: count }, (_, group) => keys.filter((__, index) => index % count === group));
 }
 
 export default class MutationRunner extends TestRunner {
   /** The mutations under which the current test has failed. @type {string[]} */
   suspects = [];
+  /** The mutations that the current test has yet to run with. @type {string[][]} */
+  groups = [];
 
   /** @override @param {Test} test */
   onBeforeRunTask(test) {
     if (trials !== null) {
-      const trial = trials[namesOf(test).name];
-      if (trial === undefined) test.mode = "skip";
-      else test.repeats = trial.keys.length;
+      const keys = (trials[namesOf(test).name]?.keys ?? []).filter((key) => !caught.has(key));
+      this.groups = dealt(keys, Math.ceil(keys.length / groupSize));
+      if (keys.length === 0) test.mode = "skip";
+      else test.repeats = 2 * keys.length - this.groups.length;
     }
     return super.onBeforeRunTask(test);
   }
@@ -75,21 +86,23 @@ export default class MutationRunner extends TestRunner {
       const keys = guards.filter((_, index) => differs[index] === 1).map(({ key }) => key);
       return record(file, { kind: "measured", test: name, ms, calls, keys });
     }
-    const key = trial.keys[test.result?.repeatCount ?? 0];
-    const hangMs = HANG_FACTOR * (trial.ms + 1_000);
-    if (key === undefined) {
+    const group = this.groups.pop();
+    const hangMs = HANG_FACTOR * (trial.ms + 300);
+    if (group === undefined) {
       // The last repetition has no mutation. A test that cannot be repeated would otherwise seem to catch everything.
       const isCaught = this.suspects.length > 0 && (await passes(test, hangMs));
       for (const suspect of this.suspects.splice(0)) {
         record(file, { kind: "tried", test: name, key: suspect, isCaught });
         if (isCaught) caught.add(suspect);
       }
-    } else if (!caught.has(key)) {
-      active = guards.findIndex((guard) => guard.key === key);
-      callsMax = HANG_FACTOR * (trial.calls + 100_000);
-      if (await passes(test, hangMs)) record(file, { kind: "tried", test: name, key, isCaught: false });
-      else this.suspects.push(key);
+      return;
     }
+    active.set(guards.map(({ key }) => Number(group.includes(key))));
+    callsMax = HANG_FACTOR * (trial.calls + 30_000);
+    if (await passes(test, hangMs))
+      for (const key of group) record(file, { kind: "tried", test: name, key, isCaught: false });
+    else if (group.length === 1) this.suspects.push(...group);
+    else this.groups.push(...dealt(group, 2));
   }
 
   /** @override @param {import("vitest").RunnerTestSuite} suite */
