@@ -104,7 +104,7 @@ function tryMutations(chosen, budgetMs) {
     }
   console.log(`${alive.length} not caught yet; trying each for up to ${budgetMs / 1_000} s`);
   if (files.size > 0)
-    runTests([...files], trials, Math.min(Math.ceil(alive.length / 20), budgetMs < 500 ? 3 : 16));
+    runTests([...files], trials, Math.min(Math.ceil(alive.length / 20), budgetMs < 500 ? 3 : 10));
 }
 
 if (options.fresh) rmSync(STATE, { recursive: true, force: true });
@@ -119,7 +119,7 @@ const sample = guards
   .toSorted((a, b) => hashOf(options.seed + a.key).localeCompare(hashOf(options.seed + b.key)))
   .slice(0, Number(options.sample))
   .toSorted((a, b) => guards.indexOf(a) - guards.indexOf(b));
-for (const share of [125, 25, 5, 1]) tryMutations(sample, (1_000 * Number(options.seconds)) / share);
+for (const share of [64, 8, 1]) tryMutations(sample, (1_000 * Number(options.seconds)) / share);
 
 const survivors = standing(sample).filter(({ isCaught }) => !isCaught);
 for (const { guard, isReached, left } of survivors) {

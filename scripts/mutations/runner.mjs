@@ -98,7 +98,8 @@ export default class MutationRunner extends TestRunner {
       return;
     }
     active.set(guards.map(({ key }) => Number(group.includes(key))));
-    callsMax = HANG_FACTOR * (trial.calls + 30_000);
+    // A group is given up early, because that only leads to smaller groups.
+    callsMax = (group.length === 1 ? HANG_FACTOR : 1.5) * (trial.calls + 30_000);
     if (await passes(test, hangMs))
       for (const key of group) record(file, { kind: "tried", test: name, key, isCaught: false });
     else if (group.length === 1) this.suspects.push(...group);
