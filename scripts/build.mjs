@@ -2,9 +2,10 @@
 // an incremental build leaves behind and which could still be imported and run.
 import { fileURLToPath } from "node:url";
 import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { bundleConsole } from "./house/bundle-console.mjs";
+import { bundleCommand, bundleConsole } from "./house/bundles.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
@@ -14,7 +15,7 @@ function sweep(name) {
   if (!existsSync(dist)) return;
   for (const path of readdirSync(dist, { recursive: true, encoding: "utf8" })) {
     const [, stem] = /^(.*?)(?:\.d\.ts|\.js)(?:\.map)?$/.exec(path) ?? [];
-    if (stem === undefined) continue;
+    if (stem === undefined || stem.startsWith("bundle/")) continue;
     if (!existsSync(join(root, "packages", name, "src", `${stem}.ts`))) rmSync(join(dist, path));
   }
 }
@@ -26,7 +27,7 @@ const compiling = spawn(process.execPath, [compiler, "-b"], { cwd: root, stdio: 
 const notice = setTimeout(() => {
   process.stderr.write("kvorum: compiling; the first time takes up to a minute\n");
 }, 1_000);
-compiling.on("close", (code) => {
-  clearTimeout(notice);
-  process.exitCode = code ?? 1;
-});
+await once(compiling, "close");
+clearTimeout(notice);
+process.exitCode = compiling.exitCode ?? 1;
+if (process.exitCode === 0) await bundleCommand(root);

@@ -17,10 +17,14 @@ async function launch(words) {
   if (major < 20 || (major === 20 && minor < 19))
     refuse(`needs Node 20.19 or newer, and this is ${process.versions.node}`);
   const { existsSync } = await import("node:fs");
-  if (!existsSync(`${__dirname}/../dist/main.js`)) refuse("is not built yet; run: npm run build");
+  const bundle = "../dist/bundle/cli.js";
+  if (!existsSync(`${__dirname}/${bundle}`)) refuse("is not built yet; run: npm run build");
   // Tune first, so that the program is loaded only once.
   if (words[0] === "start") (await import("../dist/host/node-tuning.js")).tuneThisProcess();
-  await (await import("../dist/main.js")).main(words);
+  /** @type {unknown} */
+  const loaded = await import(bundle);
+  const { main } = /** @type {typeof import("../dist/main.js")} */ (loaded);
+  await main(words);
 }
 
 void launch(process.argv.slice(2));

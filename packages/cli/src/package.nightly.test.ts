@@ -46,7 +46,7 @@ test("every module of kvorum finds what it imports", async () => {
   expect(modules).toContain("node_modules/@kvorum/server/dist/tls/authority.js");
   // Importing the server's main.js would run a member.
   const paths = modules
-    .filter((name) => !name.endsWith("server/dist/main.js"))
+    .filter((name) => !/(server\/dist|bundle)\/main\.js$/.test(name))
     .map((name) => join(folder, name));
   const script = "for (const path of process.argv.slice(1)) await import(path); console.log('imported');";
   const { stdout } = await run(process.execPath, ["--input-type=module", "--eval", script, ...paths]);

@@ -1,4 +1,9 @@
 // Preloaded into test members, so that a few writes fill a journal segment, and a trace of all written bytes stays small.
-import { DEFAULT_JOURNAL_LIMITS } from "@kvorum/core";
+import { readFileSync, readdirSync } from "node:fs";
 
+const bundle = new URL("../../../packages/cli/dist/bundle/", import.meta.url);
+const chunk = readdirSync(bundle)
+  .map((name) => new URL(name, bundle))
+  .find((url) => readFileSync(url).includes("DEFAULT_JOURNAL_LIMITS = "));
+const { DEFAULT_JOURNAL_LIMITS } = await import(String(chunk));
 Object.assign(DEFAULT_JOURNAL_LIMITS, { segmentBytesMax: 16 * 1024 });

@@ -58,7 +58,7 @@ export class Connection {
   static async open(server: string, pingMs = PING_MS, loginMs = LOGIN_MS): Promise<Connection> {
     const address = parseAddress(server);
     if (address === null) throw new Unanswered(server, "is not an address", false);
-    const { Redis } = await import("ioredis");
+    const { Redis } = (await import("ioredis")).default;
     const { tls, login } = currentAccess();
     const redis = new Redis({
       ...address,

@@ -10,7 +10,7 @@ export interface Progress {
 /** Creates a progress bar on stderr. If that is not a terminal, the bar shows nothing. */
 export async function progressOf({ progress }: Terminal, total: number): Promise<Progress> {
   if (progress === null) return { show: () => {}, end: () => {} };
-  const { Presets, SingleBar } = await import("cli-progress");
+  const { Presets, SingleBar } = (await import("cli-progress")).default;
   const format = "{bar} {percentage} %, {text}";
   const options = { stream: progress, format, clearOnComplete: true, hideCursor: true };
   const bar = new SingleBar(options, Presets.shades_classic);

@@ -1,6 +1,8 @@
 /** The web console: its files, which need no login, and the answers that it asks for through the gate. */
 import { createHash } from "node:crypto";
 import { readFile } from "node:fs/promises";
+import { createRequire } from "node:module";
+import { pathToFileURL } from "node:url";
 import { gunzipSync } from "node:zlib";
 import type { FastifyInstance } from "fastify";
 import type { ZodTypeProvider } from "fastify-type-provider-zod";
@@ -8,8 +10,11 @@ import { z } from "zod";
 import type { Gate } from "./gate.ts";
 import { keyAnswerOf } from "./key-page.ts";
 
-/** Where the build puts the files. The path holds from `src` too. */
-const FOLDER = new URL("../../dist/console/", import.meta.url);
+/** Where the build puts the files. The path holds from `src` and from the command's bundle too. */
+const FOLDER = new URL(
+  "../dist/console/",
+  pathToFileURL(createRequire(import.meta.url).resolve("@kvorum/server")),
+);
 
 const FILES = {
   "index.html": "text/html",

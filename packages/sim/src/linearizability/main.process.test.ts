@@ -23,14 +23,16 @@ function moduleUrl(source: string): string {
   return `data:text/javascript;base64,${Buffer.from(source).toString("base64")}`;
 }
 
-/** An environment in which every Node process, and so every member, loads a patched file of core. */
+/** An environment in which every Node process, and so every member, loads a patched file of core, and bypasses the bundle. */
 function planted(patch: Patch): NodeJS.ProcessEnv {
   const [source = ""] = patchedSources([patch]).values();
   const tsconfigRaw = { compilerOptions: { useDefineForClassFields: false } };
   const code = transformSync(source, { loader: "ts", tsconfigRaw }).code.replaceAll('.ts"', '.js"');
   const hooks = `export const load = (url, context, next) => url.endsWith("/core/dist/${patch.file.replace(/ts$/, "js")}")
     ? { format: "module", source: ${JSON.stringify(code)}, shortCircuit: true }
-    : next(url, context);`;
+    : url.endsWith("/bundle/cli.js")
+      ? { format: "module", source: 'export * from "../main.js"', shortCircuit: true }
+      : next(url, context);`;
   const register = `import { register } from "node:module"; register("${moduleUrl(hooks)}");`;
   return { NODE_OPTIONS: `--import=${moduleUrl(register)}` };
 }
