@@ -16,7 +16,7 @@ const HANG_MS = 2_400_000;
 /** By the ending of a file, which set it belongs to. CONTRIBUTING.md says what each proves. */
 const endings = {
   quick: [".smoke.test.ts"],
-  gate: [".full.test.ts", ".process.test.ts", ".cluster.test.ts"],
+  gate: [".full.test.ts", ".process.test.ts"],
   nightly: [".nightly.test.ts"],
   soak: [".soak.test.ts"],
 };
@@ -73,11 +73,7 @@ const quick = [
   project("unit", files(".test.ts"), { exclude: files(...Object.values(endings).flat()), cases: 100 }),
   project("smoke", files(".smoke.test.ts")),
 ];
-const slow = [
-  project("full", files(".full.test.ts")),
-  project("processes", files(".process.test.ts")),
-  project("cluster", files(".cluster.test.ts")),
-];
+const slow = [project("full", files(".full.test.ts")), project("processes", files(".process.test.ts"))];
 const onlyNightly = [
   project("properties", files(".prop.test.ts")),
   project("nightly", files(".nightly.test.ts")),

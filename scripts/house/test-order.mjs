@@ -17,8 +17,10 @@ function recorded() {
 /** Records the durations of these files, and forgets files that are gone. @param {readonly import("vitest/node").TestModule[]} modules */
 export function recordDurations(modules) {
   const durations = recorded();
-  for (const module of modules)
-    durations[relative(root, module.moduleId)] = Math.round(module.diagnostic().duration / 1000);
+  for (const module of modules) {
+    const { collectDuration, duration } = module.diagnostic();
+    durations[relative(root, module.moduleId)] = Math.round((collectDuration + duration) / 1000);
+  }
   const entries = Object.entries(durations).filter(([path]) => existsSync(join(root, path)));
   const sorted = Object.fromEntries(entries.toSorted(([a], [b]) => (a < b ? -1 : 1)));
   writeFileSync(DURATIONS, `${JSON.stringify(sorted, null, 2)}\n`);

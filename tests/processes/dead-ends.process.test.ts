@@ -6,6 +6,7 @@ import { DEFAULT_LIMITS } from "@kvorum/core";
 import { claimPorts, eventually, installedPackage, IS_NIGHTLY } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, afterEach, beforeEach, expect, test } from "vitest";
+import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
 import { type Ended, type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
 import { textLike } from "../../packages/cli/src/matching.fixture.ts";
 
@@ -40,8 +41,7 @@ class Site {
     await this.becomesHealthy();
     const client = this.client(1);
     await client.call("KV.DEFAULTS", "W", "all");
-    // Retry: on a busy machine a member may be briefly unresponsive, and a write with `W all` is then refused.
-    await Promise.all(KEYS.map((key) => eventually(() => client.set(key, key))));
+    await despiteStalls(this.shop.root, KEYS, (key) => client.set(key, key));
   }
 
   begin(id: number, { at = id, lines = "", options = [] }: Machine = {}): Running {
@@ -164,7 +164,8 @@ test("a backup is put over the old files, and the members that could tell are lo
   await site.stop(1);
   execFileSync("cp", ["-a", dir, backup]);
   await site.start(1);
-  await eventually(() => site.client(1).set("lock", "first", "NX"));
+  await site.becomesHealthy();
+  await despiteStalls(site.shop.root, ["lock"], (key) => site.client(1).set(key, "first", "NX"));
   await Promise.all([site.stop(1), site.lose(2), site.lose(3)]);
   // Restore in place, like `rsync --inplace --delete`: existing files keep their inodes, and files not in the backup are deleted.
   execFileSync("sh", ["-c", 'cp -a "$0/." . && find . -type f ! -exec test -e "$0/{}" ";" -delete', backup], {

@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { claimPorts, installedPackage } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, expect, test } from "vitest";
+import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
 import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
 
 const HOST = "127.0.0.1";
@@ -41,13 +42,6 @@ function commands(): readonly string[][] {
     .map((line) => line.split(" ").slice(1));
 }
 
-/** Writes a key, and retries if the write times out on a busy machine. */
-async function write(client: Redis, key: string): Promise<void> {
-  const text = await client.set(key, "yes").catch((error: unknown) => String(error));
-  if (text.includes("TIMEOUT")) await write(client, key);
-  else expect(text).toBe("OK");
-}
-
 test("a region comes and another one goes, with everything that was written", async () => {
   const dev = await shop.dev("--port-base", String(ports.base));
   const there = `${HOST}:${ports.base + 50}`;
@@ -70,7 +64,8 @@ test("a region comes and another one goes, with everything that was written", as
     let isOver = false;
     void running.ended.then(() => (isOver = true));
     // Do not write during the removal: a leaving region refuses its own clients.
-    while (!isOver && !isLast) await write(first, `written-${writes++}`);
+    while (!isOver && !isLast)
+      await despiteStalls(shop.root, [`written-${writes++}`], (key) => first.set(key, "yes"));
     const { code, out, err } = await running.ended;
     expect(code, `${words.join(" ")}: ${out}${err}`).toBe(0);
   }

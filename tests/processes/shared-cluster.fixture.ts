@@ -1,19 +1,15 @@
-/**
- * A cluster of three members, shared by all `*.cluster.test.ts` files that run in sequence in one process. Tests may
- * break it: `sharedCluster` repairs it for the next. It stops with the process. It runs the installed package, because
- * the examples of the README and the docs are tested on it.
- */
 import { installedPackage, LocalCluster } from "@kvorum/testkit";
+import { afterAll, beforeEach } from "vitest";
 
-let shared: Promise<LocalCluster> | null = null;
-
-/** Returns the cluster once every member serves. It allows flushes, and has the extra namespaces `carts` and `logins`. */
+/**
+ * Starts a cluster of three members for the tests of one file, and undoes all faults before each test. It allows flushes, and has the
+ * extra namespaces `carts` and `logins`. It runs the installed package, because the examples of the documents are tested on it.
+ */
 export async function sharedCluster(): Promise<LocalCluster> {
-  const namespaces = ["--namespace", "carts:siblings", "--namespace", "logins:lww"];
-  shared ??= installedPackage().then(({ launcher }) =>
-    LocalCluster.start({ launcher, options: ["--allow-flush", ...namespaces] }),
-  );
-  const cluster = await shared;
-  await cluster.mend();
+  const { launcher } = await installedPackage();
+  const options = ["--allow-flush", "--namespace", "carts:siblings", "--namespace", "logins:lww"];
+  const cluster = await LocalCluster.start({ launcher, options });
+  beforeEach(() => cluster.mend());
+  afterAll(() => cluster.dispose());
   return cluster;
 }

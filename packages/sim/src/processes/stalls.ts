@@ -5,8 +5,8 @@
 import { readFileSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
-import { commandLineOf, processesOf } from "@kvorum/testkit";
-import type { RealClock } from "./real-clock.ts";
+import { commandLineOf, processesOf, until } from "@kvorum/testkit";
+import { RealClock } from "./real-clock.ts";
 import { sleep } from "./sleep.ts";
 
 const LOOK_EVERY_MS = 100;
@@ -19,8 +19,7 @@ const WINDOW_US = 350_000;
 /** A stall counts as lasting this much longer, because a suspected member must first answer a ping again. */
 const RECOVERY_US = 200_000;
 /** The errors that a stall can cause: too few answers, a deadline, or a connection that was closed or given up. */
-const STALL_ERRORS =
-  /\b(QUORUM|TIMEOUT|UNKNOWN|LOST)\b|closed|Disconnects client|timed out|TimeoutError|ECONNRESET|EPIPE/;
+const STALL_ERRORS = /\b(QUORUM|TIMEOUT|UNKNOWN|LOST)\b|closed|timed out|TimeoutError|ECONNRESET|EPIPE/;
 
 /** A request that ended in an error. */
 export interface Failure {
@@ -38,6 +37,11 @@ interface Look {
 export class Stalls {
   readonly recorded: { readonly fromUs: number; toUs: number }[] = [];
   #looks: Look[] = [];
+
+  /** The time of the latest look. */
+  get lookedUs(): number {
+    return this.#looks.at(-1)?.atUs ?? 0;
+  }
 
   /** Records a stall if this look is late, or if a member has mostly waited for a CPU since the last few looks. */
   observe(look: Look): void {
@@ -83,6 +87,39 @@ export class Stalls {
     const last = this.recorded.at(-1);
     if (last !== undefined && last.fromUs <= fromUs && fromUs <= last.toUs) last.toUs = atUs + RECOVERY_US;
     else this.recorded.push({ fromUs, toUs: atUs + RECOVERY_US });
+  }
+}
+
+/**
+ * Sends `request` for each item, a hundred at a time, to the members whose files are in `directory`. A request that fails during a stall
+ * is sent again, so it must be idempotent. Any other failure rejects.
+ */
+export async function despiteStalls<Item>(
+  directory: string,
+  items: readonly Item[],
+  request: (item: Item) => Promise<unknown>,
+): Promise<void> {
+  const [stalls, clock, over] = [new Stalls(), new RealClock(), new AbortController()];
+  const watching = stalls.watch(directory, clock, over.signal);
+  const send = async (item: Item): Promise<void> => {
+    const fromUs = clock.nowUs;
+    try {
+      await request(item);
+    } catch (error) {
+      const failure = { error: String(error), fromUs, toUs: clock.nowUs };
+      await until(
+        "the time of the failure has been examined",
+        () => over.signal.aborted || stalls.lookedUs > failure.toUs + WINDOW_US,
+      );
+      if (over.signal.aborted || !stalls.excuses(failure)) throw error;
+      await send(item);
+    }
+  };
+  try {
+    for (let at = 0; at < items.length; at += 100) await Promise.all(items.slice(at, at + 100).map(send));
+  } finally {
+    over.abort();
+    await watching;
   }
 }
 

@@ -3,8 +3,7 @@ import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { needs, PYTHON } from "@kvorum/testkit";
-import type { LocalCluster } from "@kvorum/testkit";
-import { beforeAll, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
 const run = promisify(execFile);
@@ -12,12 +11,9 @@ const run = promisify(execFile);
 const script = fileURLToPath(new URL("redis-py.fixture.py", import.meta.url));
 const pipelines = fileURLToPath(new URL("redis-py-pipelines.fixture.py", import.meta.url));
 
-describe("redis-py", needs("redis-py"), () => {
-  let cluster: LocalCluster;
-  beforeAll(async () => {
-    cluster = await sharedCluster();
-  });
+const cluster = await sharedCluster();
 
+describe("redis-py", needs("redis-py"), () => {
   test("values, pipelines, scans, errors, tools, a pool, a cluster", async () => {
     const ports = cluster.members.map((member) => String(cluster.port(member)));
     expect(await run(PYTHON, [script, ...ports])).toEqual({ stdout: "", stderr: "" });

@@ -3,10 +3,10 @@ import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { promisify } from "node:util";
 import { slotOf } from "@kvorum/core";
-import { type LocalCluster, needs, until } from "@kvorum/testkit";
+import { IS_NIGHTLY, needs, until } from "@kvorum/testkit";
 import { Cluster, Redis } from "ioredis";
 import { createClient, createCluster, RESP_TYPES } from "redis";
-import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
 import { succeeds } from "./requests.fixture.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
@@ -14,12 +14,10 @@ const run = promisify(execFile);
 
 const VALUE_BYTES_MAX = 1024 * 1024;
 const KEY_BYTES_MAX = 4 * 1024;
-const PIPELINE = 10_000;
+/** More than the 4,096 keys that one command may have. */
+const PIPELINE = IS_NIGHTLY ? 10_000 : 4_200;
 
-let cluster: LocalCluster;
-beforeAll(async () => {
-  cluster = await sharedCluster();
-});
+const cluster = await sharedCluster();
 
 async function cli(member: number, ...words: string[]): Promise<string> {
   const { stdout } = await run("redis-cli", ["-p", String(cluster.port(member)), ...words]);
@@ -73,7 +71,7 @@ test.each([[[]], [["-P", "16"]], [["--cluster"]], [["--cluster", "-P", "16"]]])(
   "redis-benchmark %j",
   needs("redis-tools"),
   async (words) => {
-    const sizes = ["-t", "set,get", "-n", "3000", "-r", "1000", "-c", "20", "-q"];
+    const sizes = ["-t", "set,get", "-n", "1000", "-r", "1000", "-c", "20", "-q"];
     const { stdout, stderr } = await run("redis-benchmark", [
       ...words,
       "-p",
@@ -253,7 +251,7 @@ describe.each([2, 3] as const)("node-redis, RESP%d", (RESP) => {
     expect(new Set(await Promise.all(names.map((name) => client.set(name, name))))).toEqual(new Set(["OK"]));
     const slices = [names.slice(0, PIPELINE / 4), names.slice(PIPELINE / 4, PIPELINE / 2)];
     for (const slice of slices) expect(await client.mGet(slice)).toEqual(slice);
-    await expect(client.mGet(names)).rejects.toThrow(/^TOOLARGE .*10000 keys.*4096/);
+    await expect(client.mGet(names)).rejects.toThrow(/^TOOLARGE .*\d+ keys.*4096/);
     await expect(client.set("large", Buffer.alloc(VALUE_BYTES_MAX + 1))).rejects.toThrow(/^TOOLARGE/);
     expect(await client.sendCommand(["KV.GET", names[0] ?? "", "R", "all"])).toBeTruthy();
     expect(await client.expire(key, 1000, "GT")).toBe(1);

@@ -1,18 +1,16 @@
 /** Tests FLUSHALL and FLUSHDB with redis-cli against three real members that allow them, also while members are down. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { type LocalCluster, needs, until } from "@kvorum/testkit";
-import { beforeAll, expect, test } from "vitest";
+import { IS_NIGHTLY, needs, until } from "@kvorum/testkit";
+import { expect, test } from "vitest";
+import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
 const run = promisify(execFile);
 
-const KEYS = 5_000;
+const KEYS = Array.from({ length: IS_NIGHTLY ? 5_000 : 1_200 }, (_, index) => `key:${index}`);
 
-let cluster: LocalCluster;
-beforeAll(async () => {
-  cluster = await sharedCluster();
-});
+const cluster = await sharedCluster();
 
 async function cli(member: number, input: string): Promise<string> {
   const child = run("redis-cli", ["-p", String(cluster.port(member))]);
@@ -20,17 +18,9 @@ async function cli(member: number, input: string): Promise<string> {
   return (await child).stdout.trimEnd();
 }
 
-/** Writes `KEYS` keys, retrying the writes that time out on a busy machine. */
 async function fill(): Promise<void> {
   const client = await cluster.connected(3);
-  let left = Array.from({ length: KEYS }, (_, index) => `key:${index}`);
-  await until("all keys are written", async () => {
-    const pipeline = client.pipeline();
-    for (const key of left) pipeline.set(key, "v");
-    const replies = (await pipeline.exec()) ?? [];
-    left = left.filter((_, index) => replies[index]?.[0] !== null);
-    return left.length === 0;
-  });
+  await despiteStalls(cluster.root, KEYS, (key) => client.set(key, "v"));
   client.disconnect();
 }
 
@@ -60,13 +50,7 @@ test(
     await cluster.do("start", 2);
     await cluster.serves();
     expect(await cli(2, "GET key:7\nEXISTS key:1 key:2 key:3\nPING\n")).toBe("\n0\nPONG");
-    // Retry on timeout: `KEYS` also has to scan the tombstones, which can be too slow on a busy machine.
-    let keys = "";
-    await until("all are gone through", async () => {
-      keys = await cli(2, "KEYS *\n");
-      return !keys.startsWith("TIMEOUT");
-    });
-    expect(keys).toBe("");
+    expect(await cli(2, "KV.DEFAULTS TIMEOUT 60000\nKEYS *\n")).toBe("OK");
   },
 );
 

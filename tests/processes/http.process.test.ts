@@ -1,17 +1,14 @@
 /** Tests the health, readiness and metrics endpoints of real members, also with members down and with misbehaving connections. */
 import { connect, type Socket } from "node:net";
-import { type LocalCluster, pause, until } from "@kvorum/testkit";
-import { beforeAll, expect, test } from "vitest";
+import { pause, until } from "@kvorum/testkit";
+import { expect, test } from "vitest";
 import {
   readExposition,
   type Exposition,
 } from "../../packages/server/src/observability/exposition.fixture.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
-let cluster: LocalCluster;
-beforeAll(async () => {
-  cluster = await sharedCluster();
-});
+const cluster = await sharedCluster();
 
 function get(member: number, path: string): Promise<Response> {
   return fetch(`http://127.0.0.1:${cluster.port(member) + 100}${path}`);

@@ -1,36 +1,24 @@
 /** Scans all keys of a real cluster with popular clients, also while the member being asked dies and returns. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { needs } from "@kvorum/testkit";
-import type { LocalCluster } from "@kvorum/testkit";
+import { IS_NIGHTLY, needs } from "@kvorum/testkit";
 import { Cluster, type Redis } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
+import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
 const run = promisify(execFile);
 
-const KEYS = 20_000;
+const KEYS = IS_NIGHTLY ? 20_000 : 3_000;
 const OTHERS = 500;
 const USERS = Array.from({ length: KEYS }, (_, index) => `user:${index}`);
-/** Number of keys written in one pipeline. */
-const BATCH = 1_000;
 
-let cluster: LocalCluster;
-let client: Redis;
-beforeAll(async () => {
-  cluster = await sharedCluster();
-  client = await cluster.connected(1);
-  await client.flushall();
-  const names = [...USERS, ...Array.from({ length: OTHERS }, (_, index) => `other:${index}`)];
-  while (names.length > 0) {
-    const batch = names.splice(0, BATCH);
-    const pipeline = client.pipeline();
-    for (const name of batch) pipeline.set(name, "v");
-    const replies = (await pipeline.exec()) ?? [];
-    // Retry the writes that failed: on a busy machine some end in UNKNOWN.
-    names.push(...batch.filter((_, i) => replies[i]?.[1] !== "OK"));
-  }
+const cluster = await sharedCluster();
+const client = await cluster.connected(1);
+beforeAll(() => {
+  const keys = [...USERS, ...Array.from({ length: OTHERS }, (_, index) => `other:${index}`)];
+  return despiteStalls(cluster.root, keys, (key) => client.set(key, "v"));
 });
 
 function expectAllOnce(found: readonly string[], all: readonly string[] = USERS): void {
@@ -81,7 +69,7 @@ test("a scan goes on at another member when its own is killed, and at that one w
       await cluster.serves();
       asked = await cluster.connected(3);
     }
-    const [next, keys] = await asked.scan(cursor, "MATCH", "user:*", "COUNT", 200);
+    const [next, keys] = await asked.scan(cursor, "MATCH", "user:*", "COUNT", KEYS / 100);
     cursor = next;
     found.push(...keys);
     pages++;
@@ -92,14 +80,9 @@ test("a scan goes on at another member when its own is killed, and at that one w
 
 test("without a majority of the replicas a scan is refused at once, and says how many there are", async () => {
   await cluster.do("kill", 2, 3);
-  try {
-    await expect(async () => {
-      for (;;) await client.scan(0);
-    }).rejects.toThrow(/^QUORUM only 1 of the 2 replicas/);
-  } finally {
-    await cluster.do("start", 2, 3);
-    await cluster.serves();
-  }
+  await expect(async () => {
+    for (;;) await client.scan(0);
+  }).rejects.toThrow(/^QUORUM only 1 of the 2 replicas/);
 });
 
 test("ioredis, on one member and through a cluster", async () => {

@@ -1,16 +1,12 @@
 /** Checks that a member that has lost acknowledged data counts in quorums again only after copying it from the others. */
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { type LocalCluster, corruptBlock, pause, until } from "@kvorum/testkit";
-import type { Redis } from "ioredis";
-import { beforeAll, expect, test } from "vitest";
-import { succeeds } from "./requests.fixture.ts";
+import { corruptBlock, pause, until } from "@kvorum/testkit";
+import { expect, test } from "vitest";
+import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
-let cluster: LocalCluster;
-beforeAll(async () => {
-  cluster = await sharedCluster();
-});
+const cluster = await sharedCluster();
 
 const names = Array.from({ length: 60 }, (_, index) => `kept-${index}`);
 
@@ -41,7 +37,7 @@ test("over an old copy it does not count, though nobody is left who knows better
   // Skip `place.next`: the running member may rename this temporary file in the middle of the copy.
   cpSync(cluster.dataOf(3), copy, { recursive: true, filter: (path) => !path.endsWith("place.next") });
   await cluster.do("kill", 2);
-  for (const name of names) await until(`${name} is written`, () => succeeds(client.set(name, "new")));
+  await despiteStalls(cluster.root, names, (name) => client.set(name, "new"));
   expect(await client.set("lock", "mine", "NX")).toBe("OK");
   await cluster.do("kill", 1, 3);
   rmSync(cluster.dataOf(3), { recursive: true });
@@ -76,16 +72,6 @@ async function startThird(): Promise<void> {
   });
 }
 
-/** Writes a key, and retries on UNKNOWN, which happens when its coordinator stops. Writing the same value twice is harmless. */
-async function write(client: Redis, name: string, value: string): Promise<void> {
-  try {
-    await client.set(name, value);
-  } catch (error) {
-    if (!String(error).includes("UNKNOWN")) throw error;
-    await write(client, name, value);
-  }
-}
-
 test("with corrupt blocks in its engine it starts again and again, and misses nothing", async () => {
   const many = Array.from({ length: 400 }, (_, index) => `block-${index}`);
   const value = "v".repeat(2_000);
@@ -97,7 +83,7 @@ test("with corrupt blocks in its engine it starts again and again, and misses no
     await startThird();
     expect(await own(3, many)).toEqual(many.map(() => value));
     // Write after every restart, so that the engine gets new files and eventually compacts the corrupt one.
-    await Promise.all(names.map((name) => write(client, name, `${round}`)));
+    await despiteStalls(cluster.root, names, (name) => client.set(name, round));
     await cluster.do("stop", 3);
   }
   expect(cluster.logOf(3, 10_000).match(/"event":"engine-rebuilding"/g)).toHaveLength(1);

@@ -5,6 +5,8 @@ import { sharedCluster } from "./shared-cluster.fixture.ts";
 
 type Fields = Readonly<Record<string, Reply>>;
 
+const cluster = await sharedCluster();
+
 test.each([
   "SET k new",
   "SET k new EX 100",
@@ -20,7 +22,6 @@ test.each([
   "KV.PUT k new IFPRESENT",
   "KV.DEL k",
 ])("%s", async (words) => {
-  const cluster = await sharedCluster();
   const connection = await RawConnection.open(cluster.port(1));
   const ask = async (...said: string[]): Promise<Fields> =>
     readReply(await connection.ask(request(said))) as Fields;

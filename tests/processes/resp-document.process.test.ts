@@ -1,8 +1,7 @@
 /** Checks that docs/resp.md lists every command, and runs the examples in it and in docs/conditional-writes.md as written. */
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import type { LocalCluster } from "@kvorum/testkit";
-import { beforeAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { RawConnection, readReply, request, type Reply } from "./raw-replies.fixture.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
@@ -64,11 +63,7 @@ function contextOf(reply: Reply): string {
   return typeof context === "string" ? context : "";
 }
 
-let cluster: LocalCluster;
-beforeAll(async () => {
-  cluster = await sharedCluster();
-  await (await cluster.connected(1)).flushall();
-});
+const cluster = await sharedCluster();
 
 test("every offered command has its row", async () => {
   const client = await cluster.connected(1);

@@ -3,8 +3,9 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { eventually, IS_NIGHTLY, needs } from "@kvorum/testkit";
-import { expect, onTestFinished, test } from "vitest";
+import { IS_NIGHTLY, needs } from "@kvorum/testkit";
+import { expect, test } from "vitest";
+import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
 import { readExposition } from "../../packages/server/src/observability/exposition.fixture.ts";
 import { read, root } from "../house/sources.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
@@ -25,18 +26,13 @@ function selected(text: string): string[] {
   ]);
 }
 
+const cluster = await sharedCluster();
+
 test("a member has every metric and every label that they name", async () => {
-  const cluster = await sharedCluster();
   const client = await cluster.connected(1);
-  // Retry, because a member may refuse writes just after the machine was busy.
-  await eventually(() => client.set("watched", "v"));
+  await despiteStalls(cluster.root, ["watched"], (key) => client.set(key, "v"));
   // A member has metrics of backups only while one is listed.
-  const backup = ["backup:watched", "region-1"];
-  await eventually(() => client.call("KV.ADMIN", "ADD-BACKUP", ...backup));
-  onTestFinished(async () => {
-    await cluster.do("start", 2, 3);
-    await eventually(() => client.call("KV.ADMIN", "REMOVE-BACKUP", ...backup));
-  });
+  await client.call("KV.ADMIN", "ADD-BACKUP", "backup:watched", "region-1");
   // Provoke a failed request: `kvorum_failures_total` appears only after the first failure.
   await cluster.do("kill", 2, 3);
   await expect(client.set("watched", "w")).rejects.toThrow(/QUORUM|UNKNOWN|TIMEOUT/);

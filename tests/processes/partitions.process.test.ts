@@ -1,14 +1,12 @@
 /** Tests reads and writes during network partitions, in which links go silent instead of being closed. */
-import type { LocalCluster } from "@kvorum/testkit";
 import { beforeEach, expect, test } from "vitest";
 import type { Load } from "../../packages/sim/src/processes/load.ts";
 import { expectNoViolations, loadOn } from "./load.fixture.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
-let cluster: LocalCluster;
+const cluster = await sharedCluster();
 let load: Load;
 beforeEach(async () => {
-  cluster = await sharedCluster();
   load = loadOn(cluster);
   load.start();
   await load.acknowledges(50);

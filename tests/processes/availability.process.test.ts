@@ -2,16 +2,13 @@
  * Checks that reads and writes continue, and return no stale value, while members are down. How quickly they recover is
  * tested in virtual time, in packages/sim/src/schedules/links.test.ts.
  */
-import { type LocalCluster, pause } from "@kvorum/testkit";
-import { beforeEach, describe, expect, test } from "vitest";
+import { pause } from "@kvorum/testkit";
+import { describe, expect, test } from "vitest";
 import type { Load } from "../../packages/sim/src/processes/load.ts";
 import { expectNoViolations, loadOn } from "./load.fixture.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
-let cluster: LocalCluster;
-beforeEach(async () => {
-  cluster = await sharedCluster();
-});
+const cluster = await sharedCluster();
 
 async function expectNothingWrong(load: Load): Promise<void> {
   await expectNoViolations(load);

@@ -1,18 +1,15 @@
 /** Checks that requests queued in a paused member's sockets do not overwrite newer writes made through other members. */
 import { connect, type Socket } from "node:net";
-import { type LocalCluster, pause, until } from "@kvorum/testkit";
-import { beforeAll, expect, test } from "vitest";
-import { succeeds } from "./requests.fixture.ts";
+import { pause, until } from "@kvorum/testkit";
+import { expect, test } from "vitest";
+import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
 /** The pause is longer than the default request timeout. */
 const PAUSE_MS = 5_500;
 const KEYS = 50;
 
-let cluster: LocalCluster;
-beforeAll(async () => {
-  cluster = await sharedCluster();
-});
+const cluster = await sharedCluster();
 
 const names = Array.from({ length: KEYS }, (_, index) => `stale-${index}`);
 
@@ -40,7 +37,7 @@ test("writes that waited during a pause are refused, and the error says that not
   left.end();
   await pause(PAUSE_MS);
   const other = await cluster.connected(2);
-  for (const key of names) await until(`${key} is written`, () => succeeds(other.set(key, "new")));
+  await despiteStalls(cluster.root, names, (key) => other.set(key, "new"));
   await cluster.do("resume", 1);
   await until("all requests are answered", () => answers.split("\r\n").length > 7 * KEYS);
   expect(new Set(answers.trimEnd().split("\r\n"))).toEqual(
