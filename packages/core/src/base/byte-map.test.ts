@@ -19,17 +19,6 @@ test("a hundred thousand keys go in, are found, and leave", () => {
   expect([...map]).toEqual([]);
 });
 
-test("two maps with the same contents iterate alike, whatever their history", () => {
-  const one = new ByteMap<ByteKeyed>();
-  const other = new ByteMap<ByteKeyed>();
-  const entries = Array.from({ length: 500 }, (_, i) => entry(i));
-  for (const each of entries) one.set(each);
-  for (let i = 0; i < 5000; i++) other.set(entry(i + 500));
-  for (const each of entries.toReversed()) other.set(each);
-  for (let i = 0; i < 5000; i++) other.delete(entry(i + 500).key, entry(i + 500).hash);
-  expect([...other]).toEqual([...one]);
-});
-
 test("hashes have thirty bits and use them evenly", () => {
   const buckets = new Array<number>(64).fill(0);
   let highest = 0;

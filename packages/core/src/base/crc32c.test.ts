@@ -1,3 +1,4 @@
+import fc from "fast-check";
 import { expect, test } from "vitest";
 import { crc32c, sumNatively } from "./crc32c.ts";
 
@@ -24,6 +25,17 @@ function plainSum(bytes: Uint8Array, seed: number): number {
   }
   return ~crc >>> 0;
 }
+
+test("it equals the definition on any range of any buffer, and can be computed in pieces", () => {
+  fc.assert(
+    fc.property(fc.uint8Array({ maxLength: 200, size: "max" }), fc.nat(200), fc.nat(200), (bytes, a, b) => {
+      const from = Math.min(a, b, bytes.length);
+      const to = Math.min(Math.max(a, b), bytes.length);
+      expect(crc32c(bytes, from, to)).toBe(plainSum(bytes.subarray(from, to), 0));
+      expect(crc32c(bytes, from, to, crc32c(bytes, 0, from))).toBe(crc32c(bytes, 0, to));
+    }),
+  );
+});
 
 test("large texts are summed by what the environment offers, unless that gives other sums", () => {
   const bytes = new Uint8Array(3_000).map((_, i) => 31 * i);

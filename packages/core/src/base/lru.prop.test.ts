@@ -2,14 +2,10 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { LruList } from "./lru.ts";
 
-class Item {
-  newer: Item | null = null;
-  older: Item | null = null;
+interface Item {
+  newer: Item | null;
+  older: Item | null;
   readonly name: number;
-
-  constructor(name: number) {
-    this.name = name;
-  }
 }
 
 const ITEMS = 6;
@@ -21,7 +17,7 @@ test("the oldest is always the one not touched for longest", () => {
   fc.assert(
     fc.property(steps, (all) => {
       const list = new LruList<Item>();
-      const items = Array.from({ length: ITEMS }, (_, name) => new Item(name));
+      const items = Array.from({ length: ITEMS }, (_, name): Item => ({ name, newer: null, older: null }));
       let model: number[] = [];
       for (const [what, name] of all) {
         const item = items[name];

@@ -1,15 +1,8 @@
 import { expect, test } from "vitest";
-import { type OutcomeCode, OUTCOMES, outcomeOfWire } from "./outcome.ts";
+import { OUTCOMES, outcomeOfWire } from "./outcome.ts";
 
 /** Once released, a code keeps its number, its RESP word, its HTTP status and whether it is definite. */
-const PUBLISHED: readonly (readonly [
-  number,
-  OutcomeCode,
-  string,
-  number,
-  "definite" | "indefinite",
-  boolean,
-])[] = [
+const PUBLISHED = [
   [0, "OK", "OK", 200, "definite", false],
   [1, "QUORUM", "QUORUM", 503, "definite", true],
   [2, "TIMEOUT", "TIMEOUT", 504, "indefinite", true],
@@ -27,7 +20,7 @@ const PUBLISHED: readonly (readonly [
   [14, "CONFLICT", "CONFLICT", 409, "definite", false],
   [15, "CONDITION", "CONDITION", 412, "definite", false],
   [16, "WRONGTYPE", "WRONGTYPE", 409, "definite", false],
-];
+] as const;
 
 test.each(PUBLISHED)("%d is %s", (wire, code, resp, http, definite, retriable) => {
   expect(OUTCOMES[code]).toMatchObject({ wire, resp, http, retriable, definite: definite === "definite" });

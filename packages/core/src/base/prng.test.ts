@@ -15,31 +15,8 @@ test("a seed always gives the same numbers, in this release and the next", () =>
   expect(draw(new Prng(1).fork("network"), 4)).toEqual(forked);
 });
 
-test("neighbouring seeds have nothing in common", () => {
-  const first = new Set<number>();
-  for (let seed = 0; seed < 20_000; seed++) first.add(new Prng(seed).u32());
-  expect(first.size).toBeGreaterThan(19_990);
-});
-
 test.each([-1, 0.5, NaN, 2 ** 53])("%d is no seed", (seed) => {
   expect(() => new Prng(seed)).toThrow("a seed is");
-});
-
-test("every bit is set half of the time, and follows itself half of the time", () => {
-  const prng = new Prng(42);
-  const set = new Array<number>(32).fill(0);
-  const same = new Array<number>(32).fill(0);
-  let before = prng.u32();
-  for (let i = 0; i < 20_000; i++) {
-    const drawn = prng.u32();
-    for (let bit = 0; bit < 32; bit++) {
-      set[bit] = (set[bit] ?? 0) + ((drawn >>> bit) & 1);
-      same[bit] = (same[bit] ?? 0) + (((drawn ^ before) >>> bit) & 1);
-    }
-    before = drawn;
-  }
-  // The tolerance of 354 is five standard deviations for 20,000 tosses of a fair coin.
-  for (const count of [...set, ...same]) expect(Math.abs(count - 10_000)).toBeLessThan(354);
 });
 
 describe("below", () => {

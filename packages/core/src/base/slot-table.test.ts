@@ -1,14 +1,6 @@
 import { expect, test } from "vitest";
 import { SLOT_TABLE_CAPACITY, SlotTable } from "./slot-table.ts";
 
-interface Item {
-  readonly name: string;
-}
-
-function item(name: string): Item {
-  return { name };
-}
-
 test("another item takes an id over", () => {
   const table = new SlotTable<{ name: string }>();
   const id = table.insert({ name: "first" });
@@ -19,31 +11,31 @@ test("another item takes an id over", () => {
 });
 
 test.each([0, -1, 1, 65_535, 2 ** 31, 2 ** 32 - 1, 2 ** 40, NaN, 0.5])("%d is nobody's id", (id) => {
-  const table = new SlotTable<Item>();
-  for (let i = 0; i < 10; i++) table.insert(item(String(i)));
+  const table = new SlotTable<{ name: string }>();
+  for (let i = 0; i < 10; i++) table.insert({ name: String(i) });
   expect(table.get(id)).toBeNull();
   expect(table.remove(id)).toBeNull();
 });
 
 test("it takes 65,536 items and no more, and goes on when one leaves", () => {
-  const table = new SlotTable<Item>();
-  const ids = Array.from({ length: SLOT_TABLE_CAPACITY - 1 }, () => table.insert(item("a")));
-  const last = table.insert(item("last"));
+  const table = new SlotTable<{ name: string }>();
+  const ids = Array.from({ length: SLOT_TABLE_CAPACITY - 1 }, () => table.insert({ name: "a" }));
+  const last = table.insert({ name: "last" });
   expect(last).toBeGreaterThan(0);
   expect(new Set([...ids, last]).size).toBe(SLOT_TABLE_CAPACITY);
-  expect(table.insert(item("one too many"))).toBe(0);
+  expect(table.insert({ name: "one too many" })).toBe(0);
   expect(table.size).toBe(SLOT_TABLE_CAPACITY);
   table.remove(last);
-  const next = table.insert(item("next"));
+  const next = table.insert({ name: "next" });
   expect(next).not.toBe(last);
   expect(table.get(next)?.name).toBe("next");
   expect(table.get(last)).toBeNull();
 });
 
 test("no id comes back within a million insertions, even with one item at a time", () => {
-  const table = new SlotTable<Item>();
+  const table = new SlotTable<{ name: string }>();
   const seen = new Set<number>();
-  const only = item("only");
+  const only = { name: "only" };
   for (let i = 0; i < 1_000_000; i++) {
     const id = table.insert(only);
     seen.add(id);
@@ -53,8 +45,8 @@ test("no id comes back within a million insertions, even with one item at a time
 });
 
 test("generations wrap without ever giving the id 0", () => {
-  const table = new SlotTable<Item>();
-  const only = item("only");
+  const table = new SlotTable<{ name: string }>();
+  const only = { name: "only" };
   let lowest = Infinity;
   let highest = 0;
   for (let i = 0; i < SLOT_TABLE_CAPACITY - 1; i++) table.insert(only);

@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { Timer, TimerWheel } from "./timer-wheel.ts";
+import { CallbackTimer } from "./callback-timer.fixture.ts";
+import { type Timer, TimerWheel } from "./timer-wheel.ts";
 
 interface Planned {
   dueMs: number;
@@ -40,21 +41,6 @@ class Model {
   }
 }
 
-class Logged extends Timer {
-  readonly #id: number;
-  readonly #fire: (id: number) => void;
-
-  constructor(id: number, fire: (id: number) => void) {
-    super();
-    this.#id = id;
-    this.#fire = fire;
-  }
-
-  override onTimer(): void {
-    this.#fire(this.#id);
-  }
-}
-
 const TIMERS = 12;
 const id = fc.nat(TIMERS - 1);
 /** Delays in ms that cover the past, the current bucket, the current turn of the wheel, and later turns. */
@@ -90,18 +76,14 @@ test("it fires what the contract says, in order, also when timers set and cancel
       const expected: string[] = [];
       const timers = Array.from(
         { length: TIMERS },
-        (_, number) => new Logged(number, (which) => react(fired, which, wheelActs)),
+        (_, number) => new CallbackTimer(() => react(fired, number, wheelActs)),
       );
+      const timerOf = (which: number): Timer => timers[which] ?? expect.unreachable(`no timer ${which}`);
       const wheelActs = {
         schedule: (which: number, dueMs: number) => wheel.schedule(timerOf(which), dueMs),
         cancel: (which: number) => wheel.cancel(timerOf(which)),
       };
 
-      function timerOf(which: number): Timer {
-        const timer = timers[which];
-        if (timer === undefined) throw new Error(`no timer ${which}`);
-        return timer;
-      }
       function react(log: string[], which: number, acts: typeof wheelActs): void {
         log.push(`${which} at ${nowMs}`);
         run(onFire[which] ?? [], acts);

@@ -1,27 +1,13 @@
 import { expect, test } from "vitest";
-import { Timer, TimerWheel } from "./timer-wheel.ts";
-
-class Noted extends Timer {
-  readonly name: string;
-  readonly log: string[];
-
-  constructor(name: string, log: string[]) {
-    super();
-    this.name = name;
-    this.log = log;
-  }
-
-  override onTimer(nowMs: number): void {
-    this.log.push(`${this.name} at ${nowMs}`);
-  }
-}
+import { CallbackTimer } from "./callback-timer.fixture.ts";
+import { TimerWheel } from "./timer-wheel.ts";
 
 test("no bucket is missed, however far time has gone on", () => {
   for (const jumpMs of [65_527, 65_528, 65_535, 65_536, 65_537, 131_072, 1_000_000]) {
     const log: string[] = [];
     const wheel = new TimerWheel(100_001);
     for (let delayMs = 0; delayMs < jumpMs; delayMs += 7)
-      wheel.schedule(new Noted("a", log), 100_001 + delayMs);
+      wheel.schedule(new CallbackTimer((nowMs) => log.push(`a at ${nowMs}`)), 100_001 + delayMs);
     const scheduled = wheel.size;
     wheel.advance(100_001 + jumpMs);
     expect(log).toEqual(new Array<string>(scheduled).fill(`a at ${100_001 + jumpMs}`));
@@ -31,17 +17,12 @@ test("no bucket is missed, however far time has gone on", () => {
 
 test("a due time that is no number is refused", () => {
   const wheel = new TimerWheel(0);
-  expect(() => wheel.schedule(new Noted("a", []), NaN)).toThrow("finite due time");
-  expect(() => wheel.schedule(new Noted("a", []), Infinity)).toThrow("finite due time");
+  expect(() => wheel.schedule(new CallbackTimer(() => undefined), NaN)).toThrow("finite due time");
+  expect(() => wheel.schedule(new CallbackTimer(() => undefined), Infinity)).toThrow("finite due time");
 });
 
 test("a timer may not advance its own wheel", () => {
   const wheel = new TimerWheel(0);
-  class Nested extends Timer {
-    override onTimer(nowMs: number): void {
-      wheel.advance(nowMs);
-    }
-  }
-  wheel.schedule(new Nested(), 1);
+  wheel.schedule(new CallbackTimer((nowMs) => wheel.advance(nowMs)), 1);
   expect(() => wheel.advance(2)).toThrow("no timer advances the wheel");
 });

@@ -297,17 +297,12 @@ test("a slot that outgrows its leaves is deepened, and stays so after a restart"
 
 test("checkpoints keep the log short", () => {
   const life = settled();
-  for (let i = 0; i < 100; i++)
-    run(
-      [
-        ["write", 0],
-        ["answer", 0],
-        ["complete", 20],
-        ["pass", 10],
-      ],
-      undefined,
-      life,
-    );
+  for (let i = 0; i < 100; i++) {
+    life.write(FIRST_KEY);
+    life.answer();
+    for (let append = 0; append < 20; append++) life.storage.completeFirst();
+    life.pass(10);
+  }
   expect(treeRows(life.storage).filter(({ key }) => placeOfTreeKey(key).kind === "log").length).toBeLessThan(
     15,
   );

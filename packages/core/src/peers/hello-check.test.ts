@@ -4,7 +4,8 @@ import { EMPTY_BYTES } from "../base/bytes.ts";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
 import { hlcOfMs, HybridClock } from "../version/hlc.ts";
 import { ManualClock } from "../version/manual-clock.fixture.ts";
-import { type Hello, PROTOCOL_MAX, PROTOCOL_MIN } from "../wire/messages.ts";
+import { type Hello } from "../wire/messages.ts";
+import { helloWith } from "../wire/wire.fixture.ts";
 import { HelloCheck, type HelloCheckParts } from "./hello-check.ts";
 import { PeerMemory } from "./memory.ts";
 import { topologyOf } from "./topology.fixture.ts";
@@ -55,26 +56,7 @@ function member2(directoryIdOf1: number): HelloCheck {
 }
 
 function helloOf1(fields: Partial<Hello>): Hello {
-  return {
-    protocolMin: PROTOCOL_MIN,
-    protocolMax: PROTOCOL_MAX,
-    cluster: "test",
-    clusterId: 1,
-    member: 1,
-    lane: "foreground",
-    epoch: 1,
-    digest: topologyOf([1, 2]).digest,
-    session: 1,
-    heard: 0,
-    directoryId: directoryIdOf(1),
-    known: 0,
-    heardRound: 0,
-    heardSession: 0,
-    isRecovering: false,
-    formerDirectoryIds: [],
-    addresses: EMPTY_BYTES,
-    ...fields,
-  };
+  return helloWith({ digest: topologyOf([1, 2]).digest, directoryId: directoryIdOf(1), ...fields });
 }
 
 function outcome(knows1As: number, fields: Partial<Hello>): string {
@@ -165,10 +147,7 @@ describe("our HELLO", () => {
 });
 
 describe("a member that recovers its data", () => {
-  function recovering(): {
-    check: HelloCheck;
-    memory: PeerMemory;
-  } {
+  function recovering(): { check: HelloCheck; memory: PeerMemory } {
     const memory = memoryOf2(0, true);
     return { check: new HelloCheck({ ...partsOf2(), memory }), memory };
   }

@@ -15,8 +15,8 @@ import { encodeHello, encodePing } from "../wire/encode-link.ts";
 import { FrameBuilder } from "../wire/frame-builder.ts";
 import { FrameParser } from "../wire/frame-parser.ts";
 import { MessageDecoder } from "../wire/message-decoder.ts";
-import { type Hello, PROTOCOL_MAX, PROTOCOL_MIN } from "../wire/messages.ts";
-import { type PlainMessage, newRecorder, TestWriter } from "../wire/wire.fixture.ts";
+import { type Hello } from "../wire/messages.ts";
+import { helloWith, newRecorder, type PlainMessage, TestWriter } from "../wire/wire.fixture.ts";
 
 /** A cluster whose members have all met, and have logged nothing yet. */
 export function settled(count: number): TestCluster {
@@ -142,26 +142,7 @@ export class Stranger {
   hello(fields: Partial<Hello> = {}, frame = {}): this {
     const { cluster } = this.member;
     const { clusterId, directoryId } = storedAt(cluster.at(1));
-    const hello: Hello = {
-      protocolMin: PROTOCOL_MIN,
-      protocolMax: PROTOCOL_MAX,
-      cluster: "test",
-      member: 1,
-      lane: "foreground",
-      epoch: 1,
-      digest: cluster.topology.digest,
-      session: 1,
-      heard: 0,
-      directoryId,
-      known: 0,
-      heardRound: 0,
-      heardSession: 0,
-      isRecovering: false,
-      formerDirectoryIds: [],
-      clusterId,
-      addresses: EMPTY_BYTES,
-      ...fields,
-    };
+    const hello = helloWith({ digest: cluster.topology.digest, clusterId, directoryId, ...fields });
     return this.send((writer) => encodeHello(writer, hello), frame);
   }
 

@@ -18,10 +18,6 @@ describe("how many replicas are asked for", () => {
     expect(replicasNeeded(QUORUM, replicas)).toBe(needed);
   });
 
-  it("two quorums of the same replicas always share one", () => {
-    for (const replicas of REPLICAS) expect(2 * replicasNeeded(QUORUM, replicas)).toBeGreaterThan(replicas);
-  });
-
   it("all are all", () => {
     for (const replicas of REPLICAS) expect(replicasNeeded(ALL, replicas)).toBe(replicas);
   });

@@ -110,21 +110,15 @@ describe("when a member dies", () => {
 });
 
 describe("fallbacks", () => {
-  test("are as many as asked for, or as hosts allow", () => {
-    const lengths = (members: number, fallbacksMax: number) => {
-      const { lists } = allocate({
-        members: candidatesOf(row(members, 3)),
-        partitions: 16,
-        n: 3,
-        fallbacksMax,
-      });
-      return [...new Set(lists.map(({ fallbacks }) => fallbacks.length))];
-    };
-    expect(lengths(3, 3)).toEqual([0]);
-    expect(lengths(4, 3)).toEqual([1]);
-    expect(lengths(9, 3)).toEqual([3]);
-    expect(lengths(9, 2)).toEqual([2]);
-    expect(lengths(9, 0)).toEqual([0]);
+  test.each([
+    [3, 3, 0],
+    [4, 3, 1],
+    [9, 3, 3],
+    [9, 2, 2],
+    [9, 0, 0],
+  ])("of %i hosts, with at most %i asked for, are %i", (hosts, fallbacksMax, count) => {
+    for (const { fallbacks } of topologyOf(row(hosts, 3), 16, 3, fallbacksMax).preferenceLists)
+      expect(fallbacks).toHaveLength(count);
   });
 
   test("are spread by weight at each position", () => {

@@ -3,6 +3,7 @@ import { describe, expect, test } from "vitest";
 import { clusters, memberAt, type Place } from "./cluster.fixture.ts";
 import { candidatesOf, type Domain, type Domains, domainsOf } from "./domains.ts";
 import { fairShares } from "./fair-share.ts";
+import { nearWhole, quotasOf } from "./quota.ts";
 
 function domainsAt(places: readonly Place[]): Domains {
   return domainsOf(candidatesOf(places.map((place, at) => memberAt(at + 1, place))));
@@ -66,27 +67,50 @@ function unfair(domains: Domains, found: Float64Array, partitions: number, repli
   return null;
 }
 
+const sumOf = (values: ArrayLike<number>, members: readonly number[]): number =>
+  members.reduce((total, at) => total + (values[at] ?? 0), 0);
+
+/** Generates clusters with their fair shares. */
+function sharedOut(membersMax: number, weightMax: number) {
+  const sizes = fc.record({ n: fc.integer({ min: 1, max: 7 }), bits: fc.integer({ min: 4, max: 14 }) });
+  return fc.tuple(clusters(membersMax, weightMax), sizes).map(([members, { n, bits }]) => {
+    const domains = domainsOf(candidatesOf(members));
+    const [partitions, replicas] = [1 << bits, Math.min(n, domains.hosts.length)];
+    return { domains, partitions, replicas, found: fairShares(domains, partitions, replicas) };
+  });
+}
+
 test("shares add up, keep the bounds, and are max-min fair", () => {
   fc.assert(
-    fc.property(
-      clusters(14, 12),
-      fc.integer({ min: 1, max: 7 }),
-      fc.integer({ min: 4, max: 14 }),
-      (members, n, bits) => {
-        const partitions = 1 << bits;
-        const domains = domainsOf(candidatesOf(members));
-        const replicas = Math.min(n, domains.hosts.length);
-        const found = fairShares(domains, partitions, replicas);
-        const sum = (all: readonly number[]) => all.reduce((total, at) => total + (found[at] ?? 0), 0);
-        expect(sum([...found.keys()])).toBeCloseTo(partitions * replicas, 5);
-        for (const host of domains.hosts) expect(sum(host.members)).toBeLessThan(partitions + NEAR);
-        for (const zone of domains.zones) {
-          if (replicas <= domains.zones.length) expect(sum(zone.members)).toBeLessThan(partitions + NEAR);
-          else expect(sum(zone.members)).toBeGreaterThan(partitions - NEAR);
-        }
-        expect(unfair(domains, found, partitions, replicas)).toBeNull();
-      },
-    ),
+    fc.property(sharedOut(14, 12), ({ domains, partitions, replicas, found }) => {
+      expect(sumOf(found, [...found.keys()])).toBeCloseTo(partitions * replicas, 5);
+      for (const { members } of domains.hosts) expect(sumOf(found, members)).toBeLessThan(partitions + NEAR);
+      for (const { members } of domains.zones) {
+        if (replicas <= domains.zones.length) expect(sumOf(found, members)).toBeLessThan(partitions + NEAR);
+        else expect(sumOf(found, members)).toBeGreaterThan(partitions - NEAR);
+      }
+      expect(unfair(domains, found, partitions, replicas)).toBeNull();
+    }),
+  );
+});
+
+test("quotas round up the largest remainders", () => {
+  const domains = domainsAt([4, 3, 3].map((weight, at) => ({ host: `h${at}`, zone: "a", weight })));
+  // The fair shares are 6.4, 4.8 and 4.8.
+  expect([...quotasOf(domains, fairShares(domains, 16, 1), 16)]).toEqual([6, 5, 5]);
+});
+
+test("the quota of every member, host and zone is its share rounded down or up, and that of all the whole", () => {
+  fc.assert(
+    fc.property(sharedOut(40, 1000), ({ domains, partitions, replicas, found }) => {
+      const quotas = quotasOf(domains, found, partitions * replicas);
+      const all = [...quotas.keys()];
+      const places = [...domains.zones, ...domains.hosts].map(({ members }) => members);
+      for (const group of [all, ...places, ...all.map((at) => [at])]) {
+        const share = nearWhole(sumOf(found, group));
+        expect([Math.floor(share), Math.ceil(share)]).toContain(sumOf(quotas, group));
+      }
+    }),
   );
 });
 

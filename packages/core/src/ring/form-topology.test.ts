@@ -1,7 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { Prng } from "../base/prng.ts";
-import { DEFAULT_LIMITS } from "../config/limits.ts";
 import type { MemberInfo } from "../model/member.ts";
 import type { Topology } from "../model/topology.ts";
 import { formTopology } from "./form-topology.ts";
@@ -121,117 +120,64 @@ describe("a topology formed from lists", () => {
 describe("what is refused, and in which words", () => {
   const NAME_RULE = "it must be 1 to 64 letters, digits, dots, dashes or underscores";
 
-  test.each<[string, Partial<TopologyLists>, string]>([
-    ["no members", { members: [] }, "no members are listed"],
-    ["too many members", { members: members(1001) }, "1001 members are listed; at most 1000 are possible"],
+  const manyNamespaces = Array.from({ length: 1001 }, (_, at) => ({ name: `n${at}`, policy: "lww", n: 1 }));
+  const nineRegions = members(9).map((each) => ({ ...each, region: `region-${each.id}` }));
+
+  test.each<[string, Partial<TopologyLists>]>([
+    ["no members are listed", { members: [] }],
+    ["1001 members are listed; at most 1000 are possible", { members: members(1001) }],
+    ["1001 namespaces are listed; at most 1000 are possible", { namespaces: manyNamespaces }],
+    ["members are in 9 regions; at most 8 are possible", { members: nineRegions }],
+    [`cluster name is my cluster; ${NAME_RULE}`, { cluster: "my cluster" }],
+    [`cluster name is nothing; ${NAME_RULE}`, { cluster: "" }],
+    ["fallbacksMax is 4; it must be a whole number from 0 to 3", { fallbacksMax: 4 }],
+  ])("%s", (sentence, other) => {
+    expect(problems(other)).toContain(sentence);
+  });
+
+  test.each([100, 8, 32_768, 16.5])("%d partitions", (partitions) => {
+    expect(problems({ partitions })).toContain(
+      `partitions is ${partitions}; it must be a power of two from 16 to 16384`,
+    );
+  });
+
+  const first = member(1, { peer: { host: "Box", port: 1 } });
+  const sameAddress = { host: "box", port: 1 };
+
+  test.each<[Partial<MemberInfo>, string]>([
+    [{ id: 1 }, "two members have the id 1"],
+    [{ id: 0 }, "member id 0 is not a whole number from 1 to 4294967295"],
+    [{ id: 2 ** 32 }, "member id 4294967296 is not a whole number from 1 to 4294967295"],
+    [{ name: "member-1" }, "members 1 and 2 are both named member-1"],
+    [{ peer: sameAddress }, "the peer address of member 1 and the peer address of member 2 are both box:1"],
+    [{ http: sameAddress }, "the peer address of member 1 and the HTTP address of member 2 are both box:1"],
+    [{ name: "a\nb" }, `member 2: name is a?b; ${NAME_RULE}`],
+    [{ zone: "" }, `member 2: zone is nothing; ${NAME_RULE}`],
+    [{ region: "é" }, `member 2: region is ?; ${NAME_RULE}`],
+    [{ weight: 0 }, "member 2: weight is 0; it must be a whole number from 1 to 1000"],
+    [{ weight: 1001 }, "member 2: weight is 1001; it must be a whole number from 1 to 1000"],
     [
-      "too many namespaces",
-      {
-        namespaces: Array.from({ length: 1001 }, (_, at) => ({ name: `n${at}`, policy: "siblings", n: 1 })),
-      },
-      "1001 namespaces are listed; at most 1000 are possible",
+      { resp: { host: "127.0.0.1", port: 65_536 } },
+      "the RESP address of member 2: port is 65536; it must be a whole number from 1 to 65535",
     ],
-    ["a bad cluster name", { cluster: "my cluster" }, `cluster name is my cluster; ${NAME_RULE}`],
-    ["no cluster name", { cluster: "" }, `cluster name is nothing; ${NAME_RULE}`],
-    ["partitions", { partitions: 100 }, "partitions is 100; it must be a power of two from 16 to 16384"],
-    ["few partitions", { partitions: 8 }, "partitions is 8; it must be a power of two from 16 to 16384"],
+    [{ http: { host: "a b", port: 1 } }, "the HTTP address of member 2: a b is no host name or IP address"],
+    [{ host: "host-1" }, "host host-1 is in two zones, local/zone-1 and local/zone-2"],
+  ])("a second member with %j", (other, sentence) => {
+    expect(problems({ members: [first, member(2, other)] })).toContain(sentence);
+  });
+
+  test.each([
+    [{ name: "a" }, "the namespace default is missing; every cluster has one"],
     [
-      "many partitions",
-      { partitions: 32_768 },
-      "partitions is 32768; it must be a power of two from 16 to 16384",
-    ],
-    [
-      "half a partition",
-      { partitions: 16.5 },
-      "partitions is 16.5; it must be a power of two from 16 to 16384",
-    ],
-    ["fallbacks", { fallbacksMax: 4 }, "fallbacksMax is 4; it must be a whole number from 0 to 3"],
-    ["ids", { members: [member(1), member(1, { name: "b" })] }, "two members have the id 1"],
-    ["id 0", { members: [member(0)] }, "member id 0 is not a whole number from 1 to 4294967295"],
-    [
-      "a large id",
-      { members: [member(2 ** 32)] },
-      "member id 4294967296 is not a whole number from 1 to 4294967295",
-    ],
-    [
-      "names",
-      { members: [member(1), member(2, { name: "member-1" })] },
-      "members 1 and 2 are both named member-1",
-    ],
-    [
-      "addresses",
-      { members: [member(1), member(2, { peer: { host: "127.0.0.1", port: 30_001 } })] },
-      "the peer address of member 1 and the peer address of member 2 are both 127.0.0.1:30001",
-    ],
-    [
-      "addresses of different kinds, whatever their case",
-      {
-        members: [
-          member(1, { peer: { host: "Box", port: 1 } }),
-          member(2, { http: { host: "box", port: 1 } }),
-        ],
-      },
-      "the peer address of member 1 and the HTTP address of member 2 are both box:1",
-    ],
-    [
-      "a name with a line break",
-      { members: [member(1, { name: "a\nb" })] },
-      `member 1: name is a?b; ${NAME_RULE}`,
-    ],
-    ["a zone", { members: [member(1, { zone: "" })] }, `member 1: zone is nothing; ${NAME_RULE}`],
-    ["a region", { members: [member(1, { region: "é" })] }, `member 1: region is ?; ${NAME_RULE}`],
-    [
-      "a weight",
-      { members: [member(1, { weight: 0 })] },
-      "member 1: weight is 0; it must be a whole number from 1 to 1000",
-    ],
-    [
-      "a heavy weight",
-      { members: [member(1, { weight: 1001 })] },
-      "member 1: weight is 1001; it must be a whole number from 1 to 1000",
-    ],
-    [
-      "a port",
-      { members: [member(1, { resp: { host: "127.0.0.1", port: 65_536 } })] },
-      "the RESP address of member 1: port is 65536; it must be a whole number from 1 to 65535",
-    ],
-    [
-      "a host name",
-      { members: [member(1, { http: { host: "a b", port: 1 } })] },
-      "the HTTP address of member 1: a b is no host name or IP address",
-    ],
-    [
-      "a host in two zones",
-      { members: [member(1, { host: "box" }), member(2, { host: "box" })] },
-      "host box is in two zones, local/zone-1 and local/zone-2",
-    ],
-    [
-      "too many regions",
-      { members: [1, 2, 3, 4, 5, 6, 7, 8, 9].map((id) => member(id, { region: `region-${id}` })) },
-      "members are in 9 regions; at most 8 are possible",
-    ],
-    [
-      "no default namespace",
-      { namespaces: [{ name: "a", policy: "siblings", n: 1 }] },
-      "the namespace default is missing; every cluster has one",
-    ],
-    [
-      "a policy",
-      { namespaces: [{ name: "default", policy: "counter", n: 1 }] },
+      { policy: "counter" },
       "namespace default: policy counter is not offered; use siblings or lww or strong",
     ],
-    [
-      "n",
-      { namespaces: [{ name: "default", policy: "siblings", n: 8 }] },
-      "namespace default: n is 8; it must be a whole number from 1 to 7",
-    ],
-    [
-      "n of nothing",
-      { namespaces: [{ name: "default", policy: "siblings", n: 0 }] },
-      "namespace default: n is 0; it must be a whole number from 1 to 7",
-    ],
-  ])("%s", (_, other, sentence) => {
-    expect(problems(other)).toContain(sentence);
+    [{ n: 8 }, "namespace default: n is 8; it must be a whole number from 1 to 7"],
+    [{ n: 0 }, "namespace default: n is 0; it must be a whole number from 1 to 7"],
+  ])("a namespace with %j", (other, sentence) => {
+    expect(problems({ namespaces: [{ name: "default", policy: "lww", n: 1, ...other }] })).toContain(
+      sentence,
+    );
   });
 
   test("a namespace listed twice", () => {
@@ -248,11 +194,6 @@ describe("what is refused, and in which words", () => {
 
   test("everything at its limit is accepted", () => {
     const name = "x".repeat(64);
-    const wishes = Array.from({ length: DEFAULT_LIMITS.namespacesMax - 1 }, (_, at) => ({
-      name: `n${at}`,
-      policy: "siblings",
-      n: 1,
-    }));
     const topology = formed({
       cluster: name,
       members: [
@@ -266,7 +207,7 @@ describe("what is refused, and in which words", () => {
         }),
         ...members(999),
       ],
-      namespaces: [{ name: "default", policy: "siblings", n: 7 }, ...wishes],
+      namespaces: [{ name: "default", policy: "siblings", n: 7 }, ...manyNamespaces.slice(0, 999)],
       partitions: 1024,
     });
     expect(topology.members).toHaveLength(1000);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { MemberInfo } from "../model/member.ts";
-import type { PreferenceList, Topology } from "../model/topology.ts";
+import type { PreferenceList } from "../model/topology.ts";
 import { memberAt, topologyOf } from "./cluster.fixture.ts";
 import { checkPlacement } from "./placement-check.ts";
 
@@ -10,21 +10,9 @@ const MEMBERS: readonly MemberInfo[] = Array.from({ length: 8 }, (_, at) =>
 );
 const GOOD = topologyOf(MEMBERS, 16, 3, 2);
 
-function withList(change: (list: PreferenceList) => PreferenceList): Topology {
-  const lists = GOOD.preferenceLists.map((list, at) => (at === 5 ? change(list) : list));
-  return { ...GOOD, preferenceLists: lists };
-}
-
-/** Returns the id of a member that satisfies `fits` and is not in `list`; 0 if there is none. */
-function other(list: PreferenceList, fits: (member: MemberInfo) => boolean): number {
-  const free = MEMBERS.filter(({ id }) => !list.replicas.includes(id) && !list.fallbacks.includes(id));
-  return free.find(fits)?.id ?? 0;
-}
-
-function infoOf(id: number | undefined): MemberInfo {
-  const info = MEMBERS.find((member) => member.id === id);
-  if (info === undefined) throw new Error(`no member ${id}`);
-  return info;
+/** Checks a topology in which `list` has replaced that of partition 5. */
+function faultsWith(list: PreferenceList, good = GOOD): readonly string[] {
+  return checkPlacement({ ...good, preferenceLists: good.preferenceLists.with(5, list) });
 }
 
 test("nothing is wrong with what the allocator makes", () => {
@@ -32,80 +20,36 @@ test("nothing is wrong with what the allocator makes", () => {
 });
 
 describe("each planted fault is found", () => {
-  test("a member that does not exist", () => {
-    const wrong = withList((list) => ({ ...list, replicas: [99, ...list.replicas.slice(1)] }));
-    expect(checkPlacement(wrong)).toEqual(["partition 5: names 99, no member of this cluster"]);
+  test.each([
+    [[1, 2], [3, 4], "has 2 replicas, not 3"],
+    [[1, 2, 1], [3, 4], "names a member twice"],
+    [[1, 2, 3], [1, 4], "names a member twice"],
+    [[1, 7, 2], [3, 4], "two of 1, 7, 2, 3, 4 are on one host"],
+    [[1, 2, 3], [5, 7], "two of 1, 2, 3, 5, 7 are on one host"],
+  ])("replicas %j with fallbacks %j: %s", (replicas, fallbacks, fault) => {
+    expect(faultsWith({ replicas, fallbacks }).join()).toContain(`partition 5: ${fault}`);
   });
 
-  test("a replica too few", () => {
-    const wrong = withList((list) => ({ ...list, replicas: list.replicas.slice(0, 2) }));
-    expect(checkPlacement(wrong)).toContain("partition 5: has 2 replicas, not 3");
-  });
-
-  test("a fallback too few", () => {
-    const wrong = withList((list) => ({ ...list, fallbacks: list.fallbacks.slice(0, 1) }));
-    expect(checkPlacement(wrong)).toEqual(["partition 5: has 1 fallbacks where others have 2"]);
-  });
-
-  test("a member twice among the replicas", () => {
-    const wrong = withList((list) => ({
-      ...list,
-      replicas: [...list.replicas.slice(0, 2), list.replicas[0] ?? 0],
-    }));
-    expect(checkPlacement(wrong).join()).toContain("partition 5: names a member twice");
-  });
-
-  test("a replica that is also a fallback", () => {
-    const wrong = withList((list) => ({
-      ...list,
-      fallbacks: [list.replicas[0] ?? 0, list.fallbacks[1] ?? 0],
-    }));
-    expect(checkPlacement(wrong).join()).toContain("partition 5: names a member twice");
-  });
-
-  test("two replicas on one host", () => {
-    const wrong = withList(() => ({ replicas: [1, 7, 2], fallbacks: [3, 4] }));
-    expect(checkPlacement(wrong)).toContain("partition 5: two of 1, 7, 2, 3, 4 are on one host");
-  });
-
-  test("a fallback on the host of a replica", () => {
-    const wrong = withList(() => ({ replicas: [1, 2, 3], fallbacks: [5, 7] }));
-    expect(checkPlacement(wrong)).toContain("partition 5: two of 1, 2, 3, 5, 7 are on one host");
-  });
-
-  test("two replicas in one zone although there are three", () => {
-    const wrong = withList(() => ({ replicas: [1, 4, 2], fallbacks: [3, 5] }));
-    expect(checkPlacement(wrong)).toEqual(["partition 5: replicas 1, 4 are in 1 zones, not 2"]);
+  test.each([
+    [[99, 2, 3], [4, 5], "names 99, no member of this cluster"],
+    [[1, 2, 3], [4], "has 1 fallbacks where others have 2"],
+    [[1, 4, 2], [3, 5], "replicas 1, 4 are in 1 zones, not 2"],
+  ])("replicas %j with fallbacks %j: %s, and nothing else", (replicas, fallbacks, fault) => {
+    expect(faultsWith({ replicas, fallbacks })).toEqual([`partition 5: ${fault}`]);
   });
 
   test("a shorter list that is in too few zones, though the whole is not", () => {
     const members = MEMBERS.map((member) => ({ ...member, zone: member.zone === "c" ? "b" : member.zone }));
     const good = topologyOf(members, 16, 3, 2);
     expect(checkPlacement(good)).toEqual([]);
-    const lists = good.preferenceLists.map(({ replicas, fallbacks }) => {
-      const zone = members.find(({ id }) => id === replicas[0])?.zone;
-      const sorted = replicas.toSorted((a, b) => {
-        const away = (id: number) => Number(members.find((member) => member.id === id)?.zone !== zone);
-        return away(a) - away(b);
-      });
-      return { replicas: sorted, fallbacks };
-    });
-    expect(checkPlacement({ ...good, preferenceLists: lists }).join()).toMatch(
-      /replicas \d, \d are in 1 zones, not 2/,
+    expect(faultsWith({ replicas: [2, 3, 1], fallbacks: [4, 5] }, good)).toContain(
+      "partition 5: replicas 2, 3 are in 1 zones, not 2",
     );
   });
 
   test("a fallback in a zone of the replicas although another is free", () => {
-    const two = topologyOf(MEMBERS, 16, 2, 2);
-    const lists = two.preferenceLists.map((list, at) => {
-      if (at !== 5) return list;
-      const taken = list.replicas.map((id) => infoOf(id).zone);
-      const hosts = list.replicas.map((id) => infoOf(id).host);
-      const wrong = other(list, ({ zone, host }) => taken.includes(zone) && !hosts.includes(host));
-      return { ...list, fallbacks: [wrong, list.fallbacks[0] ?? 0] };
-    });
-    expect(checkPlacement({ ...two, preferenceLists: lists }).join()).toMatch(
-      /partition 5: fallback \d is in zone local\/[abc] although another zone is free/,
+    expect(faultsWith({ replicas: [1, 2], fallbacks: [4, 3] }, topologyOf(MEMBERS, 16, 2, 2))).toContain(
+      "partition 5: fallback 4 is in zone local/a although another zone is free",
     );
   });
 

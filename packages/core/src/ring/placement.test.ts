@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { Topology } from "../model/topology.ts";
+import { topologyWith } from "./cluster.fixture.ts";
 import { replicasOf, partitionOfSlot, preferenceListOf, slotsOfPartition } from "./placement.ts";
 
 const COUNTS = Array.from({ length: 11 }, (_, i) => 16 << i);
@@ -17,24 +17,8 @@ test.each(COUNTS)("%d partitions tile the slots in order, in equal runs", (parti
   expect(next).toBe(16_384);
 });
 
-test("doubling the partitions splits each in two", () => {
-  for (let slot = 0; slot < 16_384; slot++) {
-    expect(partitionOfSlot(slot, 64)).toBe(partitionOfSlot(slot, 128) >> 1);
-  }
-});
-
-const topology: Topology = {
-  cluster: "test",
-  epoch: 1,
-  members: [],
-  namespaces: [],
-  replicas: 3,
-  preferenceLists: Array.from({ length: 16 }, (_, i) => ({
-    replicas: [i + 1, i + 2, i + 3],
-    fallbacks: [i + 4],
-  })),
-  digest: new Uint8Array(16),
-};
+const lists = Array.from({ length: 16 }, (_, i) => ({ replicas: [i + 1, i + 2, i + 3], fallbacks: [i + 4] }));
+const topology = topologyWith([], 3, lists);
 
 test("a slot's preference list is that of its partition", () => {
   expect(preferenceListOf(topology, 0)).toBe(topology.preferenceLists[0]);

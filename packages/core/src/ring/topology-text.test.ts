@@ -3,21 +3,11 @@ import { describe, expect, test } from "vitest";
 import type { MemberInfo } from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
 import type { Topology } from "../model/topology.ts";
+import { memberAt } from "./cluster.fixture.ts";
 import { describeDifference, printable, topologyDigest, topologyText } from "./topology-text.ts";
 
 function member(id: number, other: Partial<MemberInfo> = {}): MemberInfo {
-  return {
-    id,
-    name: `member-${id}`,
-    host: `host-${id}`,
-    zone: "a",
-    region: "local",
-    weight: 1,
-    peer: { host: "127.0.0.1", port: 7600 + id },
-    resp: { host: "127.0.0.1", port: 7400 + id },
-    http: { host: "::1", port: 7500 + id },
-    ...other,
-  };
+  return { ...memberAt(id, { host: `host-${id}`, zone: "a", weight: 1 }), ...other };
 }
 
 const DEFAULT: NamespaceInfo = { id: 1, name: "default", policy: "siblings", n: 3 };

@@ -9,6 +9,11 @@ import { followedBy } from "./succession.ts";
 const isReachable = (): boolean => true;
 const options = { goals: new Goals(3), atOnce: 8, isReachable };
 
+function planOf(topology: Topology, absent = 0): ReturnType<typeof movePlan> {
+  const isPresent = (member: number): boolean => member !== absent;
+  return movePlan(topology, () => options.goals, isPresent, 0);
+}
+
 /** Returns the next topology, with all moves in progress completed. */
 function arrived(topology: Topology): Topology {
   const preferenceLists = topology.preferenceLists.map(({ move, ...list }) =>
@@ -38,12 +43,12 @@ test.each([1, 3])(
       const members = row(size, zones);
       const leaving = topology.members.slice(size).map((member) => ({ ...member, state: "leaves" as const }));
       const next = followedBy(topology, { members: [...members, ...leaving] });
-      const { replicas } = movePlan(next, () => options.goals, options.isReachable, 0);
+      const { replicas } = planOf(next);
       const after = settled(next);
       expect(after.copied).toBe(replicas);
       topology = followedBy(after.topology, { members });
       expect(checkPlacement(topology)).toEqual([]);
-      expect(movePlan(topology, () => options.goals, options.isReachable, 0).replicas).toBe(0);
+      expect(planOf(topology).replicas).toBe(0);
     }
   },
 );
@@ -51,7 +56,7 @@ test.each([1, 3])(
 test("nothing begins to move during a pause, and what is to move is known", () => {
   const topology = followedBy(topologyOf(row(3, 1), 256, 3, 3), { members: row(4, 1), isPaused: true });
   expect(balanced(topology, options)).toBeNull();
-  const plan = movePlan(topology, () => options.goals, options.isReachable, 0);
+  const plan = planOf(topology);
   expect(plan.replicas).toBe(192);
   expect(plan.goals).toEqual(new Map([1, 2, 3, 4].map((id) => [id, 192])));
 });
@@ -59,28 +64,16 @@ test("nothing begins to move during a pause, and what is to move is known", () =
 test("a plan names the members that moves wait for", () => {
   const first = balanced(followedBy(topologyOf(row(3, 1), 256, 3, 3), { members: row(4, 1) }), options);
   if (first === null) throw new Error("nothing moves");
-  const plan = movePlan(
-    first,
-    () => options.goals,
-    (member) => member !== 2,
-    0,
-  );
-  expect(plan).toMatchObject({ replicas: 192, awaited: [2] });
+  expect(planOf(first, 2)).toMatchObject({ replicas: 192, awaited: [2] });
   const members = first.members.map((each) => (each.id === 2 ? { ...each, state: "lost" as const } : each));
-  const without = movePlan(
-    followedBy(first, { members }),
-    () => options.goals,
-    (id) => id !== 2,
-    0,
-  );
-  expect(without.awaited).toEqual([]);
+  expect(planOf(followedBy(first, { members }), 2).awaited).toEqual([]);
 });
 
 test("keys get as many replicas as their namespace says once there are the hosts, and none is copied twice", () => {
   let topology = topologyOf(row(1, 1), 64, 3, 3);
   for (const size of [2, 3, 5]) {
     const next = followedBy(topology, { members: row(size, 1) });
-    const { replicas } = movePlan(next, () => options.goals, options.isReachable, 0);
+    const { replicas } = planOf(next);
     const after = settled(next);
     expect(after.copied).toBe(replicas);
     topology = after.topology;

@@ -5,9 +5,10 @@ import { memberAt } from "../ring/cluster.fixture.ts";
 import { formTopology } from "../ring/form-topology.ts";
 import { regionsWith, seenBy } from "../ring/regions.ts";
 import { describeDifference, topologyText } from "../ring/topology-text.ts";
+import { adopted, changed, joinedBy } from "./changes.fixture.ts";
 import { type TopologyRequest, afterChange } from "./topology-request.ts";
 import { withCleared } from "./namespace-region-change.ts";
-import { relationOf, withMember, withNamespace } from "./succession.ts";
+import { relationOf, withNamespace } from "./succession.ts";
 
 const REGIONS = ["asia", "eu", "us"];
 const memberIn = (id: number, region: string) => ({
@@ -36,15 +37,9 @@ function having(topology: Topology, name: string, regions: readonly string[]): T
   return next;
 }
 
-function changed(topology: Topology, change: TopologyRequest): Topology | string {
+function tried(topology: Topology, change: TopologyRequest): Topology | string {
   const next = afterChange(topology, change, DEFAULT_LIMITS);
   return next?.ok === true ? next.topology : (next?.text ?? "no change");
-}
-
-function after(topology: Topology, change: TopologyRequest): Topology {
-  const next = changed(topology, change);
-  if (typeof next === "string") throw new Error(next);
-  return next;
 }
 
 /** Maps each namespace's name to its regions, joined by commas. */
@@ -64,37 +59,36 @@ test("the text says where a namespace is, and nothing of one that is everywhere"
 
 test("a region leaves when one other has all its namespaces", () => {
   const one = having(formed(), "carts", ["asia", "us"]);
-  const leaving = after(one, { kind: "remove-region", region: "us" });
+  const leaving = changed(one, { kind: "remove-region", region: "us" });
   expect(leaving.regions?.[2]?.change).toMatchObject({ kind: "leaves", other: 1 });
   expect(created(leaving, "more", ["eu", "us"])).toBe(
     "region us does not serve clients now; see: kvorum region list",
   );
   const two = having(one, "visits", ["eu", "us"]);
-  expect(changed(two, { kind: "remove-region", region: "us" })).toBe(
+  expect(tried(two, { kind: "remove-region", region: "us" })).toBe(
     "asia would take the data of us, and does not have visits; first: kvorum namespace regions visits eu,us,asia",
   );
   const alone = having(one, "logs", ["us"]);
-  expect(changed(alone, { kind: "remove-region", region: "us" })).toBe(
+  expect(tried(alone, { kind: "remove-region", region: "us" })).toBe(
     "asia would take the data of us, and does not have logs; first: kvorum namespace regions logs us,asia",
   );
 });
 
 test("the first region hands over to the second, which decides the system namespace afterwards", () => {
-  const decided = after(formed(), { kind: "decide", namespace: 1, region: "eu" });
+  const decided = changed(formed(), { kind: "decide", namespace: 1, region: "eu" });
   const removal = { kind: "remove-region", region: "asia" } as const;
-  expect(changed(having(decided, "carts", ["asia", "us"]), removal)).toBe(
+  expect(tried(having(decided, "carts", ["asia", "us"]), removal)).toBe(
     "eu would take the data of asia, the oldest region, and does not have carts; first take asia off their regions with: kvorum namespace regions",
   );
 });
 
 test("what only a lost region had is lost, and its name can be used again", () => {
   const topology = having(having(formed(), "carts", ["us"]), "visits", ["eu", "us"]);
-  const decided = after(topology, { kind: "decide", namespace: 3, region: "us" });
-  const left = after(seenBy(decided, 1), { kind: "abandon", members: [7, 8, 9] });
+  const decided = changed(topology, { kind: "decide", namespace: 3, region: "us" });
+  const left = changed(seenBy(decided, 1), { kind: "abandon", members: [7, 8, 9] });
   expect(places(left)).toEqual({ default: "asia,eu", carts: "", visits: "eu" });
   expect(left.namespaces[2]?.decision).toMatchObject({ region: 2 });
-  const heard = relationOf(topology, topologyText(left));
-  expect(heard.kind === "newer" && places(heard.topology)).toEqual(places(left));
+  expect(places(adopted(topology, left))).toEqual(places(left));
   const again = having(left, "carts", ["asia"]);
   expect(again.namespaces.map(({ id, name }) => `${id} ${name}`)).toEqual([
     "1 default",
@@ -106,28 +100,24 @@ test("what only a lost region had is lost, and its name can be used again", () =
 test("a region that comes gets no namespace with a list, though it were the second one", () => {
   const alone = having(formed(["eu"]), "carts", ["eu"]);
   expect(places(alone)).toEqual({ default: "eu", carts: "eu" });
-  const announced = after(alone, { kind: "add-region", region: "us" });
-  const joined = [4, 5, 6].reduce((topology: Topology, id) => {
-    const next = withMember(topology, memberIn(id, "us"), DEFAULT_LIMITS);
-    if (next?.ok !== true) throw new Error(next?.text);
-    return next.topology;
-  }, announced);
-  const two = after(joined, { kind: "add-region", region: "us" });
+  const announced = changed(alone, { kind: "add-region", region: "us" });
+  const joined = joinedBy(announced, ...[4, 5, 6].map((id) => memberIn(id, "us")));
+  const two = changed(joined, { kind: "add-region", region: "us" });
   expect(places(two)).toEqual({ default: "eu,us", carts: "eu" });
   // After us is lost, eu is the only region again. It is renumbered, and must keep its namespaces.
-  const first = after(seenBy(having(two, "visits", ["eu"]), 1), { kind: "abandon", members: [4, 5, 6] });
+  const first = changed(seenBy(having(two, "visits", ["eu"]), 1), { kind: "abandon", members: [4, 5, 6] });
   expect(places(first)).toEqual({ default: "eu", carts: "eu", visits: "eu" });
 });
 
 test("one region after the other comes to have a namespace", () => {
   const topology = having(having(formed(), "carts", ["asia"]), "visits", ["asia"]);
   const place = (from: Topology, ...regions: readonly string[]) =>
-    changed(from, { kind: "place", namespace: 2, regions });
+    tried(from, { kind: "place", namespace: 2, regions });
   expect(place(topology, "us", "eu", "asia")).toBe(
     "regions change one after the other; first: kvorum namespace regions carts asia,eu",
   );
   expect(place(topology, "asia")).toBe("no change");
-  const next = after(topology, { kind: "place", namespace: 2, regions: ["us", "asia"] });
+  const next = changed(topology, { kind: "place", namespace: 2, regions: ["us", "asia"] });
   const text = topologyText(next);
   expect(text).toContain("\nnamespace 2 carts siblings 3 1:0:0 1,3 fills:3:1:4:\n");
   const heard = relationOf(topology, text);
@@ -136,22 +126,24 @@ test("one region after the other comes to have a namespace", () => {
   expect(place(next, "asia", "us", "eu")).toBe(
     "us gets its data of carts still; wait for that: kvorum namespace list",
   );
-  expect(changed(next, { kind: "decide", namespace: 2, region: "us" })).toBe(
+  expect(tried(next, { kind: "decide", namespace: 2, region: "us" })).toBe(
     "us gets its data of carts still; see: kvorum namespace list",
   );
   for (const region of ["us", "asia"])
-    expect(changed(next, { kind: "remove-region", region })).toBe(
+    expect(tried(next, { kind: "remove-region", region })).toBe(
       "the data of carts is on its way between regions; see: kvorum namespace list",
     );
   // If the source region is lost, the filling region becomes the only one, with the data that it has copied so far.
-  expect(after(next, { kind: "abandon", members: [1, 2, 3] }).namespaces[1]).toMatchObject({ regions: [3] });
-  expect(after(next, { kind: "abandon", members: [1, 2, 3] }).namespaces[1]?.change).toBe(undefined);
+  expect(changed(next, { kind: "abandon", members: [1, 2, 3] }).namespaces[1]).toMatchObject({
+    regions: [3],
+  });
+  expect(changed(next, { kind: "abandon", members: [1, 2, 3] }).namespaces[1]?.change).toBe(undefined);
 });
 
 test("a region that comes or goes can be kept as it was, and a region that is lost is waited for no more", () => {
   const topology = having(formed(), "carts", ["asia", "eu"]);
   const place = (from: Topology, ...regions: readonly string[]): Topology =>
-    after(from, { kind: "place", namespace: 2, regions });
+    changed(from, { kind: "place", namespace: 2, regions });
   const carts = ({ namespaces }: Topology) => ({
     regions: namespaces[1]?.regions,
     change: namespaces[1]?.change,
@@ -161,8 +153,7 @@ test("a region that comes or goes can be kept as it was, and a region that is lo
   expect(carts(place(leaving, "asia", "eu"))).toEqual({ regions: [1, 2] });
   const stopped = place(place(topology, "asia", "eu", "us"), "asia", "eu");
   expect(carts(stopped)).toMatchObject({ regions: [1, 2], change: { kind: "clears", region: 3 } });
-  const heard = relationOf(topology, topologyText(stopped));
-  expect(heard.kind === "newer" && topologyText(heard.topology)).toBe(topologyText(stopped));
+  expect(topologyText(adopted(topology, stopped))).toBe(topologyText(stopped));
   const cleared = (from: Topology, ...members: readonly number[]): Topology =>
     members.reduce((topologyBefore, id) => withCleared(topologyBefore, id, 2) ?? topologyBefore, from);
   const two = cleared(stopped, 7, 8);
@@ -170,13 +161,15 @@ test("a region that comes or goes can be kept as it was, and a region that is lo
   expect(withCleared(two, 8, 2)).toBe(null);
   expect(carts(cleared(two, 9))).toEqual({ regions: [1, 2] });
   // A lost region has no data left to clear, so its change ends.
-  const without = after(two, { kind: "abandon", members: [7, 8, 9] });
+  const without = changed(two, { kind: "abandon", members: [7, 8, 9] });
   expect(carts(without)).toEqual({ regions: [1, 2] });
-  expect(carts(after(seenBy(leaving, 4), { kind: "abandon", members: [1, 2, 3] }))).toEqual({ regions: [2] });
+  expect(carts(changed(seenBy(leaving, 4), { kind: "abandon", members: [1, 2, 3] }))).toEqual({
+    regions: [2],
+  });
 });
 
 test("a namespace that is everywhere is kept out of regions to come", () => {
-  const next = after(formed(), { kind: "place", namespace: 1, regions: ["us", "eu", "asia"] });
+  const next = changed(formed(), { kind: "place", namespace: 1, regions: ["us", "eu", "asia"] });
   expect(topologyText(next)).toContain("\nnamespace 1 default siblings 3 1:0:0 1,2,3\n");
 });
 

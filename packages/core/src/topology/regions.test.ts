@@ -7,9 +7,10 @@ import { checkPlacement } from "../ring/placement-check.ts";
 import { fromAll, localMembers, regionNames, regionOf, seenBy } from "../ring/regions.ts";
 import { topologyText } from "../ring/topology-text.ts";
 import { Goals, balanced } from "./balance.ts";
-import { type TopologyRequest, afterChange } from "./topology-request.ts";
+import { adopted, changed, joinedBy } from "./changes.fixture.ts";
+import { afterChange } from "./topology-request.ts";
 import { regionGone } from "./region-change.ts";
-import { relationOf, withMember } from "./succession.ts";
+import { withMember } from "./succession.ts";
 
 /** Members 1 to 4 are in eu, 5 to 8 in us. */
 const member = (id: number) => ({
@@ -26,16 +27,10 @@ function formed(members = MEMBERS): ReturnType<typeof formTopology> {
   );
 }
 
-function topologyOfTwo(): Topology {
-  const result = formed();
+function topologyOfTwo(members = MEMBERS): Topology {
+  const result = formed(members);
   if (!result.ok) throw new Error(result.problems[0]?.text);
   return result.topology;
-}
-
-function changed(topology: Topology, change: TopologyRequest): Topology {
-  const next = afterChange(topology, change, DEFAULT_LIMITS);
-  if (next?.ok !== true) throw new Error(next?.text);
-  return next.topology;
 }
 
 const replicasOf = ({ preferenceLists }: Topology) =>
@@ -57,10 +52,9 @@ test("members of all regions have the same text, and see their own region", () =
   expect(topologyText(fromUs)).toBe(topologyText(topology));
   expect(localMembers(fromUs).map(({ id }) => id)).toEqual([5, 6, 7, 8]);
   const next = changed(fromUs, { kind: "weigh", member: 7, weight: 3 });
-  const heard = relationOf(topology, topologyText(next));
-  if (heard.kind !== "newer") throw new Error(heard.kind);
-  expect(heard.topology.digest).toEqual(next.digest);
-  expect(heard.topology.preferenceLists).toEqual(topology.preferenceLists);
+  const heard = adopted(topology, next);
+  expect(heard.digest).toEqual(next.digest);
+  expect(heard.preferenceLists).toEqual(topology.preferenceLists);
 });
 
 test("a region moves its own partitions, and leaves the others alone", () => {
@@ -104,12 +98,9 @@ test("a member joins a region that is there", () => {
 });
 
 test("a region gets more members one by one, whatever others have", () => {
-  const result = formed([...MEMBERS.slice(0, 2), ...MEMBERS.slice(4, 6)]);
-  if (!result.ok) throw new Error(result.problems[0]?.text);
-  const next = withMember(result.topology, member(3), DEFAULT_LIMITS);
-  expect(next).toMatchObject({ ok: true, topology: { replicas: 2 } });
-  if (next?.ok === true)
-    expect(changed(next.topology, { kind: "weigh", member: 7, weight: 2 }).epoch).toBe(3);
+  const next = joinedBy(topologyOfTwo([...MEMBERS.slice(0, 2), ...MEMBERS.slice(4, 6)]), member(3));
+  expect(next.replicas).toBe(2);
+  expect(changed(next, { kind: "weigh", member: 7, weight: 2 }).epoch).toBe(3);
 });
 
 test("a region needs a host for each replica", () => {
@@ -128,8 +119,7 @@ test("a region of which nothing is left is none any more, and its members are re
   expect(next.preferenceLists.every(({ since }) => since === next.epoch)).toBe(true);
   expect(next.decidesSince).toBe(next.epoch);
   expect(topologyText(next)).not.toContain("\nregion ");
-  const heard = relationOf(topologyOfTwo(), topologyText(next));
-  expect(heard.kind === "newer" && heard.topology.decidesSince).toBe(next.epoch);
+  expect(adopted(topologyOfTwo(), next).decidesSince).toBe(next.epoch);
   // Losing the region that does not decide leaves the deciding region, and so `decidesSince`, unchanged.
   const other = changed(topologyOfTwo(), { kind: "abandon", members: [5, 6, 7, 8] });
   expect(other.decidesSince).toBe(0);
@@ -139,21 +129,14 @@ test("a region of which nothing is left is none any more, and its members are re
 
 test("a region that is new can be given up before it serves", () => {
   const announced = changed(topologyOfTwo(), { kind: "add-region", region: "asia" });
-  const joined = [9, 10, 11].reduce((topology: Topology, id) => {
-    const next = withMember(topology, { ...member(id), region: "asia" }, DEFAULT_LIMITS);
-    if (next?.ok !== true) throw new Error(next?.text);
-    return next.topology;
-  }, announced);
+  const joined = joinedBy(announced, ...[9, 10, 11].map((id) => ({ ...member(id), region: "asia" })));
   const filling = changed(joined, { kind: "add-region", region: "asia" });
   expect(filling.regions?.[2]).toMatchObject({ name: "asia", change: { kind: "fills", other: 1 } });
   expect(filling.announced).toBe("");
-  const heard = relationOf(joined, topologyText(filling));
-  expect(heard.kind === "newer" && topologyText(heard.topology)).toBe(topologyText(filling));
-  expect(
-    afterChange(filling, { kind: "decide", namespace: 1, region: "asia" }, DEFAULT_LIMITS),
-  ).toMatchObject({
-    ok: false,
-  });
+  expect(topologyText(adopted(joined, filling))).toBe(topologyText(filling));
+  expect(afterChange(filling, { kind: "decide", namespace: 1, region: "asia" }, DEFAULT_LIMITS)?.ok).toBe(
+    false,
+  );
   const gone = changed(filling, { kind: "remove-region", region: "asia" });
   expect(gone.regions?.map(({ name }) => name)).toEqual(["eu", "us"]);
   expect(gone.members.filter(({ state }) => state === "left").map(({ id }) => id)).toEqual([9, 10, 11]);
@@ -171,9 +154,8 @@ test("what is left when the first region has gone keeps its name", () => {
 });
 
 test("a member that is lost does not keep its region from leaving", () => {
-  const three = formed([...MEMBERS.slice(0, 3), ...MEMBERS.slice(4, 7)]);
-  if (!three.ok) throw new Error(three.problems[0]?.text);
+  const three = topologyOfTwo([...MEMBERS.slice(0, 3), ...MEMBERS.slice(4, 7)]);
   const lost = { kind: "remove", member: 5, state: "lost" } as const;
-  const leaving = changed(three.topology, { kind: "remove-region", region: "us" });
+  const leaving = changed(three, { kind: "remove-region", region: "us" });
   expect(changed(leaving, lost).members.find(({ id }) => id === 5)?.state).toBe("lost");
 });

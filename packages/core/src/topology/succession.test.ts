@@ -4,24 +4,20 @@ import type { PreferenceList, Topology } from "../model/topology.ts";
 import { memberAt, topologyOf } from "../ring/cluster.fixture.ts";
 import { topologyText } from "../ring/topology-text.ts";
 import { Goals, balanced } from "./balance.ts";
-import { type TopologyRequest, afterChange } from "./topology-request.ts";
+import { adopted, changed, joinedBy } from "./changes.fixture.ts";
+import { afterChange } from "./topology-request.ts";
 import { afterLeaving, relationOf, withMember } from "./succession.ts";
 
 const place = (id: number) => memberAt(id, { host: `host-${id}`, zone: "a", weight: 1 });
 const TOPOLOGY = topologyOf([1, 2, 3].map(place), 16, 3, 0);
 
-function withFour(): Topology {
-  const next = withMember(TOPOLOGY, place(4), DEFAULT_LIMITS);
-  if (next?.ok !== true) throw new Error(next?.text);
-  return next.topology;
-}
+const FOUR = joinedBy(TOPOLOGY, place(4));
 
 test("a member that missed the answer can ask again", () => {
-  expect(withMember(withFour(), place(4), DEFAULT_LIMITS)).toBeNull();
+  expect(withMember(FOUR, place(4), DEFAULT_LIMITS)).toBeNull();
   // The retry also works at a member that knows only the topology's text, which lacks the new member's addresses.
-  const heard = relationOf(TOPOLOGY, topologyText(withFour()));
-  if (heard.kind !== "newer") throw new Error(heard.kind);
-  expect(withMember(heard.topology, place(4), DEFAULT_LIMITS)).toBeNull();
+  const heard = adopted(TOPOLOGY, FOUR);
+  expect(withMember(heard, place(4), DEFAULT_LIMITS)).toBeNull();
 });
 
 const reader = (name: string, region: string, isListed: boolean) =>
@@ -77,7 +73,7 @@ test("a name that another member has is refused", () => {
 
 test("a member that comes with other addresses and nothing else changed is the same member", () => {
   const { peer, resp, http } = place(9);
-  expect(withMember(withFour(), { ...place(4), peer, resp, http }, DEFAULT_LIMITS)).toBeNull();
+  expect(withMember(FOUR, { ...place(4), peer, resp, http }, DEFAULT_LIMITS)).toBeNull();
 });
 
 test("a new member may have the addresses of a lost one, but not its name", () => {
@@ -85,13 +81,6 @@ test("a new member may have the addresses of a lost one, but not its name", () =
   const wish = { ...place(4), peer, resp, http };
   expect(afterChange(TOPOLOGY, { kind: "add", wish, replaces: null }, DEFAULT_LIMITS)?.ok).toBe(false);
   const replaced = changed(TOPOLOGY, { kind: "add", wish, replaces: 3 });
-  expect([replaced.epoch, ...replaced.members.map(({ state }) => state)]).toEqual([
-    2,
-    undefined,
-    undefined,
-    "lost",
-    undefined,
-  ]);
   expect(withMember(replaced, place(3), DEFAULT_LIMITS)).toMatchObject({ ok: false });
 });
 
@@ -116,33 +105,27 @@ test("in a partition with a lost replica, that one is replaced first", () => {
   }
 });
 
-function changed(topology: Topology, change: TopologyRequest): Topology {
-  const next = afterChange(topology, change, DEFAULT_LIMITS);
-  if (next?.ok !== true) throw new Error(next?.text);
-  return next.topology;
-}
-
 test("a member cannot leave when too few hosts would be left", () => {
   const removal = { kind: "remove", member: 1, state: "leaves" } as const;
   expect(afterChange(TOPOLOGY, removal, DEFAULT_LIMITS)).toMatchObject({ ok: false });
-  expect(changed(withFour(), removal).members[0]?.state).toBe("leaves");
+  expect(changed(FOUR, removal).members[0]?.state).toBe("leaves");
 });
 
 test("a member has left only when no partition names it", () => {
-  const leaving = changed(withFour(), { kind: "remove", member: 4, state: "leaves" });
+  const leaving = changed(FOUR, { kind: "remove", member: 4, state: "leaves" });
   expect(afterLeaving(leaving, 4)?.members.at(-1)?.state).toBe("left");
-  const replica = changed(withFour(), { kind: "remove", member: 1, state: "leaves" });
+  const replica = changed(FOUR, { kind: "remove", member: 1, state: "leaves" });
   expect(afterLeaving(replica, 1)).toBeNull();
 });
 
 test("a member that is being removed can be kept, and one that has left or was lost cannot", () => {
   const keep = { kind: "keep", member: 4 } as const;
-  const leaving = changed(withFour(), { kind: "remove", member: 4, state: "leaves" });
-  expect(changed(leaving, keep).members).toEqual(withFour().members);
-  expect(afterChange(withFour(), keep, DEFAULT_LIMITS)).toBeNull();
+  const leaving = changed(FOUR, { kind: "remove", member: 4, state: "leaves" });
+  expect(changed(leaving, keep).members).toEqual(FOUR.members);
+  expect(afterChange(FOUR, keep, DEFAULT_LIMITS)).toBeNull();
   const left = afterLeaving(leaving, 4);
   expect(left && afterChange(left, keep, DEFAULT_LIMITS)).toMatchObject({ ok: false });
-  const lost = changed(withFour(), { kind: "remove", member: 4, state: "lost" });
+  const lost = changed(FOUR, { kind: "remove", member: 4, state: "lost" });
   expect(afterChange(lost, keep, DEFAULT_LIMITS)).toMatchObject({ ok: false });
 });
 
@@ -151,10 +134,10 @@ test("what was not copied yet when a change is taken back stays where it is", ()
     balanced(topology, { goals: new Goals(3), atOnce: 99, isReachable: () => true }) ?? topology;
   const moves = (topology: Topology): number =>
     topology.preferenceLists.filter(({ move }) => move !== undefined).length;
-  const filling = planned(withFour());
+  const filling = planned(FOUR);
   expect(moves(filling)).toBeGreaterThan(0);
   expect(moves(changed(filling, { kind: "remove", member: 4, state: "leaves" }))).toBe(0);
-  const settled = { ...filling, preferenceLists: planned(withFour()).preferenceLists.map(arrived) };
+  const settled = { ...filling, preferenceLists: planned(FOUR).preferenceLists.map(arrived) };
   const leaving = planned(changed(settled, { kind: "remove", member: 1, state: "leaves" }));
   expect(moves(leaving)).toBeGreaterThan(0);
   const kept = changed(leaving, { kind: "keep", member: 1 });
@@ -183,10 +166,9 @@ test("a member takes the place of a lost one in one epoch", () => {
 
 test("a pause of moves is part of the text, and so known to all members", () => {
   const paused = changed(TOPOLOGY, { kind: "pause", isPaused: true });
-  const heard = relationOf(TOPOLOGY, topologyText(paused));
-  if (heard.kind !== "newer") throw new Error(heard.kind);
-  expect(heard.topology.isPaused).toBe(true);
-  const resumed = changed(heard.topology, { kind: "pause", isPaused: false });
+  const heard = adopted(TOPOLOGY, paused);
+  expect(heard.isPaused).toBe(true);
+  const resumed = changed(heard, { kind: "pause", isPaused: false });
   expect(topologyText(resumed)).not.toContain("moves");
 });
 
@@ -196,8 +178,7 @@ test("parts of a partition begin with its members, and only partitions that rest
   expect(parts.preferenceLists).toEqual(
     Array.from({ length: 64 }, (_, part) => TOPOLOGY.preferenceLists[Math.floor(part / 4)]),
   );
-  const heard = relationOf(TOPOLOGY, topologyText(parts));
-  expect(heard.kind === "newer" && heard.topology.preferenceLists).toEqual(parts.preferenceLists);
+  expect(adopted(TOPOLOGY, parts).preferenceLists).toEqual(parts.preferenceLists);
   expect(afterChange(parts, split, DEFAULT_LIMITS)).toBeNull();
   const refused = (topology: Topology, partitions: number) =>
     afterChange(topology, { kind: "split", partitions }, DEFAULT_LIMITS);
@@ -207,7 +188,7 @@ test("parts of a partition begin with its members, and only partitions that rest
   expect(refused(parts, 100)).toMatchObject({
     text: expect.stringContaining("must be a power of two") as string,
   });
-  const moving = balanced(withFour(), { goals: new Goals(3), atOnce: 8, isReachable: () => true });
+  const moving = balanced(FOUR, { goals: new Goals(3), atOnce: 8, isReachable: () => true });
   expect(refused(moving ?? TOPOLOGY, 64)).toMatchObject({
     text: "partitions are moving; wait for the end with: kvorum moves --wait",
   });

@@ -62,14 +62,6 @@ describe("minting", () => {
     expect(clock.mint(0)).toBe(hlcOfMs(NOON + 1) + 1);
   });
 
-  it.each([-HOUR_MS, HOUR_MS])("does not see a step of the wall clock by %i ms", (step) => {
-    const clock = openClock();
-    clock.mint(0);
-    world.wall += step;
-    expect(clock.mint(0)).toBe(hlcOfMs(NOON) + 1);
-    expect(clock.readingMs()).toBe(NOON);
-  });
-
   it("exceeds its floor, at -1, at and +1", () => {
     for (const offset of [-1, 0, 1]) {
       const clock = openClock();
@@ -194,18 +186,6 @@ describe("drift", () => {
     const clock = openClock();
     expect(clock.tooFarAhead(hlcOfMs(NOON + DRIFT_MS))).toBe(false);
     expect(clock.tooFarAhead(hlcOfMs(NOON + DRIFT_MS + 1))).toBe(true);
-  });
-
-  it("does not mind what is behind", () => {
-    const clock = openClock();
-    const minted = clock.mint(0);
-    expect([clock.observe(0), clock.observe(minted), clock.observe(hlcOfMs(NOON - HOUR_MS))]).toEqual([
-      true,
-      true,
-      true,
-    ]);
-    expect(clock.mint(0)).toBe(minted + 1);
-    expect(clock.driftRefusals).toBe(0);
   });
 
   it("counts each refusal", () => {

@@ -1,11 +1,11 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { type Bytes, bytesEqual } from "../base/bytes.ts";
+import { type Bytes } from "../base/bytes.ts";
 import { contextWith } from "./causal-context.ts";
 import { type Dot, dotText } from "./dot.ts";
 import { keepWinner, losersOf, seenOfWinner, winnerOf } from "./last-writer.ts";
 import { mergeRecords } from "./reconcile.ts";
-import { Writer, liveDots } from "./record.fixture.ts";
+import { liveDots, NOTHING, Writer } from "./record.fixture.ts";
 import { contextOf, encodeRecord, versionsOf } from "./record.ts";
 import { type SeenContext, knowsSeen, seenWith } from "./seen-context.ts";
 
@@ -57,9 +57,8 @@ class Replicas {
     if (chosen === undefined || writer === undefined) return;
     let held = this.records[at] ?? null;
     if (!knowsSeen(held, chosen.seen)) held = mergeRecords(held, this.all[chosen.from] ?? null);
-    const nothing = { known: new Set<string>(), live: new Set<string>() };
     const { copy } = writer.writeWith(
-      { record: held, ...nothing },
+      { ...NOTHING, record: held },
       { context: chosen.seen, known: new Set() },
       "v",
     );
@@ -92,44 +91,25 @@ class Replicas {
   }
 }
 
-type Step = (replicas: Replicas) => void;
+/** `at` is a replica. `pick` chooses a token or an earlier record, and `more` the further records of a read. */
+const step = fc.record({
+  kind: fc.constantFrom("overwrite", "read", "write", "store", "restart"),
+  at: fc.nat(2),
+  pick: fc.nat(60),
+  more: fc.array(fc.nat(60), { maxLength: 2 }),
+});
 
-const replica = fc.nat(2);
-const step: fc.Arbitrary<Step> = fc.oneof(
-  replica.map(
-    (at): Step =>
-      (replicas) =>
-        replicas.overwrite(at),
-  ),
-  fc.array(fc.nat(60), { minLength: 1, maxLength: 3 }).map(
-    (from): Step =>
-      (replicas) =>
-        replicas.read(from),
-  ),
-  fc.tuple(replica, fc.nat(60)).map(
-    ([at, token]): Step =>
-      (replicas) =>
-        replicas.write(at, token),
-  ),
-  fc.tuple(replica, fc.nat(60)).map(
-    ([at, from]): Step =>
-      (replicas) =>
-        replicas.store(at, replicas.all[from % replicas.all.length] ?? null),
-  ),
-  replica.map(
-    (at): Step =>
-      (replicas) =>
-        replicas.writers[at]?.newRun(),
-  ),
-);
-
-function run(steps: readonly Step[]): Replicas {
+const reached = fc.array(step, { maxLength: 40 }).map((steps) => {
   const replicas = new Replicas();
-  for (const each of steps) each(replicas);
+  for (const { kind, at, pick, more } of steps) {
+    if (kind === "overwrite") replicas.overwrite(at);
+    else if (kind === "read") replicas.read([pick, ...more]);
+    else if (kind === "write") replicas.write(at, pick);
+    else if (kind === "store") replicas.store(at, replicas.all[pick % replicas.all.length] ?? null);
+    else replicas.writers[at]?.newRun();
+  }
   return replicas;
-}
-
-const reached = fc.array(step, { maxLength: 40 }).map(run);
+});
 
 function lww(a: Bytes | null, b: Bytes | null): Bytes | null {
   const merged = mergeRecords(a, b);
@@ -170,11 +150,11 @@ it("merging is commutative, associative and idempotent, and leaves the highest d
       const [a = null, b = null, c = null] = [i, j, k].map(
         (at) => replicas.all[at % replicas.all.length] ?? null,
       );
-      expect(same(lww(a, b), lww(b, a))).toBe(true);
-      expect(same(lww(lww(a, b), c), lww(a, lww(b, c)))).toBe(true);
+      expect(lww(a, b)).toEqual(lww(b, a));
+      expect(lww(lww(a, b), c)).toEqual(lww(a, lww(b, c)));
       const once = lww(a, b);
-      expect(same(lww(once, once), once)).toBe(true);
-      expect(same(lww(once, a), once)).toBe(true);
+      expect(lww(once, once)).toEqual(once);
+      expect(lww(once, a)).toEqual(once);
       const clocks = [a, b].flatMap((record) => versionsOf(record).map(({ dot }) => dot.clock));
       const left = winnerOf(once)?.dot.clock ?? 0;
       expect(left).toBe(Math.max(0, ...clocks));
@@ -183,19 +163,14 @@ it("merging is commutative, associative and idempotent, and leaves the highest d
 });
 
 it("with a clock below what its author had seen, merging would depend on the order", () => {
-  const nothing = { record: null, known: new Set<string>(), live: new Set<string>() };
-  const x = new Writer(1, 10).overwrite(nothing, "x").record;
-  const y = new Writer(2, 20).overwrite(nothing, "y").record;
+  const x = new Writer(1, 10).overwrite(NOTHING, "x").record;
+  const y = new Writer(2, 20).overwrite(NOTHING, "y").record;
   const author = new Writer(3, 5);
   const low = author.version(6, "z");
   const z = encodeRecord(contextWith(contextOf(y), 3, 5, 6), [low]);
   expect(winnerOf(lww(lww(x, y), z))?.dot.member).toBe(3);
   expect(winnerOf(lww(x, lww(y, z)))?.dot.member).toBe(1);
   // A properly minted dot is above everything that its writer had seen, so the order of merges does not matter.
-  const { record } = author.overwrite({ ...nothing, record: y }, "z");
-  expect(same(lww(lww(x, y), record), lww(x, lww(y, record)))).toBe(true);
+  const { record } = author.overwrite({ ...NOTHING, record: y }, "z");
+  expect(lww(lww(x, y), record)).toEqual(lww(x, lww(y, record)));
 });
-
-function same(a: Bytes | null, b: Bytes | null): boolean {
-  return a === null || b === null ? a === b : bytesEqual(a, b);
-}

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { type Bytes, EMPTY_BYTES, bytesEqual } from "../base/bytes.ts";
 import { dotText } from "./dot.ts";
 import { type Copy, liveDots, mergeCopies, NOTHING, type Token, Writer } from "./record.fixture.ts";
-import { encodeRecord, isRecord, versionsOf } from "./record.ts";
+import { encodeRecord, headOf, isRecord, versionsOf } from "./record.ts";
 import { mergeRecords, sameRecord, supersedes } from "./reconcile.ts";
 import { contextOf } from "./record.ts";
 import { knowsSeen, seenOf } from "./seen-context.ts";
@@ -30,7 +30,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 );
 
 /** Runs `steps` on a model cluster and returns every copy that existed on the way. These are the reachable states. */
-function reach(steps: readonly Step[]): Copy[] {
+function reach(steps: readonly Step[], valueOf = (index: number) => `v${index}`): Copy[] {
   const writers = Array.from({ length: MEMBERS }, (_, i) => new Writer(i + 1, 10 * (i + 1)));
   const copies: Copy[] = Array.from({ length: MEMBERS }, () => NOTHING);
   const durable: Copy[] = [...copies];
@@ -42,13 +42,13 @@ function reach(steps: readonly Step[]): Copy[] {
     const copy = copies[action.at];
     if (writer === undefined || copy === undefined) continue;
     let next = copy;
-    if (action.kind === "overwrite") next = writer.overwrite(copy, `v${index}`);
+    if (action.kind === "overwrite") next = writer.overwrite(copy, valueOf(index));
     else if (action.kind === "seen") {
       const read = pick(action.read);
       const written = writer.writeWith(
         copy,
         { context: seenOf(read.record), known: read.known },
-        `v${index}`,
+        valueOf(index),
       );
       next = written.copy;
       tokens.push(written);
@@ -57,7 +57,7 @@ function reach(steps: readonly Step[]): Copy[] {
       const earlier = tokens[action.token % Math.max(1, tokens.length)];
       if (earlier === undefined) continue;
       const known = knowsSeen(copy.record, earlier.token.context) ? copy : mergeCopies(copy, earlier.copy);
-      const written = writer.writeWith(known, earlier.token, `v${index}`);
+      const written = writer.writeWith(known, earlier.token, valueOf(index));
       next = written.copy;
       tokens.push(written);
     } else if (action.kind === "merge") next = mergeCopies(copy, pick(action.from));
@@ -155,4 +155,23 @@ describe("merge, on reachable states", () => {
       }),
     );
   });
+});
+
+it("heads are equal only when the records are, byte for byte", () => {
+  const writes = step.filter(({ kind }) => kind !== "expire");
+  const dotsOf = (record: Bytes): string => [...liveDots(record)].join();
+  fc.assert(
+    fc.property(fc.array(writes, { maxLength: 20 }), (steps) => {
+      // Values repeat on purpose, so that different writes look alike.
+      const copies = reach(steps, (index) => ["", "a", "b", "ab"][index % 4] ?? "");
+      const held = copies.flatMap(({ record }) => (record === null ? [] : [record]));
+      for (const a of held)
+        for (const b of held) {
+          expect(bytesEqual(headOf(a), headOf(b))).toBe(bytesEqual(a, b));
+          // Equal dots and contexts must mean equal records, because no two writes share a dot.
+          if (dotsOf(a) === dotsOf(b) && bytesEqual(contextOf(a), contextOf(b))) expect(a).toEqual(b);
+        }
+    }),
+    { numRuns: 300 },
+  );
 });

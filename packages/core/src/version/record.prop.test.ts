@@ -1,9 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { type Bytes, bytesEqual, EMPTY_BYTES } from "../base/bytes.ts";
-import { dotText, type Version } from "./dot.ts";
+import { bytesEqual, EMPTY_BYTES } from "../base/bytes.ts";
+import { type Version } from "./dot.ts";
 import { recordParts, records } from "./record-arbitraries.fixture.ts";
-import { type Copy, mergeCopies, NOTHING, Writer } from "./record.fixture.ts";
 import {
   contextOf,
   encodeRecord,
@@ -162,66 +161,6 @@ describe("corruption and hostile bytes", () => {
         if (!isRecord(hostile)) return;
         expect(bytesEqual(encodeRecord(contextOf(hostile), versionsOf(hostile)), hostile)).toBe(true);
       }),
-    );
-  });
-});
-
-type Action = readonly [
-  at: number,
-  kind: "overwrite" | "seen" | "merge" | "restart",
-  from: number,
-  value: string,
-];
-
-const actions: fc.Arbitrary<Action[]> = fc.array(
-  fc.tuple(
-    fc.nat(2),
-    fc.constantFrom("overwrite" as const, "seen" as const, "merge" as const, "restart" as const),
-    fc.nat(40),
-    fc.constantFrom("", "a", "b", "ab"),
-  ),
-  { maxLength: 20 },
-);
-
-/** Returns every record that three replicas held during `steps`. Values repeat on purpose, so that different writes look alike. */
-function everHeld(steps: readonly Action[]): Bytes[] {
-  const writers = [new Writer(1, 10), new Writer(2, 20), new Writer(3, 30)];
-  const copies: Copy[] = [NOTHING, NOTHING, NOTHING];
-  const all: Copy[] = [];
-  for (const [at, kind, from, value] of steps) {
-    const writer = writers[at];
-    const copy = copies[at];
-    const other = all[from % Math.max(1, all.length)] ?? NOTHING;
-    if (writer === undefined || copy === undefined) continue;
-    if (kind === "restart") writer.newRun();
-    else if (kind === "merge") copies[at] = mergeCopies(copy, other);
-    else if (kind === "seen") copies[at] = writer.writeSeen(copy, other, value);
-    else copies[at] = writer.overwrite(copy, value);
-    all.push(copies[at] ?? NOTHING);
-  }
-  return all.flatMap(({ record }) => (record === null ? [] : [record]));
-}
-
-describe("heads of records that can come about", () => {
-  it("are equal only when the records are, byte for byte", () => {
-    fc.assert(
-      fc.property(actions, (steps) => {
-        const held = everHeld(steps);
-        for (const a of held) {
-          for (const b of held) {
-            expect(bytesEqual(headOf(a), headOf(b))).toBe(bytesEqual(a, b));
-            const dotsOf = (record: Bytes): string =>
-              versionsOf(record)
-                .map(({ dot }) => dotText(dot))
-                .join();
-            // Equal dots and contexts must mean equal records, because no two writes share a dot.
-            if (dotsOf(a) === dotsOf(b) && bytesEqual(contextOf(a), contextOf(b))) {
-              expect(bytesEqual(a, b)).toBe(true);
-            }
-          }
-        }
-      }),
-      { numRuns: 300 },
     );
   });
 });

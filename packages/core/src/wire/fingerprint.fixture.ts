@@ -6,13 +6,18 @@ import { hex } from "../base/utf8.ts";
 import { CALLS } from "../member/call-list.ts";
 import { VALUE_TYPES } from "../model/value-type.ts";
 import { CHANGES, CONDITIONS, WANTED } from "./conditional.ts";
+import type { FrameHeader } from "./frame.ts";
 import { dataReplies, payloadSamples } from "./payloads.fixture.ts";
 import { encodePlain, frameOf, type PlainMessage, TestWriter } from "./wire.fixture.ts";
 
 export const read = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
 
+type HeaderFields = Pick<FrameHeader, "epoch" | "clock" | "round" | "wallMs" | "judgedMs">;
+export type GoldenFrame = HeaderFields & { payload: string; hex: string };
+
 export const golden = JSON.parse(read("golden-vectors.json")) as {
   messages: (PlainMessage & { hex: string })[];
+  frames: GoldenFrame[];
 };
 
 /** Parses the numeric constants of a source file, from the constant `first` to the next empty line, as [name, value] pairs. */

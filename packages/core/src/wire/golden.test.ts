@@ -2,33 +2,15 @@
  * Checks messages and frames against golden bytes, which other releases rely on. `protocol.test.ts` checks that every
  * message has a vector, and that no vector changes without a new protocol number.
  */
-import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { hex } from "../base/utf8.ts";
+import { flipBit } from "../storage/journal-crash.fixture.ts";
+import { encoded, golden, type GoldenFrame } from "./fingerprint.fixture.ts";
 import { FrameParser } from "./frame-parser.ts";
 import type { FrameHeader } from "./frame.ts";
 import { MessageDecoder } from "./message-decoder.ts";
-import { type PlainMessage, newRecorder, TestWriter, encodePlain, frameOf } from "./wire.fixture.ts";
+import { type PlainMessage, newRecorder, frameOf } from "./wire.fixture.ts";
 import { unhex } from "./hex.fixture.ts";
-
-interface GoldenFrame {
-  epoch: number;
-  clock: number;
-  round: number;
-  wallMs: number;
-  judgedMs: number;
-  payload: string;
-  hex: string;
-}
-
-interface GoldenFile {
-  messages: (PlainMessage & { hex: string })[];
-  frames: GoldenFrame[];
-}
-
-const golden = JSON.parse(
-  readFileSync(new URL("golden-vectors.json", import.meta.url), "utf8"),
-) as GoldenFile;
 
 function decodeOne(bytes: Uint8Array): PlainMessage[] | null {
   const recorder = newRecorder();
@@ -52,9 +34,7 @@ function parse(bytes: Uint8Array): { frames: GoldenFrame[]; failure: string } {
 test.each(golden.messages.map((message, index) => ({ message, title: `${index} ${message.name}` })))(
   "message $title is encoded to these bytes and decoded from them",
   ({ message }) => {
-    const writer = new TestWriter();
-    encodePlain(writer, message);
-    expect(hex(writer.written())).toBe(message.hex);
+    expect(encoded(message)).toBe(message.hex);
     expect(decodeOne(unhex(message.hex))).toEqual([{ name: message.name, fields: message.fields }]);
   },
 );
@@ -63,9 +43,7 @@ test("a changed byte in a message's bytes is refused or means something else", (
   for (const message of golden.messages) {
     const bytes = unhex(message.hex);
     for (let at = 0; at < bytes.length; at++) {
-      const changed = bytes.slice();
-      changed[at] = (changed[at] ?? 0) ^ 0x01;
-      expect(decodeOne(changed)).not.toEqual([{ name: message.name, fields: message.fields }]);
+      expect(decodeOne(flipBit(bytes, 8 * at))).not.toEqual([{ name: message.name, fields: message.fields }]);
     }
   }
 });
@@ -80,9 +58,7 @@ test("a changed bit anywhere in a frame is found", () => {
   for (const frame of golden.frames) {
     const bytes = unhex(frame.hex);
     for (let bit = 0; bit < bytes.length * 8; bit++) {
-      const changed = bytes.slice();
-      changed[bit >> 3] = (changed[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-      const { frames, failure } = parse(changed);
+      const { frames, failure } = parse(flipBit(bytes, bit));
       expect(frames).toEqual([]);
       expect(failure).not.toBe("");
     }

@@ -2,23 +2,19 @@ import { expect, test } from "vitest";
 import { OUTCOMES } from "../base/outcome.ts";
 import { EACH_QUORUM } from "../quorum/needed.ts";
 import { encodeHello, encodePing, encodeRefuse, encodeTopology } from "./encode-link.ts";
-import { beginMessage, putBytes, putU16, putU32, putU64, putU8 } from "./encode-pieces.ts";
-import { encodeCounted, encodeRead, encodeScanned, encodeWrite, encodeWritten } from "./encode.ts";
-import { MessageDecoder } from "./message-decoder.ts";
+import { beginMessage, putBytes, putU16, putU8 } from "./encode-pieces.ts";
 import {
-  COUNT,
-  HELLO,
-  PING,
-  READ,
-  REFUSE_TEXT_BYTES_MAX,
-  REPLICATED,
-  SCANNED,
-  TOPOLOGY,
-  TOPOLOGY_TEXT_BYTES_MAX,
-  WRITE,
-  WRITTEN,
-} from "./messages.ts";
-import { TestWriter, newRecorder } from "./wire.fixture.ts";
+  encodeCount,
+  encodeCounted,
+  encodeRead,
+  encodeReplicated,
+  encodeScanned,
+  encodeWrite,
+  encodeWritten,
+} from "./encode.ts";
+import { MessageDecoder } from "./message-decoder.ts";
+import { REFUSE_TEXT_BYTES_MAX, TOPOLOGY, TOPOLOGY_TEXT_BYTES_MAX } from "./messages.ts";
+import { helloWith, newRecorder, TestWriter } from "./wire.fixture.ts";
 
 function decode(writer: TestWriter, recorder = newRecorder()): string {
   const decoder = new MessageDecoder(recorder);
@@ -78,86 +74,42 @@ test("a message of no length, or longer than its frame, is refused", () => {
   }
 });
 
-test("an outcome that no release knows is refused", () => {
-  for (const code of [Object.keys(OUTCOMES).length, 255]) {
-    const writer = new TestWriter();
-    encodeCounted(writer, 1, code, 5);
-    expect(decode(writer)).not.toBe("");
-  }
-});
+const receipt = { dot: { member: 1, start: 2, clock: 3 }, w: 1, fsynced: 1, replicas: [1, 2], fallbacks: [] };
+const unknownCode = Object.keys(OUTCOMES).length;
 
-test("flags that no release knows are refused", () => {
-  const read = new TestWriter();
-  encodeRead(read, 1, 2, false, key);
-  read.bytes[5 + 4 + 8] = 4;
-  expect(decode(read)).toContain(`type ${READ} `);
+/** Well-formed messages, for tests that damage one field. */
+const SOUND = {
+  hello: (writer) => encodeHello(writer, helloWith({})),
+  ping: (writer) => encodePing(writer, 0, 0),
+  read: (writer) => encodeRead(writer, 1, 2, false, key),
+  replicated: (writer) => encodeReplicated(writer, 1, 0, false, false, new Uint8Array(0)),
+  write: (writer) => encodeWrite(writer, 1, 2, { ...write, w: EACH_QUORUM }),
+  written: (writer) => encodeWritten(writer, 1, 0, true, "", { ...receipt, token: key }),
+  count: (writer) => encodeCount(writer, 1, 2, 1, [7]),
+  counted: (writer) => encodeCounted(writer, 1, 0, 5),
+  scanned: (writer) => encodeScanned(writer, 1, 0, key, key),
+} satisfies Record<string, (writer: TestWriter) => void>;
 
-  const replicated = new TestWriter();
-  beginMessage(replicated, REPLICATED, 10);
-  putU32(replicated, 1);
-  putU8(replicated, 0);
-  putU8(replicated, 4);
-  putU32(replicated, 0);
-  expect(decode(replicated)).toContain(`type ${REPLICATED} `);
-});
-
-test("clocks beyond a safe integer are refused", () => {
+// An offset counts from the start of the message's body, or from its end if it is negative.
+test.each<[message: keyof typeof SOUND, fault: string, offset: number, bytes: number[]]>([
+  ["counted", "the first unknown outcome", 4, [unknownCode]],
+  ["counted", "the last unknown outcome", 4, [255]],
+  ["read", "an unknown flag", 4 + 8, [4]],
+  ["replicated", "an unknown flag", 4 + 1, [4]],
+  ["ping", "a clock beyond a safe integer", 0, [0, 0x20]],
+  ["hello", "no directory", -29, [0]],
+  ["count", "more partitions than are there", 4 + 8 + 2, [255, 255]],
+  ["scanned", "more rows than are there", 4 + 1 + 2 + key.length, [255, 255, 255, 255]],
+  ["write", "a quorum of no kind", 4 + 8 + 1 + 2, [255, EACH_QUORUM - 1]],
+  ["written", "more replicas than are there", 4 + 1 + 1 + 2 + 20 + 2, [255]],
+])("the message %s with %s is refused", (message, _fault, offset, bytes) => {
   const writer = new TestWriter();
-  beginMessage(writer, PING, 16);
-  putU32(writer, 0x20_0000);
-  putU32(writer, 0);
-  putU64(writer, 0);
-  expect(decode(writer)).toContain(`type ${PING} `);
-});
-
-test("a HELLO from no directory is refused", () => {
-  const writer = new TestWriter();
-  const hello = { cluster: "c", member: 1, lane: "bulk", epoch: 1, digest: new Uint8Array(16) } as const;
-  const heard = { heard: 0, heardRound: 0, heardSession: 0 };
-  const life = {
-    clusterId: 1,
-    session: 1,
-    directoryId: 1,
-    known: 0,
-    isRecovering: false,
-    formerDirectoryIds: [],
-  };
-  const addresses = new Uint8Array(0);
-  encodeHello(writer, { ...hello, protocolMin: 1, protocolMax: 1, ...heard, ...life, addresses });
+  SOUND[message](writer);
   expect(decode(writer)).toBe("");
-  writer.view.setUint8(writer.end - 29, 0);
-  expect(decode(writer)).toContain(`type ${HELLO} `);
-});
-
-test("a count that lies is refused without making what it claims", () => {
-  const writer = new TestWriter();
-  beginMessage(writer, COUNT, 18);
-  putU32(writer, 1);
-  putU64(writer, 2);
-  putU16(writer, 1);
-  putU16(writer, 0xffff);
-  putU16(writer, 7);
+  writer.bytes.set(bytes, offset < 0 ? writer.end + offset : 5 + offset);
   const recorder = newRecorder();
-  expect(decode(writer, recorder)).toContain(`type ${COUNT} `);
+  expect(decode(writer, recorder)).toContain(`type ${writer.bytes[4]} `);
   expect(recorder.messages).toEqual([]);
-});
-
-test("a page of a scan whose rows are not all there is refused", () => {
-  const writer = new TestWriter();
-  encodeScanned(writer, 1, 0, key, key);
-  expect(decode(writer)).toBe("");
-  writer.view.setUint32(5 + 4 + 1 + 2 + key.length, 0xffff_ffff);
-  const recorder = newRecorder();
-  expect(decode(writer, recorder)).toContain(`type ${SCANNED} `);
-  expect(recorder.messages).toEqual([]);
-});
-
-test("a quorum of no kind is refused", () => {
-  const writer = new TestWriter();
-  encodeWrite(writer, 1, 2, { ...write, w: EACH_QUORUM });
-  expect(decode(writer)).toBe("");
-  writer.view.setInt16(5 + 4 + 8 + 1 + 2, EACH_QUORUM - 1);
-  expect(decode(writer)).toContain(`type ${WRITE} `);
 });
 
 test("a client's token that is too long or no latin1 is cut to one that will be refused", () => {
@@ -199,22 +151,4 @@ test("a topology's text has its limit", () => {
   beginMessage(writer, TOPOLOGY, TOPOLOGY_TEXT_BYTES_MAX + 1);
   putBytes(writer, new Uint8Array(TOPOLOGY_TEXT_BYTES_MAX + 1));
   expect(decode(writer)).toContain(`type ${TOPOLOGY} `);
-});
-
-test("a receipt whose replicas are missing is refused", () => {
-  const writer = new TestWriter();
-  const receipt = {
-    dot: { member: 1, start: 2, clock: 3 },
-    w: 1,
-    fsynced: 1,
-    replicas: [1, 2],
-    fallbacks: [],
-    token: key,
-  };
-  encodeWritten(writer, 1, 0, true, "", receipt);
-  expect(decode(writer)).toBe("");
-  const replicasAt = 5 + 4 + 1 + 1 + 2 + 20 + 2;
-  expect(writer.bytes[replicasAt]).toBe(2);
-  writer.bytes[replicasAt] = 255;
-  expect(decode(writer)).toContain(`type ${WRITTEN} `);
 });

@@ -13,11 +13,13 @@ import type { LinkHandler } from "./link-handler.ts";
 import {
   type Hello,
   type MessageHandler,
+  PROTOCOL_MAX,
+  PROTOCOL_MIN,
+  typeOfWrite,
   WRITE_DELETE,
   WRITE_FALLBACKS,
   WRITE_FSYNC,
   WRITE_WANT_RECEIPT,
-  typeOfWrite,
 } from "./messages.ts";
 
 /** A `LinkWriter` that grows by exactly the requested bytes, so that an encoder that reserves too little fails. */
@@ -70,6 +72,30 @@ export function frameOf(
   writer.put(payload);
   builder.finish(writer, epoch, clock, round, wallMs, judgedMs);
   return writer.written();
+}
+
+/** A HELLO of member 1 of the cluster `test`, which remembers nothing of its receiver. */
+export function helloWith(fields: Partial<Hello>): Hello {
+  return {
+    protocolMin: PROTOCOL_MIN,
+    protocolMax: PROTOCOL_MAX,
+    cluster: "test",
+    clusterId: 1,
+    member: 1,
+    lane: "foreground",
+    epoch: 1,
+    digest: new Uint8Array(16),
+    session: 1,
+    heard: 0,
+    directoryId: 1,
+    known: 0,
+    heardRound: 0,
+    heardSession: 0,
+    isRecovering: false,
+    formerDirectoryIds: [],
+    addresses: new Uint8Array(0),
+    ...fields,
+  };
 }
 
 /** A message as plain data: the arguments of its callback by name, with bytes as hexadecimal and outcomes as their codes. */
