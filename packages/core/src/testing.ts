@@ -1,10 +1,9 @@
 /** For tests of core and of implementations of its ports: one conformance suite for each port. */
-export { FilesAsker, StorageAsker } from "./storage/askers.fixture.ts";
+export { EngineAsker, FilesAsker, StorageAsker } from "./storage/askers.fixture.ts";
 export { autoTurn } from "./storage/auto-turn.fixture.ts";
-export { type EngineUnderTest, engineConformance } from "./storage/engine.conformance.ts";
-export { type FilesUnderTest, filesConformance } from "./storage/files.conformance.ts";
-export { type StorageUnderTest, storageConformance } from "./storage/storage.conformance.ts";
-export { type Suite, VITEST } from "./storage/suite.fixture.ts";
+export { engineConformance } from "./storage/engine.conformance.ts";
+export { filesConformance } from "./storage/files.conformance.ts";
+export { storageConformance } from "./storage/storage.conformance.ts";
 /** Exports for tests of transports, which run a member's peer links without the rest of the member. */
 export { Prng } from "./base/prng.ts";
 export { Timers } from "./control/timers.ts";
@@ -19,9 +18,12 @@ export { encodeConflict } from "./storage/conflict-row.ts";
 export { conflictKey } from "./storage/keyspace.ts";
 export { HybridClock } from "./version/hlc.ts";
 export { encodeRead, encodeReplicate } from "./wire/encode.ts";
-export type { MessageHandler } from "./wire/messages.ts";
+export { NEW_DIRECTORY_STATE } from "./storage/metadata-store.ts";
+export { newRecorder } from "./wire/wire.fixture.ts";
 /** Exports for test doubles that imitate a member in memory. */
 export { changeOf, conditionHolds } from "./coordinator/cas/conditional-change.ts";
+export { running } from "./peers/stranger.fixture.ts";
+export { TestCluster } from "./scenarios/cluster.fixture.ts";
 /** Exports for simulator schedules, which match on a message's text to stop at that message. */
 export { MessageText } from "./scenarios/message-text.fixture.ts";
 /** Exports for tests of the commands that read archives. */

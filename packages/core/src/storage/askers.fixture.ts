@@ -1,7 +1,7 @@
 /** Promise wrappers around the callback ports, for tests. A call whose callback runs synchronously is rejected. */
 import type { Bytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
-import type { Engine } from "../ports/engine.ts";
+import type { Engine, EngineHandler } from "../ports/engine.ts";
 import type { FileError, Files, FileHandler, OpenMode } from "../ports/files.ts";
 import type { Durability, Storage, StorageHandler } from "../ports/storage.ts";
 
@@ -37,6 +37,15 @@ function ask<T>(call: (answer: (error: Failure | null, result: T) => void) => vo
   });
 }
 
+function askRows(call: (handler: EngineHandler & StorageHandler) => void): Promise<Rows> {
+  return ask((answer) => {
+    // Copy the arrays: the storage reuses them after the callback.
+    const onRows: StorageHandler["onRows"] = (_, error, keys, values, more) =>
+      answer(error, { keys: [...keys], values: [...values], more });
+    call({ onEngine: unexpected, onStored: unexpected, onRows });
+  });
+}
+
 export function bytesOf(text: string): Bytes {
   return latin1Encode(text);
 }
@@ -58,44 +67,24 @@ export class EngineAsker {
 
   /** Writes `rows` as one batch. A null value removes its key. */
   write(rows: Readonly<Record<string, string | null>>): Promise<void> {
-    const keys = Object.keys(rows).map(bytesOf);
     const values = Object.values(rows).map((value) => (value === null ? null : bytesOf(value)));
-    return ask((answer) =>
-      this.#engine.write(
-        keys,
-        values,
-        { onEngine: (_, error) => answer(error, undefined), onRows: unexpected },
-        7,
-      ),
-    );
+    return this.writeBytes(Object.keys(rows).map(bytesOf), values);
   }
 
-  deleteRange(from: string, to: string): Promise<void> {
-    return ask((answer) => {
-      const handler = {
-        onEngine: (_: number, error: Failure | null) => answer(error, undefined),
-        onRows: unexpected,
-      };
-      this.#engine.deleteRange(bytesOf(from), bytesOf(to), handler, 7);
-    });
+  writeBytes(keys: Rows["keys"], values: Rows["values"]): Promise<void> {
+    return this.#done((handler) => this.#engine.write(keys, values, handler, 7));
+  }
+
+  deleteRange(from: Bytes, to: Bytes): Promise<void> {
+    return this.#done((handler) => this.#engine.deleteRange(from, to, handler, 7));
   }
 
   flush(): Promise<void> {
-    return ask((answer) =>
-      this.#engine.flush({ onEngine: (_, error) => answer(error, undefined), onRows: unexpected }, 7),
-    );
+    return this.#done((handler) => this.#engine.flush(handler, 7));
   }
 
-  getMany(keys: readonly Bytes[]): Promise<readonly (Bytes | null)[]> {
-    return ask((answer) => {
-      const onRows = (
-        _: number,
-        error: Failure | null,
-        __: readonly Bytes[],
-        values: readonly (Bytes | null)[],
-      ) => answer(error, values);
-      this.#engine.getMany(keys, { onEngine: unexpected, onRows }, 7);
-    });
+  async getMany(keys: readonly Bytes[]): Promise<Rows["values"]> {
+    return (await askRows((handler) => this.#engine.getMany(keys, handler, 7))).values;
   }
 
   async get(...keys: readonly string[]): Promise<(string | null)[]> {
@@ -104,17 +93,15 @@ export class EngineAsker {
   }
 
   async range(from: string, to: string, rowsMax: number, bytesMax: number): Promise<Page> {
-    const rows = await ask<Rows>((answer) => {
-      const onRows = (
-        _: number,
-        error: Failure | null,
-        keys: readonly Bytes[],
-        values: readonly (Bytes | null)[],
-        more: boolean,
-      ) => answer(error, { keys, values, more });
-      this.#engine.range(bytesOf(from), bytesOf(to), rowsMax, bytesMax, { onEngine: unexpected, onRows }, 7);
-    });
-    return pageOf(rows);
+    return pageOf(await this.rangeBytes(bytesOf(from), bytesOf(to), rowsMax, bytesMax));
+  }
+
+  rangeBytes(from: Bytes, to: Bytes, rowsMax: number, bytesMax: number): Promise<Rows> {
+    return askRows((handler) => this.#engine.range(from, to, rowsMax, bytesMax, handler, 7));
+  }
+
+  #done(call: (handler: EngineHandler) => void): Promise<void> {
+    return ask((answer) => call({ onEngine: (_, error) => answer(error, undefined), onRows: unexpected }));
   }
 }
 
@@ -140,14 +127,14 @@ export class StorageAsker {
   }
 
   async get(key: string): Promise<string | null> {
-    const { values } = await this.#rows((handler) => this.storage.get(bytesOf(key), handler, 7));
+    const { values } = await askRows((handler) => this.storage.get(bytesOf(key), handler, 7));
     const value = values[0] ?? null;
     return value === null ? null : latin1Decode(value);
   }
 
   async range(from: string, to: string, rowsMax: number, bytesMax: number): Promise<Page> {
     return pageOf(
-      await this.#rows((handler) =>
+      await askRows((handler) =>
         this.storage.range(bytesOf(from), bytesOf(to), rowsMax, bytesMax, handler, 7),
       ),
     );
@@ -155,17 +142,6 @@ export class StorageAsker {
 
   #stored(call: (handler: StorageHandler) => void): Promise<void> {
     return ask((answer) => call({ onStored: (_, error) => answer(error, undefined), onRows: unexpected }));
-  }
-
-  #rows(call: (handler: StorageHandler) => void): Promise<Rows> {
-    return ask((answer) =>
-      call({
-        onStored: unexpected,
-        // Copy the arrays: the storage reuses them after the callback.
-        onRows: (_, error, keys, values, more) =>
-          answer(error, { keys: [...keys], values: [...values], more }),
-      }),
-    );
   }
 }
 

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { digest16 } from "../base/hash.ts";
 import { hex, latin1Encode } from "../base/utf8.ts";
 import { decodeConflict, encodeConflict } from "./conflict-row.ts";
+import { flipBit } from "./journal-crash.fixture.ts";
 import { conflictKey, isRecordKey, placeOfConflictKey, recordKey } from "./keyspace.ts";
 
 const lost = {
@@ -41,11 +42,7 @@ test("a tombstone has no value", () => {
 
 test("any flipped bit, and any cut, makes it no entry", () => {
   const row = encodeConflict(lost, 100);
-  for (let bit = 0; bit < 8 * row.length; bit++) {
-    const broken = row.slice();
-    broken[bit >> 3] = (broken[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-    expect(decodeConflict(broken)).toBeNull();
-  }
+  for (let bit = 0; bit < 8 * row.length; bit++) expect(decodeConflict(flipBit(row, bit))).toBeNull();
   for (let length = 0; length < row.length; length++)
     expect(decodeConflict(row.subarray(0, length))).toBeNull();
 });

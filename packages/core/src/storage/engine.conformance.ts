@@ -1,94 +1,86 @@
 /** Conformance tests that every implementation of `Engine` (ports/engine.ts) must pass. */
+import { beforeEach, describe, expect, test } from "vitest";
 import type { Engine } from "../ports/engine.ts";
-import { EngineAsker } from "./askers.fixture.ts";
-import type { Suite } from "./suite.fixture.ts";
+import { bytesOf, EngineAsker } from "./askers.fixture.ts";
 
-export interface EngineUnderTest {
-  readonly engine: Engine;
-  readonly close: () => Promise<void>;
-}
-
-export function engineConformance(name: string, open: () => Promise<EngineUnderTest>, suite: Suite): void {
-  const { describe, it, equal } = suite;
-  const test = (title: string, body: (engine: EngineAsker) => Promise<void>) =>
-    it(title, async () => {
-      const { engine, close } = await open();
-      await body(new EngineAsker(engine));
-      await close();
-    });
-
+export function engineConformance(name: string, open: () => Engine | Promise<Engine>): void {
   describe(`${name} is an engine`, () => {
-    test("values come back in the order of the keys asked, null where absent", async (engine) => {
+    let engine: EngineAsker;
+    beforeEach(async () => {
+      engine = new EngineAsker(await open());
+    });
+
+    test("values come back in the order of the keys asked, null where absent", async () => {
       await engine.write({ b: "2", a: "1" });
-      equal(await engine.get("b", "none", "a", "b"), ["2", null, "1", "2"]);
-      equal(await engine.get(), []);
+      expect(await engine.get("b", "none", "a", "b")).toEqual(["2", null, "1", "2"]);
+      expect(await engine.get()).toEqual([]);
     });
 
-    test("an empty value is a value", async (engine) => {
+    test("an empty value is a value", async () => {
       await engine.write({ a: "" });
-      equal(await engine.get("a"), [""]);
-      equal(await engine.range("a", "b", 10, 1000), { rows: ["a="], more: false });
+      expect(await engine.get("a")).toEqual([""]);
+      expect(await engine.range("a", "b", 10, 1000)).toEqual({ rows: ["a="], more: false });
     });
 
-    test("a write replaces and removes, the last of a batch wins", async (engine) => {
+    test("a write replaces and removes, the last of a batch wins", async () => {
       await engine.write({ a: "1", b: "1" });
       await engine.write({ a: "2", b: null, none: null });
-      equal(await engine.get("a", "b", "none"), ["2", null, null]);
+      expect(await engine.get("a", "b", "none")).toEqual(["2", null, null]);
     });
 
-    test("an empty write is answered", async (engine) => {
-      await engine.write({});
+    test("an empty write is answered", async () => {
+      await expect(engine.write({})).resolves.toBeUndefined();
     });
 
-    test("writes are applied in the order of the calls, range removals among them", async (engine) => {
+    test("writes are applied in the order of the calls, range removals among them", async () => {
       const done: string[] = [];
       const note = (title: string) => () => void done.push(title);
       await Promise.all([
         engine.write({ a: "1", b: "1", c: "1" }).then(note("1")),
         engine.write({ a: "2" }).then(note("2")),
-        engine.deleteRange("a", "c").then(note("range")),
+        engine.deleteRange(bytesOf("a"), bytesOf("c")).then(note("range")),
         engine.write({ b: "3" }).then(note("3")),
       ]);
-      equal(done, ["1", "2", "range", "3"]);
-      equal(await engine.get("a", "b", "c"), [null, "3", "1"]);
+      expect(done).toEqual(["1", "2", "range", "3"]);
+      expect(await engine.get("a", "b", "c")).toEqual([null, "3", "1"]);
     });
 
-    test("keys are ordered by unsigned bytes, and a range ends before its end", async (engine) => {
+    test("keys are ordered by unsigned bytes, and a range ends before its end", async () => {
       await engine.write({ "a\xff": "4", "a\x00": "2", a: "1", "a\x7f": "3", b: "5", Z: "0" });
-      equal(await engine.range("a", "b", 10, 1000), {
+      expect(await engine.range("a", "b", 10, 1000)).toEqual({
         rows: ["a=1", "a\x00=2", "a\x7f=3", "a\xff=4"],
         more: false,
       });
-      equal(await engine.range("a\x00", "a\x7f", 10, 1000), { rows: ["a\x00=2"], more: false });
-      equal(await engine.range("c", "d", 10, 1000), { rows: [], more: false });
+      expect(await engine.range("a\x00", "a\x7f", 10, 1000)).toEqual({ rows: ["a\x00=2"], more: false });
+      expect(await engine.range("c", "d", 10, 1000)).toEqual({ rows: [], more: false });
     });
 
-    test("a page ends at its bound of rows, and says whether there is more", async (engine) => {
+    test("a page ends at its bound of rows, and says whether there is more", async () => {
       const rows = numbered(100);
       await engine.write(Object.fromEntries(rows.map((row) => [row, "v"])));
       const all = rows.map((row) => `${row}=v`);
-      equal(await engine.range("k", "l", 99, 100_000), { rows: all.slice(0, 99), more: true });
-      equal(await engine.range("k", "l", 100, 100_000), { rows: all, more: false });
-      equal(await engine.range("k", "l", 101, 100_000), { rows: all, more: false });
-      equal(await engine.range("k", "l", 1, 100_000), { rows: all.slice(0, 1), more: true });
+      expect(await engine.range("k", "l", 99, 100_000)).toEqual({ rows: all.slice(0, 99), more: true });
+      expect(await engine.range("k", "l", 100, 100_000)).toEqual({ rows: all, more: false });
+      expect(await engine.range("k", "l", 101, 100_000)).toEqual({ rows: all, more: false });
+      expect(await engine.range("k", "l", 1, 100_000)).toEqual({ rows: all.slice(0, 1), more: true });
     });
 
-    test("a page ends at its bound of bytes, after one row at least", async (engine) => {
+    test("a page ends at its bound of bytes, after one row at least", async () => {
       const rows = numbered(50);
       await engine.write(Object.fromEntries(rows.map((row) => [row, "v".repeat(95)])));
       const taken = async (bytesMax: number) => {
         const page = await engine.range("k", "l", 1000, bytesMax);
         return [page.rows.length, page.more];
       };
-      equal(await taken(1), [1, true]);
-      equal(await taken(1000), [10, true]);
-      equal(await taken(1001), [11, true]);
-      equal(await taken(5000), [50, false]);
-      equal(await taken(4999), [50, false]);
-      equal(await taken(4900), [49, true]);
+      expect(await taken(1)).toEqual([1, true]);
+      expect(await taken(1000)).toEqual([10, true]);
+      expect(await taken(1001)).toEqual([11, true]);
+      expect(await taken(5000)).toEqual([50, false]);
+      expect(await taken(4999)).toEqual([50, false]);
+      expect(await taken(4900)).toEqual([49, true]);
     });
 
-    test("pages put together are the range", async (engine) => {
+    test("pages put together are the range", async () => {
       const rows = numbered(500);
       await engine.write(Object.fromEntries(rows.map((row, at) => [row, "v".repeat(at % 300)])));
       const seen: string[] = [];
@@ -98,26 +90,26 @@ export function engineConformance(name: string, open: () => Promise<EngineUnderT
         from = `${seen.at(-1)}\x00`;
         more = page.more;
       }
-      equal(seen, rows);
+      expect(seen).toEqual(rows);
     });
 
-    test("what is handed out belongs to the receiver, what was handed in may change afterwards", async (engine) => {
+    test("what is handed out belongs to the receiver, what was handed in may change afterwards", async () => {
       const value = { a: "first" };
       await engine.write(value);
       const key = new Uint8Array([0x61]);
       const [first] = await engine.getMany([key]);
       first?.fill(0);
       key.fill(0);
-      equal(await engine.get("a"), ["first"]);
+      expect(await engine.get("a")).toEqual(["first"]);
       await engine.write({ a: "second" });
-      equal([...(first ?? [])], [0, 0, 0, 0, 0]);
+      expect([...(first ?? [])]).toEqual([0, 0, 0, 0, 0]);
     });
 
-    test("a flush is answered when there is something to flush and when there is not", async (engine) => {
+    test("a flush is answered when there is something to flush and when there is not", async () => {
       await engine.flush();
       await engine.write({ a: "1" });
       await Promise.all([engine.flush(), engine.write({ b: "2" })]);
-      equal(await engine.get("a", "b"), ["1", "2"]);
+      expect(await engine.get("a", "b")).toEqual(["1", "2"]);
     });
   });
 }

@@ -1,37 +1,25 @@
 /** Conformance tests that every implementation of `Files` (ports/files.ts) must pass. Power cuts are not covered. */
+import { beforeEach, describe, expect, test } from "vitest";
 import { latin1Decode } from "../base/utf8.ts";
 import type { Files } from "../ports/files.ts";
 import { bytesOf, FilesAsker } from "./askers.fixture.ts";
-import type { Suite } from "./suite.fixture.ts";
 
-export interface FilesUnderTest {
-  readonly files: Files;
-  readonly close: () => Promise<void>;
-}
-
-export function filesConformance(name: string, open: () => Promise<FilesUnderTest>, suite: Suite): void {
-  const { describe, it, equal } = suite;
-  const test = (title: string, body: (files: FilesAsker) => Promise<void>) =>
-    it(title, async () => {
-      const { files, close } = await open();
-      await body(new FilesAsker(files));
-      await close();
-    });
-  const failure = (call: Promise<unknown>) =>
-    call.then(
-      () => "no failure",
-      (error: unknown) => (error instanceof Error ? error.message.slice(0, 6) : "not an error"),
-    );
-  const contents = async (files: FilesAsker, path: string) => {
+export function filesConformance(name: string, open: () => Files): void {
+  let files: FilesAsker;
+  const contents = async (path: string) => {
     const file = await files.open(path, "read");
     const bytes = new Uint8Array(await files.size(file));
-    equal(await files.read(file, 0, bytes), bytes.length);
+    expect(await files.read(file, 0, bytes)).toEqual(bytes.length);
     await files.close(file);
     return latin1Decode(bytes);
   };
 
   describe(`${name} is files`, () => {
-    test("writes append, whatever else is open", async (files) => {
+    beforeEach(() => {
+      files = new FilesAsker(open());
+    });
+
+    test("writes append, whatever else is open", async () => {
       const file = await files.open("a.log", "create");
       await files.write(file, bytesOf("one,"));
       await files.write(file, bytesOf("two,and what is not meant"), 4);
@@ -41,10 +29,10 @@ export function filesConformance(name: string, open: () => Promise<FilesUnderTes
       await files.datasync(file);
       await files.close(second);
       await files.close(file);
-      equal(await contents(files, "a.log"), "one,two,three,four");
+      expect(await contents("a.log")).toEqual("one,two,three,four");
     });
 
-    test("an overwrite goes over what is there from the beginning on, and then beyond its end", async (files) => {
+    test("an overwrite goes over what is there from the beginning on, and then beyond its end", async () => {
       const file = await files.open("a.log", "create");
       await files.write(file, bytesOf("x".repeat(5_000)));
       await files.close(file);
@@ -52,28 +40,28 @@ export function filesConformance(name: string, open: () => Promise<FilesUnderTes
       await files.write(over, bytesOf("ab"));
       await files.write(over, bytesOf("cd"));
       await files.datasync(over);
-      equal(/^abcd[x\0]{4095}x{901}$/.test(await contents(files, "a.log")), true);
+      expect(await contents("a.log")).toMatch(/^abcd[x\0]{4095}x{901}$/);
       await files.write(over, bytesOf("y".repeat(70_000)));
       await files.write(over, bytesOf("z"));
       await files.close(over);
-      equal(/^abcdy{70000}z\0{0,4095}$/.test(await contents(files, "a.log")), true);
-      equal(await failure(files.open("b", "overwrite")), "ENOENT");
+      expect(await contents("a.log")).toMatch(/^abcdy{70000}z\0{0,4095}$/);
+      await expect(files.open("b", "overwrite")).rejects.toThrow(/^ENOENT:/);
     });
 
-    test("reads at a place, and short of what was asked only at the end", async (files) => {
+    test("reads at a place, and short of what was asked only at the end", async () => {
       const file = await files.open("a", "create");
       await files.write(file, bytesOf("0123456789"));
       await files.close(file);
       const reader = await files.open("a", "read");
       const into = new Uint8Array(4);
-      equal([await files.read(reader, 3, into), latin1Decode(into)], [4, "3456"]);
-      equal([await files.read(reader, 8, into), latin1Decode(into.subarray(0, 2))], [2, "89"]);
-      equal(await files.read(reader, 10, into), 0);
-      equal(await files.size(reader), 10);
+      expect([await files.read(reader, 3, into), latin1Decode(into)]).toEqual([4, "3456"]);
+      expect([await files.read(reader, 8, into), latin1Decode(into.subarray(0, 2))]).toEqual([2, "89"]);
+      expect(await files.read(reader, 10, into)).toEqual(0);
+      expect(await files.size(reader)).toEqual(10);
       await files.close(reader);
     });
 
-    test("a large write and read is whole", async (files) => {
+    test("a large write and read is whole", async () => {
       const bytes = new Uint8Array(5 * 1024 * 1024).map((_, at) => at * 31);
       const file = await files.open("large", "create");
       await files.write(file, bytes);
@@ -81,40 +69,40 @@ export function filesConformance(name: string, open: () => Promise<FilesUnderTes
       await files.close(file);
       const reader = await files.open("large", "read");
       const into = new Uint8Array(bytes.length);
-      equal(await files.read(reader, 0, into), bytes.length);
-      equal(Buffer.compare(into, bytes), 0);
+      expect(await files.read(reader, 0, into)).toEqual(bytes.length);
+      expect(Buffer.compare(into, bytes)).toEqual(0);
       await files.close(reader);
     });
 
-    test("creates what is not there, and opens what is", async (files) => {
-      equal(await failure(files.open("a", "append")), "ENOENT");
-      equal(await failure(files.open("a", "read")), "ENOENT");
+    test("creates what is not there, and opens what is", async () => {
+      await expect(files.open("a", "append")).rejects.toThrow(/^ENOENT:/);
+      await expect(files.open("a", "read")).rejects.toThrow(/^ENOENT:/);
       await files.close(await files.open("a", "create"));
-      equal(await failure(files.open("a", "create")), "EEXIST");
-      equal(await contents(files, "a"), "");
+      await expect(files.open("a", "create")).rejects.toThrow(/^EEXIST:/);
+      expect(await contents("a")).toEqual("");
     });
 
-    test("lists names in order, after renames and removals too", async (files) => {
+    test("lists names in order, after renames and removals too", async () => {
       for (const path of ["b", "a", "c-1.log", "c"]) await files.close(await files.open(path, "create"));
-      equal(await files.list(), ["a", "b", "c", "c-1.log"]);
+      expect(await files.list()).toEqual(["a", "b", "c", "c-1.log"]);
       await files.rename("b", "z");
       await files.rename("a", "c");
       await files.unlink("c-1.log");
       await files.syncDirectory();
-      equal(await files.list(), ["c", "z"]);
-      equal(await failure(files.unlink("b")), "ENOENT");
-      equal(await failure(files.rename("b", "y")), "ENOENT");
+      expect(await files.list()).toEqual(["c", "z"]);
+      await expect(files.unlink("b")).rejects.toThrow(/^ENOENT:/);
+      await expect(files.rename("b", "y")).rejects.toThrow(/^ENOENT:/);
     });
 
-    test("a file that was renamed or removed can be written on", async (files) => {
+    test("a file that was renamed or removed can be written on", async () => {
       const file = await files.open("a", "create");
       await files.rename("a", "b");
       await files.write(file, bytesOf("still"));
-      equal(await contents(files, "b"), "still");
+      expect(await contents("b")).toEqual("still");
       await files.unlink("b");
       await files.write(file, bytesOf("?"));
       await files.close(file);
-      equal(await files.list(), []);
+      expect(await files.list()).toEqual([]);
     });
   });
 }

@@ -11,6 +11,7 @@ import { KEEP_EVERYTHING } from "./memory/forgetful-files.ts";
 import {
   encodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
+  type SegmentHeader,
   segmentName,
   segmentNumber,
 } from "./journal/segment-header.ts";
@@ -29,16 +30,13 @@ class FlushesOnce extends EngineRelay {
 /** Builds a disk image whose journal has `rounds` fsynced rounds, none of them flushed by the engine. */
 function disk(rounds: number, { segmentBytesMax }: LabOptions = options): Image {
   const life = new Life(EMPTY_DISK, { segmentBytesMax, wrapEngine: (engine) => new FlushesOnce(engine) });
-  life.open();
-  const { storage } = life;
-  if (storage === null) throw new Error("not opened");
+  const storage = life.opened();
   const ledger = new Ledger();
   for (let round = 0; round < rounds; round++) {
     ledger.issue(storage, { kind: "put", key: round % 2 === 0 ? "a" : "b", durability: "fsync" });
-    storage.onTurnEnd();
-    life.work.drain();
+    life.settle();
   }
-  return { files: life.files.remains(KEEP_EVERYTHING), rows: life.engine.remains(0), key: "" };
+  return life.image();
 }
 
 function change(image: Image, name: string, edit: (bytes: Bytes) => Bytes | null): Image {
@@ -50,9 +48,7 @@ function change(image: Image, name: string, edit: (bytes: Bytes) => Bytes | null
 }
 
 function open(image: Image): Life {
-  const life = new Life(image, options);
-  life.open();
-  return life;
+  return new Life(image, options).open();
 }
 
 const FIRST = segmentName(1);
@@ -121,8 +117,7 @@ describe("what is missing from the journal", () => {
   });
 
   it("all of it, while the engine holds data, is refused", () => {
-    const life = new Life(disk(3), options);
-    life.open();
+    const life = open(disk(3));
     const rows = life.engine.remains(Number.POSITIVE_INFINITY);
     const files = new Map([...life.files.remains(KEEP_EVERYTHING)].filter(([name]) => name === "identity"));
     expect(open({ files, rows, key: "" }).refusal?.code).toBe("JOURNAL_MISSING");
@@ -131,47 +126,26 @@ describe("what is missing from the journal", () => {
 });
 
 describe("a segment from elsewhere", () => {
-  function header(
-    over: Partial<{ cluster: string; member: number; number: number }>,
-  ): (bytes: Bytes) => Bytes {
-    return (bytes) => {
-      const copy = copyBytes(bytes);
-      copy.set(
-        encodeSegmentHeader({
-          previousSequence: 0,
-          cluster: "lab",
-          member: 1,
-          number: 1,
-          firstSequence: 1,
-          flushedThrough: 0,
-          ...over,
-        }),
-      );
-      return copy;
-    };
+  /** Returns an edit that gives a segment another valid header. */
+  function header(over: Partial<SegmentHeader>): (bytes: Bytes) => Bytes {
+    const rounds = { previousSequence: 0, firstSequence: 1, flushedThrough: 0 };
+    const head = encodeSegmentHeader({ cluster: "lab", member: 1, number: 1, ...rounds, ...over });
+    return (bytes) => Uint8Array.of(...head, ...bytes.subarray(head.length));
   }
 
-  it("of another cluster, another member or another place is refused", () => {
-    const image = disk(2);
-    const cluster = open(change(image, FIRST, header({ cluster: "else" }))).refusal;
-    expect([cluster?.code, cluster?.text.includes("belongs to the cluster 'else'")]).toEqual([
-      "OTHER_CLUSTER",
-      true,
-    ]);
-    const member = open(change(image, FIRST, header({ member: 9 }))).refusal;
-    expect([member?.code, member?.text.includes("segment 1 of member 9")]).toEqual(["OTHER_MEMBER", true]);
-    expect(open(change(image, FIRST, header({ number: 7 }))).refusal?.code).toBe("OTHER_MEMBER");
-  });
-
-  it("of a newer format is refused before its sum is looked at", () => {
-    const newer = change(disk(2), FIRST, (bytes) => {
-      const copy = copyBytes(bytes);
-      copy[11] = 3;
-      return copy;
-    });
-    const { refusal } = open(newer);
-    expect(refusal?.code).toBe("NEWER_FORMAT");
-    expect(refusal?.text).toContain("journal format 3 by a newer release; start the newer release");
+  it.each([
+    ["OTHER_CLUSTER", "belongs to the cluster 'else'", header({ cluster: "else" })],
+    ["OTHER_MEMBER", "segment 1 of member 9", header({ member: 9 })],
+    ["OTHER_MEMBER", "segment 7 of member 1", header({ number: 7 })],
+    // The format is checked before the checksum, which this edit breaks.
+    [
+      "NEWER_FORMAT",
+      "format 3 by a newer release; start the newer release",
+      (bytes: Bytes) => bytes.with(11, 3),
+    ],
+  ])("is refused with %s: %s", (code, text, edit) => {
+    const { refusal } = open(change(disk(2), FIRST, edit));
+    expect([refusal?.code, refusal?.text]).toEqual([code, expect.stringContaining(text)]);
   });
 
   it("holding rounds of another segment takes none of them for its own", () => {

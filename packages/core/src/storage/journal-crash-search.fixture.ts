@@ -11,7 +11,6 @@ import {
   type Operation,
   Recoveries,
 } from "./journal-crash.fixture.ts";
-import { KEEP_EVERYTHING } from "./memory/forgetful-files.ts";
 
 const operations: readonly Operation[] = [
   ...(["fsync", "os"] as const).flatMap((durability): Operation[] => [
@@ -47,17 +46,13 @@ export const USED_ROWS: ReadonlyMap<string, string> = new Map([
 /** The disk image left by a process that was killed after it had stored both keys. */
 export function usedDisk(options: LabOptions): Image {
   const life = new Life(EMPTY_DISK, options);
-  life.open();
-  const { storage } = life;
-  if (storage === null) throw new Error(life.refusal?.text ?? "not opened");
+  const storage = life.opened();
   const ledger = new Ledger();
   ledger.issue(storage, { kind: "put", key: "a", durability: "fsync" });
-  storage.onTurnEnd();
-  life.work.drain();
+  life.settle();
   ledger.issue(storage, { kind: "put", key: "b", durability: "os" });
-  storage.onTurnEnd();
-  life.work.drain();
-  return { files: life.files.remains(KEEP_EVERYTHING), rows: life.engine.remains(0), key: "used" };
+  life.settle();
+  return { ...life.image(), key: "used" };
 }
 
 /** A workload, and the disk image on which it starts. */
@@ -90,9 +85,7 @@ export class CrashSearch {
 
   run({ workload, style, image, start, depth }: Run): void {
     const life = new Life(image, this.#options, this.#options.fault?.() ?? null);
-    life.open();
-    const { storage } = life;
-    if (storage === null) throw new Error(life.refusal?.text ?? "not opened");
+    const storage = life.opened();
     const ledger = new Ledger();
     this.#lastState = "";
     let next = 0;

@@ -9,6 +9,7 @@ import type { Engine } from "../ports/engine.ts";
 import type { Events } from "../ports/events.ts";
 import type { FileError, Files } from "../ports/files.ts";
 import type { Durability, Storage } from "../ports/storage.ts";
+import type { RecoveryReport } from "./journal/recovery.ts";
 import { MemoryEngine, type MemoryRows } from "./memory/memory-engine.ts";
 import type { JournaledStorage } from "./journal/journaled-storage.ts";
 import { openJournaledStorage } from "./journal/journaled-storage-open.ts";
@@ -32,12 +33,17 @@ export interface Image {
 
 export const EMPTY_DISK: Image = { files: new Map(), rows: [], key: "" };
 
+/** A handler that ignores its answers. */
+export const NOBODY = { onStored: () => undefined, onRows: () => undefined };
+
 export interface LabOptions {
   readonly segmentBytesMax: number;
   /** See `JournalLimits`. The default, 0, sends each round to the engine at once. */
   readonly engineBatchBytes?: number;
+  readonly roundBytesMax?: number;
   /** See `StorageOpenOptions`. */
   readonly awaitsReaders?: boolean;
+  readonly engineMayHaveGaps?: boolean;
   /** Wraps the storage's files, as `wrapEngine` does its engine, for example to lie about durability. */
   readonly wrapFiles?: (files: Files) => Files;
   readonly wrapEngine?: (engine: Engine) => Engine;
@@ -71,6 +77,7 @@ export class Life {
   readonly engine: MemoryEngine;
   readonly fatals: string[] = [];
   storage: JournaledStorage | null = null;
+  report: RecoveryReport | null = null;
   refusal: StorageRefusal | null = null;
 
   constructor(image: Image, options: LabOptions, fault: FileFault | null = null) {
@@ -94,23 +101,43 @@ export class Life {
         createdBy: "lab",
         place: "data",
         awaitsReaders: options.awaitsReaders === true,
+        engineMayHaveGaps: options.engineMayHaveGaps === true,
         limits: {
           segmentBytesMax,
-          roundBytesMax: 4096,
+          roundBytesMax: options.roundBytesMax ?? 4096,
           engineBatchBytes,
           engineLagBytesMax: engineBatchBytes + 100,
         },
       },
       {
-        onStorageOpened: (storage) => (this.storage = storage),
+        onStorageOpened: (storage, report) => Object.assign(this, { storage, report }),
         onStorageRefused: (refusal) => (this.refusal = refusal),
       },
     );
   }
 
   /** Runs completions until the storage has opened or refused, or none is pending. */
-  open(): void {
+  open(): this {
     while (this.storage === null && this.refusal === null && this.work.step());
+    return this;
+  }
+
+  /** Opens the storage and returns it. Throws if it refuses. */
+  opened(): JournaledStorage {
+    const { storage, refusal } = this.open();
+    if (storage === null) throw new Error(refusal?.text ?? "not opened");
+    return storage;
+  }
+
+  /** Ends the turn and runs all completions. */
+  settle(): void {
+    this.opened().onTurnEnd();
+    this.work.drain();
+  }
+
+  /** What a power cut leaves of the files, and of the engine with `keptWrites` of its unflushed writes. */
+  image(survival = KEEP_EVERYTHING, keptWrites = 0): Image {
+    return { files: this.files.remains(survival), rows: this.engine.remains(keptWrites), key: "" };
   }
 
   /** A counter that rises whenever the possible outcomes of a crash change. */

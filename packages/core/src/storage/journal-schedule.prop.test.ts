@@ -55,9 +55,7 @@ it("loses nothing that was acknowledged, and nobody is answered out of turn", ()
   fc.assert(
     fc.property(run, ({ segmentBytesMax, engineBatchBytes, events }) => {
       const life = new Life(EMPTY_DISK, { segmentBytesMax, engineBatchBytes });
-      life.open();
-      const { storage } = life;
-      if (storage === null) throw new Error("not opened");
+      const storage = life.opened();
       const ledger = new Ledger();
       const wrongReads: string[] = [];
       for (const each of events) {
@@ -72,8 +70,7 @@ it("loses nothing that was acknowledged, and nobody is answered out of turn", ()
         for (const outcome of recoveries.outcomes(image, 0))
           expect(ledger.complaint(outcome, new Map(), after)).toBeNull();
       }
-      storage.onTurnEnd();
-      life.work.drain();
+      life.settle();
       expect(wrongReads).toEqual([]);
       expect(ledger.acknowledged).toBe(ledger.operations.length);
       expect(life.fatals).toEqual([]);

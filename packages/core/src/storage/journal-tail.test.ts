@@ -4,44 +4,33 @@ import type { Bytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { JournalPlace, JournalTail, Moment, TailOutcome } from "../ports/journal-tail.ts";
 import type { Durability } from "../ports/storage.ts";
-import { EMPTY_DISK, type Image, Life, flipBit } from "./journal-crash.fixture.ts";
-import type { JournaledStorage } from "./journal/journaled-storage.ts";
+import { EMPTY_DISK, flipBit, Life, NOBODY } from "./journal-crash.fixture.ts";
 import { SEGMENT_HEADER_BYTES, segmentName } from "./journal/segment-header.ts";
-import { type FileFault, KEEP_EVERYTHING, KEEP_NOTHING } from "./memory/forgetful-files.ts";
+import { type FileFault, KEEP_NOTHING } from "./memory/forgetful-files.ts";
 
 const START: JournalPlace = { round: 0, segment: 0, offset: 0 };
 const SEGMENT_BYTES = 500;
 const KEYS = Array.from({ length: 12 }, (_, i) => `k${i}`);
-const nobody = { onStored: () => undefined, onRows: () => undefined };
 
 /** A storage with small segments, which it keeps until `keep` is called. */
-class Bench {
-  readonly life: Life;
-  readonly storage: JournaledStorage;
+class Bench extends Life {
   readonly tail: JournalTail;
   /** The moments of the rounds that were read. */
   readonly moments: Moment[] = [];
 
   constructor(image = EMPTY_DISK, fault: FileFault | null = null) {
-    this.life = new Life(image, { segmentBytesMax: SEGMENT_BYTES, awaitsReaders: true }, fault);
-    this.life.work.drain();
-    if (this.life.storage === null) throw new Error(this.life.refusal?.text);
-    this.storage = this.life.storage;
-    this.tail = this.storage.tail;
+    super(image, { segmentBytesMax: SEGMENT_BYTES, awaitsReaders: true }, fault);
+    this.work.drain();
+    this.tail = this.opened().tail;
   }
 
   /** Writes a round for each key, with the key as its value. */
   put(keys: readonly string[], durability: Durability = "fsync"): this {
     for (const key of keys) {
-      this.storage.append(latin1Encode(key), latin1Encode(key), durability, nobody, 0);
+      this.opened().append(latin1Encode(key), latin1Encode(key), durability, NOBODY, 0);
       this.settle();
     }
     return this;
-  }
-
-  settle(): void {
-    this.storage.onTurnEnd();
-    this.life.work.drain();
   }
 
   /** Reads pages up to the end of the journal, or to the first that fails. A removal is shown as `-key`. */
@@ -55,19 +44,10 @@ class Bench {
     for (let place = result.outcome; typeof place !== "string"; place = result.outcome) {
       result.outcome = "busy";
       this.tail.read(place, bytesMax, visitor, (outcome) => (result.outcome = outcome));
-      this.life.work.drain();
+      this.work.drain();
       if (place.round === this.tail.end.round) break;
     }
     return result;
-  }
-
-  /** What a power cut leaves of the files, and of the engine with `engineWrites` of its unflushed writes. */
-  image(survival = KEEP_EVERYTHING, engineWrites = 0): Image {
-    return {
-      files: this.life.files.remains(survival),
-      rows: this.life.engine.remains(engineWrites),
-      key: "",
-    };
   }
 }
 
@@ -102,10 +82,10 @@ describe("a reader of the journal", () => {
     const bench = new Bench();
     const [a, b, c] = [latin1Encode("a"), latin1Encode("b"), latin1Encode("c")];
     bench.tail.setClock(() => ({ stamp: 7, ms: 8 }));
-    bench.storage.deleteRange(a, c, nobody, 0);
-    bench.storage.append(a, a, "fsync", nobody, 0, true);
-    bench.storage.append(b, b, "fsync", nobody, 0);
-    bench.storage.append(c, null, "fsync", nobody, 0, true);
+    bench.opened().deleteRange(a, c, NOBODY, 0);
+    bench.opened().append(a, a, "fsync", NOBODY, 0, true);
+    bench.opened().append(b, b, "fsync", NOBODY, 0);
+    bench.opened().append(c, null, "fsync", NOBODY, 0, true);
     bench.settle();
     expect(bench.put(["d", "e"]).read().seen).toEqual(["b", "-c", "d", "e"]);
     expect(bench.moments[0]).toEqual({ stamp: 7, ms: 8 });
@@ -163,7 +143,7 @@ describe("segments that are kept for a reader", () => {
     const bench = new Bench();
     bench.tail.keep(0, SEGMENT_BYTES);
     const places = KEYS.map((key) => bench.put([key]).tail.end);
-    expect(bench.storage.sizes().journalBytes).toBeLessThanOrEqual(2 * SEGMENT_BYTES);
+    expect(bench.opened().sizes().journalBytes).toBeLessThanOrEqual(2 * SEGMENT_BYTES);
     expect(bench.read()).toEqual({ seen: [], outcome: "lost" });
     const at = places.findIndex(({ segment }) => segment === bench.tail.end.segment - 1);
     expect(bench.read(places[at]).seen).toEqual(KEYS.slice(at + 1));

@@ -1,7 +1,8 @@
 import fc from "fast-check";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { Bytes } from "../base/bytes.ts";
 import { hex } from "../base/utf8.ts";
+import { NOBODY } from "./journal-crash.fixture.ts";
 import { metadataKey } from "./keyspace.ts";
 import { ManualStorage } from "./manual-storage.fixture.ts";
 import {
@@ -18,19 +19,6 @@ const HEARD = new Map([
   [2, CEILING + 1],
   [3, CEILING + 2],
 ]);
-
-class Keeper {
-  readonly stored: number[] = [];
-  readonly rows: [tag: number, value: Bytes | null | undefined][] = [];
-
-  onStored(tag: number): void {
-    this.stored.push(tag);
-  }
-
-  onRows(tag: number, _error: unknown, _keys: readonly Bytes[], values: readonly (Bytes | null)[]): void {
-    this.rows.push([tag, values[0]]);
-  }
-}
 
 const clocks = fc.oneof(fc.nat(9), fc.maxSafeNat());
 const numbers = fc
@@ -61,7 +49,7 @@ const memories: fc.Arbitrary<DirectoryState> = fc
 
 function bytesOf(memory: DirectoryState): Bytes {
   const storage = new ManualStorage();
-  saveDirectoryState(storage, memory, new Keeper(), 0);
+  saveDirectoryState(storage, memory, NOBODY, 0);
   storage.complete();
   return storage.stored(CLOCK) ?? expect.unreachable("it was stored");
 }
@@ -77,22 +65,14 @@ describe("the memory of clocks", () => {
 
   it("is fsynced under its own name, and asked for there", () => {
     const storage = new ManualStorage();
-    const keeper = new Keeper();
-    saveDirectoryState(storage, NEW_DIRECTORY_STATE, keeper, 4);
+    const handler = { onStored: vi.fn<() => void>(), onRows: vi.fn<() => void>() };
+    saveDirectoryState(storage, NEW_DIRECTORY_STATE, handler, 4);
     expect(storage.appends.map(({ key, durability }) => [key, durability])).toEqual([[CLOCK, "fsync"]]);
     storage.complete();
-    expect(keeper.stored).toEqual([4]);
-    loadDirectoryState(storage, keeper, 5);
+    expect(handler.onStored.mock.calls).toEqual([[4, null]]);
+    loadDirectoryState(storage, handler, 5);
     storage.answer();
-    expect(keeper.rows).toEqual([[5, bytesOf(NEW_DIRECTORY_STATE)]]);
-  });
-
-  it("of a member that has none is absent", () => {
-    const storage = new ManualStorage();
-    const keeper = new Keeper();
-    loadDirectoryState(storage, keeper, 5);
-    storage.answer();
-    expect(keeper.rows).toEqual([[5, null]]);
+    expect(handler.onRows.mock.calls).toEqual([[5, null, [CLOCK], [bytesOf(NEW_DIRECTORY_STATE)], false]]);
   });
 
   it("has the bytes that it had when the first member stored it", () => {

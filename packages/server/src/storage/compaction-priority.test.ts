@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { getPriority } from "node:os";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { openRocksEngine, RocksEngine } from "./rocks-engine.ts";
+import { openEngine } from "./rocks-engine.fixture.ts";
 import { temporaryDirectory } from "./temporary-directory.fixture.ts";
 
 /** Nice values of this process's threads whose names start with `name`. */
@@ -15,14 +15,7 @@ function prioritiesOf(name: string): number[] {
 }
 
 it("an engine compacts with a lower priority than requests have, and flushes with the same", async () => {
-  const path = join(temporaryDirectory(), "engine");
-  const engine = await openRocksEngine({
-    path,
-    createIfMissing: true,
-    onAnswered: () => undefined,
-    onCorruption: () => undefined,
-  });
-  if (!(engine instanceof RocksEngine)) throw new Error(engine.text);
+  const { engine } = await openEngine(join(temporaryDirectory(), "engine"));
   const own = getPriority();
   const compacting = prioritiesOf("rocksdb:low");
   expect(compacting.length).toBeGreaterThan(0);

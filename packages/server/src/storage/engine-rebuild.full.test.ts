@@ -10,91 +10,56 @@ import {
 import { join } from "node:path";
 import { corruptBlock } from "@kvorum/testkit";
 import { expect, test } from "vitest";
-import type { Bytes, EngineError } from "@kvorum/core";
+import type { Bytes } from "@kvorum/core";
 import { appendRecord, filesNamedIn } from "./engine-files.ts";
 import { noteCorruption, rebuildIfCorrupt } from "./engine-rebuild.ts";
 import { doubtAbout } from "./own-place.ts";
-import { RocksEngine, openRocksEngine } from "./rocks-engine.ts";
+import { openEngine } from "./rocks-engine.fixture.ts";
 import { temporaryDirectory } from "./temporary-directory.fixture.ts";
 
 const ROWS = 16_384;
+const ALL = Array.from({ length: ROWS }, (_, row) => row);
 const events = { event: () => undefined, fatal: () => undefined };
-
-async function openEngine(dir: string): Promise<RocksEngine> {
-  const options = { createIfMissing: true, onAnswered: () => undefined };
-  const onCorruption = (text: string): void => noteCorruption(dir, text);
-  const engine = await openRocksEngine({ path: join(dir, "engine"), ...options, onCorruption });
-  if (!(engine instanceof RocksEngine)) throw new Error(engine.text);
-  return engine;
-}
 
 function keyOf(row: number): Bytes {
   return new Uint8Array([0x10, row >> 8, row & 0xff, 1, 2, 0, 1, 7]);
 }
 
-function ended(begin: (handler: { onEngine: () => void; onRows: () => void }) => void): Promise<void> {
-  return new Promise((resolve) => begin({ onEngine: resolve, onRows: resolve }));
+async function writeRows(dir: string, rows: readonly number[], valueOf: (row: number) => Bytes | null) {
+  const { asker, close } = await openEngine(join(dir, "engine"));
+  await asker.writeBytes(rows.map(keyOf), rows.map(valueOf));
+  await asker.flush();
+  await close();
 }
 
-interface Found {
-  readonly error: EngineError | null;
-  readonly rows: number;
-}
-
-function countRows(engine: RocksEngine): Promise<Found> {
-  return new Promise((resolve) => {
-    const onRows = (_tag: number, error: EngineError | null, keys: readonly Bytes[]): void =>
-      resolve({ error, rows: keys.length });
-    const handler = { onEngine: () => undefined, onRows };
-    engine.range(new Uint8Array([0]), new Uint8Array([0xff]), 2 * ROWS, 2 ** 30, handler, 0);
-  });
-}
-
-function readRows(engine: RocksEngine): Promise<(readonly [Bytes, Bytes])[]> {
-  return new Promise((resolve) => {
-    const onRows = (
-      _tag: number,
-      _error: unknown,
-      keys: readonly Bytes[],
-      values: readonly (Bytes | null)[],
-    ): void => resolve(keys.map((key, i) => [key, values[i] ?? new Uint8Array()]));
-    engine.range(
-      Uint8Array.of(0),
-      Uint8Array.of(0xff),
-      2 * ROWS,
-      2 ** 30,
-      { onEngine: () => undefined, onRows },
-      0,
-    );
-  });
+/** Returns the first byte of each row's value. A corrupt block marks the directory for a rebuild, and is thrown. */
+async function readRows(dir: string): Promise<Map<number, number | undefined>> {
+  const onCorruption = (text: string): void => noteCorruption(dir, text);
+  const { asker, close } = await openEngine(join(dir, "engine"), { onCorruption });
+  try {
+    const { keys, values } = await asker.rangeBytes(Uint8Array.of(0), Uint8Array.of(0xff), 2 * ROWS, 2 ** 30);
+    return new Map(keys.map(([, high = 0, low = 0], at) => [256 * high + low, values[at]?.[0]]));
+  } finally {
+    await close();
+  }
 }
 
 /** Creates a data directory whose engine has hit a corrupt block and is marked for a rebuild. */
 async function corrupt(): Promise<string> {
   const dir = temporaryDirectory();
-  const engine = await openEngine(dir);
-  const keys = Array.from({ length: ROWS }, (_, row) => keyOf(row));
-  const values = keys.map((_, row) => new Uint8Array(100).fill(row * 7));
-  await ended((handler) => engine.write(keys, values, handler, 0));
-  await ended((handler) => engine.flush(handler, 0));
-  await engine.close();
+  await writeRows(dir, ALL, (row) => new Uint8Array(100).fill(row * 7));
   expect(doubtAbout(dir)).toBeNull();
   corruptBlock(join(dir, "engine"));
-  const again = await openEngine(dir);
-  expect((await countRows(again)).error?.text).toMatch(/checksum mismatch/);
-  await again.close();
+  await expect(readRows(dir)).rejects.toThrow("checksum mismatch");
   return dir;
 }
 
 test("a corrupt block leaves the engine at the next start, with the few rows around it", async () => {
   const dir = await corrupt();
   expect(await rebuildIfCorrupt(dir, events)).toBeNull();
-  const engine = await openEngine(dir);
-  const { error, rows } = await countRows(engine);
-  expect(error).toBeNull();
+  const rows = (await readRows(dir)).size;
   expect(rows).toBeGreaterThan(ROWS - 200);
   expect(rows).toBeLessThan(ROWS);
-  await engine.close();
   const { text, onlyIn = [] } = doubtAbout(dir) ?? {};
   expect(text).toBe("its storage engine had corrupt blocks");
   // Each row is in a slot of its own.
@@ -105,35 +70,24 @@ test("a corrupt block leaves the engine at the next start, with the few rows aro
 test("only the corrupt files are rewritten, and nothing that they had replaced or deleted comes back", async () => {
   const dir = temporaryDirectory();
   const path = join(dir, "engine");
-  const write = async (rows: readonly number[], valueOf: (row: number) => Bytes | null): Promise<void> => {
-    const engine = await openEngine(dir);
-    await ended((handler) => engine.write(rows.map(keyOf), rows.map(valueOf), handler, 0));
-    await ended((handler) => engine.flush(handler, 0));
-    await engine.close();
-  };
   const tables = () =>
     readdirSync(path).flatMap((name) => (name.endsWith(".sst") ? [statSync(join(path, name))] : []));
-  const all = Array.from({ length: ROWS }, (_, row) => row);
-  await write(all, () => Uint8Array.of(1));
+  await writeRows(dir, ALL, () => Uint8Array.of(1));
   const [sound] = tables();
   // Two more files are corrupt, and only one of them has been noticed. They overlap each other and the sound one.
-  await write(all.slice(2_000, 12_000), (row) => (row % 2 === 0 ? null : new Uint8Array(200).fill(2)));
+  await writeRows(dir, ALL.slice(2_000, 12_000), (row) =>
+    row % 2 === 0 ? null : new Uint8Array(200).fill(2),
+  );
   corruptBlock(path, 0.2);
-  await write(all.slice(10_000, 16_000), () => new Uint8Array(300).fill(3));
+  await writeRows(dir, ALL.slice(10_000, 16_000), () => new Uint8Array(300).fill(3));
   corruptBlock(path, 0.25);
-  const failing = await openEngine(dir);
-  await readRows(failing);
-  await failing.close();
+  await expect(readRows(dir)).rejects.toThrow("checksum mismatch");
   expect(await rebuildIfCorrupt(dir, events)).toBeNull();
   expect(tables().map(({ ino }) => ino)).toContain(sound?.ino);
-  const engine = await openEngine(dir);
-  const found = new Map(
-    (await readRows(engine)).map(([key, value]) => [256 * (key[1] ?? 0) + (key[2] ?? 0), value[0]]),
-  );
-  await engine.close();
+  const found = await readRows(dir);
   const expected = (row: number) =>
     row < 2_000 || row >= 16_000 ? 1 : row >= 10_000 ? 3 : row % 2 === 0 ? undefined : 2;
-  const lost = all.filter((row) => found.get(row) !== expected(row));
+  const lost = ALL.filter((row) => found.get(row) !== expected(row));
   const { onlyIn = [] } = doubtAbout(dir) ?? {};
   expect(onlyIn).toHaveLength(2);
   expect(lost.length).toBeLessThan(200);
@@ -146,9 +100,7 @@ test("a corrupt file that no message names is found", async () => {
   const dir = await corrupt();
   writeFileSync(join(dir, "engine-corrupt"), "bad block contents");
   expect(await rebuildIfCorrupt(dir, events)).toBeNull();
-  const engine = await openEngine(dir);
-  expect((await countRows(engine)).rows).toBeGreaterThan(ROWS - 200);
-  await engine.close();
+  expect((await readRows(dir)).size).toBeGreaterThan(ROWS - 200);
 });
 
 test.each([3, 7, 8, 10])(
@@ -164,9 +116,7 @@ test.each([3, 7, 8, 10])(
     fill(left() - room - 10);
     // The edit that deletes the only file, which is in level 0.
     appendRecord(manifest, [6, 0, ...filesNamedIn(readdirSync(join(dir, "engine")).join())]);
-    const engine = await openEngine(dir);
-    expect(await countRows(engine)).toEqual({ error: null, rows: 0 });
-    await engine.close();
+    expect((await readRows(dir)).size).toBe(0);
   },
 );
 
@@ -180,24 +130,20 @@ test("a rebuild that was cut short is begun anew, or goes on when the copy is wh
   writeFileSync(join(dir, "engine.old"), "");
   await rebuildIfCorrupt(dir, events);
   expect(existsSync(join(dir, "engine.old"))).toBe(false);
-  const engine = await openEngine(dir);
-  expect((await countRows(engine)).error).toBeNull();
-  await engine.close();
+  expect((await readRows(dir)).size).toBeGreaterThan(ROWS - 200);
 });
 
 test("a second corruption is repaired when the first rebuild was cut short at its end", async () => {
   const dir = await corrupt();
   mkdirSync(join(dir, "engine.old"));
   expect(await rebuildIfCorrupt(dir, events)).toBeNull();
-  const engine = await openEngine(dir);
-  expect((await countRows(engine)).error).toBeNull();
-  await engine.close();
+  expect((await readRows(dir)).size).toBeGreaterThan(ROWS - 200);
   expect(readdirSync(dir).toSorted()).toEqual(["engine", "place"]);
 });
 
 test("the engine of a member that runs is left where it is", async () => {
   const dir = await corrupt();
-  const running = await openEngine(dir);
+  const running = await openEngine(join(dir, "engine"));
   expect(await rebuildIfCorrupt(dir, events)).toMatchObject({ code: "IN_USE" });
   await running.close();
   expect(await rebuildIfCorrupt(dir, events)).toBeNull();

@@ -11,8 +11,8 @@ import {
 import { join } from "node:path";
 import { DEFAULT_JOURNAL_LIMITS, type Events } from "@kvorum/core";
 import { corruptBlock } from "@kvorum/testkit";
-import { autoTurn, StorageAsker, storageConformance, VITEST } from "@kvorum/core/testing";
-import { describe, expect, it } from "vitest";
+import { autoTurn, StorageAsker, storageConformance } from "@kvorum/core/testing";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { type OpenedStorage, openStorage, type OpenStorageOptions } from "./open-storage.ts";
 import { temporaryDirectory } from "./temporary-directory.fixture.ts";
 
@@ -22,31 +22,15 @@ const events: Events = {
   fatal: (code, text) => void fatals.push(`${code}: ${text}`),
 };
 
-function optionsFor(dir: string, more: Partial<OpenStorageOptions> = {}): OpenStorageOptions {
-  return {
-    dir,
-    cluster: "test",
-    memberId: 1,
-    createdBy: "test 1",
-    events,
-    onInput: () => undefined,
-    limits: { ...DEFAULT_JOURNAL_LIMITS, segmentBytesMax: 4096 },
-    ...more,
-  };
-}
+type Options = Partial<OpenStorageOptions>;
 
-async function opened(options: OpenStorageOptions): Promise<OpenedStorage> {
-  const opening = await openStorage(options);
-  if (opening.kind === "refused") throw new Error(opening.text);
-  return opening;
-}
-
-/** Tries to open the storage. Returns the refusal as `CODE: text`, or "opened". */
-async function refusalOf(options: OpenStorageOptions): Promise<string> {
-  const opening = await openStorage(options);
-  if (opening.kind === "refused") return `${opening.code}: ${opening.text}`;
-  await opening.close();
-  return "opened";
+/** Opens the storage. Throws a refusal as `CODE: text`. */
+async function opened(dir: string, more: Options = {}): Promise<OpenedStorage & { asker: StorageAsker }> {
+  const owner = { cluster: "test", memberId: 1, createdBy: "test 1" };
+  const limits = { ...DEFAULT_JOURNAL_LIMITS, segmentBytesMax: 4096 };
+  const opening = await openStorage({ dir, ...owner, events, onInput: () => undefined, limits, ...more });
+  if (opening.kind === "refused") throw new Error(`${opening.code}: ${opening.text}`);
+  return { ...opening, asker: new StorageAsker(autoTurn(opening.storage)) };
 }
 
 /**
@@ -55,8 +39,7 @@ async function refusalOf(options: OpenStorageOptions): Promise<string> {
  */
 async function withoutOlderLog(): Promise<string> {
   const dir = temporaryDirectory();
-  const { storage, close } = await opened(optionsFor(dir));
-  const asker = new StorageAsker(autoTurn(storage));
+  const { asker, close } = await opened(dir);
   const write = async (key: string): Promise<void> => {
     await asker.append(key, "1");
     // Read the key, to make sure that the write has reached the engine.
@@ -76,19 +59,16 @@ async function withoutOlderLog(): Promise<string> {
   return cut;
 }
 
-storageConformance(
-  "journal and RocksDB on a disk",
-  async () => {
-    const { storage, close } = await opened(optionsFor(temporaryDirectory()));
-    return { storage: autoTurn(storage), close };
-  },
-  VITEST,
-);
+storageConformance("journal and RocksDB on a disk", async () => {
+  const { storage, close } = await opened(temporaryDirectory());
+  onTestFinished(close);
+  return storage;
+});
 
 describe("a storage directory", () => {
   it("is made, for its owner alone, and says whose it is", async () => {
     const dir = join(temporaryDirectory(), "deep", "down");
-    const { close } = await opened(optionsFor(dir));
+    const { close } = await opened(dir);
     expect(statSync(dir).mode & 0o777).toBe(0o700);
     expect(readFileSync(join(dir, "identity"), "utf8")).toContain(
       "cluster test\nmember 1\ncreated-by test 1\n",
@@ -98,14 +78,13 @@ describe("a storage directory", () => {
 
   it("holds what was stored before, with nothing to replay after an orderly end", async () => {
     const dir = temporaryDirectory();
-    const first = await opened(optionsFor(dir));
-    const asker = new StorageAsker(autoTurn(first.storage));
+    const first = await opened(dir);
+    const { asker } = first;
     await Promise.all([asker.append("a", "1"), asker.append("b", "2", "os"), asker.append("a", "3")]);
     await first.close();
-    const second = await opened(optionsFor(dir));
+    const second = await opened(dir);
     expect(second.report).toMatchObject({ entries: 0, cutBytes: 0 });
-    const again = new StorageAsker(autoTurn(second.storage));
-    expect([await again.get("a"), await again.get("b")]).toEqual(["3", "2"]);
+    expect([await second.asker.get("a"), await second.asker.get("b")]).toEqual(["3", "2"]);
     await second.close();
     expect(fatals).toEqual([]);
   });
@@ -113,34 +92,32 @@ describe("a storage directory", () => {
   it("is refused while it is in use, by whatever name", async () => {
     const parent = temporaryDirectory();
     const dir = join(parent, "data");
-    const { close } = await opened(optionsFor(dir));
+    const { close } = await opened(dir);
     symlinkSync(dir, join(parent, "other-name"));
-    expect(await refusalOf(optionsFor(dir))).toMatch(/^IN_USE: .* is in use by another process/);
-    expect(await refusalOf(optionsFor(join(parent, "other-name")))).toMatch(/^IN_USE: /);
+    await expect(opened(dir)).rejects.toThrow(/^IN_USE: .* is in use by another process/);
+    await expect(opened(join(parent, "other-name"))).rejects.toThrow(/^IN_USE: /);
     await close();
   });
 
   it("is refused to another member and to another cluster, and then still opens for its own", async () => {
     const dir = temporaryDirectory();
-    await (await opened(optionsFor(dir))).close();
-    expect(await refusalOf(optionsFor(dir, { memberId: 2 }))).toMatch(
-      /^OTHER_MEMBER: .* belongs to member 1/,
-    );
-    expect(await refusalOf(optionsFor(dir, { cluster: "elsewhere" }))).toMatch(/^OTHER_CLUSTER: .*'test'/);
-    await (await opened(optionsFor(dir))).close();
+    await (await opened(dir)).close();
+    await expect(opened(dir, { memberId: 2 })).rejects.toThrow(/^OTHER_MEMBER: .* belongs to member 1/);
+    await expect(opened(dir, { cluster: "elsewhere" })).rejects.toThrow(/^OTHER_CLUSTER: .*'test'/);
+    await (await opened(dir)).close();
   });
 
   it("is refused when it holds files of others", async () => {
     const dir = temporaryDirectory();
     writeFileSync(join(dir, "thesis.txt"), "do not touch");
-    expect(await refusalOf(optionsFor(dir))).toMatch(/^NOT_EMPTY: .*thesis.txt/);
+    await expect(opened(dir)).rejects.toThrow(/^NOT_EMPTY: .*thesis.txt/);
     expect(readdirSync(dir)).toEqual(["thesis.txt"]);
   });
 
   it("is refused when it is a file", async () => {
     const path = join(temporaryDirectory(), "file");
     writeFileSync(path, "");
-    expect(await refusalOf(optionsFor(path))).toMatch(/^DIRECTORY: .*cannot be used/);
+    await expect(opened(path)).rejects.toThrow(/^DIRECTORY: .*cannot be used/);
   });
 
   it("is refused when its engine, its journal or its identity have been taken away", async () => {
@@ -150,13 +127,13 @@ describe("a storage directory", () => {
       ["identity", "IDENTITY_MISSING"],
     ] as const) {
       const dir = temporaryDirectory();
-      const { storage, close } = await opened(optionsFor(dir));
-      await new StorageAsker(autoTurn(storage)).append("a", "1");
+      const { asker, close } = await opened(dir);
+      await asker.append("a", "1");
       await close();
       for (const name of readdirSync(dir)) {
         if (name.startsWith(victim)) rmSync(join(dir, name), { recursive: true });
       }
-      expect(await refusalOf(optionsFor(dir))).toMatch(new RegExp(`^${code}: `));
+      await expect(opened(dir)).rejects.toThrow(new RegExp(`^${code}: `));
     }
   });
 
@@ -164,7 +141,7 @@ describe("a storage directory", () => {
     const dir = temporaryDirectory();
     mkdirSync(join(dir, "lost+found"));
     writeFileSync(join(dir, "identity.tmp"), "kvorum sto");
-    const { close } = await opened(optionsFor(dir));
+    const { close } = await opened(dir);
     await close();
     expect(readdirSync(dir)).not.toContain("identity.tmp");
   });
@@ -173,8 +150,8 @@ describe("a storage directory", () => {
     const dir = temporaryDirectory();
     const old = join(temporaryDirectory(), "engine");
     const write = async (value: string): Promise<void> => {
-      const { storage, close } = await opened(optionsFor(dir));
-      await new StorageAsker(autoTurn(storage)).append("a", value);
+      const { asker, close } = await opened(dir);
+      await asker.append("a", value);
       await close();
     };
     await write("1");
@@ -182,23 +159,23 @@ describe("a storage directory", () => {
     for (const value of ["2", "3"]) await write(value);
     rmSync(join(dir, "engine"), { recursive: true });
     cpSync(old, join(dir, "engine"), { recursive: true });
-    const back = await opened(optionsFor(dir));
+    const back = await opened(dir);
     expect(back.doubt?.text).toContain("older than the journal");
     back.doubt?.resolve();
-    await new StorageAsker(autoTurn(back.storage)).flush();
+    await back.asker.flush();
     // Copy the directory while it is open, to get the state that a kill would leave.
     const killed = join(temporaryDirectory(), "data");
     cpSync(dir, killed, { recursive: true });
     await back.close();
-    const next = await opened(optionsFor(killed));
+    const next = await opened(killed);
     expect(next.report.hasLostRounds).toBe(false);
     await next.close();
   });
 
   it("replays its journal when the older of two logs of the engine was lost with the power", async () => {
     const cut = await withoutOlderLog();
-    const next = await opened(optionsFor(cut));
-    expect(await new StorageAsker(autoTurn(next.storage)).get("a")).toBe("1");
+    const next = await opened(cut);
+    expect(await next.asker.get("a")).toBe("1");
     expect(next.report.hasLostRounds).toBe(true);
     await next.close();
   });
@@ -206,9 +183,9 @@ describe("a storage directory", () => {
   it("does so too when the first start after that was refused", async () => {
     const cut = await withoutOlderLog();
     // This refused start opens RocksDB, which merges the two logs into one.
-    expect(await refusalOf(optionsFor(cut, { cluster: "elsewhere" }))).toMatch(/^OTHER_CLUSTER: /);
-    const next = await opened(optionsFor(cut));
-    expect(await new StorageAsker(autoTurn(next.storage)).get("a")).toBe("1");
+    await expect(opened(cut, { cluster: "elsewhere" })).rejects.toThrow(/^OTHER_CLUSTER: /);
+    const next = await opened(cut);
+    expect(await next.asker.get("a")).toBe("1");
     expect(next.report.hasLostRounds).toBe(true);
     await next.close();
   });
@@ -216,16 +193,15 @@ describe("a storage directory", () => {
   it("with a corrupt block that recovery meets is rebuilt at once", async () => {
     const dir = temporaryDirectory();
     const keys = Array.from({ length: 4_000 }, (_, i) => `key-${i}`);
-    const fill = async (storage: OpenedStorage["storage"], value: string): Promise<void> => {
-      const asker = new StorageAsker(autoTurn(storage));
+    const fill = async (asker: StorageAsker, value: string): Promise<void> => {
       await Promise.all(keys.map((key) => asker.append(key, value)));
     };
     const limits = DEFAULT_JOURNAL_LIMITS;
-    const first = await opened(optionsFor(dir, { limits }));
-    await fill(first.storage, "before".repeat(20));
+    const first = await opened(dir, { limits });
+    await fill(first.asker, "before".repeat(20));
     await first.close();
-    const second = await opened(optionsFor(dir, { limits }));
-    await fill(second.storage, "after".repeat(20));
+    const second = await opened(dir, { limits });
+    await fill(second.asker, "after".repeat(20));
     const killed = join(temporaryDirectory(), "data");
     cpSync(dir, killed, { recursive: true });
     await second.close();
@@ -234,20 +210,20 @@ describe("a storage directory", () => {
       if (name.endsWith(".log")) rmSync(join(killed, "engine", name));
     const cut = join(temporaryDirectory(), "cut");
     cpSync(killed, cut, { recursive: true });
-    const whole = await opened(optionsFor(cut, { limits }));
+    const whole = await opened(cut, { limits });
     expect(whole.report.hasLostRounds).toBe(false);
     await whole.close();
     // Corrupt the first block, which holds the markers that recovery reads.
     corruptBlock(join(killed, "engine"), 0);
-    const third = await opened(optionsFor(killed, { limits }));
+    const third = await opened(killed, { limits });
     expect(third.doubt?.text).toMatch(/^the storage engine's files are older than the journal/);
-    expect(await new StorageAsker(autoTurn(third.storage)).get("key-7")).toBe("after".repeat(20));
+    expect(await third.asker.get("key-7")).toBe("after".repeat(20));
     await third.close();
   });
 
   it("keeps few of RocksDB's logs for people", async () => {
     const dir = temporaryDirectory();
-    for (let life = 0; life < 6; life++) await (await opened(optionsFor(dir))).close();
+    for (let life = 0; life < 6; life++) await (await opened(dir)).close();
     const logs = readdirSync(join(dir, "engine")).filter((name) => name.startsWith("LOG"));
     expect(logs.length).toBeLessThanOrEqual(3);
   });
@@ -257,7 +233,7 @@ it("members that get the same writes fill their write buffers at different times
   const mebibytes: number[] = [];
   for (const memberId of [1, 2, 3]) {
     const dir = temporaryDirectory();
-    await (await opened(optionsFor(dir, { memberId }))).close();
+    await (await opened(dir, { memberId })).close();
     const [, bytes] =
       /Options\.write_buffer_size: (\d+)/.exec(readFileSync(join(dir, "engine/LOG"), "utf8")) ?? [];
     mebibytes.push(Math.floor(Number(bytes) / 2 ** 20));

@@ -1,8 +1,9 @@
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { type Bytes, SLOTS, slotStart } from "@kvorum/core";
+import type { EngineAsker } from "@kvorum/core/testing";
 import { expect, onTestFinished, test } from "vitest";
-import { RocksEngine, openRocksEngine } from "./rocks-engine.ts";
+import { openEngine } from "./rocks-engine.fixture.ts";
 import { SpaceReclaimer } from "./space-reclaimer.ts";
 import { temporaryDirectory } from "./temporary-directory.fixture.ts";
 
@@ -17,8 +18,13 @@ const ROOMY = {
   isCompacting: () => Promise.resolve(false),
 };
 
-function ended(call: (handler: Parameters<RocksEngine["flush"]>[0]) => void): Promise<void> {
-  return new Promise((resolve) => call({ onEngine: () => resolve(), onRows: () => undefined }));
+type Parts = ConstructorParameters<typeof SpaceReclaimer>[0];
+
+function reclaimerOf(parts: Pick<Parts, "engine" | "recordBytes">): SpaceReclaimer {
+  const events = { event: () => undefined, fatal: () => undefined };
+  const made = new SpaceReclaimer({ ...parts, events, otherBytes: () => 0, warnings: async () => ({}) });
+  onTestFinished(() => made.stop());
+  return made;
 }
 
 /**
@@ -27,28 +33,16 @@ function ended(call: (handler: Parameters<RocksEngine["flush"]>[0]) => void): Pr
  */
 async function afterLooks(
   keys: readonly Bytes[],
-  remove: (engine: RocksEngine) => Promise<void>,
+  remove: (asker: EngineAsker) => Promise<void>,
   isLive: (slot: number) => boolean,
 ) {
-  const quiet = { onAnswered: () => undefined, onCorruption: () => undefined };
-  const engine = await openRocksEngine({
-    path: join(temporaryDirectory(), "engine"),
-    createIfMissing: true,
-    ...quiet,
-  });
-  if (!(engine instanceof RocksEngine)) throw new Error(engine.text);
-  await ended((handler) =>
-    engine.write(
-      keys,
-      keys.map(() => randomBytes(VALUE_BYTES)),
-      handler,
-      0,
-    ),
-  );
-  await ended((handler) => engine.flush(handler, 0));
-  await remove(engine);
+  const { engine, asker } = await openEngine(join(temporaryDirectory(), "engine"));
+  const values = keys.map(() => randomBytes(VALUE_BYTES));
+  await asker.writeBytes(keys, values);
+  await asker.flush();
+  await remove(asker);
   let compactions = 0;
-  const reclaimer = new SpaceReclaimer({
+  const reclaimer = reclaimerOf({
     engine: {
       ...ROOMY,
       fileBytes: (from, to) => engine.fileBytes(from, to),
@@ -58,11 +52,7 @@ async function afterLooks(
       },
     },
     recordBytes: ({ first, last }) => (isLive(first) ? ((last - first + 1) * ROWS * VALUE_BYTES) / SLOTS : 0),
-    otherBytes: () => 0,
-    warnings: () => Promise.resolve({}),
-    events: { event: () => undefined, fatal: () => undefined },
   });
-  onTestFinished(() => reclaimer.stop());
   for (let look = 0; look < 6; look++) await reclaimer.look();
   const bytes = await engine.fileBytes(Uint8Array.of(0), Uint8Array.of(0xff));
   await engine.close();
@@ -73,13 +63,12 @@ const keep = (): Promise<void> => Promise.resolve();
 
 test("a few large values that were replaced by tombstones leave the disk", async () => {
   const tombstones = KEYS.map(() => new Uint8Array(40));
-  const remove = (engine: RocksEngine) => ended((handler) => engine.write(KEYS, tombstones, handler, 0));
+  const remove = (asker: EngineAsker) => asker.writeBytes(KEYS, tombstones);
   expect(await afterLooks(KEYS, remove, () => false)).toEqual({ megabytes: 0, compactions: 1 });
 });
 
 test("partitions that have moved away leave the disk, though most data stays", async () => {
-  const remove = (engine: RocksEngine) =>
-    ended((handler) => engine.deleteRange(slotStart(0), slotStart(SLOTS / 4), handler, 0));
+  const remove = (asker: EngineAsker) => asker.deleteRange(slotStart(0), slotStart(SLOTS / 4));
   expect(await afterLooks(KEYS, remove, (slot) => slot >= SLOTS / 4)).toEqual({
     megabytes: 15,
     compactions: 1,
@@ -98,7 +87,7 @@ test("live rows that the member does not count are compacted once, not at every 
 test("of a terabyte, only the ranges that are dead are rewritten, each in a step of its own", async () => {
   const rangeBytes = 4e9;
   const compacted: number[] = [];
-  const reclaimer = new SpaceReclaimer({
+  const reclaimer = reclaimerOf({
     engine: {
       ...ROOMY,
       fileBytes: (from, to) =>
@@ -106,11 +95,7 @@ test("of a terabyte, only the ranges that are dead are rewritten, each in a step
       compact: ([, high = 0, low = 0]) => Promise.resolve(void compacted.push(256 * high + low)),
     },
     recordBytes: ({ first }) => (first === 640 || first === 704 ? 0 : first === 64 ? null : 0.9 * rangeBytes),
-    otherBytes: () => 0,
-    warnings: () => Promise.resolve({}),
-    events: { event: () => undefined, fatal: () => undefined },
   });
-  onTestFinished(() => reclaimer.stop());
   await reclaimer.look();
   expect(compacted).toEqual([640, 704]);
 });
@@ -126,7 +111,7 @@ test.each([
   async ({ freeMb, hasFailed, steps, busyLooks = 0 }) => {
     // For `busyLooks` looks, a compaction of RocksDB's own takes all free space.
     let [compactions, looks] = [0, 0];
-    const reclaimer = new SpaceReclaimer({
+    const reclaimer = reclaimerOf({
       engine: {
         fileBytes: (from, to) =>
           Promise.resolve(to[0] !== 0xff ? (1_000 * MB) / 256 : from[0] === 0 ? 1_000 * MB : 0),
@@ -136,11 +121,7 @@ test.each([
         hasFailedInBackground: () => Promise.resolve(hasFailed),
       },
       recordBytes: () => (100 * MB) / 256,
-      otherBytes: () => 0,
-      warnings: () => Promise.resolve({}),
-      events: { event: () => undefined, fatal: () => undefined },
     });
-    onTestFinished(() => reclaimer.stop());
     await reclaimer.look();
     expect(compactions).toBe(steps);
   },

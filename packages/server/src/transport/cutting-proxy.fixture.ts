@@ -1,62 +1,37 @@
 /** A TCP proxy that forwards data in separate writes of random length, so that messages arrive fragmented. */
-import { type AddressInfo, type Server, type Socket, connect, createServer } from "node:net";
+import { once } from "node:events";
+import { type AddressInfo, type Socket, connect, createServer } from "node:net";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Address } from "@kvorum/core";
 import { Prng } from "@kvorum/core/testing";
+import { onTestFinished } from "vitest";
 
-export class CuttingProxy {
-  readonly #server: Server;
-  readonly #random: Prng;
-  readonly #sockets = new Set<Socket>();
-  connections = 0;
-  pieces = 0;
-
-  constructor(target: () => Address, seed: number) {
-    this.#random = new Prng(seed);
-    this.#server = createServer({ noDelay: true }, (near) => {
-      this.connections++;
-      const far = connect({ ...target(), noDelay: true });
-      this.#join(near, far);
-      this.#join(far, near);
-    });
-  }
-
-  listen(): Promise<Address> {
-    return new Promise((resolve) => {
-      this.#server.listen({ host: "127.0.0.1", port: 0 }, () => {
-        resolve({ host: "127.0.0.1", port: (this.#server.address() as AddressInfo).port });
-      });
-    });
-  }
-
-  async close(): Promise<void> {
-    for (const socket of this.#sockets) socket.destroy();
-    await new Promise((resolve) => {
-      this.#server.close(resolve);
-    });
-  }
-
-  #join(from: Socket, to: Socket): void {
-    this.#sockets.add(from);
-    from.on("data", (chunk: Buffer) => {
-      from.pause();
-      this.#pass(chunk, 0, to, () => from.resume());
-    });
-    from.on("error", () => to.destroy());
-    from.on("close", () => {
-      this.#sockets.delete(from);
-      to.destroy();
-    });
-  }
-
-  #pass(chunk: Buffer, at: number, to: Socket, done: () => void): void {
-    if (at >= chunk.length) {
-      done();
-      return;
-    }
-    const length = 1 + this.#random.below(this.#random.below(3) === 0 ? 50 : 20_000);
-    this.pieces++;
-    to.write(chunk.subarray(at, at + length), () => {
-      setImmediate(() => this.#pass(chunk, at + length, to, done));
-    });
-  }
+/** Starts the proxy for the duration of a test. `counts` has its connections and its writes so far. */
+export async function cuttingProxy(target: () => Address, seed: number) {
+  const random = new Prng(seed);
+  const counts = { connections: 0, pieces: 0 };
+  const sockets: Socket[] = [];
+  const forward = async (from: Socket, to: Socket): Promise<void> => {
+    for await (const chunk of from as AsyncIterable<Buffer>)
+      for (let at = 0; at < chunk.length; counts.pieces++) {
+        const length = 1 + random.below(random.below(3) === 0 ? 50 : 20_000);
+        await new Promise((resolve) => to.write(chunk.subarray(at, at + length), resolve));
+        await nextTurn();
+        at += length;
+      }
+    to.destroy();
+  };
+  const server = createServer({ noDelay: true }, (near) => {
+    counts.connections++;
+    const far = connect({ ...target(), noDelay: true });
+    sockets.push(near, far);
+    forward(near, far).catch(() => far.destroy());
+    forward(far, near).catch(() => near.destroy());
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => {
+    for (const socket of sockets) socket.destroy();
+    server.close();
+  });
+  return { counts, at: { host: "127.0.0.1", port: (server.address() as AddressInfo).port } };
 }

@@ -1,25 +1,20 @@
 /** A test member that has only the peer links, over real sockets, and records the messages and events that it receives. */
 import { eventually } from "@kvorum/testkit";
-import {
-  type Address,
-  DEFAULT_LIMITS,
-  type EventFields,
-  type EventLevel,
-  type MemberId,
-  type Topology,
-  type Transport,
-} from "@kvorum/core";
+import { type Address, DEFAULT_LIMITS, type MemberId, type Transport } from "@kvorum/core";
 import {
   AddressBook,
+  encodeRead,
+  encodeReplicate,
   HybridClock,
   LiveTopology,
-  type MessageHandler,
+  NEW_DIRECTORY_STATE,
+  newRecorder,
   type PeerEvents,
   PeerLinks,
   Timers,
-  encodeRead,
-  encodeReplicate,
+  topologyOf,
 } from "@kvorum/core/testing";
+import { assert, onTestFinished } from "vitest";
 import type { Certificates } from "../tls/certificates.ts";
 import { systemClock } from "../environment/system-clock.ts";
 import { SystemRandom } from "../environment/system-random.ts";
@@ -31,57 +26,51 @@ import { Turn } from "./turn.ts";
 const nothing = (): void => undefined;
 
 export interface TcpMemberOptions {
-  readonly topology: Topology;
-  readonly addresses: Map<MemberId, Address>;
   readonly overrides?: ReadonlyMap<MemberId, Address>;
   readonly certificates?: Certificates;
   /** The cluster secret; `TEST_SECRET` by default. Null to allow only TLS links. */
   readonly secret?: Buffer | null;
 }
 
-export class TcpMember implements MessageHandler, PeerEvents {
+/** Starts members 1 and 2. Their addresses are recorded in `addresses`. */
+export async function startPair(
+  first: TcpMemberOptions = {},
+  second: TcpMemberOptions = {},
+  addresses = new Map<MemberId, Address>(),
+): Promise<[TcpMember, TcpMember]> {
+  const [a, b] = [new TcpMember(1, addresses, first), new TcpMember(2, addresses, second)];
+  for (const member of [a, b]) await member.listen();
+  for (const member of [a, b]) member.start();
+  return [a, b];
+}
+
+export async function linkedPair(...options: Parameters<typeof startPair>): Promise<[TcpMember, TcpMember]> {
+  const [a, b] = await startPair(...options);
+  await Promise.all([a.waitFor("up", 2), b.waitFor("up", 1)]);
+  return [a, b];
+}
+
+export class TcpMember implements PeerEvents {
   readonly id: MemberId;
   readonly transport: TcpTransport;
   readonly turn: Turn;
   readonly links: PeerLinks;
   /** Ids of the received READ messages, in order of arrival. */
   readonly reads: number[] = [];
-  /** Length and checksum of the record in each received REPLICATE message. */
-  readonly records: { length: number; sum: number }[] = [];
-  /** The peer's id for each time that a bulk link went down. */
-  readonly bulkDowns: MemberId[] = [];
+  /** The record of each received REPLICATE message. */
+  readonly records: Buffer[] = [];
   readonly peerEvents: string[] = [];
   readonly texts: string[] = [];
   readonly failures: unknown[] = [];
   readonly onBehind = nothing;
   readonly onTopology = (): "other" => "other";
   readonly onPeerForgot = nothing;
-  readonly onHint = nothing;
-  readonly onKeepHint = nothing;
-  readonly onKeepForRegions = nothing;
-  readonly onProbe = nothing;
-  readonly onProbed = nothing;
-  readonly onReplicated = nothing;
-  readonly onReadReply = nothing;
-  readonly onWrite = nothing;
-  readonly onWritten = nothing;
-  readonly onCount = nothing;
-  readonly onCounted = nothing;
-  readonly onScan = nothing;
-  readonly onScanned = nothing;
-  readonly onCall = nothing;
-  readonly onCallReply = nothing;
-  readonly onPrepare = nothing;
-  readonly onPrepared = nothing;
-  readonly onAccept = nothing;
-  readonly onAccepted = nothing;
-  readonly onConditional = nothing;
-  readonly onConditionalDone = nothing;
+  readonly onBulkDown = nothing;
   readonly #alarm: TimerAlarm;
   readonly addresses: Map<MemberId, Address>;
 
-  constructor(id: MemberId, options: TcpMemberOptions) {
-    const { topology, addresses, overrides = new Map(), certificates = null, secret = TEST_SECRET } = options;
+  constructor(id: MemberId, addresses: Map<MemberId, Address>, options: TcpMemberOptions = {}) {
+    const { overrides = new Map(), certificates = null, secret = TEST_SECRET } = options;
     this.id = id;
     this.addresses = addresses;
     this.turn = new Turn((error) => this.failures.push(error));
@@ -93,7 +82,7 @@ export class TcpMember implements MessageHandler, PeerEvents {
     };
     this.#alarm = new TimerAlarm(systemClock, ring);
     const timers = new Timers(systemClock, this.#alarm);
-    const live = new LiveTopology(topology);
+    const live = new LiveTopology(topologyOf([1, 2]));
     this.links = new PeerLinks({
       self: id,
       topology: live,
@@ -105,32 +94,29 @@ export class TcpMember implements MessageHandler, PeerEvents {
       transport: this.#byAddress(),
       addresses: new AddressBook({ self: id, topology: live, stored: null, save: nothing }),
       events: {
-        event: (_level: EventLevel, name: string, text: string, _fields: EventFields) =>
-          void this.texts.push(`${name}: ${text}`),
+        event: (_level, name, text) => void this.texts.push(`${name}: ${text}`),
         fatal: (code: string, text: string) => void this.texts.push(`fatal ${code}: ${text}`),
       },
-      memory: {
-        ceiling: 0,
-        directoryId: id,
-        heard: new Map(),
-        directoryIds: new Map(),
-        rounds: new Map(),
-        isRecovering: false,
-        isEmpty: false,
-        clusterId: 1,
-        recoveredLastId: 0,
-        formerDirectoryIds: [],
-        acceptorFloor: 0,
-      },
+      memory: { ...NEW_DIRECTORY_STATE, directoryId: id, clusterId: 1, isRecovering: false, isEmpty: false },
       startRound: 0,
       syncedRound: () => 0,
       disk: { isStalled: false, onBeat: () => undefined },
-      handler: this,
+      handler: {
+        ...newRecorder(),
+        onRead: (_peer, read) => void this.reads.push(read),
+        onReplicate: (_peer, _id, _deadline, _fsync, _overwrite, _key, record) =>
+          void this.records.push(Buffer.from(record)),
+      },
       peerEvents: this,
     });
     this.transport.attach(this.links);
     this.turn.add(() => this.links.onTurnEnd());
     this.turn.add(() => this.transport.flush());
+    onTestFinished(() => this.stop());
+  }
+
+  get address(): Address {
+    return this.addresses.get(this.id) ?? assert.fail("the member does not listen");
   }
 
   /** Wraps the transport to dial the addresses in `addresses`. The system chooses the ports, so those in the topology are wrong. */
@@ -144,10 +130,8 @@ export class TcpMember implements MessageHandler, PeerEvents {
   }
 
   /** Listens on `port`, or on a free port if it is 0, and records the address in `addresses`. */
-  async listen(port = 0): Promise<Address> {
-    const address = await this.transport.listen({ host: "127.0.0.1", port });
-    this.addresses.set(this.id, address);
-    return address;
+  async listen(port = 0): Promise<void> {
+    this.addresses.set(this.id, await this.transport.listen({ host: "127.0.0.1", port }));
   }
 
   start(): void {
@@ -181,28 +165,7 @@ export class TcpMember implements MessageHandler, PeerEvents {
   }
 
   async waitFor(state: string, peer: MemberId): Promise<void> {
-    await eventually(() => {
-      if (this.links.state(peer) !== state) {
-        const { id, links } = this;
-        throw new Error(`to ${id} member ${peer} is ${links.state(peer)}: ${links.reason(peer)}`);
-      }
-    });
-  }
-
-  onRead(_peer: MemberId, id: number): void {
-    this.reads.push(id);
-  }
-
-  onReplicate(
-    _peer: MemberId,
-    _id: number,
-    _deadline: number,
-    _fsync: boolean,
-    _overwrite: boolean,
-    _key: Uint8Array,
-    record: Uint8Array,
-  ): void {
-    this.records.push({ length: record.length, sum: record.reduce((sum, byte) => (sum * 31 + byte) | 0, 0) });
+    await eventually(() => assert.equal(this.links.state(peer), state, this.links.reason(peer)));
   }
 
   onPeerUp(peer: MemberId): void {
@@ -211,10 +174,6 @@ export class TcpMember implements MessageHandler, PeerEvents {
 
   onPeerDown(peer: MemberId): void {
     this.peerEvents.push(`down ${peer}`);
-  }
-
-  onBulkDown(peer: MemberId): void {
-    this.bulkDowns.push(peer);
   }
 
   onSuspect(): void {

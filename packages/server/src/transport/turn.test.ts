@@ -1,11 +1,6 @@
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { Turn } from "./turn.ts";
-
-function nextTurn(): Promise<void> {
-  return new Promise((resolve) => {
-    setImmediate(resolve);
-  });
-}
 
 test("the steps run once for any number of inputs, in order, and not before the inputs are done", async () => {
   const ran: string[] = [];

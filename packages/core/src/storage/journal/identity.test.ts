@@ -35,9 +35,7 @@ describe("the identity file", () => {
 
 function openWith(identity: Uint8Array | null): Life {
   const image: Image = { ...EMPTY_DISK, files: new Map(identity === null ? [] : [["identity", identity]]) };
-  const life = new Life(image, options);
-  life.open();
-  return life;
+  return new Life(image, options).open();
 }
 
 describe("a directory", () => {

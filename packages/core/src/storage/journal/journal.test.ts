@@ -17,15 +17,19 @@ class Bench {
       this.calls.push(operation);
       return null;
     });
-    this.life.open();
-    if (this.life.storage === null) throw new Error("not opened");
-    this.storage = this.life.storage;
+    this.storage = this.life.opened();
     this.calls.length = 0;
   }
 
   append(durability: Durability, valueBytes = 10): void {
     const handler = { onStored: (tag: number) => void this.answered.push(tag), onRows: () => undefined };
     this.storage.append(latin1Encode("key"), new Uint8Array(valueBytes), durability, handler, this.#next++);
+  }
+
+  /** Appends, ends the turn and completes all I/O. */
+  write(durability: Durability, valueBytes = 10): void {
+    this.append(durability, valueBytes);
+    this.life.settle();
   }
 
   drain(): void {
@@ -47,9 +51,7 @@ describe("a round", () => {
 
   it("has no datasync when nobody asked for one", () => {
     const bench = new Bench();
-    bench.append("os");
-    bench.storage.onTurnEnd();
-    bench.drain();
+    bench.write("os");
     expect(bench.calls).toEqual(["write"]);
     expect(bench.answered).toEqual([0]);
   });
@@ -86,9 +88,7 @@ describe("a round", () => {
     // The harness limits a round to 4,096 bytes. A header takes 60, and each of these entries 8 + 3 + 1,000.
     for (let entry = 0; entry < 9; entry++) bench.append("os", 1000);
     bench.append("os", 100_000);
-    bench.append("os", 1000);
-    bench.storage.onTurnEnd();
-    bench.drain();
+    bench.write("os", 1000);
     expect(bench.storage.sizes().rounds).toBe(5);
     expect(bench.answered).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
   });
@@ -101,9 +101,7 @@ describe("a round", () => {
     ] as const) {
       const bench = new Bench();
       bench.append("os", 1000);
-      bench.append("os", 4096 - 60 - 2 * 11 - 1000 - spare);
-      bench.storage.onTurnEnd();
-      bench.drain();
+      bench.write("os", 4096 - 60 - 2 * 11 - 1000 - spare);
       expect(bench.storage.sizes().rounds, `spare ${spare}`).toBe(rounds);
     }
   });
@@ -144,8 +142,7 @@ describe("what a user does while it is answered", () => {
       onRows: () => undefined,
     };
     bench.storage.append(latin1Encode("a"), latin1Encode("0"), "fsync", first, 0);
-    bench.storage.onTurnEnd();
-    bench.drain();
+    bench.life.settle();
     expect(seen).toEqual(["first", "second"]);
   });
 });
@@ -153,11 +150,7 @@ describe("what a user does while it is answered", () => {
 describe("segments", () => {
   it("are sealed with a sync, and begun with header, sync and directory sync, before a round goes there", () => {
     const bench = new Bench(300);
-    for (const durability of ["os", "fsync", "os", "os"] as const) {
-      bench.append(durability, 10);
-      bench.storage.onTurnEnd();
-      bench.life.work.drain();
-    }
+    for (const durability of ["os", "fsync", "os", "os"] as const) bench.write(durability, 10);
     expect(bench.calls.slice(0, 3)).toEqual(["write", "write", "datasync"]);
     const sealed = ["close", "open", "write", "datasync", "syncDirectory", "write"];
     expect(bench.calls.slice(3, 9)).toEqual(sealed);
@@ -165,11 +158,7 @@ describe("segments", () => {
 
   it("go when the engine has flushed what they cover, and a synced round says so", () => {
     const bench = new Bench(300);
-    for (let round = 0; round < 3; round++) {
-      bench.append("os");
-      bench.storage.onTurnEnd();
-      bench.drain();
-    }
+    for (let round = 0; round < 3; round++) bench.write("os");
     expect(bench.storage.sizes().journalSegments).toBe(1);
     expect(bench.calls).toContain("rename");
     // Expect three rounds with appends, plus an empty one that records the engine's flush. The sync that seals the
@@ -250,11 +239,7 @@ describe("the engine", () => {
   /** A bench with nine acknowledged rounds of 81 bytes that the engine has not been sent. A tenth would fill the batch. */
   function holding(): Bench {
     const bench = new Bench(100_000, 810);
-    for (let round = 0; round < 9; round++) {
-      bench.append("fsync");
-      bench.storage.onTurnEnd();
-      bench.drain();
-    }
+    for (let round = 0; round < 9; round++) bench.write("fsync");
     expect([bench.answered.length, bench.storage.unapplied.length]).toEqual([9, 9]);
     return bench;
   }
@@ -264,9 +249,7 @@ describe("the engine", () => {
   it("gets many rounds in one write", () => {
     const bench = holding();
     const before = bench.life.engine.unflushedWrites;
-    bench.append("fsync");
-    bench.storage.onTurnEnd();
-    bench.drain();
+    bench.write("fsync");
     expect([bench.life.engine.unflushedWrites - before, bench.storage.unapplied]).toEqual([1, []]);
   });
 
@@ -283,8 +266,7 @@ describe("the engine", () => {
       onStored: () => void answers.push("stored"),
       onRows: (_tag, _error, _keys, values) => void answers.push([...values]),
     });
-    bench.storage.onTurnEnd();
-    bench.drain();
+    bench.life.settle();
     expect([answers, bench.storage.unapplied]).toEqual([[answer], []]);
   });
 

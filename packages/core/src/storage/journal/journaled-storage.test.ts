@@ -1,10 +1,10 @@
-import { autoTurn } from "../auto-turn.fixture.ts";
+import { onTestFinished } from "vitest";
+import { NOBODY } from "../journal-crash.fixture.ts";
 import { ForgetfulFiles } from "../memory/forgetful-files.ts";
 import type { JournaledStorage } from "./journaled-storage.ts";
 import { openJournaledStorage } from "./journaled-storage-open.ts";
 import { type Defer, MemoryEngine } from "../memory/memory-engine.ts";
 import { storageConformance } from "../storage.conformance.ts";
-import { VITEST } from "../suite.fixture.ts";
 
 /** Delivers completions asynchronously and out of call order. */
 const defer: Defer = (_, bytes, deliver) => {
@@ -36,15 +36,8 @@ function open(): Promise<JournaledStorage> {
   });
 }
 
-storageConformance(
-  "journal and memory",
-  async () => {
-    const storage = await open();
-    const close = () =>
-      new Promise<void>((resolve) =>
-        storage.close({ onStored: () => resolve(), onRows: () => undefined }, 0),
-      );
-    return { storage: autoTurn(storage), close };
-  },
-  VITEST,
-);
+storageConformance("journal and memory", async () => {
+  const storage = await open();
+  onTestFinished(() => new Promise((resolve) => storage.close({ ...NOBODY, onStored: () => resolve() }, 0)));
+  return storage;
+});

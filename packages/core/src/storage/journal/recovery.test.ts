@@ -1,72 +1,22 @@
-import { describe, expect, it } from "vitest";
+import { assert, describe, expect, it, onTestFinished } from "vitest";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
-import type { Events } from "../../ports/events.ts";
-import { DeferredWork } from "../deferred-work.fixture.ts";
+import { EMPTY_DISK, Life, NOBODY } from "../journal-crash.fixture.ts";
 import { isMarkKey } from "./engine-marks.ts";
-import { ForgetfulFiles, KEEP_EVERYTHING } from "../memory/forgetful-files.ts";
-import type { JournaledStorage } from "./journaled-storage.ts";
-import { DEFAULT_JOURNAL_LIMITS, openJournaledStorage } from "./journaled-storage-open.ts";
-import { MemoryEngine, type MemoryRows } from "../memory/memory-engine.ts";
-import type { RecoveryReport } from "./recovery.ts";
+import { KEEP_EVERYTHING } from "../memory/forgetful-files.ts";
 
-const events: Events = {
-  event: () => undefined,
-  fatal: (code, text) => {
-    throw new Error(`${code}: ${text}`);
-  },
-};
+const OPTIONS = { segmentBytesMax: 1 << 26, roundBytesMax: 1 << 22 };
 
-class Session {
-  readonly work = new DeferredWork();
-  readonly files: ForgetfulFiles;
-  readonly engine: MemoryEngine;
-  readonly storage: JournaledStorage;
-  readonly report: RecoveryReport;
-
-  constructor(
-    files: ReadonlyMap<string, Uint8Array> = new Map(),
-    rows: MemoryRows = [],
-    engineMayHaveGaps = false,
-  ) {
-    this.files = new ForgetfulFiles(this.work.defer, files);
-    this.engine = new MemoryEngine(this.work.defer, rows);
-    const parts = { files: this.files, engine: this.engine, events, engineMayHaveGaps };
-    const opened: (readonly [JournaledStorage, RecoveryReport])[] = [];
-    // Send each round to the engine at once, so that the engine can get ahead of the journal.
-    const limits = { ...DEFAULT_JOURNAL_LIMITS, engineBatchBytes: 0 };
-    openJournaledStorage(
-      { ...parts, limits, cluster: "test", member: 7, createdBy: "test", place: "data" },
-      {
-        onStorageOpened: (storage, report) => opened.push([storage, report]),
-        onStorageRefused: ({ text }) => {
-          throw new Error(text);
-        },
-      },
-    );
-    this.work.drain();
-    const [pair] = opened;
-    if (pair === undefined) throw new Error("not opened");
-    [this.storage, this.report] = pair;
+/** An open storage. It sends each round to the engine at once, so that the engine can get ahead of the journal. */
+class Session extends Life {
+  constructor(image = EMPTY_DISK, engineMayHaveGaps = false) {
+    super(image, { ...OPTIONS, engineMayHaveGaps });
+    this.settle();
+    onTestFinished(() => assert.deepEqual(this.fatals, []));
   }
 
   append(key: string, value: string | null): void {
-    const bytes = value === null ? null : latin1Encode(value);
-    this.storage.append(
-      latin1Encode(key),
-      bytes,
-      "fsync",
-      { onStored: () => undefined, onRows: () => undefined },
-      0,
-    );
-    this.storage.onTurnEnd();
-    this.work.drain();
-  }
-
-  deleteRange(from: string, to: string): void {
-    const handler = { onStored: () => undefined, onRows: () => undefined };
-    this.storage.deleteRange(latin1Encode(from), latin1Encode(to), handler, 0);
-    this.storage.onTurnEnd();
-    this.work.drain();
+    this.opened().append(latin1Encode(key), value === null ? null : latin1Encode(value), "fsync", NOBODY, 0);
+    this.settle();
   }
 
   /** Reopens the journal as after a crash, over an engine that holds `rows`. */
@@ -74,31 +24,12 @@ class Session {
     const kept = Object.entries(rows).map(
       ([key, value]) => [latin1Encode(key), latin1Encode(value)] as const,
     );
-    return new Session(this.files.remains(KEEP_EVERYTHING), kept);
+    return new Session({ ...this.image(), rows: kept });
   }
 
   get rows(): Record<string, string> {
     const rows = this.engine.remains(0).filter(([key]) => !isMarkKey(key));
     return Object.fromEntries(rows.map(([key, value]) => [latin1Decode(key), latin1Decode(value)]));
-  }
-}
-
-/** Opens a storage over an engine that may have gaps, and stops after at most `steps` I/O completions. */
-class CutStart {
-  readonly #work = new DeferredWork();
-  readonly files: ForgetfulFiles;
-  readonly engine: MemoryEngine;
-  isOver = false;
-
-  constructor(files: ReadonlyMap<string, Uint8Array>, rows: MemoryRows, steps: number) {
-    this.files = new ForgetfulFiles(this.#work.defer, files);
-    this.engine = new MemoryEngine(this.#work.defer, rows);
-    const parts = { files: this.files, engine: this.engine, events, engineMayHaveGaps: true };
-    openJournaledStorage(
-      { ...parts, cluster: "test", member: 7, createdBy: "test", place: "data" },
-      { onStorageOpened: () => (this.isOver = true), onStorageRefused: () => undefined },
-    );
-    for (let step = 0; step < steps && !this.isOver; step++) this.#work.step();
   }
 }
 
@@ -116,45 +47,43 @@ describe("replaying the journal", () => {
   it("takes nothing from an engine that has more than the journal, and goes on from there", () => {
     const session = new Session();
     session.append("a", "x");
-    const files = session.files.remains(KEEP_EVERYTHING);
+    const early = session.image();
     session.append("a", "y");
     session.append("b", "y");
-    const next = new Session(files, session.engine.remains(Infinity));
+    const next = new Session({ ...early, rows: session.engine.remains(Infinity) });
     expect(next.rows).toEqual({ a: "y", b: "y" });
-    expect(next.report.entries).toBe(0);
+    expect(next.report?.entries).toBe(0);
     // New rounds are numbered after those that only the engine had, and must be replayed after another crash.
     next.append("a", "z");
-    expect(new Session(next.files.remains(KEEP_EVERYTHING), next.engine.remains(0)).rows).toEqual({
-      a: "z",
-      b: "y",
-    });
+    expect(new Session(next.image()).rows).toEqual({ a: "z", b: "y" });
   });
 
   it("takes nothing from such an engine when it is cut short, and begins anew", () => {
     const session = new Session();
     session.append("a", "x");
-    const files = session.files.remains(KEEP_EVERYTHING);
+    const early = session.image();
     session.append("a", "y");
     session.append("b", "y");
-    const next = new Session(files, session.engine.remains(Infinity));
+    const next = new Session({ ...early, rows: session.engine.remains(Infinity) });
     // Simulate a crash during that recovery: the engine has all of its writes, but the new segment does not exist yet.
-    expect(new Session(files, next.engine.remains(Infinity)).rows).toEqual({ a: "y", b: "y" });
+    expect(new Session({ ...early, rows: next.engine.remains(Infinity) }).rows).toEqual({ a: "y", b: "y" });
   });
 
   it("finds again that an engine had gaps, wherever it was cut short", () => {
     const session = new Session();
     session.append("a", "x");
-    const files = session.files.remains(KEEP_EVERYTHING);
+    const early = session.image();
     session.append("b", "y");
     const rows = session.engine.remains(Infinity).filter(([key]) => latin1Decode(key) !== "a");
     for (let steps = 0, isOver = false; !isOver; steps++) {
-      const cut = new CutStart(files, rows, steps);
-      isOver = cut.isOver;
-      const next = new Session(cut.files.remains(KEEP_EVERYTHING), cut.engine.remains(Infinity), true);
+      const cut = new Life({ ...early, rows }, { ...OPTIONS, engineMayHaveGaps: true });
+      for (let step = 0; step < steps; step++) cut.work.step();
+      isOver = cut.storage !== null;
+      const next = new Session(cut.image(KEEP_EVERYTHING, Infinity), true);
       expect(next.rows).toEqual({ a: "x", b: "y" });
-      expect(next.report.hasLostRounds).toBe(true);
+      expect(next.report?.hasLostRounds).toBe(true);
       next.append("a", "z");
-      const last = new Session(next.files.remains(KEEP_EVERYTHING), next.engine.remains(0));
+      const last = new Session(next.image());
       expect(last.rows).toMatchObject({ a: "z" });
     }
   });
@@ -172,49 +101,33 @@ describe("replaying the journal", () => {
     const session = new Session();
     session.append("a", "x");
     session.append("c", "x");
-    session.deleteRange("a", "c");
+    session.opened().deleteRange(latin1Encode("a"), latin1Encode("c"), NOBODY, 0);
+    session.settle();
     session.append("b", "y");
     expect(session.reopened({ a: "w", b: "w", bb: "w", c: "w" }).rows).toEqual({ b: "y", c: "x" });
   });
 
   it("goes through many pages", () => {
     const session = new Session();
-    const handler = { onStored: () => undefined, onRows: () => undefined };
-    for (let row = 0; row < 5000; row++) {
-      session.storage.append(
-        latin1Encode(`k${row % 3000}`),
-        latin1Encode(row < 3000 ? "a" : "b"),
-        "os",
-        handler,
-        0,
-      );
-    }
-    session.storage.onTurnEnd();
-    session.work.drain();
+    const storage = session.opened();
+    for (let row = 0; row < 5000; row++)
+      storage.append(latin1Encode(`k${row % 3000}`), latin1Encode(row < 3000 ? "a" : "b"), "os", NOBODY, 0);
+    session.settle();
     const next = session.reopened({});
-    expect(next.report.entries).toBe(5000);
+    expect(next.report?.entries).toBe(5000);
     expect(Object.keys(next.rows)).toHaveLength(3000);
-    expect([next.rows["k0"], next.rows["k1999"], next.rows["k2000"], next.rows["k2999"]]).toEqual([
-      "b",
-      "b",
-      "a",
-      "a",
-    ]);
+    expect(next.rows).toMatchObject({ k0: "b", k1999: "b", k2000: "a", k2999: "a" });
   });
 
   it("is not done again after an orderly end, nor when it has been done", () => {
     const session = new Session();
     session.append("a", "x");
     const crashed = session.reopened({});
-    expect(crashed.report.entries).toBe(1);
-    expect(
-      new Session(crashed.files.remains(KEEP_EVERYTHING), crashed.engine.remains(0)).report.entries,
-    ).toBe(0);
-    session.storage.close({ onStored: () => undefined, onRows: () => undefined }, 0);
+    expect(crashed.report?.entries).toBe(1);
+    expect(new Session(crashed.image()).report?.entries).toBe(0);
+    session.opened().close(NOBODY, 0);
     session.work.drain();
-    expect(
-      new Session(session.files.remains(KEEP_EVERYTHING), session.engine.remains(0)).report,
-    ).toMatchObject({
+    expect(new Session(session.image()).report).toMatchObject({
       // The only round left is the empty one that records the final flush.
       rounds: 1,
       entries: 0,

@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import { ByteWriter } from "../../base/byte-writer.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { hex, latin1Decode, latin1Encode } from "../../base/utf8.ts";
+import { flipBit, NOBODY } from "../journal-crash.fixture.ts";
 import { findCorruption, scanSegment } from "./recovery-scan.ts";
 import { Round } from "./round.ts";
 import { encodeRound, readRoundHeader, RoundEntries } from "./round-codec.ts";
@@ -12,8 +13,6 @@ import {
   segmentNumber,
   segmentSeed,
 } from "./segment-header.ts";
-
-const nobody = { onStored: () => undefined, onRows: () => undefined };
 
 const header = encodeSegmentHeader({
   previousSequence: 37,
@@ -34,7 +33,7 @@ function encoded(round: Round, syncedThrough: number): Bytes {
 function roundOf(sequence: number, value: Bytes): Round {
   const round = new Round();
   round.sequence = sequence;
-  round.add(latin1Encode("key"), value, "os", nobody, 0);
+  round.add(latin1Encode("key"), value, "os", NOBODY, 0);
   return round;
 }
 
@@ -67,11 +66,11 @@ describe("the format on disk", () => {
   it("of a round does not change", () => {
     const round = new Round();
     round.sequence = 40;
-    round.add(latin1Encode("put"), latin1Encode("value"), "fsync", nobody, 0);
-    round.add(latin1Encode("gone"), null, "os", nobody, 1);
-    round.addRange(latin1Encode("a"), latin1Encode("b"), nobody, 2);
+    round.add(latin1Encode("put"), latin1Encode("value"), "fsync", NOBODY, 0);
+    round.add(latin1Encode("gone"), null, "os", NOBODY, 1);
+    round.addRange(latin1Encode("a"), latin1Encode("b"), NOBODY, 2);
     round.copies.push(round.count);
-    round.add(latin1Encode("c"), latin1Encode("d"), "os", nobody, 3);
+    round.add(latin1Encode("c"), latin1Encode("d"), "os", NOBODY, 3);
     const bytes = encoded(round, 39);
     expect(hex(bytes)).toBe(
       [
@@ -141,11 +140,8 @@ describe("a round is not taken for valid", () => {
   });
 
   it("with any bit turned over", () => {
-    for (let bit = 0; bit < bytes.length * 8; bit++) {
-      const copy = bytes.slice();
-      copy[bit >> 3] = (copy[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-      expect(readRoundHeader(copy, 0, seed, 0, 100)).toBeNull();
-    }
+    for (let bit = 0; bit < bytes.length * 8; bit++)
+      expect(readRoundHeader(flipBit(bytes, bit), 0, seed, 0, 100)).toBeNull();
   });
 });
 

@@ -3,6 +3,7 @@ import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 import type { FileError, OpenMode } from "../../ports/files.ts";
 import { DeferredWork } from "../deferred-work.fixture.ts";
 import { filesConformance } from "../files.conformance.ts";
+import { failNth } from "../journal-crash.fixture.ts";
 import {
   type DiskContents,
   type FileFault,
@@ -10,17 +11,8 @@ import {
   KEEP_EVERYTHING,
   KEEP_NOTHING,
 } from "./forgetful-files.ts";
-import { VITEST } from "../suite.fixture.ts";
 
-filesConformance(
-  "forgetful files",
-  () =>
-    Promise.resolve({
-      files: new ForgetfulFiles((_, __, deliver) => setImmediate(deliver)),
-      close: () => Promise.resolve(),
-    }),
-  VITEST,
-);
+filesConformance("forgetful files", () => new ForgetfulFiles((_, __, deliver) => setImmediate(deliver)));
 
 /** Test rig: `ForgetfulFiles` with completions under the test's control, and the last result kept in `error` and `result`. */
 class Desk {
@@ -62,54 +54,50 @@ class Desk {
   }
 }
 
+/** Creates the file `a` durably, writes `text` to it, and calls datasync. */
+function afterSync(text: string, fault?: FileFault): { desk: Desk; file: number } {
+  const desk = new Desk(new Map(), fault);
+  const file = desk.open("a");
+  desk.syncDirectory();
+  desk.write(file, text);
+  desk.datasync(file);
+  return { desk, file };
+}
+
+/** What a power cut leaves of the file `a` if only these of its unsynced sectors survive. */
+function keeps({ files }: Desk, ...sectors: number[]): string | undefined {
+  return texts(files.remains({ ...KEEP_NOTHING, keepsSector: (_, sector) => sectors.includes(sector) }))["a"];
+}
+
 function texts(contents: DiskContents): Record<string, string> {
   return Object.fromEntries([...contents].map(([name, bytes]) => [name, latin1Decode(bytes)]));
 }
 
 describe("after a power cut", () => {
   it("bytes that were synced are there, others as chosen", () => {
-    const desk = new Desk();
-    const file = desk.open("a");
-    desk.syncDirectory();
-    desk.write(file, "synced");
-    desk.datasync(file);
+    const { desk, file } = afterSync("synced");
     desk.write(file, " and not");
     expect(texts(desk.files.remains(KEEP_NOTHING))).toEqual({ a: "synced" });
     expect(texts(desk.files.remains(KEEP_EVERYTHING))).toEqual({ a: "synced and not" });
   });
 
   it("sectors are kept one by one, and lost ones read as zeros", () => {
-    const desk = new Desk();
-    const file = desk.open("a");
-    desk.syncDirectory();
-    desk.write(file, "s".repeat(500));
-    desk.datasync(file);
+    const { desk, file } = afterSync("s".repeat(500));
     desk.write(file, "u".repeat(1000));
-    const keeps = (...sectors: number[]) =>
-      texts(
-        desk.files.remains({
-          keepsSector: (_, sector) => sectors.includes(sector),
-          keepsChange: () => false,
-        }),
-      ).a;
-    expect(keeps()).toBe("s".repeat(500));
-    expect(keeps(0)).toBe("s".repeat(500) + "u".repeat(12));
-    expect(keeps(2)).toBe("s".repeat(500) + "\0".repeat(524) + "u".repeat(476));
-    expect(keeps(0, 2)).toBe("s".repeat(500) + "u".repeat(12) + "\0".repeat(512) + "u".repeat(476));
-    expect(keeps(1)).toBe("s".repeat(500) + "\0".repeat(12) + "u".repeat(512));
+    expect(keeps(desk)).toBe("s".repeat(500));
+    expect(keeps(desk, 0)).toBe("s".repeat(500) + "u".repeat(12));
+    expect(keeps(desk, 2)).toBe("s".repeat(500) + "\0".repeat(524) + "u".repeat(476));
+    expect(keeps(desk, 0, 2)).toBe("s".repeat(500) + "u".repeat(12) + "\0".repeat(512) + "u".repeat(476));
+    expect(keeps(desk, 1)).toBe("s".repeat(500) + "\0".repeat(12) + "u".repeat(512));
   });
 
   it("what was written over comes back, sector by sector", () => {
     const desk = new Desk(new Map([["a", latin1Encode("o".repeat(1_200))]]));
     const file = desk.open("a", "overwrite");
     desk.write(file, "n".repeat(1_500));
-    const keeps = (...sectors: number[]) =>
-      texts(
-        desk.files.remains({ keepsSector: (_, sector) => sectors.includes(sector), keepsChange: () => true }),
-      )["a"];
-    expect(keeps()).toBe("o".repeat(1_200));
-    expect(keeps(1)).toBe("o".repeat(512) + "n".repeat(512) + "o".repeat(176));
-    expect(keeps(2)).toBe("o".repeat(1_024) + "n".repeat(476));
+    expect(keeps(desk)).toBe("o".repeat(1_200));
+    expect(keeps(desk, 1)).toBe("o".repeat(512) + "n".repeat(512) + "o".repeat(176));
+    expect(keeps(desk, 2)).toBe("o".repeat(1_024) + "n".repeat(476));
     desk.files.write(file, latin1Encode("xyz"), 3, desk, 0);
     expect(texts(desk.files.remainsAfterKill(1))).toEqual({ a: `${"n".repeat(1_500)}x` });
     const other = desk.open("a", "overwrite");
@@ -151,14 +139,7 @@ describe("after a power cut", () => {
   });
 
   it("what a failed datasync has dropped is not saved by a later one", () => {
-    let syncs = 0;
-    const fault: FileFault = ({ operation }) =>
-      operation === "datasync" && ++syncs === 1 ? { code: "EIO", text: "i/o error" } : null;
-    const desk = new Desk(new Map(), fault);
-    const file = desk.open("a");
-    desk.syncDirectory();
-    desk.write(file, "dropped");
-    desk.datasync(file);
+    const { desk, file } = afterSync("dropped", failNth("datasync", 1));
     expect(desk.error?.code).toBe("EIO");
     desk.write(file, " kept");
     desk.datasync(file);
@@ -172,14 +153,7 @@ describe("after a power cut", () => {
   });
 
   it("and many writes beside it are synced at once", () => {
-    let syncs = 0;
-    const fault: FileFault = ({ operation }) =>
-      operation === "datasync" && ++syncs === 1 ? { code: "EIO", text: "i/o error" } : null;
-    const desk = new Desk(new Map(), fault);
-    const file = desk.open("a");
-    desk.syncDirectory();
-    desk.write(file, "dropped");
-    desk.datasync(file);
+    const { desk, file } = afterSync("dropped", failNth("datasync", 1));
     for (let i = 0; i < 64; i++) desk.write(file, "+");
     desk.datasync(file);
     expect(texts(desk.files.remains(KEEP_NOTHING))).toEqual({ a: "\0".repeat(7) + "+".repeat(64) });
@@ -217,11 +191,7 @@ describe("a fault", () => {
 });
 
 it("a sector that was torn holds whatever the survival says", () => {
-  const desk = new Desk();
-  const file = desk.open("a");
-  desk.syncDirectory();
-  desk.write(file, "synced");
-  desk.datasync(file);
+  const { desk, file } = afterSync("synced");
   desk.write(file, " and torn");
   const torn = { keepsSector: () => false, keepsChange: () => false, filler: () => 0x2a };
   expect(texts(desk.files.remains(torn))).toEqual({ a: `synced${"*".repeat(9)}` });

@@ -3,17 +3,8 @@ import { latin1Encode } from "../../base/utf8.ts";
 import { engineConformance } from "../engine.conformance.ts";
 import { DeferredWork } from "../deferred-work.fixture.ts";
 import { MemoryEngine } from "./memory-engine.ts";
-import { VITEST } from "../suite.fixture.ts";
 
-engineConformance(
-  "the memory engine",
-  () =>
-    Promise.resolve({
-      engine: new MemoryEngine((_, __, deliver) => setImmediate(deliver)),
-      close: () => Promise.resolve(),
-    }),
-  VITEST,
-);
+engineConformance("the memory engine", () => new MemoryEngine((_, __, deliver) => setImmediate(deliver)));
 
 const nobody = { onEngine: () => undefined, onRows: () => undefined };
 

@@ -227,33 +227,19 @@ const harms = fc.oneof(
   { weight: 6, arbitrary: fc.constant<HarmName>("none") },
   fc.constantFrom<HarmName>("flip", "lose", "age", "error"),
 );
+
+/** Generates steps of one kind, `weight` times as often as the rarest. */
+function stepOf<const Kind, Fields>(weight: number, kind: Kind, fields: fc.Arbitrary<Fields>) {
+  return { weight, arbitrary: fields.map((each) => ({ kind, ...each })) };
+}
+
 const step: fc.Arbitrary<Step> = fc.oneof(
-  { weight: 4, arbitrary: fc.record({ kind: fc.constant("read" as const), key, whole: fc.boolean() }) },
-  {
-    weight: 4,
-    arbitrary: fc.record({
-      kind: fc.constant("write" as const),
-      key,
-      whole: fc.boolean(),
-      bytes: fc.nat(VALUE_BYTES_MAX),
-      durability,
-    }),
-  },
-  { weight: 4, arbitrary: fc.record({ kind: fc.constant("complete" as const), durability }) },
-  {
-    weight: 5,
-    arbitrary: fc.record({
-      kind: fc.constant("answer" as const),
-      index: fc.nat(3),
-      late: fc.nat(3),
-      harm: harms,
-    }),
-  },
-  { weight: 1, arbitrary: fc.record({ kind: fc.constant("repair" as const), key, absent: fc.boolean() }) },
-  {
-    weight: 1,
-    arbitrary: fc.record({ kind: fc.constant("remove" as const), slot: fc.integer({ min: 1, max: 2 }) }),
-  },
+  stepOf(4, "read", fc.record({ key, whole: fc.boolean() })),
+  stepOf(4, "write", fc.record({ key, whole: fc.boolean(), bytes: fc.nat(VALUE_BYTES_MAX), durability })),
+  stepOf(4, "complete", fc.record({ durability })),
+  stepOf(5, "answer", fc.record({ index: fc.nat(3), late: fc.nat(3), harm: harms })),
+  stepOf(1, "repair", fc.record({ key, absent: fc.boolean() })),
+  stepOf(1, "remove", fc.record({ slot: fc.integer({ min: 1, max: 2 }) })),
 );
 
 const limits: fc.Arbitrary<RecordCacheLimits> = fc.record({

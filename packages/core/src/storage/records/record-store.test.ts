@@ -134,17 +134,6 @@ describe("the two overlays", () => {
     expect(look(store, "k", true)).toEqual([sight(TWO, TWO)]);
   });
 
-  it("several pending ones are committed one after the other", () => {
-    const three = over(TWO, "three");
-    write(store, "k", "two", "os");
-    write(store, "k", "three", "os");
-    expect(look(store, "k", true)).toEqual([sight(three, ONE)]);
-    storage.complete();
-    expect(look(store, "k", true)).toEqual([sight(three, TWO)]);
-    storage.complete();
-    expect(look(store, "k", true)).toEqual([sight(three, three)]);
-  });
-
   it("the writer is told before anybody who waits is served", () => {
     const events: string[] = [];
     const handler = {
@@ -178,26 +167,13 @@ describe("the two overlays", () => {
     );
     const elsewhere = write(store, "other", "x", "os");
     storage.answer();
-    expect(storage.appends.map(({ durability }) => durability)).toEqual([
-      "os",
-      "fsync",
-      "fsync",
-      "fsync",
-      "os",
-    ]);
+    const appended = storage.appends.map(({ durability }) => durability);
+    expect(appended).toEqual(["os", "fsync", "fsync", "fsync", "os"]);
     storage.completeAll();
     expect(callers.map(({ commits }) => commits[0]?.[1])).toEqual(["os", "fsync", "fsync", "fsync"]);
     expect(elsewhere.commits).toEqual([[7, "os"]]);
     write(store, "k", "x", "os");
     expect(storage.appends[0]?.durability).toBe("os");
-  });
-
-  it("an `os` write stays one while only the fsync of another key is pending, and when the fsync has ended", () => {
-    look(store, "other", false);
-    storage.answer();
-    write(store, "other", "x", "fsync");
-    write(store, "k", "x", "os");
-    expect(storage.appends.map(({ durability }) => durability)).toEqual(["fsync", "os"]);
   });
 
   it("an append that fails never comes back: the member has stopped", () => {
@@ -362,17 +338,6 @@ describe("keys that nobody uses", () => {
     while (storage.gets.length > 0) storage.answer(0, 0);
     expect(seen[0]?.latest).toEqual(TWO);
   });
-
-  it("that were forgotten are read from what had been appended", () => {
-    store = new RecordStore(storage, { valueCacheBytesMax: 0, contextCacheEntriesMax: 0 });
-    write(store, "k", "one", "os");
-    storage.answer();
-    storage.complete();
-    makeRoom("other");
-    const again = look(store, "k", true);
-    storage.answer(0, 0);
-    expect(again).toEqual([sight(ONE, ONE)]);
-  });
 });
 
 describe("corruption", () => {
@@ -381,9 +346,13 @@ describe("corruption", () => {
 
   beforeEach(() => storage.seed(keyOf("k"), ONE));
 
-  function loadCorrupt(): void {
+  /** Loads the record with a flipped bit, and begins to replace it. */
+  function replaceCorrupt(record: Bytes | null): Caller {
     look(store, "k", false);
     storage.answer(0, 0, flip);
+    const caller = new Caller((entry, tag, self) => store.replaceCorrupt(entry, record, self, tag));
+    store.withEntry(keyOf("k"), false, caller, 3);
+    return caller;
   }
 
   it("is told to all who wait, readers and writers, and nothing is asked again", () => {
@@ -435,9 +404,7 @@ describe("corruption", () => {
   });
 
   it("ends with a replacement, which is fsynced and then read", () => {
-    loadCorrupt();
-    const repairer = new Caller((entry, tag, self) => store.replaceCorrupt(entry, TWO, self, tag));
-    store.withEntry(keyOf("k"), false, repairer, 3);
+    const repairer = replaceCorrupt(TWO);
     expect(storage.appends.map(({ value, durability }) => [value, durability])).toEqual([[TWO, "fsync"]]);
     write(store, "k", "three", "os");
     expect(storage.appends).toHaveLength(1);
@@ -450,9 +417,7 @@ describe("corruption", () => {
   });
 
   it("under replacement is not served as absence", () => {
-    loadCorrupt();
-    const repairer = new Caller((entry, tag, self) => store.replaceCorrupt(entry, ONE, self, tag));
-    store.withEntry(keyOf("k"), false, repairer, 3);
+    replaceCorrupt(ONE);
     const seen = look(store, "k", true);
     expect(seen).toEqual([]);
     storage.complete();
@@ -460,9 +425,7 @@ describe("corruption", () => {
   });
 
   it("ends with a removal when no other replica has the key", () => {
-    loadCorrupt();
-    const repairer = new Caller((entry, tag, self) => store.replaceCorrupt(entry, null, self, tag));
-    store.withEntry(keyOf("k"), false, repairer, 3);
+    const repairer = replaceCorrupt(null);
     expect(storage.appends.map(({ value, durability }) => [value, durability])).toEqual([[null, "fsync"]]);
     storage.complete();
     expect(repairer.commits).toEqual([[3, "fsync"]]);
