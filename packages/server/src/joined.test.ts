@@ -1,13 +1,12 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, test } from "vitest";
 import { loadConfig } from "./config/load-config.ts";
 import { joiningMember, withJoined } from "./joined.ts";
+import { temporaryDirectory } from "./storage/temporary-directory.fixture.ts";
 
 test("a member that is to join a cluster never starts as one of its own", async () => {
-  const dir = mkdtempSync(join(tmpdir(), "kvorum-joined-"));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const dir = temporaryDirectory();
   const config = join(dir, "kiwi.yaml");
   const [peer, resp, http] = ["127.0.0.1:7601", "127.0.0.1:7401", "127.0.0.1:7501"];
   const member = `{ id: 1, name: kiwi, host: kiwi, peer: "${peer}", resp: "${resp}", http: "${http}" }`;

@@ -106,7 +106,7 @@ async function clients(frontend: TestFrontend, count: number, words: string): Pr
 
 async function releaseAll(frontend: TestFrontend, until: () => boolean): Promise<void> {
   while (!until()) {
-    while (frontend.member.held > 0) frontend.member.release();
+    frontend.member.releaseAll();
     await nextTurn();
   }
 }
@@ -115,8 +115,7 @@ describe("commands that go through keys", () => {
   test.each(["scan 0", "keys *", "randomkey", "cluster countkeysinslot 7"])(
     "%s of many clients: a few pages are under way at a time, and all are answered",
     async (words) => {
-      const frontend = await startFrontend();
-      frontend.member.answering = "held";
+      const frontend = await startFrontend({ answering: "held" });
       const all = await clients(frontend, 30, words);
       const { walkPagesMax } = frontend.server.limits;
       let most = 0;
@@ -154,8 +153,7 @@ describe("commands that go through keys", () => {
   });
 
   test("a client that goes away leaves the queue", async () => {
-    const frontend = await startFrontend({ resp: { walkPagesMax: 1, walkListsMax: 1 } });
-    frontend.member.answering = "held";
+    const frontend = await startFrontend({ answering: "held", resp: { walkPagesMax: 1, walkListsMax: 1 } });
     const [first] = await clients(frontend, 1, "keys *");
     const gone = [...(await clients(frontend, 3, "keys *")), ...(await clients(frontend, 3, "scan 0"))];
     for (const { socket } of gone) socket.resetAndDestroy();
@@ -169,9 +167,8 @@ describe("commands that go through keys", () => {
 
 describe("counts of keys", () => {
   test("that have not begun are one for all who ask, DBSIZE and INFO alike", async () => {
-    const frontend = await startFrontend({ resp: { walkCountsMax: 1 } });
+    const frontend = await startFrontend({ answering: "held", resp: { walkCountsMax: 1 } });
     frontend.member.addSibling("k", "v");
-    frontend.member.answering = "held";
     const [first] = await clients(frontend, 1, "dbsize");
     const sizes = await clients(frontend, 40, "dbsize");
     const infos = await clients(frontend, 40, "info keyspace");

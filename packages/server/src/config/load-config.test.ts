@@ -1,4 +1,4 @@
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { spawnSync } from "node:child_process";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -29,29 +29,13 @@ test("a byte order mark does no harm", () => {
 });
 
 describe("what cannot be read is refused with the path and the reason", () => {
-  test("a file that is not there", () => {
-    const path = join(folder, "absent.yaml");
-    expect(() => load(path, folder)).toThrow(
-      `${path}: does not exist; give the path of kvorum.yaml as --config`,
-    );
-  });
-
-  test("a directory", () => {
-    const path = join(folder, "directory");
-    mkdirSync(path);
-    expect(() => load(path, folder)).toThrow(
-      `${path}: is a directory; name the file in it, such as kvorum.yaml`,
-    );
-  });
-
-  test("an empty file", () => {
-    const path = file("empty.yaml", "");
-    expect(() => load(path, folder)).toThrow(`${path}: is empty; name the cluster and list its members`);
-  });
-
-  test("bytes that are no text", () => {
-    const path = file("bytes.yaml", Uint8Array.of(0x63, 0xff, 0xfe, 0x00));
-    expect(() => load(path, folder)).toThrow(`${path}: is not UTF-8 text; is this the configuration?`);
+  test.each([
+    [join(folder, "absent.yaml"), "does not exist; give the path of kvorum.yaml as --config"],
+    [folder, "is a directory; name the file in it, such as kvorum.yaml"],
+    [file("empty.yaml", ""), "is empty; name the cluster and list its members"],
+    [file("bytes.yaml", Uint8Array.of(0x63, 0xff, 0xfe)), "is not UTF-8 text; is this the configuration?"],
+  ])("a path that is no configuration (%#)", (path, reason) => {
+    expect(() => load(path, folder)).toThrow(`${path}: ${reason}`);
   });
 
   test("a named pipe, without waiting for it", () => {

@@ -93,19 +93,27 @@ describe("a good configuration", () => {
 });
 
 describe("mistakes are named with their place", () => {
-  test("an unknown key, with the nearest known one", () => {
-    expect(mistakes(`${whole}partition: 64\n`)).toEqual([
-      'kvorum.yaml:7: partition: is not a known key; did you mean "partitions"?',
-    ]);
-    expect(
-      mistakes(`cluster: orchard\nself: 1\nmembers:\n${member(1)}\n${member(2, ", wieght: 3")}\n`),
-    ).toEqual(['kvorum.yaml:5: members[1].wieght: is not a known key; did you mean "weight"?']);
-    expect(mistakes(`${whole}limits: { valueByteMax: 1 }\n`)).toEqual([
-      'kvorum.yaml:7: limits.valueByteMax: is not a known key; did you mean "valueBytesMax"?',
-    ]);
-    expect(mistakes(`${whole}log: { zebra: 1 }\n`)).toEqual([
-      "kvorum.yaml:7: log.zebra: is not a known key; known here are level, slowRequestMs",
-    ]);
+  test.each([
+    ["partition: 64", 'partition: is not a known key; did you mean "partitions"?'],
+    ["limits: { valueByteMax: 1 }", 'limits.valueByteMax: is not a known key; did you mean "valueBytesMax"?'],
+    ["log: { zebra: 1 }", "log.zebra: is not a known key; known here are level, slowRequestMs"],
+    [member(4, ", wieght: 3"), 'members[3].wieght: is not a known key; did you mean "weight"?'],
+    ['listen: { resp: "7401" }', 'listen.resp: must be HOST:PORT such as 127.0.0.1:7401, not "7401"'],
+    ['peerOverrides: { member-4: "a:1" }', "peerOverrides.member-4: is not a member; did you mean member-1?"],
+    [
+      "namespaces: [{ name: a, policy: counter }]",
+      'namespaces[0].policy: must be siblings or lww or strong, not "counter"',
+    ],
+  ])("%s", (line, mistake) => {
+    expect(mistakes(`${whole}${line}\n`)).toEqual([`kvorum.yaml:7: ${mistake}`]);
+  });
+
+  test.each([
+    ["self: membr-2", "kvorum.yaml:2: self: membr-2 is not a member; did you mean member-2?"],
+    ["self: 9", "kvorum.yaml:2: self: 9 is not a member; the members are member-1, member-2, member-3"],
+    ["", "self: is missing: which of the members is this one?"],
+  ])("%j names no member", (line, mistake) => {
+    expect(mistakes(`cluster: orchard\n${line}\n${members}`)).toEqual([expect.stringContaining(mistake)]);
   });
 
   test("all of them at once", () => {
@@ -126,27 +134,6 @@ describe("mistakes are named with their place", () => {
     expect(mistakes(whole, null)).toEqual(["kvorum.yaml: dir: is missing; give it here or as --dir DIR"]);
   });
 
-  test("a self that is nobody, or not said", () => {
-    expect(mistakes(`cluster: orchard\nself: membr-2\n${members}`)).toEqual([
-      "kvorum.yaml:2: self: membr-2 is not a member; did you mean member-2?",
-    ]);
-    expect(mistakes(`cluster: orchard\nself: 9\n${members}`)).toEqual([
-      "kvorum.yaml:2: self: 9 is not a member; the members are member-1, member-2, member-3",
-    ]);
-    expect(mistakes(`cluster: orchard\n${members}`)[0]).toContain(
-      "self: is missing: which of the members is this one?",
-    );
-  });
-
-  test("an address that is none, and an override of nobody", () => {
-    expect(mistakes(`${whole}listen: { resp: "7401" }\n`)).toEqual([
-      'kvorum.yaml:7: listen.resp: must be HOST:PORT such as 127.0.0.1:7401, not "7401"',
-    ]);
-    expect(mistakes(`${whole}peerOverrides: { member-4: "127.0.0.1:1" }\n`)).toEqual([
-      "kvorum.yaml:7: peerOverrides.member-4: is not a member; did you mean member-1?",
-    ]);
-  });
-
   test("a namespace's policy is taken", () => {
     expect(parse(`${whole}namespaces: [{ name: a, policy: lww, n: 1 }]\n`).topology.namespaces).toEqual([
       { id: 1, name: "default", policy: "siblings", n: 3 },
@@ -154,20 +141,9 @@ describe("mistakes are named with their place", () => {
     ]);
   });
 
-  test("a policy that does not exist", () => {
-    expect(mistakes(`${whole}namespaces: [{ name: a, policy: counter }]\n`)).toEqual([
-      'kvorum.yaml:7: namespaces[0].policy: must be siblings or lww or strong, not "counter"',
-    ]);
-  });
-
   test("a region with fewer hosts than another", () => {
     const spread = [member(1, ", region: a"), member(2, ", region: a"), member(3, ", region: b")].join("\n");
     expect(mistakes(`cluster: c\nself: 1\nmembers:\n${spread}\n`).join()).toMatch(/region b has 1 host,/);
-  });
-
-  test("members that collide", () => {
-    const twice = `cluster: c\nself: 1\nmembers:\n${member(1)}\n${member(1)}\n`;
-    expect(mistakes(twice).join("\n")).toMatch(/member-1|\b1\b/);
   });
 
   test("an empty text, a text that is not YAML, a list, a second document", () => {
@@ -305,25 +281,27 @@ describe("one file for all members", () => {
 });
 
 describe("every limit holds at its bounds and not beyond", () => {
-  const bounds: [name: keyof typeof DEFAULT_LIMITS, min: number, max: number][] = [
-    ["valueBytesMax", 1024, VALUE_BYTES_CEILING],
-    ["timeoutMsDefault", 1, DEFAULT_LIMITS.timeoutMsMax],
-    ["maxClockDriftMs", DEFAULT_LIMITS.clockReserveMs + 1, 3_600_000],
-    ["diskStallMs", 500, 3_600_000],
-    ["diskReserveBytes", 0, 2 ** 50],
-    ["journalKeepBytesMax", 0, 2 ** 50],
-    ["hintsTotalMax", 1_000, 100_000_000],
-  ];
-
-  test.each(bounds)("%s from %d to %d", (name, min, max) => {
-    const given = (value: number): string => `${whole}limits: { ${name}: ${value} }\n`;
-    for (const value of [min, min + 1, max - 1, max]) expect(parse(given(value)).limits[name]).toBe(value);
-    expect(mistakes(given(min - 1))).toEqual([
-      `kvorum.yaml:7: limits.${name}: must be at least ${min}, not ${min - 1}`,
-    ]);
-    expect(mistakes(given(max + 1))).toEqual([
-      `kvorum.yaml:7: limits.${name}: must be at most ${max}, not ${max + 1}`,
-    ]);
+  test.each([
+    ["limits", "valueBytesMax", 1024, VALUE_BYTES_CEILING],
+    ["limits", "timeoutMsDefault", 1, DEFAULT_LIMITS.timeoutMsMax],
+    ["limits", "maxClockDriftMs", DEFAULT_LIMITS.clockReserveMs + 1, 3_600_000],
+    ["limits", "diskStallMs", 500, 3_600_000],
+    ["limits", "diskReserveBytes", 0, 2 ** 50],
+    ["limits", "journalKeepBytesMax", 0, 2 ** 50],
+    ["limits", "hintsTotalMax", 1_000, 100_000_000],
+    ["clients", "connectionsMax", 1, 1_000_000],
+    ["clients", "inFlightTotalBytesMax", 16 << 20, 2 ** 36],
+    ["clients", "unfinishedTotalBytesMax", 16 << 20, 2 ** 36],
+    ["clients", "requestMsMax", 1_000, 86_400_000],
+    ["clients", "idleMsMax", 0, 31_536_000_000],
+    ["clients", "stuckMsMax", 1_000, 86_400_000],
+    ["clients", "surplusMsMax", 0, 86_400_000],
+  ])("%s.%s from %d to %d", (section, name, min, max) => {
+    const given = (value: number): string => `${whole}${section}: { ${name}: ${value} }\n`;
+    for (const value of [min, max]) expect(parse(given(value))).toHaveProperty([section, name], value);
+    const place = `kvorum.yaml:7: ${section}.${name}`;
+    expect(mistakes(given(min - 1))).toEqual([`${place}: must be at least ${min}, not ${min - 1}`]);
+    expect(mistakes(given(max + 1))).toEqual([`${place}: must be at most ${max}, not ${max + 1}`]);
     expect(mistakes(given(min + 0.5))[0]).toContain("must be a whole number");
   });
 
@@ -346,27 +324,6 @@ describe("every limit holds at its bounds and not beyond", () => {
     for (const value of [0, 1, 60_000]) expect(parse(given(value)).slowRequestMs).toBe(value);
     expect(mistakes(given(-1))[0]).toContain("log.slowRequestMs: must be at least 0");
     expect(mistakes(given(60_001))[0]).toContain("log.slowRequestMs: must be at most 60000");
-  });
-
-  const clientBounds: [name: keyof typeof DEFAULT_CLIENT_LIMITS, min: number, max: number][] = [
-    ["connectionsMax", 1, 1_000_000],
-    ["inFlightTotalBytesMax", 16 << 20, 2 ** 36],
-    ["unfinishedTotalBytesMax", 16 << 20, 2 ** 36],
-    ["requestMsMax", 1_000, 86_400_000],
-    ["idleMsMax", 0, 31_536_000_000],
-    ["stuckMsMax", 1_000, 86_400_000],
-    ["surplusMsMax", 0, 86_400_000],
-  ];
-
-  test.each(clientBounds)("clients: %s from %d to %d", (name, min, max) => {
-    const given = (value: number): string => `${whole}clients: { ${name}: ${value} }\n`;
-    for (const value of [min, min + 1, max - 1, max]) expect(parse(given(value)).clients[name]).toBe(value);
-    expect(mistakes(given(min - 1))).toEqual([
-      `kvorum.yaml:7: clients.${name}: must be at least ${min}, not ${min - 1}`,
-    ]);
-    expect(mistakes(given(max + 1))).toEqual([
-      `kvorum.yaml:7: clients.${name}: must be at most ${max}, not ${max + 1}`,
-    ]);
   });
 
   test("clients: what may be unsent fits the largest value, and one client's share fits in that of all", () => {

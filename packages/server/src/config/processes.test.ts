@@ -1,7 +1,7 @@
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, test } from "vitest";
+import { temporaryDirectory } from "../storage/temporary-directory.fixture.ts";
 import { parseConfig } from "./parse-config.ts";
 import { countOf } from "./processes.ts";
 import { configSchema } from "./schema.ts";
@@ -41,8 +41,7 @@ test("the number of processes is no part of the topology, so hosts may differ in
 });
 
 test("a process that has a directory goes on running when the number is lowered", () => {
-  const dir = mkdtempSync(join(tmpdir(), "kvorum-processes-"));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const dir = temporaryDirectory();
   mkdirSync(join(dir, "process-4"));
   expect(parse({ processes: 2 }, 1, {}, dir)).toMatchObject({ processes: [1, 2, 4], processesWanted: 2 });
 });

@@ -3,19 +3,17 @@ import { TimerAlarm } from "./timer-alarm.ts";
 
 let nowMs = 0;
 let rings: number[] = [];
+let alarm: TimerAlarm;
 
 beforeEach(() => {
   vi.useFakeTimers();
   nowMs = 1000.5;
   rings = [];
+  alarm = new TimerAlarm(clock, () => rings.push(nowMs));
 });
 afterEach(() => vi.useRealTimers());
 
 const clock = { wallMs: () => 0, monoMs: () => nowMs };
-
-function make(): TimerAlarm {
-  return new TimerAlarm(clock, () => rings.push(nowMs));
-}
 
 /** Advances the fake timers and the test clock together. */
 function pass(ms: number): void {
@@ -26,7 +24,6 @@ function pass(ms: number): void {
 }
 
 test("it rings once, at or after the instant", () => {
-  const alarm = make();
   alarm.wakeAt(1010.25);
   pass(9);
   expect(rings).toEqual([]);
@@ -35,7 +32,6 @@ test("it rings once, at or after the instant", () => {
 });
 
 test("a later call replaces an earlier one, in both directions", () => {
-  const alarm = make();
   alarm.wakeAt(1100);
   alarm.wakeAt(1010);
   pass(20);
@@ -49,7 +45,6 @@ test("a later call replaces an earlier one, in both directions", () => {
 });
 
 test("an instant that has passed rings soon, and never inside the call", () => {
-  const alarm = make();
   alarm.wakeAt(5);
   expect(rings).toEqual([]);
   pass(2);
@@ -58,7 +53,7 @@ test("an instant that has passed rings soon, and never inside the call", () => {
 
 test("whoever is woken may ask to be woken again", () => {
   let left = 3;
-  const alarm: TimerAlarm = new TimerAlarm(clock, () => {
+  alarm = new TimerAlarm(clock, () => {
     rings.push(nowMs);
     if (--left > 0) alarm.wakeAt(nowMs + 10);
   });
@@ -68,14 +63,12 @@ test("whoever is woken may ask to be woken again", () => {
 });
 
 test("an instant beyond what a timer of Node can wait for does not ring at once", () => {
-  const alarm = make();
   alarm.wakeAt(nowMs + 2 ** 32);
   pass(100);
   expect(rings).toEqual([]);
 });
 
 test("stopped, it rings no more, whatever it is asked", () => {
-  const alarm = make();
   alarm.wakeAt(1010);
   alarm.stop();
   pass(100);

@@ -4,23 +4,11 @@ import { Validator } from "@seriousme/openapi-schema-validator";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { ReplyReader } from "../resp/protocol/reply-reader.ts";
 import { TestClient, settle } from "../resp/resp-server.fixture.ts";
-import { answerTo, get, raw, startHttp } from "./http-server.fixture.ts";
+import { answerTo, get, head, problemOf, raw, startHttp } from "./http-server.fixture.ts";
 import { Intake } from "./intake.ts";
 
 const KEY = "/v1/kv/default/a";
 const MIB = 1024 * 1024;
-
-function head(method: string, path: string, ...headers: string[]): string {
-  return [`${method} ${path} HTTP/1.1`, "Host: localhost", ...headers, "", ""].join("\r\n");
-}
-
-async function problemOf(asked: Promise<Response>): Promise<string> {
-  const response = await asked;
-  expect(response.headers.get("content-type")).toContain("application/problem+json");
-  const { status, code, outcome, detail } = (await response.json()) as Record<string, string>;
-  expect(response.status).toBe(status);
-  return `${status} ${code} ${outcome}: ${detail}`;
-}
 
 function batch(port: number, body: unknown): Promise<Response> {
   const text = typeof body === "string" ? body : JSON.stringify({ operations: body });
@@ -94,15 +82,8 @@ test("a refused namespace never lets a write reach the previous one", async () =
     head("PUT", path),
   );
   const answer = await answerTo(port, puts.join("") + head("GET", "/healthz", "Connection: close"));
-  expect(answer.match(/(?<=HTTP\/1\.1 )\d+|no namespace/g)).toEqual([
-    "204",
-    "400",
-    "no namespace",
-    "400",
-    "no namespace",
-    "204",
-    "200",
-  ]);
+  const found = answer.match(/(?<=HTTP\/1\.1 )\d+|no namespace/g);
+  expect(found).toEqual(["204", "400", "no namespace", "400", "no namespace", "204", "200"]);
   expect(member.asked).toEqual(["put a", "put d"]);
 });
 

@@ -1,8 +1,12 @@
 /** Test helpers: an HTTP frontend beside a RESP frontend, backed by a `MemoryMember`, and a client that works with raw bytes. */
-import { once } from "node:events";
-import { connect, type Socket } from "node:net";
-import { onTestFinished, vi } from "vitest";
-import { type FrontendParts, type TestFrontend, startFrontend } from "../resp/resp-server.fixture.ts";
+import { type Socket } from "node:net";
+import { expect, onTestFinished, vi } from "vitest";
+import {
+  type FrontendParts,
+  startFrontend,
+  TestClient,
+  type TestFrontend,
+} from "../resp/resp-server.fixture.ts";
 import { Gate } from "./gate.ts";
 import type { HttpLimits } from "./limits.ts";
 import { HttpServer } from "./server.ts";
@@ -34,19 +38,28 @@ export async function raw(
   port: number,
   sent: string,
 ): Promise<{ socket: Socket; text: () => string; all: Promise<string> }> {
-  const socket = connect(port, "127.0.0.1");
-  onTestFinished(() => void socket.destroy());
-  await once(socket, "connect");
-  let received = "";
-  socket.on("data", (chunk: Buffer) => (received += chunk.toString("latin1")));
-  socket.on("error", () => undefined);
-  const all = new Promise<string>((resolve) => socket.once("close", () => resolve(received)));
-  socket.write(sent, "latin1");
-  return { socket, text: () => received, all };
+  const client = await TestClient.connect(port);
+  const { socket } = client;
+  const all = new Promise<string>((resolve) => socket.once("close", () => resolve(client.text)));
+  client.send(sent);
+  return { socket, text: () => client.text, all };
 }
 
 export const answerTo = async (port: number, text: string): Promise<string> => (await raw(port, text)).all;
 
 export function get(port: number, path: string, init: RequestInit = {}): Promise<Response> {
   return fetch(`http://127.0.0.1:${port}${path}`, init);
+}
+
+export function head(method: string, path: string, ...headers: string[]): string {
+  return [`${method} ${path} HTTP/1.1`, "Host: localhost", ...headers, "", ""].join("\r\n");
+}
+
+/** Checks that the response is a problem document, and returns it as `STATUS CODE OUTCOME: DETAIL`. */
+export async function problemOf(asked: Promise<Response>): Promise<string> {
+  const response = await asked;
+  expect(response.headers.get("content-type")).toContain("application/problem+json");
+  const { status, code, outcome, detail } = (await response.json()) as Record<string, string>;
+  expect(response.status).toBe(status);
+  return `${status} ${code} ${outcome}: ${detail}`;
 }

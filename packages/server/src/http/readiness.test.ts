@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import type { MemberApi, MemberStatus } from "@kvorum/core";
+import { testPeer } from "../resp/canned-status.fixture.ts";
 import { MemoryMember, testMember } from "../resp/memory-member.fixture.ts";
 import { readiness } from "./readiness.ts";
 
@@ -8,14 +9,8 @@ function member(unreachable: readonly number[], size = 3, change: Partial<Member
     members: Array.from({ length: size }, (_, index) => testMember(index + 1)),
   });
   for (const id of unreachable) made.unreachable.add(id);
-  const peers = Array.from({ length: size - 1 }, (_, index) => ({
-    id: index + 2,
-    name: `member-${index + 2}`,
-    state: unreachable.includes(index + 2) ? ("down" as const) : ("up" as const),
-    reason: unreachable.includes(index + 2) ? "connection refused" : "",
-    roundTripMs: 1,
-    clockOffsetMs: 0,
-  }));
+  const down = { state: "down", reason: "connection refused" } as const;
+  const peers = made.topology.members.slice(1).map(({ id }) => testPeer(id, made.reachable(id) ? {} : down));
   const status = made.status();
   const maintenance = { ...status.maintenance, slotsUnknown: 0, hints: [] };
   made.status = () => ({ ...status, peers, maintenance, ...change });

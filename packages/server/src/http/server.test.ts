@@ -1,14 +1,14 @@
 import { expect, onTestFinished, test } from "vitest";
 import { makeFrontend } from "../resp/resp-server.fixture.ts";
-import { answerTo, get, makeHttp, raw, startHttp } from "./http-server.fixture.ts";
+import { answerTo, get, head, makeHttp, problemOf, raw, startHttp } from "./http-server.fixture.ts";
 
 test("/healthz says that the process lives, whatever else is wrong", async () => {
   const { port, member } = await startHttp();
   for (const id of [2, 3]) member.unreachable.add(id);
   const response = await get(port, "/healthz");
   expect([response.status, await response.text()]).toEqual([200, "ok\n"]);
-  const head = await get(port, "/healthz", { method: "HEAD" });
-  expect([head.status, await head.text()]).toEqual([200, ""]);
+  const bare = await get(port, "/healthz", { method: "HEAD" });
+  expect([bare.status, await bare.text()]).toEqual([200, ""]);
 });
 
 test("/readyz says whether, and what is missing", async () => {
@@ -24,11 +24,9 @@ test("/readyz says whether, and what is missing", async () => {
   const traffic = await get(port, "/readyz");
   expect(traffic.status).toBe(503);
   expect(JSON.stringify(await traffic.json())).toContain("cannot reach member-2, member-3");
-  const wrong = await get(port, "/readyz?for=fun");
-  expect([wrong.status, await wrong.json()]).toMatchObject([
-    400,
-    { detail: "for is traffic (the default) or restart" },
-  ]);
+  expect(await problemOf(get(port, "/readyz?for=fun"))).toMatch(
+    /^400 .*: for is traffic \(the default\) or restart$/,
+  );
 });
 
 test("/metrics is made when it is asked for, and not more often than makes sense", async () => {
@@ -68,52 +66,29 @@ test.each(["/metrics/", "/healthz/x", "//healthz", "/%00", "/METRICS", "/v2/kv/d
   "there is nothing at %s, and it says what is somewhere",
   async (path) => {
     const { port } = await startHttp();
-    const response = await get(port, path);
-    expect([response.status, response.headers.get("content-type")]).toEqual([
-      404,
-      expect.stringContaining("application/problem+json"),
-    ]);
-    expect(await response.json()).toMatchObject({
-      status: 404,
-      detail: expect.stringContaining("/v1/kv/") as string,
-    });
+    expect(await problemOf(get(port, path))).toMatch(/^404 .*\/v1\/kv\//);
   },
 );
 
 test.each(["POST", "PUT", "DELETE", "PATCH", "OPTIONS", "PROPFIND"])("%s is not allowed", async (method) => {
   const { port } = await startHttp();
-  const answer = await answerTo(
-    port,
-    `${method} /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n`,
-  );
+  const answer = await answerTo(port, head(method, "/metrics", "Connection: close"));
   expect(answer).toMatch(/^HTTP\/1\.1 405 Method Not Allowed\r\n/);
   expect(answer).toMatch(/\r\nallow: GET, HEAD\r\n/i);
 });
 
 test.each([
   ["a body", "GET /healthz HTTP/1.1\r\nHost: localhost\r\nContent-Length: 50\r\n\r\nhello", 413],
-  ["a body in chunks", "GET /healthz HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n", 413],
+  ["a body in chunks", head("GET", "/healthz", "Transfer-Encoding: chunked"), 413],
   ["another's name", "GET /healthz HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n", 421],
   ["no name", "GET /healthz HTTP/1.1\r\nConnection: close\r\n\r\n", 400],
   ["two names", "GET /healthz HTTP/1.0\r\nHost: localhost\r\nHost: b\r\n\r\n", 400],
   ["an unknown expectation", "GET /healthz HTTP/1.0\r\nExpect: much\r\n\r\n", 417],
-  [
-    "a compressed transfer",
-    "PUT /v1/kv/default/a HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: gzip, chunked\r\n\r\n",
-    501,
-  ],
-  ["a way up", "GET /x/%2e%2e/healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", 404],
-  ["a broken address", "GET /%zz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", 400],
-  [
-    "two lengths",
-    "GET /healthz HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n",
-    400,
-  ],
-  [
-    "length and chunks",
-    "GET / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n",
-    400,
-  ],
+  ["a compressed transfer", head("PUT", "/v1/kv/default/a", "Transfer-Encoding: gzip, chunked"), 501],
+  ["a way up", head("GET", "/x/%2e%2e/healthz", "Connection: close"), 404],
+  ["a broken address", head("GET", "/%zz", "Connection: close"), 400],
+  ["two lengths", head("GET", "/healthz", "Content-Length: 1", "Content-Length: 2"), 400],
+  ["length and chunks", head("GET", "/", "Content-Length: 1", "Transfer-Encoding: chunked"), 400],
   ["a folded header", "GET /healthz HTTP/1.1\r\nHost: localhost\r\nA: b\r\n c: d\r\n\r\n", 400],
   ["RESP", "*1\r\n$4\r\nPING\r\n", 400],
   ["large headers", `GET / HTTP/1.1\r\nHost: localhost\r\nA: ${"a".repeat(50_000)}\r\n\r\n`, 431],
@@ -151,7 +126,7 @@ test("connections that ask for nothing keep nobody out, and push out no client o
   for (let count = 0; count < 2; count++) await raw(port, "");
   expect((await get(port, "/healthz")).status).toBe(200);
   expect([await oldest.all, server.refused]).toEqual(["", 1]);
-  client.socket.write("GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+  client.socket.write(head("GET", "/healthz", "Connection: close"));
   expect(await client.all).toContain("ok\n");
 });
 

@@ -1,6 +1,12 @@
 import { expect, onTestFinished, test } from "vitest";
 import { MemoryMember } from "../resp/memory-member.fixture.ts";
-import { startFrontend, TestClient, testHost, type TestFrontend } from "../resp/resp-server.fixture.ts";
+import {
+  startFrontend,
+  startWithClient,
+  TestClient,
+  type TestFrontend,
+  testHost,
+} from "../resp/resp-server.fixture.ts";
 import { exposition } from "../observability/exposition.ts";
 import { readExposition, type Exposition } from "../observability/exposition.fixture.ts";
 import { BUCKET_SECONDS, FixedHistogram } from "../observability/fixed-histogram.ts";
@@ -168,18 +174,17 @@ test("names of members are escaped, and of two families with one name the first 
 });
 
 test("slow commands are told by name, without their keys", async () => {
-  const frontend = await startFrontend({ slowRequestMs: 20 });
-  onTestFinished(() => frontend.member.release());
-  const client = await TestClient.connect(frontend.port);
-  frontend.member.answering = "held";
+  const { client, events, member, server } = await startWithClient({ slowRequestMs: 20 });
+  onTestFinished(() => member.release());
+  member.answering = "held";
   const answers = send(client, "GET secret-key", "GET secret-key", "SET other secret-value");
-  await expect.poll(() => frontend.member.held).toBe(3);
+  await expect.poll(() => member.held).toBe(3);
   await new Promise((resolve) => setTimeout(resolve, 60));
-  while (frontend.member.held > 0) frontend.member.release();
+  member.releaseAll();
   await answers;
-  const slow = frontend.events.filter((event) => event.startsWith("slow-request"));
+  const slow = events.filter((event) => event.startsWith("slow-request"));
   // Accept any command name: on a busy machine, other commands can be slow too.
   expect(slow[0]).toMatch(/^slow-request: [a-z]+ took \d+ ms and ended in OK$/);
-  expect(frontend.events.join()).not.toContain("secret");
-  expect(frontend.server.meter.slow).toBeGreaterThanOrEqual(3);
+  expect(events.join()).not.toContain("secret");
+  expect(server.meter.slow).toBeGreaterThanOrEqual(3);
 });

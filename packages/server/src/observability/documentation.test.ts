@@ -1,6 +1,7 @@
 /** Checks that every metric named in the documents is exported, because an alert on a missing metric never fires. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
+import { testPeer } from "../resp/canned-status.fixture.ts";
 import { COMMANDS } from "../resp/commands/table.ts";
 import { startFrontend, TestClient, testHost } from "../resp/resp-server.fixture.ts";
 import { FixedHistogram } from "./fixed-histogram.ts";
@@ -25,16 +26,8 @@ test("the alert on writes whose outcome is unknown names all commands that write
 test("every metric that the page for operators names is on the page for Prometheus", async () => {
   const { member, server, port } = await startFrontend();
   const status = member.status();
-  const peer = {
-    id: 2,
-    name: "member-2",
-    state: "up" as const,
-    reason: "",
-    roundTripMs: 1,
-    clockOffsetMs: 0,
-  };
   const counters = { ...status.counters, failures: { QUORUM: 1 } };
-  member.status = () => ({ ...status, peers: [peer], counters });
+  member.status = () => ({ ...status, peers: [testPeer(2)], counters });
   const client = await TestClient.connect(port);
   client.send("PING\r\n");
   await client.until((text) => text.includes("PONG"));

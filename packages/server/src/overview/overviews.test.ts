@@ -1,6 +1,7 @@
 import { DEFAULT_LIMITS, type MemberId, type MemberStatus, type PeerStatus } from "@kvorum/core";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { FixedHistogram } from "../observability/fixed-histogram.ts";
+import { testPeer } from "../resp/canned-status.fixture.ts";
 import { ADMIN_ANSWERS } from "../resp/commands/admin/answers.ts";
 import { COMMANDS } from "../resp/commands/table.ts";
 import { MemoryMember, testMember } from "../resp/memory-member.fixture.ts";
@@ -48,14 +49,7 @@ class World {
     const peers = (): PeerStatus[] =>
       member.topology.members
         .filter(({ id }) => id !== member.id)
-        .map(({ id, name }) => ({
-          id,
-          name,
-          state: this.suspected.has(id) ? "suspect" : "up",
-          reason: "",
-          roundTripMs: 1,
-          clockOffsetMs: 0,
-        }));
+        .map(({ id }) => testPeer(id, { state: this.suspected.has(id) ? "suspect" : "up" }));
     member.status = () => ({ ...status, peers: peers() });
     member.nowMs = () => Date.now();
     member.reports.ask = (id, question, ended) => {
@@ -131,14 +125,9 @@ test("viewers share one gathering with few requests in flight, and without viewe
 test("a report of one of 1,000 members is small, whatever is wrong", () => {
   const status = new MemoryMember().status();
   const names = Array.from({ length: 999 }, (_, at) => `member-${at + 2}`);
-  const peers = names.map((name, id): PeerStatus => ({
-    id,
-    name,
-    state: id % 2 ? "down" : "up",
-    reason: "",
-    roundTripMs: 1,
-    clockOffsetMs: id,
-  }));
+  const peers = names.map((name, id) =>
+    testPeer(id, { name, state: id % 2 ? "down" : "up", clockOffsetMs: id }),
+  );
   const exchanges = names.flatMap((name) =>
     status.maintenance.exchanges.map((exchange) => ({ ...exchange, name })),
   );
@@ -153,14 +142,10 @@ test("a report of one of 1,000 members is small, whatever is wrong", () => {
 
 test("hot keys do not reach a region that must not have their namespace", () => {
   const member = new MemoryMember({ members: [1, 2].map((id) => ({ ...testMember(id), region: `r${id}` })) });
-  const { preferenceLists, namespaces } = member.topology;
+  const { preferenceLists } = member.topology;
   const regions = [1, 2].map((id) => ({ id, name: `r${id}`, preferenceLists }));
-  member.topology = {
-    ...member.topology,
-    regions,
-    region: 1,
-    namespaces: namespaces.map((each) => ({ ...each, regions: [1] })),
-  };
+  member.topology = { ...member.topology, regions, region: 1 };
+  member.changeNamespaces({ regions: [1] });
   member.hotKeys.reads = [{ namespace: 1, key: Buffer.from("a"), perSecond: 1 }];
   expect([1, 2].map((asker) => hotKeysFor(member, asker).reads.length)).toEqual([1, 0]);
 });

@@ -9,9 +9,11 @@ import { untilTrue } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
 import { accountsText, newAccount } from "../access/account.ts";
 import { temporaryDirectory } from "../storage/temporary-directory.fixture.ts";
+import { repliesTo } from "./conversation.fixture.ts";
 import { TestClient, request, settle, startFrontend, type TestFrontend } from "./resp-server.fixture.ts";
 
 const KIB = 1024;
+const TOO_MANY = "-ERR max number of clients reached\r\n";
 const PONG = "+PONG\r\n";
 
 async function expectNothingHeld({ server }: TestFrontend): Promise<void> {
@@ -62,10 +64,7 @@ describe("requests that do not come in whole", () => {
   });
 
   test("what somebody sent after they had been told to go is dropped, too", async () => {
-    const frontend = await startFrontend({
-      resp: { unfinishedTotalBytesMax: 9 * KIB * KIB, commandBytesMax: 9 * KIB * KIB },
-    });
-    frontend.member.answering = "held";
+    const frontend = await startFrontend({ answering: "held", resp });
     const clients: TestClient[] = [];
     for (let i = 0; i < 200; i++) {
       const client = await TestClient.connect(frontend.port);
@@ -75,7 +74,7 @@ describe("requests that do not come in whole", () => {
     await untilTrue(() => frontend.member.held === 200);
     await settle();
     expect(frontend.server.budgets.unfinished.isOver).toBe(false);
-    while (frontend.member.held > 0) frontend.member.release();
+    frontend.member.releaseAll();
     for (const client of clients) expect(await client.untilEnd()).toBe("$-1\r\n+OK\r\n");
     await expectNothingHeld(frontend);
   });
@@ -149,8 +148,7 @@ describe("commands in flight", () => {
 
   test("beyond what all may hold together a command is refused, definitely, and nothing is done", async () => {
     const inFlightTotalBytesMax = 9 * KIB * KIB;
-    const frontend = await startFrontend({ resp: { inFlightTotalBytesMax } });
-    frontend.member.answering = "held";
+    const frontend = await startFrontend({ answering: "held", resp: { inFlightTotalBytesMax } });
     const clients: TestClient[] = [];
     const value = "x".repeat(900 * KIB);
     const fitting = Math.floor(inFlightTotalBytesMax / (900 * KIB + COST));
@@ -170,8 +168,7 @@ describe("commands in flight", () => {
     // A small command still fits in the budget. Commands that need no work from the member are never refused.
     late.send(request("GET", "nothing"));
     await untilTrue(() => frontend.member.held === fitting + 1);
-    frontend.member.answering = "inside";
-    while (frontend.member.held > 0) frontend.member.release();
+    frontend.member.releaseAll("inside");
     for (const client of clients) expect(await client.until((received) => received !== "")).toBe("+OK\r\n");
     await late.until((received) => received.endsWith("$-1\r\n"));
     expect(await late.ask(request("SET", "late", value), "+OK\r\n")).toBe("+OK\r\n");
@@ -180,8 +177,7 @@ describe("commands in flight", () => {
   });
 
   test("one connection is not read while what it has under way holds too much", async () => {
-    const frontend = await startFrontend({ resp: { inFlightBytesMax: 300 * KIB } });
-    frontend.member.answering = "held";
+    const frontend = await startFrontend({ answering: "held", resp: { inFlightBytesMax: 300 * KIB } });
     const client = await TestClient.connect(frontend.port);
     for (let i = 0; i < 10; i++) client.send(request("SET", `k${i}`, "x".repeat(100 * KIB)));
     const { inFlight } = frontend.server.budgets;
@@ -190,14 +186,12 @@ describe("commands in flight", () => {
     // The command that crosses the limit still starts, so allow for one more value.
     expect(inFlight.bytes).toBeLessThan(300 * KIB + 100 * KIB + COST);
     expect(frontend.member.held).toBeLessThan(5);
-    frontend.member.answering = "later";
-    while (frontend.member.held > 0) frontend.member.release();
+    frontend.member.releaseAll("later");
     expect(await client.until((text) => text.length >= 50)).toBe("+OK\r\n".repeat(10));
   });
 
   test("what a client that is gone has under way counts until it has ended", async () => {
-    const frontend = await startFrontend();
-    frontend.member.answering = "held";
+    const frontend = await startFrontend({ answering: "held" });
     const client = await TestClient.connect(frontend.port);
     client.send(request("SET", "k", "x".repeat(100 * KIB)));
     await untilTrue(() => frontend.member.held === 1);
@@ -280,11 +274,7 @@ test("connections beyond the limit are told so, some at a time", async () => {
     await untilTrue(() => frontend.server.stats.connectionsRefused === i + 1);
   }
   const texts = await Promise.all(refused.map((client) => client.untilEnd()));
-  expect(texts).toEqual([
-    "-ERR max number of clients reached\r\n",
-    "-ERR max number of clients reached\r\n",
-    "",
-  ]);
+  expect(texts).toEqual([TOO_MANY, TOO_MANY, ""]);
   expect(await first.ask(request("PING"), PONG)).toBe(PONG);
 });
 
@@ -302,18 +292,15 @@ test("at the limit, the oldest connection that has not logged in makes room for 
     await logIn();
     expect(await each.untilEnd()).toBe("");
   }
-  expect(await (await TestClient.connect(port)).untilEnd()).toBe("-ERR max number of clients reached\r\n");
+  expect(await (await TestClient.connect(port)).untilEnd()).toBe(TOO_MANY);
   expect(await first.ask(request("PING"), PONG)).toBe(PONG);
 });
 
 test.each(["CLIENT SETNAME", "CLIENT SETINFO lib-name", "CLIENT SETINFO lib-ver", "HELLO 2 SETNAME"])(
   "%s does not keep a long text",
   async (command) => {
-    const client = await TestClient.connect((await startFrontend()).port);
-    const refusal = "-TOOLARGE the name is 1025 bytes, the limit is 1024\r\n";
-    client.send(request(...command.split(" "), "n".repeat(KIB + 1)));
-    client.send(request("QUIT"));
-    expect(await client.untilEnd()).toBe(`${refusal}+OK\r\n`);
+    const reply = await repliesTo(await startFrontend(), `${command} ${"n".repeat(KIB + 1)}`);
+    expect(reply).toBe("-TOOLARGE the name is 1025 bytes, the limit is 1024\r\n");
   },
 );
 

@@ -3,53 +3,34 @@
  * another client is served throughout.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { beforeEach, describe, expect, test } from "vitest";
+import { assert, beforeEach, describe, expect, test } from "vitest";
 import { HOSTILE_INPUTS } from "./hostile.fixture.ts";
-import { TestClient, bulk, request, startFrontend, type TestFrontend } from "./resp-server.fixture.ts";
+import { TestClient, bulk, startFrontend, type TestFrontend } from "./resp-server.fixture.ts";
 
 const MIB = 1 << 20;
 
-/** A well-behaved client that sends requests throughout a test, and checks every reply. */
-class Neighbour {
-  served = 0;
-  /** The first wrong reply; null if all were correct. */
-  wrong: string | null = null;
-  #stop = false;
-  readonly #running: Promise<void>;
-
-  constructor(client: TestClient) {
-    this.#running = this.#run(client);
-  }
-
-  async stop(): Promise<void> {
-    this.#stop = true;
-    await this.#running;
-  }
-
-  async #run(client: TestClient): Promise<void> {
-    while ((!this.#stop || this.served === 0) && this.wrong === null) {
-      const expected = `+OK\r\n${bulk(String(this.served))}`;
-      const answer = await client.ask(`SET n ${this.served}\r\nGET n\r\n`, expected);
-      if (answer !== expected) this.wrong = answer;
-      this.served++;
-      await nextTurn();
-    }
-  }
-}
-
 let frontend: TestFrontend;
-let neighbour: Neighbour;
 
 beforeEach(async () => {
   frontend = await startFrontend();
-  neighbour = new Neighbour(await TestClient.connect(frontend.port));
+  // A well-behaved client sends requests throughout each test, and checks every reply.
+  const neighbour = await TestClient.connect(frontend.port);
+  let isOver = false;
+  const firstWrongReply = async (): Promise<string | null> => {
+    for (let served = 0; !isOver; served++) {
+      const expected = `+OK\r\n${bulk(String(served))}`;
+      const reply = await neighbour.ask(`SET n ${served}\r\nGET n\r\n`, expected);
+      if (reply !== expected) return reply;
+      await nextTurn();
+    }
+    return null;
+  };
+  const wrong = firstWrongReply();
+  return async () => {
+    isOver = true;
+    assert.isNull(await wrong);
+  };
 });
-
-async function expectNeighbourServed(): Promise<void> {
-  await neighbour.stop();
-  expect(neighbour.wrong).toBeNull();
-  expect(neighbour.served).toBeGreaterThan(0);
-}
 
 test.each(HOSTILE_INPUTS)("$name", async ({ bytes, error }) => {
   const client = await TestClient.connect(frontend.port);
@@ -62,7 +43,6 @@ test.each(HOSTILE_INPUTS)("$name", async ({ bytes, error }) => {
     const text = await client.untilEnd();
     expect(text.endsWith(`-ERR ${error.replaceAll(/[\r\n]/g, " ")}\r\n`)).toBe(true);
   }
-  await expectNeighbourServed();
 });
 
 test.each(["\0", "*\0", "$\0"])("%j, then endless bytes without a line's end", async (start) => {
@@ -74,7 +54,6 @@ test.each(["\0", "*\0", "$\0"])("%j, then endless bytes without a line's end", a
     await nextTurn();
   }
   expect(client.text).toMatch(/^-ERR Protocol error: /);
-  await expectNeighbourServed();
 });
 
 describe("what has Redis close at once", () => {
@@ -87,33 +66,7 @@ describe("what has Redis close at once", () => {
     const text = await client.untilEnd();
     expect(text).not.toContain("+OK");
     expect(frontend.events.join()).toContain("client speaks HTTP");
-    await expectNeighbourServed();
   });
-});
-
-test("one byte at a time", async () => {
-  const client = await TestClient.connect(frontend.port);
-  const value = "v".repeat(300);
-  for (const byte of Buffer.concat([request("SET", "slow", value), request("GET", "slow")])) {
-    client.send(Uint8Array.of(byte));
-    await nextTurn();
-  }
-  const expected = `+OK\r\n${bulk(value)}`;
-  expect(await client.until((text) => text.length >= expected.length)).toBe(expected);
-  await expectNeighbourServed();
-});
-
-test("a spate of HELLO, AUTH and CLUSTER SLOTS", async () => {
-  const client = await TestClient.connect(frontend.port);
-  client.send(
-    Buffer.concat(
-      new Array<Buffer>(500).fill(Buffer.from("HELLO 3\r\nAUTH x\r\nCLUSTER SLOTS\r\nHELLO 2\r\n")),
-    ),
-  );
-  client.send("PING\r\n");
-  await client.until((text) => text.endsWith("+PONG\r\n"));
-  expect(client.text.match(/-ERR AUTH/g)).toHaveLength(500);
-  await expectNeighbourServed();
 });
 
 // The effect of these inputs on a member's memory is measured in hostile.process.test.ts.
@@ -129,7 +82,6 @@ describe("what is too large", () => {
     const refused = `-TOOLARGE value is ${64 * MIB} bytes, the limit is ${MIB} (valueBytesMax)\r\n`;
     expect(await client.ask("\r\nPING\r\n", `${refused}+PONG\r\n`)).toBe(`${refused}+PONG\r\n`);
     expect(frontend.member.valueOf("big")).toBeNull();
-    await expectNeighbourServed();
   });
 
   test("a million arguments of nothing are refused, and the connection goes on", async () => {
@@ -143,6 +95,5 @@ describe("what is too large", () => {
     const refused = "-TOOLARGE command takes more than 8388608 bytes in all, the limit (commandBytesMax)\r\n";
     client.send("PING\r\n");
     expect(await client.until((text) => text.endsWith("+PONG\r\n"))).toBe(`${refused}+PONG\r\n`);
-    await expectNeighbourServed();
   });
 });

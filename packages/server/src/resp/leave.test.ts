@@ -1,33 +1,31 @@
 /** Tests a planned stop from the clients' side: no request may be lost. */
 import { expect, test } from "vitest";
 import { OK, expectConversation } from "./conversation.fixture.ts";
-import { TestClient, request, startFrontend } from "./resp-server.fixture.ts";
+import { request, startFrontend, startWithClient, TestClient } from "./resp-server.fixture.ts";
 
 const LONG_MS = 60_000;
 
 test("a client gets its answer, and the end of the connection with it", async () => {
-  const frontend = await startFrontend();
-  const client = await TestClient.connect(frontend.port);
+  const { client, port, server } = await startWithClient();
   await client.ask(request("ping"), "+PONG\r\n");
-  const left = frontend.server.leave(LONG_MS);
+  const left = server.leave(LONG_MS);
   expect(await client.ask(request("ping"), "+PONG\r\n")).toBe("+PONG\r\n");
   await client.untilEnd();
   client.socket.destroy();
   await left;
-  await expect(TestClient.connect(frontend.port)).rejects.toThrow("ECONNREFUSED");
+  await expect(TestClient.connect(port)).rejects.toThrow("ECONNREFUSED");
 });
 
 test.each([
   ["internal-ip", "$14\r\n127.0.0.1:7403\r\n"],
   ["none", "_\r\n"],
 ])("a client that moves is told where to, by %s, and served until it has gone", async (type, place) => {
-  const frontend = await startFrontend();
-  const client = await TestClient.connect(frontend.port);
+  const { client, server } = await startWithClient();
   await client.ask(request("hello", "3"), "\r\n");
   const ask = request("client", "maint_notifications", "on", "moving-endpoint-type", type);
   await client.until((text) => text.includes("modules"));
   await client.ask(ask, OK);
-  const left = frontend.server.leave(LONG_MS);
+  const left = server.leave(LONG_MS);
   await client.until((text) => text.endsWith(`>4\r\n$6\r\nMOVING\r\n:1\r\n:1\r\n${place}`));
   for (let i = 0; i < 3; i++) await client.ask(request("ping"), "+PONG\r\n");
   expect(client.ended).toBe(false);
@@ -59,11 +57,10 @@ test("only RESP3 can tell a client to move", async () => {
 });
 
 test("a request that has come in half is waited for, and answered", async () => {
-  const frontend = await startFrontend();
-  const client = await TestClient.connect(frontend.port);
+  const { client, server } = await startWithClient();
   const long = request("ping", "x".repeat(1_000));
   await client.ask(Buffer.concat([request("ping"), long.subarray(0, 500)]), "+PONG\r\n");
-  const left = frontend.server.leave(LONG_MS);
+  const left = server.leave(LONG_MS);
   client.send(long.subarray(500));
   expect(await client.untilEnd()).toContain("x".repeat(1_000));
   client.socket.destroy();
@@ -71,12 +68,11 @@ test("a request that has come in half is waited for, and answered", async () => 
 });
 
 test("a client that is too slow to move loses its connection, and the log says so", async () => {
-  const frontend = await startFrontend();
-  const client = await TestClient.connect(frontend.port);
+  const { client, events, server } = await startWithClient();
   client.send("HELLO 3\r\nCLIENT MAINT_NOTIFICATIONS on moving-endpoint-type internal-ip\r\n");
   await client.until((text) => text.endsWith(OK));
-  await frontend.server.leave(1);
-  expect(frontend.events).toEqual([expect.stringMatching(/^clients-late: 1 connections/)]);
-  await frontend.server.close(0);
+  await server.leave(1);
+  expect(events).toEqual([expect.stringMatching(/^clients-late: 1 connections/)]);
+  await server.close(0);
   expect(await client.untilEnd()).toContain("MOVING");
 });

@@ -4,28 +4,22 @@
 import { setImmediate as nextTurn, setTimeout as later } from "node:timers/promises";
 import { expect, test } from "vitest";
 import type { FoundConflict } from "@kvorum/core";
+import { testConflict } from "./canned-status.fixture.ts";
 import { NOW_MS } from "./memory-member.fixture.ts";
-import { TestClient, bulk, request, startFrontend, type TestFrontend } from "./resp-server.fixture.ts";
+import {
+  bulk,
+  request,
+  startFrontend,
+  startWithClient,
+  TestClient,
+  type TestFrontend,
+} from "./resp-server.fixture.ts";
 
 const MIB = 1 << 20;
 
 /** Builds the largest possible page of KV.CONFLICTS: a hundred entries, each with a whole 64 KiB value. */
 function largestPage(): FoundConflict[] {
-  const entry: FoundConflict = {
-    instant: (NOW_MS - Date.UTC(2020, 0, 1)) * 4096,
-    namespace: 1,
-    key: Buffer.from("cart"),
-    kind: "concurrent",
-    dot: { member: 2, start: 3, clock: 4 },
-    versionKind: "value",
-    expiryMs: 0,
-    valueBytes: 65_536,
-    value: Buffer.alloc(65_536, "v"),
-    digest: null,
-    winner: { member: 1, start: 5, clock: 6 },
-    member: 3,
-    number: 7,
-  };
+  const entry = { ...testConflict(NOW_MS), valueBytes: 65_536, value: Buffer.alloc(65_536, "v") };
   return Array.from({ length: 100 }, () => entry);
 }
 
@@ -51,9 +45,8 @@ function times(count: number, ...words: string[]): Buffer {
 }
 
 test("a client that pipelines the largest pages of conflicts gets them all, also after small replies", async () => {
-  const frontend = await startFrontend();
+  const frontend = await startFrontend({ answering: "later" });
   frontend.member.addSibling("small", "v");
-  frontend.member.answering = "later";
   const count = 40;
   const asked = Buffer.concat([
     times(200, "GET", "small"),
@@ -70,40 +63,33 @@ test("a client that pipelines the largest pages of conflicts gets them all, also
 test.each(["KEYS *", "CLUSTER GETKEYSINSLOT 0 10", "KV.CONFLICTS"])(
   "%s is under way once at a time on a connection",
   async (words) => {
-    const frontend = await startFrontend();
-    frontend.member.answering = "held";
-    const client = await TestClient.connect(frontend.port);
+    const { client, member } = await startWithClient({ answering: "held" });
     client.send(times(3, ...words.split(" ")));
     for (let turn = 1; turn <= 3; turn++) {
-      while (frontend.member.held === 0) await nextTurn();
+      while (member.held === 0) await nextTurn();
       await later(20);
-      expect([frontend.member.held, frontend.member.asked.length]).toEqual([1, turn]);
-      frontend.member.release();
+      expect([member.held, member.asked.length]).toEqual([1, turn]);
+      member.release();
     }
   },
 );
 
 test("conflicts are looked for after the writes before them, and before those that follow", async () => {
-  const frontend = await startFrontend();
-  frontend.member.answering = "held";
-  const client = await TestClient.connect(frontend.port);
+  const { client, member } = await startWithClient({ answering: "held" });
   client.send("SET k 1\r\nKV.CONFLICTS KEY k\r\nSET k 2\r\n");
   for (const asked of ["put k", "conflicts 1 k 20 -", "put k"]) {
-    while (frontend.member.held === 0) await nextTurn();
+    while (member.held === 0) await nextTurn();
     await later(20);
-    expect([frontend.member.held, frontend.member.asked.at(-1)]).toEqual([1, asked]);
-    frontend.member.release();
+    expect([member.held, member.asked.at(-1)]).toEqual([1, asked]);
+    member.release();
   }
 });
 
 test("conflicts are not looked for while the commands of all clients hold too much", async () => {
-  const frontend = await startFrontend({ resp: { inFlightTotalBytesMax: 9 * MIB } });
-  frontend.member.answering = "held";
-  const clients: TestClient[] = [];
+  const frontend = await startFrontend({ answering: "held", resp: { inFlightTotalBytesMax: 9 * MIB } });
   for (let i = 0; i < 9; i++) {
     const client = await TestClient.connect(frontend.port);
     client.send(request("SET", `k${i}`, "x".repeat(MIB - 70_000)));
-    clients.push(client);
     while (frontend.member.held <= i) await nextTurn();
   }
   const late = await TestClient.connect(frontend.port);

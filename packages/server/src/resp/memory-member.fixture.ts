@@ -3,59 +3,60 @@
  * what fails. The process tests use real members instead.
  */
 import {
-  DEFAULT_LIMITS,
-  EMPTY_BYTES,
-  QUORUM,
-  SYSTEM_NAMESPACE,
   type Advice,
-  partitionOfSlot,
-  slotCursor,
-  slotOf,
   type Bytes,
+  bytesEqual,
+  type ConditionalHandler,
   type ConditionalRequest,
   type ConditionalResult,
-  type ConditionalHandler,
+  type ConflictsHandler,
   type ConflictsPage,
   type ConflictsRequest,
-  type ConflictsHandler,
   type CountHandler,
+  DEFAULT_LIMITS,
   type Dot,
+  EMPTY_BYTES,
   type ExplainHandler,
-  type GetRequest,
-  type HotKey,
-  type GetResult,
+  fingerprintOf,
   type GetHandler,
+  type GetRequest,
+  type GetResult,
+  type HotKey,
   type Limits,
   type MemberApi,
-  type TopologyRequest,
   type MemberId,
   type MemberInfo,
   type MemberStatus,
   type MovePlan,
   type NamespaceHandler,
+  type NamespaceInfo,
   type NamespaceRequest,
   type OutcomeCode,
+  partitionOfSlot,
   type PartitionStatus,
+  type PutHandler,
   type PutRequest,
   type PutResult,
-  type PutHandler,
-  type ScanRequest,
+  QUORUM,
   type ScanHandler,
+  type ScanRequest,
+  slotCursor,
+  slotOf,
+  SYSTEM_NAMESPACE,
   type Topology,
+  type TopologyRequest,
+  typeOf,
+  type ValueType,
+  type VerifyHandler,
   type VerifyPage,
   type VerifyRequest,
-  type VerifyHandler,
-  type ValueType,
   type Version,
-  bytesEqual,
-  fingerprintOf,
-  typeOf,
 } from "@kvorum/core";
-import { changeOf, conditionHolds } from "@kvorum/core/testing";
+import { changeOf, conditionHolds, running, TestCluster } from "@kvorum/core/testing";
 
 import { RedisPrograms } from "../programs/programs.ts";
 import { AgreedValue } from "./agreed-value.fixture.ts";
-import { TEST_EXCHANGE, TEST_HINTS, TEST_REGION } from "./canned-status.fixture.ts";
+import { TEST_MAINTENANCE } from "./canned-status.fixture.ts";
 import { NO_CHANGES } from "./no-changes.fixture.ts";
 
 export const NOW_MS = 1_800_000_000_000;
@@ -66,16 +67,16 @@ export const NOW_MS = 1_800_000_000_000;
  * - `inside`: synchronously, within the call.
  * - `later`: in a later event-loop turn.
  * - `held`: when the test calls `release`.
- * - `frozen`: like `held`, and writes also take effect only then.
  */
-export type Answering = "inside" | "later" | "held" | "frozen";
+export type Answering = "inside" | "later" | "held";
 
 interface Failure {
   readonly code: OutcomeCode;
   readonly text: string;
 }
 
-const NO_WORK = { hints: 0, readRepair: 0, recovery: 0, exchange: 0, regions: 0, housekeeping: 0 };
+/** The status of a real member that has had no requests. */
+const IDLE_STATUS = running(new TestCluster(1).at(1)).status();
 
 export class MemoryMember implements MemberApi {
   readonly changes = NO_CHANGES;
@@ -118,8 +119,6 @@ export class MemoryMember implements MemberApi {
   readonly #programs: RedisPrograms;
   readonly #agreed = new AgreedValue();
   readonly #records = new Map<string, Version[]>();
-  /** For each context token handed out, the clocks of the versions that it covers. */
-  readonly #seen = new Map<string, ReadonlySet<number>>();
   readonly #held: (() => void)[] = [];
   #clock = 0;
 
@@ -144,8 +143,8 @@ export class MemoryMember implements MemberApi {
     this.asked.push(`${request.kind} ${textOf(request.key)}`);
     this.puts.push({ ...request });
     // Apply writes in arrival order, as a real coordinator does. Only the answers can be reordered.
-    const written = this.answering === "frozen" ? null : this.#write(request);
-    this.#answer(() => handler.onPut(tag, written ?? this.#write(request)));
+    const written = this.#write(request);
+    this.#answer(() => handler.onPut(tag, written));
   }
 
   /** Fake conditional write, without Paxos. */
@@ -336,87 +335,30 @@ export class MemoryMember implements MemberApi {
   }
 
   status(): MemberStatus {
+    const { storage, clock, budget } = IDLE_STATUS;
     return {
+      ...IDLE_STATUS,
       id: this.id,
       name: `member-${this.id}`,
-      state: "serving",
-      recovery: "",
-      isFounded: true,
       backups: [{ name: "backup:0a1b2c3d", completeMs: 1_700_000_000_000, drilledMs: 0 }],
       feeds: [{ name: "mirror", completeMs: 0 }],
-      cluster: this.topology.cluster,
-      epoch: this.topology.epoch,
-      topologyDigest: "00".repeat(16),
-      peers: [],
-      disk: { stall: "", stalledMs: 0, stalls: 0 },
-      storage: { journalBytes: 0, journalSegments: 1, queuedAppends: 0, rounds: 0, syncs: 0, engineLag: 0 },
-      clock: { nowMs: this.now, aheadMs: 0, driftRefusals: 0, suspended: false },
-      counters: {
-        gets: this.gets.length,
-        puts: this.puts.length,
-        deletes: 0,
-        conditionals: 0,
-        failures: {},
-        forwarded: 0,
-        slowdowns: 0,
-        repeatedConditionals: 0,
-        secondRounds: 0,
-        hedgedReads: 0,
-        sharedReads: 0,
-        sharedWrites: 0,
-        fallbackWrites: 0,
-        divergentReads: 0,
-        readRepairs: 0,
-        readRepairsFailed: 0,
-        readRepairsSkipped: 0,
-        corruptRecords: 0,
-      },
-      caches: { entries: this.#records.size, valueBytes: 0, hits: 0, misses: 0 },
-      maintenance: {
-        slotsUnknown: 3,
-        treeRecordsRead: 0,
-        exchangeEveryMs: 10_000,
-        goals: [{ name: "move", partitions: 4, verified: 1, keys: 900, awaited: ["member-2"], absent: [] }],
-        exchanges: [TEST_EXCHANGE],
-        hints: [TEST_HINTS],
-        regions: [TEST_REGION],
-      },
-      budget: {
-        operationsRate: 200,
-        operationsRateMax: this.budgetMax.operations,
-        bytesRate: 1_000,
-        bytesRateMax: this.budgetMax.bytes,
-        foregroundTailMs: 0,
-        foregroundTailMsMax: 25,
-        halvings: 0,
-        waiting: NO_WORK,
-        operations: NO_WORK,
-        bytes: NO_WORK,
-      },
-      hints: {
-        references: 0,
-        copies: 0,
-        bytes: 0,
-        oldestMs: 0,
-        noted: 0,
-        delivered: 0,
-        refused: 0,
-      },
-      forgetting: { waiting: 0, waitingBytes: 0, blockedMs: 0, awaited: [], forgotten: 0, freedBytes: 0 },
-      scrub: {
-        slot: 0,
-        passEndedMs: 0,
-        passes: 0,
-        keys: 0,
-        bytes: 0,
-        corrupt: 0,
-        open: 0,
-        unreadable: 0,
-      },
-      hotKey: { readsPerSecond: 0, writesPerSecond: 0 },
-      conflicts: { counted: true, entries: 0, bytes: 0, oldestMs: 0, noted: 0, overflowed: 0 },
-      inFlight: { operations: this.#held.length, pendingAppends: 0, pendingBytes: 0, waitingReads: 0 },
+      storage: { ...storage, journalSegments: 1 },
+      clock: { ...clock, nowMs: this.now },
+      maintenance: TEST_MAINTENANCE,
+      budget: { ...budget, operationsRateMax: this.budgetMax.operations, bytesRateMax: this.budgetMax.bytes },
     };
+  }
+
+  /** Adds a namespace with the next id. */
+  addNamespace(name: string, settings: Partial<NamespaceInfo> = {}): void {
+    const { namespaces } = this.topology;
+    const added: NamespaceInfo = { id: namespaces.length + 1, name, policy: "siblings", n: 3, ...settings };
+    this.topology = { ...this.topology, namespaces: [...namespaces, added] };
+  }
+
+  changeNamespaces(settings: Partial<NamespaceInfo>): void {
+    const namespaces = this.topology.namespaces.map((each) => ({ ...each, ...settings }));
+    this.topology = { ...this.topology, namespaces };
   }
 
   /** Number of answers that wait for `release`. */
@@ -430,6 +372,12 @@ export class MemoryMember implements MemberApi {
     answer?.();
   }
 
+  /** Delivers all held answers, and answers further requests as `answering` says. */
+  releaseAll(answering = this.answering): void {
+    this.answering = answering;
+    while (this.held > 0) this.release();
+  }
+
   /** Adds a version beside the key's existing ones, as if it had been written on the other side of a network partition. */
   addSibling(key: string, value: string): void {
     const versions = this.#records.get(key) ?? [];
@@ -439,11 +387,6 @@ export class MemoryMember implements MemberApi {
   /** Overwrites a key directly, as if another client had sent SET. */
   overwriteBeside(key: string, value: string): void {
     this.#records.set(key, [this.#version("value", Buffer.from(value), 0)]);
-  }
-
-  /** Deletes a key directly, as if another client had sent DEL. */
-  deleteBeside(key: string): void {
-    this.#records.set(key, [this.#version("tombstone", EMPTY_BYTES, 0)]);
   }
 
   valueOf(key: string): string | null {
@@ -476,11 +419,7 @@ export class MemoryMember implements MemberApi {
       nowMs: this.now,
       newestLive: () => versions.find((each) => this.#isLive(each)) ?? null,
       versions: () => versions,
-      token: () => {
-        const token = `token-${key}-${versions.length}`;
-        this.#seen.set(token, new Set(versions.map(({ dot }) => dot.clock)));
-        return token;
-      },
+      token: () => `token-${key}-${versions.length}`,
     };
   }
 
@@ -504,12 +443,10 @@ export class MemoryMember implements MemberApi {
         value: live?.value ?? null,
       };
     }
-    const seen = request.context === null ? null : (this.#seen.get(request.context) ?? null);
-    const unseen = seen === null ? [] : before.filter(({ dot }) => !seen.has(dot.clock));
     if (request.kind === "delete" && before.length === 0) return bare;
     const kind = request.kind === "delete" ? "tombstone" : "value";
     const version = this.#version(kind, request.value, request.expiryMs, request.type);
-    this.#records.set(key, [version, ...unseen]);
+    this.#records.set(key, [version]);
     if (!request.wantReceipt) return bare;
     const replicas = this.topology.preferenceLists[0]?.replicas ?? [];
     const w = request.w === QUORUM ? 2 : request.w < 0 ? replicas.length : request.w;

@@ -4,7 +4,13 @@ import { untilTrue } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
 import { Budget } from "../admission/budget.ts";
 import { ReadQueue, type Reader } from "../admission/read-queue.ts";
-import { TestClient, request, startFrontend, type TestFrontend } from "./resp-server.fixture.ts";
+import {
+  request,
+  startFrontend,
+  startWithClient,
+  TestClient,
+  type TestFrontend,
+} from "./resp-server.fixture.ts";
 
 const KIB = 1024;
 const MIB = KIB * KIB;
@@ -35,16 +41,9 @@ describe("the queue of reads", () => {
     const { queue } = stand;
     const [a, b, c, small] = ["a", "b", "c", "small"].map((name) => stand.reader(name));
     if (a === undefined || b === undefined || c === undefined || small === undefined) throw new Error("four");
-    expect([queue.admits(a, 50 * UNIT), queue.admits(b, 30 * UNIT), queue.admits(c, 20 * UNIT)]).toEqual([
-      true,
-      false,
-      false,
-    ]);
-    expect([
-      queue.admits(small, 10 * UNIT),
-      queue.admits(small, 10 * UNIT),
-      queue.admits(small, 10 * UNIT),
-    ]).toEqual([true, true, true]);
+    expect(queue.admits(a, 50 * UNIT)).toBe(true);
+    expect([queue.admits(b, 30 * UNIT), queue.admits(c, 20 * UNIT)]).toEqual([false, false]);
+    for (let i = 0; i < 3; i++) expect(queue.admits(small, 10 * UNIT)).toBe(true);
     queue.give(50 * UNIT);
     expect(stand.said).toEqual(["b woken"]);
     // Reader `c` would fit, but must not overtake `b`.
@@ -126,35 +125,22 @@ function manyLarge(): Buffer {
   return request("MGET", ...new Array<string>(MANY).fill("large"));
 }
 
-/** A client that counts the bytes it receives, and keeps only the first few. */
-class Counter {
-  bytes = 0;
-  head = "";
-  ended = false;
-  readonly client: TestClient;
-
-  static async connect(frontend: TestFrontend): Promise<Counter> {
-    return new Counter(await TestClient.connect(frontend.port));
-  }
-
-  private constructor(client: TestClient) {
-    this.client = client;
-    client.socket.removeAllListeners("data");
-    client.socket.on("data", (chunk: Buffer) => {
-      if (this.bytes === 0) this.head = chunk.toString("latin1", 0, 32);
-      this.bytes += chunk.length;
-    });
-    client.socket.on("close", () => (this.ended = true));
-  }
+/** Connects a client that counts the bytes it receives, and keeps only the first few. */
+async function counting({ port }: TestFrontend) {
+  const counter = { client: await TestClient.connect(port), bytes: 0, head: "" };
+  counter.client.socket.removeAllListeners("data").on("data", (chunk: Buffer) => {
+    if (counter.bytes === 0) counter.head = chunk.toString("latin1", 0, 32);
+    counter.bytes += chunk.length;
+  });
+  return counter;
 }
 
 describe("MGET of large values over many connections", () => {
   test("is bounded in what is read and unread, everybody is answered, and others are served meanwhile", async () => {
-    const frontend = await startFrontend(SMALL_WORLD);
-    frontend.member.answering = "later";
+    const frontend = await startFrontend({ answering: "later", ...SMALL_WORLD });
     frontend.member.addSibling("large", "x".repeat(VALUE_BYTES));
     const modest = await TestClient.connect(frontend.port);
-    const greedy = await Promise.all(Array.from({ length: 60 }, () => Counter.connect(frontend)));
+    const greedy = await Promise.all(Array.from({ length: 60 }, () => counting(frontend)));
     for (const { client } of greedy) client.send(manyLarge());
     const { reading, output } = frontend.server.budgets;
     let [mostRead, mostUnread, served] = [0, 0, 0];
@@ -172,7 +158,7 @@ describe("MGET of large values over many connections", () => {
     expect(mostRead).toBeLessThanOrEqual(reading.bytesMax);
     expect(mostUnread).toBeLessThanOrEqual(output.bytesMax);
     expect(served).toBeGreaterThan(3);
-    expect(greedy.some(({ ended }) => ended)).toBe(false);
+    expect(greedy.some(({ client }) => client.ended)).toBe(false);
     expect(frontend.server.stats.connectionsClosed).toBe(0);
     await untilTrue(() => output.bytes === 0);
     expect(reading.bytes).toBeLessThanOrEqual(VALUE_BYTES);
@@ -181,7 +167,7 @@ describe("MGET of large values over many connections", () => {
   test("that turn out larger than expected beside others are refused definitely, and the next time wait", async () => {
     const frontend = await startFrontend(SMALL_WORLD);
     frontend.member.addSibling("large", "x".repeat(VALUE_BYTES));
-    const greedy = await Promise.all(Array.from({ length: 30 }, () => Counter.connect(frontend)));
+    const greedy = await Promise.all(Array.from({ length: 30 }, () => counting(frontend)));
     // Read missing keys first, so that each connection's size estimate becomes small.
     const none = request("MGET", ...new Array<string>(200).fill("none"));
     for (const { client } of greedy) client.send(none);
@@ -196,7 +182,7 @@ describe("MGET of large values over many connections", () => {
     for (let left = MANY - 1; left >= 0; left--)
       for (let i = 0; i < 30; i++) frontend.member.release(i * left);
     expect(frontend.server.budgets.reading.bytes).toBe(0);
-    const isRefused = ({ head }: Counter): boolean => head.startsWith("-OVERLOADED ");
+    const isRefused = ({ head }: { head: string }): boolean => head.startsWith("-OVERLOADED ");
     await untilTrue(() => greedy.every((each) => each.bytes === REPLY_BYTES || isRefused(each)));
     const refused = greedy.filter(isRefused);
     expect(refused.length).toBeGreaterThan(0);
@@ -211,9 +197,8 @@ describe("MGET of large values over many connections", () => {
 
   test("who finds no room within the timeout of its command is refused, and goes on", async () => {
     const clock = { nowMs: 0 };
-    const frontend = await startFrontend({ ...SMALL_WORLD, nowMs: () => clock.nowMs });
+    const frontend = await startFrontend({ answering: "held", ...SMALL_WORLD, nowMs: () => clock.nowMs });
     frontend.member.addSibling("large", "x".repeat(VALUE_BYTES));
-    frontend.member.answering = "held";
     const clients = await Promise.all(Array.from({ length: 10 }, () => TestClient.connect(frontend.port)));
     for (const client of clients) client.send(manyLarge());
     await untilTrue(() => frontend.server.stats.bytesIn >= 10 * manyLarge().length);
@@ -231,20 +216,18 @@ describe("MGET of large values over many connections", () => {
   });
 
   test("ends early for a client that has gone", async () => {
-    const frontend = await startFrontend({ resp: { fanOutMax: 8 } });
-    frontend.member.answering = "held";
-    const client = await TestClient.connect(frontend.port);
+    const { client, member, server } = await startWithClient({ answering: "held", resp: { fanOutMax: 8 } });
     client.send(request("MGET", ...new Array<string>(1_000).fill("none")));
-    await untilTrue(() => frontend.member.held === 8);
+    await untilTrue(() => member.held === 8);
     client.socket.resetAndDestroy();
-    await untilTrue(() => frontend.server.stats.connections === 0);
-    while (frontend.member.held > 0) {
-      frontend.member.release();
+    await untilTrue(() => server.stats.connections === 0);
+    while (member.held > 0) {
+      member.release();
       await nextTurn();
     }
-    expect(frontend.member.asked).toHaveLength(8);
-    const { reading, inFlight } = frontend.server.budgets;
-    expect([reading.bytes, inFlight.bytes, frontend.server.fairShare.underWay]).toEqual([0, 0, 0]);
+    expect(member.asked).toHaveLength(8);
+    const { reading, inFlight } = server.budgets;
+    expect([reading.bytes, inFlight.bytes, server.fairShare.underWay]).toEqual([0, 0, 0]);
   });
 
   test("that cannot fit in a reply ends early", async () => {
@@ -260,26 +243,26 @@ describe("MGET of large values over many connections", () => {
 
 test("a burst of replies beyond the bound closes nobody who takes them", async () => {
   const resp = { outputTotalBytesMax: 32 * KIB * KIB };
-  const frontend = await startFrontend({ resp });
+  const frontend = await startFrontend({ answering: "held", resp });
   frontend.member.addSibling("large", "x".repeat(KIB * KIB));
-  frontend.member.answering = "held";
-  const readers = await Promise.all(Array.from({ length: 40 }, () => Counter.connect(frontend)));
+  const readers = await Promise.all(Array.from({ length: 40 }, () => counting(frontend)));
   for (const { client } of readers) client.send("GET large\r\n");
   await untilTrue(() => frontend.member.held === 40);
-  while (frontend.member.held > 0) frontend.member.release();
+  frontend.member.releaseAll();
   expect(frontend.server.budgets.output.isOver).toBe(true);
-  await untilTrue(() => frontend.server.budgets.output.bytes === 0 || readers.some(({ ended }) => ended));
+  await untilTrue(
+    () => frontend.server.budgets.output.bytes === 0 || readers.some(({ client }) => client.ended),
+  );
   expect(frontend.server.stats.connectionsClosed).toBe(0);
   await untilTrue(() => readers.every(({ bytes }) => bytes > KIB * KIB));
 });
 
 test("a gather whose answers come at once takes turns with others", async () => {
-  const frontend = await startFrontend({ resp: { fanOutMax: 8 } });
-  const client = await TestClient.connect(frontend.port);
+  const { client, member, server } = await startWithClient({ resp: { fanOutMax: 8 } });
   const asked: number[] = [];
-  const flush = frontend.server.flush.bind(frontend.server);
-  frontend.server.flush = () => {
-    asked.push(frontend.member.asked.length);
+  const flush = server.flush.bind(server);
+  server.flush = () => {
+    asked.push(member.asked.length);
     flush();
   };
   client.send(request("EXISTS", ...new Array<string>(100).fill("none")));

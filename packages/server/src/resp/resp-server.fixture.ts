@@ -3,11 +3,12 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setImmediate as nextTurn, setTimeout as later } from "node:timers/promises";
 import { onTestFinished } from "vitest";
-import type { EventFields, EventLevel, Limits } from "@kvorum/core";
+import type { Limits } from "@kvorum/core";
 import { hostStatus, type HostStatus } from "../observability/host-status.ts";
 import type { RespLimits } from "../config/limits.ts";
 import type { DoorMaker } from "../tls/client-door.ts";
-import { MemoryMember } from "./memory-member.fixture.ts";
+import { Turn } from "../transport/turn.ts";
+import { type Answering, MemoryMember } from "./memory-member.fixture.ts";
 import { RespServer } from "./server.ts";
 
 export interface TestFrontend {
@@ -18,28 +19,13 @@ export interface TestFrontend {
   readonly events: string[];
 }
 
-/** Schedules one end-of-turn flush for any number of `arm` calls, as a real member does. */
-class TestTurn {
-  flush: () => void = () => undefined;
-  #armed = false;
-
-  arm(): void {
-    if (this.#armed) return;
-    this.#armed = true;
-    setImmediate(() => {
-      this.#armed = false;
-      this.flush();
-    });
-  }
-}
-
 export function testHost(): HostStatus {
   const sized = { bytes: 1_000, totalBytes: 2_000 };
   return hostStatus({ release: "0.0.0-test", disk: sized, data: sized, loop: { stalls: 0 }, insecure: true });
 }
 
 export interface FrontendParts {
-  readonly id?: number;
+  readonly answering?: Answering;
   readonly limits?: Partial<Limits>;
   readonly resp?: Partial<RespLimits>;
   readonly slowRequestMs?: number;
@@ -55,9 +41,12 @@ export interface FrontendParts {
 
 /** Creates a frontend without making it listen. */
 export function makeFrontend(parts: FrontendParts = {}): Omit<TestFrontend, "port"> {
-  const member = parts.member ?? new MemoryMember({ id: parts.id ?? 1, limits: parts.limits ?? {} });
+  const member = parts.member ?? new MemoryMember({ limits: parts.limits ?? {} });
+  if (parts.answering !== undefined) member.answering = parts.answering;
   const events: string[] = [];
-  const turn = new TestTurn();
+  const turn = new Turn((error) => {
+    throw error;
+  });
   const server = new RespServer({
     member,
     turn,
@@ -76,14 +65,13 @@ export function makeFrontend(parts: FrontendParts = {}): Omit<TestFrontend, "por
     // Report the event loop as always idle, so that the load of the test machine cannot affect admission control.
     idleMs: parts.idleMs ?? (() => performance.now()),
     events: {
-      event: (_level: EventLevel, name: string, text: string, _fields: EventFields) =>
-        void events.push(`${name}: ${text}`),
+      event: (_level, name, text) => void events.push(`${name}: ${text}`),
       fatal: (code: string, text: string) => {
         throw new Error(`${code}: ${text}`);
       },
     },
   });
-  turn.flush = () => server.flush();
+  turn.add(() => server.flush());
   return { member, server, events };
 }
 
@@ -92,6 +80,13 @@ export async function startFrontend(parts: FrontendParts = {}): Promise<TestFron
   const port = await frontend.server.listen("127.0.0.1", 0);
   onTestFinished(() => frontend.server.close(0));
   return { ...frontend, port };
+}
+
+export async function startWithClient(
+  parts: FrontendParts = {},
+): Promise<TestFrontend & { client: TestClient }> {
+  const frontend = await startFrontend(parts);
+  return { ...frontend, client: await TestClient.connect(frontend.port) };
 }
 
 /** A raw TCP client that collects all bytes that the server sends. */

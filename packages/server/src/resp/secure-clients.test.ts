@@ -9,48 +9,27 @@ import { newAccount } from "../access/account.ts";
 import type { TlsConfig } from "../config/tls-config.ts";
 import { Gate } from "../http/gate.ts";
 import { HttpServer } from "../http/server.ts";
-import { clientDoor, type DoorMaker } from "../tls/client-door.ts";
+import { clientDoor } from "../tls/client-door.ts";
 import { TestAuthority } from "../tls/certificates.fixture.ts";
-import { makeFrontend, startFrontend } from "./resp-server.fixture.ts";
+import { makeFrontend, startFrontend, TestClient } from "./resp-server.fixture.ts";
 
 type Choice = Pick<TlsConfig, "mode" | "clientCertificates">;
 
 const REQUIRED: Choice = { mode: "require", clientCertificates: "none" };
 
-interface Stand {
-  readonly authority: TestAuthority;
-  readonly ca: Buffer;
-  readonly door: DoorMaker;
-  readonly refused: string[];
-}
-
-async function stand(choice: Choice, pendingMax?: number): Promise<Stand> {
+async function stand(choice: Choice, pendingMax?: number) {
   const authority = await TestAuthority.make(["apple"]);
   const refused: string[] = [];
-  const door = clientDoor(
-    await authority.of("apple"),
-    choice,
-    (reason) => void refused.push(reason),
-    pendingMax,
-  );
+  const onRefused = (reason: string): void => void refused.push(reason);
+  const door = clientDoor(await authority.of("apple"), choice, onRefused, pendingMax);
   return { authority, ca: readFileSync(authority.filesOf("apple").ca), door, refused };
 }
 
 /** Sends `words`, and returns the text received once it contains `until` or the connection closes. */
 async function answerTo(socket: Socket, words: string, until: string): Promise<string> {
   onTestFinished(() => void socket.destroy());
-  let text = "";
-  const done = new Promise<void>((resolve) => {
-    socket.on("data", (chunk: Buffer) => {
-      text += chunk.toString("latin1");
-      if (text.includes(until)) resolve();
-    });
-    socket.once("close", () => resolve());
-  });
-  socket.on("error", () => undefined);
   socket.write(words);
-  await done;
-  return text;
+  return new TestClient(socket).until((text) => text.includes(until));
 }
 
 const ping = (socket: Socket): Promise<string> => answerTo(socket, "PING\r\n", "PONG");

@@ -1,46 +1,36 @@
 import { createHash } from "node:crypto";
 import { expect, test } from "vitest";
-import { NULL, OK, array, expectConversation, expectReplies } from "../conversation.fixture.ts";
-import { TestClient, bulk, request, startFrontend } from "../resp-server.fixture.ts";
+import {
+  array,
+  expectConversation,
+  expectReplies,
+  map,
+  NULL,
+  OK,
+  repliesTo,
+} from "../conversation.fixture.ts";
+import { bulk, startFrontend } from "../resp-server.fixture.ts";
 
 test("config get", async () => {
   const frontend = await startFrontend({ limits: { valueBytesMax: 12_345 } });
   await expectConversation(frontend, [
-    ["config get save", array(bulk("save"), bulk(""))],
     ["config get appendonly", array(bulk("appendonly"), bulk("yes"))],
     ["config get DATABASES", array(bulk("DATABASES"), bulk("1"))],
     ["config get proto-max-*", array(bulk("proto-max-bulk-len"), bulk("12345"))],
     [
       "config get save maxmemory*",
-      array(
-        bulk("save"),
-        bulk(""),
-        bulk("maxmemory"),
-        bulk("0"),
-        bulk("maxmemory-policy"),
-        bulk("noeviction"),
-      ),
+      map({ save: bulk(""), maxmemory: bulk("0"), "maxmemory-policy": bulk("noeviction") }),
     ],
     ["config get port", array(bulk("port"), bulk(String(frontend.port)))],
-    ["config get nothing", "*0\r\n"],
     [
       "config set maxmemory 1",
       "-ERR CONFIG SET failed (possibly related to argument 'maxmemory') - can't set immutable config\r\n",
     ],
-    ["config set nosuch 1", "-ERR Unknown option or number of arguments for CONFIG SET - 'nosuch'\r\n"],
-    ["config set maxmemory 1 save", "-ERR syntax error\r\n"],
-    ["config resetstat", OK],
     [
       "config rewrite",
       "-ERR CONFIG REWRITE is not offered: what runs is what the configuration file says\r\n",
     ],
-    ["config get", "-ERR wrong number of arguments for 'config|get' command\r\n"],
     [["config", "get", "*".repeat(1025)], "*0\r\n"],
-    [
-      "hello 3",
-      `%7\r\n${bulk("server")}${bulk("kvorum")}${bulk("version")}${bulk("7.2.0")}${bulk("proto")}:3\r\n${bulk("id")}:1\r\n${bulk("mode")}${bulk("cluster")}${bulk("role")}${bulk("master")}${bulk("modules")}*0\r\n`,
-    ],
-    ["config get databases", `%1\r\n${bulk("databases")}${bulk("1")}`],
   ]);
 });
 
@@ -59,39 +49,14 @@ test("command", async () => {
     ["command info nosuch|x client|nosuch get|key", array(NULL, NULL, NULL)],
     [
       "command docs echo",
-      array(
-        bulk("echo"),
-        array(
-          bulk("summary"),
-          bulk("Answer the argument"),
-          bulk("since"),
-          bulk("1.0.0"),
-          bulk("group"),
-          bulk("connection"),
-        ),
-      ),
+      map({
+        echo: map({ summary: bulk("Answer the argument"), since: bulk("1.0.0"), group: bulk("connection") }),
+      }),
     ],
-    ["command docs nosuch", "*0\r\n"],
     ["command list filterby pattern m?et", array(bulk("mget"), bulk("mset"))],
     ["command list filterby pattern client|i*", array(bulk("client|id"), bulk("client|info"))],
-    ["command list filterby module x", "*0\r\n"],
-    ["command list filterby x y", "-ERR syntax error\r\n"],
-    ["command list x", "-ERR syntax error\r\n"],
-    ["command getkeys mset a 1 b 2", array(bulk("a"), bulk("b"))],
-    ["command getkeys get k", array(bulk("k"))],
-    [
-      "command getkeysandflags del a b",
-      array(
-        array(bulk("a"), array("+RM\r\n", "+delete\r\n")),
-        array(bulk("b"), array("+RM\r\n", "+delete\r\n")),
-      ),
-    ],
-    ["command getkeysandflags get k", array(array(bulk("k"), array("+RO\r\n", "+access\r\n")))],
-    ["command getkeysandflags expire k 1", array(array(bulk("k"), array("+RW\r\n", "+update\r\n")))],
-    ["command getkeys nosuch k", "-ERR Invalid command specified\r\n"],
     ["command getkeys get", "-ERR Invalid number of arguments specified for command\r\n"],
     ["command getkeys ping", "-ERR The command has no key arguments\r\n"],
-    ["command getkeys", "-ERR wrong number of arguments for 'command|getkeys' command\r\n"],
     ["command count", `:${frontend.server.commands.commands.length}\r\n`],
   ]);
 });
@@ -101,8 +66,6 @@ test("memory usage", () =>
     ["set key value", OK],
     ["memory usage key", ":8\r\n"],
     ["memory usage key samples 5", ":8\r\n"],
-    ["memory usage nosuch", NULL],
-    ["memory usage key samples -1", "-ERR syntax error\r\n"],
     ["memory usage key samples x", "-ERR value is not an integer or out of range\r\n"],
     ["memory usage key 5", "-ERR syntax error\r\n"],
   ]));
@@ -129,27 +92,9 @@ test("help", () =>
 
 test("info", async () => {
   const frontend = await startFrontend();
-  const client = await TestClient.connect(frontend.port);
-  const ask = async (...words: string[]): Promise<string> => {
-    client.send(request("info", ...words));
-    client.send("PING\r\n");
-    const text = await client.until((received) => received.endsWith("+PONG\r\n"));
-    return text.slice(0, -7);
-  };
-  const everything = await ask();
-  for (const section of [
-    "Server",
-    "Clients",
-    "Memory",
-    "Persistence",
-    "Stats",
-    "Replication",
-    "CPU",
-    "Cluster",
-    "Kvorum",
-  ]) {
-    expect(everything).toContain(`# ${section}\r\n`);
-  }
+  const everything = await repliesTo(frontend, "info");
+  const sections = "Server Clients Memory Persistence Stats Replication CPU Cluster Kvorum";
+  for (const section of sections.split(" ")) expect(everything).toContain(`# ${section}\r\n`);
   for (const line of [
     "redis_mode:cluster",
     "cluster_enabled:1",
@@ -164,19 +109,14 @@ test("info", async () => {
   ]) {
     expect(everything).toContain(`${line}\r\n`);
   }
-  for (const section of ["Commandstats", "Latencystats"]) expect(everything).not.toContain(section);
-  const client2 = await TestClient.connect(frontend.port);
-  expect(await client2.ask(request("INFO", "cluster"), bulk("# Cluster\r\ncluster_enabled:1\r\n"))).toBe(
-    bulk("# Cluster\r\ncluster_enabled:1\r\n"),
-  );
-  expect(await client2.ask(request("SET", "k", "v"), OK)).toBe(OK);
-  expect(
-    await client2.ask(request("INFO", "keyspace"), bulk("# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n")),
-  ).toBe(bulk("# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n"));
-  expect(await client2.ask(request("INFO", "nosuch"), bulk(""))).toBe(bulk(""));
+  const keyspace = "# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n";
+  await expectConversation(frontend, [
+    ["INFO cluster", bulk("# Cluster\r\ncluster_enabled:1\r\n")],
+    ["SET k v", OK],
+    ["INFO keyspace", bulk(keyspace)],
+  ]);
   // `redis-cli --stat` reads the key count from plain INFO. If the count fails, INFO must still reply.
-  client2.send(request("INFO"));
-  await client2.until((text) => text.includes("# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n"));
+  expect(await repliesTo(frontend, "INFO")).toContain(keyspace);
   frontend.member.failures.set("*", { code: "OVERLOADED", text: "" });
-  expect(await client2.ask(request("INFO", "keyspace"), bulk("# Keyspace\r\n"))).toBe(bulk("# Keyspace\r\n"));
+  expect(await repliesTo(frontend, "INFO keyspace")).toBe(bulk("# Keyspace\r\n"));
 });

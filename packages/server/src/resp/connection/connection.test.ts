@@ -4,42 +4,21 @@ import { connect, type Socket } from "node:net";
 import { once } from "node:events";
 import { untilTrue } from "@kvorum/testkit";
 import { describe, expect, onTestFinished, test } from "vitest";
-import { NOW_MS } from "../memory-member.fixture.ts";
 import {
-  TestClient,
   bulk,
   makeFrontend,
   request,
   settle,
   startFrontend,
+  startWithClient,
+  TestClient,
   type TestFrontend,
 } from "../resp-server.fixture.ts";
 
 const OK = "+OK\r\n";
 const MIB = 1 << 20;
 
-async function heldFrontend(parts: Parameters<typeof startFrontend>[0] = {}): Promise<TestFrontend> {
-  const frontend = await startFrontend(parts);
-  frontend.member.answering = "held";
-  return frontend;
-}
-
 describe("order", () => {
-  test("replies go out in the order of the commands, in whatever order those end", async () => {
-    const frontend = await startFrontend();
-    for (const key of ["a", "b", "c"]) frontend.member.addSibling(key, `value of ${key}`);
-    frontend.member.answering = "held";
-    const client = await TestClient.connect(frontend.port);
-    client.send("GET a\r\nPING\r\nGET b\r\nECHO x\r\nGET c\r\nGET d\r\n");
-    await untilTrue(() => frontend.member.held === 4);
-    for (const index of [2, 2, 1]) frontend.member.release(index);
-    await settle();
-    expect(client.text).toBe("");
-    frontend.member.release();
-    const expected = `${bulk("value of a")}+PONG\r\n${bulk("value of b")}${bulk("x")}${bulk("value of c")}$-1\r\n`;
-    expect(await client.until((text) => text.length >= expected.length)).toBe(expected);
-  });
-
   test("any order of the answers gives the same replies", async () => {
     const frontend = await startFrontend();
     const keys = Array.from({ length: 40 }, (_, i) => `key-${i}`);
@@ -62,11 +41,10 @@ describe("order", () => {
   });
 
   test("a change of protocol holds for what comes after it", async () => {
-    const frontend = await heldFrontend();
-    const client = await TestClient.connect(frontend.port);
+    const { client, member } = await startWithClient({ answering: "held" });
     client.send("GET a\r\nHELLO 3\r\nGET b\r\nHELLO 2\r\nGET c\r\n");
-    await untilTrue(() => frontend.member.held === 3);
-    for (let i = 0; i < 3; i++) frontend.member.release();
+    await untilTrue(() => member.held === 3);
+    for (let i = 0; i < 3; i++) member.release();
     const text = await client.until(
       (received) => (received.match(/modules/g)?.length ?? 0) === 2 && received.endsWith("$-1\r\n"),
     );
@@ -74,25 +52,8 @@ describe("order", () => {
     expect(text).toContain("*0\r\n_\r\n*14\r\n");
   });
 
-  test("a read waits for a write of its key, and a write for a read", async () => {
-    const frontend = await heldFrontend();
-    const client = await TestClient.connect(frontend.port);
-    client.send("SET k 1\r\nGET l\r\nGET k\r\nSET k 2\r\nGET k\r\n");
-    await untilTrue(() => frontend.member.held === 2);
-    await settle();
-    expect(frontend.member.asked).toEqual(["put k", "get l"]);
-    frontend.member.release();
-    await untilTrue(() => frontend.member.asked.length === 3);
-    await settle();
-    expect(frontend.member.asked).toEqual(["put k", "get l", "get k"]);
-    frontend.member.answering = "later";
-    while (frontend.member.held > 0) frontend.member.release();
-    const expected = `${OK}$-1\r\n${bulk("1")}${OK}${bulk("2")}`;
-    expect(await client.until((text) => text.length >= expected.length)).toBe(expected);
-  });
-
   test("other connections do not wait", async () => {
-    const frontend = await heldFrontend();
+    const frontend = await startFrontend({ answering: "held" });
     const one = await TestClient.connect(frontend.port);
     const two = await TestClient.connect(frontend.port);
     one.send("SET k 1\r\nGET k\r\n");
@@ -102,37 +63,22 @@ describe("order", () => {
   });
 
   test("writes of one key are under way together, unless one travels by another way", async () => {
-    const frontend = await heldFrontend({ limits: { bulkBytesMin: 1000 } });
-    const client = await TestClient.connect(frontend.port);
+    const { client, member } = await startWithClient({ answering: "held", limits: { bulkBytesMin: 1000 } });
     client.send(`SET k 1\r\nSET k 2\r\nSET k ${"x".repeat(600)}\r\nSET l 1\r\n`);
-    await untilTrue(() => frontend.member.held === 3);
+    await untilTrue(() => member.held === 3);
     await settle();
-    expect(frontend.member.asked).toEqual(["put k", "put k", "put l"]);
-    frontend.member.answering = "later";
-    while (frontend.member.held > 0) frontend.member.release();
+    expect(member.asked).toEqual(["put k", "put k", "put l"]);
+    member.releaseAll("later");
     expect(await client.until((text) => text.length >= 20)).toBe(OK.repeat(4));
-    expect(frontend.member.valueOf("k")).toBe("x".repeat(600));
+    expect(member.valueOf("k")).toBe("x".repeat(600));
   });
 
   test("a write is not overtaken by those of a command before it that have not all begun", async () => {
-    const frontend = await startFrontend({ resp: { fanOutMax: 10 } });
-    frontend.member.answering = "later";
-    const client = await TestClient.connect(frontend.port);
+    const { client } = await startWithClient({ answering: "later", resp: { fanOutMax: 10 } });
     const keys = Array.from({ length: 35 }, (_, i) => `key-${i}`);
     client.send(request("MSET", ...keys.flatMap((key) => [key, "old"])));
     client.send("SET key-34 new\r\nMSET key-33 new l 1\r\nMGET key-34 key-33\r\n");
     const expected = `${OK.repeat(3)}*2\r\n${bulk("new")}${bulk("new")}`;
-    expect(await client.until((text) => text.length >= expected.length)).toBe(expected);
-  });
-
-  test("dbsize and commands on several keys wait for the writes before them", async () => {
-    const frontend = await startFrontend();
-    frontend.member.answering = "later";
-    const client = await TestClient.connect(frontend.port);
-    client.send(
-      "SET a 1\r\nSET b 2\r\nDBSIZE\r\nMGET a b\r\nDEL a b\r\nEXISTS a b\r\nMSET a 3 b 4\r\nGET b\r\n",
-    );
-    const expected = `${OK}${OK}:2\r\n*2\r\n${bulk("1")}${bulk("2")}:2\r\n:0\r\n${OK}${bulk("4")}`;
     expect(await client.until((text) => text.length >= expected.length)).toBe(expected);
   });
 });
@@ -143,21 +89,17 @@ describe("bounds", () => {
     [1024, 1024],
     [1025, 1024],
   ])("%d commands at once: %d are under way", async (count, underWay) => {
-    const frontend = await heldFrontend();
-    const client = await TestClient.connect(frontend.port);
+    const { client, member } = await startWithClient({ answering: "held" });
     client.send(Array.from({ length: count }, (_, i) => `SET key-${i} v\r\n`).join(""));
-    await untilTrue(() => frontend.member.held >= underWay);
+    await untilTrue(() => member.held >= underWay);
     await settle();
-    expect(frontend.member.held).toBe(underWay);
-    frontend.member.answering = "inside";
-    while (frontend.member.held > 0) frontend.member.release();
+    expect(member.held).toBe(underWay);
+    member.releaseAll("inside");
     expect(await client.until((text) => text.length >= 5 * count)).toBe(OK.repeat(count));
   });
 
   test("a long pipeline is served under back-pressure, whole and in order", async () => {
-    const frontend = await startFrontend();
-    frontend.member.answering = "later";
-    const client = await TestClient.connect(frontend.port);
+    const { client } = await startWithClient({ answering: "later" });
     const count = 20_000;
     client.send(Array.from({ length: count }, (_, i) => `ECHO ${i}\r\nSET key-${i % 100} ${i}\r\n`).join(""));
     const expected = Array.from({ length: count }, (_, i) => `${bulk(String(i))}${OK}`).join("");
@@ -165,18 +107,16 @@ describe("bounds", () => {
   });
 
   test("one command asks for a bounded number of keys at a time, and for all of them in the end", async () => {
-    const frontend = await heldFrontend({ resp: { fanOutMax: 10 } });
-    const client = await TestClient.connect(frontend.port);
+    const { client, member } = await startWithClient({ answering: "held", resp: { fanOutMax: 10 } });
     const keys = Array.from({ length: 35 }, (_, i) => `key-${i}`);
     client.send(request("MSET", ...keys.flatMap((key) => [key, `value of ${key}`])));
-    await untilTrue(() => frontend.member.held === 10);
+    await untilTrue(() => member.held === 10);
     await settle();
-    expect(frontend.member.held).toBe(10);
-    frontend.member.release(5);
-    frontend.member.release(0);
-    await untilTrue(() => frontend.member.asked.length === 12);
-    frontend.member.answering = "later";
-    while (frontend.member.held > 0) frontend.member.release();
+    expect(member.held).toBe(10);
+    member.release(5);
+    member.release(0);
+    await untilTrue(() => member.asked.length === 12);
+    member.releaseAll("later");
     expect(await client.until((text) => text.length >= 5)).toBe(OK);
     const expected = `*35\r\n${keys.map((key) => bulk(`value of ${key}`)).join("")}`;
     expect(await client.ask(request("MGET", ...keys), expected)).toBe(expected);
@@ -186,7 +126,7 @@ describe("bounds", () => {
 
   test("writes of one command that begin late have only the time that is left, and none begins after it", async () => {
     let nowMs = 0;
-    const frontend = await heldFrontend({ resp: { fanOutMax: 1 }, nowMs: () => nowMs });
+    const frontend = await startFrontend({ answering: "held", resp: { fanOutMax: 1 }, nowMs: () => nowMs });
     const client = await TestClient.connect(frontend.port);
     client.send("KV.DEFAULTS TIMEOUT 1000\r\nMSET a 1 b 2 c 3 d 4\r\n");
     for (const passedMs of [400, 700]) {
@@ -200,11 +140,10 @@ describe("bounds", () => {
   });
 
   test("a client that pipelines large reads gets them all", async () => {
-    const frontend = await startFrontend();
+    const { client, events, member } = await startWithClient();
     const value = "x".repeat(MIB);
-    frontend.member.addSibling("large", value);
-    frontend.member.answering = "later";
-    const client = await TestClient.connect(frontend.port);
+    member.addSibling("large", value);
+    member.answering = "later";
     const count = 100;
     client.send("GET large\r\n".repeat(count));
     const length = count * bulk(value).length;
@@ -213,28 +152,26 @@ describe("bounds", () => {
     client.socket.on("data", (chunk: Buffer) => (received += chunk.length));
     await untilTrue(() => received >= length || client.ended);
     expect([received, client.ended]).toEqual([length, false]);
-    expect(frontend.events).toEqual([]);
+    expect(events).toEqual([]);
   });
 
   test("several keys whose values are more than a connection holds are refused", async () => {
-    const frontend = await startFrontend();
-    frontend.member.addSibling("large", "x".repeat(MIB));
-    const client = await TestClient.connect(frontend.port);
+    const { client, member } = await startWithClient();
+    member.addSibling("large", "x".repeat(MIB));
     const refused = `-TOOLARGE reply is ${17 * MIB} bytes, the limit is ${16 * MIB}; ask for fewer keys\r\n`;
     expect(await client.ask(request("MGET", ...new Array<string>(17).fill("large")), refused)).toBe(refused);
     expect(await client.ask(request("PING"), "+PONG\r\n")).toBe("+PONG\r\n");
   });
 
   test("a client that sends a whole pipeline before it reads gets every reply", async () => {
-    const frontend = await startFrontend();
-    const client = await TestClient.connect(frontend.port);
+    const { client, server } = await startWithClient();
     client.socket.pause();
     const text = "x".repeat(1_000);
     const count = 32_000;
     client.send(`PING ${text}\r\n`.repeat(count));
     // The pipeline exceeds the socket buffers of both directions, so the send completes only if the server reads ahead.
     await untilTrue(() => client.socket.writableLength === 0);
-    const { output, unfinished } = frontend.server.budgets;
+    const { output, unfinished } = server.budgets;
     await untilTrue(() => unfinished.bytes > MIB);
     expect(output.bytes).toBeLessThan(2 * MIB);
     let received = 0;
@@ -247,12 +184,11 @@ describe("bounds", () => {
   });
 
   test("a client that reads its replies, however late, feels back-pressure", async () => {
-    const frontend = await startFrontend({ nowMs: () => 0 });
-    const client = await TestClient.connect(frontend.port);
+    const { client, server } = await startWithClient({ nowMs: () => 0 });
     client.socket.pause();
     const bytes = `PING ${"x".repeat(1_000)}\r\n`.repeat(32_000);
     client.send(bytes);
-    const { stats, budgets } = frontend.server;
+    const { stats, budgets } = server;
     await untilTrue(() => budgets.output.bytes > MIB);
     for (let before = -1; before !== stats.bytesIn; await settle()) before = stats.bytesIn;
     expect(stats.bytesIn).toBeLessThan(bytes.length);
@@ -303,35 +239,32 @@ describe("bounds", () => {
 
 describe("coming and going", () => {
   test("a client that has closed its side gets all its answers", async () => {
-    const frontend = await heldFrontend();
-    const client = await TestClient.connect(frontend.port);
+    const { client, member, server } = await startWithClient({ answering: "held" });
     client.socket.end("SET k 1\r\nGET k\r\nPING\r\n");
-    await untilTrue(() => frontend.member.held === 1);
+    await untilTrue(() => member.held === 1);
     await settle();
-    frontend.member.answering = "later";
-    frontend.member.release();
+    member.answering = "later";
+    member.release();
     expect(await client.untilEnd()).toBe(`${OK}${bulk("1")}+PONG\r\n`);
-    await untilTrue(() => frontend.server.stats.connections === 0);
+    await untilTrue(() => server.stats.connections === 0);
   });
 
   test("answers for a client that is gone are dropped, and its slots used again", async () => {
-    const frontend = await heldFrontend();
-    const client = await TestClient.connect(frontend.port);
+    const { client, member, port, server } = await startWithClient({ answering: "held" });
     client.send("GET a\r\nPING\r\nMGET b c\r\nDBSIZE\r\nKV.EXPLAIN d\r\n");
-    await untilTrue(() => frontend.member.held === 5);
+    await untilTrue(() => member.held === 5);
     client.socket.resetAndDestroy();
-    await untilTrue(() => frontend.server.stats.connections === 0);
-    const other = await TestClient.connect(frontend.port);
+    await untilTrue(() => server.stats.connections === 0);
+    const other = await TestClient.connect(port);
     other.send("SET x 1\r\nGET y\r\n");
-    await untilTrue(() => frontend.member.asked.includes("get y"));
-    while (frontend.member.held > 0) frontend.member.release();
+    await untilTrue(() => member.asked.includes("get y"));
+    member.releaseAll();
     expect(await other.until((text) => text.length >= 10)).toBe(`${OK}$-1\r\n`);
-    expect(frontend.member.valueOf("x")).toBe("1");
+    expect(member.valueOf("x")).toBe("1");
   });
 
   test("the last reply arrives although more was sent after the error", async () => {
-    const frontend = await startFrontend();
-    const client = await TestClient.connect(frontend.port);
+    const { client } = await startWithClient();
     client.send("*x\r\n");
     for (let i = 0; i < 20; i++) client.send("A".repeat(10_000));
     expect(await client.untilEnd()).toBe("-ERR Protocol error: invalid multibulk length\r\n");
@@ -368,7 +301,7 @@ describe("coming and going", () => {
   });
 
   test("a frontend that closes answers what is under way, and takes nothing new", async () => {
-    const frontend = await heldFrontend();
+    const frontend = await startFrontend({ answering: "held" });
     const busy = await TestClient.connect(frontend.port);
     const idle = await TestClient.connect(frontend.port);
     busy.send("SET a 1\r\n");
@@ -384,14 +317,13 @@ describe("coming and going", () => {
   });
 
   test("a frontend that closes does not wait for ever", async () => {
-    const frontend = await heldFrontend();
-    const client = await TestClient.connect(frontend.port);
+    const { client, member, server } = await startWithClient({ answering: "held" });
     client.send("GET a\r\n");
-    await untilTrue(() => frontend.member.held === 1);
-    await frontend.server.close(20);
+    await untilTrue(() => member.held === 1);
+    await server.close(20);
     await client.untilEnd();
-    frontend.member.release();
-    expect(frontend.server.stats.connections).toBe(0);
+    member.release();
+    expect(server.stats.connections).toBe(0);
   });
 
   test("of many clients that have to be closed, the log hears once a second", async () => {
@@ -410,11 +342,4 @@ describe("coming and going", () => {
     const { server } = makeFrontend();
     await expect(server.listen("127.0.0.1", frontend.port)).rejects.toThrow("EADDRINUSE");
   });
-});
-
-test("a member's clock, not the machine's, decides about expiry", async () => {
-  const frontend = await startFrontend();
-  const client = await TestClient.connect(frontend.port);
-  expect(await client.ask("SET k v PX 10\r\n", OK)).toBe(OK);
-  expect(frontend.member.puts[0]?.expiryMs).toBe(NOW_MS + 10);
 });

@@ -3,30 +3,29 @@ import type { ConditionalRequest } from "@kvorum/core";
 import { untilTrue } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
 import { digestOf } from "../../programs/lua/engine.ts";
-import { TestClient, bulk, request, startFrontend, type TestFrontend } from "../resp-server.fixture.ts";
+import {
+  bulk,
+  type FrontendParts,
+  request,
+  startFrontend,
+  startWithClient,
+  TestClient,
+  type TestFrontend,
+} from "../resp-server.fixture.ts";
 
 const OK = "+OK\r\n";
-
-interface Held extends TestFrontend {
-  readonly client: TestClient;
-}
 
 /**
  * Starts a frontend whose member holds all answers, and waits until it has read `pipeline`. The clock is frozen, so
  * turns never run out of time.
  */
-async function held(
-  pipeline: string | Buffer,
-  parts: Parameters<typeof startFrontend>[0] = {},
-): Promise<Held> {
-  const frontend = await startFrontend({ nowMs: () => 0, ...parts });
-  frontend.member.answering = "held";
-  const client = await TestClient.connect(frontend.port);
+async function held(pipeline: string | Buffer, parts: FrontendParts = {}) {
+  const frontend = await startWithClient({ answering: "held", nowMs: () => 0, ...parts });
   const bytes =
     typeof pipeline === "string" ? Buffer.from(`${pipeline.replaceAll("; ", "\r\n")}\r\n`) : pipeline;
-  client.send(bytes);
+  frontend.client.send(bytes);
   await untilTrue(() => frontend.server.stats.bytesIn === bytes.length);
-  return { ...frontend, client };
+  return frontend;
 }
 
 /** Releases all held answers, round by round. Returns the keys that the member was asked for in each round. */

@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { BLOCK_BYTES, BlockPool } from "../../admission/block-pool.ts";
 import { BITE_BYTES, Output } from "./output.ts";
 
@@ -32,24 +32,16 @@ class SlowSink {
   }
 }
 
-function outputTo(sink: SlowSink): { output: Output; pool: BlockPool; drained: () => number } {
-  let times = 0;
-  const pool = new BlockPool();
-  return {
-    output: new Output(
-      pool,
-      sink,
-      () => 0,
-      () => void times++,
-    ),
-    pool,
-    drained: () => times,
-  };
+/** `direct` writes past the sink, as a direct write to the socket's descriptor does. */
+function setUp(direct?: { write: () => number }) {
+  const [sink, pool, clock] = [new SlowSink(), new BlockPool(), { nowMs: 0 }];
+  const onTaken = vi.fn<() => void>();
+  const output = new Output(pool, sink, () => clock.nowMs, onTaken, direct);
+  return { sink, pool, clock, output, drained: () => onTaken.mock.calls.length };
 }
 
 test("what is appended in a turn goes out in one write", () => {
-  const sink = new SlowSink();
-  const { output, drained } = outputTo(sink);
+  const { sink, output, drained } = setUp();
   for (const word of ["+OK\r\n", ":1\r\n", "x".repeat(100)])
     output.append(Buffer.from(`..${word}`), 2, word.length + 2);
   output.flush();
@@ -61,14 +53,13 @@ test("what is appended in a turn goes out in one write", () => {
 });
 
 test("nothing to say is not said", () => {
-  const sink = new SlowSink();
-  outputTo(sink).output.flush();
+  const { sink, output } = setUp();
+  output.flush();
   expect(sink.calls).toEqual([]);
 });
 
 test("what does not fit in a block, and what is taken over, goes out together in order", () => {
-  const sink = new SlowSink();
-  const { output, drained } = outputTo(sink);
+  const { sink, output, drained } = setUp();
   const long = "y".repeat(2 * BLOCK_BYTES + 10);
   const own = Buffer.from("z".repeat(1000));
   output.append(Buffer.from("head"), 0, 4);
@@ -86,8 +77,7 @@ test("what does not fit in a block, and what is taken over, goes out together in
 });
 
 test("a block is used again only when the socket has taken it", () => {
-  const sink = new SlowSink();
-  const { output } = outputTo(sink);
+  const { sink, output } = setUp();
   const say = (text: string): void => {
     output.append(Buffer.from(text), 0, text.length);
     output.flush();
@@ -105,8 +95,7 @@ test("a block is used again only when the socket has taken it", () => {
 });
 
 test("small replies to a client that takes nothing share blocks", () => {
-  const sink = new SlowSink();
-  const { output } = outputTo(sink);
+  const { sink, output } = setUp();
   for (let turn = 0; turn < 1000; turn++) {
     output.append(Buffer.from("+PONG\r\n"), 0, 7);
     output.flush();
@@ -118,31 +107,22 @@ test("small replies to a client that takes nothing share blocks", () => {
 });
 
 test("the socket is handed a bite at a time, and progress is seen with each", () => {
-  const sink = new SlowSink();
-  let nowMs = 0;
-  let taken = 0;
-  const output = new Output(
-    new BlockPool(),
-    sink,
-    () => nowMs,
-    () => void taken++,
-  );
-  nowMs = 5;
+  const { sink, output, clock, drained } = setUp();
+  clock.nowMs = 5;
   output.adopt(Buffer.alloc(2 * BITE_BYTES + 1));
   output.flush();
   expect([sink.written.length, output.takenMs, output.isHandedOver]).toEqual([1, 5, false]);
-  nowMs = 10;
+  clock.nowMs = 10;
   sink.take();
-  expect([sink.written.length, output.takenMs, output.unsent, taken]).toEqual([2, 10, BITE_BYTES + 1, 1]);
+  expect([sink.written.length, output.takenMs, output.unsent, drained()]).toEqual([2, 10, BITE_BYTES + 1, 1]);
   sink.take();
   expect([sink.written.length, output.isHandedOver]).toEqual([3, true]);
   sink.take();
-  expect([output.unsent, taken]).toEqual([0, 3]);
+  expect([output.unsent, drained()]).toEqual([0, 3]);
 });
 
 test("a connection that is gone gives its blocks back", () => {
-  const sink = new SlowSink();
-  const { output, pool } = outputTo(sink);
+  const { sink, output, pool } = setUp();
   output.append(Buffer.from("never sent"), 0, 10);
   output.discard();
   output.flush();
@@ -152,14 +132,7 @@ test("a connection that is gone gives its blocks back", () => {
 });
 
 test.each([0, 3, 5])("the socket gets the rest when %d bytes were written past it", (taken) => {
-  const sink = new SlowSink();
-  const output = new Output(
-    new BlockPool(),
-    sink,
-    () => 0,
-    () => undefined,
-    { write: () => taken },
-  );
+  const { sink, output } = setUp({ write: () => taken });
   output.append(Buffer.from("+OK\r\n"), 0, 5);
   output.flush();
   expect([sink.text, output.unsent]).toEqual(["+OK\r\n".slice(taken), 5 - taken]);

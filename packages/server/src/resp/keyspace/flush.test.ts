@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { OK, expectConversation } from "../conversation.fixture.ts";
-import { TestClient, request, startFrontend, type TestFrontend } from "../resp-server.fixture.ts";
+import { expectConversation, OK, repliesTo } from "../conversation.fixture.ts";
+import { bulk, request, startFrontend, TestClient, type TestFrontend } from "../resp-server.fixture.ts";
 
 async function filled(count: number, parts: Parameters<typeof startFrontend>[0] = {}): Promise<TestFrontend> {
   const frontend = await startFrontend({ allowFlush: true, ...parts });
@@ -14,12 +14,6 @@ function left({ member }: TestFrontend, count: number): number {
   ).length;
 }
 
-async function flush(frontend: TestFrontend): Promise<string> {
-  const client = await TestClient.connect(frontend.port);
-  client.send(request("FLUSHALL"));
-  return client.until((text) => text.endsWith("\r\n"));
-}
-
 test("is refused unless the configuration allows it, and the refusal names the key", async () => {
   const frontend = await startFrontend();
   const words = (name: string): string =>
@@ -31,24 +25,10 @@ test("is refused unless the configuration allows it, and the refusal names the k
   expect(frontend.member.asked).toEqual([]);
 });
 
-test("takes ASYNC or SYNC, and nothing else", async () => {
-  const frontend = await filled(1);
-  const syntax = "-ERR syntax error\r\n";
-  await expectConversation(frontend, [
-    ["flushall now", syntax],
-    ["flushall async sync", syntax],
-    ["get key-0", "$1\r\nv\r\n"],
-    ["flushall async", OK],
-    ["get key-0", "$-1\r\n"],
-    ["flushdb SYNC", OK],
-    ["flushdb", OK],
-  ]);
-});
-
 test("deletes every key, page by page, and says so once all are gone", async () => {
   const frontend = await filled(2_500);
   frontend.member.answering = "later";
-  expect(await flush(frontend)).toBe(OK);
+  expect(await repliesTo(frontend, "FLUSHALL")).toBe(OK);
   expect(left(frontend, 2_500)).toBe(0);
   expect(frontend.member.asked.filter((each) => each.startsWith("scan"))).toHaveLength(3);
   expect(frontend.events).toEqual(["flush: a client has every key of the namespace default deleted"]);
@@ -57,7 +37,7 @@ test("deletes every key, page by page, and says so once all are gone", async () 
 test("asks for no more deletes at a time than other commands with many keys", async () => {
   const frontend = await filled(100, { resp: { fanOutMax: 7 } });
   frontend.member.answering = "held";
-  const answer = flush(frontend);
+  const answer = repliesTo(frontend, "FLUSHALL");
   let most = 0;
   let ended = false;
   void answer.then(() => (ended = true));
@@ -69,9 +49,10 @@ test("asks for no more deletes at a time than other commands with many keys", as
   expect([await answer, most]).toEqual([OK, 7]);
 });
 
-test("deletes with the W and the durability of its connection", async () => {
+test("deletes with the W and the durability of its connection, and not after a syntax error", async () => {
   const frontend = await filled(1);
   await expectConversation(frontend, [
+    ["flushall now", "-ERR syntax error\r\n"],
     ["kv.defaults w all durability os timeout 700", OK],
     ["flushall", OK],
   ]);
@@ -81,17 +62,14 @@ test("deletes with the W and the durability of its connection", async () => {
 test("commands after it on its connection wait for it", async () => {
   const frontend = await filled(10);
   frontend.member.answering = "later";
-  const client = await TestClient.connect(frontend.port);
-  client.send(Buffer.concat([request("FLUSHALL"), request("SET", "key-1", "new"), request("GET", "key-1")]));
-  const replies = `${OK}${OK}$3\r\nnew\r\n`;
-  expect(await client.until((text) => text.length >= replies.length)).toBe(replies);
+  expect(await repliesTo(frontend, "FLUSHALL", "SET key-1 new", "GET key-1")).toBe(OK + OK + bulk("new"));
 });
 
 test("passes over what cannot be deleted, and counts it", async () => {
   const frontend = await filled(2_500);
   for (const key of ["key-7", "key-2001"])
     frontend.member.failures.set(key, { code: "QUORUM", text: "too few" });
-  expect(await flush(frontend)).toBe(
+  expect(await repliesTo(frontend, "FLUSHALL")).toBe(
     "-UNKNOWN 2498 keys were deleted and 2 are left, or may be; the first failure was: QUORUM too few; say it again\r\n",
   );
   expect(left(frontend, 2_500)).toBe(2);
@@ -100,13 +78,13 @@ test("passes over what cannot be deleted, and counts it", async () => {
 test("is definite when nothing was deleted", async () => {
   const frontend = await filled(1);
   frontend.member.failures.set("key-0", { code: "QUORUM", text: "too few" });
-  expect(await flush(frontend)).toBe("-QUORUM too few; none of 1 keys were deleted\r\n");
+  expect(await repliesTo(frontend, "FLUSHALL")).toBe("-QUORUM too few; none of 1 keys were deleted\r\n");
   frontend.member.failures.set("key-0", { code: "TIMEOUT", text: "late" });
-  expect(await flush(frontend)).toBe(
+  expect(await repliesTo(frontend, "FLUSHALL")).toBe(
     "-UNKNOWN 0 keys were deleted and 1 are left, or may be; the first failure was: TIMEOUT late; say it again\r\n",
   );
   frontend.member.failures.set("*", { code: "CORRUPT", text: "a bad page" });
-  expect(await flush(frontend)).toBe("-CORRUPT a bad page\r\n");
+  expect(await repliesTo(frontend, "FLUSHALL")).toBe("-CORRUPT a bad page\r\n");
 });
 
 test("that cannot go on says how far it came", async () => {
@@ -117,7 +95,7 @@ test("that cannot go on says how far it came", async () => {
     if (page.cursor > 0) member.failures.set("*", { code: "QUORUM", text: "too few" });
     scan(page, handler, tag);
   };
-  expect(await flush(frontend)).toMatch(
+  expect(await repliesTo(frontend, "FLUSHALL")).toMatch(
     /^-UNKNOWN 1000 keys were deleted in (?:[5-7]\d{3}) of 16384 slots: QUORUM too few\r\n$/,
   );
 });
@@ -132,7 +110,7 @@ test("ends at its deadline and says what was done", async () => {
     nowMs += 59.999;
     put(call, handler, tag);
   };
-  expect(await flush(frontend)).toMatch(
+  expect(await repliesTo(frontend, "FLUSHALL")).toMatch(
     /^-TIMEOUT 2000 keys were deleted within 60000 ms \(timeoutMsMax\) in 1[0-6]\d{3} of 16384 slots; say it again to go on\r\n$/,
   );
   expect([Math.max(...timeouts), Math.min(...timeouts)]).toEqual([5_000, 1]);

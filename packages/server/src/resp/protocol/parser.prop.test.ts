@@ -27,7 +27,7 @@ function outcomes(chunks: readonly Uint8Array[]): string[] {
 }
 
 function cut(bytes: Uint8Array, places: readonly number[]): Uint8Array[] {
-  const edges = [0, ...[...places].sort((a, b) => a - b), bytes.length];
+  const edges = [0, ...places.filter((place) => place < bytes.length).sort((a, b) => a - b), bytes.length];
   return edges.slice(1).map((edge, i) => bytes.subarray(edges[i], edge));
 }
 
@@ -66,14 +66,7 @@ const CORPUS: readonly (readonly [name: string, bytes: Buffer])[] = [
 
 test.each(CORPUS)("%s: the same, wherever it is split", (_name, bytes) => {
   const whole = outcomes([bytes]);
-  expect(
-    outcomes(
-      cut(
-        bytes,
-        Array.from({ length: bytes.length }, (_, i) => i),
-      ),
-    ),
-  ).toEqual(whole);
+  expect(outcomes(cut(bytes, [...bytes.keys()]))).toEqual(whole);
   for (let first = 1; first < bytes.length; first++) {
     expect(outcomes(cut(bytes, [first]))).toEqual(whole);
     const second = first + 1 + ((first * 7) % Math.max(1, bytes.length - first));
@@ -92,8 +85,7 @@ test("what a client encodes comes out as it was, wherever it is split", () => {
       const expected = commands.map((args) =>
         ["none", 0, 0, ...args.map((arg) => Buffer.from(arg).toString("hex"))].join(" "),
       );
-      const inside = where.filter((place) => place < bytes.length);
-      expect(outcomes(cut(bytes, inside)).map((line) => line.replace(/^none \d+ \d+/, "none 0 0"))).toEqual(
+      expect(outcomes(cut(bytes, where)).map((line) => line.replace(/^none \d+ \d+/, "none 0 0"))).toEqual(
         expected,
       );
     }),
@@ -130,14 +122,7 @@ test("no bytes make it throw, hang or depend on how they were split", () => {
   fc.assert(
     fc.property(fc.array(fragments, { maxLength: 30 }), places, (parts, where) => {
       const bytes = Buffer.from(parts.join(""), "latin1");
-      expect(
-        outcomes(
-          cut(
-            bytes,
-            where.filter((place) => place < bytes.length),
-          ),
-        ),
-      ).toEqual(outcomes([bytes]));
+      expect(outcomes(cut(bytes, where))).toEqual(outcomes([bytes]));
     }),
   );
 });

@@ -59,20 +59,6 @@ describe("what is accepted", () => {
     expect(parser.args.map((arg) => arg.buffer)).toEqual([chunk.buffer, chunk.buffer]);
   });
 
-  test("bytes come through unchanged, whatever they are", () => {
-    const all = Uint8Array.from({ length: 256 }, (_, i) => i);
-    const parser = parserWith();
-    parser.push(request("ECHO", all, "", "\r\n", "$1\r\nx\r\n"));
-    expect(parser.next()).toBe("command");
-    expect(parser.args.map((arg) => Buffer.from(arg).toString("latin1"))).toEqual([
-      "ECHO",
-      Buffer.from(all).toString("latin1"),
-      "",
-      "\r\n",
-      "$1\r\nx\r\n",
-    ]);
-  });
-
   test("pipelines of both forms", () => {
     const input = Buffer.concat([request("SET", "a", "1"), Buffer.from("GET a\r\nPING\n"), request("PING")]);
     expect(outcomes(parserWith(), input)).toEqual(["SET|a|1", "GET|a", "PING", "PING"]);

@@ -12,63 +12,37 @@ function encode(protocol: Protocol, write: (out: ReplyWriter) => void): string {
   return written(writer);
 }
 
-const cases: readonly (readonly [
-  name: string,
-  resp2: string,
-  resp3: string,
-  write: (out: ReplyWriter) => void,
-])[] = [
-  ["ok", "+OK\r\n", "+OK\r\n", (out) => out.ok()],
-  ["simple", "+PONG\r\n", "+PONG\r\n", (out) => out.simple("PONG")],
-  ["error", "-ERR no\r\n", "-ERR no\r\n", (out) => out.error("ERR no")],
-  ["error with line breaks", "-ERR a  b\r\n", "-ERR a  b\r\n", (out) => out.error("ERR a\r\nb")],
-  ["integer", ":0\r\n", ":0\r\n", (out) => out.integer(0)],
-  ["negative integer", ":-12\r\n", ":-12\r\n", (out) => out.integer(-12)],
-  [
-    "large integer",
-    ":9007199254740991\r\n",
-    ":9007199254740991\r\n",
-    (out) => out.integer(Number.MAX_SAFE_INTEGER),
-  ],
-  [
-    "round integers",
-    ":9:10:99:100:1000".replaceAll(/:(\d+)/g, ":$1\r\n"),
-    ":9:10:99:100:1000".replaceAll(/:(\d+)/g, ":$1\r\n"),
-    (out) => [9, 10, 99, 100, 1000].forEach((n) => out.integer(n)),
-  ],
-  ["bulk", "$3\r\na\0\xff\r\n", "$3\r\na\0\xff\r\n", (out) => out.bulk(Uint8Array.of(0x61, 0, 0xff))],
-  ["empty bulk", "$0\r\n\r\n", "$0\r\n\r\n", (out) => out.bulk(new Uint8Array(0))],
-  [
-    "longer bulk",
-    `$100\r\n${"x".repeat(100)}\r\n`,
-    `$100\r\n${"x".repeat(100)}\r\n`,
-    (out) => out.bulk(Buffer.from("x".repeat(100))),
-  ],
-  ["text", "$3\r\nabc\r\n", "$3\r\nabc\r\n", (out) => out.text("abc")],
-  ["text in UTF-8", "$3\r\na\xc3\xa9\r\n", "$3\r\na\xc3\xa9\r\n", (out) => out.text("a\u00e9")],
-  [
-    "long text",
-    `$60\r\n${"x".repeat(60)}\r\n`,
-    `$60\r\n${"x".repeat(60)}\r\n`,
-    (out) => out.text("x".repeat(60)),
-  ],
-  ["null", "$-1\r\n", "_\r\n", (out) => out.null()],
-  [
-    "array",
-    "*2\r\n:1\r\n:2\r\n",
-    "*2\r\n:1\r\n:2\r\n",
-    (out) => [() => out.array(2), () => out.integer(1), () => out.integer(2)].forEach((step) => step()),
-  ],
-  ["map", "*4\r\n", "%2\r\n", (out) => out.map(2)],
-  ["set", "*2\r\n", "~2\r\n", (out) => out.set(2)],
-  ["true", ":1\r\n", "#t\r\n", (out) => out.boolean(true)],
-  ["false", ":0\r\n", "#f\r\n", (out) => out.boolean(false)],
-  ["verbatim", "$2\r\nhi\r\n", "=6\r\ntxt:hi\r\n", (out) => out.verbatim("hi")],
-];
+type Write = (out: ReplyWriter) => void;
 
-test.each(cases)("%s", (_name, resp2, resp3, write) => {
-  expect(encode(2, write)).toBe(resp2);
-  expect(encode(3, write)).toBe(resp3);
+test.each<[string, Write]>([
+  ["+OK\r\n", (out) => out.ok()],
+  ["+PONG\r\n", (out) => out.simple("PONG")],
+  ["-ERR a  b\r\n", (out) => out.error("ERR a\r\nb")],
+  ["$3\r\na\0\xff\r\n", (out) => out.bulk(Uint8Array.of(0x61, 0, 0xff))],
+  ["$0\r\n\r\n", (out) => out.bulk(new Uint8Array(0))],
+  [`$100\r\n${"x".repeat(100)}\r\n`, (out) => out.bulk(Buffer.from("x".repeat(100)))],
+  ["$3\r\nabc\r\n", (out) => out.text("abc")],
+  ["$3\r\na\xc3\xa9\r\n", (out) => out.text("a\u00e9")],
+  [`$60\r\n${"x".repeat(60)}\r\n`, (out) => out.text("x".repeat(60))],
+  ["*2\r\n", (out) => out.array(2)],
+])("%j is the same in both protocols", (reply, write) => {
+  expect([encode(2, write), encode(3, write)]).toEqual([reply, reply]);
+});
+
+test.each([0, -12, 9, 10, 99, 100, 1000, Number.MAX_SAFE_INTEGER])("the integer %i", (value) => {
+  for (const protocol of [2, 3] as const)
+    expect(encode(protocol, (out) => out.integer(value))).toBe(`:${value}\r\n`);
+});
+
+test.each<[string, string, Write]>([
+  ["$-1\r\n", "_\r\n", (out) => out.null()],
+  ["*4\r\n", "%2\r\n", (out) => out.map(2)],
+  ["*2\r\n", "~2\r\n", (out) => out.set(2)],
+  [":1\r\n", "#t\r\n", (out) => out.boolean(true)],
+  [":0\r\n", "#f\r\n", (out) => out.boolean(false)],
+  ["$2\r\nhi\r\n", "=6\r\ntxt:hi\r\n", (out) => out.verbatim("hi")],
+])("%j of RESP2 is %j in RESP3", (resp2, resp3, write) => {
+  expect([encode(2, write), encode(3, write)]).toEqual([resp2, resp3]);
 });
 
 describe("pages", () => {

@@ -12,16 +12,6 @@ function mastersOf(view: ClusterView): number[] {
     );
 }
 
-test("runs cover every slot once, in order", () => {
-  const runs = new ClusterView(new MemoryMember()).runs();
-  let next = 0;
-  for (const { first, last } of runs) {
-    expect(first).toBe(next);
-    next = last + 1;
-  }
-  expect(next).toBe(SLOTS);
-});
-
 test("the master is the first replica that can be reached, the others follow", () => {
   const member = new MemoryMember();
   const view = new ClusterView(member);

@@ -1,17 +1,12 @@
 import { expect, test } from "vitest";
-import { TestClient, type TestFrontend, request, startFrontend } from "../resp-server.fixture.ts";
+import { repliesTo } from "../conversation.fixture.ts";
+import { type TestFrontend, startFrontend } from "../resp-server.fixture.ts";
 
 /** Sends the commands on a new connection, and returns the member's recent refusals. */
-async function refusedAfter(
-  { port, server, member }: TestFrontend,
-  ...said: (string | string[])[]
-): Promise<string[]> {
-  const client = await TestClient.connect(port);
-  const commands = [...said, "quit"].map((words) => (typeof words === "string" ? words.split(" ") : words));
-  client.send(Buffer.concat(commands.map((words) => request(...words))));
-  await client.untilEnd();
-  return server.refused
-    .recent(member.topology)
+async function refusedAfter(frontend: TestFrontend, ...said: (string | string[])[]): Promise<string[]> {
+  await repliesTo(frontend, ...said);
+  return frontend.server.refused
+    .recent(frontend.member.topology)
     .map(({ reason, subject, count }) => `${reason} ${subject} ${count}`);
 }
 
@@ -64,12 +59,6 @@ test("names are bounded, and make room after ten minutes; the total stays", asyn
 test("advice that has been followed is not repeated", async () => {
   const frontend = await startFrontend();
   expect(await refusedAfter(frontend, "multi", "del a b", "exec", "select 1")).toHaveLength(2);
-  const { topology } = frontend.member;
-  const namespaces = topology.namespaces.map((info) => ({
-    ...info,
-    severalKeys: "batch" as const,
-    database: 1,
-  }));
-  frontend.member.topology = { ...topology, namespaces };
+  frontend.member.changeNamespaces({ severalKeys: "batch", database: 1 });
   expect(await refusedAfter(frontend, "select 1", "multi", "del a b", "exec")).toEqual([]);
 });

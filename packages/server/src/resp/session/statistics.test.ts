@@ -1,10 +1,9 @@
 import { expect, test } from "vitest";
-import { TestClient, request, startFrontend } from "../resp-server.fixture.ts";
+import { request, startFrontend, startWithClient } from "../resp-server.fixture.ts";
 import { Statistics } from "./statistics.ts";
 
 test("CONFIG RESETSTAT begins INFO's counts anew, and leaves those of Prometheus alone", async () => {
-  const frontend = await startFrontend();
-  const client = await TestClient.connect(frontend.port);
+  const { client, server } = await startWithClient();
   const ask = async (...said: readonly string[][]): Promise<string> => {
     const before = client.text.length;
     client.send(Buffer.concat([...said, ["echo", "end"]].map((words) => request(...words))));
@@ -24,7 +23,7 @@ test("CONFIG RESETSTAT begins INFO's counts anew, and leaves those of Prometheus
   expect(later).toMatch(/cmdstat_get:calls=2,.*rejected_calls=3,failed_calls=0\r\n/);
   expect(later).toContain("errorstat_ERR:count=3\r\n");
   expect(later).toMatch(/latency_percentiles_usec_get:p50=\d/);
-  const get = frontend.server.meter.read().find(({ command }) => command === "get");
+  const get = server.meter.read().find(({ command }) => command === "get");
   expect([get?.latency.count, get?.rejected]).toEqual([7, 4]);
 });
 

@@ -1,13 +1,14 @@
 import { OUTCOMES, addressText } from "@kvorum/core";
 import { expect, test } from "vitest";
-import { OK, expectConversation } from "../../conversation.fixture.ts";
+import { TEST_MAINTENANCE } from "../../canned-status.fixture.ts";
+import { expectConversation, OK, repliesTo } from "../../conversation.fixture.ts";
 import { ADMIN_COMMAND } from "./admin.ts";
-import { TestClient, request, startFrontend, type TestFrontend } from "../../resp-server.fixture.ts";
+import { startFrontend, type TestFrontend } from "../../resp-server.fixture.ts";
+
+const NO_MEMBER = "-ERR there is no member of this name; KV.ADMIN MEMBERS lists them\r\n";
 
 async function json(frontend: TestFrontend, ...words: string[]): Promise<unknown> {
-  const client = await TestClient.connect(frontend.port);
-  client.send(request("KV.ADMIN", ...words));
-  const text = await client.until((received) => /^(-|\$\d+\r\n)[^]*\r\n$/.test(received));
+  const text = await repliesTo(frontend, ["KV.ADMIN", ...words]);
   expect(text).toMatch(/^\$/);
   const body = text.slice(text.indexOf("\r\n") + 2, -2);
   return JSON.parse(Buffer.from(body, "latin1").toString("utf8")) as unknown;
@@ -46,29 +47,11 @@ test("members and namespaces", async () => {
     { id: 2, zone: "zone-2", region: "region", host: "host-2", weight: 100, reachable: false, self: false },
     { id: 3, reachable: true, self: false },
   ]);
+  const settings = { policy: "siblings", n: 3, severalKeys: "refuse", database: null, regions: null };
   expect(await json(frontend, "NAMESPACES")).toEqual([
-    {
-      id: 1,
-      name: "default",
-      policy: "siblings",
-      n: 3,
-      severalKeys: "refuse",
-      database: null,
-      regions: null,
-      decides: "",
-      before: "",
-      change: null,
-    },
+    { id: 1, name: "default", ...settings, decides: "", before: "", change: null },
   ]);
-  const carts = {
-    id: 2,
-    name: "carts",
-    policy: "siblings",
-    n: 3,
-    severalKeys: "refuse",
-    database: null,
-    regions: null,
-  };
+  const carts = { id: 2, name: "carts", ...settings };
   expect(await json(frontend, "CREATE-NAMESPACE", "carts", "POLICY", "siblings", "N", "3")).toEqual(carts);
   await expectConversation(frontend, [
     [
@@ -144,11 +127,8 @@ test("members get another share, are removed or kept, and moves can be paused", 
       "KV.ADMIN SPLIT-PARTITIONS many",
       "-ERR KV.ADMIN SPLIT-PARTITIONS takes how many partitions there are to be\r\n",
     ],
-    [
-      "KV.ADMIN ABANDON-MEMBERS member-2 nobody",
-      "-ERR there is no member of this name; KV.ADMIN MEMBERS lists them\r\n",
-    ],
-    ["KV.ADMIN KEEP-MEMBER nobody", "-ERR there is no member of this name; KV.ADMIN MEMBERS lists them\r\n"],
+    ["KV.ADMIN ABANDON-MEMBERS member-2 nobody", NO_MEMBER],
+    ["KV.ADMIN KEEP-MEMBER nobody", NO_MEMBER],
     [
       "KV.ADMIN MOVES status",
       "-ERR KV.ADMIN MOVES takes one of ADD-MEMBER, WEIGH-MEMBER, REMOVE-MEMBER, ABANDON-MEMBERS, KEEP-MEMBER, SPLIT-PARTITIONS, PAUSE-MOVES, RESUME-MOVES\r\n",
@@ -170,7 +150,7 @@ test("what a member that joins would change is told, and whom it may replace", a
   );
   const words = `KV.ADMIN ADD-MEMBER ${wish.join(" ")}`;
   await expectConversation(frontend, [
-    [`${words} REPLACES nobody`, "-ERR there is no member of this name; KV.ADMIN MEMBERS lists them\r\n"],
+    [`${words} REPLACES nobody`, NO_MEMBER],
     [words.replace("test", "other"), "-ERR this is a member of the cluster test; nothing was changed\r\n"],
   ]);
   expect(frontend.member.asked).toEqual([]);
@@ -181,11 +161,8 @@ test("whatever words follow a verb, it is answered", async () => {
   const verbs = ADMIN_COMMAND.summary.replace(/^.*: /, "").split(", ");
   expect(verbs).toContain("STATUS");
   const endings = [[], ["x"], ["x", "y"], ["member-2"], ["member-2", "y"], new Array<string>(12).fill("1")];
-  for (const words of verbs.flatMap((verb) => endings.map((ending) => [verb, ...ending]))) {
-    const client = await TestClient.connect(frontend.port);
-    client.send(request("KV.ADMIN", ...words));
-    await client.until((received) => /^(-|\$\d+\r\n)[^]*\r\n$/.test(received));
-  }
+  for (const words of verbs.flatMap((verb) => endings.map((ending) => [verb, ...ending])))
+    expect(await repliesTo(frontend, ["KV.ADMIN", ...words])).toMatch(/^[-$]/);
 });
 
 test("the ring, whole and for one key", async () => {
@@ -217,12 +194,8 @@ test("the ring, whole and for one key", async () => {
 
 test("a key of another namespace has as many replicas as that one says", async () => {
   const frontend = await startFrontend();
-  const { topology } = frontend.member;
-  const single = { id: 2, name: "single", policy: "siblings", n: 1 } as const;
-  frontend.member.topology = { ...topology, namespaces: [...topology.namespaces, single] };
-  const client = await TestClient.connect(frontend.port);
-  client.send(Buffer.concat([request("KV.USE", "single"), request("KV.ADMIN", "PLACE", "k")]));
-  expect(await client.until((text) => text.endsWith("}\r\n"))).toContain('"replicas":[2],');
+  frontend.member.addNamespace("single", { n: 1 });
+  expect(await repliesTo(frontend, "KV.USE single", "KV.ADMIN PLACE k")).toContain('"replicas":[2],');
 });
 
 test("explain", async () => {
@@ -271,24 +244,12 @@ test("the background budget, shown and set", async () => {
   expect(frontend.member.budgetMax).toEqual({ operations: 9, bytes: 70_000 });
 });
 
-test("exchanges are what the member says of them", async () => {
+test("exchanges and hints are what the member says of them, and hints name their targets", async () => {
   const frontend = await startFrontend();
-  expect(await json(frontend, "EXCHANGES")).toEqual({
-    id: 1,
-    name: "member-1",
-    ...frontend.member.status().maintenance,
-  });
-});
-
-test("hints are what the member says of them, with the names of those they are for", async () => {
-  const frontend = await startFrontend();
-  const { hints } = frontend.member.status().maintenance;
-  expect(hints).toHaveLength(1);
-  expect(await json(frontend, "HINTS")).toEqual({
-    id: 1,
-    name: "member-1",
-    hints: hints.map((hint) => ({ ...hint, name: "member-2" })),
-  });
+  const self = { id: 1, name: "member-1" };
+  expect(await json(frontend, "EXCHANGES")).toEqual({ ...self, ...TEST_MAINTENANCE });
+  const hints = [{ ...TEST_MAINTENANCE.hints[0], name: "member-2" }];
+  expect(await json(frontend, "HINTS")).toEqual({ ...self, hints });
 });
 
 test("partitions come a page at a time", async () => {

@@ -14,10 +14,8 @@ const [NO, YES, NO_KEY] = [":0\r\n", ":1\r\n", "-ERR no such key\r\n"];
 /** A frontend whose namespace allows several keys, and in which `a` is 1. */
 async function batching(): Promise<TestFrontend> {
   const frontend = await startFrontend();
-  const { member } = frontend;
-  const namespaces = member.topology.namespaces.map((each) => ({ ...each, severalKeys: "batch" as const }));
-  member.topology = { ...member.topology, namespaces };
-  member.overwriteBeside("a", "1");
+  frontend.member.changeNamespaces({ severalKeys: "batch" });
+  frontend.member.overwriteBeside("a", "1");
   return frontend;
 }
 

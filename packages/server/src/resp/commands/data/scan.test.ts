@@ -1,6 +1,6 @@
 import { SCAN_CURSOR_MAX, slotCursor, slotOf } from "@kvorum/core";
 import { expect, test } from "vitest";
-import { array, expectConversation, NULL } from "../../conversation.fixture.ts";
+import { array, expectConversation, expectReplies, NULL, repliesTo, OK } from "../../conversation.fixture.ts";
 import { TestClient, bulk, request, startFrontend, type TestFrontend } from "../../resp-server.fixture.ts";
 
 const SYNTAX = "-ERR syntax error\r\n";
@@ -10,10 +10,7 @@ const EMPTY_PAGE = array(bulk("0"), "*0\r\n");
 
 async function startWith(...keys: readonly string[]): Promise<TestFrontend> {
   const frontend = await startFrontend();
-  await expectConversation(
-    frontend,
-    keys.map((key) => [`set ${key} v`, "+OK\r\n"]),
-  );
+  for (const key of keys) frontend.member.overwriteBeside(key, "v");
   return frontend;
 }
 
@@ -22,26 +19,15 @@ async function walk(
   frontend: TestFrontend,
   ...options: string[]
 ): Promise<{ keys: string[]; calls: number }> {
-  const client = await TestClient.connect(frontend.port);
   const keys: string[] = [];
   let cursor = "0";
   let calls = 0;
   do {
-    const before = client.text.length;
-    client.send(request("SCAN", cursor, ...options));
-    const whole = /^\*2\r\n\$\d+\r\n(\d+)\r\n\*(\d+)\r\n/;
-    const isWhole = (text: string): boolean => {
-      const head = whole.exec(text.slice(before));
-      return head !== null && text.slice(before + head[0].length).split("\r\n").length > 2 * Number(head[2]);
-    };
-    const said = (await client.until(isWhole)).slice(before);
-    cursor = whole.exec(said)?.[1] ?? "";
-    keys.push(
-      ...said
-        .split("\r\n")
-        .slice(4)
-        .filter((line) => line !== "" && !line.startsWith("$")),
-    );
+    const lines = (await repliesTo(frontend, ["SCAN", cursor, ...options])).split("\r\n");
+    const [next = "0", ...page] = lines.filter((line) => /^\w/.test(line));
+    expect(lines[0]).toBe("*2");
+    cursor = next;
+    keys.push(...page);
     calls++;
   } while (cursor !== "0");
   return { keys, calls };
@@ -99,14 +85,11 @@ test("scan refuses what Redis refuses, in its words", async () => {
   ]);
 });
 
-test("patterns and keys are bytes", async () => {
-  const frontend = await startFrontend();
-  const client = await TestClient.connect(frontend.port);
-  const key = Buffer.from([0, 0xff, 0x0d, 0x0a, 0xc3]);
-  await client.ask(request("set", key, "v"), "+OK\r\n");
-  const expected = Buffer.concat([Buffer.from("*1\r\n$5\r\n"), key, Buffer.from("\r\n")]).toString("latin1");
-  expect(await client.ask(request("keys", Buffer.from([0, 0x3f, 0x0d, 0x2a])), expected)).toBe(expected);
-});
+test("patterns and keys are bytes", () =>
+  expectReplies([
+    ["set \0\xff\r\n\xc3 v", OK],
+    ["keys \0?\r*", array(bulk("\0\xff\r\n\xc3"))],
+  ]));
 
 test("failures of a member are told as they are", async () => {
   const frontend = await startWith("a");
@@ -122,14 +105,10 @@ test("failures of a member are told as they are", async () => {
 });
 
 test("keys lists what matches, of many pages", async () => {
-  const frontend = await startFrontend();
+  const frontend = await startWith(...Array.from({ length: 2_500 }, (_, i) => `k${i}`));
   const client = await TestClient.connect(frontend.port);
-  const names = Array.from({ length: 2_500 }, (_, i) => `k${i}`);
-  client.send(Buffer.concat(names.map((name) => request("set", name, "v"))));
-  await client.until((text) => text.length === 5 * names.length);
-  const client2 = await TestClient.connect(frontend.port);
-  client2.send(request("keys", "k*9"));
-  const text = await client2.until((said) => said.split("\r\n").length === 2 + 2 * 250);
+  client.send(request("keys", "k*9"));
+  const text = await client.until((said) => said.split("\r\n").length === 2 + 2 * 250);
   expect(text.startsWith("*250\r\n")).toBe(true);
   expect(frontend.member.asked.filter((asked) => asked.startsWith("scan"))).toHaveLength(3);
 });
@@ -154,11 +133,8 @@ function order(reply: string): number {
 }
 
 test("a walk whose client has gone stops", async () => {
-  const frontend = await startFrontend();
+  const frontend = await startWith(...Array.from({ length: 3_000 }, (_, i) => `k${i}`));
   const client = await TestClient.connect(frontend.port);
-  const names = Array.from({ length: 3_000 }, (_, i) => `k${i}`);
-  client.send(Buffer.concat(names.map((name) => request("set", name, "v"))));
-  await client.until((text) => text.length === 5 * names.length);
   frontend.member.answering = "held";
   client.send(request("keys", "*"));
   while (frontend.member.held === 0) await new Promise(setImmediate);
@@ -174,10 +150,7 @@ test("randomkey draws from all keys, and is null where there is none", async () 
   const frontend = await startFrontend();
   await expectConversation(frontend, [["randomkey", NULL]]);
   const names = ["a", "b", "c", "{t}1", "{t}2", "{t}3"];
-  await expectConversation(
-    frontend,
-    names.map((key) => [`set ${key} v`, "+OK\r\n"]),
-  );
+  for (const key of names) frontend.member.overwriteBeside(key, "v");
   const client = await TestClient.connect(frontend.port);
   client.send(Buffer.concat(Array.from({ length: 1_200 }, () => request("randomkey"))));
   const text = await client.until((said) => said.split("\r\n").length === 2_401);

@@ -73,9 +73,7 @@ test("KV.JOURNAL and KV.EXPORT refuse a request that is malformed or out of rang
 /** Logs in as a user with `rules`, in a cluster that also has the namespace `carts`. */
 async function expectAs(rules: string, conversation: Conversation): Promise<void> {
   const frontend = await startFrontend();
-  const { topology } = frontend.member;
-  const carts = { id: 2, name: "carts", policy: "siblings" as const, n: 3 };
-  frontend.member.topology = { ...topology, namespaces: [...topology.namespaces, carts] };
+  frontend.member.addNamespace("carts");
   await expectConversation(frontend, [
     [`acl setuser ann on >pw ${rules}`, OK],
     ["auth ann pw", OK],

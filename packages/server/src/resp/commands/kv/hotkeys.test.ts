@@ -1,16 +1,9 @@
-import { expect, test } from "vitest";
-import { array, expectConversation, OK } from "../../conversation.fixture.ts";
-import { TestClient, bulk, request, startFrontend } from "../../resp-server.fixture.ts";
+import { test } from "vitest";
+import { array, expectConversation, expectReplies, int, map, OK } from "../../conversation.fixture.ts";
+import { bulk, startFrontend } from "../../resp-server.fixture.ts";
 
-function row(namespace: string, key: string, perSecond: number): string {
-  return array(
-    bulk("namespace"),
-    bulk(namespace),
-    bulk("key"),
-    bulk(key),
-    bulk("per_second"),
-    `:${perSecond}\r\n`,
-  );
+function row(key: string, perSecond: number): string {
+  return map({ namespace: bulk("default"), key: bulk(key), per_second: int(perSecond) });
 }
 
 function answer(reads: readonly string[], writes: readonly string[]): string {
@@ -24,23 +17,20 @@ async function started() {
     reads: Array.from({ length: 12 }, (_, i) => hot(`r${i}`, 100 - i)),
     writes: [hot("w", 0.4)],
   };
-  return { frontend, client: await TestClient.connect(frontend.port) };
+  return frontend;
 }
 
 test("KV.HOTKEYS names the ten hottest keys for reads and for writes, or as many as asked for", async () => {
-  const { client } = await started();
-  const rows = Array.from({ length: 12 }, (_, i) => row("default", `r${i}`, 100 - i));
-  const ten = answer(rows.slice(0, 10), [row("default", "w", 1)]);
-  expect(await client.ask(request("KV.HOTKEYS"), ten)).toBe(ten);
-  const all = answer(rows, [row("default", "w", 1)]);
-  expect(await client.ask(request("kv.hotkeys", "count", "100"), all)).toBe(all);
+  const rows = Array.from({ length: 12 }, (_, i) => row(`r${i}`, 100 - i));
+  await expectConversation(await started(), [
+    ["KV.HOTKEYS", answer(rows.slice(0, 10), [row("w", 1)])],
+    ["kv.hotkeys count 100", answer(rows, [row("w", 1)])],
+  ]);
 });
 
 test("a user learns nothing of keys and namespaces that it may not use", async () => {
-  const { frontend } = await started();
-  const { topology } = frontend.member;
-  const carts = { id: 2, name: "carts", policy: "siblings" as const, n: 3 };
-  frontend.member.topology = { ...topology, namespaces: [...topology.namespaces, carts] };
+  const frontend = await started();
+  frontend.member.addNamespace("carts");
   await expectConversation(frontend, [
     ["acl setuser ann on >pw +@all allkeys resetnamespaces namespace:carts", OK],
     ["acl setuser joe on >pw +@all ~app:* allnamespaces", OK],
@@ -58,8 +48,4 @@ test.each([
   ["kv.hotkeys count", "ERR COUNT must be a number from 1 to 100"],
   ["kv.hotkeys count 101", "ERR COUNT must be a number from 1 to 100"],
   ["kv.hotkeys count 1 2", "ERR wrong number of arguments for 'kv.hotkeys' command"],
-])("%s is refused", async (words, text) => {
-  const { client } = await started();
-  const reply = `-${text}\r\n`;
-  expect(await client.ask(request(...words.split(" ")), reply)).toBe(reply);
-});
+])("%s is refused", (words, text) => expectReplies([[words, `-${text}\r\n`]]));

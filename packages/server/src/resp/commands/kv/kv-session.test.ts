@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { ALL, DEFAULT_LIMITS, QUORUM } from "@kvorum/core";
-import { NULL, OK, array, expectConversation, expectReplies } from "../../conversation.fixture.ts";
-import { TestClient, bulk, request, startFrontend, type TestFrontend } from "../../resp-server.fixture.ts";
+import { array, expectConversation, expectReplies, NULL, OK, repliesTo } from "../../conversation.fixture.ts";
+import { bulk, startFrontend } from "../../resp-server.fixture.ts";
 
 function shown(r: string, w: string, durability: string, timeoutMs: number, fallbacks = "allow"): string {
   const pairs = [bulk("r"), bulk(r), bulk("w"), bulk(w), bulk("durability"), bulk(durability)];
@@ -60,14 +60,9 @@ test("wrong defaults change nothing", () =>
     ["kv.defaults", shown("quorum", "quorum", "fsync", DEFAULT_LIMITS.timeoutMsDefault)],
   ]));
 
-function addNamespace({ member }: TestFrontend, name: string, n = 3): void {
-  const namespaces = [...member.topology.namespaces, { id: 2, name, policy: "siblings" as const, n }];
-  member.topology = { ...member.topology, namespaces };
-}
-
 test("a connection's namespace", async () => {
   const frontend = await startFrontend();
-  addNamespace(frontend, "carts");
+  frontend.member.addNamespace("carts");
   await expectConversation(frontend, [
     ["kv.use", bulk("default")],
     ["set k plain", OK],
@@ -91,17 +86,13 @@ test("a connection's namespace", async () => {
 
 test("INFO names the connection's namespace, whose keys it counts", async () => {
   const frontend = await startFrontend();
-  addNamespace(frontend, "carts");
-  const client = await TestClient.connect(frontend.port);
-  await client.ask(request("KV.USE", "carts"), OK);
-  client.send(request("INFO", "kvorum"));
-  const text = await client.until((received) => received.includes("\r\nnamespace:"));
-  expect(text).toContain("\r\nnamespace:carts\r\n");
+  frontend.member.addNamespace("carts");
+  expect(await repliesTo(frontend, "KV.USE carts", "INFO kvorum")).toContain("\r\nnamespace:carts\r\n");
 });
 
 test("defaults that ask for more replicas than keys have keep a connection out of a namespace", async () => {
   const frontend = await startFrontend();
-  addNamespace(frontend, "single", 1);
+  frontend.member.addNamespace("single", { n: 1 });
   await expectConversation(frontend, [
     ["kv.defaults w 3", OK],
     [
@@ -120,7 +111,7 @@ test("defaults that ask for more replicas than keys have keep a connection out o
 
 test("what one connection chooses is nothing to another", async () => {
   const frontend = await startFrontend();
-  addNamespace(frontend, "carts");
+  frontend.member.addNamespace("carts");
   await expectConversation(frontend, [
     ["kv.use carts", OK],
     ["kv.defaults w all", OK],
@@ -140,19 +131,11 @@ test.each([
   ["randomkey", bulk("k")],
 ])("what is chosen after a command is not for it: %s", async (words, answer) => {
   const frontend = await startFrontend({ resp: { fanOutMax: 2 } });
-  addNamespace(frontend, "carts");
+  frontend.member.addNamespace("carts");
   await expectConversation(frontend, [["set k plain", OK]]);
-  const client = await TestClient.connect(frontend.port);
   frontend.member.answering = "later";
-  const others = [
-    request("kv.use", "carts"),
-    request("kv.defaults", "r", "all", "w", "all", "durability", "os"),
-  ];
-  client.send(Buffer.concat([request(...words.split(" ")), ...others]));
-  const whole = answer + OK + OK;
-  while (client.text.length < whole.length && !client.ended)
-    await new Promise((resolve) => setImmediate(resolve));
-  expect(client.text).toBe(whole);
+  const choices = ["kv.use carts", "kv.defaults r all w all durability os"];
+  expect(await repliesTo(frontend, words, ...choices)).toBe(answer + OK + OK);
   expect(
     new Set([...frontend.member.gets, ...frontend.member.puts].map(({ namespace }) => namespace)),
   ).toEqual(new Set([1]));

@@ -1,3 +1,4 @@
+/** Tests what Redis 7.0 lacks or does differently. The rest is in tests/processes/redis-comparison.process.test.ts. */
 import { expect, test } from "vitest";
 import { NULL, OK, array, expectConversation, expectReplies } from "../../conversation.fixture.ts";
 import { TestClient, bulk, request, startFrontend, type TestFrontend } from "../../resp-server.fixture.ts";
@@ -5,22 +6,9 @@ import { TestClient, bulk, request, startFrontend, type TestFrontend } from "../
 const NO_NUMBER =
   "-ERR DB index is out of range: no namespace has this number; create one: kvorum namespace create db1 --database 1; or number one: kvorum namespace set NAME --database 1\r\n";
 
-test("ping, echo, select, quit", () =>
-  expectReplies([
-    ["ping", "+PONG\r\n"],
-    ["PiNg hello", bulk("hello")],
-    ["ping a b", "-ERR wrong number of arguments for 'ping' command\r\n"],
-    ["echo hello", bulk("hello")],
-    [["echo", "\0\xff\r\n"], bulk("\0\xff\r\n")],
-    ["echo", "-ERR wrong number of arguments for 'echo' command\r\n"],
-    ["select 0", OK],
-    ["select 1", NO_NUMBER],
-    ["asking", OK],
-    ["select x", "-ERR value is not an integer or out of range\r\n"],
-    ["readonly", OK],
-    ["readwrite", OK],
-    ["quit", OK],
-  ]));
+test.each(["asking", "readonly", "readwrite", "client no-touch off"])("%s is accepted", (words) =>
+  expectReplies([[words, OK]]),
+);
 
 const NO_DATABASE =
   "-ERR this connection has asked for a database that it did not get, so nothing was done; choose one that exists (SELECT), or a namespace (KV.USE)\r\n";
@@ -50,14 +38,9 @@ test("after a refused SELECT or KV.USE no command reaches a key, until a choice 
 
 async function withDatabases(): Promise<TestFrontend> {
   const frontend = await startFrontend();
-  const { topology } = frontend.member;
-  const like = { policy: "siblings", n: 3 } as const;
-  const more = [
-    { ...like, id: 2, name: "cache", database: 1 },
-    { ...like, id: 3, name: "carts" },
-    { ...like, id: 4, name: "lost", database: 7, regions: [] },
-  ];
-  frontend.member.topology = { ...topology, namespaces: [...topology.namespaces, ...more] };
+  frontend.member.addNamespace("cache", { database: 1 });
+  frontend.member.addNamespace("carts");
+  frontend.member.addNamespace("lost", { database: 7, regions: [] });
   return frontend;
 }
 
@@ -114,13 +97,6 @@ test("INFO and CLIENT LIST name the databases, and the commands in MULTI", async
   expect(await other.until((text) => text.includes("-ERR"))).toContain("lost");
 });
 
-test("quit answers what came before, and nothing after", async () => {
-  const frontend = await startFrontend();
-  const client = await TestClient.connect(frontend.port);
-  client.send("PING\r\nECHO a\r\nQUIT\r\nPING\r\n");
-  expect(await client.untilEnd()).toBe(`+PONG\r\n${bulk("a")}+OK\r\n`);
-});
-
 test("hello", async () => {
   const frontend = await startFrontend();
   const fields = (proto: number, id: number): string =>
@@ -128,9 +104,6 @@ test("hello", async () => {
     `${bulk("mode")}${bulk("cluster")}${bulk("role")}${bulk("master")}${bulk("modules")}*0\r\n`;
   await expectConversation(frontend, [
     ["hello", `*14\r\n${fields(2, 1)}`],
-    ["hello 4", "-NOPROTO unsupported protocol version\r\n"],
-    ["hello x", "-ERR Protocol version is not an integer or out of range\r\n"],
-    ["hello 3 foo", "-ERR Syntax error in HELLO option 'foo'\r\n"],
     ["hello 3 setname", "-ERR Syntax error in HELLO option 'setname'\r\n"],
     [
       ["hello", "3", "setname", "a b"],
@@ -145,54 +118,15 @@ test("hello", async () => {
   ]);
 });
 
-test("without users a password alone is refused politely, and any will do for the default user", async () => {
-  const frontend = await startFrontend();
-  const words =
-    "-ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?\r\n";
-  await expectConversation(frontend, [
-    ["auth secret", words],
-    ["auth default secret", OK],
-    ["auth a b c", "-ERR syntax error\r\n"],
-    ["get nothing", NULL],
-  ]);
-});
-
-test("client and reset", () =>
+test("CLIENT SETINFO, and the id after RESET", () =>
   expectReplies([
-    ["client id", ":1\r\n"],
-    ["client getname", NULL],
-    ["client setname app", OK],
-    ["client getname", bulk("app")],
-    [
-      ["client", "setname", "a b"],
-      "-ERR Client names cannot contain spaces, newlines or special characters.\r\n",
-    ],
     ["client setinfo lib-name thing", OK],
     ["client setinfo LIB-VER 1.0", OK],
     [
-      ["client", "setinfo", "lib-name", "a b"],
+      "client setinfo lib-name a\nb",
       "-ERR lib-name cannot contain spaces, newlines or special characters.\r\n",
     ],
     ["client setinfo lib-x y", "-ERR Unrecognized option 'lib-x'\r\n"],
-    ["client setname", "-ERR wrong number of arguments for 'client|setname' command\r\n"],
-    ["client", "-ERR wrong number of arguments for 'client' command\r\n"],
-    ["client foo", "-ERR unknown subcommand 'foo'. Try CLIENT HELP.\r\n"],
     ["reset", "+RESET\r\n"],
-    ["client getname", NULL],
     ["client id", ":1\r\n"],
-  ]));
-
-test("commands that nobody knows", () =>
-  expectReplies([
-    ["foo", "-ERR unknown command 'foo', with args beginning with: \r\n"],
-    ["foo a b", "-ERR unknown command 'foo', with args beginning with: 'a' 'b' \r\n"],
-    [["f\r\no", "x\0y"], "-ERR unknown command 'f  o', with args beginning with: 'x' \r\n"],
-    [
-      ["foo", "x".repeat(200)],
-      `-ERR unknown command 'foo', with args beginning with: '${"x".repeat(128)}' \r\n`,
-    ],
-    [["y".repeat(300)], `-ERR unknown command '${"y".repeat(128)}', with args beginning with: \r\n`],
-    ["cluster foo", "-ERR unknown subcommand 'foo'. Try CLUSTER HELP.\r\n"],
-    ["config foo save 1", "-ERR unknown subcommand 'foo'. Try CONFIG HELP.\r\n"],
-    ["command foo", "-ERR unknown subcommand 'foo'. Try COMMAND HELP.\r\n"],
   ]));

@@ -1,22 +1,17 @@
 import { expect, test } from "vitest";
-import { TestClient, request, startFrontend, type TestFrontend } from "../../resp-server.fixture.ts";
+import { repliesTo } from "../../conversation.fixture.ts";
+import { startFrontend, type TestFrontend } from "../../resp-server.fixture.ts";
 
-async function info(
-  frontend: TestFrontend,
-  said: readonly string[][],
-  ...sections: string[]
-): Promise<string> {
-  const client = await TestClient.connect(frontend.port);
-  client.send(Buffer.concat([...said, ["info", ...sections], ["ping"]].map((words) => request(...words))));
-  const text = await client.until((received) => received.endsWith("+PONG\r\n"));
-  return text.slice(text.indexOf("\r\n# ") + 2, text.lastIndexOf("\r\n+PONG"));
+async function info(frontend: TestFrontend, said: readonly string[], ...sections: string[]): Promise<string> {
+  const text = await repliesTo(frontend, ...said, ["info", ...sections]);
+  return text.slice(text.indexOf("\r\n# ") + 2, -2);
 }
 
 function titles(text: string): string[] {
   return text.split("\r\n").filter((line) => line.startsWith("# "));
 }
 
-const said = [["set", "k", "v"], ["get", "k"], ["get"], ["get", "gone"], ["nosuch"], ["client", "id"]];
+const said = ["set k v", "get k", "get", "get gone", "nosuch", "client id"];
 
 test("commands that ran, that failed, and that did not run", async () => {
   const frontend = await startFrontend();
@@ -42,13 +37,7 @@ test("errors by their first words, and in all", async () => {
 
 test("reads that found a value, and those that did not", async () => {
   const frontend = await startFrontend();
-  const reads = [
-    ["set", "k", "v"],
-    ["get", "k"],
-    ["get", "gone"],
-    ["mget", "k", "gone", "k"],
-    ["exists", "k"],
-  ];
+  const reads = ["set k v", "get k", "get gone", "mget k gone k", "exists k"];
   expect(await info(frontend, reads, "stats")).toContain("keyspace_hits:4\r\nkeyspace_misses:2\r\n");
 });
 
@@ -81,7 +70,7 @@ test.each([
   [["EVERYTHING"], true],
 ])("INFO %j has the statistics of commands: %j", async (sections, has) => {
   const frontend = await startFrontend();
-  const found = titles(await info(frontend, [["ping"]], ...sections));
+  const found = titles(await info(frontend, ["ping"], ...sections));
   expect(found).toEqual(expect.arrayContaining(["# Server", "# Errorstats", "# Kvorum"]));
   for (const section of ["# Commandstats", "# Latencystats"]) expect(found.includes(section)).toBe(has);
   const more = await info(frontend, [], "default", "commandstats");

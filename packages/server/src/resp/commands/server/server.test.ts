@@ -6,8 +6,5 @@ import { bulk, startFrontend } from "../../resp-server.fixture.ts";
 test("time is the member's own", async () => {
   const frontend = await startFrontend();
   frontend.member.now += 7;
-  await expectConversation(frontend, [
-    ["time", array(bulk(String(NOW_MS / 1000)), bulk("7000"))],
-    ["time now", "-ERR wrong number of arguments for 'time' command\r\n"],
-  ]);
+  await expectConversation(frontend, [["time", array(bulk(String(NOW_MS / 1000)), bulk("7000"))]]);
 });

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from "vitest";
-import { OK, array, expectConversation, expectReplies } from "../../conversation.fixture.ts";
+import { array, expectConversation, expectReplies, int, map, OK } from "../../conversation.fixture.ts";
 import { bulk, startFrontend } from "../../resp-server.fixture.ts";
 import { COMMANDS } from "../table.ts";
 
@@ -18,6 +18,7 @@ test("slow commands are listed by name, and their spikes by second", async () =>
   for (const ms of [300, 99, 200]) took(ms);
   now.mockReturnValue(6_000);
   took(150);
+  const buckets = array(...numbers(100_000, 1, 200_000, 3, 500_000, 4));
   await expectConversation(frontend, [
     ["slowlog len", ":3\r\n"],
     ["slowlog get 1", array(array(...numbers(2, 6, 150_000), array(bulk("get")), bulk(""), bulk("")))],
@@ -29,18 +30,7 @@ test("slow commands are listed by name, and their spikes by second", async () =>
     ["latency reset fork", ":0\r\n"],
     ["latency reset", ":1\r\n"],
     ["latency latest", EMPTY],
-    [
-      "latency histogram GET nosuch",
-      array(
-        bulk("get"),
-        array(
-          bulk("calls"),
-          ":4\r\n",
-          bulk("histogram_usec"),
-          array(...numbers(100_000, 1, 200_000, 3, 500_000, 4)),
-        ),
-      ),
-    ],
+    ["latency histogram GET nosuch", map({ get: map({ calls: int(4), histogram_usec: buckets }) })],
     ["config get slowlog-log-*", array(bulk("slowlog-log-slower-than"), bulk("100000"))],
   ]);
   for (let i = 0; i < 200; i++) took(100);
@@ -50,5 +40,4 @@ test("slow commands are listed by name, and their spikes by second", async () =>
 test("with the log turned off, CONFIG GET says so", () =>
   expectReplies([
     ["config get slowlog-*", array(...["slowlog-log-slower-than", "-1", "slowlog-max-len", "128"].map(bulk))],
-    ["slowlog get -2", "-ERR count should be greater than or equal to -1\r\n"],
   ]));

@@ -1,26 +1,20 @@
 /** Tests the differences from Redis, and failures. The rest is compared with Redis itself. */
 import { expect, test } from "vitest";
-import { OK, array, expectConversation } from "../../conversation.fixture.ts";
+import { array, expectConversation, OK, repliesTo } from "../../conversation.fixture.ts";
 import { TestClient, type TestFrontend, bulk, startFrontend } from "../../resp-server.fixture.ts";
 
 const QUEUED = "+QUEUED\r\n";
 
 async function withBatches(): Promise<TestFrontend> {
   const frontend = await startFrontend({ resp: { fanOutMax: 2 } });
-  const { topology } = frontend.member;
-  frontend.member.topology = {
-    ...topology,
-    namespaces: topology.namespaces.map((each) => ({ ...each, severalKeys: "batch" })),
-  };
+  frontend.member.changeNamespaces({ severalKeys: "batch" });
   return frontend;
 }
 
 /** Sends the commands in one packet, and returns the reply of the last. It must be EXEC. */
-async function execOf({ port }: TestFrontend, commands: string): Promise<string> {
-  const client = await TestClient.connect(port);
-  client.send(`${commands}; QUIT; `.replaceAll("; ", "\r\n"));
-  const text = await client.untilEnd();
-  return text.slice(text.lastIndexOf(QUEUED) + QUEUED.length, -OK.length);
+async function execOf(frontend: TestFrontend, commands: string): Promise<string> {
+  const text = await repliesTo(frontend, ...commands.split("; "));
+  return text.slice(text.lastIndexOf(QUEUED) + QUEUED.length);
 }
 
 test("a transaction on several keys is refused, and the error names the setting", async () => {
