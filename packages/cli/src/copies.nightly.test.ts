@@ -2,7 +2,6 @@
 import { eventually } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
 import { Connection } from "./client/connection.ts";
-import { listOf, numberOf, objectOf } from "./shell/json.ts";
 import { clusterForFile } from "./kvorum-process.fixture.ts";
 import { textLike } from "./matching.fixture.ts";
 
@@ -88,9 +87,9 @@ describe("after its return", () => {
 
   test("exchanges tell that all is proven", async () => {
     await eventually(async () => {
-      const rows = rowsOf(await shop.json("exchanges"));
-      expect(rows).toHaveLength(6);
-      expect(rows.map(({ partitions, inSync }) => [partitions, inSync])).toEqual(rows.map(() => [256, 256]));
+      const proven = { partitions: 256, inSync: 256 };
+      const member = { exchanges: [proven, proven] };
+      expect(await shop.json("exchanges")).toMatchObject({ members: [member, member, member] });
     });
     const { code, out } = await shop.run("exchanges");
     expect(code).toBe(0);
@@ -99,14 +98,10 @@ describe("after its return", () => {
   });
 
   test("partitions tell the same of all replicas", async () => {
-    const seen = listOf(
-      objectOf(await shop.json("partitions"), "it")["partitions"],
-      "partitions",
-      (item, what) => {
-        const { copies } = objectOf(item, what);
-        return listOf(copies, what, (copy, which) => numberOf(objectOf(copy, which)["keys"], which));
-      },
-    );
+    const { partitions } = (await shop.json("partitions")) as {
+      partitions: { copies: { keys: number }[] }[];
+    };
+    const seen = partitions.map(({ copies }) => copies.map(({ keys }) => keys));
     expect(seen).toHaveLength(256);
     for (const keys of seen) expect(keys).toEqual([keys[0], keys[0], keys[0]]);
     expect(seen.reduce((sum, [keys = 0]) => sum + keys, 0)).toBe(2 * KEYS);
@@ -124,15 +119,3 @@ describe("after its return", () => {
     });
   });
 });
-
-function rowsOf(value: unknown): { partitions: number; inSync: number }[] {
-  return listOf(objectOf(value, "it")["members"], "members", (item, what) =>
-    listOf(objectOf(item, what)["exchanges"], what, (row, which) => {
-      const { partitions, inSync } = objectOf(row, which);
-      return {
-        partitions: numberOf(partitions, which),
-        inSync: numberOf(inSync, which),
-      };
-    }),
-  ).flat();
-}

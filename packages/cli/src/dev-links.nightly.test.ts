@@ -1,16 +1,9 @@
 /** End-to-end tests of `kvorum dev partition` and `kvorum dev heal`. */
-import { claimPorts, eventually } from "@kvorum/testkit";
-import { afterAll, afterEach, expect, test } from "vitest";
-import { Workshop } from "./kvorum-process.fixture.ts";
+import { eventually } from "@kvorum/testkit";
+import { expect, test } from "vitest";
+import { workshopForFile } from "./kvorum-process.fixture.ts";
 
-const shop = new Workshop();
-const ports = await claimPorts();
-const { base } = ports;
-afterEach(() => shop.expectNothingLeft());
-afterAll(() => {
-  shop.dispose();
-  ports.release();
-});
+const { shop, base } = await workshopForFile();
 
 const say = (...words: string[]) => shop.run("dev", ...words, "--dir", "links");
 const cuts = () => shop.devJson("links").cuts.map(({ from, to }) => `${from}>${to}`);

@@ -1,16 +1,9 @@
 /** End-to-end test of `kvorum dev --regions`: regions with WAN latency that are cut off and reconnected. */
-import { claimPorts, eventually } from "@kvorum/testkit";
-import { afterAll, afterEach, expect, test } from "vitest";
-import { Workshop } from "./kvorum-process.fixture.ts";
+import { eventually } from "@kvorum/testkit";
+import { expect, test } from "vitest";
+import { workshopForFile } from "./kvorum-process.fixture.ts";
 
-const shop = new Workshop();
-const ports = await claimPorts();
-const { base } = ports;
-afterEach(() => shop.expectNothingLeft());
-afterAll(() => {
-  shop.dispose();
-  ports.release();
-});
+const { shop, base } = await workshopForFile();
 
 /** Runs a command against one member. Members 1 and 2 are in region-1, members 3 and 4 in region-2. */
 const at = (member: number, ...words: string[]) =>

@@ -1,19 +1,12 @@
 /** End-to-end tests of `kvorum dev` with real processes and signals. After each test, /proc is checked for leftover processes. */
 import { existsSync, mkdirSync, readFileSync, renameSync, statSync } from "node:fs";
 import { createServer } from "node:net";
-import { claimPorts, eventually } from "@kvorum/testkit";
-import { afterAll, afterEach, describe, expect, test } from "vitest";
-import { Workshop } from "./kvorum-process.fixture.ts";
+import { eventually } from "@kvorum/testkit";
+import { describe, expect, test } from "vitest";
+import { workshopForFile } from "./kvorum-process.fixture.ts";
 import { textLike } from "./matching.fixture.ts";
 
-const shop = new Workshop();
-const ports = await claimPorts();
-const { base } = ports;
-afterEach(() => shop.expectNothingLeft());
-afterAll(() => {
-  shop.dispose();
-  ports.release();
-});
+const { shop, base } = await workshopForFile();
 
 function devArgs(dir: string, ...more: string[]): string[] {
   return ["--dir", dir, "--port-base", String(base), ...more];

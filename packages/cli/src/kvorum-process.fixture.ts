@@ -13,7 +13,7 @@ import { spawn, type ChildProcess } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll } from "vitest";
+import { afterAll, afterEach, beforeAll } from "vitest";
 
 export interface Ended {
   readonly code: number | null;
@@ -181,6 +181,18 @@ export class Workshop {
     }
     for (const pid of processesOf(this.root)) killNow(pid);
   }
+}
+
+/** A workshop and ports for all tests of a file. Each test must end its own processes. */
+export async function workshopForFile(launcher?: string): Promise<{ shop: Workshop; base: number }> {
+  const shop = new Workshop(launcher);
+  const ports = await claimPorts();
+  afterEach(() => shop.expectNothingLeft());
+  afterAll(() => {
+    shop.dispose();
+    ports.release();
+  });
+  return { shop, base: ports.base };
 }
 
 /** Runs a local cluster on its own ports for all tests of a file, and cleans it up afterwards. */

@@ -1,17 +1,12 @@
 /** Checks the settings that `kvorum start` gives Node. Run it with Node 20 and with Node 24: they take different paths. */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { claimPorts, processesOf } from "@kvorum/testkit";
-import { afterAll, expect, test } from "vitest";
-import { Workshop } from "./kvorum-process.fixture.ts";
+import { processesOf } from "@kvorum/testkit";
+import { expect, test } from "vitest";
+import { workshopForFile } from "./kvorum-process.fixture.ts";
 
-const shop = new Workshop();
-const ports = await claimPorts();
-afterAll(() => {
-  shop.dispose();
-  ports.release();
-});
+const { shop, base } = await workshopForFile();
 
-const at = (offset: number): string => `"127.0.0.1:${ports.base + offset}"`;
+const at = (offset: number): string => `"127.0.0.1:${base + offset}"`;
 const member = `{ id: 1, name: apple, host: one, peer: ${at(1)}, resp: ${at(2)}, http: ${at(3)} }`;
 writeFileSync(shop.path("kvorum.yaml"), `cluster: test\ndir: data\nmembers: [${member}]\n`);
 

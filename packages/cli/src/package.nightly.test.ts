@@ -3,41 +3,34 @@ import { execFile } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { promisify } from "node:util";
-import { claimPorts, installedPackage, needs } from "@kvorum/testkit";
-import { afterAll, expect, test } from "vitest";
-import { Workshop } from "./kvorum-process.fixture.ts";
+import { installedPackage, needs } from "@kvorum/testkit";
+import { expect, test } from "vitest";
+import { workshopForFile } from "./kvorum-process.fixture.ts";
 
 const run = promisify(execFile);
 
 const { launcher, folder, tarball } = await installedPackage();
 const files = readdirSync(folder, { recursive: true, encoding: "utf8" });
-const shop = new Workshop(launcher);
-const ports = await claimPorts();
-afterAll(() => {
-  shop.dispose();
-  ports.release();
-});
+const { shop, base } = await workshopForFile(launcher);
 
 test("the package installs offline, and its cluster takes writes", needs("redis-tools"), async () => {
   const { out } = await shop.run("--version");
   expect(out).toMatch(/^[1-9]?\d+\.\d+\.\d+(-beta\.\d+)?\n$/);
   expect(basename(tarball)).toBe(`kvorum-${out.trim()}.tgz`);
 
-  const dev = await shop.dev("--port-base", String(ports.base));
+  const dev = await shop.dev("--port-base", String(base));
   const redis = async (member: number, ...words: string[]): Promise<string> =>
-    (await run("redis-cli", ["-p", String(ports.base + member), ...words])).stdout;
+    (await run("redis-cli", ["-p", String(base + member), ...words])).stdout;
   expect(await redis(1, "set", "greeting", "hello")).toBe("OK\n");
   expect(await redis(3, "get", "greeting")).toBe("hello\n");
   expect(await redis(2, "info", "server")).toContain(`kvorum_version:${out.trim()}`);
   expect((await dev.stop("SIGTERM")).code).toBe(0);
-  await shop.expectNothingLeft();
 });
 
 test("it makes certificates: a local cluster with TLS and a password takes writes", async () => {
-  const dev = await shop.dev("--secure", "--dir", "secure", "--port-base", String(ports.base));
+  const dev = await shop.dev("--secure", "--dir", "secure", "--port-base", String(base));
   expect(await shop.run("put", "greeting", "hello", "--dir", "secure")).toMatchObject({ code: 0 });
   expect((await dev.stop("SIGTERM")).code).toBe(0);
-  await shop.expectNothingLeft();
 });
 
 // Commands load many modules only when they need them, so a missing dependency could hide behind a rare command.
@@ -99,16 +92,15 @@ test("kvorum dev works without what only Linux has, in a deep directory that the
   writeFileSync(shop.path(dir, ".DS_Store"), "");
   writeFileSync(shop.path("without-linux.cjs"), WITHOUT_LINUX);
   const shell = `export NODE_OPTIONS=--require=${shop.path("without-linux.cjs")}`;
-  const dev = shop.begin(["dev", "--dir", dir, "--port-base", String(ports.base)], { shell });
+  const dev = shop.begin(["dev", "--dir", dir, "--port-base", String(base)], { shell });
   await dev.says("Ctrl-C stops every member");
   const value = "large".repeat(10_000);
   expect(await shop.run("put", "key", value, "--dir", dir)).toMatchObject({ code: 0 });
   for (const verb of ["kill", "start"])
     expect(await shop.run("dev", verb, "2", "--dir", dir)).toMatchObject({ code: 0 });
   expect((await shop.run("get", "key", "--r", "all", "--dir", dir)).out).toContain(value);
-  expect((await fetch(`http://127.0.0.1:${ports.base + 101}/metrics`)).status).toBe(200);
+  expect((await fetch(`http://127.0.0.1:${base + 101}/metrics`)).status).toBe(200);
   expect((await dev.stop("SIGTERM")).code).toBe(0);
   const missed = new Set(readFileSync(shop.path("missed"), "utf8").trim().split("\n"));
   expect([...missed].toSorted()).toEqual(["/proc/self/limits", "/proc/self/task", "crc32"]);
-  await shop.expectNothingLeft();
 });

@@ -9,13 +9,7 @@ import { pipe } from "./terminal.fixture.ts";
 const folder = mkdtempSync(join(tmpdir(), "kvorum-program-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-interface Ended {
-  readonly code: number;
-  readonly out: string;
-  readonly err: string;
-}
-
-async function kvorum(...argv: string[]): Promise<Ended> {
+async function kvorum(...argv: string[]): Promise<{ code: number; out: string; err: string }> {
   let out = "";
   let err = "";
   const terminal = pipe({
@@ -44,22 +38,10 @@ describe("help and version", () => {
   });
 
   test("there is one for each command", async () => {
-    for (const command of [
-      "dev",
-      "start",
-      "status",
-      "members",
-      "ring",
-      "get",
-      "put",
-      "delete",
-      "explain",
-      "exchanges",
-      "hotkeys",
-      "hints",
-      "partitions",
-      "verify",
-    ]) {
+    const [listed = ""] = (await kvorum("--help")).out.split("\n  help ");
+    const commands = listed.match(/(?<=^ {2})[a-z][a-z-]+/gm) ?? [];
+    expect(commands.length).toBeGreaterThan(14);
+    for (const command of commands) {
       const { code, out } = await kvorum(command, "--help");
       expect([command, code]).toEqual([command, 0]);
       expect(out).toContain(`Usage: kvorum ${command}`);

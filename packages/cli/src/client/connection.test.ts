@@ -1,5 +1,6 @@
-import { createServer, type Server, type Socket } from "node:net";
-import { afterEach, describe, expect, test } from "vitest";
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
+import { describe, expect, onTestFinished, test } from "vitest";
 import { OUTCOMES } from "@kvorum/core/terms";
 import { ask } from "./ask.ts";
 import { Connection, failureOf, Unanswered } from "./connection.ts";
@@ -8,19 +9,12 @@ import { Failover } from "./failover.ts";
 import { memberRow } from "./member-row.fixture.ts";
 import { EXIT, Failure } from "../shell/failure.ts";
 
-const servers: Server[] = [];
-afterEach(() =>
-  Promise.all(servers.splice(0).map((server) => new Promise((resolve) => server.close(resolve)))),
-);
-
 /**
  * Starts a fake member and returns its address. `answer` maps a command's name to the raw reply: null closes the
  * connection, and "" sends nothing.
  */
-function fake(answer: (command: string) => string | null): Promise<string> {
-  const sockets: Socket[] = [];
+async function fake(answer: (command: string) => string | null): Promise<string> {
   const server = createServer((socket) => {
-    sockets.push(socket);
     socket.on("error", () => {});
     socket.on("data", (chunk) => {
       const name = chunk.toString("latin1").split("\r\n")[2]?.toLowerCase() ?? "";
@@ -29,13 +23,9 @@ function fake(answer: (command: string) => string | null): Promise<string> {
       else socket.write(bytes);
     });
   });
-  servers.push(server);
-  return new Promise((resolve) => {
-    server.listen(0, "127.0.0.1", () => {
-      const bound = server.address();
-      resolve(`127.0.0.1:${typeof bound === "object" && bound !== null ? bound.port : 0}`);
-    });
-  });
+  onTestFinished(() => new Promise<void>((resolve) => server.close(() => resolve())));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
 const pong = (name: string): string => (name === "ping" ? "+PONG\r\n" : "$2\r\nhi\r\n");
@@ -105,10 +95,10 @@ describe("a question", () => {
       if (name !== "ping") asked++;
       return pong(name);
     });
-    const once = { ...question, name: "KV.PUT", repeatable: false };
-    await expect(ask([hangsUp, other], once)).rejects.toMatchObject({ exitCode: EXIT.unknown });
+    const put = { ...question, name: "KV.PUT", repeatable: false };
+    await expect(ask([hangsUp, other], put)).rejects.toMatchObject({ exitCode: EXIT.unknown });
     expect(asked).toBe(0);
-    await expect(ask(["127.0.0.1:1", other], once)).resolves.toMatchObject({ server: other });
+    await expect(ask(["127.0.0.1:1", other], put)).resolves.toMatchObject({ server: other });
     expect(asked).toBe(1);
   });
 

@@ -3,25 +3,17 @@ import type { Reply } from "./connection.ts";
 import { ReplyMap } from "./reply-map.ts";
 
 const text = (value: string): Buffer => Buffer.from(value);
-const reply: Reply = [
-  text("count"),
-  3,
-  text("name"),
-  text("värde"),
-  text("none"),
-  null,
-  text("ids"),
-  [1, 2],
-  text("zones"),
-  [text("a"), text("b")],
-  text("inner"),
-  [text("deep"), 7],
-  text("list"),
-  [
-    [text("x"), 1],
-    [text("x"), 2],
-  ],
-];
+const pairs = (fields: Record<string, Reply>): Reply =>
+  Object.entries(fields).flatMap(([name, value]) => [text(name), value]);
+const reply = pairs({
+  count: 3,
+  name: text("värde"),
+  none: null,
+  ids: [1, 2],
+  zones: [text("a"), text("b")],
+  inner: pairs({ deep: 7 }),
+  list: [pairs({ x: 1 }), pairs({ x: 2 })],
+});
 
 test("values are found by name", () => {
   const map = new ReplyMap(reply, "it");

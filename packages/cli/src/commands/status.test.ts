@@ -213,12 +213,8 @@ describe("an old verification is worth a look", () => {
     lastCode: "OK",
   };
   const maintenance = (change: Partial<ExchangeRow>) => ({
-    slotsUnknown: 0,
-    treeRecordsRead: 0,
-    goals: [],
-    exchangeEveryMs: 1_000,
+    ...whole.maintenance,
     exchanges: [{ ...exchange, ...change }],
-    regions: [],
   });
 
   test("when thirty turns have passed, and the peer is there", () => {

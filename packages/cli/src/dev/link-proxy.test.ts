@@ -1,16 +1,11 @@
 import { once } from "node:events";
-import { connect, createServer, type AddressInfo, type Server, type Socket } from "node:net";
-import { eventually } from "@kvorum/testkit";
-import { afterEach, expect, test } from "vitest";
-import { LinkProxy, type ProxyAddress } from "./link-proxy.ts";
+import { connect, createServer, type AddressInfo, type Socket } from "node:net";
+import { eventually, pause } from "@kvorum/testkit";
+import { expect, onTestFinished, test } from "vitest";
+import { LinkProxy } from "./link-proxy.ts";
 
 /** How long to wait before concluding that no bytes arrive. */
 const SILENCE_MS = 100;
-const cleanups: (() => unknown)[] = [];
-
-afterEach(() => {
-  for (const cleanup of cleanups.splice(0).reverse()) cleanup();
-});
 
 /** A socket that records the data and events that it receives. */
 class End {
@@ -25,7 +20,7 @@ class End {
     socket.on("end", () => (this.hasEnded = true));
     socket.on("close", () => (this.isClosed = true));
     socket.on("error", () => undefined);
-    cleanups.push(() => socket.destroy());
+    onTestFinished(() => void socket.destroy());
   }
 
   async hears(text: string): Promise<void> {
@@ -35,56 +30,33 @@ class End {
   }
 }
 
-class Place {
-  readonly proxy: LinkProxy;
-  readonly address: ProxyAddress;
-  readonly server: Server;
-  /** Connections accepted by the server behind the proxy. */
-  readonly accepted: End[];
-
-  private constructor(proxy: LinkProxy, address: ProxyAddress, server: Server, accepted: End[]) {
-    this.proxy = proxy;
-    this.address = address;
-    this.server = server;
-    this.accepted = accepted;
-  }
-
-  static async make(): Promise<Place> {
-    const accepted: End[] = [];
-    const server = createServer((socket) => accepted.push(new End(socket)));
-    server.listen(0, "127.0.0.1");
-    await once(server, "listening");
-    cleanups.push(() => server.close());
-    const proxy = new LinkProxy({ host: "127.0.0.1", port: (server.address() as AddressInfo).port });
-    cleanups.push(() => proxy.close());
-    return new Place(proxy, await proxy.listen(), server, accepted);
-  }
-
-  async dial(): Promise<End> {
-    const socket = connect(this.address);
-    const end = new End(socket);
-    await once(socket, "connect");
+/** Starts a server behind a proxy. `accepted` has the server's connections. */
+async function proxiedServer() {
+  const accepted: End[] = [];
+  const server = createServer((socket) => accepted.push(new End(socket)));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => void server.close());
+  const proxy = new LinkProxy({ host: "127.0.0.1", port: (server.address() as AddressInfo).port });
+  onTestFinished(() => proxy.close());
+  const address = await proxy.listen();
+  const dial = async (): Promise<End> => {
+    const end = new End(connect(address));
+    await once(end.socket, "connect");
     return end;
-  }
-
-  async pair(): Promise<{ near: End; far: End }> {
-    const count = this.accepted.length;
-    const near = await this.dial();
-    const far = await eventually(() => {
-      const last = this.accepted[count];
-      if (last === undefined) throw new Error("nobody was accepted");
-      return last;
-    });
-    return { near, far };
-  }
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
+  };
+  const pair = async (): Promise<{ near: End; far: End }> => {
+    const count = accepted.length;
+    const near = await dial();
+    return {
+      near,
+      far: await eventually(() => accepted[count] ?? expect.unreachable("nobody was accepted")),
+    };
+  };
+  return { server, proxy, accepted, dial, pair };
 }
 
 test("bytes and ends pass both ways, also large ones", async () => {
-  const place = await Place.make();
+  const place = await proxiedServer();
   const { near, far } = await place.pair();
   const large = "x".repeat(3_000_000);
   near.socket.write(large);
@@ -100,14 +72,14 @@ test("bytes and ends pass both ways, also large ones", async () => {
 });
 
 test("a connection to where nobody listens ends", async () => {
-  const place = await Place.make();
+  const place = await proxiedServer();
   place.server.close();
   const near = await place.dial();
   await eventually(() => expect(near.isClosed).toBe(true));
 });
 
 test("a cut is silence both ways, and what was sent meanwhile comes late", async () => {
-  const place = await Place.make();
+  const place = await proxiedServer();
   const { near, far } = await place.pair();
   place.proxy.cut("out", "back");
   near.socket.write("a");
@@ -120,7 +92,7 @@ test("a cut is silence both ways, and what was sent meanwhile comes late", async
 });
 
 test("a cut of one way leaves the other", async () => {
-  const place = await Place.make();
+  const place = await proxiedServer();
   const { near, far } = await place.pair();
   place.proxy.cut("out");
   near.socket.write("a");
@@ -137,7 +109,7 @@ test("a cut of one way leaves the other", async () => {
 });
 
 test("the end of one side is not told across a cut, but when it is mended", async () => {
-  const place = await Place.make();
+  const place = await proxiedServer();
   const one = await place.pair();
   const other = await place.pair();
   place.proxy.cut("out", "back");
@@ -151,7 +123,7 @@ test("the end of one side is not told across a cut, but when it is mended", asyn
 });
 
 test("a dial hangs while one way is cut, is taken up afterwards, and old ones do not pile up", async () => {
-  const place = await Place.make();
+  const place = await proxiedServer();
   place.proxy.cut("back");
   const dialled: End[] = [];
   for (let i = 0; i < 6; i++) dialled.push(await place.dial());

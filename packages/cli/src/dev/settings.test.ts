@@ -44,16 +44,8 @@ describe("the settings of a local cluster", () => {
 
   test("are found again", () => {
     const dir = directory();
-    const wishes = {
-      members: 5,
-      zones: 2,
-      regions: 2,
-      wanLatencyMs: 0,
-      namespaces: [{ name: "carts", policy: "siblings" as const }],
-      portBase: 21_000,
-      allowFlush: false,
-      secure: false,
-    };
+    const namespaces = [{ name: "carts", policy: "siblings" as const }];
+    const wishes = { ...nothing, members: 5, zones: 2, regions: 2, namespaces, portBase: 21_000 };
     const settings = settle(dir, wishes);
     keepSettings(dir, settings);
     expect(settle(dir, nothing)).toEqual(settings);
@@ -165,20 +157,8 @@ describe("the directory", () => {
 
 describe("the members", () => {
   test("take zones in turn, a host each, and ports by their number", () => {
-    const settings = {
-      cluster: "c",
-      members: 4,
-      zones: 3,
-      regions: 2,
-      wanLatencyMs: 0,
-      namespaces: [],
-      added: 2,
-      addedTo: ["", "asia"],
-      portBase: 7400,
-      allowFlush: false,
-      secure: false,
-    };
-    const plans = planMembers(settings);
+    const usual = settle(directory(), nothing);
+    const plans = planMembers({ ...usual, members: 4, regions: 2, added: 2, addedTo: ["", "asia"] });
     expect(plans.map(({ name, region, zone, host }) => [name, region, zone, host])).toEqual([
       ["member-1", "region-1", "zone-1", "host-1"],
       ["member-2", "region-1", "zone-2", "host-2"],
@@ -192,19 +172,7 @@ describe("the members", () => {
   });
 
   test("at the most there are, at the highest base, still have ports of their own", () => {
-    const plans = planMembers({
-      cluster: "c",
-      members: 99,
-      added: 0,
-      addedTo: [],
-      zones: 3,
-      regions: 1,
-      wanLatencyMs: 0,
-      namespaces: [],
-      portBase: PORT_BASE_MAX,
-      allowFlush: false,
-      secure: false,
-    });
+    const plans = planMembers({ ...settle(directory(), nothing), members: 99, portBase: PORT_BASE_MAX });
     const ports = plans.flatMap(portsOf).map(({ port }) => port);
     expect(new Set(ports).size).toBe(297);
     expect(Math.max(...ports)).toBe(65_535);

@@ -2,26 +2,32 @@ import { expect, test } from "vitest";
 import { memberRow } from "../client/member-row.fixture.ts";
 import { ringPicture, type RingRow } from "./ring-picture.ts";
 
-/** Builds consecutive runs of partitions, each given by its last partition and its only replica. */
-function runs(...lasts: readonly (readonly [last: number, replica: number])[]): RingRow["runs"] {
-  return lasts.map(([lastPartition, replica], i) => {
+/** Builds a ring of consecutive runs of partitions, each given by its last partition and its only replica. */
+function ringOf(
+  replicas: number,
+  members: RingRow["members"],
+  ...lasts: (readonly [number, number])[]
+): RingRow {
+  const runs = lasts.map(([lastPartition, replica], i) => {
     const firstPartition = (lasts[i - 1]?.[0] ?? -1) + 1;
     return { firstPartition, lastPartition, firstSlot: 0, lastSlot: 0, replicas: [replica], fallbacks: [] };
   });
+  return {
+    cluster: "c",
+    epoch: 1,
+    partitions: (runs.at(-1)?.lastPartition ?? 0) + 1,
+    replicas,
+    members,
+    runs,
+  };
 }
 
 test("shares stand beside what the weights are due, and every partition has its first replica", () => {
-  const ring: RingRow = {
-    cluster: "c",
-    epoch: 1,
-    partitions: 16,
-    replicas: 1,
-    members: [
-      { id: 7, name: "m7", replicas: 12, firstReplicas: 12 },
-      { id: 9, name: "m9", replicas: 4, firstReplicas: 4 },
-    ],
-    runs: runs([11, 7], [15, 9]),
-  };
+  const shares = [
+    { id: 7, name: "m7", replicas: 12, firstReplicas: 12 },
+    { id: 9, name: "m9", replicas: 4, firstReplicas: 4 },
+  ];
+  const ring = ringOf(1, shares, [11, 7], [15, 9]);
   const text = ringPicture(ring, [memberRow(7, { weight: 300 }), memberRow(9, { weight: 100 })]);
   expect(text).toContain("c, epoch 1: 16 partitions, each on 1 replicas; 2 members in 1 zones");
   expect(text).toMatch(/1 {2}m7 +north +rack-7 +12 +12\.0 +12 {2}#{20}\n/);
@@ -31,14 +37,8 @@ test("shares stand beside what the weights are due, and every partition has its 
 
 test("the largest ring and more members than signs still fit on a screen", () => {
   const members = Array.from({ length: 99 }, (_, index) => memberRow(index + 1));
-  const ring: RingRow = {
-    cluster: "c",
-    epoch: 1,
-    partitions: 16_384,
-    replicas: 3,
-    members: members.map(({ id }) => ({ id, name: `m${id}`, replicas: 496, firstReplicas: 165 })),
-    runs: runs(...Array.from({ length: 16_384 }, (_, at) => [at, (at % 99) + 1] as const)),
-  };
+  const shares = members.map(({ id }) => ({ id, name: `m${id}`, replicas: 496, firstReplicas: 165 }));
+  const ring = ringOf(3, shares, ...Array.from({ length: 16_384 }, (_, at) => [at, (at % 99) + 1] as const));
   const strip = ringPicture(ring, members).split("every 16th partition:\n")[1]?.trimEnd().split("\n") ?? [];
   expect(strip).toHaveLength(16);
   for (const line of strip) expect(line).toMatch(/^ *\d+ {2}[1-9A-Za-z*]{64}$/);
@@ -46,14 +46,8 @@ test("the largest ring and more members than signs still fit on a screen", () =>
 });
 
 test("a member that holds everything is due no more than everything", () => {
-  const ring: RingRow = {
-    cluster: "c",
-    epoch: 1,
-    partitions: 16,
-    replicas: 2,
-    members: [1, 2].map((id) => ({ id, name: `m${id}`, replicas: 16, firstReplicas: 8 })),
-    runs: runs([15, 1]),
-  };
+  const shares = [1, 2].map((id) => ({ id, name: `m${id}`, replicas: 16, firstReplicas: 8 }));
+  const ring = ringOf(2, shares, [15, 1]);
   const text = ringPicture(ring, [memberRow(1, { weight: 1000 }), memberRow(2, { weight: 1 })]);
   expect(text).toMatch(/m1 .* 16 +16\.0 +8/);
 });
