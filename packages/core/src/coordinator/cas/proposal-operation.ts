@@ -231,7 +231,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
       return;
     }
     this.watch();
-    if (this.#phase === "resting" || (this.#isContested && this.#phase !== "committing")) this.#open();
+    if (this.#phase === "resting" || this.#isContested) this.#open();
   }
 
   /**
@@ -509,7 +509,10 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     const commit = new Commit(this.parts, this.where);
     this.#committing = commit;
     this.parts.regions.owe(this.where.storageKey, null);
-    commit.send(this.id, this.deadline, record, () => this.#settle());
+    commit.send(this.id, this.deadline, record, () => {
+      // A commit that `onTopology` has replaced may reach the local disk after this operation has ended.
+      if (this.#committing === commit) this.#settle();
+    });
     this.#settle();
   }
 
