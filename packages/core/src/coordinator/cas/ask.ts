@@ -380,14 +380,12 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     if (nowMs >= this.#silentMs + SILENCES_MORE * limits.suspectAfterMs)
       for (const member of others) if (!peers.linked(member)) this.onPeerDown(member);
     if (only === undefined || !this.#awaited.includes(only) || this.#state === "closed") return;
-    if (this.#isSlow(only) ? this.#hasPromptOther(only) : nowMs >= hedgeAtMs && this.#host.hedges.tryHedge())
+    if (this.#isSlow(only) ? this.#hasPromptProposer() : nowMs >= hedgeAtMs && this.#host.hedges.tryHedge())
       this.#askNext();
   }
 
-  #hasPromptOther(slow: MemberId): boolean {
-    return this.parts.placement
-      .decidersOfRecordKey(this.storageKey)
-      .some((member) => member !== slow && !this.#isSlow(member));
+  #hasPromptProposer(): boolean {
+    return this.parts.placement.decidersOfRecordKey(this.storageKey).some((member) => !this.#isSlow(member));
   }
 
   #fail(code: OutcomeCode, text: string): void {

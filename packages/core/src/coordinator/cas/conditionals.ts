@@ -154,7 +154,7 @@ export class Conditionals implements AskHost {
   #lineOf(key: Bytes): AskLine {
     const hash = keyHash(key);
     const line = this.#lines.get(key, hash) ?? { key, hash, open: [], ids: [] };
-    if (line.open.length === 0) this.#lines.set(line);
+    this.#lines.set(line);
     return line;
   }
 
