@@ -1,8 +1,10 @@
 /** Tests the acceptor's pure state transitions and the encoding of its rows. */
 import fc from "fast-check";
 import { describe, expect, it, test } from "vitest";
+import { ByteWriter } from "../base/byte-writer.ts";
+import { crc32c } from "../base/crc32c.ts";
 import { type AcceptorState, NEW_ACCEPTOR, decodeAcceptorRow, encodeAcceptorRow } from "./acceptor-row.ts";
-import { acceptInto, isSecondValue, promiseTo } from "./acceptor.ts";
+import { acceptInto, isSecondValue, learnInto, promiseTo } from "./acceptor.ts";
 import { type Ballot, NO_BALLOT, ballotText, compareBallots } from "./ballot.ts";
 
 const ballots: fc.Arbitrary<Ballot> = fc.record({
@@ -95,4 +97,34 @@ describe("a row", () => {
 
 it("ballots read as epoch, clock and member", () => {
   expect([ballotText(NO_BALLOT), ballotText({ epoch: 1, clock: 7, member: 3 })]).toEqual(["-", "1.7.3"]);
+});
+
+test("an acceptor learns only a later proposal, and keeps the higher promise; the epoch outranks the clock", () => {
+  const ballotIn = (epoch: number) => ({ epoch, clock: 9 - epoch, member: 1 });
+  const state = (accepted: number, promised: number) => ({
+    ...NEW_ACCEPTOR,
+    accepted: ballotIn(accepted),
+    promised: ballotIn(promised),
+  });
+  const learnt = [state(1, 5), state(2, 5), state(3, 3), state(3, 5)].map((other) =>
+    learnInto(state(2, 4), other),
+  );
+  expect(learnt).toEqual([null, null, state(3, 4), state(3, 5)]);
+});
+
+test("a row with a correct checksum is refused if its format is unknown or its outcomes are missing", () => {
+  const decoded = (format: number, outcomeBytes: number) => {
+    const writer = new ByteWriter();
+    writer.u8(format);
+    writer.bytes(new Uint8Array(32));
+    writer.u32(outcomeBytes);
+    writer.u32(crc32c(writer.view(), 0, 37));
+    return decodeAcceptorRow(writer.copy());
+  };
+  expect([decoded(3, 0), decoded(4, 0), decoded(3, 1)]).toEqual([NEW_ACCEPTOR, null, null]);
+});
+
+test.each(["epoch", "clock", "member"])("a ballot is stored unchanged if only its %s is set", (field) => {
+  const state = { ...NEW_ACCEPTOR, promised: { ...NO_BALLOT, [field]: 1 } };
+  expect(decodeAcceptorRow(encodeAcceptorRow(state))).toEqual(state);
 });
