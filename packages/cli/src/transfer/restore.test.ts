@@ -1,8 +1,10 @@
 /** Tests `kvorum restore` with `--at` and with `--undo`, against a cluster and an archive in memory. */
+import { syncBuiltinESMExports } from "node:module";
+import timers from "node:timers/promises";
 import { type Archive, type ExportRequest, type Version, dotText, recordKey, slotOf } from "@kvorum/core";
 import { contextWith, encodeRecord, versionsOf } from "@kvorum/core";
 import { archiveOf, written } from "@kvorum/core/testing";
-import { expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import type { OpenArchive } from "../archive/open-archive.ts";
 import type { Words } from "../client/connection.ts";
 import { type RegionLink, mayPass } from "../client/region-link.ts";
@@ -19,9 +21,28 @@ const reply = (...words: unknown[]) =>
 const claim = (context: Uint8Array, { dot }: Version) => contextWith(context, dot.member, 1, dot.clock);
 type Options = RestoreOptions & { yes?: boolean };
 
+/** Virtual time: a sleep ends at once, and advances the monotonic clock. */
+let sleptMs = 0;
+beforeAll(() => {
+  vi.spyOn(performance, "now").mockImplementation(() => sleptMs);
+  vi.spyOn(timers, "setTimeout").mockImplementation(async (ms = 0) => {
+    if ((sleptMs += ms) > 60_000) throw new Error("the command waits forever");
+  });
+  syncBuiltinESMExports();
+});
+afterAll(() => {
+  vi.restoreAllMocks();
+  syncBuiltinESMExports();
+});
+
 class Cluster {
   namespaces = [{ id: 1, name: "default", ...PLAIN }];
   nowMs = 8_000;
+  regions = ["a", "b"];
+  pipelines = 0;
+  /** How long each export of a page takes. */
+  exportMs = 0;
+  importUsers = async (...words: Words) => [words.slice(-1), []];
   /** By namespace and key, as in `default:k`. */
   readonly keys = new Map<string, Version[]>();
   readonly #notes = new Map<string, string>();
@@ -39,11 +60,11 @@ class Cluster {
   async run(archive: Archive, at: number | "latest" | [number, number], options: Options = {}) {
     const one = (use: string, words: Words) =>
       this.intercept(++this.#commands, () => this.#execute(use, words.map(String)));
-    const pipeline = async (_: number, [use, ...rest]: Words[]) => [
-      null,
-      ...rest.map((words) => one(String(use?.[1]), words)),
-    ];
-    const connection = { pipeline, call: async (...words: Words) => [words.slice(-1), []] };
+    const pipeline = async (_: number, [use, ...rest]: Words[]) => {
+      this.pipelines++;
+      return [null, ...rest.map((words) => one(String(use?.[1]), words))];
+    };
+    const connection = { pipeline, call: this.importUsers };
     const persist = (attempt: () => Promise<unknown>): unknown =>
       attempt().catch((error: Error) => (mayPass(error) ? attempt() : Promise.reject(error)));
     const link = {
@@ -56,6 +77,7 @@ class Cluster {
     } as unknown as RegionLink;
     const open = { ...archive, isReadable: true, manifest: { id: "test", clusterId: 1 } } as OpenArchive;
     let text = "";
+    sleptMs = 0;
     const terminal = pipe({ out: (more) => (text += String(more)), err: (more) => (text += more) });
     const ended = Array.isArray(at)
       ? undo(link, open, { fromMs: at[0], toMs: at[1] }, options, terminal)
@@ -84,6 +106,7 @@ class Cluster {
   }
 
   #rows({ namespace }: ExportRequest) {
+    sleptMs += this.exportMs;
     const rows = [...this.keys].flatMap(([name, versions]) => {
       const id = this.namespaces.find((each) => name.startsWith(each.name))?.id ?? 0;
       const key = Buffer.from(name.split(":")[1] ?? "");
@@ -95,8 +118,9 @@ class Cluster {
 
   #admin([verb, name = "", ...words]: string[]): unknown {
     const [text, found] = [this.#notes.get(name) ?? "", this.namespaces.find((each) => each.name === name)];
+    if (verb === "REGIONS") return this.regions;
     if (verb === "NOTE" && words[0] === text) this.#notes.set(name, words[1] ?? "");
-    const settings = { severalKeys: words[1], database: Number(words[3]) || null };
+    const settings = { severalKeys: words[1], database: words[3] === "none" ? null : Number(words[3]) };
     if (verb === "SET-NAMESPACE") Object.assign(found ?? {}, settings);
     if (verb !== "CREATE-NAMESPACE") return verb === "NOTE" ? { text } : this.namespaces;
     if (found !== undefined || (words[3] ?? "3") !== "3") throw new Failure(EXIT.refused, "ERR", "");
@@ -135,6 +159,46 @@ test.each<[string, Options, number, (cluster: Cluster) => unknown, RegExp]>([
   await cluster.run(archiveOf(KEYS), 5_000, options);
   change(cluster);
   expect(await cluster.run(archiveOf(KEYS), atMs, options)).toMatch(output);
+});
+
+test("a slow repeated restore says that it is comparing", async () => {
+  const cluster = Object.assign(new Cluster(), { exportMs: 10_000 });
+  await cluster.run(archiveOf(KEYS), 5_000);
+  expect(await cluster.run(archiveOf(KEYS), 5_000)).toContain("%, comparing with the earlier run");
+});
+
+test.each([
+  [0, "log in", /denied; log in$/],
+  [1, "log in", /denied; log in; then run the same command to continue/],
+  [1, "", /denied; correct that; then run/],
+])(
+  "a restore that fails after %i writes with the advice %j says how to go on",
+  async (writes, next, output) => {
+    const [cluster, denied] = [new Cluster(), new Failure(EXIT.refused, "NOPERM", "denied", next)];
+    cluster.intercept = (number, run) => (number > writes ? denied : run());
+    expect(await cluster.run(archiveOf([written(2_000, "a", "x"), written(2_000, "b", "y")]), 5_000)).toMatch(
+      output,
+    );
+  },
+);
+
+test.each<[string, Partial<Cluster>, boolean, RegExp]>([
+  [
+    "warns if the users are refused",
+    { importUsers: () => Promise.reject(TIMEOUT) },
+    false,
+    /^6 .*users are not/s,
+  ],
+  [
+    "does not turn a bug into a warning",
+    { importUsers: () => Promise.reject(new Error("bug")) },
+    false,
+    /ago\nbug;/,
+  ],
+  ["does not choose regions for a restricted namespace", {}, true, /^2 .*second was restricted/s],
+  ["creates a restricted namespace in the only region", { regions: ["a"] }, true, /^0 /],
+])("a restore %s", async (_, change, isBound, output) => {
+  expect(await Object.assign(new Cluster(), change).run(archiveOf(KEYS, { isBound }), 5_000)).toMatch(output);
 });
 
 const BATCH = { severalKeys: "batch" };
@@ -203,6 +267,20 @@ test.each<[number, string, string, string, string?]>([
   return expectUndo([cluster, archive], outcome, values);
 });
 
+test.each([
+  ["a,b", 2, "1 keys have their earlier values back"],
+  ["a,b,a", 2, "1 keys are as they were already"],
+  ["a|b,c", 5, "1 keys have their earlier values back"],
+])("an undo of %s takes %i round trips if a third reply is lost", async (states, pipelines, output) => {
+  const [cluster, archive] = changed(states);
+  cluster.intercept = (number, run) => {
+    const answer = run();
+    return number === 3 ? TIMEOUT : answer;
+  };
+  expect(await cluster.run(archive, [2_000, 4_000], { yes: true })).toContain(output);
+  expect(cluster.pipelines).toBe(pipelines);
+});
+
 test.each<[number, number, object, RegExp, string]>([
   [2_000, 8_000, {}, /^4 .*1 keys would get.*would be deleted\nthis cannot be undone/s, "b"],
   [2_000, 8_000, { json: true }, /^4 .*"isWritten": false.*\}\n$/s, "b"],
@@ -211,10 +289,9 @@ test.each<[number, number, object, RegExp, string]>([
   [500, 20_000, { yes: true }, /^4 the archive is not complete from/, "b"],
   [2_000, 20_000, { yes: true, incomplete: true }, /^6 /, "a"],
 ])("an undo from %i ms, at %i ms with %j", async (fromMs, nowMs, options, output, value) => {
-  let clockMs = 0;
-  const clock = vi.spyOn(performance, "now").mockImplementation(() => (clockMs += 60_000));
-  onTestFinished(() => clock.mockRestore());
   const [cluster, archive] = changed("a,b");
   expect(await Object.assign(cluster, { nowMs }).run(archive, [fromMs, 4_000], options)).toMatch(output);
   expect(cluster.values).toBe(`second:k2=${value}`);
+  // Only a backup that has the start of the period and lags behind the present is worth waiting for.
+  expect(sleptMs).toBe(fromMs === 2_000 && nowMs === 20_000 ? 30_000 : 0);
 });
