@@ -166,7 +166,8 @@ export class HintIndex {
     if (hint === null) return;
     hint.isForgotten = true;
     const target = this.targetOf(hint.target);
-    if (!target.stranded.delete(hint)) target.dequeue(hint);
+    target.stranded.delete(hint);
+    target.dequeue(hint);
     target.discount(hint);
     if (hint.kind !== "record") return;
     this.copies.count--;

@@ -14,7 +14,6 @@ import type { Durability } from "../ports/storage.ts";
 import { SLOTS } from "../ring/slot.ts";
 import {
   hintKey,
-  isRecordKey,
   isSoundRecordKey,
   namespaceOfRecordKey,
   slotOfRecordKey,
@@ -147,9 +146,8 @@ export class Replica {
       job.onScanPage(0, "EPOCH", EMPTY_BYTES, EMPTY_BYTES);
       return;
     }
-    const isRange = slotEnd <= SLOTS && isRecordKey(from);
     const page = { namespace, from: copyBytes(from), to: slotStart(Math.min(slotEnd, SLOTS)), rows };
-    const code = isRange ? scans.read(page, job, 0) : "INVALID";
+    const code = slotEnd <= SLOTS ? scans.read(page, job, 0) : "INVALID";
     if (code !== "OK") job.onScanPage(0, code, EMPTY_BYTES, EMPTY_BYTES);
   }
 

@@ -208,7 +208,7 @@ function firstLive(slots: SlotContents, namespace: NamespaceId, from: Bytes, to:
   let slot = first;
   while (slot <= last && !slots.mayLive(slot, namespace)) slot++;
   const next = slot === first ? from : bucketStart(slot, 0, namespace);
-  return slot > last || compareBytes(next, to) >= 0 ? EMPTY_BYTES : next;
+  return compareBytes(next, to) >= 0 ? EMPTY_BYTES : next;
 }
 
 /**
@@ -216,7 +216,6 @@ function firstLive(slots: SlotContents, namespace: NamespaceId, from: Bytes, to:
  * slots; null if there is none.
  */
 function nextRun(slots: SlotContents, from: Bytes, to: Bytes): KeySpace | null {
-  if (compareBytes(from, to) >= 0) return null;
   const last = slotOfRecordKey(to);
   const first = slotOfRecordKey(from);
   let slot = first;
