@@ -14,7 +14,10 @@ export interface HintKeeper {
    * Notes that replica `target` may lack this member's record at `storageKey`. The hint is durable no later than the next append.
    */
   refer(target: MemberId, storageKey: Bytes): void;
-  /** Whether a copy of `bytes` may be kept for `target`: `OK`, or the code with which the write must be refused. */
+  /**
+   * Whether a copy of `bytes` may be kept for `target`: `OK`, or the code with which the write must be refused. No room is
+   * reserved. A copy counts only when it is appended, after its key was read, so concurrent writes can exceed the limits.
+   */
   admits(target: MemberId, storageKey: Bytes, bytes: number): OutcomeCode;
   /**
    * The `start` of the actor under which this member mints dots for a hinted copy; 0 if it has minted none since the
