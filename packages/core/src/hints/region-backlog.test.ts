@@ -2,19 +2,29 @@ import { expect, test } from "vitest";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
 import { KEY, NAMESPACE, OneReplica, RECORD, twoRegions } from "../forgetting/one-replica.fixture.ts";
-import { recordKey } from "../storage/keyspace.ts";
+import { hintKey, recordKey } from "../storage/keyspace.ts";
 import { RegionBacklog } from "./region-backlog.ts";
 
 /** A member with a window of one reference. The test answers its pages by hand; those that a client waits for go out in pairs. */
 class World extends OneReplica {
   readonly pages: ((result: never) => void)[] = [];
+  readonly receivers: number[] = [];
+  readonly events: string[] = [];
+  readonly limits = { ...DEFAULT_LIMITS, regionWindowMax: 1 };
   isRecovering = false;
+  isCutOff = false;
   readonly backlog = new RegionBacklog(
     this.partsWith({
-      limits: { ...DEFAULT_LIMITS, regionWindowMax: 1 },
+      limits: this.limits,
+      events: { event: (_level, name) => void this.events.push(name) },
       isRecovering: () => this.isRecovering,
-      peers: { reachable: () => true },
-      calls: { call: (_to, _call, _page, ended) => void this.pages.push(ended) },
+      peers: { reachable: (id) => id <= 3 || !this.isCutOff },
+      calls: {
+        call: (to, _call, _page, ended) => {
+          this.receivers.push(to);
+          this.pages.push(ended);
+        },
+      },
     }),
   );
 
@@ -69,6 +79,7 @@ test("a client waits on after a lone copy while another page is under way, and a
   expect(told).toEqual([true]);
 });
 
+const RENUMBERED = { id: 3, name: "far" };
 const onlyIn = (region: number) => ({ namespaces: [{ ...NAMESPACE, regions: [region] }] });
 
 test.each<[string, (world: World) => unknown, number]>([
@@ -76,6 +87,8 @@ test.each<[string, (world: World) => unknown, number]>([
   ["the namespace has left the other region", (world) => world.change(onlyIn(1)), 0],
   ["the namespace has left this region", (world) => world.change(onlyIn(2)), 0],
   ["a new region has the id of the old one", (world) => world.change(twoRegions({ name: "new" })), 0],
+  ["a new region has the name of the old one", (world) => world.change(twoRegions(RENUMBERED)), 0],
+  ["the reference was dropped", (world) => world.backlog.drop(hintKey("region", 2, KEY)), 0],
 ])("nothing is sent if %s", (_, prepare, keys) => {
   const world = new World();
   world.backlog.owe(KEY);
@@ -83,4 +96,63 @@ test.each<[string, (world: World) => unknown, number]>([
   world.backlog.start();
   world.run(1_000);
   expect([world.pages.length, world.backlog.status()[0]?.keys]).toEqual([0, keys]);
+});
+
+test("the disk is searched for references once, when there is another region", () => {
+  const [alone, world] = [new OneReplica(null), new World()];
+  for (const backlog of [new RegionBacklog(alone.partsWith({})), world.backlog, world.backlog])
+    backlog.start();
+  expect([alone.storage.rangesRead, world.storage.rangesRead]).toEqual([0, 1]);
+});
+
+test("a stream of writes does not put off the page that clients wait for", () => {
+  const world = new World();
+  for (let i = 0; i < 2; i++) {
+    world.write();
+    world.run(0.6);
+  }
+  expect(world.receivers).toEqual([4, 5]);
+});
+
+test("for a client that has given up, nothing is sent again or confirmed", () => {
+  const world = new World();
+  const client = Object.assign(world.write(), { isOver: true });
+  world.run(20);
+  world.backlog.onPeerUp(4);
+  world.run(20);
+  expect(world.receivers).toEqual([4, 5]);
+  world.write();
+  world.answer("OK", [true]);
+  expect(client.told).toEqual([]);
+});
+
+test("without a window, a client learns at once that its write cannot be confirmed", () => {
+  const world = new World();
+  world.limits.regionWindowMax = 0;
+  expect(world.write().told).toEqual([false]);
+});
+
+test("a refused record is not retried with the next write, which goes to the same replica", () => {
+  const world = new World();
+  world.limits.regionWindowMax = 4;
+  world.backlog.owe(KEY);
+  world.answer("CLOCK", [false]);
+  world.write(recordKey(0, 1, latin1Encode("other")));
+  world.answer("OK", [true]);
+  world.run(1_000);
+  expect(world.receivers).toEqual([4, 4, 5]);
+});
+
+test("a write reaches a region soon after a short outage, and a long delay is reported once", () => {
+  const world = new World();
+  world.limits.regionWindowMax = 4;
+  world.backlog.start();
+  world.isCutOff = true;
+  world.backlog.owe(KEY);
+  world.run(20);
+  world.isCutOff = false;
+  world.run(1_000);
+  expect(world.receivers).toEqual([4]);
+  world.run(60_000);
+  expect(world.events).toEqual(["region-behind"]);
 });

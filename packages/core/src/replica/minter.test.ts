@@ -3,6 +3,7 @@ import { beforeEach, describe, expect, it, test } from "vitest";
 import { assert, AssertionError } from "../base/assert.ts";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
 import { Timers } from "../control/timers.ts";
+import { recordOf } from "../scenarios/forged-messages.fixture.ts";
 import { metadataKey } from "../storage/keyspace.ts";
 import { ManualStorage } from "../storage/manual-storage.fixture.ts";
 import { decodeDirectoryState, NEW_DIRECTORY_STATE } from "../storage/metadata-store.ts";
@@ -214,6 +215,54 @@ describe("the ceiling", () => {
     machine.pass(HOUR_MS);
     expect(machine.storage.appends).toHaveLength(0);
   });
+});
+
+describe("the ceiling is not written needlessly", () => {
+  const ahead = hlcOfMs(NOON + 9_000);
+  beforeEach(() => machine.ready());
+
+  it.each<[string, (minter: Minter) => unknown, number]>([
+    ["by a second reservation", (minter) => minter.reserve(), 0],
+    ["while half of the reserve is left", (minter) => minter.mint(0), RESERVE_MS / 2],
+    ["for a dot that was not minted", (minter) => minter.mint(ahead), RESERVE_MS],
+    ["for an old record", (minter) => minter.cover(recordOf([1], 10)), RESERVE_MS],
+  ])("%s", (_, act, ms) => {
+    act(machine.minter);
+    machine.pass(ms);
+    expect(machine.storage.appends).toEqual([]);
+  });
+
+  it("but once for records that are ahead of it", () => {
+    const { minter, clock, storage } = machine;
+    clock.observe(ahead);
+    for (const member of [1, 2]) expect(minter.cover(recordOf([member], ahead))).toBe(true);
+    expect(storage.appends).toHaveLength(1);
+    storage.complete();
+    machine.pass(RESERVE_MS);
+    expect(storage.appends).toEqual([]);
+  });
+
+  it("but every five seconds while the newest clock of any peer rises", () => {
+    for (const clock of [8, 9]) {
+      machine.heard.set(1, clock).set(2, 5);
+      machine.pass(4_000);
+      expect(machine.storage.appends).toHaveLength(0);
+      machine.pass(1_250);
+      expect(machine.storage.appends).toHaveLength(1);
+      machine.storage.complete();
+    }
+  });
+});
+
+test("a save does not rely on an earlier one in flight, and covers the highest floor so far", () => {
+  const { minter, storage } = machine;
+  const floor = hlcOfMs(NOON + 9_000);
+  let saved = 0;
+  minter.reserve();
+  for (const each of [floor, 0]) minter.mint(each);
+  minter.saveNow(() => (saved = machine.stored));
+  while (storage.appends.length > 0) storage.complete();
+  expect(saved).toBeGreaterThan(floor);
 });
 
 describe("after a pause", () => {

@@ -34,7 +34,8 @@ test("a partition that was left is deleted, and nothing else", () => {
 });
 
 test("what a member holds of a partition that returns to it is not deleted", () => {
-  expect(leftOver(1)).toBe(3);
+  const storage = new HeldStorage();
+  expect([leftOver(1, storage), storage.rangesRead]).toEqual([3, 0]);
   expect(leftOver(2)).toBe(3);
 });
 
