@@ -48,7 +48,7 @@ function runTests(files, trials, groupSize = 1) {
 }
 
 /** For each guard: whether its mutation is caught, the CPU time spent on it, and the tests that are left to try, cheapest first. */
-function standing(/** @type {readonly Guard[]} */ chosen) {
+function standing(/** @type {readonly Guard[]} */ chosen, countsGroups = false) {
   const [results, files] = [readResults(), new Set(testFiles())];
   const tests = new Map(results.flatMap((each) => (each.kind === "measured" ? [[each.test, each]] : [])));
   const rows = chosen.map((guard) => {
@@ -64,7 +64,7 @@ function standing(/** @type {readonly Guard[]} */ chosen) {
     }
   for (const tried of results.filter((each) => each.kind === "tried")) {
     const row = byKey.get(tried.key);
-    if (row === undefined) continue;
+    if (row === undefined || (tried.isGrouped === true && !countsGroups)) continue;
     row.isCaught ||= tried.isCaught;
     if (row.left.delete(tried.test)) row.spentMs += tests.get(tried.test)?.ms ?? 0;
   }
@@ -89,12 +89,12 @@ function inOrder(tests) {
 }
 
 /** Tries each mutation that is not caught yet, until `budgetMs` is spent on it. @param {readonly Guard[]} chosen @param {number} budgetMs */
-function tryMutations(chosen, budgetMs) {
+function tryMutations(chosen, budgetMs, groupSize = 1) {
   /** @type {NonNullable<import("./mutations/results.mjs").Plan["trials"]>} */
   const trials = {};
   /** @type {Set<string>} */
   const files = new Set();
-  const alive = standing(chosen).filter(({ isCaught }) => !isCaught);
+  const alive = standing(chosen, groupSize > 1).filter(({ isCaught }) => !isCaught);
   for (const row of alive)
     for (const { file, test, ms, calls } of row.left) {
       if (row.spentMs + ms > budgetMs) continue;
@@ -103,8 +103,7 @@ function tryMutations(chosen, budgetMs) {
       files.add(file);
     }
   console.log(`${alive.length} not caught yet; trying each for up to ${budgetMs / 1_000} s`);
-  if (files.size > 0)
-    runTests([...files], trials, Math.min(Math.ceil(alive.length / 20), budgetMs < 500 ? 3 : 10));
+  if (files.size > 0) runTests([...files], trials, groupSize);
 }
 
 if (options.fresh) rmSync(STATE, { recursive: true, force: true });
@@ -119,7 +118,10 @@ const sample = guards
   .toSorted((a, b) => hashOf(options.seed + a.key).localeCompare(hashOf(options.seed + b.key)))
   .slice(0, Number(options.sample))
   .toSorted((a, b) => guards.indexOf(a) - guards.indexOf(b));
-for (const share of [64, 8, 1]) tryMutations(sample, (1_000 * Number(options.seconds)) / share);
+const limitMs = 1_000 * Number(options.seconds);
+for (const share of [512, 64, 8]) tryMutations(sample, limitMs / share, share > 64 ? 1 : 4);
+// Mutations of one group can hide each other, so a mutation survives only if it does so alone.
+for (const share of [64, 1]) tryMutations(sample, limitMs / share);
 
 const survivors = standing(sample).filter(({ isCaught }) => !isCaught);
 for (const { guard, isReached, left } of survivors) {

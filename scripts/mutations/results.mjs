@@ -17,7 +17,7 @@ const LOG = join(STATE, "results.jsonl");
  *
  * @typedef {{ kind: "measured", test: string, ms: number, calls: number, keys: string[] }} Measured A test without mutations: its CPU
  *   time, how often it passed a guard, and the guards whose mutation would have made a difference.
- * @typedef {{ kind: "tried", test: string, key: string, isCaught: boolean }} Tried
+ * @typedef {{ kind: "tried", test: string, key: string, isCaught: boolean, isGrouped?: boolean }} Tried
  * @typedef {Measured | Tried | { kind: "complete" }} Result
  */
 

@@ -101,7 +101,8 @@ export default class MutationRunner extends TestRunner {
     // A group is given up early, because that only leads to smaller groups.
     callsMax = (group.length === 1 ? HANG_FACTOR : 1.5) * (trial.calls + 30_000);
     if (await passes(test, hangMs))
-      for (const key of group) record(file, { kind: "tried", test: name, key, isCaught: false });
+      for (const key of group)
+        record(file, { kind: "tried", test: name, key, isCaught: false, isGrouped: group.length > 1 });
     else if (group.length === 1) this.suspects.push(...group);
     else this.groups.push(...dealt(group, 2));
   }
