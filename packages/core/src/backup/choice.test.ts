@@ -1,0 +1,89 @@
+import { expect, test } from "vitest";
+import { LANE, finish, momentAt } from "./archive.fixture.ts";
+import { type ChoiceRequest, choose, usersAt } from "./choice.ts";
+import type { ChunkFields, Stored } from "./objects.fixture.ts";
+import { archiveWith, base, chunk, namespace, stampAt, users } from "./objects.fixture.ts";
+import { Omissions } from "./omissions.ts";
+import { LATEST, planStripe } from "./plan.ts";
+
+/** The lanes of the regions a and b, which are complete from 10 ms on. */
+const a = (more: ChunkFields = {}) => [base(10), chunk(1, 90, more)];
+const b = (untilMs: number, more: ChunkFields = {}) => [
+  base(10, { region: "b" }),
+  chunk(1, untilMs, { region: "b", ...more }),
+];
+const both = (ofB: ChunkFields) => [...a(), ...b(90, ofB)];
+const gap = (id: number) => ({ gaps: [{ namespace: id, fromMs: 30, toStamp: stampAt(55) }] });
+const absent = (absentMs: number) => ({ namespaces: [namespace({ absentMs })] });
+const BROKEN_LOG = [...a(), chunk(3, 95, { priorStamp: stampAt(92) })];
+const MOVED = a({ namespaces: [namespace(), namespace({ id: 2, name: "moved", absentMs: 40 })] });
+const STEP_BACK = { from: { ...momentAt(1), ms: 99_000 }, to: momentAt(2) };
+
+function warnings(objects: Stored[], instants: number[], more: Partial<ChoiceRequest> = {}) {
+  const request = { namespace: null, slots: LANE.slots, instants, allowsIncomplete: false, timeText: String };
+  const omissions = new Omissions();
+  choose(archiveWith(objects).catalogue, { ...request, ...more }, omissions);
+  return omissions.warnings;
+}
+
+test.each<[string, Stored[], number[], string, string?]>([
+  ["an empty archive", [], [50], "has no backup yet"],
+  ["an unknown namespace", a(), [50], "has no namespace other; it has default", "other"],
+  ["a period that ends after the log", a(), [50, 95], "not complete from 50 to 95, but from 10 to 90;"],
+  ["an instant in a gap", [...a(gap(0)), base(60)], [50], "at 50, but from 10 to 30, and from 60 to 90;"],
+  ["a log without a base", [chunk(1, 90)], [50], "any other time; it lacks a.0-16383/base/000-*; nothing"],
+  ["an archive whose namespaces have all moved", a(absent(40)), [50], "serves any namespace"],
+  ["a region that lags", [...a(), ...b(40)], [50], "but from 10 to 40;"],
+  ["a region that a later epoch lists", [...a({ regions: ["a"] }), ...b(40, { epoch: 2 })], [50], "to 40;"],
+  ["a gap in one of two regions", both(gap(0)), [50], "but from 10 to 30;"],
+  ["a gap of a single replica", both({ ...gap(1), namespaces: [namespace({ n: 1 })] }), [50], "to 30;"],
+])("a restore is refused for %s", (_, objects, instants, text, name) => {
+  expect(() => warnings(objects, instants, { namespace: name ?? null })).toThrow(text);
+});
+
+test.each<[string, Stored[], number]>([
+  ["a region was removed", [...b(40), ...a({ regions: ["a"] })], 50],
+  ["a region no longer serves the namespace", [...a(), ...b(40, absent(30))], 50],
+  ["a region did not serve the namespace at that time", both(gap(1)), 50],
+  ["a namespace moved away later", MOVED, 30],
+  ["a later chunk is lost", BROKEN_LOG, 50],
+  ["a wrong clock has dated a drill after the log", [...a({ steps: [STEP_BACK] }), ["drills/99000"]], LATEST],
+])("a restore is complete although %s", (_, objects, ms) => {
+  expect(warnings(objects, [ms])).toEqual([]);
+});
+
+test.each<[string, Stored[], number, string, string?]>([
+  ["slots without a lane", b(90, { slots: { first: 8_192, last: 16_383 } }).slice(1), 50, "no backup covers"],
+  ["no base", [chunk(1, 90)], LATEST, "the backup of a lacks objects"],
+  ["a lost chunk in one region", [...BROKEN_LOG, ...b(40)], LATEST, "the backup of a lacks objects"],
+  ["a gap before a namespace moved", both({ ...gap(0), ...absent(70) }), 50, "b is complete only until 30"],
+  ["a namespace that has moved", MOVED, 50, "left out: no region with a backup has served it since 40"],
+  ["a moved namespace that is asked for", MOVED, LATEST, "so its later writes are missing", "moved"],
+])("a restore that may be incomplete warns of %s", (_, objects, ms, text, name) => {
+  const request = { allowsIncomplete: true, namespace: name ?? null };
+  expect(warnings(objects, [ms], request)).toEqual([expect.stringContaining(text)]);
+});
+
+test("a lost list of users matters only for the time in which it may have applied", () => {
+  const { archive, catalogue, reads } = archiveWith([users(10), users(30, 10), users(70, 50)]);
+  finish(usersAt(archive, catalogue, 20));
+  expect(reads).toEqual([0]);
+  expect(() => finish(usersAt(archive, catalogue, 60))).toThrow("lacks their list");
+});
+
+test.each<[string, Stored[], number, number, string]>([
+  ["the newest base alone, even if the log is behind it", [...a(), base(95)], LATEST, LATEST, "a 95"],
+  ["a later base for the latest state, if there is no earlier one", a(), 5, LATEST, "a 10"],
+  ["a base that has the tombstones for a lagging lane", [...a(), base(60), ...b(40)], 70, 70, "a 10, b 10"],
+  ["only the log of a lane that lags all bases", [base(60), chunk(1, 90), ...b(40)], 70, 70, "a 60, b log"],
+])("a restore takes %s", (_, objects, fromMs, toMs, expected) => {
+  const { sources } = planStripe(archiveWith(objects).catalogue, 0, 1, { fromMs, toMs });
+  const texts = sources.map((source) => `${source.lane.region} ${source.base?.endedMs ?? "log"}`);
+  expect(texts.join(", ")).toBe(expected);
+});
+
+test("all omitted keys are counted, and the first thousand are named", () => {
+  const omissions = new Omissions();
+  for (let count = 0; count < 1_001; count++) omissions.addKey("are too large", "default", Uint8Array.of(1));
+  expect(omissions).toMatchObject({ isEmpty: false, keys: [{ count: 1_001, keys: { length: 1_000 } }] });
+});

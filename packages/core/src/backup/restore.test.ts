@@ -1,0 +1,125 @@
+import { expect, test } from "vitest";
+import { EMPTY_BYTES } from "../base/bytes.ts";
+import { latin1Decode, latin1Encode } from "../base/utf8.ts";
+import type { ExportRequest } from "../changes/export-page.ts";
+import type { Change } from "../changes/journal-call.ts";
+import { LANE, archiveOf, atOnce, finish, written } from "./archive.fixture.ts";
+import { readCatalogue } from "./catalogue.ts";
+import { archiveWith, base, chunk, namespace, pageOf, rowOf } from "./objects.fixture.ts";
+import { Omissions } from "./omissions.ts";
+import { LATEST } from "./plan.ts";
+import { placeOf } from "./replay.ts";
+import { Restore, type RestoreTarget } from "./restore.ts";
+import { TargetReader } from "./target-reader.ts";
+import { undoOf } from "./values.ts";
+
+/** These keys are in the first, second and last of four buckets. */
+const [B, C, A] = [written(2_000, "b", "v"), written(2_000, "c", "v|w"), written(2_000, "a", "v")];
+const [EXPIRING, DELETED] = [written(2_000, "e", "v", { expiryMs: 4_000 }), written(2_000, "d", "")];
+const USUAL = {
+  archive: archiveOf([B, C, A, EXPIRING, DELETED, written(6_000, "b", "later")]),
+  instant: 5_000,
+  noteEveryMs: 0,
+  prefix: EMPTY_BYTES,
+  namespaces: [namespace()],
+  // The target. A client writes `meanwhile` once the restore has begun, and the note of `lostShare` is not stored.
+  existing: [namespace()],
+  nowMs: 3_000,
+  stored: new Array<Change>(),
+  meanwhile: new Array<Change>(),
+  note: "",
+  lostShare: -1,
+};
+type Setting = Partial<typeof USUAL>;
+
+/** The target after an earlier run that has written only `B`, and has noted the share `done`. */
+function after(done: number, { groups = 1, refused = 0, extent = 9_000 } = {}): Setting {
+  return { stored: [B], note: `5000 5000 ${done} ${groups} ${refused} ${extent}` };
+}
+
+function restored(setting: Setting) {
+  const given = { ...USUAL, ...setting, omissions: new Omissions(), keyText: latin1Decode };
+  const seen = { writes: new Array<string>(), shares: new Array<number>(), pages: 0 };
+  const target: RestoreTarget = {
+    nowMs: () => given.nowMs,
+    namespaces: () => atOnce(given.existing),
+    prepare: (source) => atOnce(given.existing[0] ?? source),
+    export: ({ from }) => atOnce(pageOf(given.stored.concat(seen.pages++ > 0 ? given.meanwhile : []), from)),
+    write: (_, keys) => atOnce(void seen.writes.push(...keys.map(({ key }) => latin1Decode(key)))),
+    flush: () => atOnce(0),
+    note: () => atOnce(given.note),
+    replaceNote(_, before, next) {
+      const share = Number(next.split(" ")[2]);
+      if (before !== given.note || share === given.lostShare) return atOnce(given.note);
+      seen.shares.push(share);
+      return atOnce((given.note = next));
+    },
+  };
+  const choice = { namespaces: given.namespaces, atMs: 5_000, completeMs: 5_000 };
+  const spill = { write: () => atOnce(0), read: () => atOnce(EMPTY_BYTES) };
+  const source = { archiveId: "test", catalogue: finish(readCatalogue(given.archive)), choice, ...LANE };
+  const restore = new Restore({
+    ...given,
+    ...source,
+    into: null,
+    target,
+    spill,
+    onProgress: () => undefined,
+  });
+  finish(restore.run());
+  const omitted = given.omissions.keys.flatMap(({ keys }) => keys.map(({ key }) => latin1Decode(key)));
+  return { ...seen, ...restore.counts, omitted };
+}
+
+const EXPIRED = { archive: archiveOf([B, written(2_000, "e", "v", { expiryMs: 6_000 })]), nowMs: 7_000 };
+const EMPTIED = archiveWith([base(3_000, {}, { rows: [rowOf(B)] }), base(6_000), chunk(1, 5_000)]).archive;
+
+test.each<[string, Setting, Partial<ReturnType<typeof restored>>]>([
+  [
+    "counts only live keys",
+    { stored: [written(1, "x", "")] },
+    { sent: 3, present: 0, expired: 0, omitted: [] },
+  ],
+  ["does not search a namespace that it has yet to create", { existing: [] }, { pages: 1 }],
+  ["ignores keys outside its prefix", { stored: [B], prefix: latin1Encode("a") }, { writes: ["a"] }],
+  ["names the keys that lose siblings", { existing: [namespace({ policy: "lww" })] }, { omitted: ["c"] }],
+  ["leaves alone a client's copy of an expired value", { meanwhile: [EXPIRING] }, { omitted: ["e"] }],
+  ["of the latest state ignores older bases", { archive: EMPTIED, instant: LATEST }, { writes: [] }],
+  ["always notes its beginning and its end", { noteEveryMs: 1_000 }, { shares: [0, 1] }],
+  ["goes on noting after a note was not stored", { lostShare: 0.25 }, { shares: [0, 0.5, 0.75, 1] }],
+  ["writes what an earlier run had not reached", after(0.25), { writes: ["c", "a"], present: 1 }],
+  ["ignores the progress of a run with other groups", after(0.5, { groups: 2 }), { writes: ["c", "a"] }],
+  ["retries refused keys, and never notes less progress", after(1, { refused: 2 }), { sent: 2, shares: [1] }],
+  ["from a grown archive misses no expired key", after(1, { refused: 2, extent: 8_000 }), { sent: 2 }],
+  ["that is repeated counts an expired key once", { ...after(1), ...EXPIRED }, { expired: 1 }],
+])("a restore %s", (_, setting, expected) => {
+  expect(restored(setting)).toMatchObject(expected);
+});
+
+test.each<[string, Setting, string]>([
+  ["a note of another instant", { instant: 4_000 }, "it has the key b"],
+  ["a malformed note", { note: "5000", prefix: latin1Encode("b") }, "under the prefix b is not empty"],
+  ["a missing namespace", { namespaces: [namespace(), namespace({ id: 2, name: "gone" })] }, "has the key b"],
+  ["a missing key after a finished run", after(1, { groups: 2 }), "a client has deleted keys, such as c"],
+  ["another type", { stored: [written(1, "b", "v", { type: "set" })] }, "a client has written b"],
+  ["another expiry", { stored: [written(1, "b", "v", { expiryMs: 9_000 })] }, "a client has written b"],
+])("a repeated restore refuses a target with %s", (_, setting, text) => {
+  expect(() => restored({ ...after(0), ...setting })).toThrow(text);
+});
+
+test("the target is read page by page, no further than needed, and for all namespaces at once", () => {
+  const asked: number[] = [];
+  const read = (request: ExportRequest) => {
+    asked.push(request.namespace);
+    return atOnce(pageOf([B, C, A], request.from));
+  };
+  const reader = new TargetReader(read, [1, 2], LANE.slots);
+  for (const rows of [[rowOf(B)], [rowOf(C)], null])
+    expect(finish(reader.next(placeOf(A.storageKey)))).toEqual(rows);
+  expect(asked).toEqual([0, 0]);
+});
+
+test("an undo takes back a new sibling and a new expiry, and leaves an unchanged key", () => {
+  const states = [C, EXPIRING, B].map(({ record }) => undoOf([B.record, record, record], "siblings", 0));
+  expect(states.map((undo) => undo?.after.length)).toEqual([2, 1, undefined]);
+});
