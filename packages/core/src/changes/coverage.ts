@@ -320,7 +320,9 @@ export class Coverage {
   #gapsOfOne({ member, from, toStamp }: Blindness): Gap[] {
     const { loneStamp, namespaces } = this.#state;
     if (!this.#mayShare(member, member, from.stamp)) return [];
-    const ids = loneStamp >= from.stamp ? [0] : namespaces.filter(({ n }) => n === 1).map(({ id }) => id);
+    // A `loneStamp` of 0 means never. It must not match a member that has not answered yet, which is blind from stamp 0.
+    const wasLone = loneStamp > 0 && loneStamp >= from.stamp;
+    const ids = wasLone ? [0] : namespaces.filter(({ n }) => n === 1).map(({ id }) => id);
     return ids.map((namespace) => ({ namespace, fromMs: from.ms, toStamp }));
   }
 

@@ -1,0 +1,117 @@
+import { expect, test } from "vitest";
+import { EMPTY_BYTES } from "../base/bytes.ts";
+import { bucketStart } from "../storage/keyspace.ts";
+import { finish } from "./archive.fixture.ts";
+import { PART_PAGES_MAX } from "./archive.ts";
+import { type Stored, base, chunk, clocksAt, namespace, stampAt } from "./objects.fixture.ts";
+import { type Setting, started } from "./process.fixture.ts";
+
+const namesOf = (events: string[]) => events.map((text) => /^backup-([\w-]+)/.exec(text)?.[1]).join(" ");
+const [ONE_DOWN, TWO_DOWN] = [{ "journal 3": "DOWN" }, { "journal 2": "DOWN", "journal 3": "DOWN" }];
+const NO_HOLES = { journal: () => ({ isHole: false }) };
+const logged = (loggedBytes: number) => ({
+  ...NO_HOLES,
+  objects: [base(99_000), chunk(1, 99_500, { loggedBytes })],
+});
+
+test.each<[number, string, Setting, Setting?]>([
+  [0, "the topology is older than the members'", { journal: () => ({ epoch: 2 }) }],
+  [0, "two replicas have never answered", { faults: TWO_DOWN }],
+  [
+    1,
+    "a namespace's only replica is down",
+    { faults: ONE_DOWN, topology: { namespaces: [namespace({ n: 1 })] } },
+  ],
+  [2, "the first grows old while two replicas are down", { keepMs: 11_500 }, { faults: TWO_DOWN }],
+  [0, "little was logged since the last", logged(1e6)],
+  [1, "much was logged since the last", logged(300e6)],
+])("a backup takes %i bases if %s", (count, _, setting, later) => {
+  expect(started(setting).pass(1_000).pass(12_000, later).calls("put base")).toHaveLength(count);
+});
+
+test.each([
+  [2, [{ key: bucketStart(0, 0, 1), value: new Uint8Array(8 * 1024 * 1024) }]],
+  [PART_PAGES_MAX + 1, []],
+])("a base whose %i pages do not fit into one part is stored in two", (pages, rows) => {
+  let left = pages;
+  const page = { rows, next: bucketStart(1, 0, 0) };
+  const { lane } = started({ faults: { export: 0 }, export: () => (--left > 0 ? page : {}) }).pass(600);
+  expect(lane()?.bases).toMatchObject([{ part: 1 }]);
+});
+
+test("a new backup becomes complete after the margin although one member has never answered", () => {
+  const { backup, calls } = started({ faults: ONE_DOWN }).pass(3_000);
+  expect([backup.completeMs, calls("put base").length]).toEqual([clocksAt(102_800).ms, 1]);
+});
+
+test("a chunk is stored early once the last stripe has its base", () => {
+  const { pass } = started({ stripes: 2, everyMs: 60_000, faults: { export: 2_000 } });
+  expect([4_000, 2_000].map((ms) => pass(ms).calls("put log").length)).toEqual([0, 1]);
+});
+
+test.each<[string, Setting, string]>([
+  ["are each reported once", {}, "complete hole hole gap waits resumed complete"],
+  [
+    "are not reported until the log reaches a base",
+    { export: () => ({ endedMs: clocksAt(200_000).ms }) },
+    "hole hole waits resumed",
+  ],
+])("completeness and a gap %s", (_, setting, names) => {
+  const { pass } = started(setting).pass(2_000);
+  pass(400, { journal: (member) => ({ isHole: member > 1 }), faults: { export: "DOWN" } });
+  expect(namesOf(pass(4_000, NO_HOLES).pass(3_000, { faults: {} }).events)).toBe(names);
+});
+
+test("gaps are remembered while there is no base", () => {
+  const { lane } = started({ faults: { export: "DOWN" } }).pass(11_000);
+  expect(lane()?.chains[0]?.head.coverage.gaps).toHaveLength(1);
+});
+
+test.each<[number, string, Setting, Setting]>([
+  [0, "they cannot be read", { faults: { users: "DOWN" } }, {}],
+  [1, "they change, but no new stamp is known", {}, { users: Uint8Array.of(1), faults: { journal: "DOWN" } }],
+])("the users are stored %i times if %s", (count, _, setting, later) => {
+  expect(started(setting).pass(2_000, later).lane()?.users).toHaveLength(count);
+});
+
+test("a list of users that could not be stored is tried again each second", () => {
+  const { calls } = started({ faults: { "put users": "DOWN" } }).pass(3_000);
+  expect(calls("put users")).toHaveLength(4);
+});
+
+test.each([
+  ["DOWN", false, clocksAt(110_800).ms],
+  ["DOWN", true, 0],
+  ["DAMAGED", false, 0],
+])(
+  "after a listing fails with %s (a failed drill: %s), a backup reports %i ms",
+  (list, hasFailedDrill, ms) => {
+    const { backup } = started().pass(11_000, { faults: { list } });
+    expect(Object.assign(backup, { hasFailedDrill }).report().completeMs).toBe(ms);
+  },
+);
+
+test("a damaged object is reported once, and each object lengthens the pause between listings", () => {
+  const objects: Stored[] = [base(50_000), [`damaged/${base(50_000)[0]}`]];
+  const { events, calls } = started({ objects }).pass(20_100);
+  expect(namesOf(events)).toBe("bad-object complete");
+  expect(events[0]).toContain(`${base(50_000)[0]} is damaged`);
+  expect(calls("list a.")).toHaveLength(3);
+});
+
+test.each([
+  ["after the base", 10, "complete objects-lost complete"],
+  ["while the base is taken", 12_000, ""],
+])("if the whole log disappears %s, one new base is begun", (_, exportMs, names) => {
+  const { store, pass } = started({ everyMs: 3_500, faults: { export: exportMs } }).pass(9_900);
+  for (const name of finish(store.list("a.0-16383/log/"))) finish(store.remove(name));
+  const { events, calls } = pass(6_000);
+  expect([namesOf(events), calls("export").length]).toEqual([names, 2]);
+});
+
+test("a process that has stored no chunk yet notices that the log of another does not reach its base", () => {
+  const { store, pass } = started({ faults: { "put log": "DOWN" } }).pass(9_000);
+  const [name, head = EMPTY_BYTES] = chunk(3, 109_000, { priorStamp: stampAt(105_000) });
+  finish(store.put(name, head, EMPTY_BYTES));
+  expect(namesOf(pass(2_000).events)).toBe("waits objects-lost");
+});
