@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import type { Bytes } from "../base/bytes.ts";
 import { decodeAcceptorRow } from "../paxos/acceptor-row.ts";
 import { acceptorKey } from "../storage/keyspace.ts";
@@ -77,4 +77,13 @@ test.each<[string, string, (world: OneReplica) => unknown]>([
   freeExpired.serve({ expiredServer }, { storageKeys: [KEY], untilMs: 1 }, callerWith(said));
   world.run(0);
   expect([said, world.rowOf(KEY)]).toEqual([[code], siblings(1)]);
+});
+
+test("only a record with expired values is written, and it is not read again if no value stays", () => {
+  const world = new OneReplica(siblings(START_MS - HOUR_MS));
+  world.cacheNoValues();
+  const [append, get] = [vi.spyOn(world.storage, "append"), vi.spyOn(world.storage, "get")];
+  expect([remove(world, 1).freed, remove(world).freed]).toEqual([0, BYTES]);
+  expect(append.mock.calls.map(([key]) => key)).toEqual([KEY]);
+  expect(get.mock.calls.map(([key]) => key)).toEqual([KEY, acceptorKey(KEY)]);
 });

@@ -78,3 +78,21 @@ test("a history is unreadable unless its number of partitions is one that a ring
   const read = (count: number) => decode(ForgetClocks.codec, encode(ForgetClocks.codec, having(count)));
   expect([16, 0, 24, 32_768].filter((count) => read(count) !== null)).toEqual([16]);
 });
+
+test("older clocks and known facts change nothing, so nothing is stored again", () => {
+  const own = clocks({ 1: 10 }, { 1: 10 });
+  own.noteRestored(1, 7);
+  own.lastLoss = 4;
+  const read = ForgetClocks.fromRows(
+    own
+      .takeChanges()
+      .map(([, row]) => row)
+      .toReversed(),
+  );
+  read.splitInto(8).noteAnswered(1, 9);
+  read.noteOrder(1, HERE, 9);
+  read.noteRestored(1, 7);
+  read.noteFallback(1, false);
+  read.release(8);
+  expect(read).toMatchObject({ count: 16, lastLoss: 4, hasChanges: false });
+});

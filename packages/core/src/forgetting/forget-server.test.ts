@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import type { Bytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
@@ -6,16 +6,26 @@ import { type AcceptorState, decodeAcceptorRow } from "../paxos/acceptor-row.ts"
 import { LocalMerge } from "../replica/local-merge.ts";
 import { topologyOf } from "../peers/topology.fixture.ts";
 import { partitionOfSlot } from "../ring/placement.ts";
+import { flipped } from "../storage/held-storage.fixture.ts";
 import { acceptorKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { KeyEntry } from "../storage/records/key-entry.ts";
 import { contextWith } from "../version/causal-context.ts";
 import { HLC_TICKS, hlcOfMs } from "../version/hlc.ts";
 import { contextOf, encodeSingle, versionsOf } from "../version/record.ts";
+import { FILLING } from "./among-peers.fixture.ts";
 import { ForgetClocks } from "./forget-clocks.ts";
 import { canForget, forget } from "./forget-calls.ts";
 import { ForgetServer, type Forgettable } from "./forget-server.ts";
 import { Holdings } from "./holdings.ts";
-import { KEY, OneReplica, START_MS, callerWith, lists } from "./one-replica.fixture.ts";
+import {
+  KEY,
+  NAMESPACE,
+  OneReplica,
+  START_MS,
+  callerWith,
+  lists,
+  twoRegions,
+} from "./one-replica.fixture.ts";
 
 const EMPTY = new Uint8Array(0);
 const AGE_MS = DEFAULT_LIMITS.recordAgeMsMax;
@@ -294,4 +304,63 @@ test("a member does not claim to hold nothing before it has read the lists, or w
     return holdings.vacated().length;
   });
   expect(vacated).toEqual([0, COUNT]);
+});
+
+test("a directory with a history, or one that cannot be read, does not count as new", () => {
+  const [used, unreadable] = [new World(TOMBSTONE), new World(null)];
+  used.ask();
+  unreadable.failRanges();
+  const answered = [used, unreadable].map((world) => {
+    const server = new ForgetServer({ ...world.parts, isNewDirectory: true });
+    server.start();
+    world.run(0);
+    return server.clocks.answeredAbout(PARTITION);
+  });
+  expect(answered).toEqual([9, 0]);
+});
+
+test("a directory does not count as intact while it recovers or its region is filled", () => {
+  const world = new World(null);
+  world.server.save(() => undefined, false);
+  world.change(FILLING);
+  world.server.save(() => undefined);
+  expect(world.server.clocks.intactEpoch).toBe(0);
+});
+
+test("an order is noted as an omission for a region that lacks the namespace", () => {
+  const world = new World(TOMBSTONE);
+  world.change({ ...twoRegions(), preferenceLists: lists(1), namespaces: [{ ...NAMESPACE, regions: [1] }] });
+  world.forget();
+  expect(new ForgetClocks().omittedBy(world.server.clocks, "far")).toMatchObject([{ clock: 5 }]);
+});
+
+test("neither the second question nor the order removes a value that was accepted just now", () => {
+  const ballot = { epoch: 1, clock: hlcOfMs(START_MS), member: 1 };
+  const world = new World(TOMBSTONE, { promised: ballot, accepted: ballot, record: VALUE });
+  const row = world.rowOf(acceptorKey(KEY));
+  expect([world.ask(8), world.forget(), world.rowOf(acceptorKey(KEY))]).toEqual(["OK 0", "OK 0", row]);
+});
+
+test("an expired value is forgotten without reading it again, or writing an acceptor row", () => {
+  const world = new World(
+    encodeSingle(contextWith(ITEM.claims, 2, 1, 5), 1, 1, 20, "string", 1, new Uint8Array(100)),
+  );
+  world.cacheNoValues();
+  const { waiting } = world.storage.holdRows(latin1Decode(acceptorKey(KEY)));
+  expect([world.ask(8), waiting]).toEqual(["OK 1", []]);
+  const append = vi.spyOn(world.storage, "append");
+  world.storage.silent = true;
+  expect(world.forget()).toBe("OK 1");
+  expect(append.mock.calls.map(([key]) => key)).not.toContainEqual(acceptorKey(KEY));
+});
+
+test("a member says no while the replacement of its corrupt record is not on disk", () => {
+  const { server, store, storage } = new World(flipped(TOMBSTONE));
+  const said: boolean[] = [];
+  server.ask([ITEM], { ...SCOPE, clock: 9, since: 0, waitedMs: 0 }, (_, answers) => said.push(...answers));
+  const onEntry = (_: number, entry: KeyEntry): void => store.replaceCorrupt(entry, TOMBSTONE, handler, 0);
+  const handler = { onEntry, onCommitted: () => undefined };
+  store.withEntry(KEY, false, handler, 0);
+  for (const held of [true, false]) while (Object.assign(storage, { held }).pump());
+  expect(said).toEqual([false]);
 });

@@ -111,6 +111,12 @@ export class OneReplica {
     }
   }
 
+  /** Gives `parts` a store that caches only heads, so that each use of a value reads the disk. */
+  cacheNoValues(): void {
+    const store = new RecordStore(this.storage, { ...DEFAULT_LIMITS, valueCacheBytesMax: 0 });
+    Object.assign(this.parts, { store });
+  }
+
   /** Makes all range reads fail. Returns the function that ends this. */
   failRanges(): () => void {
     const range = this.storage.range.bind(this.storage);
