@@ -1,10 +1,12 @@
 import { expect, test } from "vitest";
 import { decode, encode } from "../calls/codec.ts";
-import type { Topology } from "../model/topology.ts";
+import { FILLING } from "../forgetting/among-peers.fixture.ts";
+import { NAMESPACE, START_MS } from "../forgetting/one-replica.fixture.ts";
+import type { MoveStage, Topology } from "../model/topology.ts";
 import type { Moment } from "../ports/journal-tail.ts";
 import { memberAt, topologyWith } from "../ring/cluster.fixture.ts";
-import { HLC_TICKS } from "../version/hlc.ts";
-import { Coverage, NEVER, NOTHING_COVERED, completeUntil, coverageState } from "./coverage.ts";
+import { HLC_TICKS, hlcOfMs } from "../version/hlc.ts";
+import { Coverage, NEVER, NOTHING_COVERED, advanced, completeUntil, coverageState } from "./coverage.ts";
 import { FIRST_POSITION, type JournalPage } from "./journal-call.ts";
 
 const MARGIN_MS = 10;
@@ -156,4 +158,87 @@ test("unseen topologies may hide a member that is lost by now, and an absence of
   const members = [...TOPOLOGY.members, lost];
   coverage.onTopology({ ...TOPOLOGY, epoch: 9, namespaces, members, lastId: 5 }, at(2_000));
   expect(coverage.state).toMatchObject({ holes: [{ member: 5 }], gaps: [{ namespace: 1, fromMs: 1_000 }] });
+});
+
+/** A topology whose first partition has these replicas, and a moving member if one is given. */
+function placed(
+  epoch: number,
+  replicas: number[],
+  since = epoch,
+  member = 0,
+  stage: MoveStage = "copying",
+): Topology {
+  const first = {
+    replicas,
+    fallbacks: [],
+    since,
+    ...(member > 0 && { move: { member, position: 0, stage } }),
+  };
+  return { ...TOPOLOGY, epoch, preferenceLists: TOPOLOGY.preferenceLists.with(0, first) };
+}
+
+test.each([
+  ["a move that was seen", 0, [TOPOLOGY, placed(2, [1, 3, 2])]],
+  ["moves that were not seen", 1, [TOPOLOGY, placed(9, [1, 3, 2])]],
+  ["many epochs without a move", 0, [TOPOLOGY, placed(9, [1, 2, 3], 1)]],
+  ["one has begun to join the other", 1, [placed(1, [1, 2, 3], 1, 4, "joint")]],
+  ["one has been replaced beside the other", 0, [placed(1, [1, 2, 3], 1, 4, "draining")]],
+  ["they have only copied a partition in turn", 0, [placed(1, [2, 3], 1, 1), placed(2, [2, 3], 1, 4)]],
+  [
+    "they have long ceased to share a partition",
+    0,
+    [placed(1, [1, 4]), placed(2, [1, 2]), placed(3, [1, 2], 2)],
+  ],
+])("after %s, holes of two members leave %i gaps", (_, gaps, topologies) => {
+  const coverage = new Coverage(NOTHING_COVERED);
+  topologies.forEach((topology, i) => coverage.onTopology(topology, at(1_000 * (i + 1))));
+  read(coverage, [1, 4], 1_000 * topologies.length - 500);
+  read(coverage, [1, 4], 5_000, { isHole: true });
+  expect(coverage.state.gaps).toHaveLength(gaps);
+});
+
+test("a new reader misses nothing through earlier epochs, a later one, or two holes of one member", () => {
+  const coverage = new Coverage(NOTHING_COVERED);
+  const namespaces = [{ ...NAMESPACE, regions: [0] }];
+  for (const epoch of [9, 10])
+    coverage.onTopology({ ...TOPOLOGY, epoch, lastId: 6, namespaces }, at(100 * epoch));
+  read(coverage, [1, 4], 1, { epoch: 11 });
+  read(coverage, [1, 4, 4], 2_000, { isHole: true, marginMs: 1 });
+  expect(coverage.state).toMatchObject({ gaps: [], changedStamp: 0, marginMs: MARGIN_MS });
+  expect(coverage.state.holes).toHaveLength(3);
+});
+
+test("with one replica, only a member with partitions leaves a gap, and that covers those of later members", () => {
+  const namespaces = [{ ...NAMESPACE, n: 1 }];
+  const coverage = following({ ...topologyOf(1, [1], [2]), members: TOPOLOGY.members });
+  read(coverage, [4], 300, { isHole: true });
+  coverage.onTopology({ ...TOPOLOGY, epoch: 2, namespaces }, at(1_000));
+  read(coverage, [2, 3, 4], 2_000);
+  expect(coverage.state.gaps).toEqual([]);
+  expect(coverage.openGaps().map(({ namespace }) => namespace)).not.toContain(1);
+});
+
+test("a region that is being filled serves no namespace, also by a clock that is stepped back", () => {
+  const coverage = following();
+  const namespaces = [NAMESPACE, { ...NAMESPACE, id: 2 }];
+  coverage.onTopology({ ...TOPOLOGY, ...FILLING, members: [], epoch: 2, namespaces }, at(2_000));
+  coverage.onStepBack(700);
+  expect(coverage.state.namespaces).toMatchObject([{ absentMs: 700 }, { absentMs: 0 }]);
+  expect(coverage.state.gaps.filter(({ namespace }) => namespace > 0)).toEqual([]);
+});
+
+test("gaps are joined only if they overlap, are of one namespace, and both end", () => {
+  const gap = (namespace: number, from: number, to: number) => ({
+    namespace,
+    fromMs: START_MS + from,
+    toStamp: Math.min(NEVER, hlcOfMs(START_MS + to)),
+  });
+  const apart = [gap(1, 8, 9), gap(1, 4, Infinity), gap(2, 2, 3)];
+  const coverage = new Coverage({ ...NOTHING_COVERED, gaps: [...apart, gap(1, 1, 4), gap(1, 3, 6)] });
+  coverage.onTopology(TOPOLOGY, at(1));
+  expect(coverage.state.gaps).toEqual([gap(1, 1, 6), ...apart]);
+});
+
+test("a known time goes back only for a real reading that is over a second earlier", () => {
+  expect([0, 3_999, 4_000].map((ms) => advanced(at(5_000), at(ms)).ms)).toEqual([5_000, 3_999, 5_000]);
 });
