@@ -35,8 +35,13 @@ interface Choices {
 }
 
 const set = process.env["KVORUM_TEST_SET"];
-/** Many tests of the larger sets wait for processes. */
-const workers = availableParallelism() + (set === "gate" || set === "nightly" ? 1 : 0);
+const cores = availableParallelism();
+
+/** The gate runs the project `processes` beside all others (`scripts/test.mjs`), so they share the cores. */
+function workersOf(name: string): number {
+  if (set === "gate") return name === "processes" ? cores : Math.ceil(cores / 2);
+  return set === "nightly" ? cores + 1 : cores;
+}
 
 export function project(
   name: string,
@@ -64,7 +69,7 @@ export function project(
       experimental: { fsModuleCache: true },
       // No module keeps anything that a later file could meet, and loading all of them for each file took half the time.
       isolate: false,
-      maxWorkers: isAlone ? 1 : workers,
+      maxWorkers: isAlone ? 1 : workersOf(name),
     },
   };
 }

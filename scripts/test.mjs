@@ -79,6 +79,8 @@ async function runTests(words, counts, set) {
   const env = {
     ...process.env,
     KVORUM_TEST_COUNTS: path,
+    // Each of the many Node processes would spend 0.1 s on these certificates. Only the nightly set downloads with Node.
+    ...(set === "gate" ? { NODE_EXTRA_CA_CERTS: undefined } : {}),
     ...(process.stdout.isTTY ? {} : { NO_COLOR: "1" }),
     ...(set === undefined ? {} : { KVORUM_TEST_SET: set }),
   };
@@ -103,8 +105,16 @@ async function runAll(words, counts) {
   const [set, filters] =
     first === "--gate" || first === "--nightly" ? [first.slice(2), rest] : ["quick", words];
   if (filters.length > 0) return runTests(filters, counts, set);
-  if (set !== "nightly") await Promise.all(checks.map((check) => runCheck(check, counts)));
-  await runTests([], counts, set);
+  const inMemory = async () => {
+    for (const check of checks) await runCheck(check, counts);
+    await runTests(["--project=!processes"], counts, set);
+  };
+  // Tests with real processes often wait, so the gate runs the others beside them, in workers whose compiled code stays warm.
+  if (set === "gate") await Promise.all([runTests(["--project=processes"], counts, set), inMemory()]);
+  else {
+    if (set === "quick") await Promise.all(checks.map((check) => runCheck(check, counts)));
+    await runTests([], counts, set);
+  }
   if (counts.skipped > 0 && (process.env["KVORUM_TEST_WITHOUT"] ?? "") === "") {
     console.log("FAILED tests were skipped, although KVORUM_TEST_WITHOUT does not ask for that");
     counts.failed += 1;

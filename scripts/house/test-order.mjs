@@ -33,6 +33,9 @@ export default class TestOrder extends BaseSequencer {
     /** A file without a record is taken to be slow, unless it is a unit test. @param {(typeof files)[number]} file */
     const seconds = ({ moduleId, project }) =>
       durations[relative(root, moduleId)] ?? (project.name === "unit" ? 0 : 3_600);
-    return (await super.sort(files)).toSorted((a, b) => seconds(b) - seconds(a));
+    // Vitest starts a new worker whenever the next file belongs to another project.
+    return (await super.sort(files)).toSorted(
+      (a, b) => a.project.name.localeCompare(b.project.name) || seconds(b) - seconds(a),
+    );
   }
 }

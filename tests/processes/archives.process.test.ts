@@ -1,6 +1,8 @@
 /** What the commands on an archive restore, undo and refuse. backup.process.test.ts makes archives during failures. */
 import { cpSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { slotOf } from "@kvorum/core";
+import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { COMPLETE, RUN, Site, complaintOf, quietInstant } from "./site.fixture.ts";
 
@@ -40,25 +42,32 @@ test("a backup is forgotten only with --yes", async () => {
 
 test("bad objects, keys, times and targets are refused by name, and nothing wrong is written", async () => {
   const site = await Site.start("--members", "1");
-  await site.fill(1, 2_000);
+  // Each object is decrypted on its own, twice in each case, so the gate backs up only a sixteenth of the slots.
+  const lastSlot = IS_NIGHTLY ? 16_383 : 1_023;
+  const slots = `--slots 0-${lastSlot}`;
+  const keys = Array.from({ length: 2_000 }, (_, at) => `old:${at}`).filter(
+    (key) => slotOf(Buffer.from(key)) <= lastSlot,
+  );
+  const client = await site.client(1);
+  await client.mset(keys.flatMap((key) => [key, key]));
   const recipient = (await site.run("backup key right.key")).trim();
   await site.run("backup key wrong.key");
-  const backup = site.begin(`${RUN} --recipient ${recipient}`);
+  const backup = site.begin(`${RUN} ${slots} --recipient ${recipient}`);
   await backup.says(COMPLETE);
-  await (await site.client(1)).mset({ "old:1": "secret", "old:2": "secret" });
+  await client.mset(keys.slice(0, 2).flatMap((key) => [key, "secret"]));
   const [instant, right] = [await quietInstant(), await site.contents(1)];
   await site.backedUp(1);
   await backup.stop();
   const bad = site.shop.path("bad");
   const namesIn = (folder: string): string[] => {
-    const path = join(bad, "region-1.0-16383", folder);
+    const path = join(bad, `region-1.0-${lastSlot}`, folder);
     return readdirSync(path)
       .toSorted()
       .map((name) => join(path, name));
   };
   /** The chunk of the two writes is the only one with a time in its name. */
   const chunk = (): string => namesIn("log").findLast((path) => !/-0-0-\d+$/.test(path)) ?? "";
-  const base = (): string => namesIn("base")[100] ?? "";
+  const base = (): string => namesIn("base")[10] ?? "";
   const flip = (path: string): void =>
     writeFileSync(
       path,
@@ -67,15 +76,15 @@ test("bad objects, keys, times and targets are refused by name, and nothing wron
   const usual = `--identity right.key --at ${instant}`;
   const cases: [spoil: () => unknown, options: string, said: RegExp][] = [
     [() => flip(chunk()), usual, /log\/\S+ is damaged/],
-    [() => flip(base()), usual, /base\/100-\S+ is damaged/],
+    [() => flip(base()), usual, /base\/010-\S+ is damaged/],
     [
       () => writeFileSync(base(), readFileSync(base()).subarray(0, statSync(base()).size - 40)),
       usual,
-      /base\/100-\S+ is truncated/,
+      /base\/010-\S+ is truncated/,
     ],
     [() => rmSync(chunk()), usual, /not complete .* lacks \S+log\//],
-    [() => rmSync(base()), usual, /not complete .* lacks \S+base\/100-/],
-    [() => cpSync(namesIn("base")[7] ?? "", base()), usual, /base\/100-\S+ belongs elsewhere/],
+    [() => rmSync(base()), usual, /not complete .* lacks \S+base\/010-/],
+    [() => cpSync(namesIn("base")[7] ?? "", base()), usual, /base\/010-\S+ belongs elsewhere/],
     [() => writeFileSync(join(bad, "notes.txt"), ""), usual, /no backup wrote: notes\.txt/],
     [() => null, `--at ${instant}`, /is encrypted for age1/],
     [() => null, `--identity wrong.key --at ${instant}`, /wrong\.key is the wrong key/],
@@ -86,19 +95,19 @@ test("bad objects, keys, times and targets are refused by name, and nothing wron
     cpSync(site.shop.path("archive"), bad, { recursive: true });
     spoil();
     await site.run(`namespace create case-${at}`);
-    const refused = await site.begin(`restore --from bad --into case-${at} ${options}`).ended;
+    const refused = await site.begin(`restore --from bad --into case-${at} ${slots} ${options}`).ended;
     expect(complaintOf(refused, 4)).toMatch(said);
     expect(right).toMatchObject(await site.contents(1, `case-${at}`));
-    if (options === usual)
-      expect([at, (await site.begin("backup verify --from bad --identity right.key").ended).code]).toEqual([
-        at,
-        1,
-      ]);
+    if (options !== usual) continue;
+    const { code, out } = await site.begin("backup verify --from bad --identity right.key").ended;
+    expect([code, out]).toEqual([1, expect.stringMatching(/wrong: .*(log\/|base\/010-|notes\.txt)/)]);
   }
   // With the object back, the same command finishes what was refused half-way.
-  await site.run(`restore --from archive --into case-1 ${usual}`);
+  await site.run(`restore --from archive --into case-1 ${slots} ${usual}`);
   expect(await site.contents(1, "case-1")).toEqual(right);
-  expect((await site.begin(`restore --from archive ${usual}`).ended).err).toContain("default is not empty");
+  expect((await site.begin(`restore --from archive ${slots} ${usual}`).ended).err).toContain(
+    "default is not empty",
+  );
   const other = await Site.start("--members", "1");
   expect((await other.begin(`backup run --to ${site.shop.path("archive")}`).ended).err).toContain(
     "another cluster",

@@ -32,7 +32,7 @@ async function replaceFirst(site: Site): Promise<void> {
 test("a backup outlives kills, a replaced member, a split and an absent archive, and fills five members", async () => {
   const source = await Site.start();
   const [archive, client] = [source.shop.path("archive"), await source.client(3)];
-  await source.fill(3, IS_NIGHTLY ? 5_000 : 2_000);
+  await source.fill(3, IS_NIGHTLY ? 5_000 : 1_000);
   let backup = source.begin(RUN);
   await underLoad(client, async () => {
     await backup.says(COMPLETE);

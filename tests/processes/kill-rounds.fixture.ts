@@ -54,7 +54,7 @@ const PLANNER = 1;
 
 /** Waits for a member that has partitions in `state`, and returns its id. Null if no moves are pending. */
 async function moverOf(client: Redis, state: "arriving" | "leaving"): Promise<number | null> {
-  for (;;) {
+  for (; ; await pause(20)) {
     const members = JSON.parse(String(await client.call("KV.ADMIN", "MEMBERS"))) as readonly Mover[];
     const mover = members.find((member) => member[state] > 0);
     if (mover !== undefined) return mover.id;

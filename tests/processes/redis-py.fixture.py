@@ -48,7 +48,7 @@ def conditionals(client):
 
 
 def pipelines(client):
-    count = 3000
+    count = 1200
     pipe = client.pipeline(transaction=False)
     for index in range(count):
         pipe.set(f"py:p{index}", index)

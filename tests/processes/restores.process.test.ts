@@ -11,8 +11,8 @@ import { expect, onTestFinished, test } from "vitest";
 const { launcher } = await installedPackage();
 const named = (prefix: string, length: number): string[] =>
   Array.from({ length }, (_, i) => `${prefix}-${i}`);
-const KEPT = named("kept", 2_000);
-const DELETED = named("deleted", 100);
+const KEPT = named("kept", IS_NIGHTLY ? 2_000 : 400);
+const DELETED = named("deleted", IS_NIGHTLY ? 100 : 20);
 
 function kvorum(cluster: LocalCluster, ...words: string[]): string {
   const all = [launcher, ...words, "--dir", cluster.root];

@@ -14,9 +14,13 @@ export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-/** Pauses for as long as the last look took, within bounds, so that polling a command does not occupy a whole core. */
-function rest(lookedMs: number): Promise<void> {
-  return pause(Math.min(Math.max(performance.now() - lookedMs, LOOK_EVERY_MS), REST_MS_MAX));
+/**
+ * Pauses between two looks: for as long as the last one took, and longer as the wait goes on. Each look at a status costs the
+ * members CPU time, which they lack for what the test is waiting for.
+ */
+function rest(beganMs: number, lookedMs: number): Promise<void> {
+  const nowMs = performance.now();
+  return pause(Math.min(Math.max(nowMs - lookedMs, (nowMs - beganMs) / 10, LOOK_EVERY_MS), REST_MS_MAX));
 }
 
 export function hang(what: string | (() => string), hangMs: number, cause?: unknown): Error {
@@ -35,7 +39,7 @@ export async function until(
   const untilMs = performance.now() + hangMs;
   for (let lookedMs = performance.now(); !(await isSo()); lookedMs = performance.now()) {
     if (performance.now() > untilMs) throw hang(what, hangMs);
-    await rest(lookedMs);
+    await rest(untilMs - hangMs, lookedMs);
   }
 }
 
@@ -58,7 +62,7 @@ export async function eventually<T>(attempt: () => T | Promise<T>, hangMs = HANG
     } catch (error) {
       if (performance.now() > untilMs) throw hang(`this succeeds: ${String(attempt)}`, hangMs, error);
     }
-    await rest(lookedMs);
+    await rest(untilMs - hangMs, lookedMs);
   }
 }
 

@@ -12,7 +12,7 @@ import { claimPorts, eventually, orHang, type PortBlock } from "@kvorum/testkit"
 import { Redis } from "ioredis";
 import { renderConfig, type ConfigInput } from "../config/render-config.ts";
 
-const entry = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
+const entry = fileURLToPath(new URL("../../../cli/dist/bundle/main.js", import.meta.url));
 
 /**
  * Script preloaded into the member, in plain JavaScript because it is not compiled. Its forced garbage collections do

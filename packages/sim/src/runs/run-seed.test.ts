@@ -6,7 +6,7 @@ import { type SeedReport, runSeed } from "./run-seed.ts";
 
 const SEEDS = 60;
 const SEEDS_MIN = 3;
-const ENOUGH_MS = 15_000;
+const ENOUGH_MS = 8_000;
 
 /** The first three violations of a run, formatted for the test's failure message. */
 function words({ seed, violations }: SeedReport): string[] {

@@ -3,6 +3,7 @@
  * topologies, and in the end every member must have each acknowledged namespace, with the id that was returned.
  */
 import { type OutcomeCode, Prng } from "@kvorum/core";
+import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { loadPatchedCore } from "../mutants/patched-core.ts";
@@ -10,7 +11,7 @@ import type { CoreCode } from "../world/core-code.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { Script } from "../storms/script.ts";
 
-const SEEDS = 70;
+const SEEDS = IS_NIGHTLY ? 70 : 15;
 const FILE = "moves/topology-changes.ts";
 
 class Storm {
