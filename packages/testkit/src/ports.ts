@@ -5,7 +5,7 @@
 import { once } from "node:events";
 import { createServer, type Server } from "node:net";
 
-/** The port range lies below the ephemeral ports of the operating system, and just above the benchmarks' ports. */
+/** The port range lies below the ephemeral ports of the operating system. */
 const FIRST = 22_800;
 const APART = 300;
 const BLOCKS = 23;

@@ -5,12 +5,13 @@
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { Prng } from "@kvorum/core";
+import { keyName } from "../open-loop/key-chooser.ts";
+import { Latencies } from "../open-loop/latencies.ts";
 import { BenchFailure } from "../processes/failure.ts";
-import { keepInFlight } from "./in-flight.ts";
 import type { RespLoad, Throughput } from "./redis-benchmark.ts";
 
 export async function runHttpLoad(
-  { connections, keys }: RespLoad,
+  { connections, keys }: Pick<RespLoad, "connections" | "keys">,
   ports: readonly number[],
   operations: number,
 ): Promise<Throughput> {
@@ -20,13 +21,23 @@ export async function runHttpLoad(
   const random = new Prng(operations);
   try {
     await Promise.all(sockets.map((socket) => once(socket, "connect")));
-    const idle = sockets.map(askerOf);
-    return await keepInFlight(connections, operations, async () => {
-      const ask = idle.pop();
-      if (ask === undefined) throw new BenchFailure("LOAD", "no connection is free");
-      await ask(`key:${String(random.below(keys)).padStart(12, "0")}`);
-      idle.push(ask);
-    });
+    const latencies = new Latencies();
+    const startMs = performance.now();
+    let begun = 0;
+    const loop = async (socket: Socket): Promise<void> => {
+      const get = askerOf(socket);
+      while (begun++ < operations) {
+        const sentMs = performance.now();
+        await get(keyName(random.below(keys)));
+        latencies.record(performance.now() - sentMs);
+      }
+    };
+    await Promise.all(sockets.map(loop));
+    return {
+      ...latencies.summary(),
+      operations,
+      perSecond: (1000 * operations) / (performance.now() - startMs),
+    };
   } finally {
     for (const socket of sockets) socket.destroy();
   }

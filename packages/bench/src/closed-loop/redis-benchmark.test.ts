@@ -1,14 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { benchmarkWords, parseBenchmarkCsv, type RespLoad } from "./redis-benchmark.ts";
-
-const load: RespLoad = {
-  operation: "set",
-  depth: 16,
-  valueBytes: 4,
-  route: "spread",
-  connections: 60,
-  keys: 100_000,
-};
+import { parseBenchmarkCsv } from "./redis-benchmark.ts";
 
 describe("parseBenchmarkCsv", () => {
   const head =
@@ -27,30 +18,5 @@ describe("parseBenchmarkCsv", () => {
   it("refuses what has no figures", () => {
     expect(() => parseBenchmarkCsv("Could not connect")).toThrow(/printed no rps/);
     expect(() => parseBenchmarkCsv(`${head}\n`)).toThrow(/printed no rps/);
-  });
-});
-
-const NONE = { connectWords: [], osWords: [] };
-
-describe("benchmarkWords", () => {
-  it("asks for a built-in test where there is one", () => {
-    expect(benchmarkWords(load, 7401, 20, 500, NONE).join(" ")).toBe(
-      "-p 7401 -c 20 -n 500 -P 16 -d 4 -r 100000 --csv -t set",
-    );
-  });
-
-  it("divides the keys of a client that knows slots among the masters, since it has one tag for each", () => {
-    const words = benchmarkWords({ ...load, operation: "get", route: "slots" }, 7401, 60, 500, NONE);
-    expect(words.join(" ")).toBe("-p 7401 -c 60 -n 500 -P 16 -d 4 -r 33334 --csv --cluster -t get");
-  });
-
-  it("puts key and value into the words of a server", () => {
-    const words = benchmarkWords({ ...load, operation: "set-os" }, 1, 2, 3, {
-      ...NONE,
-      osWords: ["PUT", "KEY", "VALUE", "OS"],
-    });
-    expect(words.slice(-4)).toEqual(["PUT", "key:__rand_int__", "xxxx", "OS"]);
-    const bySlot = benchmarkWords({ ...load, operation: "set-if", route: "slots" }, 1, 2, 3, NONE);
-    expect(bySlot.slice(-4)).toEqual(["SET", "key:{tag}:__rand_int__", "xxxx", "XX"]);
   });
 });

@@ -1,12 +1,12 @@
 /** `npm run bench -- evidence`: the run that the README and docs/performance.md show. */
 import type { Command } from "commander";
-import { BenchFailure, EXIT, type ExitCode } from "../processes/failure.ts";
+import { BenchFailure, EXIT } from "../processes/failure.ts";
+import { Ground } from "../processes/ground.ts";
 import { chartOf } from "../report/chart.ts";
 import { captionText, evidenceText } from "../report/evidence.ts";
 import { writeDocument, writeTable } from "../report/page.ts";
-import { isChosen } from "../rounds/chosen.ts";
-import { runEvidence, STORES } from "../runs/run-evidence.ts";
-import { deliver, onGround, progress, seconds, wholeNumber, type CommonFlags } from "./common-flags.ts";
+import { runEvidence } from "../runs/run-evidence.ts";
+import { deliver, seconds, wholeNumber, type CommonFlags } from "./common-flags.ts";
 
 const FULL = { rounds: 5, seconds: 2.5, keys: 10_000, warmUp: 180 };
 const QUICK = { rounds: 3, seconds: 1.5, keys: 1_000, warmUp: 0 };
@@ -22,7 +22,7 @@ interface EvidenceFlags extends CommonFlags {
   readonly warmUp?: number;
 }
 
-export function addEvidence(program: Command, done: (code: ExitCode) => void): void {
+export function addEvidence(program: Command): void {
   program
     .command("evidence")
     .description(
@@ -38,42 +38,24 @@ export function addEvidence(program: Command, done: (code: ExitCode) => void): v
       wholeNumber,
     )
     .option("--warm-up <s>", `how long Cassandra has to start and warm up (${FULL.warmUp})`, seconds)
-    .action(async (_own: unknown, command: Command) => done(await evidence(command.optsWithGlobals())));
+    .action((_own: unknown, command: Command) => evidence(command.optsWithGlobals()));
 }
 
-async function evidence(flags: EvidenceFlags): Promise<ExitCode> {
-  const sizes = { ...(flags.quick === true ? QUICK : FULL), ...flags };
-  const { only = [] } = flags;
-  const unknown = only.find((word) => !STORES.some((name) => name.includes(word)));
-  if (unknown !== undefined)
-    throw new BenchFailure(
-      "USAGE",
-      `no store has "${unknown}" in its name: ${STORES.join(", ")}`,
-      EXIT.usage,
-    );
+async function evidence(flags: EvidenceFlags): Promise<void> {
+  const sizes = { rate: PER_SECOND, ...(flags.quick === true ? QUICK : FULL), ...flags };
   if (sizes.seconds > HANG_SECONDS_MAX)
     throw new BenchFailure(
       "USAGE",
       `--seconds is at most ${HANG_SECONDS_MAX} here; raise --rounds instead`,
       EXIT.usage,
     );
-  const run = await onGround(flags, (ground) =>
-    runEvidence(ground, {
-      stores: STORES.filter((name) => name === "kvorum" || isChosen(name, only)),
-      rounds: sizes.rounds,
-      seconds: sizes.seconds,
-      keys: sizes.keys,
-      perSecondMax: flags.rate ?? PER_SECOND,
-      cassandraSeconds: sizes.warmUp,
-      secondsMax: (flags.rounds ?? flags.warmUp) === undefined ? RUN_SECONDS_MAX : Infinity,
-      onProgress: progress,
-    }),
-  );
+  const secondsMax = (flags.rounds ?? flags.warmUp) === undefined ? RUN_SECONDS_MAX : Infinity;
+  const run = await Ground.use(flags.dir, (ground) => runEvidence(ground, { ...sizes, secondsMax }));
   if (flags.write === true) {
     writeDocument("docs/benchmark.json", `${JSON.stringify(run, null, 2)}\n`);
     writeDocument("docs/benchmark.svg", chartOf(run));
     writeTable("evidence", evidenceText(run));
     writeTable("overview", captionText(run));
   }
-  return deliver(run, evidenceText(run), flags);
+  deliver(run, evidenceText(run), flags);
 }

@@ -1,11 +1,11 @@
 /** `npm run bench -- members` and `availability`: the real core in the simulator, in a large cluster and under single faults. */
 import type { Command } from "commander";
-import type { ExitCode } from "../processes/failure.ts";
-import { markdownTable } from "../report/markdown.ts";
-import { writeTable } from "../report/page.ts";
 import { availabilityRows } from "../members/availability.ts";
 import { memberRows } from "../members/growth.ts";
-import { deliver, progress, wholeNumber, type CommonFlags } from "./common-flags.ts";
+import { progress } from "../processes/progress.ts";
+import { markdownTable } from "../report/markdown.ts";
+import { writeTable } from "../report/page.ts";
+import { deliver, wholeNumber, type CommonFlags } from "./common-flags.ts";
 
 interface MembersFlags extends CommonFlags {
   readonly members?: number;
@@ -14,7 +14,7 @@ interface MembersFlags extends CommonFlags {
 
 const MEMBERS = { full: 324, quick: 36 };
 
-export function addMembers(program: Command, done: (code: ExitCode) => void): void {
+export function addMembers(program: Command): void {
   program
     .command("members")
     .description("a large simulated cluster grows, loses a zone and heals; takes long, and more than 4 GB")
@@ -26,18 +26,18 @@ export function addMembers(program: Command, done: (code: ExitCode) => void): vo
     .action((_own: unknown, command: Command) => {
       const flags = command.optsWithGlobals<MembersFlags>();
       const { members = flags.quick === true ? MEMBERS.quick : MEMBERS.full } = flags;
-      done(print("members", ["what", "measured"], memberRows(members), flags));
+      print("members", ["what", "measured"], memberRows(members), flags);
     });
 }
 
-export function addAvailability(program: Command, done: (code: ExitCode) => void): void {
+export function addAvailability(program: Command): void {
   program
     .command("availability")
     .description("how many requests fail for each kind of single fault, in the simulator")
     .option("--write", "write the table into docs/guarantees.md")
     .action((_own: unknown, command: Command) => {
       const heads = ["fault", "requests", "failed", "acknowledged writes lost"];
-      done(print("availability", heads, availabilityRows(), command.optsWithGlobals()));
+      print("availability", heads, availabilityRows(), command.optsWithGlobals());
     });
 }
 
@@ -46,15 +46,14 @@ function print(
   heads: readonly string[],
   measured: Iterable<string[]>,
   flags: MembersFlags,
-): ExitCode {
+): void {
   const rows: string[][] = [];
   for (const row of measured) {
     rows.push(row);
     progress(row.join(": "));
   }
   const run = { kind: name, at: new Date().toISOString(), rows };
-  const align = heads.map((_, at) => (at === 0 || heads.length === 2 ? "left" : "right"));
-  const text = `${run.at.slice(0, 10)}.\n\n${markdownTable(heads, align, rows)}\n`;
+  const text = `${run.at.slice(0, 10)}.\n\n${markdownTable(heads, name === "members" ? 2 : 1, rows)}\n`;
   if (flags.write === true) writeTable("availability", text);
-  return deliver(run, text, flags);
+  deliver(run, text, flags);
 }

@@ -1,15 +1,15 @@
 /**
- * Makes the disk of a process hang, whatever language the process is written in. A small C library, loaded with
+ * Makes the disk of a process hang, also for native code such as RocksDB. A small C library, loaded with
  * `LD_PRELOAD`, blocks every call that syncs a file for as long as a marker file exists.
  */
+import { execFileSync } from "node:child_process";
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { BenchFailure } from "../processes/failure.ts";
-import { runProgram } from "../processes/run-program.ts";
 
 /**
  * Source of the library. A blocked call creates the file `HELD`, which proves that the fault happened. `errno` is
- * restored because Java reads it even after a successful call.
+ * restored because a caller may read it even after a successful call.
  */
 const SOURCE = `#define _GNU_SOURCE
 #include <dlfcn.h>
@@ -43,24 +43,16 @@ export class DiskHang {
   readonly #marker: string;
   readonly #held: string;
 
-  /** Compiles the library in `dir`. Returns an error message if that fails. */
-  static async build(dir: string): Promise<DiskHang | string> {
+  /** Compiles the library in `dir`. */
+  constructor(dir: string) {
     const source = join(dir, "hang.c");
     const library = join(dir, "hang.so");
-    const hang = new DiskHang(dir, library);
-    writeFileSync(source, SOURCE);
-    const paths = [`-DMARKER=${JSON.stringify(hang.#marker)}`, `-DHELD=${JSON.stringify(hang.#held)}`];
-    const ended = await runProgram("cc", ["-shared", "-fPIC", ...paths, "-o", library, source, "-ldl"]).catch(
-      () => null,
-    );
-    if (ended === null) return "cc not found; apt-get install gcc";
-    return ended.code === 0 ? hang : `cc failed: ${ended.err.trim()}`;
-  }
-
-  private constructor(dir: string, library: string) {
     this.environment = { LD_PRELOAD: library };
     this.#marker = join(dir, "hang");
     this.#held = join(dir, "held");
+    writeFileSync(source, SOURCE);
+    const paths = [`-DMARKER=${JSON.stringify(this.#marker)}`, `-DHELD=${JSON.stringify(this.#held)}`];
+    execFileSync("cc", ["-shared", "-fPIC", ...paths, "-o", library, source, "-ldl"]);
   }
 
   begin(): void {

@@ -7,12 +7,10 @@ import { runProgram } from "../processes/run-program.ts";
 
 const TABLE = `ip kvorum_bench_${process.pid}`;
 
-/** Returns why packets cannot be dropped on this machine, or "" if they can. */
-export async function whyNoCuts(): Promise<string> {
+/** Whether packets can be dropped on this machine. */
+export async function canCut(): Promise<boolean> {
   const probes = [runProgram("nft", ["--check", `add table ${TABLE}`]), runProgram("ss", ["--version"])];
-  const ended = await Promise.all(probes).catch(() => null);
-  if (ended === null) return "nft or ss not found; apt-get install nftables iproute2";
-  return ended.every(({ code }) => code === 0) ? "" : "nft may not filter packets here; run as root";
+  return (await Promise.allSettled(probes)).every(({ status }) => status === "fulfilled");
 }
 
 /**
@@ -21,7 +19,7 @@ export async function whyNoCuts(): Promise<string> {
  * expire after `secondsMax`, even if the benchmark is killed.
  */
 export async function cutOff(pid: number, peerPorts: readonly number[], secondsMax: number): Promise<void> {
-  const { out } = await runProgram("ss", ["-Htnp4", "state", "established"]);
+  const out = await runProgram("ss", ["-Htnp4", "state", "established"]);
   const flows = flowsOf(out, pid);
   if (flows.length === 0) throw new BenchFailure("FAULT", `process ${pid} has no connection to cut`);
   const set = (name: string, type: string, elements: readonly (string | number)[]): string =>
@@ -56,8 +54,6 @@ function flowsOf(sockets: string, pid: number): string[] {
     });
 }
 
-async function nft(...commands: string[]): Promise<string> {
-  const { code, out, err } = await runProgram("nft", [commands.join("; ")]);
-  if (code !== 0) throw new BenchFailure("FAULT", `nft failed: ${err.trim()}`);
-  return out;
+function nft(...commands: string[]): Promise<string> {
+  return runProgram("nft", [commands.join("; ")]);
 }

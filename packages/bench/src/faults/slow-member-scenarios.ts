@@ -1,27 +1,17 @@
-/** Faults that make one member slow. They work on any store, and the measured clients use only the other members. */
-import { pause } from "../processes/pause.ts";
-import type { Cluster } from "../systems/system.ts";
-import type { DiskHang } from "./disk-hang.ts";
-import { nothing, STRUCK, type Scenario } from "./scenarios.ts";
-import { cutOff, endCut } from "./silent-cut.ts";
-
-export interface SlowStage {
-  readonly cluster: Cluster;
-  /** Duration of each fault. */
-  readonly seconds: number;
-  /** Null if the library that blocks fsyncs was not built. The scenario "disk hangs" is then skipped. */
-  readonly disk: DiskHang | null;
-}
-
-export const STEADY = "steady";
-export const CUT = "cut off";
-export const DISK = "disk hangs";
-export const RESTART = "restarted";
+/** Faults that make one member slow. The measured clients use only the other members. */
+import { setTimeout as pause } from "node:timers/promises";
+import type { Ground } from "../processes/ground.ts";
+import { progress } from "../processes/progress.ts";
+import { firstLineOf } from "../processes/run-program.ts";
+import { chosen } from "../rounds/chosen.ts";
+import { DiskHang } from "./disk-hang.ts";
+import { STRUCK, type Scenario } from "./scenario.ts";
+import { canCut, cutOff, endCut } from "./silent-cut.ts";
 
 /** The firewall rules of a cut expire this long after its phase should end, in case the machine is busy. */
 const CUT_SPARE_SECONDS = 60;
 
-function stutter(stoppedMs: number, everyMs: number): Scenario<SlowStage> {
+function stutter(stoppedMs: number, everyMs: number): Scenario {
   return {
     name: `stutters ${stoppedMs}/${everyMs}`,
     what: `the member is stopped (SIGSTOP) for ${stoppedMs} ms of every ${everyMs}`,
@@ -33,12 +23,34 @@ function stutter(stoppedMs: number, everyMs: number): Scenario<SlowStage> {
         await pause(everyMs - stoppedMs);
       }
     },
-    mend: nothing,
   };
 }
 
-export const SLOW_SCENARIOS: readonly Scenario<SlowStage>[] = [
-  { name: STEADY, what: "nothing is done", strike: nothing, mend: nothing },
+const CUT = "cut off";
+const DISK = "disk hangs";
+
+/** The chosen scenarios after one without a fault, and the environment that the members need for them. */
+export async function slowMemberScenarios(ground: Ground, only?: readonly string[]) {
+  let disk: DiskHang | undefined;
+  const all = scenariosWith(() => disk);
+  let scenarios = chosen("scenario", all, only);
+  const leaveOut = (name: string, needs: string): void => {
+    progress(`left out: ${name}: it needs ${needs}`);
+    scenarios = scenarios.filter((one) => one.name !== name);
+  };
+  if (scenarios.some(({ name }) => name === CUT) && !(await canCut()))
+    leaveOut(CUT, "root, and apt-get install nftables iproute2");
+  if (scenarios.some(({ name }) => name === DISK)) {
+    if (firstLineOf("cc", ["--version"]) === null) leaveOut(DISK, "apt-get install gcc");
+    else disk = new DiskHang(ground.make("disk-hang"));
+  }
+  return {
+    scenarios: [{ name: "steady", what: "nothing is done" }, ...scenarios],
+    environmentOf: (index: number) => (index === STRUCK ? disk?.environment : undefined),
+  };
+}
+
+const scenariosWith = (disk: () => DiskHang | undefined): Scenario[] => [
   stutter(50, 500),
   stutter(200, 1000),
   {
@@ -63,20 +75,18 @@ export const SLOW_SCENARIOS: readonly Scenario<SlowStage>[] = [
   {
     name: DISK,
     what: "the member runs, but none of its fsyncs returns",
-    strike: async ({ disk }) => disk?.begin(),
-    mend: async ({ cluster, disk }) => {
-      disk?.end();
+    strike: async () => disk()?.begin(),
+    mend: async ({ cluster }) => {
+      disk()?.end();
       await cluster.isWhole();
     },
   },
   {
-    name: RESTART,
+    name: "restarted",
     what: "the member is killed (-9) and started again; latencies count from when it serves, and it shares the cores",
     before: async ({ cluster }) => {
       await cluster.member(STRUCK).kill();
       await cluster.startAgain(STRUCK);
     },
-    strike: nothing,
-    mend: nothing,
   },
 ];

@@ -2,7 +2,7 @@
  * A closed-loop driver that uses the same channels as the open loop. It keeps a fixed number of requests in flight, to
  * fill a store with keys or to measure its capacity.
  */
-import { Call, type CallHandler, type Channel } from "./driver.ts";
+import type { Call, CallHandler, Channel } from "./driver.ts";
 import type { RequestKind } from "./mix.ts";
 
 export interface ClosedParts {
@@ -21,12 +21,6 @@ export interface ClosedReport {
   readonly seconds: number;
   /** Answers a second under full load. Waiting for a last slow reply would understate the throughput, so that time is left out. */
   readonly perSecond: number;
-}
-
-/** Type guard for a report received from the driver process. */
-export function isClosedReport(report: unknown): report is ClosedReport {
-  if (typeof report !== "object" || report === null) return false;
-  return "answered" in report && "errors" in report && "firstError" in report && "seconds" in report;
 }
 
 export class ClosedDriver implements CallHandler {
@@ -59,7 +53,7 @@ export class ClosedDriver implements CallHandler {
         return;
       }
       this.#outstanding++;
-      this.#send(new Call(nowMs, wish.key, wish.kind, this), nowMs);
+      this.#send({ dueMs: nowMs, key: wish.key, kind: wish.kind, handler: this }, nowMs);
     }
   }
 

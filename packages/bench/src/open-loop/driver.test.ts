@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { ClosedDriver } from "./closed-driver.ts";
-import { type Call, type Channel, Driver } from "./driver.ts";
+import { Driver, type Call, type Channel } from "./driver.ts";
 import type { RequestKind } from "./mix.ts";
 import { Recorder } from "./recorder.ts";
 import { Schedule } from "./schedule.ts";
@@ -34,7 +34,7 @@ function start(perSecond: number, seconds: number, kind: RequestKind = "read", o
   const recorder = new Recorder(0, "all");
   const driver = new Driver({
     schedule: new Schedule(0, perSecond, seconds),
-    keys: { next: () => 0 },
+    drawKey: () => 0,
     drawKind: () => kind,
     recorder,
     channelsFor: () => [server],

@@ -2,7 +2,6 @@
  * The open-loop driver: starts each request at its scheduled time, whether or not earlier requests have completed. It
  * uses no clock or socket directly, so a test can simulate a stall to the millisecond.
  */
-import type { KeyChooser } from "./key-chooser.ts";
 import type { RequestKind } from "./mix.ts";
 import type { Recorder } from "./recorder.ts";
 import type { Schedule } from "./schedule.ts";
@@ -13,18 +12,11 @@ export interface CallHandler {
 }
 
 /** A request in flight. */
-export class Call {
+export interface Call {
   readonly dueMs: number;
   readonly key: number;
   readonly kind: RequestKind;
   readonly handler: CallHandler;
-
-  constructor(dueMs: number, key: number, kind: RequestKind, handler: CallHandler) {
-    this.dueMs = dueMs;
-    this.key = key;
-    this.kind = kind;
-    this.handler = handler;
-  }
 }
 
 /** A connection to a server. */
@@ -40,9 +32,18 @@ export interface DriverChannel extends Channel {
   close(): void;
 }
 
+export interface ChannelOptions {
+  readonly port: number;
+  readonly value: string;
+  /** A request fails if it gets no reply within this time. */
+  readonly timeoutMs: number;
+  /** Called after received replies have been passed to their calls' handlers. */
+  readonly onInput: () => void;
+}
+
 export interface DriverParts {
   readonly schedule: Schedule;
-  readonly keys: KeyChooser;
+  readonly drawKey: () => number;
   readonly drawKind: () => RequestKind;
   readonly recorder: Recorder;
   /** Returns the channels that may carry a request for `key`. */
@@ -70,16 +71,16 @@ export class Driver implements CallHandler {
 
   /** Starts all requests that are due by `nowMs`. */
   onTick(nowMs: number): void {
-    const { schedule, keys, recorder, drawKind, outstandingMax } = this.#parts;
+    const { schedule, drawKey, recorder, drawKind, outstandingMax } = this.#parts;
     for (let dueMs = schedule.take(nowMs); dueMs !== null; dueMs = schedule.take(nowMs)) {
-      const key = keys.next();
+      const key = drawKey();
       const channel = this.#pick(key);
       recorder.sent(dueMs, nowMs);
       if (channel === null) recorder.failed(dueMs, "UNREACHABLE", nowMs);
       else if (this.#outstanding >= outstandingMax) recorder.failed(dueMs, "OVERRUN", nowMs);
       else {
         this.#outstanding++;
-        channel.send(new Call(dueMs, key, drawKind(), this), nowMs);
+        channel.send({ dueMs, key, kind: drawKind(), handler: this }, nowMs);
       }
     }
   }

@@ -9,9 +9,8 @@ import {
   type ClientHttp2Stream,
   type IncomingHttpHeaders,
 } from "node:http2";
-import type { Call, DriverChannel } from "./driver.ts";
+import type { Call, ChannelOptions, DriverChannel } from "./driver.ts";
 import { keyName } from "./key-chooser.ts";
-import type { ChannelOptions } from "./resp-channel.ts";
 
 const HEADERS = { ":method": "POST", "content-type": "application/grpc", te: "trailers" };
 const PUT = { ...HEADERS, ":path": "/etcdserverpb.KV/Put" };
@@ -37,13 +36,13 @@ function message(...fields: Buffer[]): Buffer {
 
 export class EtcdChannel implements DriverChannel {
   isUp = false;
-  readonly #options: Omit<ChannelOptions, "isPatient">;
+  readonly #options: ChannelOptions;
   readonly #session: ClientHttp2Session;
   readonly #value: Buffer;
   /** The unanswered requests, oldest first. */
   readonly #waiting = new Map<ClientHttp2Stream, { readonly call: Call; readonly sentMs: number }>();
 
-  constructor(options: Omit<ChannelOptions, "isPatient">) {
+  constructor(options: ChannelOptions) {
     this.#options = options;
     this.#value = field(VALUE_FIELD, options.value);
     this.#session = connect(`http://127.0.0.1:${options.port}`);
@@ -86,7 +85,7 @@ export class EtcdChannel implements DriverChannel {
     const call = this.#waiting.get(stream)?.call;
     if (call === undefined) return;
     this.#waiting.delete(stream);
-    call.handler.onEnd(call, error, this.#options.nowMs());
+    call.handler.onEnd(call, error, performance.now());
     this.#options.onInput();
   }
 }

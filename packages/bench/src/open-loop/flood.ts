@@ -4,8 +4,8 @@
  */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
+import { setTimeout as pause } from "node:timers/promises";
 import { Prng } from "@kvorum/core";
-import { pause } from "../processes/pause.ts";
 import type { DriverLoad } from "./plan.ts";
 import { GIVE_UP_MS } from "./recorder.ts";
 import { ReplyReader } from "./reply-reader.ts";

@@ -19,10 +19,6 @@ export class Latencies {
     this.#histogram.record(Math.min(Math.max(Math.round(ms * 1000), 1), US_MAX));
   }
 
-  add(other: Latencies): void {
-    this.#histogram.add(other.#histogram);
-  }
-
   summary(): LatencySummary {
     const histogram = this.#histogram;
     const ms = (percentile: number) => (histogram.count === 0 ? 0 : histogram.percentile(percentile) / 1000);

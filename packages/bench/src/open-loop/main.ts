@@ -9,14 +9,16 @@ import { CqlChannel } from "./cql-channel.ts";
 import { Driver, type DriverChannel } from "./driver.ts";
 import { EtcdChannel } from "./etcd-channel.ts";
 import { keyChooser, keyName } from "./key-chooser.ts";
-import { drawKind, MIXES, type RequestKind } from "./mix.ts";
-import { isDriverMark, isDriverPlan, type DriverMark, type DriverPlan } from "./plan.ts";
-import { Recorder, type DriverReport } from "./recorder.ts";
+import { drawKind, type RequestKind } from "./mix.ts";
+import type { ClosedMode, DriverLoad, DriverMark, DriverPlan, OpenMode } from "./plan.ts";
+import { GIVE_UP_MS, Recorder, type DriverReport } from "./recorder.ts";
 import { RespChannel } from "./resp-channel.ts";
 import { Schedule } from "./schedule.ts";
 
 const TICK_MS = 1;
 const CONNECT_MS_MAX = 60_000;
+/** The request timeout of closed loops and fills, which saturate the store. */
+const SATURATED_MS_MAX = 30_000;
 /** Cap on requests in flight. If a store falls this far behind, further requests are not sent and count as errors. */
 const OUTSTANDING_MAX = 50_000;
 
@@ -34,11 +36,11 @@ class Channels {
   readonly #all: readonly DriverChannel[];
   readonly #bySlot: readonly (readonly DriverChannel[])[];
 
-  constructor({ target, load, mode, timeoutMs }: DriverPlan) {
+  constructor({ target, load, mode }: DriverPlan) {
     const value = randomBytes(load.valueBytes).toString("base64").slice(0, load.valueBytes);
     const onInput = () => this.onInput();
     const { cqlHosts: hosts, connectionsOfEach } = target;
-    const common = { value, timeoutMs, nowMs, onInput };
+    const common = { value, timeoutMs: mode.kind === "open" ? GIVE_UP_MS : SATURATED_MS_MAX, onInput };
     const make = (port: number): DriverChannel[] =>
       Array.from({ length: connectionsOfEach }, () => {
         if (hosts !== undefined)
@@ -49,7 +51,7 @@ class Channels {
     this.#byPort = new Map(target.ports.map((port) => [port, make(port)]));
     this.#all = interleaved([...this.#byPort.values()]);
     const bySlot: (readonly DriverChannel[])[] = [];
-    for (const { from, to, port } of target.slots)
+    for (const { from, to, port } of target.slots ?? [])
       for (let slot = from; slot <= to; slot++) bySlot[slot] = this.#byPort.get(port) ?? [];
     this.#bySlot = bySlot;
   }
@@ -108,10 +110,8 @@ function drive(loop: Loop, channels: Channels): Promise<void> {
 /** Delivers `phase` and `finish` messages to the running open loop. Null while no open loop runs. */
 let onMark: ((mark: DriverMark) => void) | null = null;
 
-async function runOpen(plan: DriverPlan, channels: Channels): Promise<DriverReport> {
-  const { load, mode, seed } = plan;
-  if (mode.kind !== "open") throw new TypeError("not an open loop");
-  const random = new Prng(seed);
+async function runOpen(load: DriverLoad, mode: OpenMode, channels: Channels): Promise<DriverReport> {
+  const random = new Prng(mode.seed ?? 1);
   const startMs = nowMs();
   let endMs = startMs + mode.seconds * 1000;
   const recorder = new Recorder(startMs, mode.phase);
@@ -125,8 +125,8 @@ async function runOpen(plan: DriverPlan, channels: Channels): Promise<DriverRepo
   };
   const driver = new Driver({
     schedule,
-    keys: keyChooser(load.distribution, load.keys, random.fork("keys")),
-    drawKind: () => drawKind(MIXES[load.mix], random),
+    drawKey: keyChooser(load.distribution, load.keys, random.fork("keys")),
+    drawKind: () => drawKind(load.mix, random),
     recorder,
     channelsFor: channels.forKey,
     outstandingMax: OUTSTANDING_MAX,
@@ -136,12 +136,10 @@ async function runOpen(plan: DriverPlan, channels: Channels): Promise<DriverRepo
   return recorder.report(endMs);
 }
 
-async function runClosed(plan: DriverPlan, channels: Channels): Promise<ClosedReport> {
-  const { load, mode, seed } = plan;
-  if (mode.kind === "open") throw new TypeError("not a closed loop");
+async function runClosed(load: DriverLoad, mode: ClosedMode, channels: Channels): Promise<ClosedReport> {
   const startMs = nowMs();
   const next =
-    mode.kind === "fill" ? allKeys(load.keys) : until(startMs + mode.seconds * 1000, plan, new Prng(seed));
+    mode.kind === "fill" ? allKeys(load.keys) : until(startMs + mode.seconds * 1000, load, new Prng(1));
   const driver = new ClosedDriver(
     { channelsFor: channels.forKey, next, outstandingMax: mode.outstanding },
     startMs,
@@ -157,16 +155,17 @@ function allKeys(keys: number): () => Wish | null {
   return () => (next < keys ? { key: next++, kind: "write" } : null);
 }
 
-function until(endMs: number, { load }: DriverPlan, random: Random): () => Wish | null {
-  const keys = keyChooser(load.distribution, load.keys, random);
-  return () => (nowMs() < endMs ? { key: keys.next(), kind: drawKind(MIXES[load.mix], random) } : null);
+function until(endMs: number, load: DriverLoad, random: Random): () => Wish | null {
+  const drawKey = keyChooser(load.distribution, load.keys, random);
+  return () => (nowMs() < endMs ? { key: drawKey(), kind: drawKind(load.mix, random) } : null);
 }
 
 async function run(plan: DriverPlan): Promise<DriverReport | ClosedReport> {
   const channels = new Channels(plan);
   try {
     await channels.up();
-    return plan.mode.kind === "open" ? await runOpen(plan, channels) : await runClosed(plan, channels);
+    const { load, mode } = plan;
+    return mode.kind === "open" ? await runOpen(load, mode, channels) : await runClosed(load, mode, channels);
   } finally {
     channels.close();
     onMark = null;
@@ -174,8 +173,8 @@ async function run(plan: DriverPlan): Promise<DriverReport | ClosedReport> {
 }
 
 process.on("disconnect", () => process.exit());
-process.on("message", (message) => {
-  if (isDriverMark(message)) onMark?.(message);
-  if (isDriverPlan(message)) void run(message).then((report) => process.send?.({ kind: "ran", report }));
+process.on("message", (message: DriverPlan | DriverMark) => {
+  if (message.kind === "run") void run(message).then((result) => process.send?.({ kind: "ran", result }));
+  else onMark?.(message);
 });
 process.send?.({ kind: "ready" });

@@ -16,27 +16,27 @@ export const TTL_SECONDS = 86_400;
 /** Number of keys that a `scan` requests. */
 export const SCAN_COUNT = 10;
 
-export interface Mix {
-  readonly name: MixName;
-  /** Percentage of reads. The remaining requests are split evenly among the entries of `rest`. */
-  readonly reads: number;
-  readonly rest: readonly RequestKind[];
-}
+/** Each entry of a mix is equally likely. */
+const MIXES = {
+  "50/50": ["read", "write"],
+  reads: ["read"],
+  writes: ["write"],
+  commands: [
+    "read",
+    "read",
+    "write",
+    "write",
+    "delete",
+    "expire",
+    "increment",
+    "create",
+    "serial-read",
+    "scan",
+  ],
+} as const;
 
-export type MixName = "50/50" | "reads" | "writes" | "commands";
+export type MixName = keyof typeof MIXES;
 
-export const MIXES: Readonly<Record<MixName, Mix>> = {
-  "50/50": { name: "50/50", reads: 50, rest: ["write"] },
-  reads: { name: "reads", reads: 100, rest: [] },
-  writes: { name: "writes", reads: 0, rest: ["write"] },
-  commands: {
-    name: "commands",
-    reads: 20,
-    rest: ["write", "write", "delete", "expire", "increment", "create", "serial-read", "scan"],
-  },
-};
-
-export function drawKind({ reads, rest }: Mix, random: Random): RequestKind {
-  const drawn = random.u32() % 100;
-  return drawn < reads ? "read" : (rest[drawn % rest.length] ?? "read");
+export function drawKind(mix: MixName, random: Random): RequestKind {
+  return MIXES[mix][random.u32() % MIXES[mix].length] ?? "read";
 }

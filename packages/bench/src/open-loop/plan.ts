@@ -12,8 +12,8 @@ export interface SlotRange {
 
 export interface DriverTarget {
   readonly ports: readonly number[];
-  /** Routing table by slot. If empty, any port serves any key. */
-  readonly slots: readonly SlotRange[];
+  /** Routing table by slot. Without it, any port serves any key. */
+  readonly slots?: readonly SlotRange[];
   readonly connectionsOfEach: number;
   /** For Cassandra only: the addresses of the nodes to use. They all listen on `ports[0]`. */
   readonly cqlHosts?: readonly string[];
@@ -30,31 +30,42 @@ export interface DriverLoad {
   readonly mix: MixName;
 }
 
-export type DriverMode =
-  | { readonly kind: "open"; readonly perSecond: number; readonly seconds: number; readonly phase: string }
+export interface OpenMode {
+  readonly kind: "open";
+  readonly perSecond: number;
+  readonly seconds: number;
+  /** The name of the first phase. */
+  readonly phase: string;
+  /** Runs with the same seed ask for the same keys, which caches then have. */
+  readonly seed?: number;
+}
+
+export type ClosedMode =
   | { readonly kind: "closed"; readonly seconds: number; readonly outstanding: number }
   /** Writes every key once. */
   | { readonly kind: "fill"; readonly outstanding: number };
 
-/** A type alias, not an interface, so that it is assignable to the `Record` type of IPC messages. */
-export type DriverPlan = {
+export interface DriverPlan {
   readonly kind: "run";
   readonly target: DriverTarget;
   readonly load: DriverLoad;
-  readonly mode: DriverMode;
-  /** A request fails if it gets no reply within this time. */
-  readonly timeoutMs: number;
-  readonly seed: number;
-};
-
-export function isDriverPlan(message: unknown): message is DriverPlan {
-  return typeof message === "object" && message !== null && "kind" in message && message.kind === "run";
+  readonly mode: OpenMode | ClosedMode;
 }
 
 /** A message to a running open loop: `phase` begins a new phase, and `finish` stops scheduling requests. */
 export type DriverMark = { readonly kind: "phase"; readonly name: string } | { readonly kind: "finish" };
 
-export function isDriverMark(message: unknown): message is DriverMark {
-  if (typeof message !== "object" || message === null || !("kind" in message)) return false;
-  return message.kind === "finish" || (message.kind === "phase" && "name" in message);
+/** The number of connections to all members together, and of requests in flight in a closed loop. */
+export const CONNECTIONS = 60;
+
+/** Spreads requests evenly over the RESP servers at `ports`. */
+export function targetOf(ports: readonly number[]): DriverTarget {
+  return { ports, connectionsOfEach: Math.ceil(CONNECTIONS / ports.length) };
+}
+
+/** Takes a member out of the clients' list. Clients of Redis Cluster have no choice: only one master serves a key. */
+export function without(target: DriverTarget, index: number): DriverTarget {
+  if (target.slots !== undefined) return target;
+  if (target.cqlHosts !== undefined) return { ...target, cqlHosts: target.cqlHosts.toSpliced(index, 1) };
+  return { ...target, ports: target.ports.toSpliced(index, 1) };
 }

@@ -15,7 +15,7 @@ export interface PhaseReport extends LatencySummary {
   readonly ofAll: Pick<LatencySummary, "p50Ms" | "p99Ms">;
   /** The p99 latency of requests that were refused with `OVERLOADED`. */
   readonly refusedP99Ms: number;
-  /** The p99 of each request kind that got a reply. A two-step request counts under the kind of its second step. */
+  /** The p99 of each request kind that got a reply. */
   readonly p99MsByKind: Readonly<Partial<Record<RequestKind, number>>>;
 }
 
@@ -35,17 +35,20 @@ export interface DriverReport {
   readonly lateness: LatencySummary;
 }
 
-/** Type guard for a report received from the driver process. */
-export function isDriverReport(report: unknown): report is DriverReport {
-  if (typeof report !== "object" || report === null) return false;
-  return "phases" in report && Array.isArray(report.phases) && "seconds" in report && "lateness" in report;
+/** The number of errors for each error code, in all `phases` together. */
+export function errorCounts(phases: readonly PhaseReport[]): Record<string, number> {
+  const counts: Record<string, number> = {};
+  for (const [code, count] of phases.flatMap(({ codes }) => Object.entries(codes)))
+    counts[code] = (counts[code] ?? 0) + count;
+  return counts;
 }
 
 class Phase {
   readonly name: string;
   readonly startMs: number;
   readonly latencies = new Latencies();
-  readonly failures = new Latencies();
+  /** Includes failed requests, as `GIVE_UP_MS`. */
+  readonly all = new Latencies();
   readonly refusals = new Latencies();
   readonly byKind = new Map<RequestKind, Latencies>();
   readonly codes = new Map<string, number>();
@@ -83,16 +86,17 @@ export class Recorder {
 
   answered(dueMs: number, nowMs: number, kind: RequestKind): void {
     const latencyMs = nowMs - dueMs;
-    const { latencies, byKind } = this.#phaseAt(dueMs);
+    const { latencies, all, byKind } = this.#phaseAt(dueMs);
     if (!byKind.has(kind)) byKind.set(kind, new Latencies());
     latencies.record(latencyMs);
+    all.record(latencyMs);
     byKind.get(kind)?.record(latencyMs);
     this.#secondAt(dueMs).latencies.record(latencyMs);
   }
 
   failed(dueMs: number, code: string, nowMs: number): void {
-    const { codes, failures, refusals } = this.#phaseAt(dueMs);
-    failures.record(GIVE_UP_MS);
+    const { codes, all, refusals } = this.#phaseAt(dueMs);
+    all.record(GIVE_UP_MS);
     codes.set(code, (codes.get(code) ?? 0) + 1);
     if (code === "OVERLOADED") refusals.record(nowMs - dueMs);
     this.#secondAt(dueMs).errors++;
@@ -102,10 +106,7 @@ export class Recorder {
     return {
       phases: this.#phases.map((phase, index) => {
         const until = this.#phases[index + 1]?.startMs ?? endMs;
-        const all = new Latencies();
-        all.add(phase.latencies);
-        all.add(phase.failures);
-        const { p50Ms, p99Ms } = all.summary();
+        const { p50Ms, p99Ms } = phase.all.summary();
         return {
           name: phase.name,
           seconds: (until - phase.startMs) / 1000,
@@ -128,11 +129,7 @@ export class Recorder {
   }
 
   #phaseAt(dueMs: number): Phase {
-    for (let at = this.#phases.length - 1; at > 0; at--) {
-      const phase = this.#phases[at];
-      if (phase !== undefined && phase.startMs <= dueMs) return phase;
-    }
-    return this.#phases[0];
+    return this.#phases.findLast(({ startMs }) => startMs <= dueMs) ?? this.#phases[0];
   }
 
   #secondAt(dueMs: number): Second {

@@ -3,8 +3,8 @@
  * request times out, it closes the socket, fails all pending requests, and reconnects after a short delay.
  */
 import { connect, type Socket } from "node:net";
-import { SLOTS, slotCursor } from "@kvorum/core";
-import type { Call, DriverChannel } from "./driver.ts";
+import { slotCursor, SLOTS } from "@kvorum/core";
+import type { Call, ChannelOptions, DriverChannel } from "./driver.ts";
 import { keyName } from "./key-chooser.ts";
 import { SCAN_COUNT, TTL_SECONDS } from "./mix.ts";
 import { ReplyReader } from "./reply-reader.ts";
@@ -19,15 +19,9 @@ const PING = "*1\r\n$4\r\nPING\r\n";
  */
 const PATIENCE = "*3\r\n$11\r\nKV.DEFAULTS\r\n$7\r\nTIMEOUT\r\n$5\r\n30000\r\n";
 
-export interface ChannelOptions {
-  readonly port: number;
-  readonly value: string;
-  readonly timeoutMs: number;
+interface RespOptions extends ChannelOptions {
   /** True for closed loops and fills. The connection then starts with `PATIENCE` instead of a PING. */
   readonly isPatient: boolean;
-  readonly nowMs: () => number;
-  /** Called after received replies have been passed to their calls' handlers. */
-  readonly onInput: () => void;
 }
 
 interface Waiting {
@@ -66,7 +60,7 @@ export function commandOf(call: Pick<Call, "kind" | "key">, value: string): stri
 }
 
 export class RespChannel implements DriverChannel {
-  readonly #options: ChannelOptions;
+  readonly #options: RespOptions;
   /** Requests in the order in which they were sent. Entries before index `#first` have been answered. */
   #waiting: Waiting[] = [];
   #first = 0;
@@ -76,7 +70,7 @@ export class RespChannel implements DriverChannel {
   #isClosed = false;
   #pingedMs = 0;
 
-  constructor(options: ChannelOptions) {
+  constructor(options: RespOptions) {
     this.#options = options;
     this.#dial();
   }
@@ -111,7 +105,7 @@ export class RespChannel implements DriverChannel {
 
   #dial(): void {
     if (this.#isClosed) return;
-    const { port, isPatient, nowMs, onInput } = this.#options;
+    const { port, isPatient, onInput } = this.#options;
     const reader = new ReplyReader((error) => this.#onReply(error));
     const callback = (count: number): boolean => {
       reader.push(READ_BUFFER.subarray(0, count));
@@ -125,7 +119,7 @@ export class RespChannel implements DriverChannel {
       onread: { buffer: READ_BUFFER, callback },
     });
     this.#socket = socket;
-    this.#pingedMs = nowMs();
+    this.#pingedMs = performance.now();
     socket.on("connect", () => socket.write(isPatient ? PATIENCE : PING));
     socket.on("error", () => undefined);
     socket.once("close", () => {
@@ -145,7 +139,7 @@ export class RespChannel implements DriverChannel {
       this.#waiting.length = 0;
       this.#first = 0;
     }
-    waiting?.call.handler.onEnd(waiting.call, error, this.#options.nowMs());
+    waiting?.call.handler.onEnd(waiting.call, error, performance.now());
   }
 
   #lose(code: string): void {
@@ -163,7 +157,7 @@ export class RespChannel implements DriverChannel {
     const lost = this.#waiting.slice(this.#first);
     this.#waiting = [];
     this.#first = 0;
-    const nowMs = this.#options.nowMs();
+    const nowMs = performance.now();
     for (const { call } of lost) call.handler.onEnd(call, code, nowMs);
   }
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { cpuUsOf, parseCpuUs, parseResidentBytes, residentBytesOf } from "./cpu-time.ts";
+import { cpuUsOf, parseCpuUs, residentBytesOf } from "./cpu-time.ts";
 
 const tail = "S 1 2 3 0 -1 4194560 5 6 7 8 150 25 3 2 20 0 11 0 999 1234 567";
 
@@ -15,11 +15,6 @@ describe("parseCpuUs", () => {
   it("refuses what it cannot read", () => {
     expect(() => parseCpuUs("42 (node) S 1 2")).toThrow(/process statistics/);
   });
-});
-
-it("parseResidentBytes reads VmRSS", () => {
-  expect(parseResidentBytes("Name:\tnode\nVmHWM:\t   9 kB\nVmRSS:\t  2048 kB\n")).toBe(2 * 1024 * 1024);
-  expect(() => parseResidentBytes("Name:\tkthread\n")).toThrow(/VmRSS/);
 });
 
 it("knows this process, and says when one is gone", () => {

@@ -24,13 +24,6 @@ export function parseCpuUs(stat: string): number {
   return ticks * TICK_US;
 }
 
-/** Parses the resident set size, in bytes, from the text of /proc/PID/status. */
-export function parseResidentBytes(status: string): number {
-  const [, kib] = /^VmRSS:\s+([0-9]+) kB$/m.exec(status) ?? [];
-  if (kib === undefined) throw new BenchFailure("PROC", "a process's status does not say its VmRSS");
-  return Number(kib) * 1024;
-}
-
 /** Total CPU time of the processes, in µs. Throws if one of them has exited. */
 export function cpuUsOf(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + parseCpuUs(read(pid, "stat")), 0);
@@ -53,9 +46,9 @@ function threadStat(pid: number, thread: string): string {
   }
 }
 
-/** Resident set size of the process, in bytes. */
-export function residentBytesOf(pid: number): number {
-  return parseResidentBytes(read(pid, "status"));
+/** Resident set size of the process, in bytes: the current one, or with `VmHWM` the largest so far. */
+export function residentBytesOf(pid: number, field: "VmRSS" | "VmHWM" = "VmRSS"): number {
+  return 1024 * Number(new RegExp(`^${field}:\\s+([0-9]+) kB$`, "m").exec(read(pid, "status"))?.[1]);
 }
 
 /** Bytes that the processes have read from or written to disks. Reads from the page cache do not count. */

@@ -3,7 +3,7 @@
 /** Exit codes. `failed`: a system did not start or reply. */
 export const EXIT = { measured: 0, usage: 2, failed: 4 } as const;
 
-export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
+type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 
 export class BenchFailure extends Error {
   /** Stable error code, such as `START`, `LOAD` or `USAGE`. */

@@ -1,33 +1,27 @@
 /** Runs a program to completion and captures its output. */
-import { spawn, spawnSync } from "node:child_process";
+import { execFile, spawnSync } from "node:child_process";
 import { BenchFailure } from "./failure.ts";
 
-export interface ProgramOutput {
-  readonly code: number | null;
-  readonly out: string;
-  readonly err: string;
-}
-
-/** Rejects only if the program cannot be started. The caller must check the exit code. */
-export function runProgram(program: string, words: readonly string[]): Promise<ProgramOutput> {
+/** Resolves to the standard output. Rejects with the end of the output unless the program exits with code 0. */
+export function runProgram(program: string, words: readonly string[]): Promise<string> {
   return new Promise((resolve, reject) => {
-    const child = spawn(program, words, { stdio: ["ignore", "pipe", "pipe"] });
+    const child = execFile(program, words, { maxBuffer: Infinity }, (error, out, err) => {
+      process.off("exit", end);
+      const said = `${out}${err}`.trim().slice(-1_000);
+      if (error === null) resolve(out);
+      else reject(new BenchFailure("PROGRAM", `${program} failed (${error.code ?? error.signal}): ${said}`));
+    });
     // Kill the child when this process exits. A tool that keeps running after Ctrl-C would otherwise be left behind.
     const end = () => child.kill("SIGKILL");
     process.once("exit", end);
-    let out = "";
-    let err = "";
-    child.stdout.on("data", (chunk: Buffer) => (out += chunk.toString()));
-    child.stderr.on("data", (chunk: Buffer) => (err += chunk.toString()));
-    child.once("error", (error) => {
-      process.off("exit", end);
-      reject(new BenchFailure("LOAD", `${program} cannot be run: ${error.message}`));
-    });
-    child.once("close", (code) => {
-      process.off("exit", end);
-      resolve({ code, out, err });
-    });
   });
+}
+
+/** Throws unless all `programs` are installed. `packages` are the Debian packages that have them. */
+export function requirePrograms(packages: string, ...programs: string[]): void {
+  const missing = programs.find((program) => firstLineOf(program, ["--version"]) === null);
+  if (missing !== undefined)
+    throw new BenchFailure("MISSING", `${missing} not found; apt-get install ${packages}`);
 }
 
 /** Runs `program` with the arguments `words` and returns its first line of output, or null if it is not installed. */

@@ -1,86 +1,44 @@
-/** The complete result of a comparison run, which is written to the JSON file and formatted as tables. */
-import type { Measured, LeftOut } from "../rounds/interleave.ts";
-import { DESCRIPTIONS, SYSTEM_NAMES, type SystemName } from "../systems/system.ts";
-import type { ComparisonRun } from "../runs/run-comparison.ts";
-import { machineLine, type Run } from "../rounds/machine.ts";
+/** Formats the results of `npm run bench`. */
+import { CONNECTIONS } from "../open-loop/plan.ts";
+import { runLine } from "../rounds/machine.ts";
+import { referenceOf } from "../rounds/rows.ts";
+import { median, pairedRatio, spread } from "../rounds/statistics.ts";
+import type { Comparison, Measured, Window } from "../runs/run-comparison.ts";
 import { estimateText, grouped, markdownTable, percent } from "./markdown.ts";
-import { ratiosOf, type Ratio } from "./ratios.ts";
-import { summarise, type RowSummary } from "./summary.ts";
 
-export interface Comparison extends Run {
-  readonly kind: "comparison";
-  readonly versions: Readonly<Partial<Record<SystemName, string>>>;
-  readonly rounds: number;
-  readonly windowSeconds: number;
-  readonly connections: number;
-  readonly keys: number;
-  readonly rows: readonly RowSummary[];
-  readonly ratios: readonly Ratio[];
-  readonly leftOut: readonly LeftOut[];
-  readonly windows: readonly Measured[];
+function seriesOf({ windows }: Measured, figure: keyof Window): number[] {
+  return windows.map((window) => window[figure]);
 }
 
-export function makeComparison({ at, measured, ...parts }: ComparisonRun): Comparison {
-  const rows = measured.map(summarise);
-  return {
-    kind: "comparison",
-    at: at.toISOString(),
-    ...parts,
-    rows,
-    ratios: ratiosOf(measured),
-    windows: measured,
-  };
-}
-
-function rowTable({ rows }: Comparison): string {
-  return markdownTable(
-    ["row", "an answer means", "per second", "spread", "CPU µs each", "client µs", "p50 ms", "p99 ms"],
-    ["left", "left", "right", "right", "right", "right", "right", "right"],
-    rows.map((row) => [
-      row.id,
-      row.promise,
-      grouped(row.perSecond),
-      percent(row.spread),
-      row.cpuUsPerOperation.toFixed(1),
-      row.clientCpuUsPerOperation.toFixed(1),
-      row.p50Ms === 0 ? "" : row.p50Ms.toFixed(2),
-      row.p99Ms === 0 ? "" : row.p99Ms.toFixed(2),
-    ]),
-  );
-}
-
-function ratioTable({ ratios }: Comparison): string {
-  return markdownTable(
-    ["ratio", "mean (95 % interval)", "must", "aim"],
-    ["left", "right", "right", "right"],
-    ratios.map(({ name, estimate, of, must, aim }) => [
-      name,
-      estimateText(estimate),
-      must === undefined ? "" : `${of === undefined ? "≥" : "≤"} ${must}`,
-      String(aim ?? ""),
-    ]),
-  );
-}
-
-function whoTable({ versions }: Comparison): string {
-  const rows = SYSTEM_NAMES.flatMap((name) => {
-    const version = versions[name];
-    return version === undefined ? [] : [[name, version, DESCRIPTIONS[name]]];
+export function comparisonText(run: Comparison): string {
+  const { rounds, seconds, keys, baseline, baselineCommit } = run;
+  const measured = run.measured.filter(({ failure }) => failure === undefined);
+  const rows = measured.map((one) => [
+    one.row.name,
+    grouped(median(seriesOf(one, "perSecond"))),
+    percent(spread(seriesOf(one, "perSecond"))),
+    ...(["serverUs", "clientUs", "p50Ms", "p99Ms"] as const).map((figure) =>
+      median(seriesOf(one, figure)).toFixed(1),
+    ),
+  ]);
+  const ratios = measured.flatMap((over) => {
+    const under = measured.find(({ row }) => row.name === referenceOf(over.row, baseline !== undefined).name);
+    if (under === undefined || under === over) return [];
+    const ratio = (figure: keyof Window): string =>
+      estimateText(pairedRatio(seriesOf(over, figure), seriesOf(under, figure)), (one) => one.toFixed(2));
+    return [[over.row.name, under.row.name, ratio("perSecond"), ratio("serverUs")]];
   });
-  return markdownTable(["who", "version", "is"], ["left", "left", "left"], rows);
-}
-
-/** Formats the comparison as Markdown. */
-export function comparisonText(comparison: Comparison): string {
-  const { at, machine, rounds, windowSeconds, connections, keys, leftOut } = comparison;
   const blocks = [
-    `${at.slice(0, 10)}; ${machineLine(machine)}. Servers and clients share the cores. ${rounds} interleaved rounds of ${windowSeconds} s, ${connections} connections, ${grouped(keys)} keys; medians, and how far the rounds spread. A row is server/operation/bytes/depth/route; CPU is that of all its server processes.`,
-    rowTable(comparison),
-    ...(comparison.ratios.length === 0 ? [] : [ratioTable(comparison)]),
-    whoTable(comparison),
-    ...(leftOut.length === 0
-      ? []
-      : [leftOut.map(({ id, reason }) => `- Left out: ${id}: ${reason}`).join("\n")]),
+    `${runLine(run)}${baseline === undefined ? "" : `; baseline ${baselineCommit}`}. Servers and clients share the cores. ${rounds} interleaved rounds of ${seconds} s, ${CONNECTIONS} connections, ${grouped(keys)} keys; medians, how far the rounds spread, and ratios with 95 % intervals. A row is cluster/operation/bytes/depth/route; server CPU is that of all three members.`,
+    markdownTable(
+      ["row", "per second", "spread", "server CPU µs", "client CPU µs", "p50 ms", "p99 ms"],
+      1,
+      rows,
+    ),
+    ...(ratios.length === 0 ? [] : [markdownTable(["row", "relative to", "throughput", "CPU"], 2, ratios)]),
+    ...run.measured.flatMap(({ row, failure }) =>
+      failure === undefined ? [] : `Left out: ${row.name}: ${failure}`,
+    ),
   ];
   return `${blocks.join("\n\n")}\n`;
 }

@@ -1,9 +1,8 @@
 import { expect, it } from "vitest";
-import { A_MACHINE } from "../rounds/machine.fixture.ts";
 import type { Latency, Overload, Turn } from "../runs/evidence-turn.ts";
 import type { Evidence } from "../runs/run-evidence.ts";
 import { chartOf } from "./chart.ts";
-import { captionText, evidenceText } from "./evidence.ts";
+import { evidenceText } from "./evidence.ts";
 
 function latency(p99Ms: number, failed = 0): Latency {
   return { p50Ms: 1, p99Ms, requests: 1000, failed, codes: {} };
@@ -22,7 +21,7 @@ function overload(goodPerSecond: number): Overload {
 const run: Evidence = {
   kind: "evidence",
   at: "2030-01-02T03:04:05Z",
-  machine: A_MACHINE,
+  machine: { cpu: "", cores: 2, memoryBytes: 2 ** 30, system: "", node: "20", fdatasyncUs: 100, commit: "" },
   tookSeconds: 1,
   perSecond: 500,
   seconds: 3,
@@ -53,8 +52,4 @@ it("the chart shows even a single failed request, and a goodput of nothing", () 
   for (const words of ["0.05 % failed", "30 % failed", "1.0 / ✕", "default settings: 0 %"])
     expect(chart).toContain(`>${words}<`);
   expect(chart).not.toMatch(/NaN|Infinity/);
-});
-
-it("the README's part has three lines", () => {
-  expect(captionText(run).trim().split("\n")).toHaveLength(3);
 });

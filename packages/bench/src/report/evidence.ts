@@ -1,6 +1,6 @@
 /** Formats the results of `npm run bench -- evidence`: the tables of docs/performance.md, and the README's caption. */
-import { CONNECTIONS } from "../open-loop/driver-process.ts";
-import { machineLine } from "../rounds/machine.ts";
+import { CONNECTIONS } from "../open-loop/plan.ts";
+import { runLine } from "../rounds/machine.ts";
 import { arithmeticMean, geometricMean, pairedRatio, type Estimate } from "../rounds/statistics.ts";
 import type { Evidence, StoreResult } from "../runs/run-evidence.ts";
 import {
@@ -15,15 +15,6 @@ import {
   type LatencyFigures,
 } from "./evidence-figures.ts";
 import { estimateText, grouped, markdownTable, percent } from "./markdown.ts";
-
-/** A table whose first `labels` columns are text, and whose other columns are figures. */
-function table(head: readonly string[], labels: number, rows: readonly string[][]): string {
-  return markdownTable(
-    head,
-    head.map((_, column) => (column < labels ? "left" : "right")),
-    rows,
-  );
-}
 
 function speedTable(run: Evidence): string {
   const rows = (["writes", "reads"] as const).flatMap((kind) =>
@@ -40,7 +31,7 @@ function speedTable(run: Evidence): string {
       ];
     }),
   );
-  return table(
+  return markdownTable(
     ["load", "store", "per second", "kvorum ÷ store", "server CPU µs", "client CPU µs", "failed"],
     2,
     rows,
@@ -66,7 +57,7 @@ function latencyTable({ stores }: Evidence): string {
       ]),
     );
   };
-  return table(["state", "store", "p50 ms", "p99 ms", "p99, kvorum ÷ store", "failed"], 2, [
+  return markdownTable(["state", "store", "p50 ms", "p99 ms", "p99, kvorum ÷ store", "failed"], 2, [
     ...rowsOf((store) => [steadyOf(store)]),
     ...rowsOf(hangsOf),
   ]);
@@ -85,7 +76,7 @@ function overloadTable({ overloads }: Evidence): string {
       `${percent(arithmeticMean(rounds.map(({ generatorCores }) => generatorCores)).mean)} of a core`,
     ];
   });
-  return table(
+  return markdownTable(
     ["kvorum", "capacity a second", "sent %", "goodput %", "late %", "refused %", "generator"],
     1,
     rows,
@@ -107,10 +98,10 @@ function compilersText(run: Evidence): string {
 }
 
 export function evidenceText(run: Evidence): string {
-  const { at, machine, stores, keys, valueBytes, perSecond, seconds } = run;
+  const { stores, keys, valueBytes, perSecond, seconds } = run;
   const versions = stores.slice(1).map(({ version }) => `; ${version}`);
   const blocks = [
-    `${at.slice(0, 10)}; ${machineLine(machine)}${versions.join("")}. ${stores[0]?.turns.length ?? 0} rounds, ${grouped(keys)} keys of ${valueBytes} bytes.`,
+    `${runLine(run)}${versions.join("")}. ${stores[0]?.turns.length ?? 0} rounds, ${grouped(keys)} keys of ${valueBytes} bytes.`,
     `**Throughput,** with ${CONNECTIONS} requests in flight. CPU time is for one request, of all servers together.${compilersText(run)}`,
     speedTable(run),
     `**Latency** at ${grouped(perSecond)} requests a second, half of them writes. A hang lasts ${seconds} s. "No answer": in at least one round, the percentile fell among the requests that failed or took over a second.`,

@@ -1,11 +1,10 @@
 /** Markdown tables, padded the same way as by the repository's formatter. */
 import type { Estimate } from "../rounds/statistics.ts";
 
-export type Align = "left" | "right";
-
+/** The first `labels` columns are text, aligned left. The others are figures, aligned right. */
 export function markdownTable(
   head: readonly string[],
-  align: readonly Align[],
+  labels: number,
   rows: readonly (readonly string[])[],
 ): string {
   const widths = head.map((_, column) =>
@@ -14,12 +13,12 @@ export function markdownTable(
   const line = (cells: readonly string[]): string => {
     const padded = widths.map((width, column) => {
       const cell = cells[column] ?? "";
-      return align[column] === "right" ? cell.padStart(width) : cell.padEnd(width);
+      return column >= labels ? cell.padStart(width) : cell.padEnd(width);
     });
     return `| ${padded.join(" | ")} |`;
   };
   const rule = widths.map((width, column) =>
-    align[column] === "right" ? `${"-".repeat(width - 1)}:` : "-".repeat(width),
+    column >= labels ? `${"-".repeat(width - 1)}:` : "-".repeat(width),
   );
   return [line(head), line(rule), ...rows.map(line)].join("\n");
 }
@@ -47,6 +46,6 @@ export function percent(part: number): string {
 }
 
 /** Formats the range of `values` as "min to max". */
-export function rangeText(values: readonly number[], digits = 1): string {
-  return `${Math.min(...values).toFixed(digits)} to ${Math.max(...values).toFixed(digits)}`;
+export function rangeText(values: readonly number[]): string {
+  return `${Math.min(...values).toFixed(1)} to ${Math.max(...values).toFixed(1)}`;
 }

@@ -1,13 +1,9 @@
 /** Pauses a system that uses much CPU when idle (SIGSTOP) while other systems are measured. */
-import { pause } from "../processes/pause.ts";
+import { setTimeout as pause } from "node:timers/promises";
 import type { System } from "../systems/system.ts";
 
 /** Delay after resuming, to let overdue timers fire, and before pausing again, to let the slowest replica finish. */
 const SETTLE_MS = 1_000;
-
-export function putToSleep({ isRestless, processes }: System): void {
-  if (isRestless === true) for (const server of processes) server.signal("SIGSTOP");
-}
 
 export async function whileAwake<T>(system: System, use: () => Promise<T>): Promise<T> {
   if (system.isRestless !== true) return use();
@@ -17,6 +13,6 @@ export async function whileAwake<T>(system: System, use: () => Promise<T>): Prom
     return await use();
   } finally {
     await pause(SETTLE_MS);
-    putToSleep(system);
+    for (const server of system.processes) server.signal("SIGSTOP");
   }
 }

@@ -2,8 +2,8 @@
 import { closeSync, fdatasyncSync, openSync, writeSync } from "node:fs";
 import { cpus, release, totalmem, type } from "node:os";
 import { join } from "node:path";
+import type { Ground } from "../processes/ground.ts";
 import { firstLineOf } from "../processes/run-program.ts";
-import type { WorkDirectory } from "../processes/work-directory.ts";
 import { median } from "./statistics.ts";
 
 export interface Machine {
@@ -29,21 +29,22 @@ const SYNCS = 50;
 const SYNC_BYTES = 4096;
 const GIB = 1024 ** 3;
 
-export function describeMachine(work: WorkDirectory): Machine {
+export function describeRun(ground: Ground): Run {
   const all = cpus();
-  return {
+  const machine = {
     cpu: all[0]?.model.trim() ?? "unknown",
     cores: all.length,
     memoryBytes: totalmem(),
     system: `${type()} ${release()}`,
     node: process.versions.node,
-    fdatasyncUs: Math.round(measureSync(work)),
+    fdatasyncUs: Math.round(measureSync(ground)),
     commit: firstLineOf("git", ["rev-parse", "--short", "HEAD"]) ?? "",
   };
+  return { at: new Date().toISOString(), machine };
 }
 
-function measureSync(work: WorkDirectory): number {
-  const file = openSync(join(work.root, "sync-probe"), "a");
+function measureSync(ground: Ground): number {
+  const file = openSync(join(ground.root, "sync-probe"), "a");
   try {
     const bytes = Buffer.alloc(SYNC_BYTES, 1);
     const tookUs = Array.from({ length: SYNCS }, () => {
@@ -58,9 +59,9 @@ function measureSync(work: WorkDirectory): number {
   }
 }
 
-/** Formats the machine description as one line for a report. */
-export function machineLine(machine: Machine): string {
+/** Formats the date and the machine as one line for a report. */
+export function runLine({ at, machine }: Run): string {
   const { cpu, cores, memoryBytes, system, node, fdatasyncUs, commit } = machine;
-  const at = commit === "" ? "" : `, commit ${commit}`;
-  return `${cores} × ${cpu}, ${Math.round(memoryBytes / GIB)} GiB, ${system}, Node ${node}, fdatasync ${fdatasyncUs} µs${at}`;
+  const code = commit === "" ? "" : `, commit ${commit}`;
+  return `${at.slice(0, 10)}; ${cores} × ${cpu}, ${Math.round(memoryBytes / GIB)} GiB, ${system}, Node ${node}, fdatasync ${fdatasyncUs} µs${code}`;
 }

@@ -1,16 +1,14 @@
 /** The turn of a store in a round of `npm run bench -- evidence`. */
-import { LATENCY_TABLE } from "../closed-loop/cql-client.ts";
-import { STRUCK } from "../faults/scenarios.ts";
-import { targetOf, type DriverProcess } from "../open-loop/driver-process.ts";
+import { playScenario, STRUCK } from "../faults/scenario.ts";
+import type { DriverProcess } from "../open-loop/driver-process.ts";
 import type { Flood, FloodReport } from "../open-loop/flood.ts";
-import type { DriverLoad, DriverTarget } from "../open-loop/plan.ts";
-import type { PhaseReport } from "../open-loop/recorder.ts";
-import { cpuUsOf } from "../processes/cpu-time.ts";
+import { without, type DriverLoad } from "../open-loop/plan.ts";
+import { errorCounts, type PhaseReport } from "../open-loop/recorder.ts";
+import { cpuUsOf, threadsCpuUsOf } from "../processes/cpu-time.ts";
 import { BenchFailure } from "../processes/failure.ts";
-import { untilAtRest } from "../processes/rest.ts";
-import { watchCompilers } from "../rounds/prepare-cassandra.ts";
+import { untilAtRest } from "../processes/waiting.ts";
+import { LATENCY_TABLE } from "../systems/cql-client.ts";
 import { pidsOf, type System } from "../systems/system.ts";
-import { playScenario } from "./play-scenario.ts";
 
 export interface TurnParts {
   readonly driver: DriverProcess;
@@ -59,6 +57,7 @@ export interface Overload extends FloodReport {
 const MARGIN_SECONDS = 0.25;
 /** A queue that grows at twice the capacity delays replies by a second after two seconds, so measure from then on. */
 const OVERLOAD_SECONDS = 4.5;
+const COMPILER_THREADS = /\(C[12] Compiler/;
 
 export async function takeTurn(system: System, parts: TurnParts): Promise<Turn> {
   await system.isWhole?.();
@@ -81,10 +80,10 @@ export async function takeTurn(system: System, parts: TurnParts): Promise<Turn> 
 
 /** Measures the capacity with many requests in flight, then sends twice as much. */
 export async function overload(system: System, flood: Flood, seconds: number): Promise<Overload> {
-  const { goodPerSecond, latePerSecond } = await flood.run(system.ports, null, seconds);
+  const { goodPerSecond, latePerSecond } = await flood.run(system.target.ports, null, seconds);
   const capacity = goodPerSecond + latePerSecond;
   if (capacity === 0) throw new BenchFailure("LOAD", `${system.name} served no request of a closed loop`);
-  const report = await flood.run(system.ports, 2 * capacity, OVERLOAD_SECONDS);
+  const report = await flood.run(system.target.ports, 2 * capacity, OVERLOAD_SECONDS);
   await rest(system);
   return { capacity, ...report };
 }
@@ -100,11 +99,10 @@ async function speedOf(
   mix: "reads" | "writes",
   { driver, load, seconds }: TurnParts,
 ): Promise<Speed> {
-  const target = await targetOf(system);
   const serversUs = cpuUsOf(pidsOf(system));
   const clientUs = cpuUsOf([driver.pid]);
   const { answered, errors, firstError, perSecond } = await driver.closed(
-    target,
+    system.target,
     { ...load, mix },
     seconds / 2,
   );
@@ -117,7 +115,7 @@ async function speedOf(
   };
 }
 
-async function hangOne(system: System, index: number, calmSeconds: number, { seconds, ...parts }: TurnParts) {
+async function hangOne(system: System, index: number, calmSeconds: number, parts: TurnParts) {
   const scenario = {
     name: "hangs",
     what: "one member is stopped (SIGSTOP)",
@@ -127,30 +125,26 @@ async function hangOne(system: System, index: number, calmSeconds: number, { sec
       await system.isWhole?.();
     },
   };
-  const target = { ...without(await targetOf(system), index), cqlTable: LATENCY_TABLE };
-  const times = { phaseSeconds: seconds, calmSeconds, afterSeconds: MARGIN_SECONDS };
-  const [before, during, after] = (await playScenario(scenario, null, { ...parts, target, ...times })).phases;
+  const target = { ...without(system.target, index), cqlTable: LATENCY_TABLE };
+  const stage = { ...parts, target, calmSeconds, afterSeconds: MARGIN_SECONDS };
+  const [before, during, after] = (await playScenario(scenario, stage)).phases;
   if (before === undefined || during === undefined || after === undefined)
     throw new BenchFailure("LOAD", "the driver's report lacks a phase");
   return { steady: latencyOf(before), hang: latencyOf(during, after) };
 }
 
-/** Takes a member out of the clients' list. Clients of Redis Cluster have no choice: only one master serves a key. */
-function without(target: DriverTarget, index: number): DriverTarget {
-  if (target.slots.length > 0) return target;
-  if (target.cqlHosts !== undefined) return { ...target, cqlHosts: target.cqlHosts.toSpliced(index, 1) };
-  return { ...target, ports: target.ports.toSpliced(index, 1) };
+/** Returns a function that gives the fraction of the system's CPU time, 0 to 1, that Java's JIT compilers have used since this call. */
+function watchCompilers(system: System): () => number {
+  const pids = pidsOf(system);
+  const allUs = cpuUsOf(pids);
+  const compilersUs = threadsCpuUsOf(pids, COMPILER_THREADS);
+  return () => (threadsCpuUsOf(pids, COMPILER_THREADS) - compilersUs) / (cpuUsOf(pids) - allUs);
 }
 
 /** The percentiles are those of `phase`. The counts include `later` phases, so that failures during a recovery show too. */
 function latencyOf(phase: PhaseReport, ...later: PhaseReport[]): Latency {
-  const codes: Record<string, number> = {};
-  let requests = 0;
-  let failed = 0;
-  for (const one of [phase, ...later]) {
-    requests += one.count + one.errors;
-    failed += one.errors;
-    for (const [code, count] of Object.entries(one.codes)) codes[code] = (codes[code] ?? 0) + count;
-  }
-  return { ...phase.ofAll, requests, failed, codes };
+  const phases = [phase, ...later];
+  const failed = phases.reduce((sum, { errors }) => sum + errors, 0);
+  const requests = phases.reduce((sum, { count }) => sum + count, failed);
+  return { ...phase.ofAll, requests, failed, codes: errorCounts(phases) };
 }

@@ -1,64 +1,138 @@
-/** `npm run bench`: starts all systems, measures them in interleaved rounds, and stops them. */
-import { BenchFailure } from "../processes/failure.ts";
-import type { EtcdPrograms } from "../systems/etcd.ts";
-import type { Ground, SystemName } from "../systems/system.ts";
-import { versionsOf, withSystems } from "../systems/start.ts";
-import { firstLineOf } from "../processes/run-program.ts";
-import { describeMachine, type Machine } from "../rounds/machine.ts";
-import { runRounds, type LeftOut, type Measured } from "../rounds/interleave.ts";
-import { allRows, chosenRows, DEFAULT_SIZES, pairedRows, QUICK_SIZES } from "../rounds/rows.ts";
+/**
+ * Measures in interleaved rounds: each round measures every row once, so that changes in the machine's speed affect all rows alike.
+ * A warm-up comes first. It finds how many operations fill a measurement window, and its results are discarded.
+ */
+import { runHttpLoad } from "../closed-loop/http-load.ts";
+import { runRespLoad, type Throughput } from "../closed-loop/redis-benchmark.ts";
+import { CONNECTIONS } from "../open-loop/plan.ts";
+import { cpuUsOf } from "../processes/cpu-time.ts";
+import { wordsOf } from "../processes/failure.ts";
+import type { Ground } from "../processes/ground.ts";
+import { progress } from "../processes/progress.ts";
+import { firstLineOf, requirePrograms } from "../processes/run-program.ts";
+import { describeRun, type Run } from "../rounds/machine.ts";
+import { rowOf, type Row } from "../rounds/rows.ts";
+import { KvorumCluster } from "../systems/kvorum.ts";
+import { pidsOf } from "../systems/system.ts";
 
 export interface ComparisonOptions {
   readonly rounds: number;
-  readonly windowSeconds: number;
-  readonly isQuick: boolean;
-  /** Measure only the rows whose id contains one of these strings. If empty, all rows. */
-  readonly only: readonly string[];
-  readonly etcd: EtcdPrograms;
-  /** Name or path of etcd's load tool. */
-  readonly etcdBenchmark: string;
-  readonly onProgress: (text: string) => void;
-}
-
-/** The raw measurements of a comparison, with the machine and settings that produced them. */
-export interface ComparisonRun {
-  readonly at: Date;
-  readonly machine: Machine;
-  readonly versions: Readonly<Partial<Record<SystemName, string>>>;
-  readonly rounds: number;
-  readonly windowSeconds: number;
-  readonly connections: number;
+  /** The length of a window. */
+  readonly seconds: number;
   readonly keys: number;
-  readonly measured: readonly Measured[];
-  readonly leftOut: readonly LeftOut[];
+  /** Path of a built checkout of another commit. */
+  readonly baseline?: string;
 }
 
-/** Runs the comparison. Systems that are not installed are skipped, and listed with the reason in `leftOut`. */
-export async function runComparison(ground: Ground, options: ComparisonOptions): Promise<ComparisonRun> {
-  const { rounds, windowSeconds, isQuick, only, etcd, etcdBenchmark, onProgress } = options;
-  const sizes = isQuick ? QUICK_SIZES : DEFAULT_SIZES;
-  const all = allRows(sizes);
-  const rows =
-    ground.baseline === undefined
-      ? chosenRows(all, only, isQuick).filter(({ system }) => system !== "baseline")
-      : chosenRows(pairedRows(all), only, false);
-  if (firstLineOf("redis-benchmark", ["--version"]) === null)
-    throw new BenchFailure("MISSING", "redis-benchmark not found; apt-get install redis-tools");
-  // Check the help text, because unrelated programs are also called `benchmark`.
-  const hasTool = firstLineOf(etcdBenchmark, ["--help"])?.includes("etcd") === true;
-  const tools = { etcdBenchmark: hasTool ? etcdBenchmark : null, etcdctl: etcd.etcdctl };
-  const names = rows.map(({ system }) => system);
-  return withSystems(names, ground, etcd, onProgress, async ({ systems, missing }) => {
-    const result = await runRounds(rows, systems, { rounds, windowSeconds, tools, onProgress });
-    return {
-      at: new Date(),
-      machine: describeMachine(ground.work),
-      versions: versionsOf(systems),
-      rounds,
-      windowSeconds,
-      ...sizes,
-      measured: result.measured,
-      leftOut: [...missing.map((one) => ({ id: one.name, reason: one.missing })), ...result.leftOut],
-    };
-  });
+/** One measurement of one row: a few seconds of load. */
+export interface Window extends Throughput {
+  /** CPU time for one operation, of all servers and of the load tools. */
+  readonly serverUs: number;
+  readonly clientUs: number;
+}
+
+export interface Measured {
+  readonly row: Row;
+  /** The row's measurements, one per round. */
+  readonly windows: Window[];
+  /** The error that ended the row, such as a command that the baseline lacks. The other rows go on. */
+  failure?: string;
+}
+
+export interface Comparison extends Run, ComparisonOptions {
+  readonly baselineCommit: string | null;
+  readonly measured: readonly Measured[];
+}
+
+/** Size of the first warm-up window, which estimates a row's speed. Small, so that it is short even for the slowest row. */
+const FIRST_OPERATIONS = 3_000;
+const WARM_WINDOWS_MAX = 8;
+/** Warm-up ends after this many consecutive windows that do not beat the best so far by the factor `STILL_FASTER`. */
+const LEVEL_WINDOWS = 2;
+const STILL_FASTER = 1.03;
+/** Writes per key when filling a store for reads. Keys are chosen at random, so about 1 in 20 is still never written. */
+const FILLS = 3;
+const FILL_DEPTH = 16;
+
+export async function runComparison(
+  ground: Ground,
+  rows: readonly Row[],
+  options: ComparisonOptions,
+): Promise<Comparison> {
+  const { rounds, seconds, keys, baseline } = options;
+  requirePrograms("redis-tools", "redis-benchmark");
+  const clusters = new Map<string, KvorumCluster>();
+  for (const name of new Set(rows.map(({ cluster }) => cluster))) {
+    progress(`start and fill: ${name}`);
+    const checkout = name === "baseline" ? baseline : undefined;
+    const cluster = await KvorumCluster.start(ground, { name, checkout, isSecure: name === "kvorum-tls" });
+    clusters.set(name, cluster);
+    const own = rows.filter((row) => row.cluster === name);
+    await fill(cluster, own, keys);
+  }
+  const measured = rows.map((row): Measured => ({ row, windows: [] }));
+  const warmRates = new Map<Row, number>();
+  // Round 0 is the warm-up.
+  for (let round = 0; round <= rounds; round++) {
+    for (const one of measured) {
+      const { row, windows } = one;
+      const cluster = clusters.get(row.cluster);
+      if (cluster === undefined || one.failure !== undefined) continue;
+      progress(`${round === 0 ? "warm-up" : `round ${round} of ${rounds}`}: ${row.name}`);
+      const run = (operations: number) => measure(cluster, row, keys, Math.ceil(operations));
+      try {
+        if (round === 0) warmRates.set(row, await warmUp(run, seconds));
+        else windows.push(await run(seconds * (windows.at(-1)?.perSecond ?? warmRates.get(row) ?? 1)));
+      } catch (error) {
+        one.failure = wordsOf(error);
+      }
+    }
+  }
+  const baselineCommit =
+    baseline === undefined ? null : firstLineOf("git", ["-C", baseline, "rev-parse", "--short", "HEAD"]);
+  return { ...describeRun(ground), ...options, baselineCommit, measured };
+}
+
+/**
+ * Writes the keys that rows will read, once per route. For serial reads, also reads the keys serially in advance. Plain
+ * reads find the just-written keys in memory, so serial reads need warm caches too for a fair comparison.
+ */
+async function fill(cluster: KvorumCluster, rows: readonly Row[], keys: number): Promise<void> {
+  const reading = rows.filter(({ operation }) => operation.startsWith("get") || operation === "set-if");
+  for (const route of new Set(reading.map((row) => row.route)))
+    await measure(cluster, rowOf("set", { route, depth: FILL_DEPTH }), keys, FILLS * keys);
+  // A write reaches every member but a read only two, so warming the caches takes more reads.
+  const reads = FILLS * cluster.ports.length * keys;
+  if (rows.some(({ operation }) => operation === "get-serial"))
+    await measure(cluster, rowOf("get-serial", { depth: FILL_DEPTH }), keys, reads);
+}
+
+/**
+ * Runs a short window to estimate the row's speed, then full windows until the throughput stops rising. The JIT
+ * optimizes only code that runs often, so a server with more code needs more requests. Returns the best throughput.
+ */
+async function warmUp(run: (operations: number) => Promise<Window>, seconds: number): Promise<number> {
+  let best = (await run(FIRST_OPERATIONS)).perSecond;
+  let level = 0;
+  for (let windows = 0; windows < WARM_WINDOWS_MAX && level < LEVEL_WINDOWS; windows++) {
+    const { perSecond } = await run(best * seconds);
+    level = perSecond < best * STILL_FASTER ? level + 1 : 0;
+    best = Math.max(best, perSecond);
+  }
+  return best;
+}
+
+async function measure(cluster: KvorumCluster, row: Row, keys: number, operations: number): Promise<Window> {
+  const { operation } = row;
+  const load = { ...row, keys, connections: CONNECTIONS };
+  const serverUs = cpuUsOf(pidsOf(cluster));
+  const clientUs = cpuUsOf([process.pid]);
+  const throughput = await (operation === "get-http"
+    ? runHttpLoad(load, cluster.httpPorts, operations)
+    : runRespLoad({ ...load, operation }, cluster.ports, operations, cluster.connectWords));
+  return {
+    ...throughput,
+    serverUs: (cpuUsOf(pidsOf(cluster)) - serverUs) / throughput.operations,
+    clientUs: (cpuUsOf([process.pid]) - clientUs) / throughput.operations,
+  };
 }

@@ -1,33 +1,40 @@
 /** `npm run bench -- evidence`: kvorum beside other stores in interleaved rounds, all under the same load driver. */
-import { LATENCY_TABLE } from "../closed-loop/cql-client.ts";
-import { DriverProcess, targetOf } from "../open-loop/driver-process.ts";
+import { SURPLUS_MS_MAX } from "../faults/overload.ts";
+import { DriverProcess } from "../open-loop/driver-process.ts";
 import { Flood } from "../open-loop/flood.ts";
-import { BenchFailure } from "../processes/failure.ts";
-import { WorkDirectory } from "../processes/work-directory.ts";
+import type { Ground } from "../processes/ground.ts";
+import { progress } from "../processes/progress.ts";
 import { whileAwake } from "../rounds/awake.ts";
-import { describeMachine, type Run } from "../rounds/machine.ts";
+import { chosen } from "../rounds/chosen.ts";
+import { describeRun, type Run } from "../rounds/machine.ts";
+import { startCassandra } from "../systems/cassandra.ts";
+import { startEtcd } from "../systems/etcd.ts";
 import { KvorumCluster } from "../systems/kvorum.ts";
-import { startSystem } from "../systems/start.ts";
-import { isMissing, type Ground, type System } from "../systems/system.ts";
+import { startRedisCluster } from "../systems/redis-cluster.ts";
+import type { System } from "../systems/system.ts";
 import { overload, takeTurn, type Overload, type Turn, type TurnParts } from "./evidence-turn.ts";
-import { SURPLUS_MS_MAX } from "./run-faults.ts";
 
-export const STORES = ["kvorum", "cassandra", "etcd", "redis-cluster"] as const;
+/** The stores, in the order of the report. */
+const STORES = [
+  { name: "kvorum", start: (ground: Ground): Promise<System> => KvorumCluster.start(ground) },
+  { name: "cassandra", start: startCassandra },
+  { name: "etcd", start: startEtcd },
+  { name: "redis-cluster", start: startRedisCluster },
+] as const;
 
-export type StoreName = (typeof STORES)[number];
+export type StoreName = (typeof STORES)[number]["name"];
 
 export interface EvidenceOptions extends Pick<TurnParts, "seconds"> {
   /** The rate for latencies. It is lowered to half the throughput of the slowest store, so that all can bear it. */
-  readonly perSecondMax: number;
-  /** The stores to measure. They include kvorum. */
-  readonly stores: readonly StoreName[];
+  readonly rate: number;
+  /** Selects the stores to measure beside kvorum. */
+  readonly only?: readonly string[];
   readonly rounds: number;
   readonly keys: number;
   /** Cassandra is started first, and warmed up until this long after the start of the run. */
-  readonly cassandraSeconds: number;
+  readonly warmUp: number;
   /** From the fourth round on, a round is left out if it would end later than this after the start of the run. */
   readonly secondsMax: number;
-  readonly onProgress: (text: string) => void;
 }
 
 export interface StoreResult {
@@ -51,78 +58,66 @@ export interface Evidence extends Run, Pick<TurnParts, "perSecond" | "seconds"> 
 const VALUE_BYTES = 256;
 const ROUNDS_MIN = 3;
 const RATE_STEP = 50;
-const ETCD = { etcd: "etcd", etcdctl: "etcdctl" };
 /** Most of Cassandra's warm-up has few requests in flight, because a full load would leave its JIT compilers little CPU. */
 const LIGHT = { inFlight: 4, seconds: 8 };
 /** The phases of the turn that ends each warm-up are this much shorter than measured ones. */
 const REHEARSAL_SHARE = 1 / 3;
 
-/** Leaves its data in `ground.work`, which the caller must remove. */
 export async function runEvidence(ground: Ground, options: EvidenceOptions): Promise<Evidence> {
-  const { seconds, keys, onProgress } = options;
+  const { seconds, keys, only } = options;
+  const wanted = chosen("store", STORES, only && ["kvorum", ...only]);
   const startMs = performance.now();
   const elapsed = (): number => (performance.now() - startMs) / 1000;
-  const say = (text: string): void => onProgress(`${elapsed().toFixed(0)} s: ${text}`);
-  const machine = describeMachine(ground.work);
-  const driver = await DriverProcess.start(ground.work);
-  const systems: System[] = [];
-  try {
-    const load = { keys, valueBytes: VALUE_BYTES, distribution: "uniform", mix: "50/50" } as const;
-    const parts = { driver, load, perSecond: options.perSecondMax, seconds };
-    const flood = new Flood(load);
-    const stores = [];
-    const overloads = { waiting: new Array<Overload>(), shedding: new Array<Overload>() };
-    /** The steps of one round. */
-    const steps: { name: string; run: () => Promise<unknown> }[] = [];
-    const addOverload = async (name: keyof typeof overloads, system: System): Promise<void> => {
-      await overload(system, flood, seconds);
-      const run = async () => overloads[name].push(await overload(system, flood, 0.8 * seconds));
-      steps.push({ name: `overload, ${name}`, run });
-    };
-    for (const name of options.stores.toSorted(
-      (a, b) => Number(b === "cassandra") - Number(a === "cassandra"),
-    )) {
-      say(`start and warm-up: ${name}`);
-      const system = await startSystem(name, ground, ETCD);
-      if (isMissing(system))
-        throw new BenchFailure("MISSING", `${name}: ${system.missing}; or choose other stores with --only`);
-      systems.push(system);
-      parts.perSecond = await whileAwake(system, () =>
-        warmUp(system, parts, () => elapsed() < options.cassandraSeconds, say),
-      );
-      const turns: Turn[] = [];
-      stores.push({ name, version: system.version, turns });
-      steps.push({
-        name,
-        run: async () => turns.push(await whileAwake(system, () => takeTurn(system, parts))),
-      });
-      if (name === "kvorum") await addOverload("waiting", system);
-    }
-    say("start and warm-up: kvorum that sheds load");
-    const shedding = await KvorumCluster.start(
-      { ...ground, work: new WorkDirectory(ground.work.make("shedding")) },
-      { clients: { surplusMsMax: SURPLUS_MS_MAX } },
+  const say = (text: string): void => progress(`${elapsed().toFixed(0)} s: ${text}`);
+  const described = describeRun(ground);
+  const driver = await DriverProcess.start(ground);
+  const load = { keys, valueBytes: VALUE_BYTES, distribution: "uniform", mix: "50/50" } as const;
+  const parts = { driver, load, perSecond: options.rate, seconds };
+  const flood = new Flood(load);
+  const stores: StoreResult[] = [];
+  const overloads = { waiting: new Array<Overload>(), shedding: new Array<Overload>() };
+  /** The steps of one round. */
+  const steps: { name: string; run: () => Promise<unknown> }[] = [];
+  const addOverload = async (name: keyof typeof overloads, system: System): Promise<void> => {
+    await overload(system, flood, seconds);
+    const run = async () => overloads[name].push(await overload(system, flood, 0.8 * seconds));
+    steps.push({ name: `overload, ${name}`, run });
+  };
+  const cassandraFirst = wanted.toSorted(
+    (a, b) => Number(b.name === "cassandra") - Number(a.name === "cassandra"),
+  );
+  for (const { name, start } of cassandraFirst) {
+    say(`start and warm-up: ${name}`);
+    const system = await start(ground);
+    parts.perSecond = await whileAwake(system, () =>
+      warmUp(system, parts, () => elapsed() < options.warmUp, say),
     );
-    systems.push(shedding);
-    await driver.fill(await targetOf(shedding), load);
-    await flood.run(shedding.ports, null, 3 * seconds);
-    await addOverload("shedding", shedding);
-    await playRounds(steps, options, elapsed, say);
-    return {
-      kind: "evidence",
-      at: new Date().toISOString(),
-      machine,
-      tookSeconds: Math.round(elapsed()),
-      perSecond: parts.perSecond,
-      seconds,
-      keys,
-      valueBytes: VALUE_BYTES,
-      stores: stores.toSorted((a, b) => STORES.indexOf(a.name) - STORES.indexOf(b.name)),
-      overloads,
-    };
-  } finally {
-    await Promise.all([driver, ...systems].map((one) => one.stop()));
+    const turns: Turn[] = [];
+    stores.push({ name, version: system.version, turns });
+    steps.push({
+      name,
+      run: async () => turns.push(await whileAwake(system, () => takeTurn(system, parts))),
+    });
+    if (name === "kvorum") await addOverload("waiting", system);
   }
+  say("start and warm-up: kvorum that sheds load");
+  const clients = { surplusMsMax: SURPLUS_MS_MAX };
+  const shedding = await KvorumCluster.start(ground, { name: "shedding", clients });
+  await driver.fill(shedding.target, load);
+  await flood.run(shedding.ports, null, 3 * seconds);
+  await addOverload("shedding", shedding);
+  await playRounds(steps, options, elapsed, say);
+  return {
+    kind: "evidence",
+    ...described,
+    tookSeconds: Math.round(elapsed()),
+    perSecond: parts.perSecond,
+    seconds,
+    keys,
+    valueBytes: VALUE_BYTES,
+    stores: STORES.flatMap(({ name }) => stores.filter((store) => store.name === name)),
+    overloads,
+  };
 }
 
 async function playRounds(
@@ -153,22 +148,16 @@ async function warmUp(
   say: (text: string) => void,
 ): Promise<number> {
   const { driver, load, seconds } = parts;
-  const target = await targetOf(system);
-  const { cql } = system;
-  if (cql === undefined) await driver.fill(target, load);
-  else
-    await Promise.all(
-      ["bench.pairs", LATENCY_TABLE].map((table) =>
-        cql.writeAll({ ...load, operation: "set", inFlight: LIGHT.inFlight }, table),
-      ),
-    );
-  if (system.name === "kvorum") await driver.capacity(target, load, 2 * seconds);
+  const { target } = system;
+  const isCassandra = system.name === "cassandra";
+  await (system.fill?.(load) ?? driver.fill(target, load));
+  if (system.name === "kvorum") await driver.closed(target, load, 2 * seconds);
   let capacity = 0;
   do {
-    if (cql !== undefined) await driver.capacity(target, load, LIGHT.seconds, LIGHT.inFlight);
-    capacity = await driver.capacity(target, load, seconds);
+    if (isCassandra) await driver.closed(target, load, LIGHT.seconds, LIGHT.inFlight);
+    capacity = (await driver.closed(target, load, seconds)).perSecond;
     say(`warm-up: ${system.name}: ${Math.round(capacity)} requests a second`);
-  } while (cql !== undefined && hasTime());
+  } while (isCassandra && hasTime());
   const perSecond = Math.min(parts.perSecond, RATE_STEP * Math.max(1, Math.floor(capacity / 2 / RATE_STEP)));
   await takeTurn(system, { ...parts, perSecond, seconds: REHEARSAL_SHARE * seconds });
   return perSecond;

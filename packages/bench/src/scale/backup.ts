@@ -1,20 +1,16 @@
 /** Benchmarks of backups: the members' CPU time, the speed of a restore, and the memory of the backup process. */
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
 import { CHECKOUT_LAUNCHER } from "@kvorum/testkit";
-import { type RespLoad, runRespLoad } from "../closed-loop/redis-benchmark.ts";
-import { cpuUsOf } from "../processes/cpu-time.ts";
-import { pause } from "../processes/pause.ts";
+import { runRespLoad, type RespLoad } from "../closed-loop/redis-benchmark.ts";
+import { cpuUsOf, residentBytesOf } from "../processes/cpu-time.ts";
+import type { Ground } from "../processes/ground.ts";
 import { runProgram } from "../processes/run-program.ts";
-import { ServerProcess } from "../processes/server-process.ts";
 import { grouped } from "../report/markdown.ts";
 import { median } from "../rounds/statistics.ts";
-import type { Ground } from "../systems/system.ts";
 import { MB, type Part } from "./cost.ts";
 import { Stage } from "./stage.ts";
 
 const ROUNDS = 3;
-const WORDS = { connectWords: [], osWords: [] };
 
 function pipelined(keys: number): RespLoad {
   return { operation: "set", depth: 32, valueBytes: 256, route: "spread", connections: 12, keys };
@@ -35,15 +31,14 @@ function untilBackedUp(stage: Stage): Promise<unknown> {
 
 /** Runs `use` once a new backup is complete. Afterwards the members keep nothing for it. */
 async function withBackup<T>(
-  { work }: Ground,
+  ground: Ground,
   stage: Stage,
   name: string,
   use: (archive: string, pid: number) => Promise<T>,
 ): Promise<T> {
-  const archive = work.make(name);
+  const archive = ground.make(name);
   const words = commandOf(stage, "backup", "run", "--to", archive);
-  const logFile = join(work.make("logs"), `${name}.log`);
-  const backup = new ServerProcess({ name, program: process.execPath, words, logFile, speaks: false });
+  const backup = ground.spawn(name, process.execPath, words);
   try {
     await untilBackedUp(stage);
     return await use(archive, backup.pid);
@@ -55,67 +50,51 @@ async function withBackup<T>(
 }
 
 /** Pipelined writes are the cheapest, so the backup's share of their cost is the largest. */
-export const backupCost: Part = (ground, share, report) =>
-  Stage.run(ground, {}, async (stage) => {
-    const keys = Math.ceil(share * 100_000);
-    const write = () => runRespLoad(pipelined(keys), stage.cluster.ports, keys, WORDS);
-    const cpuOf = async (work: () => Promise<unknown>): Promise<number> => {
-      const beforeUs = stage.cpuUs(...stage.indexes);
-      await work();
-      return stage.cpuUs(...stage.indexes) - beforeUs;
-    };
-    await write();
-    const [ratios, ownUs, speeds]: [number[], number[], number[]] = [[], [], []];
-    let archive = "";
-    for (let round = 0; round < ROUNDS; round++) {
-      // Both windows last until a backup has stored its chunk, so both have the same idle time.
-      const [withUs, ms] = await withBackup(ground, stage, `archive-${round}`, async (dir, pid) => {
-        const [startMs, beforeUs] = [performance.now(), cpuUsOf([pid])];
-        const us = await cpuOf(() => write().then(() => untilBackedUp(stage)));
-        ownUs.push((cpuUsOf([pid]) - beforeUs) / keys);
-        archive = dir;
-        return [us, performance.now() - startMs];
-      });
-      ratios.push(withUs / (await cpuOf(() => Promise.all([write(), pause(ms)]))));
-    }
-    for (let round = 0; round < ROUNDS; round++) {
-      const startMs = performance.now();
-      const words = ["restore", "--from", archive, "--at", "latest", "--into", `copy-${round}`];
-      const [, written] =
-        /restored (\d+)/.exec((await runProgram(process.execPath, commandOf(stage, ...words))).out) ?? [];
-      const perSecond = (1_000 * Number(written)) / (performance.now() - startMs);
-      speeds.push(perSecond / (await write()).perSecond);
-    }
-    const size = `${grouped(keys)} pipelined SET`;
-    report({
-      what: "CPU of members with a backup, to without",
-      size,
-      measured: shown(ratios),
-      perTerabyte: null,
+export const backupCost: Part = async (ground, share, report) => {
+  const stage = await Stage.start(ground);
+  const keys = Math.ceil(share * 100_000);
+  const write = () => runRespLoad(pipelined(keys), stage.cluster.ports, keys);
+  const cpuOf = async (work: () => Promise<unknown>): Promise<number> => {
+    const beforeUs = stage.cpuUs(...stage.indexes);
+    await work();
+    return stage.cpuUs(...stage.indexes) - beforeUs;
+  };
+  await write();
+  const [ratios, ownUs, speeds]: [number[], number[], number[]] = [[], [], []];
+  let archive = "";
+  for (let round = 0; round < ROUNDS; round++) {
+    // Both windows last until a backup has stored its chunk, so both have the same idle time.
+    const [withUs, ms] = await withBackup(ground, stage, `archive-${round}`, async (dir, pid) => {
+      const [startMs, beforeUs] = [performance.now(), cpuUsOf([pid])];
+      const us = await cpuOf(() => write().then(() => untilBackedUp(stage)));
+      ownUs.push((cpuUsOf([pid]) - beforeUs) / keys);
+      archive = dir;
+      return [us, performance.now() - startMs];
     });
-    report({
-      what: "CPU of the backup process",
-      size,
-      measured: `${grouped(median(ownUs))} µs a write`,
-      perTerabyte: null,
-    });
-    report({ what: "keys a second of a restore, to SET", size, measured: shown(speeds), perTerabyte: null });
-  });
-
-export const backupMemory: Part = (ground, share, report) =>
-  Stage.run(ground, { members: 1 }, async (stage) => {
-    const keys = Math.ceil(share * 30e6);
-    await stage.populate({ keys, valueBytes: 16 });
+    ratios.push(withUs / (await cpuOf(() => Promise.all([write(), pause(ms)]))));
+  }
+  for (let round = 0; round < ROUNDS; round++) {
     const startMs = performance.now();
-    await withBackup(ground, stage, "archive", async (_archive, pid) => {
-      const perSecond = (1_000 * keys) / (performance.now() - startMs);
-      const [, peakKiB] = /^VmHWM:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, "utf8")) ?? [];
-      const measured = `${grouped((1024 * Number(peakKiB)) / MB)} MB; ${grouped(perSecond)} keys/s`;
-      report({
-        what: "first backup: most memory of the process",
-        size: `${grouped(keys)} keys`,
-        measured,
-        perTerabyte: null,
-      });
-    });
+    const words = ["restore", "--from", archive, "--at", "latest", "--into", `copy-${round}`];
+    const [, written] =
+      /restored (\d+)/.exec(await runProgram(process.execPath, commandOf(stage, ...words))) ?? [];
+    const perSecond = (1_000 * Number(written)) / (performance.now() - startMs);
+    speeds.push(perSecond / (await write()).perSecond);
+  }
+  const size = `${grouped(keys)} pipelined SET`;
+  report("CPU of members with a backup, to without", size, shown(ratios));
+  report("CPU of the backup process", size, `${grouped(median(ownUs))} µs a write`);
+  report("keys a second of a restore, to SET", size, shown(speeds));
+};
+
+export const backupMemory: Part = async (ground, share, report) => {
+  const stage = await Stage.start(ground, { members: 1 });
+  const keys = Math.ceil(share * 30e6);
+  await stage.populate({ keys, valueBytes: 16 });
+  const startMs = performance.now();
+  await withBackup(ground, stage, "archive", async (_archive, pid) => {
+    const perSecond = (1_000 * keys) / (performance.now() - startMs);
+    const measured = `${grouped(residentBytesOf(pid, "VmHWM") / MB)} MB; ${grouped(perSecond)} keys/s`;
+    report("first backup: most memory of the process", `${grouped(keys)} keys`, measured);
   });
+};

@@ -1,24 +1,20 @@
 /** The costs that the parts of `npm run bench -- scale` report, and their shared sizes and loads. */
+import { keyName } from "../open-loop/key-chooser.ts";
 import type { DriverLoad } from "../open-loop/plan.ts";
-import type { Ground } from "../systems/system.ts";
-import { filledRow, keyName } from "./filled-rows.ts";
+import type { Ground } from "../processes/ground.ts";
+import { filledRow } from "./filled-rows.ts";
 
-/** A measured cost, which is a line of the table. `perTerabyte` is the cost for a member with that many terabytes; null if the size does not matter. */
-export interface Cost {
-  readonly what: string;
-  readonly size: string;
-  readonly measured: string;
-  readonly perTerabyte: ((terabytes: number) => string) | null;
-}
+/** Adds a line to the table. `forTerabyte` extrapolates the cost to a member with 1 TB; leave it out if the size does not matter. */
+export type Report = (what: string, size: string, measured: string, forTerabyte?: string) => void;
 
-/** `share` scales the number of keys down, for a quick run. `report` gets each cost as soon as it is known. */
-export type Part = (ground: Ground, share: number, report: (cost: Cost) => void) => Promise<void>;
+/** `share` scales the number of keys down, for a quick run. */
+export type Part = (ground: Ground, share: number, report: Report) => Promise<void>;
 
 export const [KB, MB, GB, TB] = [1e3, 1e6, 1e9, 1e12];
 export const PER_SECOND = 500;
 
 export function rowBytes(valueBytes: number): number {
-  const { key, record } = filledRow(keyName(0), 0, new Uint8Array(valueBytes));
+  const { key, record } = filledRow(Buffer.from(keyName(0)), 0, new Uint8Array(valueBytes));
   return key.length + record.length;
 }
 
@@ -26,7 +22,7 @@ export function loadOf(keys: number, valueBytes: number, mix: DriverLoad["mix"] 
   return { keys, valueBytes, distribution: "uniform", mix };
 }
 
-/** Extrapolates the time for `bytes` in proportion. */
-export function hoursFrom(seconds: number, bytes: number): Cost["perTerabyte"] {
-  return (terabytes) => `${((seconds * terabytes * TB) / bytes / 3600).toFixed(1)} h`;
+/** Extrapolates the time for `bytes` to 1 TB, in proportion. */
+export function hoursFrom(seconds: number, bytes: number): string {
+  return `${((seconds * TB) / bytes / 3600).toFixed(1)} h`;
 }

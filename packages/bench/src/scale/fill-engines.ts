@@ -2,9 +2,10 @@
 import { spawnSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { type Bytes, type EngineError, type EngineHandler, SLOTS, treeSpace } from "@kvorum/core";
-import { type RocksEngine, openRocksEngine } from "@kvorum/server/parts";
-import { filledRow, keyName, keyOfName } from "./filled-rows.ts";
+import { SLOTS, treeSpace, type Bytes, type EngineError, type EngineHandler } from "@kvorum/core";
+import { openRocksEngine, type RocksEngine } from "@kvorum/server/parts";
+import { keyName } from "../open-loop/key-chooser.ts";
+import { filledRow, keyOfName } from "./filled-rows.ts";
 
 export interface Fill {
   readonly keys: number;
@@ -13,11 +14,11 @@ export interface Fill {
   readonly tagged?: number;
 }
 
-export const TAG = "{large}";
+const TAG = "{large}";
 const BATCH_ROWS = 4_096;
 
 /** Opens the engines in these directories for the time of `use`. */
-export async function withEngines(
+async function withEngines(
   dirs: readonly string[],
   use: (engines: RocksEngine[]) => Promise<unknown>,
 ): Promise<void> {
@@ -37,7 +38,7 @@ export async function withEngines(
   for (const engine of engines) await engine.close();
 }
 
-export function atAll(
+function atAll(
   engines: readonly RocksEngine[],
   call: (engine: RocksEngine, handler: EngineHandler) => void,
 ): Promise<unknown> {
@@ -53,7 +54,7 @@ export function atAll(
 /** Deletes the members' hash trees too, so that their next start builds them from the records. */
 export function fillEngines(dirs: readonly string[], { keys, valueBytes, tagged = 0 }: Fill): Promise<void> {
   const nameOf = (index: number): Bytes =>
-    index < keys - tagged ? keyName(index) : Buffer.from(`${TAG}${index}`);
+    Buffer.from(index < keys - tagged ? keyName(index) : `${TAG}${index}`);
   const value = new Uint8Array(valueBytes).fill(120);
   return withEngines(dirs, async (engines) => {
     const { from, to } = treeSpace();

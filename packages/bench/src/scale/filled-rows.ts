@@ -8,10 +8,6 @@ const NO_CONTEXT = new Uint8Array(0);
 const WRITER = 9;
 const RUN_START = 1_000;
 
-export function keyName(index: number): Bytes {
-  return Buffer.from(`key:${String(index).padStart(12, "0")}`);
-}
-
 /** The row of a key that was written once. `index` makes its dot unique. */
 export function filledRow(name: Bytes, index: number, value: Bytes): { key: Bytes; record: Bytes } {
   const clock = 2_000 + index;

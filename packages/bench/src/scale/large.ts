@@ -1,10 +1,10 @@
 /** The part `large` of `npm run bench -- scale`: three members with ten times as much data as memory, under a steady load. */
+import { setTimeout as pause } from "node:timers/promises";
 import type { DriverLoad } from "../open-loop/plan.ts";
 import { diskBytesOf, residentBytesOf } from "../processes/cpu-time.ts";
-import { pause } from "../processes/pause.ts";
 import { grouped } from "../report/markdown.ts";
 import { pidsOf } from "../systems/system.ts";
-import { type Cost, GB, KB, MB, PER_SECOND, type Part, TB, hoursFrom, loadOf, rowBytes } from "./cost.ts";
+import { GB, hoursFrom, KB, loadOf, MB, PER_SECOND, rowBytes, TB, type Part, type Report } from "./cost.ts";
 import { MemoryLimit } from "./memory-limit.ts";
 import { Stage } from "./stage.ts";
 
@@ -16,21 +16,20 @@ const VALUE_BYTES = 4_000;
 export const large: Part = async (ground, share, report) => {
   const limit = new MemoryLimit(MEMORY_BYTES);
   const onSpawned = (index: number, pid: number): void => limit.add(index, pid);
-  await Stage.run(ground, { onSpawned }, (stage) => new LargeRun(stage, share, report).run()).finally(() =>
-    limit.remove(),
-  );
+  ground.defer(() => limit.remove());
+  await new LargeRun(await Stage.start(ground, { onSpawned }), share, report).run();
 };
 
 class LargeRun {
   readonly #stage: Stage;
   readonly #share: number;
-  readonly #report: (cost: Cost) => void;
+  readonly #report: Report;
   readonly #keys: number;
   readonly #bytes: number;
   /** Each phase has a seed of its own, or it would find the keys of the last one in the caches. */
   #seed = 0;
 
-  constructor(stage: Stage, share: number, report: (cost: Cost) => void) {
+  constructor(stage: Stage, share: number, report: Report) {
     this.#stage = stage;
     this.#share = share;
     this.#report = report;
@@ -61,8 +60,10 @@ class LargeRun {
     await stage.rest();
     const amplification = (diskBytesOf(pidsOf(stage.cluster), "write") - before) / 3 / (keys * VALUE_BYTES);
     // Each further level of the engine, one for every tenfold growth, rewrites a byte about as often as the last one did.
-    this.#tell("bytes written for a byte of values", amplification.toFixed(1), (terabytes) =>
-      grouped(amplification + 6 * Math.log10((terabytes * TB) / this.#bytes)),
+    this.#tell(
+      "bytes written for a byte of values",
+      amplification.toFixed(1),
+      grouped(amplification + 6 * Math.log10(TB / this.#bytes)),
     );
   }
 
@@ -76,12 +77,12 @@ class LargeRun {
     await this.#under("of GET and SET", "50/50", () => this.#pause(30_000));
     this.#seed--;
     await this.#under("of the same keys again, from memory", "50/50", () => this.#pause(30_000));
-    const resident = Math.max(...pids.map(residentBytesOf));
+    const resident = Math.max(...pids.map((pid) => residentBytesOf(pid)));
     // The engine's indexes and filters take 2 bytes a key.
     this.#tell(
       "memory without page cache",
       `${grouped(resident / MB)} MB`,
-      (terabytes) => `${((resident + (2 * terabytes * TB) / rowBytes(VALUE_BYTES)) / GB).toFixed(1)} GB`,
+      `${((resident + (2 * TB) / rowBytes(VALUE_BYTES)) / GB).toFixed(1)} GB`,
     );
   }
 
@@ -104,16 +105,16 @@ class LargeRun {
   /** Runs the load through members 1 and 2 until `during` has ended. Resolves to the number of requests. */
   async #under(what: string, mix: DriverLoad["mix"], during: () => Promise<unknown>): Promise<number> {
     const { driver } = this.#stage;
-    const mode = { kind: "open", perSecond: PER_SECOND, seconds: 7_200, phase: what } as const;
+    const mode = { perSecond: PER_SECOND, seconds: 7_200, phase: what, seed: ++this.#seed };
     const load = loadOf(this.#keys, VALUE_BYTES, mix);
-    const running = driver.open(this.#stage.target(0, 1), load, mode, ++this.#seed);
+    const running = driver.open(this.#stage.target(0, 1), load, mode);
     await driver.hasBegun();
     await during();
     driver.finish();
     const [phase] = (await running).phases;
     const { p50Ms = NaN, p99Ms = NaN, errors = NaN, codes = {}, count = NaN } = phase ?? {};
     const failed = `${grouped(errors)} of ${grouped(count)} failed ${Object.keys(codes).join(", ")}`.trim();
-    this.#tell(`p50, p99 ${what}`, `${p50Ms.toFixed(1)}, ${p99Ms.toFixed(1)} ms; ${failed}`, () => "unknown");
+    this.#tell(`p50, p99 ${what}`, `${p50Ms.toFixed(1)}, ${p99Ms.toFixed(1)} ms; ${failed}`, "unknown");
     return count;
   }
 
@@ -121,7 +122,7 @@ class LargeRun {
     return pause(this.#share * ms);
   }
 
-  #tell(what: string, measured: string, perTerabyte: Cost["perTerabyte"] = null): void {
-    this.#report({ what, size: `${(this.#bytes / GB).toFixed(1)} GB`, measured, perTerabyte });
+  #tell(what: string, measured: string, forTerabyte?: string): void {
+    this.#report(what, `${(this.#bytes / GB).toFixed(1)} GB`, measured, forTerabyte);
   }
 }

@@ -5,34 +5,23 @@ import { ADMIN_ANSWERS, type AdminAnswers } from "@kvorum/server/admin-answers";
 import { DriverProcess } from "../open-loop/driver-process.ts";
 import type { DriverTarget } from "../open-loop/plan.ts";
 import { cpuUsOf } from "../processes/cpu-time.ts";
-import { BenchFailure } from "../processes/failure.ts";
-import { pause } from "../processes/pause.ts";
-import { untilAtRest } from "../processes/rest.ts";
-import { askJson } from "../systems/ask.ts";
+import type { Ground } from "../processes/ground.ts";
+import { until, untilAtRest } from "../processes/waiting.ts";
+import { askAdmin } from "../systems/ask.ts";
 import { KvorumCluster, type KvorumOptions } from "../systems/kvorum.ts";
-import { type Ground, pidsOf } from "../systems/system.ts";
-import { type Fill, dropFromCache, fillEngines } from "./fill-engines.ts";
+import { pidsOf } from "../systems/system.ts";
+import { dropFromCache, fillEngines, type Fill } from "./fill-engines.ts";
 
 type Status = AdminAnswers["STATUS"];
 
-const WAIT_MS_MAX = 7_200_000;
-const LOOK_EVERY_MS = 250;
+const WAIT_SECONDS_MAX = 7_200;
 
 export class Stage {
   readonly cluster: KvorumCluster;
   readonly driver: DriverProcess;
 
-  /** Runs `use` on a new cluster, and stops it afterwards. */
-  static async run<T>(ground: Ground, options: KvorumOptions, use: (stage: Stage) => Promise<T>): Promise<T> {
-    const stage = new Stage(
-      await KvorumCluster.start(ground, options),
-      await DriverProcess.start(ground.work),
-    );
-    try {
-      return await use(stage);
-    } finally {
-      await Promise.all([stage.driver.stop(), stage.cluster.stop()]);
-    }
+  static async start(ground: Ground, options: KvorumOptions = {}): Promise<Stage> {
+    return new Stage(await KvorumCluster.start(ground, options), await DriverProcess.start(ground));
   }
 
   private constructor(cluster: KvorumCluster, driver: DriverProcess) {
@@ -46,17 +35,13 @@ export class Stage {
 
   /** Requests go to these members only. */
   target(...indexes: readonly number[]): DriverTarget {
-    return {
-      ports: indexes.map((index) => this.cluster.ports[index] ?? 0),
-      slots: [],
-      connectionsOfEach: 20,
-    };
+    return { ports: indexes.map((index) => this.cluster.port(index)), connectionsOfEach: 20 };
   }
 
   /** Gives all members the records. Returns the CPU time that each then took to build its hash trees, in µs. */
   async populate(fill: Fill, isCold = false): Promise<number> {
     const dirs = this.indexes.map((index) => this.cluster.engineDir(index));
-    await this.cluster.stop();
+    await Promise.all(this.cluster.processes.map((member) => member.stop()));
     await fillEngines(dirs, fill);
     if (isCold) dirs.forEach(dropFromCache);
     for (const index of this.indexes) this.cluster.spawnAgain(index);
@@ -66,8 +51,7 @@ export class Stage {
   }
 
   async status(index: number): Promise<Status | undefined> {
-    return ADMIN_ANSWERS.STATUS.safeParse(await askJson(this.cluster.ports[index] ?? 0, "KV.ADMIN", "STATUS"))
-      .data;
+    return ADMIN_ANSWERS.STATUS.safeParse(await askAdmin(this.cluster.port(index), "STATUS")).data;
   }
 
   /** Waits until the member serves and can exchange. */
@@ -78,18 +62,13 @@ export class Stage {
     );
   }
 
-  async until(index: number, isDone: (status: Status) => boolean): Promise<Status> {
-    for (
-      const endMs = performance.now() + WAIT_MS_MAX;
-      performance.now() < endMs;
-      await pause(LOOK_EVERY_MS)
-    ) {
-      const status = await this.status(index);
-      if (status !== undefined && isDone(status)) return status;
-      // Throws if the member has ended.
+  until(index: number, isDone: (status: Status) => boolean): Promise<Status> {
+    return until(`member ${index + 1} has finished`, WAIT_SECONDS_MAX, async () => {
+      // Reading the CPU time throws if the member has ended.
       this.cpuUs(index);
-    }
-    throw new BenchFailure("WAIT", `member ${index + 1} has not finished after ${WAIT_MS_MAX / 1000} s`);
+      const status = await this.status(index);
+      return status !== undefined && isDone(status) && status;
+    });
   }
 
   /** Starts a member with an empty directory. Resolves to the seconds until it has recovered. */

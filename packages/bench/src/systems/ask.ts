@@ -1,4 +1,5 @@
 /** Sends a single command to a RESP server, on a new connection. */
+import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { Redis } from "ioredis";
 
 const ASK_MS_MAX = 2_000;
@@ -26,8 +27,37 @@ export async function ask(port: number, command: string, ...words: readonly stri
   }
 }
 
-/** Like `ask`, but parses the reply as JSON. */
-export async function askJson(port: number, command: string, ...words: readonly string[]): Promise<unknown> {
-  const answer = await ask(port, command, ...words);
-  return typeof answer === "string" ? JSON.parse(answer) : null;
+/**
+ * Runs a subcommand of `KV.ADMIN`. Returns undefined if that fails. The reply is not validated, because the members of an older
+ * commit (`--baseline`) lack newer fields.
+ */
+export async function askAdmin<Verb extends keyof AdminAnswers>(
+  port: number,
+  verb: Verb,
+  ...words: readonly string[]
+): Promise<AdminAnswers[Verb] | undefined> {
+  const answer = await ask(port, "KV.ADMIN", verb, ...words);
+  return typeof answer === "string" ? (JSON.parse(answer) as AdminAnswers[Verb]) : undefined;
+}
+
+/** Whether the reply of every member at `ports` satisfies `isSo`. */
+export async function allAnswer<Verb extends keyof AdminAnswers>(
+  ports: readonly number[],
+  verb: Verb,
+  isSo: (answer: AdminAnswers[Verb]) => boolean,
+): Promise<boolean> {
+  for (const port of ports) {
+    const answer = await askAdmin(port, verb);
+    if (answer === undefined || !isSo(answer)) return false;
+  }
+  return true;
+}
+
+/** Whether the members at `ports` serve, and reach all their peers. */
+export function haveMetAll(ports: readonly number[]): Promise<boolean> {
+  return allAnswer(
+    ports,
+    "STATUS",
+    ({ state, peers }) => state === "serving" && peers.every((peer) => peer.state === "up"),
+  );
 }

@@ -1,15 +1,13 @@
 /** Starts a Cassandra cluster whose nodes fsync their commit logs before they acknowledge a write. */
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { CqlClient } from "../closed-loop/cql-client.ts";
-import { ServerProcess } from "../processes/server-process.ts";
-import type { WorkDirectory } from "../processes/work-directory.ts";
+import type { Ground } from "../processes/ground.ts";
 import { CASSANDRA_VERSION, cassandraJars } from "./cassandra-jars.ts";
-import { stopAll, type Cluster, type ClusterShape, type Ground, type Missing } from "./system.ts";
+import { CqlClient } from "./cql-client.ts";
+import type { System } from "./system.ts";
 
-const NODES = 3;
-/** Nodes that share a few cores take minutes to start. */
-const READY_MS_MAX = 600_000;
+/** Each node has its own loopback address, because `cassandra-driver` expects all nodes to use the same port. */
+const HOSTS = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
 
 /** JDK packages whose internals Cassandra accesses, so they need `--add-opens`. */
 const OPENED = [
@@ -22,9 +20,11 @@ const OPENED = [
 ];
 
 const JAVA_FLAGS = [
+  "-Xms2g",
+  "-Xmx2g",
   "-XX:+UseParallelGC",
   "-XX:+PerfDisableSharedMem",
-  // Keep the JIT compiler threads alive, because the warm-up reads their CPU time.
+  // Keep the JIT compiler threads alive, because the benchmark reads their CPU time.
   "-XX:-UseDynamicNumberOfCompilerThreads",
   "-Djava.net.preferIPv4Stack=true",
   "-Dio.netty.tryReflectionSetAccessible=true",
@@ -58,113 +58,45 @@ const LOGBACK = `<configuration>
 </configuration>
 `;
 
-export async function startCassandra(
-  { work, ports }: Ground,
-  shape: ClusterShape = {},
-): Promise<CassandraCluster | Missing> {
-  const found = await cassandraJars(work.make("maven"));
-  if ("missing" in found) return { name: "cassandra", ...found };
-  const cluster = new CassandraCluster(work, found.jars, await ports.one(), await ports.one(), shape);
-  try {
-    await Promise.all(cluster.hosts.map((_, index) => cluster.hasStarted(index)));
-    await cluster.cql.createTables();
-  } catch (error) {
-    await cluster.stop();
-    throw error;
-  }
-  return cluster;
-}
-
-class CassandraCluster implements Cluster {
-  readonly name = "cassandra";
-  readonly version = `Cassandra ${CASSANDRA_VERSION}`;
-  readonly isRestless = true;
-  /** Each node has its own loopback address, because `cassandra-driver` expects all nodes to use the same port. */
-  readonly hosts: readonly string[];
-  readonly ports: readonly [number];
-  readonly peerPorts: readonly [number];
-  readonly processes: ServerProcess[];
-  readonly cql: CqlClient;
-  readonly #work: WorkDirectory;
-  readonly #jars: readonly string[];
-  readonly #environmentOf: ClusterShape["environmentOf"];
-
-  constructor(
-    work: WorkDirectory,
-    jars: readonly string[],
-    port: number,
-    peerPort: number,
-    shape: ClusterShape,
-  ) {
-    this.hosts = Array.from({ length: shape.members ?? NODES }, (_, index) => `127.0.0.${index + 1}`);
-    this.ports = [port];
-    this.peerPorts = [peerPort];
-    this.cql = new CqlClient(this.hosts, port);
-    this.#work = work;
-    this.#jars = jars;
-    this.#environmentOf = shape.environmentOf;
-    this.processes = this.hosts.map((_, index) => this.#begin(index));
-  }
-
-  member(index: number): ServerProcess {
-    const server = this.processes[index];
-    if (server === undefined) throw new Error(`there is no node ${index}`);
-    return server;
-  }
-
-  /** Resolves when the node has started and sees all other nodes as up. */
-  hasStarted(index: number): Promise<void> {
-    return this.member(index).answers(async () => hasMetAll(this.#logOf(index), this.hosts.length));
-  }
-
-  async startAgain(index: number): Promise<void> {
-    this.processes[index] = this.#begin(index);
-    await this.hasStarted(index);
-    await this.isWhole();
-  }
-
-  isWhole(): Promise<void> {
-    return this.member(0).answers(() => this.cql.reachesAll());
-  }
-
-  async stop(): Promise<void> {
-    await Promise.all([this.cql.close(), stopAll(this.processes)]);
-  }
-
-  #logOf(index: number): string {
-    return join(this.#work.make("logs"), `cassandra-${index + 1}.log`);
-  }
-
-  #begin(index: number): ServerProcess {
-    const { hosts } = this;
+export async function startCassandra(ground: Ground): Promise<System> {
+  const jars = await cassandraJars(ground.make("maven"));
+  const [port = 0, peerPort] = ground.ports(2);
+  const processes = HOSTS.map((host, index) => {
     const name = `cassandra-${index + 1}`;
-    const words = configure(this.#work.make(name), this.#jars, {
+    const words = configure(ground.make(name), jars, {
       ...SETTINGS,
-      listen_address: hosts[index],
-      rpc_address: hosts[index],
-      native_transport_port: this.ports[0],
-      storage_port: this.peerPorts[0],
+      listen_address: host,
+      rpc_address: host,
+      native_transport_port: port,
+      storage_port: peerPort,
       // Space the nodes' tokens evenly. Add 1 because the minimum token is reserved.
-      initial_token: String((BigInt(index) * 2n ** 64n) / BigInt(hosts.length) - 2n ** 63n + 1n),
+      initial_token: String((BigInt(index) * 2n ** 64n) / BigInt(HOSTS.length) - 2n ** 63n + 1n),
       seed_provider: [
         {
           class_name: "org.apache.cassandra.locator.SimpleSeedProvider",
-          parameters: [{ seeds: hosts.join(",") }],
+          parameters: [{ seeds: HOSTS.join(",") }],
         },
       ],
     });
-    const heap = hosts.length > NODES ? "1g" : "2g";
-    const logFile = this.#logOf(index);
-    // Truncate the log, so that `hasMetAll` does not match lines from before a restart.
-    writeFileSync(logFile, "");
-    const command = { name, program: "java", words: [`-Xms${heap}`, `-Xmx${heap}`, ...words], logFile };
-    return new ServerProcess({
-      ...command,
-      env: this.#environmentOf?.(index) ?? {},
-      speaks: false,
-      readyMsMax: READY_MS_MAX,
-    });
-  }
+    return ground.spawn(name, "java", words);
+  });
+  for (const node of processes) await node.answers(async () => hasMetAll(node.log()));
+  const cql = new CqlClient(HOSTS, port);
+  ground.defer(() => cql.close());
+  await cql.createTables();
+  const isWhole = async () => processes[0]?.answers(() => cql.reachesAll());
+  // On a busy machine, a node may learn of the tables late. `reachesAll` reads the last one at every node.
+  await isWhole();
+  return {
+    name: "cassandra",
+    version: `Cassandra ${CASSANDRA_VERSION}`,
+    // CQL answers out of order, so a client needs only one connection to each node.
+    target: { ports: [port], connectionsOfEach: 1, cqlHosts: HOSTS },
+    processes,
+    isRestless: true,
+    fill: (load) => cql.fill(load),
+    isWhole,
+  };
 }
 
 /** Writes a node's configuration files, and returns the arguments for `java`. */
@@ -182,7 +114,6 @@ function configure(dir: string, jars: readonly string[], settings: object): stri
   ];
 }
 
-function hasMetAll(logFile: string, members: number): boolean {
-  const log = readFileSync(logFile, "utf8");
-  return log.includes("Startup complete") && new Set(log.match(/\S+ is now UP/g)).size === members - 1;
+function hasMetAll(log: string): boolean {
+  return log.includes("Startup complete") && new Set(log.match(/\S+ is now UP/g)).size === HOSTS.length - 1;
 }

@@ -5,29 +5,31 @@ import { joiningMember, memberEntry } from "@kvorum/server";
 import { ADMIN_ANSWERS } from "@kvorum/server/admin-answers";
 import { makeCertificateFiles } from "@kvorum/server/certificate-files";
 import { renderConfig, type ConfigInput } from "@kvorum/server/config-text";
-import { BenchFailure } from "../processes/failure.ts";
-import { yieldCpu } from "../processes/yield-cpu.ts";
-import { firstLineOf } from "../processes/run-program.ts";
-import { pause } from "../processes/pause.ts";
+import { targetOf, type DriverTarget } from "../open-loop/plan.ts";
+import type { Ground } from "../processes/ground.ts";
 import type { ServerProcess } from "../processes/server-process.ts";
-import { nodeProcess } from "./node-process.ts";
-import { readyOrStopped, stopAll, type Cluster, type ClusterShape, type Ground } from "./system.ts";
-import { askJson } from "./ask.ts";
+import { until } from "../processes/waiting.ts";
+import { yieldCpu } from "../processes/yield-cpu.ts";
+import { ask, askAdmin, haveMetAll } from "./ask.ts";
+import type { System } from "./system.ts";
 
 const CLUSTER = "bench";
 const MEMBERS = 3;
-/** Ports per member: RESP, peer and HTTP. */
-const PORTS = 3;
-const LOOK_EVERY_MS = 100;
-const MOVE_MS_MAX = 1_800_000;
+const MOVE_SECONDS_MAX = 1_800;
 
-export interface KvorumOptions extends ClusterShape {
+export interface KvorumOptions {
+  /** The prefix of the members' names and directories. Each cluster of a run needs its own. */
+  readonly name?: string;
+  /** Number of members, 3 by default. Each key has three replicas in any case. */
+  readonly members?: number;
+  /** Further environment variables for a member, by its index. */
+  readonly environmentOf?: (index: number) => NodeJS.ProcessEnv | undefined;
   /** Extra flags for `node` itself, such as `--import` of a hook module. */
   readonly flags?: readonly string[];
   /** Overrides of the members' default limits. */
   readonly limits?: NonNullable<ConfigInput["limits"]>;
   readonly clients?: NonNullable<ConfigInput["clients"]>;
-  /** Enables TLS for members and clients. Plaintext clients are still accepted, so that `askJson` works. */
+  /** Enables TLS for members and clients. Plaintext clients are still accepted, so that `askAdmin` works. */
   readonly isSecure?: boolean;
   /** Path of another built checkout, whose code the members run instead. */
   readonly checkout?: string | undefined;
@@ -36,84 +38,65 @@ export interface KvorumOptions extends ClusterShape {
 }
 
 /** A kvorum cluster whose members can be stopped and restarted individually. */
-export class KvorumCluster implements Cluster {
-  readonly name: "kvorum" | "baseline" | "kvorum-tls";
-  readonly connectWords: readonly string[];
-  readonly version: string;
-  readonly ports: number[];
-  readonly peerPorts: readonly number[];
-  readonly httpPorts: readonly number[];
-  readonly #allPorts: readonly number[];
+export class KvorumCluster implements System {
+  readonly name: string;
+  readonly version = `Node ${process.versions.node}`;
+  readonly processes: ServerProcess[] = [];
+  /** The RESP port of each member. */
+  readonly ports: number[] = [];
+  readonly peerPorts: number[] = [];
+  readonly httpPorts: number[] = [];
+  /** Extra connection flags for `redis-benchmark`, such as `--tls`. */
+  readonly connectWords: string[] = [];
   readonly #ground: Ground;
-  readonly #entry: string;
-  readonly #flags: readonly string[];
-  readonly #environmentOf: ClusterShape["environmentOf"];
-  readonly #onSpawned: KvorumOptions["onSpawned"];
-  readonly #processes: ServerProcess[];
-  /** Number of `join` calls so far, which gives each new member an unused index. */
-  #joined = 0;
+  readonly #options: KvorumOptions;
+  /** The highest member id so far. A member that joins never gets the id of one that has left. */
+  #lastId = 0;
 
   static async start(ground: Ground, options: KvorumOptions = {}): Promise<KvorumCluster> {
     const { limits = {}, clients = {}, isSecure = false } = options;
-    const ports = await ground.ports.take(PORTS * (options.members ?? MEMBERS));
-    const members = membersOn(ports, 0);
-    const tls = isSecure
-      ? { tls: { mode: "prefer" as const, dir: await certificates(ground, members) } }
-      : {};
-    members.forEach((_, index) => writeConfig(ground, index, members, { limits, clients, ...tls }));
-    const cluster = new KvorumCluster(ground, ports, options);
-    await readyOrStopped(cluster.processes, async () => {
-      await cluster.member(0).answers(() => found(cluster.ports[0] ?? 0));
-      await cluster.isWhole();
-    });
+    const cluster = new KvorumCluster(ground, options);
+    const members = Array.from({ length: options.members ?? MEMBERS }, () => cluster.#newMember());
+    const tls = isSecure ? { tls: await cluster.#secure(members) } : {};
+    for (const [index, { name }] of members.entries()) {
+      cluster.#writeConfig(name, { members, limits, clients, ...tls });
+      cluster.#spawn(index, name);
+    }
+    await cluster
+      .member(0)
+      .answers(
+        async () => (await askAdmin(cluster.port(0), "INIT"))?.refusal === "" || haveMetAll(cluster.ports),
+      );
+    await cluster.isWhole();
     return cluster;
   }
 
-  private constructor(
-    ground: Ground,
-    ports: readonly number[],
-    { flags = [], isSecure = false, checkout, environmentOf, onSpawned }: KvorumOptions,
-  ) {
-    this.name = isSecure ? "kvorum-tls" : "kvorum";
-    this.version = `Node ${process.versions.node}`;
-    this.#entry = memberEntry;
-    if (checkout !== undefined) {
-      this.name = "baseline";
-      this.version = `commit ${firstLineOf("git", ["-C", checkout, "rev-parse", "--short", "HEAD"]) ?? "unknown"}`;
-      this.#entry = resolve(checkout, "packages/server/dist/main.js");
-    }
-    this.connectWords = isSecure ? ["--tls", "--cacert", join(certificateDir(ground), "ca.pem")] : [];
-    this.#allPorts = ports;
-    this.ports = ports.filter((_, i) => i % PORTS === 0);
-    this.peerPorts = ports.filter((_, i) => i % PORTS === 1);
-    this.httpPorts = ports.filter((_, i) => i % PORTS === 2);
+  private constructor(ground: Ground, options: KvorumOptions) {
+    this.name = options.name ?? "kvorum";
     this.#ground = ground;
-    this.#environmentOf = environmentOf;
-    this.#flags = flags;
-    this.#onSpawned = onSpawned;
-    this.#processes = this.ports.map((_, index) => this.#begin(index));
+    this.#options = options;
   }
 
-  get processes(): readonly ServerProcess[] {
-    return this.#processes;
+  get target(): DriverTarget {
+    return targetOf([...this.ports]);
   }
 
-  /** Returns a member's three ports: RESP, peer and HTTP. */
-  portsOf(index: number): readonly number[] {
-    return this.#allPorts.slice(index * PORTS, (index + 1) * PORTS);
+  port(index: number): number {
+    return this.ports[index] ?? 0;
   }
 
   member(index: number): ServerProcess {
-    const server = this.#processes[index];
+    const server = this.processes[index];
     if (server === undefined) throw new Error(`there is no member ${index}`);
     return server;
   }
 
   /** The directory of a member's RocksDB files. */
   engineDir(index: number): string {
-    return join(dataDir(this.#ground, index), "engine");
+    return join(this.#ground.make(this.member(index).name), "engine");
   }
 
+  /** Restarts a stopped member, and resolves when all members serve and are connected. */
   async startAgain(index: number): Promise<void> {
     this.spawnAgain(index);
     await this.isWhole();
@@ -121,12 +104,12 @@ export class KvorumCluster implements Cluster {
 
   /** Like `startAgain`, but does not wait. */
   spawnAgain(index: number): void {
-    this.#processes[index] = this.#begin(index);
+    this.#spawn(index, this.member(index).name);
   }
 
   async isWhole(): Promise<void> {
     await Promise.all(
-      this.#processes.map((server, index) => server.answers(() => hasMetAll(this.ports[index] ?? 0))),
+      this.processes.map((server, index) => server.answers(() => haveMetAll([this.port(index)]))),
     );
   }
 
@@ -135,134 +118,77 @@ export class KvorumCluster implements Cluster {
    * would have its own machine.
    */
   async join(): Promise<void> {
-    const index = this.peerPorts.length + this.#joined++;
-    const ports = await this.#ground.ports.take(PORTS);
-    const path = writeConfig(this.#ground, index, membersOn(ports, index));
     const servers = this.ports.map((port) => `127.0.0.1:${port}`);
-    const joining = await joiningMember({ config: path, dir: null, self: null }, servers);
-    const joined = await askJson(this.ports[0] ?? 0, "KV.ADMIN", "ADD-MEMBER", ...(joining?.words ?? []));
+    const member = this.#newMember();
+    this.#writeConfig(member.name, { members: [member] });
+    const config = this.#configFile(member.name);
+    const joining = await joiningMember({ config, dir: null, self: null }, servers);
+    const joined = await askAdmin(this.port(0), "ADD-MEMBER", ...(joining?.words ?? []));
     joining?.keep(ADMIN_ANSWERS["ADD-MEMBER"].parse(joined));
-    this.ports.push(...ports.slice(0, 1));
-    const newcomer = this.#begin(index);
-    yieldCpu(newcomer.pid);
-    this.#processes.push(newcomer);
+    yieldCpu(this.#spawn(servers.length, member.name).pid);
     await this.#hasMoved();
   }
 
   /** Removes the member that joined last, waits until its partitions have moved, and stops it. */
   async shrink(): Promise<void> {
-    const leaver = this.#processes.at(-1);
-    if (leaver === undefined) return;
-    await askJson(this.ports[0] ?? 0, "KV.ADMIN", "REMOVE-MEMBER", leaver.name);
-    this.ports.pop();
-    this.#processes.pop();
+    const leaver = this.member(this.processes.length - 1);
+    await ask(this.port(0), "KV.ADMIN", "REMOVE-MEMBER", leaver.name);
+    for (const list of [this.processes, this.ports, this.peerPorts, this.httpPorts]) list.pop();
     await this.#hasMoved();
     await leaver.stop();
   }
 
-  /** Waits until partitions are evenly distributed and no move is pending. */
   async #hasMoved(): Promise<void> {
-    const untilMs = performance.now() + MOVE_MS_MAX;
-    while (performance.now() < untilMs) {
-      const members = await askJson(this.ports[0] ?? 0, "KV.ADMIN", "MEMBERS");
-      if (isSettled(members, this.ports.length)) return;
-      await pause(LOOK_EVERY_MS);
-    }
-    throw new BenchFailure("MOVE", `partitions still move after ${MOVE_MS_MAX / 1000} s`);
+    await until("partitions are evenly distributed", MOVE_SECONDS_MAX, async () => {
+      const members = (await askAdmin(this.port(0), "MEMBERS")) ?? [];
+      const shares = members.map(({ partitions, arriving, leaving, state }) =>
+        state === "stays" && arriving === 0 && leaving === 0 ? partitions : Number.NaN,
+      );
+      return members.length === this.ports.length && Math.max(...shares) - Math.min(...shares) <= 1;
+    });
   }
 
-  stop(): Promise<void> {
-    return stopAll(this.#processes);
+  /** Allocates an id and ports, and returns the member's entry for the configuration. */
+  #newMember(): ConfigInput["members"][number] {
+    const id = ++this.#lastId;
+    const [resp = "", peer = "", http = ""] = [this.ports, this.peerPorts, this.httpPorts].map((ports) => {
+      ports.push(...this.#ground.ports(1));
+      return `127.0.0.1:${ports.at(-1)}`;
+    });
+    return { id, name: `${this.name}-${id}`, host: `host-${id}`, zone: `zone-${id}`, resp, peer, http };
   }
 
-  #begin(index: number): ServerProcess {
-    const words = [this.#entry, "--config", configFile(this.#ground, index)];
-    const server = nodeProcess(
-      this.#ground.work,
-      nameOf(index),
-      words,
-      this.#flags,
-      this.#environmentOf?.(index),
-    );
-    this.#onSpawned?.(index, server.pid);
+  /** Makes certificates, and returns the `tls` settings. */
+  async #secure(members: ConfigInput["members"]) {
+    const dir = this.#ground.make(`${this.name}-certs`);
+    await makeCertificateFiles({
+      dir,
+      cluster: CLUSTER,
+      certificates: members.map(({ name }) => ({ name, hosts: ["127.0.0.1"], use: "member" })),
+      days: 1,
+      renew: false,
+      newAuthority: false,
+    });
+    this.connectWords.push("--tls", "--cacert", join(dir, "ca.pem"));
+    return { mode: "prefer", dir } as const;
+  }
+
+  #configFile(name: string): string {
+    return join(this.#ground.root, `${name}.yaml`);
+  }
+
+  #writeConfig(self: string, settings: Pick<ConfigInput, "members" | "limits" | "clients" | "tls">): void {
+    const own = { cluster: CLUSTER, self, dir: this.#ground.make(self), allowFlush: true };
+    writeFileSync(this.#configFile(self), renderConfig({ ...own, ...settings }));
+  }
+
+  #spawn(index: number, name: string): ServerProcess {
+    const { checkout, flags = [], environmentOf, onSpawned } = this.#options;
+    const entry = checkout === undefined ? memberEntry : resolve(checkout, "packages/server/dist/main.js");
+    const words = [...flags, entry, "--config", this.#configFile(name)];
+    const server = this.#ground.node(name, words, environmentOf?.(index));
+    this.processes[index] = server;
+    onSpawned?.(index, server.pid);
     return server;
   }
-}
-
-function nameOf(index: number): string {
-  return `kvorum-${index + 1}`;
-}
-
-function dataDir({ work }: Ground, index: number): string {
-  return work.make(nameOf(index));
-}
-
-function certificateDir({ work }: Ground): string {
-  return work.make("certs");
-}
-
-async function certificates(ground: Ground, members: ConfigInput["members"]): Promise<string> {
-  const dir = certificateDir(ground);
-  await makeCertificateFiles({
-    dir,
-    cluster: CLUSTER,
-    certificates: members.map(({ name }) => ({ name, hosts: ["127.0.0.1"], use: "member" })),
-    days: 1,
-    renew: false,
-    newAuthority: false,
-  });
-  return dir;
-}
-
-function configFile({ work }: Ground, index: number): string {
-  return join(work.root, `${nameOf(index)}.yaml`);
-}
-
-/** Builds member configurations from three ports each: RESP, peer and HTTP. `first` is the index of the first member. */
-function membersOn(ports: readonly number[], first: number): ConfigInput["members"] {
-  return Array.from({ length: ports.length / PORTS }, (_, i) => {
-    const [resp, peer, http] = ports.slice(i * PORTS).map((port) => `127.0.0.1:${port}`);
-    const id = first + i + 1;
-    const place = { host: `host-${id}`, zone: `zone-${id}` };
-    return { id, name: nameOf(first + i), ...place, peer: peer ?? "", resp: resp ?? "", http: http ?? "" };
-  });
-}
-
-function writeConfig(
-  ground: Ground,
-  index: number,
-  members: ConfigInput["members"],
-  more: Pick<ConfigInput, "limits" | "clients" | "tls"> = {},
-): string {
-  const path = configFile(ground, index);
-  const dir = dataDir(ground, index);
-  const own = { cluster: CLUSTER, self: nameOf(index), dir, allowFlush: true };
-  writeFileSync(path, renderConfig({ ...own, members, ...more }));
-  return path;
-}
-
-function isSettled(answer: unknown, count: number): boolean {
-  const { data: members } = ADMIN_ANSWERS.MEMBERS.safeParse(answer);
-  if (members === undefined || members.length !== count) return false;
-  const shares = members.map(({ partitions, arriving, leaving, state }) =>
-    state === "stays" && arriving === 0 && leaving === 0 ? partitions : Number.NaN,
-  );
-  return Math.max(...shares) - Math.min(...shares) <= 1;
-}
-
-/** Tries to initialize the cluster, and returns true on success. A baseline that predates `kvorum init` serves without it. */
-async function found(port: number): Promise<boolean> {
-  const { data } = ADMIN_ANSWERS.INIT.safeParse(await askJson(port, "KV.ADMIN", "INIT"));
-  return data === undefined ? hasMetAll(port) : data.refusal === "";
-}
-
-async function hasMetAll(port: number): Promise<boolean> {
-  const status = await askJson(port, "KV.ADMIN", "STATUS");
-  if (typeof status !== "object" || status === null || !("state" in status && "peers" in status))
-    return false;
-  const { state, peers } = status;
-  if (state !== "serving" || !Array.isArray(peers)) return false;
-  return peers.every((peer: unknown) => {
-    return typeof peer === "object" && peer !== null && "state" in peer && peer.state === "up";
-  });
 }

@@ -1,0 +1,47 @@
+/** The fault scenario in which clients ask for twice the cluster's capacity. */
+import { setTimeout as pause } from "node:timers/promises";
+import type { PhaseReport } from "../open-loop/recorder.ts";
+import type { Scenario } from "./scenario.ts";
+
+/** The value of `clients.surplusMsMax` that is recommended for websites. */
+export const SURPLUS_MS_MAX = 500;
+
+/** Number of requests in flight that drives the cluster to its maximum throughput. */
+const SATURATING = 1_024;
+const CAPACITY_SECONDS = 3;
+/** Time allowed after an overload begins for all members to start refusing the surplus. */
+const WAITING_SECONDS = 3;
+/** The phase that begins after that time. */
+const REFUSING = "refusing";
+
+export function overloadScenario(): Scenario {
+  let capacity = 0;
+  let floodPhases: readonly PhaseReport[] = [];
+  return {
+    name: "overload",
+    what: "other clients ask for as much that all together ask for twice what the cluster takes; members refuse the surplus (`clients.surplusMsMax: 500`)",
+    prepare: async ({ loader, target, load }) => {
+      capacity = (await loader.closed(target, load, CAPACITY_SECONDS, SATURATING)).perSecond;
+    },
+    strike: async ({ driver, loader, target, load, ...stage }) => {
+      const perSecond = Math.max(1, Math.round(2 * capacity - stage.perSecond));
+      const seconds = WAITING_SECONDS + stage.seconds;
+      const report = loader.open(target, load, { perSecond, seconds, phase: "waiting" });
+      await pause(WAITING_SECONDS * 1000);
+      driver.mark(REFUSING);
+      loader.mark(REFUSING);
+      floodPhases = (await report).phases;
+    },
+    check: async ({ note }, _mendedMs, steady) => {
+      const phases = [...floodPhases, ...steady.phases].filter(({ name }) => name === REFUSING);
+      const rate = (of: (phase: PhaseReport) => number): number =>
+        Math.round(phases.reduce((sum, phase) => sum + of(phase) / phase.seconds, 0));
+      const answered = rate(({ count }) => count);
+      const refused = rate(({ codes }) => codes["OVERLOADED"] ?? 0);
+      const refusedMs = Math.max(...phases.map(({ refusedP99Ms }) => refusedP99Ms));
+      note(
+        `In each second of the overload, all clients together got ${answered} answers (${Math.round((100 * answered) / capacity)} % of the capacity), ${refused} refusals (p99 ${refusedMs.toFixed(0)} ms) and ${rate(({ errors }) => errors) - refused} other errors.`,
+      );
+    },
+  };
+}

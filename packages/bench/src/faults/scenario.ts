@@ -1,0 +1,83 @@
+/** Runs one fault scenario under open-loop load, in three phases: "before", "during" and "after". */
+import { setTimeout as pause } from "node:timers/promises";
+import type { DriverProcess } from "../open-loop/driver-process.ts";
+import type { DriverLoad, DriverTarget } from "../open-loop/plan.ts";
+import type { DriverReport } from "../open-loop/recorder.ts";
+import type { Ground } from "../processes/ground.ts";
+import type { KvorumCluster } from "../systems/kvorum.ts";
+
+/** Index of the member into which faults are injected. */
+export const STRUCK = 2;
+
+export interface PlayParts {
+  /** Sends the measured load. */
+  readonly driver: DriverProcess;
+  readonly target: DriverTarget;
+  readonly load: DriverLoad;
+  readonly perSecond: number;
+  /** Minimum duration of the phase "during". */
+  readonly seconds: number;
+  /** Minimum duration of the phases "before" and "after". Default: `seconds`. */
+  readonly calmSeconds?: number;
+  /** Minimum duration of the phase "after", if it differs from that of "before". */
+  readonly afterSeconds?: number;
+}
+
+export interface Stage extends PlayParts {
+  readonly ground: Ground;
+  readonly cluster: KvorumCluster;
+  /** Sends the extra loads of the scenarios. */
+  readonly loader: DriverProcess;
+  /** Number of keys that the scenario "mass load" writes. */
+  readonly massKeys: number;
+  /** Adds a sentence to the report. */
+  readonly note: (text: string) => void;
+}
+
+/** A fault and how to undo it. `On` is the type of the stage object that is passed to each step. */
+export interface Scenario<On = Stage> {
+  readonly name: string;
+  /** Human-readable description of the fault in the phase "during". */
+  readonly what: string;
+  /** Runs before the load starts. */
+  readonly prepare?: (stage: On) => Promise<void>;
+  /** Runs during the phase "before". */
+  readonly before?: (stage: On) => Promise<void>;
+  /** Injects the fault. The phase "during" lasts until this resolves, and at least for its configured time. */
+  readonly strike?: (stage: On) => Promise<void>;
+  /** Undoes the fault. Called at the start of the phase "after". */
+  readonly mend?: (stage: On) => Promise<void>;
+  /** Runs after the load has ended. `mendedMs` is the `performance.now()` at which `mend` was called. */
+  readonly check?: (stage: On, mendedMs: number, report: DriverReport) => Promise<void>;
+}
+
+/** Delay between the end of the phase "before" and the fault, so that the fault hits few requests that count as "before". */
+const GAP_MS = 250;
+/** Nominal length of the load, longer than any scenario. `driver.finish()` ends it earlier. */
+const RUN_SECONDS_MAX = 3600;
+
+export async function playScenario<On extends PlayParts>(
+  scenario: Scenario<On>,
+  stage: On,
+): Promise<DriverReport> {
+  const { driver, target, load, perSecond, seconds } = stage;
+  const { calmSeconds = seconds, afterSeconds = calmSeconds } = stage;
+  await scenario.prepare?.(stage);
+  const report = driver.open(target, load, { perSecond, seconds: RUN_SECONDS_MAX, phase: "before" });
+  await driver.hasBegun();
+  let mendedMs = 0;
+  try {
+    await Promise.all([scenario.before?.(stage), pause(calmSeconds * 1000)]);
+    driver.mark("during");
+    await pause(GAP_MS);
+    await Promise.all([scenario.strike?.(stage), pause(seconds * 1000)]);
+    driver.mark("after");
+    mendedMs = performance.now();
+    await Promise.all([scenario.mend?.(stage), pause(afterSeconds * 1000)]);
+  } finally {
+    driver.finish();
+    await report;
+  }
+  await scenario.check?.(stage, mendedMs, await report);
+  return report;
+}

@@ -1,0 +1,38 @@
+/** Waits for conditions. It polls far less often than tests do, because each look takes CPU time from the measurement. */
+import { setTimeout as pause } from "node:timers/promises";
+import { BenchFailure } from "./failure.ts";
+
+const LOOK_EVERY_MS = 250;
+
+/** Polls `look` until it returns something other than false or undefined, and resolves to that. */
+export async function until<T>(
+  what: string,
+  secondsMax: number,
+  look: () => Promise<T | false | undefined>,
+): Promise<T> {
+  const endMs = performance.now() + secondsMax * 1000;
+  while (performance.now() < endMs) {
+    const found = await look();
+    if (found !== false && found !== undefined) return found;
+    await pause(LOOK_EVERY_MS);
+  }
+  throw new BenchFailure("WAIT", `gave up after waiting ${secondsMax} s until ${what}`);
+}
+
+/** Servers count as idle below this fraction of one core. Heartbeats and timers use less. */
+const REST_SHARE = 0.1;
+
+/** Waits until the servers are idle for `lookMs`, or until `mostMs` have passed. `cpuUs` returns their total CPU time so far, in µs. */
+export async function untilAtRest(
+  cpuUs: () => number,
+  { lookMs = 1_000, mostMs = 60_000 } = {},
+): Promise<void> {
+  const endMs = performance.now() + mostMs;
+  for (let before = cpuUs(); performance.now() < endMs;) {
+    const atMs = performance.now();
+    await pause(lookMs);
+    const now = cpuUs();
+    if (now - before < REST_SHARE * 1000 * (performance.now() - atMs)) return;
+    before = now;
+  }
+}
