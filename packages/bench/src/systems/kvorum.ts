@@ -1,7 +1,7 @@
 /** Starts a kvorum cluster, using the same entry script as in production. */
-import { writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { joiningMember, memberEntry } from "@kvorum/server";
+import { joiningMember } from "@kvorum/server";
 import { ADMIN_ANSWERS } from "@kvorum/server/admin-answers";
 import { makeCertificateFiles } from "@kvorum/server/certificate-files";
 import { renderConfig, type ConfigInput } from "@kvorum/server/config-text";
@@ -184,7 +184,10 @@ export class KvorumCluster implements System {
 
   #spawn(index: number, name: string): ServerProcess {
     const { checkout, flags = [], environmentOf, onSpawned } = this.#options;
-    const entry = checkout === undefined ? memberEntry : resolve(checkout, "packages/server/dist/main.js");
+    const root = checkout ?? resolve(import.meta.dirname, "../../../..");
+    const bundle = resolve(root, "packages/cli/dist/bundle/main.js");
+    // A baseline from before ADR 88 has no bundle.
+    const entry = existsSync(bundle) ? bundle : resolve(root, "packages/server/dist/main.js");
     const words = [...flags, entry, "--config", this.#configFile(name)];
     const server = this.#ground.node(name, words, environmentOf?.(index));
     this.processes[index] = server;
