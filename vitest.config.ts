@@ -35,13 +35,8 @@ interface Choices {
 }
 
 const set = process.env["KVORUM_TEST_SET"];
-const cores = availableParallelism();
-
-/** The gate runs the project `processes` beside all others (`scripts/test.mjs`), so they share the cores. */
-function workersOf(name: string): number {
-  if (set === "gate") return name === "processes" ? cores : Math.ceil(cores / 2);
-  return set === "nightly" ? cores + 1 : cores;
-}
+/** Many nightly tests wait for processes. The gate runs two vitests instead (`scripts/test.mjs`). */
+const workers = availableParallelism() + (set === "nightly" ? 1 : 0);
 
 export function project(
   name: string,
@@ -69,7 +64,7 @@ export function project(
       experimental: { fsModuleCache: true },
       // No module keeps anything that a later file could meet, and loading all of them for each file took half the time.
       isolate: false,
-      maxWorkers: isAlone ? 1 : workersOf(name),
+      maxWorkers: isAlone ? 1 : workers,
     },
   };
 }

@@ -24,7 +24,7 @@ import { type Trial, expectNone, violationsOf } from "./virtual-law.fixture.ts";
 const SEED = Number(process.env["KVORUM_LAW_SEED"] ?? 0);
 
 /** The gate tries one of this many pairs and random plans, and the nightly set all. */
-const THINNING = IS_NIGHTLY ? 1 : 17;
+const THINNING = IS_NIGHTLY ? 1 : 37;
 
 /** The number of random plans for each rare kind of race. */
 const PLANS = IS_NIGHTLY ? 128 : 48;
@@ -90,7 +90,7 @@ describe.each([
   });
 
   test("WATCH and reads beside plain writes", () => {
-    expectNone(violationsOf(trial, watchers(256, PLAIN_WRITES)));
+    expectNone(violationsOf(trial, watchers(2 * PLANS, PLAIN_WRITES)));
   });
 });
 
@@ -102,7 +102,7 @@ describe("requests that go to a second proposer", () => {
   });
 
   test.each(["$5kB", "$100kB"])("a reply of %s arrives", (value) => {
-    expectNone(violationsOf({ ...trial, family: largeReplies(value) }, crowds(IS_NIGHTLY ? 32 : 12)));
+    expectNone(violationsOf({ ...trial, family: largeReplies(value) }, crowds(IS_NIGHTLY ? 32 : 6)));
   });
 
   test("a reply of 5 kB arrives although members crash", () => {

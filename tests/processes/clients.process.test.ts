@@ -84,7 +84,8 @@ test.each([[[]], [["-P", "16"]], [["--cluster"]], [["--cluster", "-P", "16"]]])(
   },
 );
 
-describe.each([2, 3] as const)("ioredis, RESP%d", (protocol) => {
+// In the gate, each library uses one of the protocols.
+describe.each<2 | 3>(IS_NIGHTLY ? [2, 3] : [2])("ioredis, RESP%d", (protocol) => {
   function single(member: number): Redis {
     const client = new Redis(cluster.port(member), "127.0.0.1", { protocol });
     onTestFinished(() => client.disconnect());
@@ -237,7 +238,7 @@ describe.each([2, 3] as const)("ioredis, RESP%d", (protocol) => {
   });
 });
 
-describe.each([2, 3] as const)("node-redis, RESP%d", (RESP) => {
+describe.each<2 | 3>(IS_NIGHTLY ? [2, 3] : [3])("node-redis, RESP%d", (RESP) => {
   test("one connection", async () => {
     const client = createClient({ url: `redis://127.0.0.1:${cluster.port(2)}`, RESP });
     await client.connect();

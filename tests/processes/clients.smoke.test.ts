@@ -14,7 +14,7 @@ import { succeeds } from "./requests.fixture.ts";
 
 const VICTIM = 2;
 const ENOUGH = 100;
-const BREATH_MS = 5;
+const BREATH_MS = 15;
 const script = fileURLToPath(new URL("redis-py-writer.fixture.py", import.meta.url));
 
 /** Writes `NAME-1`, `NAME-2` and so on, each key once, with the number as its value. */
@@ -48,7 +48,7 @@ class Writer {
     while (this.#running) {
       number++;
       if (await set(`${this.name}-${number}`, String(number))) this.acked.push(number);
-      else await pause(BREATH_MS);
+      await pause(BREATH_MS);
     }
   }
 }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
 import { DEFAULT_LIMITS } from "@kvorum/core";
-import { claimPorts, eventually, installedPackage, IS_NIGHTLY } from "@kvorum/testkit";
+import { claimPorts, eventually, launcherOfSet, IS_NIGHTLY } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, afterEach, beforeEach, expect, test } from "vitest";
 import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
@@ -17,7 +17,7 @@ const SETTLED = "Every member has its share of the data.\n";
 /** A configuration line with a disk reserve larger than any disk, so that the member considers its disk full. */
 const AT_RESERVE = `limits: { diskReserveBytes: ${2 ** 50} }\n`;
 
-const { launcher } = await installedPackage();
+const launcher = await launcherOfSet();
 const ports = await claimPorts();
 afterAll(() => ports.release());
 

@@ -3,14 +3,14 @@
  * member must not serve as a new cluster: counters would restart, and a lock could be granted twice.
  */
 import { rmSync, writeFileSync } from "node:fs";
-import { claimPorts, installedPackage, until } from "@kvorum/testkit";
+import { claimPorts, launcherOfSet, until } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
 
 const HOST = "127.0.0.1";
 
-const shop = new Workshop((await installedPackage()).launcher);
+const shop = new Workshop(await launcherOfSet());
 const ports = await claimPorts();
 afterAll(() => {
   shop.dispose();

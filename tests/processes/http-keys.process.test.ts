@@ -1,12 +1,10 @@
-/** Keys over HTTP at real members of the installed package: docs/http.md as it is written, and HTTP beside faults and Redis clients. */
+/** Keys over HTTP at real members: docs/http.md as it is written, and HTTP beside faults and Redis clients. */
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually, installedPackage, IS_NIGHTLY, needs, until } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { Site } from "./site.fixture.ts";
-
-const { folder } = await installedPackage();
 
 function at(site: Site, member: number, path: string, init: RequestInit = {}): Promise<Response> {
   return fetch(`http://127.0.0.1:${site.base + 100 + member}/v1/kv/${path}`, init);
@@ -20,7 +18,7 @@ if (IS_NIGHTLY)
     needs("curl"),
     async () => {
       const site = await Site.start("--secure");
-      const page = readFileSync(join(folder, "docs", "http.md"), "utf8");
+      const page = readFileSync(join((await installedPackage()).folder, "docs", "http.md"), "utf8");
       const lines = [...page.matchAll(/^```sh\n(.*?)\n```$/gms)].flatMap(([, block = ""]) =>
         block.split(/\n(?! )/),
       );

@@ -1,15 +1,15 @@
 /**
- * A cluster grows from three members to five or six and shrinks by two while clients write and read, and no request may fail.
+ * A cluster grows from three members to four (six at night) and shrinks again while clients write and read, and no request may fail.
  * Then a member loses its data directory, and every acknowledged write must still be there.
  */
 import { spawn } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { claimPorts, installedPackage, IS_NIGHTLY, needs, PYTHON } from "@kvorum/testkit";
+import { claimPorts, launcherOfSet, IS_NIGHTLY, needs, PYTHON } from "@kvorum/testkit";
 import { Cluster, Redis } from "ioredis";
 import { createCluster } from "redis";
 import { afterAll, expect, test } from "vitest";
-import { Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
 import {
   expectNoViolations,
   inProcess,
@@ -23,7 +23,7 @@ const KEYS = IS_NIGHTLY ? 500 : 100;
 const HOST = "127.0.0.1";
 const SETTLED = "Every member has its share of the data.\n";
 
-const shop = new Workshop((await installedPackage()).launcher);
+const shop = new Workshop(await launcherOfSet());
 const ports = await claimPorts();
 afterAll(() => {
   shop.dispose();
@@ -43,6 +43,16 @@ function quince(): string {
     `cluster: ${shop.devJson().cluster}\ndir: ${shop.path("quince")}\nmembers:\n  - ${member}\n`,
   );
   return path;
+}
+
+async function joinQuince(): Promise<Running> {
+  const joining = ["start", "--config", quince(), "--join", `${HOST}:${ports.base + 1}`];
+  const preview = JSON.parse((await shop.run(...joining, "--dry-run", "--json")).out) as { replicas: number };
+  expect(preview.replicas).toBeGreaterThan(0);
+  const joined = shop.begin(joining);
+  await joined.says("quince is ready");
+  expect((await shop.run("moves", "--wait")).out).toBe(SETTLED);
+  return joined;
 }
 
 test("members are added and removed, and no request fails", needs("redis-py"), async () => {
@@ -65,12 +75,7 @@ test("members are added and removed, and no request fails", needs("redis-py"), a
   };
   await grow("member-4");
   if (IS_NIGHTLY) await grow("member-5");
-  const joining = ["start", "--config", quince(), "--join", `${HOST}:${port(1)}`];
-  const preview = JSON.parse((await shop.run(...joining, "--dry-run", "--json")).out) as { replicas: number };
-  expect(preview.replicas).toBeGreaterThan(0);
-  const joined = shop.begin(joining);
-  await joined.says("quince is ready");
-  expect((await shop.run("moves", "--wait")).out).toBe(SETTLED);
+  const joined = IS_NIGHTLY ? await joinQuince() : null;
   await load.goesOn();
   const trial = await shop.run("member", "remove", "member-2", "--dry-run");
   expect(trial.out).toMatch(/member-2 +\d+ +0\n[^]*Nothing was changed\.\n$/);
@@ -80,13 +85,12 @@ test("members are added and removed, and no request fails", needs("redis-py"), a
   expect((await shop.run("member", "remove", "member-2")).out).toContain("They are paused");
   expect((await shop.run("member", "keep", "member-2")).out).toContain(SETTLED);
   expect((await shop.run("moves", "resume")).out).toBe(SETTLED);
-  for (const name of ["member-2", "quince"]) {
+  for (const name of joined === null ? ["member-2"] : ["member-2", "quince"]) {
     expect((await shop.run("member", "remove", name)).code).toBe(0);
     expect((await shop.run("moves", "--wait")).out).toBe(SETTLED);
     await load.goesOn();
   }
-  const left = await joined.ended;
-  expect(left.code).toBe(4);
+  expect((await joined?.ended)?.code).toBe(IS_NIGHTLY ? 4 : undefined);
   await load.mayFailDuring(async () => {
     expect((await shop.run("dev", "kill", "member-4")).code).toBe(0);
     rmSync(shop.devJson().members.find(({ id }) => id === 4)?.data ?? "", { recursive: true });

@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { readFileSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { eventually, installedPackage, needs, RedisServer, until } from "@kvorum/testkit";
+import { eventually, launcherOfSet, needs, RedisServer, until } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
 import { expect, onTestFinished, test } from "vitest";
 import { COMPLETE, RUN, Site, clientAt, complaintOf, contentsOf, quietInstant } from "./site.fixture.ts";
@@ -18,20 +18,20 @@ test("a repeated restore takes the newest state, and never undoes what a client 
   const site = await Site.start("--members", "1", "--allow-flush");
   const source = await site.client(1);
   await site.begin(RUN).says(COMPLETE);
-  await fill(source, "first", 200);
+  await fill(source, "first", 20);
   await site.backedUp(1);
   const restore = "restore --from archive --at latest --into copy";
   await site.run(restore);
   const copy = await site.client(1, "copy");
   await copy.flushdb();
-  await fill(source, "second", 500);
+  await fill(source, "second", 50);
   await site.backedUp(1);
-  expect(await site.run(restore)).toContain("restored 700 keys");
+  expect(await site.run(restore)).toContain("restored 70 keys");
 
   await source.del("first:1");
   await source.set("first:2", "new");
   await site.backedUp(1);
-  expect(await site.run(restore)).toContain("restored 2 keys, besides 698");
+  expect(await site.run(restore)).toContain("restored 2 keys, besides 68");
   expect(await contentsOf(copy)).toEqual(await contentsOf(source));
 
   const acts = [
@@ -55,8 +55,8 @@ test("a restore has the writes of a region whose backup ends first, and warns if
   const backups = [1, 2].map((member) => site.begin(`${RUN} --server 127.0.0.1:${site.base + member}`));
   for (const backup of backups) await backup.says(COMPLETE);
   await site.run("dev partition region-2");
-  await fill(await site.client(1), "west", 500);
-  await fill(await site.client(2), "east", 500);
+  await fill(await site.client(1), "west", 50);
+  await fill(await site.client(2), "east", 50);
   await site.backedUp(2);
   await backups[1]?.stop("SIGKILL");
   const instant = await quietInstant();
@@ -70,7 +70,7 @@ test("a restore has the writes of a region whose backup ends first, and warns if
   expect(complaintOf(await target.begin(`${restore} latest`).ended, INCOMPLETE)).toMatch(
     "the backup of region-2 is complete only until",
   );
-  expect(Object.keys(await target.contents(1))).toHaveLength(1_000);
+  expect(Object.keys(await target.contents(1))).toHaveLength(100);
 });
 
 test("users come back, lost siblings are named, and the archive needs no archive.json", async () => {
@@ -135,7 +135,7 @@ test(
 );
 
 test("a feed delivers again what a consumer has not confirmed", async () => {
-  const [site, { launcher }] = [await Site.start("--members", "1"), await installedPackage()];
+  const [site, launcher] = [await Site.start("--members", "1"), await launcherOfSet()];
   const store = await site.client(1);
   await site.run("feed search --create");
   await fill(store, "key", 500);

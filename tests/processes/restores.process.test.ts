@@ -5,10 +5,10 @@
 import { spawnSync } from "node:child_process";
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { installedPackage, IS_NIGHTLY, LocalCluster, until } from "@kvorum/testkit";
+import { launcherOfSet, IS_NIGHTLY, LocalCluster, until } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 
-const { launcher } = await installedPackage();
+const launcher = await launcherOfSet();
 const named = (prefix: string, length: number): string[] =>
   Array.from({ length }, (_, i) => `${prefix}-${i}`);
 const KEPT = named("kept", IS_NIGHTLY ? 2_000 : 400);
@@ -87,19 +87,21 @@ test("members that are all restored from copies of different ages lose no key", 
   expect(await countOf(cluster, KEPT)).toBe(KEPT.length);
 });
 
-test("a copy brings no deleted key back when all other members have been exchanged", async () => {
-  const cluster = await filled(3);
-  onTestFinished(() => cluster.dispose());
-  await copy(cluster, 1);
-  await forget(cluster);
-  for (const _ of [4, 5]) expect(await cluster.ask({ verb: "add", region: "" })).toMatchObject({ ok: true });
-  for (const name of ["member-2", "member-3"]) kvorum(cluster, "member", "remove", name);
-  await until("two members have left", () => !/member-[23]/.test(kvorum(cluster, "members")));
-  await putBack(cluster, [1]);
-  await cluster.serves([1, 4, 5]);
-  expect([await countOf(cluster, KEPT), await countOf(cluster, DELETED)]).toEqual([KEPT.length, 0]);
-  expect(cluster.logOf(1, 200)).toContain("copy-outdated");
-});
+if (IS_NIGHTLY)
+  test("a copy brings no deleted key back when all other members have been exchanged", async () => {
+    const cluster = await filled(3);
+    onTestFinished(() => cluster.dispose());
+    await copy(cluster, 1);
+    await forget(cluster);
+    for (const _ of [4, 5])
+      expect(await cluster.ask({ verb: "add", region: "" })).toMatchObject({ ok: true });
+    for (const name of ["member-2", "member-3"]) kvorum(cluster, "member", "remove", name);
+    await until("two members have left", () => !/member-[23]/.test(kvorum(cluster, "members")));
+    await putBack(cluster, [1]);
+    await cluster.serves([1, 4, 5]);
+    expect([await countOf(cluster, KEPT), await countOf(cluster, DELETED)]).toEqual([KEPT.length, 0]);
+    expect(cluster.logOf(1, 200)).toContain("copy-outdated");
+  });
 
 if (IS_NIGHTLY)
   test("copies bring no deleted key back when the cluster has got a second region since", async () => {

@@ -2,7 +2,7 @@
  * Stops and restarts the members one by one, while popular clients with default settings write and read. No request may
  * fail, and no acknowledged write may be lost.
  */
-import { installedPackage, IS_NIGHTLY, LocalCluster } from "@kvorum/testkit";
+import { launcherOfSet, IS_NIGHTLY, LocalCluster } from "@kvorum/testkit";
 import { Cluster, Redis } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { onTestFinished, test } from "vitest";
@@ -11,7 +11,7 @@ import { expectNoViolations, ioredis, libraryLoad, NODE_REDIS_DEFAULTS, nodeRedi
 const ROUNDS = IS_NIGHTLY ? 3 : 1;
 
 test("no client notices when members are stopped and started in turn", async () => {
-  const cluster = await LocalCluster.start({ launcher: (await installedPackage()).launcher });
+  const cluster = await LocalCluster.start({ launcher: await launcherOfSet() });
   onTestFinished(() => cluster.dispose());
   const socket = { host: "127.0.0.1", port: cluster.port(1) };
   const load = libraryLoad(cluster.root);

@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { claimPorts, installedPackage, IS_NIGHTLY, needs, PYTHON, until } from "@kvorum/testkit";
+import { claimPorts, launcherOfSet, IS_NIGHTLY, needs, PYTHON, until } from "@kvorum/testkit";
 import { Cluster, Redis } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -14,7 +14,7 @@ const KEYS = 50;
 const SILENT = { stdout: "", stderr: "" };
 
 const run = promisify(execFile);
-const shop = new Workshop((await installedPackage()).launcher);
+const shop = new Workshop(await launcherOfSet());
 const ports = await claimPorts();
 const addresses = [1, 2, 3].map((id) => ({ host: HOST, port: ports.base + id }));
 const authority = shop.path(".kvorum", "certs", "ca.pem");

@@ -6,7 +6,7 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { eventually, installedPackage, needs, until } from "@kvorum/testkit";
+import { eventually, launcherOfSet, needs, until } from "@kvorum/testkit";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
 import { NetworkLab } from "../../packages/cli/src/network-lab.fixture.ts";
@@ -20,7 +20,7 @@ const SOCKETS_MAX = 2 * 512 + 256 + 20;
 /** Limit on how much those may increase a member's memory use. They take 40 to 70 MB, depending on when garbage is collected. */
 const MEMORY_BYTES_MAX = 128 * 1024 * 1024;
 
-const shop = new Workshop((await installedPackage()).launcher);
+const shop = new Workshop(await launcherOfSet());
 afterAll(() => shop.dispose());
 
 function writeConfig(): string {

@@ -1,12 +1,12 @@
-import { installedPackage, LocalCluster } from "@kvorum/testkit";
+import { launcherOfSet, LocalCluster } from "@kvorum/testkit";
 import { afterAll, beforeEach } from "vitest";
 
 /**
  * Starts a cluster of three members for the tests of one file, and undoes all faults before each test. It allows flushes, and has the
- * extra namespaces `carts` and `logins`. It runs the installed package, because the examples of the documents are tested on it.
+ * extra namespaces `carts` and `logins`.
  */
 export async function sharedCluster(): Promise<LocalCluster> {
-  const { launcher } = await installedPackage();
+  const launcher = await launcherOfSet();
   const options = ["--allow-flush", "--namespace", "carts:siblings", "--namespace", "logins:lww"];
   const cluster = await LocalCluster.start({ launcher, options });
   beforeEach(() => cluster.mend());

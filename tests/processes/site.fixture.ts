@@ -1,8 +1,8 @@
-/** A local cluster of the installed package for one test of backups or transfers, and a load of writes, deletes and expiries. */
+/** A local cluster for one test of backups or transfers, and a load of writes, deletes and expiries. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { claimPorts, eventually, installedPackage, pause, TestClock, until } from "@kvorum/testkit";
+import { IS_NIGHTLY, claimPorts, eventually, launcherOfSet, pause, TestClock, until } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { onTestFinished } from "vitest";
 import { DevDirectory } from "../../packages/cli/src/dev/dev-directory.ts";
@@ -43,7 +43,7 @@ export class Site {
 
   /** As `start`, but first unpacks `tarball` into the working directory. */
   static async startFrom(tarball: string | null, ...words: string[]): Promise<Site> {
-    const [{ launcher }, ports] = [await installedPackage(), await claimPorts()];
+    const [launcher, ports] = [await launcherOfSet(), await claimPorts()];
     const site = new Site(new Workshop(launcher, clockOfTest()), ports.base, words.includes("--secure"));
     onTestFinished(() => {
       site.shop.dispose();
@@ -160,7 +160,10 @@ type Store = Pick<Redis, "set" | "del" | "incr" | "pexpireat" | "hset" | "sadd">
 export async function underLoad(store: Store, work: () => Promise<unknown>): Promise<void> {
   const state = { isOver: false, steps: 0 };
   const step = (writer: number): Promise<unknown> => {
-    const [key, kind] = [`key:${writer}:${Math.floor(Math.random() * 500)}`, state.steps++ % 10];
+    const [key, kind] = [
+      `key:${writer}:${Math.floor(Math.random() * (IS_NIGHTLY ? 500 : 100))}`,
+      state.steps++ % 10,
+    ];
     const laterMs = Date.now() + 86_400_000;
     if (kind === 0) return store.del(key);
     if (kind === 1) return store.pexpireat(key, laterMs);
@@ -173,7 +176,8 @@ export async function underLoad(store: Store, work: () => Promise<unknown>): Pro
       : store.set(key, `plain ${laterMs}`);
   };
   const writers = [0, 1, 2, 3].map(async (writer) => {
-    for (; !state.isOver || state.steps < 400; await pause(10)) await eventually(() => step(writer));
+    for (; !state.isOver || state.steps < 400; await pause(IS_NIGHTLY ? 10 : 50))
+      await eventually(() => step(writer));
   });
   try {
     await work();

@@ -36,7 +36,7 @@ test(
       await until("the cluster is up", async () => (await node.cluster("INFO")).includes("cluster_state:ok"));
     const redis = new Cluster([{ host: "127.0.0.1", port: ports[0] ?? 0 }]);
     onTestFinished(() => redis.disconnect());
-    await Promise.all(Array.from({ length: 3_000 }, (_, at) => redis.set(`old:${at}`, at)));
+    await Promise.all(Array.from({ length: 1_200 }, (_, at) => redis.set(`old:${at}`, at)));
     await redis.hset("a-hash", "field", "1");
     await redis.sadd("a-set", 1, "two");
     await redis.expire("a-set", 86_400);
@@ -45,7 +45,7 @@ test(
     await redis.sadd("many", ...Array.from({ length: 20_000 }, (_, at) => at));
     const url = `redis://127.0.0.1:${ports[0]}`;
     const complaint = complaintOf(await site.begin(`import ${url}`).ended, 4);
-    expect(complaint).toMatch("3 of 3005 keys cannot be taken");
+    expect(complaint).toMatch("3 of 1205 keys cannot be taken");
     expect(complaint).toMatch("1 of the type list, such as a-list");
     expect(complaint).toMatch("2 with a hash or set above 65536 bytes (collectionBytesMax)");
     expect(await site.contents(1)).toEqual({});

@@ -21,6 +21,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { IS_NIGHTLY } from "./sets.ts";
 import { until } from "./waiting.ts";
 
 const run = promisify(execFile);
@@ -56,7 +57,7 @@ export interface InstalledPackage {
 
 /**
  * Packs the current build as `npm run package` does, and installs it as the README says, outside the checkout. That takes
- * about 15 seconds, so it happens once for each build: all tests, in this process and in others, share the installation.
+ * about a minute, so it happens once for each build: all tests, in this process and in others, share the installation.
  * Rejects with the output of the step that failed.
  */
 export async function installedPackage(): Promise<InstalledPackage> {
@@ -73,6 +74,11 @@ export async function installedPackage(): Promise<InstalledPackage> {
     folder: join(prefix, "lib", "node_modules", "kvorum"),
     tarball: tarballIn(prefix),
   };
+}
+
+/** The command for a test of the gate: the installed package's at night, and otherwise the same bundle in the checkout. */
+export async function launcherOfSet(): Promise<string> {
+  return IS_NIGHTLY ? (await installedPackage()).launcher : CHECKOUT_LAUNCHER;
 }
 
 function buildDigest(): string {

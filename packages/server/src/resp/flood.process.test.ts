@@ -3,12 +3,13 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setTimeout as later } from "node:timers/promises";
 import fc from "fast-check";
+import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 import { LoneMember } from "./lone-member.fixture.ts";
 import { TestClient, bulk, request } from "./resp-server.fixture.ts";
 
 const CONNECTIONS = 200;
-const EACH = 1_000;
+const EACH = IS_NIGHTLY ? 1_000 : 250;
 const VALUE = "v".repeat(1_000);
 const OVERLOADED = /^-OVERLOADED .*nothing was (?:done|written)/;
 
@@ -45,7 +46,7 @@ async function flood(
   return (await done) ? tally : null;
 }
 
-test("200 clients with 1,000 writes in flight each: all are answered definitely, and so is another client", async () => {
+test(`200 clients with ${EACH} writes in flight each: all are answered definitely, and so is another client`, async () => {
   const member = await LoneMember.start({
     clients: { inFlightTotalBytesMax: 16 << 20 },
     limits: { timeoutMsDefault: 60_000 },

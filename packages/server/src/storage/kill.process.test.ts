@@ -2,6 +2,7 @@
 import { readdirSync, unlinkSync } from "node:fs";
 import { join } from "node:path";
 import { autoTurn, StorageAsker } from "@kvorum/core/testing";
+import { IS_NIGHTLY } from "@kvorum/testkit";
 import { describe, expect, it } from "vitest";
 import { type Writing, writeUntilKilled } from "./kill-writer.fixture.ts";
 import { openStorage } from "./open-storage.ts";
@@ -78,7 +79,7 @@ describe("a real process on a real disk", () => {
     { title: "kill -9 takes no fsynced write", durability: "fsync", isPowerCut: false },
     { title: "a power cut takes no fsynced write", durability: "fsync", isPowerCut: true },
   ] as const)("$title", async ({ durability, isPowerCut }) => {
-    expect(await lostWrites({ durability, isPowerCut, rounds: 5 })).toEqual([]);
+    expect(await lostWrites({ durability, isPowerCut, rounds: IS_NIGHTLY ? 5 : 2 })).toEqual([]);
   });
 
   it("a power cut does take others, so this test can tell", async () => {

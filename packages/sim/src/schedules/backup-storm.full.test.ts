@@ -8,7 +8,7 @@ import { testPlanted } from "./planted.fixture.ts";
 
 // The seeds choose: tight limits of journals, growth from one member without lost journals, changes of regions with a forked
 // log, and bases that are taken while the clocks are behind.
-test.each(IS_NIGHTLY ? [11, 12, 14, 23] : [11, 12, 14])("storm %i restores what was acknowledged", (seed) => {
+test.each(IS_NIGHTLY ? [11, 12, 14, 23] : [12, 14])("storm %i restores what was acknowledged", (seed) => {
   expect(backupStorm(seed, core)).toEqual([]);
 });
 

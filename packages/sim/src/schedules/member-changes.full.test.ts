@@ -1,5 +1,6 @@
 /** Runs storms in which members join and leave, and schedules for single membership changes. */
 import * as core from "@kvorum/core";
+import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { memberStorm } from "../storms/members.ts";
@@ -8,7 +9,7 @@ import type { CoreCode } from "../world/core-code.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { Script } from "../storms/script.ts";
 
-const SEEDS = 14;
+const SEEDS = IS_NIGHTLY ? 14 : 6;
 
 test.each(Array.from({ length: SEEDS }, (_, i) => i + 1))("storm %i loses nothing", (seed) => {
   expect(memberStorm(seed, core)).toEqual([]);

@@ -4,7 +4,7 @@ import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { regionStorm } from "../storms/regions.ts";
 
-const SEEDS = IS_NIGHTLY ? 8 : 4;
+const SEEDS = IS_NIGHTLY ? 8 : 2;
 
 test.each(Array.from({ length: SEEDS }, (_, i) => i + 1))("storm %i loses nothing", (seed) => {
   expect(regionStorm(seed, core)).toEqual([]);

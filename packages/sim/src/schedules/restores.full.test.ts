@@ -1,5 +1,6 @@
 /** Tests restoring members from copies of their directories that predate the removal of some tombstones. */
 import * as core from "@kvorum/core";
+import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { join } from "../storms/operator.ts";
@@ -193,6 +194,9 @@ test("the copy of a cluster's first member, from when it was alone, answers noth
 });
 
 // In the last seed, restored members copy from each other before they meet the only member that knows the last order.
-test.each([1, 2, 3, 4, 5, 6, 7, 8, 6_500_193, 1_798_305_646_016])("storm of restores, seed %i", (seed) => {
-  expect(restoreStorm(seed, core)).toEqual([]);
-});
+test.each([...(IS_NIGHTLY ? [1, 3, 4, 5, 6, 7, 8] : []), 2, 6_500_193, 1_798_305_646_016])(
+  "storm of restores, seed %i",
+  (seed) => {
+    expect(restoreStorm(seed, core)).toEqual([]);
+  },
+);
