@@ -59,11 +59,11 @@ export class LibraryLoad {
     this.#watching = this.stalls.watch(options.directory, this.#clock, this.#over.signal);
   }
 
-  /** Starts clients that use `library`. */
-  add(name: string, library: Library): void {
+  /** Starts clients that use `library`. Each sends one request at a time. */
+  add(name: string, library: Library, clients = CLIENTS_OF_EACH): void {
     const user: User = { name, library, keys: new Set(), clients: [], rounds: 0, isOver: false };
     this.#users.push(user);
-    for (let client = 0; client < CLIENTS_OF_EACH; client++) user.clients.push(this.#run(user, client));
+    for (let client = 0; client < clients; client++) user.clients.push(this.#run(user, client));
   }
 
   /** Resolves when the requests of every library succeed. */
