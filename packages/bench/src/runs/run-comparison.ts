@@ -24,7 +24,7 @@ export interface ComparisonOptions {
   readonly baseline?: string;
 }
 
-/** One measurement of one row: a few seconds of load. */
+/** The throughput and CPU time of one row of the report, measured over a few seconds of load. */
 export interface Window extends Throughput {
   /** CPU time for one operation, of all servers and of the load tools. */
   readonly serverUs: number;

@@ -39,7 +39,7 @@ export interface ScenarioRow {
 export interface Faults extends Run, FaultsOptions {
   readonly perSecond: number;
   readonly rows: readonly ScenarioRow[];
-  /** What the scenarios measured besides latencies. */
+  /** Lines for the report, with the scenarios' measurements other than latencies. */
   readonly notes: readonly string[];
 }
 

@@ -1,4 +1,4 @@
-/** What the benchmarks need to know about a running store. */
+/** The interface of a running store, so that the benchmarks can treat all stores alike. */
 import type { DriverLoad, DriverTarget } from "../open-loop/plan.ts";
 import type { ServerProcess } from "../processes/server-process.ts";
 

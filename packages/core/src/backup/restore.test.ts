@@ -13,7 +13,7 @@ import { Restore, type RestoreTarget } from "./restore.ts";
 import { TargetReader } from "./target-reader.ts";
 import { undoOf } from "./values.ts";
 
-/** These keys are in the first, second and last of four buckets. */
+/** The keys `b`, `c` and `a` are in the first, second and last of four buckets. */
 const [B, C, A] = [written(2_000, "b", "v"), written(2_000, "c", "v|w"), written(2_000, "a", "v")];
 const [EXPIRING, DELETED] = [written(2_000, "e", "v", { expiryMs: 4_000 }), written(2_000, "d", "")];
 const USUAL = {

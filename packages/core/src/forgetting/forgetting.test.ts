@@ -121,7 +121,7 @@ test.each<[string, number[], Bytes[], Bytes, number[]]>([
 test("while rounds hold 32 MiB, no record is queued and no slot is read", () => {
   const world = Object.assign(new World(), { records: [DEAD, DEAD, DEAD, DEAD] });
   const forgetting = world.start(Forgetting);
-  // One huge key stands for many. The next key starts its round, which ends a second later.
+  // A key of 32 MiB takes the place of many small keys. The next key starts its round, which ends a second later.
   const huge = new Uint8Array(32 * 1024 * 1024);
   huge.set(KEY);
   world.pass(3);

@@ -135,7 +135,7 @@ export class Life {
     this.work.drain();
   }
 
-  /** What a power cut leaves of the files, and of the engine with `keptWrites` of its unflushed writes. */
+  /** The disk image after a power cut, which `keptWrites` of the engine's unflushed writes survive. */
   image(survival = KEEP_EVERYTHING, keptWrites = 0): Image {
     return { files: this.files.remains(survival), rows: this.engine.remains(keptWrites), key: "" };
   }

@@ -70,13 +70,13 @@ function requestOf(kind: string, options: Record<string, string>): PutRequest {
 
 class ScriptedWrites {
   readonly #output: (string | { peer: number; writer: TestWriter })[] = [];
-  /** What the script has declared with `given`, such as `disk-full` or `leaving 2`. */
+  /** The conditions that the script has declared with `given`, such as `disk-full` or `leaving 2`. */
   readonly #facts = new Set<string>();
   readonly #time = new ManualClock(START_MS);
   readonly #clock = new HybridClock(this.#time, 10_000, 0);
   readonly #topology = { epoch: 1, members: MEMBERS, regions: [] as object[] };
   readonly #place = { members: [1, 2, 3], extra: 0, fallbacks: [] as number[], since: 1 };
-  /** What waits for the script, oldest first. */
+  /** Requests and callbacks that wait for the script to answer them, oldest first. */
   readonly #requests: { peer: number; name: string; id: number }[] = [];
   readonly #probes = MEMBERS.map((): ProbeWaiter[] => []);
   readonly #loads: (() => void)[] = [];

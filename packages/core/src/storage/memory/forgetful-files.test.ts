@@ -64,7 +64,7 @@ function afterSync(text: string, fault?: FileFault): { desk: Desk; file: number 
   return { desk, file };
 }
 
-/** What a power cut leaves of the file `a` if only these of its unsynced sectors survive. */
+/** The contents of the file `a` after a power cut, if only these of its unsynced sectors survive. */
 function keeps({ files }: Desk, ...sectors: number[]): string | undefined {
   return texts(files.remains({ ...KEEP_NOTHING, keepsSector: (_, sector) => sectors.includes(sector) }))["a"];
 }
