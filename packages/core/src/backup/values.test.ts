@@ -3,20 +3,20 @@ import { expect, test } from "vitest";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { decodeItems } from "../base/items.ts";
 import { latin1Decode } from "../base/utf8.ts";
-import { versionCount } from "../version/record-layout.ts";
+import { contextCount, versionCount } from "../version/record-layout.ts";
 import { setWritten } from "./objects.fixture.ts";
 import { liveValues, mergeArchived, undoOf } from "./values.ts";
 
 test("the forgotten lives of a key neither pile up nor change its value, in any order", () => {
-  const lives = Array.from({ length: 100 }, (_, life) => {
+  const lives = Array.from({ length: 300 }, (_, life) => {
     const made = setWritten(10 * life + 1, "z y", life % 2 === 0 ? 10 * life + 5 : 0);
     return life % 2 === 0 ? [made] : [made, setWritten(10 * life + 2, "", 0, made)];
   });
-  const records = [...lives.flat(), setWritten(2_000, "x y"), setWritten(2_001, "z")];
-  for (const order of [records, records.toReversed()]) {
+  const records = [...lives.flat(), setWritten(4_000, "x y"), setWritten(4_001, "z")];
+  for (const order of [records, records.toReversed(), [...records, ...records.slice(0, 2)]]) {
     const merged = order.reduce((held: Bytes, record) => mergeArchived(held, record));
-    expect(versionCount(merged)).toBe(32);
-    const [value = EMPTY_BYTES] = liveValues(merged, "merge", 3_000).map((version) => version.value);
+    expect([versionCount(merged), contextCount(merged)]).toEqual([32, 256]);
+    const [value = EMPTY_BYTES] = liveValues(merged, "merge", 5_000).map((version) => version.value);
     expect(decodeItems(value)?.map((member) => latin1Decode(member))).toEqual(["x", "y", "z"]);
   }
 });

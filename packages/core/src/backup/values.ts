@@ -2,27 +2,36 @@
 import { type Bytes, bytesEqual } from "../base/bytes.ts";
 import { joinedVersion, needsJoin } from "../merge/join.ts";
 import type { ConflictPolicy } from "../model/namespace.ts";
+import { contextDots, entriesWhere } from "../version/causal-context.ts";
 import { type Version, sameDot, typeOf } from "../version/dot.ts";
 import { fingerprintOf } from "../version/fingerprint.ts";
 import { rankedVersions } from "../version/last-writer.ts";
 import { mergeRecords, sameRecord } from "../version/reconcile.ts";
 import { contextOf, encodeRecord, isLiveVersion, isMergeRecord, versionsOf } from "../version/record.ts";
-import { versionCount } from "../version/record-layout.ts";
+import { contextCount, versionCount } from "../version/record-layout.ts";
 
 /** Four times `regionsMax`. A key in a `merge` namespace has about one sibling for each region. */
 const ARCHIVED_SIBLINGS_MAX = 32;
+/** Far more runs than one life of a key has. A record could count 65,535. */
+const ARCHIVED_RUNS_MAX = 256;
 /** Bounds the search of `combinationsOf`, which would otherwise grow with the product of the regions' writes. */
 const COMBINED_MAX = 256;
 
 /**
  * Merges two records of an archive. Under `merge`, a key that is forgotten and created again begins a new run, so here each of its
  * past lives leaves a sibling: thousands, for a rate limiter. They have no part in the join, and are older than all siblings that
- * have, so the oldest are dropped. Their claims stay, and keep deleted values out.
+ * have, so the oldest are dropped. Their claims stay longer, and keep deleted values out. A value whose claim has been dropped too
+ * is older than all remaining runs, so it is dropped again if it turns up later.
  */
 export function mergeArchived(held: Bytes | null, record: Bytes): Bytes {
   const merged = mergeRecords(held, record) ?? record;
-  if (versionCount(merged) <= ARCHIVED_SIBLINGS_MAX || !isMergeRecord(merged)) return merged;
-  return encodeRecord(contextOf(merged), versionsOf(merged).slice(-ARCHIVED_SIBLINGS_MAX));
+  const isSmall = versionCount(merged) <= ARCHIVED_SIBLINGS_MAX && contextCount(merged) <= ARCHIVED_RUNS_MAX;
+  if (isSmall || !isMergeRecord(merged)) return merged;
+  const clocks = contextDots(contextOf(merged)).map(({ clock }) => clock);
+  const oldest = clocks.toSorted((a, b) => a - b).at(-ARCHIVED_RUNS_MAX) ?? 0;
+  const context = entriesWhere(contextOf(merged), (_member, _start, clock) => clock >= oldest);
+  const versions = versionsOf(merged).filter(({ dot }) => dot.clock >= oldest);
+  return encodeRecord(context, versions.slice(-ARCHIVED_SIBLINGS_MAX));
 }
 
 /** Yields the merges of `first` with some of the `later` records: the states that an archive can have had while it grew. */

@@ -170,3 +170,18 @@ export function contextDots(context: Bytes): Dot[] {
   }
   return dots;
 }
+
+/** Returns the part of a context whose entries are wanted. */
+export function entriesWhere(
+  context: Bytes,
+  isWanted: (member: number, start: number, clock: number) => boolean,
+): Bytes {
+  const out = new Uint8Array(context.length);
+  let end = 0;
+  for (let at = 0; at < context.length; at += ENTRY_BYTES) {
+    if (!isWanted(readU32(context, at), readU64(context, at + 4), readU64(context, at + 12))) continue;
+    out.set(context.subarray(at, at + ENTRY_BYTES), end);
+    end += ENTRY_BYTES;
+  }
+  return out.subarray(0, end);
+}

@@ -3,8 +3,7 @@
  * runs without a live version. Removing (*forgetting*) them is safe only if all replicas agree; see `forgetting/forgetting.ts`.
  */
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
-import { claimedOf, contextDominates } from "./causal-context.ts";
-import { ENTRY_BYTES, readU32, readU64 } from "./record-layout.ts";
+import { claimedOf, contextDominates, entriesWhere } from "./causal-context.ts";
 import { contextOf, encodeRecord, hasLive, isLiveVersion, isMergeRecord, versionsOf } from "./record.ts";
 
 /**
@@ -56,18 +55,4 @@ export function withoutClaims(record: Bytes, claims: Bytes): Bytes | null {
   if (rest.length === 0) return null;
   const kept = versionsOf(record).filter(({ dot }) => claimedOf(rest, dot.member, dot.start) > 0);
   return encodeRecord(rest, kept);
-}
-
-function entriesWhere(
-  context: Bytes,
-  isWanted: (member: number, start: number, clock: number) => boolean,
-): Bytes {
-  const out = new Uint8Array(context.length);
-  let end = 0;
-  for (let at = 0; at < context.length; at += ENTRY_BYTES) {
-    if (!isWanted(readU32(context, at), readU64(context, at + 4), readU64(context, at + 12))) continue;
-    out.set(context.subarray(at, at + ENTRY_BYTES), end);
-    end += ENTRY_BYTES;
-  }
-  return out.subarray(0, end);
 }
