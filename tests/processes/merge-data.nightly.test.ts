@@ -105,6 +105,7 @@ test("every way to read or copy keys shows the join of their siblings", async ()
   expect([(await put(stale)).status, (await put(fresh.headers.get("etag") ?? "")).status]).toEqual([
     412, 204,
   ]);
+  expect((await http("absent", { method: "DELETE" })).status).toBe(204);
   expect((await http("bad?type=set", { method: "PUT", body: "" })).status).toBe(400);
   expect((await store.as(json<number>()).update("typed", (count = 0) => count + 1)).value).toBe(11);
   expect((await store.putIf("empty", "mine", "absent")).applied).toBe(true);
@@ -130,6 +131,14 @@ test("an undo takes back the changes of all regions, also of a key that was once
     await client.hincrby("cart", "pears", 100);
   }
   const to = await quietInstant();
+  const cutOff = await site.begin(
+    `restore --from archive --undo ${from}..${to} --namespace shop --yes ${at(1)}`,
+  ).ended;
+  expect([cutOff.code, cutOff.out + cutOff.err]).toEqual([
+    6,
+    expect.stringContaining("region-2 cannot be reached"),
+  ]);
+  expect(cutOff.out + cutOff.err).toContain("have not arrived in this region yet");
   await b.incr("later");
   await site.run("dev heal");
   await until(

@@ -78,6 +78,7 @@ export {
 } from "./ring/placement.ts";
 export {
   decisionOf,
+  holdsForMost,
   elsewhereText,
   fromAll,
   isIn,

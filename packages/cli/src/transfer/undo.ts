@@ -13,10 +13,12 @@ import {
   dotText,
   groupsOf,
   hasPrefix,
+  holdsForMost,
   isTokenOfJoin,
   keyOfRecordKey,
   namespaceOfRecordKey,
   readCatalogue,
+  regionsWith,
   replay,
   undoOf,
 } from "@kvorum/core";
@@ -68,6 +70,7 @@ export async function undo(
   const [instants, omissions] = [[period.fromMs, period.toMs, nowMs], new Omissions()];
   const catalogue = await caughtUp(archive, { fromMs: period.fromMs, toMs: nowMs }, options);
   const { namespaces: sources } = choiceOf(catalogue, instants, options, omissions);
+  await warnOfCuts(link, sources, omissions);
   const undoer = new Undoer(link, sources, options.yes === true, omissions);
   const prefix = Buffer.from(options.prefix ?? "");
   const { slots = ALL_SLOTS } = options;
@@ -109,6 +112,22 @@ export async function undo(
   throw unconfirmed([
     `The current values of ${counts.restored + counts.deleted} keys would be replaced or deleted.`,
   ]);
+}
+
+/** A change that was made in a region that is cut off cannot be undone here, and would arrive afterwards. */
+async function warnOfCuts(
+  link: RegionLink,
+  sources: readonly FollowedNamespace[],
+  omissions: Omissions,
+): Promise<void> {
+  const [topology, members] = [await link.topology(), await link.admin("MEMBERS")];
+  const reached = new Set(members.filter(({ reachable }) => reachable).map(({ id }) => id));
+  const chosen = topology.namespaces.filter((info) => sources.some(({ id }) => id === info.id));
+  for (const region of chosen.flatMap((info) => regionsWith(topology, info)))
+    if (region !== link.cluster.region && !holdsForMost(topology, region, (id) => reached.has(id)))
+      omissions.addWarning(
+        `region ${region} cannot be reached, so its changes may not be undone; repeat the command when it is back`,
+      );
 }
 
 /** Waits until the backup has all changes up to the end of `period`, which is the present. */
@@ -172,6 +191,15 @@ class Undoer {
       this.#link.atAny((connection) => inNamespace(connection, namespace, commands));
     const end = (change: Change, outcome: keyof Undoer["counts"]): void => {
       batch.delete(change);
+      // The archive shows no later write, so a key that still has its earlier value has yet to receive the change.
+      if (outcome === "already" && !change.isChangedSince) {
+        this.#omissions.addKey(
+          "have changes that have not arrived in this region yet; repeat the command later",
+          namespace,
+          change.key,
+        );
+        return;
+      }
       this.counts[outcome]++;
       if (outcome === "left")
         this.#omissions.addKey("have changed since, and are left alone", namespace, change.key);
