@@ -45,7 +45,7 @@ export interface Found {
 }
 
 export interface Written {
-  /** 201 if the key is known to have been created, 404 if a delete found no value, else 204. */
+  /** 201 if the key is known to have been created, 404 if a delete found no value and wrote nothing, else 204. */
   readonly status: 201 | 204 | 404;
   /** Null if a delete had nothing to write. */
   readonly receipt: z.output<typeof WRITTEN> | null;
@@ -166,7 +166,7 @@ async function send(
   const words = [...wordsOf({ w, durability, fallbacks, context, ttl: ttlMs, type, timeout }), ...condition];
   if (value === null) {
     const { existed, receipt } = DELETED.parse(await client.call(namespace, ["KV.DEL", key, ...words]));
-    return { status: existed === 0 ? 404 : 204, receipt };
+    return { status: existed === 0 && receipt === null ? 404 : 204, receipt };
   }
   const receipt = WRITTEN.parse(await client.call(namespace, ["KV.PUT", key, value, ...words]));
   return { status: condition[0] === "IFABSENT" ? 201 : 204, receipt };

@@ -109,7 +109,8 @@ export const STRING_COMMANDS: readonly KeyCommand[] = keyCommands("string", {
     carriesValues: true,
     apply(key) {
       const before = key.string();
-      key.delete();
+      // Under `merge`, deleting an absent key would erase a value that is still on its way from another region, unread.
+      if (before !== null) key.delete();
       return before;
     },
   },
