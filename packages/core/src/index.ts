@@ -47,7 +47,8 @@ export type {
   MemberStatus,
   PeerStatus,
 } from "./member/api.ts";
-export type { ChangeEnded, NamespaceHandler, NamespaceRequest } from "./moves/topology-changes.ts";
+export type { ChangeEnded } from "./moves/proposal.ts";
+export type { NamespaceHandler, NamespaceRequest } from "./moves/topology-changes.ts";
 export type { ExchangeStatus, PartitionStatus } from "./member/background-status.ts";
 export type { Address, MemberAddresses, MemberId, MemberInfo } from "./model/member.ts";
 export {
@@ -78,7 +79,7 @@ export {
 } from "./ring/placement.ts";
 export {
   decisionOf,
-  holdsForMost,
+  namesOfRegions,
   elsewhereText,
   fromAll,
   isIn,

@@ -3,19 +3,26 @@
  * the other replicas accepted at the highest ballot. A value that this member and one other had chosen is then held by both again.
  * Copied state never counts as a vote.
  */
-import type { Bytes } from "../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
+import { type Task, TaskError, runTask, wait } from "../base/task.ts";
 import { defineCall } from "../calls/call.ts";
 import type { Calls } from "../calls/calls.ts";
 import { bool, bytes, fields, list, u16, u32, u64 } from "../calls/codec.ts";
 import type { Budget } from "../control/budget.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Epoch, Topology } from "../model/topology.ts";
-import { rows } from "../pages/record-page.ts";
-import { type AcceptorState, NEW_ACCEPTOR, decodeAcceptorRow } from "../paxos/acceptor-row.ts";
+import { PAGE_BYTES_MAX, rows } from "../pages/record-page.ts";
+import {
+  type AcceptorState,
+  NEW_ACCEPTOR,
+  decodeAcceptorRow,
+  encodeAcceptorRow,
+} from "../paxos/acceptor-row.ts";
 import { learnInto } from "../paxos/acceptor.ts";
 import { NO_BALLOT, isBallot } from "../paxos/ballot.ts";
-import type { Storage } from "../ports/storage.ts";
+import type { Row, Storage } from "../ports/storage.ts";
+import type { RecordRepairer } from "../replica/record-merge.ts";
 import { slotsOfPartition } from "../ring/placement.ts";
 import { regionOf } from "../ring/regions.ts";
 import type { AcceptorStore } from "../storage/acceptor-store.ts";
@@ -23,10 +30,13 @@ import {
   type KeySpace,
   acceptorKey,
   namespaceOfRecordKey,
+  recordKeyOfAcceptorKey,
   slotOfRecordKey,
   slotStart,
 } from "../storage/keyspace.ts";
-import { takeoversBetween } from "../topology/handovers.ts";
+import type { KeyEntry } from "../storage/records/key-entry.ts";
+import type { RecordStore } from "../storage/records/record-store.ts";
+import { copiesRows, decisionsToCopy } from "../topology/handovers.ts";
 import type { KeyPlacement } from "../topology/key-placement.ts";
 import { RowFetch, type RowRange, type RowSink } from "./row-fetch.ts";
 import { type RowPage, replyWithPage } from "./row-pages.ts";
@@ -39,6 +49,8 @@ const PARTITIONS_MAX = 1_024;
 export interface FetchAcceptorsParts extends SharingParts {
   readonly placement: KeyPlacement;
   readonly storage: Storage;
+  readonly store: RecordStore;
+  readonly repairer: RecordRepairer;
   readonly runFloor: Pick<RunFloor, "report">;
   readonly isRecovering: () => boolean;
 }
@@ -48,8 +60,8 @@ export interface WantedRows {
   /** The caller's number of partitions. After a split that only one side knows of, partition numbers mean different slots. */
   readonly partitionCount: number;
   readonly partitions: readonly number[];
-  /** Between regions: the takeovers (`takeoversBetween`) whose namespaces are wanted. Empty within a region, which copies all. */
-  readonly takeovers: readonly Epoch[];
+  /** The decisions (`decisionsToCopy`) whose namespaces are wanted. Empty for all namespaces, which only neighbours copy. */
+  readonly decisions: readonly Epoch[];
 }
 
 /** Returns one page of the acceptor rows of some partitions, from the storage key `from` on. */
@@ -59,11 +71,11 @@ export const fetchAcceptors = defineCall({
   request: fields({
     partitionCount: u16,
     partitions: list(u16, PARTITIONS_MAX),
-    takeovers: list(u32, 0xffff),
+    decisions: list(u32, 0xffff),
     from: bytes,
   }),
   reply: fields({ rows, next: bytes, runFloor: u64, isRecovering: bool }),
-  serve(parts: FetchAcceptorsParts, { partitionCount, partitions, takeovers, from }, caller) {
+  serve(parts: FetchAcceptorsParts, { partitionCount, partitions, decisions, from }, caller) {
     const { self, topology, placement, storage, handedOver, isRecovering } = parts;
     const isSameSplit = partitionCount === topology.preferenceLists.length;
     const shares = sharesWith(parts, caller, "goal", isSameSplit ? partitions : []);
@@ -73,38 +85,78 @@ export const fetchAcceptors = defineCall({
       const share = asked.get(partitionOf(topology, slotOfRecordKey(key)));
       const namespace = namespaceOfRecordKey(key);
       if (share === undefined || !placement.isIn(share.region, namespace)) return null;
-      const isTakenOver =
-        share.has(namespace) && takeovers.includes(placement.decisionOfRecordKey(key).since);
-      if (takeovers.length > 0 && !isTakenOver) return null;
+      const isWanted =
+        share.has(namespace) &&
+        copiesRows(placement.decisionOf(namespace), topology.region ?? 0, share.region, true);
+      if (decisions.length > 0 && !isWanted) return null;
       // A row with only a promise is not needed: the caller refuses all ballots up to its clock anyway. A row whose value has been
       // committed and cleared is needed, because its ballot shows that values at other acceptors are older.
       return isBallot(decodeAcceptorRow(row)?.accepted ?? NO_BALLOT) ? row : null;
     };
-    // A takeover counts this member towards a majority, so the page must be complete. That is checked when the page has been read.
+    // The caller counts this member towards a majority, so the page must be complete. That is checked when the page has been read.
     const reply = (page: RowPage): void => {
-      if (takeovers.length > 0 && (isRecovering() || partitions.some((each) => handedOver.has(each))))
+      if (decisions.length > 0 && (isRecovering() || partitions.some((each) => handedOver.has(each))))
         caller.refuse("LOADING");
-      else if (areInProgress(topology, takeovers, self, caller.peer))
+      else if (areCurrent(topology, decisions, self, caller.peer, true))
         caller.reply({ ...page, ...parts.runFloor.report() });
       else caller.refuse("EPOCH");
     };
     const refuse = caller.refuse.bind(caller);
-    replyWithPage(storage, { reply, refuse }, rangeOf(partitions, partitionCount), from, choose);
+    const onPage = (page: RowPage): void => {
+      if (decisions.length === 0) reply(page);
+      else
+        runTask(withValues(parts, page), (whole) =>
+          whole instanceof TaskError ? refuse("CORRUPT") : reply(whole),
+        );
+    };
+    replyWithPage(storage, { reply: onPage, refuse }, rangeOf(partitions, partitionCount), from, choose);
   },
 });
 
 /**
- * Whether all these takeovers still run from the region of one member to that of another. Only so long are the rows frozen:
- * afterwards conditional writes and forgetting go on, and a row may no longer match the records that were copied before it.
+ * Puts the committed record back into each row whose value was cleared. Such a row hides the same value in other rows, so it must
+ * never arrive without its record: the caller copies only from some acceptors, and may vote when it has copied only a part.
  */
-function areInProgress(
+function* withValues({ store, repairer }: FetchAcceptorsParts, page: RowPage): Task<RowPage> {
+  const whole: Row[] = [];
+  let added = 0;
+  for (const { key, value } of page.rows) {
+    if (added >= PAGE_BYTES_MAX) return { rows: whole, next: key };
+    const state = decodeAcceptorRow(value);
+    if (state?.record.length !== 0) {
+      whole.push({ key, value });
+      continue;
+    }
+    const row = yield* wait<Bytes | null>((resume) => {
+      const onEntry = (_tag: number, entry: KeyEntry): void => {
+        if (entry.corrupt) repairer.repair(entry, null);
+        resume(
+          entry.corrupt ? null : encodeAcceptorRow({ ...state, record: entry.committed ?? EMPTY_BYTES }),
+        );
+      };
+      store.withUnasked(recordKeyOfAcceptorKey(key), true, { onEntry, onCommitted: () => undefined }, 0);
+    });
+    if (row === null) throw new TaskError("CORRUPT", "the record of an acceptor row is corrupt");
+    added += row.length;
+    whole.push({ key, value: row });
+  }
+  return { rows: whole, next: page.next };
+}
+
+/**
+ * Whether the rows of all these decisions are still copied from the region of one member to that of another. Afterwards forgetting
+ * goes on, and a row that arrived late could bring a deleted value back.
+ */
+function areCurrent(
   topology: Topology,
-  takeovers: readonly Epoch[],
+  decisions: readonly Epoch[],
   from: MemberId,
   to: MemberId,
+  isRecovering: boolean,
 ): boolean {
-  const current = takeoversBetween(topology, regionOf(topology, from), regionOf(topology, to));
-  return takeovers.every((since) => current.includes(since));
+  if (decisions.length === 0) return true;
+  const current = decisionsToCopy(topology, regionOf(topology, from), regionOf(topology, to), isRecovering);
+  return decisions.every((since) => current.includes(since));
 }
 
 /** The storage keys from the first acceptor row of these partitions to the last. Rows of other partitions may lie between. */
@@ -117,6 +169,7 @@ function rangeOf(partitions: readonly number[], partitionCount: number): KeySpac
 export interface AcceptorFetchParts {
   readonly self: MemberId;
   readonly topology: Topology;
+  readonly placement: KeyPlacement;
   readonly calls: Calls;
   readonly budget: Budget;
   readonly acceptors: AcceptorStore;
@@ -133,7 +186,7 @@ export function rowsNeededFrom(
   const partitions = sharedPartitions(topology, self, peer).filter(
     (partition) => isRecovering() || topology.preferenceLists[partition]?.move?.member === self,
   );
-  return { partitionCount: topology.preferenceLists.length, partitions, takeovers: [] };
+  return { partitionCount: topology.preferenceLists.length, partitions, decisions: [] };
 }
 
 /** `ended` runs once, with `OK` when all copied state is on disk. */
@@ -143,7 +196,7 @@ export function copyAcceptors(
   wanted: WantedRows,
   ended: (code: OutcomeCode) => void,
 ): void {
-  const { self, topology, calls, budget, acceptors, isRecovering } = parts;
+  const { self, topology, placement, calls, budget, acceptors, isRecovering } = parts;
   const ranges: RowRange[] = [];
   const reported = { runFloor: 0, isRecovering: false };
   for (let at = 0; at < wanted.partitions.length; at += PARTITIONS_MAX) {
@@ -161,14 +214,22 @@ export function copyAcceptors(
   const learn: RowSink = (key, value, stored) => {
     const row = decodeAcceptorRow(value);
     // Another region's promise may carry an epoch that this region's ballots never reach, and would then refuse them all.
-    const theirs = row === null || wanted.takeovers.length === 0 ? row : { ...row, promised: row.accepted };
+    const theirs = row === null || wanted.decisions.length === 0 ? row : { ...row, promised: row.accepted };
     const handler = {
       onState: (own: AcceptorState | null): void => {
         // A corrupt row (`own` is null) has unknown promises. Only a recovery may replace it, since it ends by refusing old ballots.
         const known = own ?? (isRecovering() ? NEW_ACCEPTOR : null);
         const next = known === null || theirs === null ? null : learnInto(known, theirs);
-        if (!areInProgress(topology, wanted.takeovers, peer, self)) stored("EPOCH");
-        else if (next === null) stored("OK");
+        const isWanted =
+          wanted.decisions.length === 0 ||
+          copiesRows(
+            placement.decisionOfRecordKey(key),
+            regionOf(topology, peer),
+            topology.region ?? 0,
+            isRecovering(),
+          );
+        if (!areCurrent(topology, wanted.decisions, peer, self, isRecovering())) stored("EPOCH");
+        else if (next === null || !isWanted) stored("OK");
         else acceptors.put(key, next, handler);
       },
       onDurable: (): void => stored("OK"),
@@ -177,7 +238,7 @@ export function copyAcceptors(
   };
   const onCopied = (code: OutcomeCode): void => {
     // A takeover copies no rows of `merge` keys, so the other region's floor does not matter here.
-    if (code === "OK" && wanted.takeovers.length === 0) parts.runFloor.adopt(reported, () => ended(code));
+    if (code === "OK" && wanted.decisions.length === 0) parts.runFloor.adopt(reported, () => ended(code));
     else ended(code);
   };
   new RowFetch(budget, isRecovering() ? "recovery" : "exchange", ranges, learn, onCopied).start();

@@ -13,7 +13,7 @@ import { Timer } from "../base/timer-wheel.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Epoch, Region } from "../model/topology.ts";
 import { regionOf } from "../ring/regions.ts";
-import { takeoversBetween } from "../topology/handovers.ts";
+import { decisionsToCopy } from "../topology/handovers.ts";
 import { lostAmong } from "../topology/lost-replicas.ts";
 import { type WantedRows, rowsNeededFrom } from "./acceptor-fetch.ts";
 import type { ExchangeHandler, PlannedExchange } from "./exchange.ts";
@@ -236,24 +236,25 @@ export class SyncScheduler extends Timer {
   }
 
   /**
-   * Records the results of an exchange that begins now. While this region takes over conditional writes from the peer's, a partition
-   * is verified only when its Paxos state is copied too, since a chosen value may be committed at no majority yet.
-   *
-   * Here the state comes after the records. A row whose value was committed and cleared hides the same value in other rows, so it
-   * must never be here without its record, and a member of this region votes even if it has copied only a part. This order misses
-   * nothing, because an acceptor that knows of the takeover neither accepts nor clears values.
+   * Records the results of an exchange that begins now. In a takeover, and in the recovery of a region that votes with others, a
+   * partition is verified only when its Paxos state is copied too, since a chosen value may be committed at no majority yet.
    */
   #handlerOf(peer: MemberId, start: ExchangeStart, onEnded: Ended): ExchangeHandler {
-    const { topology, log, epochOf, copyAcceptors } = this.#parts;
-    const takeovers = takeoversBetween(topology, regionOf(topology, peer), topology.region ?? 0);
+    const { topology, log, epochOf, copyAcceptors, isRecovering } = this.#parts;
+    const decisions = decisionsToCopy(
+      topology,
+      regionOf(topology, peer),
+      topology.region ?? 0,
+      isRecovering(),
+    );
     const record = (partitions: readonly number[]): void => log.record(peer, partitions, start);
-    if (takeovers.length === 0 || !start.peerWasIntact) return { onInSync: record, onEnded };
-    if (takeovers.some((since) => epochOf(peer) < since)) return { onInSync: () => undefined, onEnded };
+    if (decisions.length === 0 || !start.peerWasIntact) return { onInSync: record, onEnded };
+    if (decisions.some((since) => epochOf(peer) < since)) return { onInSync: () => undefined, onEnded };
     const partitions: number[] = [];
     return {
       onInSync: (inSync) => void partitions.push(...inSync),
       onEnded: (code) =>
-        copyAcceptors(peer, { partitionCount: start.partitionCount, partitions, takeovers }, (copied) => {
+        copyAcceptors(peer, { partitionCount: start.partitionCount, partitions, decisions }, (copied) => {
           if (copied === "OK") record(partitions);
           onEnded(code);
         }),
@@ -262,9 +263,10 @@ export class SyncScheduler extends Timer {
 
   /** Paxos state comes before records: an acceptor clears a value only after committing it, so one of the two copies sees it. */
   #copyMetadata({ isLocal }: Lane, peer: MemberId, ended: Ended): void {
-    const { copyAcceptors, copyForgetHistory, isRecovering } = this.#parts;
+    const { peers, copyAcceptors, copyForgetHistory, isRecovering } = this.#parts;
     // The mark is removed now and not at the end, because a later call of `copyMetadataFrom` needs a copy that begins later.
-    const isNeeded = this.#needMetadata.delete(peer);
+    // The mark of a recovering peer stays, because that peer is still collecting state itself.
+    const isNeeded = peers.reachable(peer) ? this.#needMetadata.delete(peer) : this.#needMetadata.has(peer);
     const copied: Ended = (code) => {
       if (code !== "OK") this.#needMetadata.add(peer);
       ended(code);

@@ -29,6 +29,8 @@ export interface CallFormat<Request, Reply> {
   readonly isForClient?: boolean;
   /** The reply only acknowledges the request, so it takes the foreground link even if the request does not. */
   readonly hasShortReply?: boolean;
+  /** The call fails as soon as the peer is suspected, because another member can answer in its place. */
+  readonly endsOnSilence?: boolean;
   readonly request: Codec<Request>;
   readonly reply: Codec<Reply>;
 }

@@ -84,7 +84,7 @@ export class Calls {
   ): void {
     const { self, topology, peers } = this.#parts;
     const body = encode(call.request, request);
-    const pending = new PendingCall(this.#parts, member, (code, replyBody) => {
+    const pending = new PendingCall(this.#parts, member, call.endsOnSilence === true, (code, replyBody) => {
       const reply = code === "OK" ? decode(call.reply, copyBytes(replyBody)) : null;
       const bytes = body.length + replyBody.length;
       ended({ code: code === "OK" && reply === null ? "CORRUPT" : code, reply, bytes, deadline });
@@ -146,10 +146,12 @@ export class Calls {
 }
 
 class PendingCall extends PeerOperation<CallsParts> {
+  readonly #endsOnSilence: boolean;
   readonly #ended: Respond;
 
-  constructor(parts: CallsParts, peer: MemberId, ended: Respond) {
+  constructor(parts: CallsParts, peer: MemberId, endsOnSilence: boolean, ended: Respond) {
     super(parts, peer);
+    this.#endsOnSilence = endsOnSilence;
     this.#ended = ended;
   }
 
@@ -162,6 +164,10 @@ class PendingCall extends PeerOperation<CallsParts> {
 
   override onCallReply(peer: MemberId, code: OutcomeCode, body: Bytes): void {
     if (peer === this.peer) this.end(code, body);
+  }
+
+  override onPeerSilent(peer: MemberId): void {
+    if (this.#endsOnSilence) this.onPeerDown(peer);
   }
 
   protected override end(code: OutcomeCode, body: Bytes = EMPTY_BYTES): void {

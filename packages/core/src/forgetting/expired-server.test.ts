@@ -7,7 +7,7 @@ import type { Version } from "../version/dot.ts";
 import { hlcOfMs } from "../version/hlc.ts";
 import { contextOf, encodeRecord, versionsOf } from "../version/record.ts";
 import { ExpiredServer, freeExpired } from "./expired-server.ts";
-import { KEY, NAMESPACE, OneReplica, START_MS, callerWith, lists } from "./one-replica.fixture.ts";
+import { KEY, OneReplica, START_MS, callerWith, lists } from "./one-replica.fixture.ts";
 
 const BYTES = 100;
 const HOUR_MS = 3_600_000;
@@ -62,13 +62,10 @@ test("what was accepted goes too if it is in the record, and stays if it is stil
   expect([record, later].map(acceptedAfter)).toEqual([0, later.length]);
 });
 
-const TAKEN_OVER = { ...NAMESPACE, decision: { region: 1, since: 2, run: 0, from: 2 } };
-
 test.each<[string, string, (world: OneReplica) => unknown]>([
   ["recovers", "LOADING", ({ parts }) => Object.assign(parts, { isRecovering: () => true })],
   ["is busy", "OVERLOADED", ({ parts }) => Object.assign(parts, { limits: { operationsMax: 1 } })],
   ["is no replica", "OK", (world) => world.change({ preferenceLists: lists(2) })],
-  ["is in a takeover", "OK", (world) => world.change({ namespaces: [TAKEN_OVER] })],
 ])("a member that %s frees nothing", (_, code, prepare) => {
   const world = new OneReplica(siblings(1));
   prepare(world);

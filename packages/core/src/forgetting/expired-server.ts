@@ -96,8 +96,7 @@ class Removal implements RecordHandler, AcceptorHandler {
 
   start(): void {
     const { self, placement, store } = this.#parts;
-    // A takeover copies acceptor rows after the records, so no row may be cleared in between.
-    if (placement.holds(self, this.#storageKey) && !placement.isInTakeover(this.#storageKey))
+    if (placement.holds(self, this.#storageKey))
       store.withEntry(this.#storageKey, false, this, HEADS_SUFFICE);
     else this.#done(0);
   }

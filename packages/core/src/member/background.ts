@@ -65,7 +65,7 @@ export function backgroundOf(
   const delivering = { arrivals, calls, peers, hints, isRecovering, operations: coordination.operations };
   const holdings = new Holdings({ ...common, calls, links, hashTrees, hints, forgetServer, isRecovering });
   const planner = new Planner({ ...common, topology: changes.parts.topology, links, changes, hashTrees });
-  const servers = { forgetServer, expiredServer, holdings, planner, runFloor };
+  const servers = { forgetServer, expiredServer, holdings, planner, runFloor, ...changes.voting };
   const { freeDiskBytes } = coordination;
   const journalServer = new JournalServer({ ...common, ...stores, links, isRecovering, freeDiskBytes });
   const reports = reportsOver(calls);
@@ -75,7 +75,7 @@ export function backgroundOf(
   const checked = { hashTrees, hints, log, forgetServer, holdings, clearing };
   const restoreCheck = new RestoreCheck({ ...common, ...stores, ...checked, calls, peers });
   const recovering = { links, minter, acceptors, runFloor, log, sync, restoreCheck, onRecovered };
-  const recovery: Recovery = new Recovery({ ...common, ...recovering });
+  const recovery: Recovery = new Recovery({ ...common, ...recovering, votes: changes.voting.votes });
 
   const stepping = { ...common, links, changes, hints, log, sync, isRecovering };
   const moves = new Moves({ ...stepping, ...stores, ...servers, calls, hashTrees, handedOver });
@@ -152,6 +152,7 @@ function antiEntropyOf(
     copyAcceptors: copyAcceptors.bind(null, {
       ...common,
       calls,
+      placement: coordination.placement,
       acceptors,
       isRecovering,
       runFloor: above.runFloor,

@@ -14,6 +14,8 @@ import { deliverHints } from "../hints/hint-delivery.ts";
 import { deliverToRegion } from "../hints/region-delivery.ts";
 import { reportReady } from "../moves/planner.ts";
 import { storeRecords } from "../pages/merge-page.ts";
+import { proposeTopology } from "../voting/topology-proposer.ts";
+import { voteOnTopology } from "../voting/voter.ts";
 
 export const CALLS = [
   partitionSums,
@@ -34,4 +36,6 @@ export const CALLS = [
   readJournal,
   readRecords,
   askForReport,
+  voteOnTopology,
+  proposeTopology,
 ] as const;

@@ -26,7 +26,7 @@ import { Probes } from "../replica/probes.ts";
 import { ScanServer } from "../replica/scan-server.ts";
 import { AcceptorStore } from "../storage/acceptor-store.ts";
 import type { Storable } from "../replica/record-merge.ts";
-import { namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
+import { namespaceOfRecordKey } from "../storage/keyspace.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
 import type { HybridClock } from "../version/hlc.ts";
 import type { Admission } from "../replica/admission.ts";
@@ -102,7 +102,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
   const regions = new RegionBacklog({ ...shipping, events, topology, records, isRecovering });
   const { acceptorCacheBytesMax } = limits;
   const epochs = {
-    sinceOf: (key: Bytes): number => placement.sinceOf(slotOfRecordKey(key)),
+    sinceOf: (key: Bytes): number => placement.ballotEpochOf(key),
     runOf: (key: Bytes): number => placement.decisionOf(namespaceOfRecordKey(key)).run,
   };
   const acceptors = new AcceptorStore(storage, acceptorCacheBytesMax, epochs, memory.acceptorFloor);

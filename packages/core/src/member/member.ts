@@ -25,6 +25,7 @@ import type {
   ScanHandler,
 } from "../coordinator/request/request.ts";
 import type { VerifyRequest, VerifyHandler } from "../coordinator/request/verify.ts";
+import type { ChangeEnded } from "../moves/proposal.ts";
 import { PeerLinks } from "../peers/links.ts";
 import type { PeerEvents } from "../peers/links-parts.ts";
 import type { MemberId } from "../model/member.ts";
@@ -55,12 +56,7 @@ import type { Recovery } from "../recovery/recovery.ts";
 import { type BackgroundView, type PartitionStatus, partitionStatuses } from "./background-status.ts";
 import { type Background, backgroundOf } from "./background.ts";
 import { memberStatus } from "./status.ts";
-import {
-  type ChangeEnded,
-  type NamespaceHandler,
-  type NamespaceRequest,
-  TopologyChanges,
-} from "../moves/topology-changes.ts";
+import { type NamespaceHandler, type NamespaceRequest, TopologyChanges } from "../moves/topology-changes.ts";
 
 export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly id: MemberId;
@@ -153,7 +149,8 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#probes = coordination.probes;
     this.#replica = new Replica(coordination);
     this.#coordinator = new Coordinator(coordination);
-    this.#changes = this.#newChanges();
+    const onAdopted = (): void => this.#onAdopted();
+    this.#changes = new TopologyChanges({ ...coordination, topology, links: this.#links, onAdopted });
     const proposing = { changes: this.#changes, coordinator: this.#coordinator };
     this.#background = backgroundOf(coordination, this.#links, hashTrees, proposing, () => {
       parts.doubt?.resolve();
@@ -163,12 +160,6 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#recovery = this.#background.recovery;
     const deciding = { topology, coordinator: this.#coordinator, changes: this.#changes };
     this.changes = changesOf({ ...coordination, ...deciding }, () => this.#links.remembered().clusterId);
-  }
-
-  #newChanges(): TopologyChanges {
-    const { self, topology, limits, storage, events } = this.#parts;
-    const running = { timers: this.#timers, links: this.#links, onAdopted: () => this.#onAdopted() };
-    return new TopologyChanges({ self, topology, limits, storage, events, ...running }, this.#coordinator);
   }
 
   #newLedger(): ConflictLedger {
@@ -208,6 +199,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#links.start();
     this.#ledger.start();
     this.#background.start();
+    this.#changes.voting.voter.onTopology();
     this.#minter.start();
     // The first clock ceiling is normally reserved when a peer has accepted our clock. A lone member has no peer to wait for.
     if (this.topology.members.length === 1) this.#minter.reserve();

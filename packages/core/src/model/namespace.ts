@@ -3,7 +3,7 @@ import type { MemberId } from "./member.ts";
 export type NamespaceId = number;
 
 /**
- * Internal namespace for values that members agree on, such as the topology of each epoch after the first. It is in no list of
+ * Internal namespace for values that members agree on, such as the users and the positions of feeds. It is in no list of
  * namespaces, so clients cannot find it. Its keys use all replicas of their partition, and a majority of these decides each write.
  */
 export const SYSTEM_NAMESPACE: NamespaceId = 0xffff;
@@ -24,16 +24,22 @@ export type ConflictPolicy = (typeof CONFLICT_POLICIES)[number];
 
 export const CONFLICT_POLICIES = ["siblings", "lww", "strong", "merge"] as const;
 
-/** Names the region that decides a namespace's conditional writes. Regions are given by id, and times as epochs. */
+/** Takes the place of a lost region in a list of deciding regions, so that a majority needs as many regions as before. */
+export const LOST_REGION = 0;
+
+/** Names the regions that decide a namespace's conditional writes. Regions are given by id, and times as epochs. */
 export interface Decision {
-  readonly region: number;
-  /** The epoch since which `region` decides, or has been taking over. */
+  /** One region, or three or more of which a majority decides (ADR 90). Proposers are preferred in this order. */
+  readonly regions: readonly number[];
+  /** The epoch since which `regions` decide, or have been taking over. */
   readonly since: number;
   /** The epoch in which the current run of conditional dots began (`version/cas-actor.ts`); 0 for the first run. */
   readonly run: number;
-  /** Set during a takeover: the region that decided before. No region decides until the takeover ends. */
-  readonly from?: number;
-  /** During a takeover: the members of `region` that have caught up with all writes acknowledged in `from`, sorted by id. */
+  /** Set during a takeover: the regions that decided before. No region decides until the takeover ends. */
+  readonly from?: readonly number[];
+  /** During a takeover: regions that have lost most replicas of some partition, and with them perhaps their votes. */
+  readonly damaged?: readonly number[];
+  /** During a takeover: the members of `regions` that have caught up with all writes chosen in `from`, sorted by id. */
   readonly ready?: readonly MemberId[];
 }
 
@@ -71,7 +77,7 @@ export interface NamespaceInfo {
   readonly severalKeys?: "batch";
   /** The number by which Redis's `SELECT` chooses the namespace: 1 to `DATABASE_MAX`, unique in the cluster. */
   readonly database?: number;
-  /** The region that decides conditional writes. If absent, the cluster's first region decides. Always absent under `merge`. */
+  /** The regions that decide conditional writes. If absent, the cluster's first region decides. Always absent under `merge`. */
   readonly decision?: Decision;
   /**
    * Ids of the regions that hold the namespace, ascending. Absent means all regions, including future ones. Empty means

@@ -3,7 +3,7 @@
  * with the next epoch.
  */
 import type { MemberId, MemberInfo } from "./member.ts";
-import type { NamespaceInfo } from "./namespace.ts";
+import type { Decision, NamespaceInfo } from "./namespace.ts";
 
 /** Topologies are numbered from 1; 0 means none yet. */
 export type Epoch = number;
@@ -38,6 +38,13 @@ export interface PreferenceList {
    * before its tombstones are removed (ADR 68). Absent if there are none.
    */
   readonly formers?: readonly MemberId[];
+}
+
+/** The members that count in the quorums of one region. */
+export interface Electorate {
+  readonly members: readonly MemberId[];
+  /** 1 while the last of `members` is joining in a move, else 0. Each quorum then needs this many answers more than usual. */
+  readonly extra: 0 | 1;
 }
 
 /** Regions are numbered in order of name when the cluster forms. */
@@ -106,6 +113,8 @@ export interface Topology {
    * `version/cas-actor.ts`.
    */
   readonly decidesSince?: Epoch;
+  /** The regions that decide the system namespace. If absent, the first region does. */
+  readonly systemDecision?: Decision | undefined;
   /** In order of their creation. Absent means none. */
   readonly readers?: readonly JournalReader[];
   /** A 16-byte digest of the topology's canonical text (`topologyText`). */

@@ -6,11 +6,11 @@
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { MemberId, MemberInfo } from "../model/member.ts";
 import type { Topology } from "../model/topology.ts";
-import { QUORUM, replicasNeeded } from "../quorum/needed.ts";
+import { hasQuorum } from "../quorum/regions.ts";
 import { hostCount } from "../ring/domains.ts";
-import { votersOf } from "../ring/placement.ts";
 import { fromAll, localMembers, regionNames } from "../ring/regions.ts";
 import { lostAmong } from "../topology/lost-replicas.ts";
+import { votersOf } from "../topology/voters.ts";
 
 /** A piece of advice, as plain data for JSON. Members and regions are given by name, as the commands expect them. */
 export type Advice =
@@ -97,20 +97,8 @@ function aboutSilentMembers(sources: AdviceSources): Advice[] {
   return advice.filter(({ members }) => members.length > 0);
 }
 
-/**
- * Whether a whole series of topology changes can be decided. Each epoch has its own key, which may fall into any
- * partition of the first region, so every partition there needs a quorum.
- */
 function canDecide({ self, topology, links, isRecovering }: AdviceSources): boolean {
-  const [deciding = topology] = fromAll(topology);
-  const lost = lostAmong(topology.members);
-  const counts = (id: MemberId): boolean => (id === self ? !isRecovering : links.reachable(id));
-  return deciding.preferenceLists.every((_, partition) => {
-    const { members, extra } = votersOf(deciding, partition, lost);
-    return (
-      members.length > extra && members.filter(counts).length >= replicasNeeded(QUORUM, members.length, extra)
-    );
-  });
+  return hasQuorum(votersOf(topology), (id) => (id === self ? !isRecovering : links.reachable(id)));
 }
 
 /** Advice on missing replicas in the topology's local region. A region that is being removed needs no new replicas. */

@@ -26,7 +26,7 @@ test.each([
   handover.onTopology();
   expect(sync.require.mock.calls.length > 0).toBe(due.length > 0);
   expect(sync.copyMetadataFrom.mock.calls.flat(2)).toEqual(due);
-  expect([4, 5, 6].filter((id) => handover.isDue(id))).toEqual(due);
+  expect([4, 5, 6].filter((id) => handover.isDue(id, 0))).toEqual(due);
   links.reachable = () => false;
-  expect(handover.isDue(4)).toBe(false);
+  expect(handover.isDue(4, 0)).toBe(false);
 });

@@ -31,6 +31,7 @@ import type { Events } from "../ports/events.ts";
 import { localMembers } from "../ring/regions.ts";
 import { type SlotRange, partitionOfSlot, slotsOfPartition } from "../ring/placement.ts";
 import { RangeRemoval, type RangeRemovalParts } from "../replica/range-removal.ts";
+import { decisionsOf, votesWithOthers } from "../topology/handovers.ts";
 import { afterLeaving, isGone } from "../topology/succession.ts";
 import { withDraining } from "./move-steps.ts";
 import { type Planner, reportReady } from "./planner.ts";
@@ -108,6 +109,8 @@ export class Moves extends Timer implements SyncGoal {
   #removing = 0;
   /** Number of partitions in the last topology seen, to detect a split. */
   #count = 0;
+  /** Whether this region decides any namespace together with others. */
+  #votesWithOthers = false;
 
   constructor(parts: MovesParts) {
     super();
@@ -119,6 +122,7 @@ export class Moves extends Timer implements SyncGoal {
   onTopology(): void {
     const { self, topology, timers, sync, handedOver } = this.#parts;
     if (this.#count !== topology.preferenceLists.length) this.#begin();
+    this.#votesWithOthers = decisionsOf(topology).some((each) => votesWithOthers(each, topology.region ?? 0));
     const seen = { epoch: topology.epoch, atMs: timers.nowMs() };
     this.#unneeded = afterLeaving(topology, self) === null ? null : (this.#unneeded ?? seen);
     for (const [partition, { replicas, move }] of topology.preferenceLists.entries()) {
@@ -275,7 +279,11 @@ export class Moves extends Timer implements SyncGoal {
   isDue(peer: MemberId, partition: number): boolean {
     const step = this.#steps.get(partition);
     if (step === undefined || step.isRemoving || !this.#otherReplicas(partition).includes(peer)) return false;
-    return !this.#parts.log.isVerifiedSince(peer, partition, step.sinceMs);
+    const { log } = this.#parts;
+    // A recovering replica may still have to fetch this region's votes from other regions. A newcomer must not vote without them.
+    if (this.#votesWithOthers && step.move.stage === "joint")
+      return !log.isIntactSince(peer, partition, step.sinceMs);
+    return !log.isVerifiedSince(peer, partition, step.sinceMs);
   }
 
   #otherReplicas(partition: number): MemberId[] {

@@ -1,17 +1,17 @@
 import { expect, test, vi } from "vitest";
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
-import { utf8Encode } from "../base/utf8.ts";
-import { REFUSAL_LOST } from "../coordinator/cas/plan.ts";
-import type { Coordinator } from "../coordinator/coordinator.ts";
-import type { ConditionalHandler, ConditionalResult } from "../coordinator/request/conditional.ts";
-import { OneReplica, twoRegions } from "../forgetting/one-replica.fixture.ts";
+import type { CallResult } from "../calls/calls.ts";
+import { OneReplica } from "../forgetting/one-replica.fixture.ts";
 import type { PeerLinks } from "../peers/links.ts";
 import { type States, placedOn, withStates } from "../recovery/placement.fixture.ts";
 import { memberAt } from "../ring/cluster.fixture.ts";
 import { topologyText } from "../ring/topology-text.ts";
 import { followedBy } from "../topology/succession.ts";
 import type { TopologyRequest } from "../topology/topology-request.ts";
+import type { Verdict } from "../voting/topology-proposer.ts";
 import { StepProposer, TopologyChanges } from "./topology-changes.ts";
+
+type Answered = (result: CallResult<Verdict>) => void;
 
 const PAUSE = { kind: "pause", isPaused: true } as const;
 
@@ -19,20 +19,25 @@ const PAUSE = { kind: "pause", isPaused: true } as const;
 class World extends OneReplica {
   silent: readonly number[] = [];
   outcome = "open";
-  readonly proposals: ConditionalHandler[] = [];
+  readonly proposals: Answered[] = [];
   readonly links: Partial<PeerLinks> = {
     linked: (id) => !this.silent.includes(id),
+    reachable: (id) => !this.silent.includes(id),
     epochOf: () => 1,
     behindTopology: () => [],
     onTurnEnd: vi.fn<() => void>(),
     onAdopted: vi.fn<() => void>(),
   };
   readonly changes = new TopologyChanges(
-    this.partsWith({ links: this.links, onAdopted: vi.fn<() => void>() }),
-    {
-      conditional: ({ condition }, handler, _tag) =>
-        void (condition === "absent" && this.proposals.push(handler)),
-    } as Coordinator,
+    this.partsWith({
+      links: this.links,
+      onAdopted: vi.fn<() => void>(),
+      random: { u32: () => 0 },
+      calls: {
+        call: (_to: number, _call: unknown, _request: unknown, ended: unknown) =>
+          void this.proposals.push(ended as Answered),
+      },
+    }),
   );
 
   constructor(states: States = {}) {
@@ -46,10 +51,8 @@ class World extends OneReplica {
   }
 
   /** Answers the oldest proposal, and returns the outcome of the request 100 ms later. */
-  answer(code: OutcomeCode, text = "", bytes: ConditionalResult["bytes"] = null): string {
-    this.proposals
-      .shift()
-      ?.onConditional(0, { code, text, bytes, existed: false, read: null, receipt: null });
+  answer(code: OutcomeCode, verdict: Verdict = "chosen"): string {
+    this.proposals.shift()?.({ code, reply: code === "OK" ? verdict : null, bytes: 0, deadline: 0 });
     this.run(100);
     return this.outcome;
   }
@@ -84,20 +87,27 @@ test.each<[string, string, TopologyRequest, silent?: number[], States?]>([
   expect(Object.assign(new World(states), { silent }).ask(request).answer("OK")).toContain(outcome);
 });
 
-test.each<[OutcomeCode, string, string, string, ((world: World) => void)?]>([
-  ["QUORUM", "without a reason", "QUORUM too few members can be reached", ""],
-  ["QUORUM", "with a reason", "QUORUM two are down; kvorum status", "two are down"],
-  ["QUORUM", "for a lost refusal", "retried", REFUSAL_LOST],
-  ["UNKNOWN", "in time", "retried", ""],
-  ["UNKNOWN", "at the deadline", "UNKNOWN", "", (world) => world.run(1_000)],
-  ["OK", "after the deciding region has changed", "retried", "", (world) => world.change(twoRegions())],
-  ["QUORUM", "after the deciding region has changed", "QUORUM", "", (world) => world.change(twoRegions())],
-  ["OK", "while a peer is behind", "open", "", ({ links }) => (links.behindTopology = () => [{} as never])],
-])("a proposal that gets %s %s is: %s", (code, _, outcome, text, meanwhile) => {
+test.each<[answers: (OutcomeCode | "no-quorum")[], outcome: string]>([
+  [["no-quorum", "no-quorum"], "retried"],
+  [["no-quorum", "no-quorum", "no-quorum"], "QUORUM too few members can be reached"],
+  [["DISKFULL", "no-quorum", "no-quorum"], "DISKFULL"],
+  [["CONFLICT", "CONFLICT", "CONFLICT", "EPOCH", "EPOCH", "EPOCH"], "retried"],
+  [["UNKNOWN", "no-quorum", "no-quorum", "no-quorum"], "outcome unknown"],
+  [["QUORUM", "no-quorum", "no-quorum", "no-quorum"], "outcome unknown"],
+  [["UNKNOWN", "OK"], "OK"],
+])("a proposal whose three voters answer %j is: %s", (answers, outcome) => {
   const world = new World().ask(PAUSE);
-  meanwhile?.(world);
-  world.answer(code, text);
+  for (const answer of answers)
+    world.answer(answer === "no-quorum" ? "OK" : answer, answer === "OK" ? "chosen" : "no-quorum");
   expect(world.proposals.length > 0 ? "retried" : world.outcome).toContain(outcome);
+});
+
+test("a chosen proposal waits until its deadline for a peer that is behind, and an unanswered one times out", () => {
+  const [chosen, unanswered] = [new World().ask(PAUSE), new World().ask(PAUSE)];
+  chosen.links.behindTopology = () => [{} as never];
+  expect(chosen.answer("OK")).toBe("open");
+  for (const world of [chosen, unanswered]) world.run(1_000);
+  expect([chosen.outcome, unanswered.answer("OK")]).toEqual(["OK", "TIMEOUT"]);
 });
 
 test("while a rival's topology is being saved, no older one is saved and nothing is proposed again", () => {
@@ -105,7 +115,8 @@ test("while a rival's topology is being saved, no older one is saved and nothing
   const textOf = (epoch: number) => topologyText(followedBy(world.topology.current, {}, epoch));
   world.storage.held = true;
   world.changes.hear(textOf(4));
-  world.answer("CONDITION", "", utf8Encode(textOf(3)));
+  world.changes.hear(textOf(3));
+  world.answer("OK", "superseded");
   expect([world.storage.waiting, world.proposals.length]).toEqual([1, 0]);
 });
 
@@ -114,27 +125,27 @@ test("a failed creation returns no namespace, even if another member has created
   const wish = { name: "new", policy: "siblings", n: 3 } as const;
   world.changes.createNamespace({ ...wish, timeoutMs: 1_000 }, { onNamespaceCreated }, 0);
   world.change({ namespaces: [{ ...wish, id: 2 }] });
-  world.answer("TIMEOUT");
+  world.run(1_100);
   expect(onNamespaceCreated.mock.calls).toEqual([[0, "TIMEOUT", "", null]]);
 });
 
 test("steps are proposed one at a time, and their refusal is reported once it has lasted three seconds", () => {
-  const world = new World();
+  const world = Object.assign(new World(), { silent: [2, 3] });
   const proposer = new StepProposer(world.changes);
-  const reported = ["first", "second", ""].map((text) => {
+  const reported = (["CLOCK", "DISKFULL", "CORRUPT"] as const).map((code) => {
     for (const isPaused of [true, false]) proposer.propose((current) => followedBy(current, { isPaused }));
     expect(world.proposals).toHaveLength(1);
     world.run(4_000);
     const before = world.changes.refusal?.text;
-    world.answer("QUORUM", text);
+    world.answer(code);
     return [before, world.changes.refusal?.text];
   });
   expect(reported.flat()).toEqual([
     undefined,
     undefined,
     undefined,
-    "second",
-    "second",
-    OUTCOMES.QUORUM.text,
+    OUTCOMES.DISKFULL.text,
+    OUTCOMES.DISKFULL.text,
+    OUTCOMES.CORRUPT.text,
   ]);
 });

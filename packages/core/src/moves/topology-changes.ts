@@ -1,33 +1,19 @@
 /**
- * Changes the topology while the cluster serves (ADR 24). Each epoch's topology is decided by a conditional write to a
- * key of its own, so no epoch can have two. A member that learns a new topology saves it, then uses it, and sends it to
- * each connected peer that is behind.
+ * Changes the topology while the cluster serves (ADRs 24 and 91). The voters of each epoch decide its successor (`voting/`), so no
+ * epoch can have two. A member that learns a new topology saves it, then uses it, and sends it to each connected peer that is behind.
  */
+import type { Bytes } from "../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
-import { Timer } from "../base/timer-wheel.ts";
-import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { utf8Decode, utf8Encode } from "../base/utf8.ts";
 import type { Limits } from "../config/limits.ts";
-import type { Timers } from "../control/timers.ts";
-import { REFUSAL_LOST } from "../coordinator/cas/plan.ts";
-import type { Coordinator } from "../coordinator/coordinator.ts";
-import type {
-  ConditionalHandler,
-  ConditionalRequest,
-  ConditionalResult,
-} from "../coordinator/request/conditional.ts";
 import { type MemberId, type MemberInfo, addressText } from "../model/member.ts";
-import { type NamespaceInfo, SYSTEM_NAMESPACE } from "../model/namespace.ts";
-import type { Epoch, RegionId, Topology } from "../model/topology.ts";
-import type { PeerLinks } from "../peers/links.ts";
+import type { NamespaceInfo } from "../model/namespace.ts";
+import type { Epoch, Topology } from "../model/topology.ts";
 import type { Events } from "../ports/events.ts";
-import type { Storage } from "../ports/storage.ts";
-import { decisionOf, holdsForMost } from "../ring/regions.ts";
-import { topologyText } from "../ring/topology-text.ts";
+import { holdsForMost, namesOfRegions } from "../ring/regions.ts";
 import { saveLatestTopologyText } from "../storage/metadata-store.ts";
-import type { LiveTopology } from "../topology/live-topology.ts";
+import { decisionsOf } from "../topology/handovers.ts";
 import type { PlacedWish } from "../topology/namespace-regions.ts";
-import { topologyKey } from "../topology/topology-key.ts";
 import { type TopologyRequest, afterChange, withoutMajority } from "../topology/topology-request.ts";
 import {
   type MemberWish,
@@ -36,10 +22,13 @@ import {
   isAsWished,
   isGone,
   relationOf,
-  successorFault,
   withNamespace,
 } from "../topology/succession.ts";
+import { TopologyProposer, type TopologyProposerParts } from "../voting/topology-proposer.ts";
+import { VoteRecovery } from "../voting/vote-recovery.ts";
+import { Voter, type VoterParts } from "../voting/voter.ts";
 import type { StepRefusal } from "./advice.ts";
+import { type ChangeEnded, Proposal, type ProposalParts, type TopologyChange } from "./proposal.ts";
 
 export interface NamespaceRequest extends PlacedWish {
   readonly timeoutMs: number;
@@ -53,20 +42,13 @@ export interface NamespaceHandler {
   onNamespaceCreated(tag: number, code: OutcomeCode, text: string, namespace: NamespaceInfo | null): void;
 }
 
-/** Computes the successor of the current topology. Returns null if the current one is already as wanted. */
-export type TopologyChange = (topology: Topology) => NextTopology | null;
-
-/** Callback with the outcome of a topology change. On failure, `text` gives the reason. */
-export type ChangeEnded = (code: OutcomeCode, text: string) => void;
-
-export interface TopologyChangesParts {
-  readonly self: MemberId;
-  readonly topology: LiveTopology;
+export interface TopologyChangesParts
+  extends
+    Omit<ProposalParts, "voter" | "hear">,
+    Omit<VoterParts, "topology">,
+    Pick<TopologyProposerParts, "clock" | "writable"> {
   readonly limits: Limits;
-  readonly timers: Timers;
-  readonly storage: Storage;
   readonly events: Events;
-  readonly links: PeerLinks;
   /** Called after this member has switched to a new topology. */
   readonly onAdopted: () => void;
 }
@@ -75,21 +57,21 @@ export interface TopologyChangesParts {
 export const REMOVED =
   "this member was removed from the cluster; its data directory can be deleted, but if the member was given up as lost, the directory may hold writes that no other member has";
 
-const NO_MAJORITY = "too few members can be reached to decide it; nothing was changed";
-
-const LOOK_EVERY_MS = 10;
-const EMPTY_WITHIN_MS = 5_000;
 const STEP_MS = 5_000;
 
 /** A step that has been refused for this long is reported. A refusal that has not recurred for this long is dropped. */
 const LASTING_MS = 3_000;
 
-/** Number of epochs that `#abandon` skips: more than the abandoned members can have decided on their own meanwhile. */
+/** Number of epochs that `#decree` skips: more than the abandoned members can have decided on their own meanwhile. */
 const EPOCHS_PASSED_OVER = 1_000_000;
 
 export class TopologyChanges {
   readonly parts: TopologyChangesParts;
-  readonly coordinator: Coordinator;
+  readonly voting: {
+    readonly voter: Voter;
+    readonly proposer: TopologyProposer;
+    readonly votes: VoteRecovery;
+  };
   /** The latest epoch whose topology has been passed to the storage. The write may not be durable yet. */
   #savedEpoch: Epoch;
   /** Text of the topology being saved, to recognise duplicates from other peers. Null once that topology is in use. */
@@ -98,9 +80,11 @@ export class TopologyChanges {
   #refusal: (StepRefusal & { readonly sinceMs: number; readonly lastMs: number }) | null = null;
   #stepsUnderWay = 0;
 
-  constructor(parts: TopologyChangesParts, coordinator: Coordinator) {
+  constructor(parts: TopologyChangesParts) {
     this.parts = parts;
-    this.coordinator = coordinator;
+    const voting = { ...parts, peers: parts.links, voter: new Voter(parts) };
+    const proposer = new TopologyProposer({ ...voting, onChosen: (text) => this.hear(utf8Decode(text)) });
+    this.voting = { voter: voting.voter, proposer, votes: new VoteRecovery(voting) };
     this.#savedEpoch = parts.topology.epoch;
   }
 
@@ -138,23 +122,29 @@ export class TopologyChanges {
         "INVALID",
         `there is a member ${double.name} already, and it runs at ${addressText(double.peer)}; stop it first, or give this one another name`,
       );
-    else if (change.kind === "abandon") this.#abandon(change.members, timeoutMs, ended);
-    else if (
-      change.kind === "decide" &&
-      !holdsForMost(this.parts.topology, change.region, (member) => this.#isHere(member))
-    )
-      // Refuse, because the current region would stop deciding conditional writes and the new one could not start.
-      ended(
-        "INVALID",
-        `most members of region ${change.region} cannot be reached from here, so it could not decide anything; nothing was changed; try again when they can`,
-      );
+    else if (change.kind === "abandon") this.#abandon(change, timeoutMs, ended);
     else
       this.propose(
-        (current) => afterChange(current, change, this.parts.limits),
+        (current) => this.#afterChange(current, change),
         timeoutMs,
-        (code, text) =>
-          ended(code, code === "QUORUM" ? `${text || NO_MAJORITY}; kvorum status says what to do` : text),
+        (code, text) => ended(code, code === "QUORUM" ? `${text}; kvorum status says what to do` : text),
       );
+  }
+
+  /** Refuses to begin a takeover that could not end, because no region would decide until it does. Losses are never refused. */
+  #afterChange(current: Topology, change: TopologyRequest): NextTopology | null {
+    const next = afterChange(current, change, this.parts.limits);
+    if (next?.ok !== true || removedBy(change, "lost").length > 0) return next;
+    const isAway = (name: string): boolean => !holdsForMost(current, name, (member) => this.#isHere(member));
+    const begun = decisionsOf(next.topology).filter(({ since }) => since > current.epoch);
+    for (const list of begun.flatMap(({ regions, from = regions }) => [regions, from])) {
+      const names = namesOfRegions(current, list);
+      const away = names.filter((name) => isAway(name));
+      if (names.length - away.length > list.length / 2) continue;
+      const text = `most members of ${away.length === 1 ? "region" : "the regions"} ${away.join(", ")} cannot be reached from here, so the decision on conditional writes could not be handed over; nothing was changed; try again when they can`;
+      return { ok: false, text };
+    }
+    return next;
   }
 
   /** The existing member with the wished name, if it is running at a different address. */
@@ -170,11 +160,22 @@ export class TopologyChanges {
     return member === self || links.linked(member);
   }
 
+  /** Gives up members by an ordinary vote if that is possible, and otherwise by decree. */
+  #abandon(change: TopologyRequest, timeoutMs: number, ended: ChangeEnded): void {
+    const { timers, limits } = this.parts;
+    const deadlineMs = timers.nowMs() + timeoutMs;
+    const voted: ChangeEnded = (code, text) => {
+      if (code === "OK" || code === "INVALID" || !OUTCOMES[code].definite) ended(code, text);
+      else this.#decree(removedBy(change, "lost"), deadlineMs - timers.nowMs(), ended);
+    };
+    this.#proposal((current) => afterChange(current, change, limits), timeoutMs, voted).propose();
+  }
+
   /**
    * Gives up the `lost` members without a quorum. This member decides alone, so all remaining members must be connected to hear of
    * it. The new epoch skips far ahead, because abandoned members that still run may have decided epochs of their own.
    */
-  #abandon(lost: readonly MemberId[], timeoutMs: number, ended: ChangeEnded): void {
+  #decree(lost: readonly MemberId[], timeoutMs: number, ended: ChangeEnded): void {
     const { self, topology, limits, links } = this.parts;
     const silent = topology.members.filter(
       ({ id, state }) =>
@@ -191,9 +192,7 @@ export class TopologyChanges {
     // Add this member's index to the epoch. Two members that abandon at once then pick different epochs, and the higher one wins.
     const rank = topology.members.findIndex(({ id }) => id === self);
     const epoch = topology.epoch + EPOCHS_PASSED_OVER + rank;
-    const next = checked(topology, withoutMajority(topology.current, lost, limits, epoch));
-    if (next.ok) new Proposal(this, () => null, timeoutMs, ended).decree(next.topology);
-    else ended("INVALID", next.text);
+    this.#proposal((current) => withoutMajority(current, lost, limits, epoch), timeoutMs, ended).decree();
   }
 
   /**
@@ -201,7 +200,14 @@ export class TopologyChanges {
    * was not needed. After deciding it, waits until all connected peers use the new topology or the time is up.
    */
   propose(change: TopologyChange, timeoutMs: number, ended: ChangeEnded): void {
-    new Proposal(this, change, timeoutMs, ended).propose();
+    if (this.parts.isRecovering())
+      ended("LOADING", "this member is recovering its data; nothing was changed; ask another one");
+    else this.#proposal(change, timeoutMs, ended).propose();
+  }
+
+  #proposal(change: TopologyChange, timeoutMs: number, ended: ChangeEnded): Proposal {
+    const parts = { ...this.parts, voter: this.voting.voter, hear: (text: string) => this.hear(text) };
+    return new Proposal(parts, change, timeoutMs, ended);
   }
 
   /**
@@ -247,15 +253,6 @@ export class TopologyChanges {
   }
 
   /**
-   * Empties the stored topology of the epoch before `epoch` to free its space. A member that is behind gets the latest
-   * one from its peers. The key stays, so that no epoch can be decided twice.
-   */
-  emptyBefore(epoch: Epoch): void {
-    const request = writeOf(epoch - 1, "present", EMPTY_BYTES, EMPTY_WITHIN_MS);
-    this.coordinator.conditional({ ...request, want: "nothing" }, { onConditional: () => undefined }, 0);
-  }
-
-  /**
    * Handles the text of a decided topology, and returns how it relates to the current one. A newer topology is saved
    * and then adopted. An unsound one is logged and ignored.
    */
@@ -289,6 +286,8 @@ export class TopologyChanges {
     // Finish open frames before switching, because a frame's epoch must name the topology that routed its requests.
     links.onTurnEnd();
     topology.replace(next);
+    this.voting.voter.onTopology();
+    this.voting.votes.restart();
     if (next.epoch === this.#savedEpoch) this.#savedText = null;
     const text = `this member uses the topology of epoch ${next.epoch}`;
     events.event("info", "topology-adopted", text, { epoch: next.epoch });
@@ -315,122 +314,6 @@ export class StepProposer {
   get isBusy(): boolean {
     return this.#isBusy;
   }
-}
-
-/** Drives one topology change: proposes it for each next epoch until it is decided, then waits until all connected peers use it. */
-class Proposal extends Timer implements ConditionalHandler {
-  readonly #changes: TopologyChanges;
-  readonly #change: TopologyChange;
-  readonly #ended: ChangeEnded;
-  readonly #deadlineMs: number;
-  #proposed: Topology;
-  #text = "";
-  /** The region that is to decide `#proposed`. */
-  #decider: RegionId = 0;
-  #isDecided = false;
-
-  constructor(changes: TopologyChanges, change: TopologyChange, timeoutMs: number, ended: ChangeEnded) {
-    super();
-    const { timers, topology } = changes.parts;
-    this.#changes = changes;
-    this.#change = change;
-    this.#ended = ended;
-    this.#deadlineMs = timers.nowMs() + timeoutMs;
-    this.#proposed = topology.current;
-  }
-
-  propose(): void {
-    const { topology, timers } = this.#changes.parts;
-    const wanted = this.#change(topology.current);
-    if (wanted === null) {
-      this.#ended("OK", "");
-      return;
-    }
-    const next = checked(topology, wanted);
-    if (!next.ok) {
-      this.#ended("INVALID", next.text);
-      return;
-    }
-    this.#proposed = next.topology;
-    this.#decider = decisionOf(topology).region;
-    const timeoutMs = Math.max(1, this.#deadlineMs - timers.nowMs());
-    this.#text = topologyText(next.topology);
-    const write = writeOf(next.topology.epoch, "absent", utf8Encode(this.#text), timeoutMs);
-    this.#changes.coordinator.conditional(write, this, 0);
-  }
-
-  /** Adopts `next` without a conditional write, for when no quorum is left. */
-  decree(next: Topology): void {
-    this.#proposed = next;
-    this.#isDecided = true;
-    this.#changes.hear(topologyText(next));
-    this.#changes.parts.timers.after(this, 0);
-  }
-
-  onConditional(_tag: number, { code, text, bytes }: ConditionalResult): void {
-    const { timers, topology } = this.#changes.parts;
-    // If the deciding region has gone meanwhile, the answer may come from the next one, to which the epoch's key looks unused.
-    const isVoid = code === "OK" && this.#decider !== decisionOf(topology).region;
-    const isAnswerLost = isVoid || code === "UNKNOWN" || text === REFUSAL_LOST;
-    this.#isDecided = code === "OK" && !isVoid;
-    if (this.#isDecided) this.#changes.hear(this.#text);
-    else if (code === "CONDITION" && bytes !== null) this.#changes.hear(utf8Decode(bytes));
-    else if (isAnswerLost && timers.nowMs() + LOOK_EVERY_MS < this.#deadlineMs) {
-      // Retrying is safe: the next attempt finds the epoch either decided or open.
-      this.#proposed = topology.current;
-      timers.after(this, LOOK_EVERY_MS);
-      return;
-    } else {
-      this.#ended(isVoid ? "UNKNOWN" : code, text);
-      return;
-    }
-    timers.after(this, 0);
-  }
-
-  override onTimer(nowMs: number): void {
-    const { topology, links, timers } = this.#changes.parts;
-    const isInUse = topology.epoch >= this.#proposed.epoch;
-    if (isInUse && !this.#isDecided) this.propose();
-    else if (isInUse && links.behindTopology().length === 0) {
-      this.#changes.emptyBefore(this.#proposed.epoch);
-      this.#ended("OK", "");
-    } else if (nowMs >= this.#deadlineMs) this.#ended(this.#isDecided ? "OK" : "TIMEOUT", "");
-    else timers.after(this, LOOK_EVERY_MS);
-  }
-}
-
-/**
- * Turns an unsound successor into an error. An epoch is decided only once, so a topology that no member would adopt
- * must never be proposed.
- */
-function checked(topology: Topology, next: NextTopology): NextTopology {
-  const fault = next.ok ? successorFault(topology, next.topology) : null;
-  if (fault === null) return next;
-  return {
-    ok: false,
-    text: `the next topology would be unsound (${fault}); this is a bug: please report it`,
-  };
-}
-
-/** Builds a conditional write to the key of `epoch`. The first value written to that key is the epoch's topology. */
-function writeOf(
-  epoch: Epoch,
-  condition: "absent" | "present",
-  value: Bytes,
-  timeoutMs: number,
-): ConditionalRequest {
-  return {
-    namespace: SYSTEM_NAMESPACE,
-    key: topologyKey(epoch),
-    condition,
-    operand: EMPTY_BYTES,
-    change: "put",
-    value,
-    expiryMs: 0,
-    want: "before",
-    wantReceipt: false,
-    timeoutMs,
-  };
 }
 
 /** The members that `change` puts into `state`. */

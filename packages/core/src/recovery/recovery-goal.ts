@@ -5,11 +5,18 @@
 import type { PeersByPartition, SyncLog } from "../antientropy/sync-log.ts";
 import type { SyncGoal } from "../antientropy/sync-scheduler.ts";
 import type { MemberId } from "../model/member.ts";
-import type { Region, Topology } from "../model/topology.ts";
+import type { Topology } from "../model/topology.ts";
 import { QUORUM, replicasNeeded } from "../quorum/needed.ts";
 import type { Peers } from "../replica/peers.ts";
 import { isServedIn, otherRegions } from "../ring/regions.ts";
-import { takenOver } from "../topology/handovers.ts";
+import {
+  type Sources,
+  coversQuorum,
+  decisionsOf,
+  replicasIn,
+  takenOver,
+  votesWithOthers,
+} from "../topology/handovers.ts";
 import { isGone } from "../topology/succession.ts";
 
 export interface RecoveryGoalParts {
@@ -71,27 +78,27 @@ export class RecoveryGoal implements SyncGoal {
   }
 
   /**
-   * The members with which a partition still has to be verified for one need. An intact majority of any one other region is
-   * enough. Without one, all replicas of all regions are needed, whatever they have lost.
+   * The members with which a partition still has to be verified for one need. An intact quorum of any of its sources is
+   * enough. Without one, all replicas of all their regions are needed, whatever they have lost.
    */
   #leftOf(
     partition: number,
     local: readonly MemberId[],
-    { n, regions, isHandover, isLast }: Need,
+    { n, sources, isHandover }: Need,
   ): readonly MemberId[] {
     const { self, topology, links, log } = this.#parts;
     // If every write quorum here has an intact replica, this region still has all acknowledged writes.
     const isWhole = this.#intactAmong(local, partition) > local.length - replicasNeeded(QUORUM, local.length);
     if (!local.includes(self) || (isWhole && !isHandover)) return [];
-    const lists = regions.map(
-      ({ preferenceLists }) => preferenceLists[partition]?.replicas.slice(0, n) ?? [],
-    );
-    if (!isLast && lists.some((replicas) => this.#intactAmong(replicas, partition) > replicas.length / 2))
-      return [];
+    const isIntact = (replica: MemberId): boolean => log.isIntactSince(replica, partition, this.#sinceMs);
+    if (sources.some((each) => coversQuorum(topology, each, partition, isIntact))) return [];
+    const lists = sources
+      .flatMap(({ from }) => from)
+      .map((region) => replicasIn(topology, region, partition, n));
     // A replica that was recovering too at the last exchange, and is intact now, may have more data by now.
-    const hasRecovered = (replica: MemberId): boolean =>
-      links.reachable(replica) && !log.isIntactSince(replica, partition, this.#sinceMs);
+    const hasRecovered = (replica: MemberId): boolean => links.reachable(replica) && !isIntact(replica);
     const isOpen = (replica: MemberId): boolean =>
+      replica !== self &&
       !isGone(topology, replica) &&
       (!log.isVerifiedSince(replica, partition, this.#sinceMs) || hasRecovered(replica));
     const open = lists.map((replicas) => replicas.filter(isOpen));
@@ -106,30 +113,40 @@ export class RecoveryGoal implements SyncGoal {
 interface Need {
   /** The data's number of replicas in each region. */
   readonly n: number;
-  /** Each of these regions has all of it. */
-  readonly regions: readonly Region[];
+  /** Each of these has all of it. */
+  readonly sources: readonly Sources[];
   /**
    * This member may have declared itself ready in a handover, so it must have data that its neighbours may still lack. That holds
    * even if the topology does not list it as ready: a proposal of its lost directory can still be completed.
    */
   readonly isHandover: boolean;
-  /** The other region is leaving, so all its replicas are needed and not only a majority. */
-  readonly isLast: boolean;
 }
 
 function needsOf(topology: Topology): readonly Need[] {
   const { region: here = 0, namespaces } = topology;
   const others = otherRegions(topology);
-  const needs: Need[] = takenOver(topology).map(({ from, n, isLast }) => {
-    return { n, regions: others.filter(({ id }) => id === from), isHandover: true, isLast };
-  });
-  const known = new Set<string>();
-  for (const info of namespaces) {
-    const regions = others.filter(({ id, change }) => change?.kind !== "fills" && isServedIn(info, id));
-    const name = `${info.n}:${regions.map(({ id }) => id).join()}`;
-    if (regions.length === 0 || known.has(name) || !isServedIn(info, here)) continue;
-    known.add(name);
-    needs.push({ n: info.n, regions, isHandover: false, isLast: false });
-  }
-  return needs;
+  const handovers = takenOver(topology).map((each) => ({ n: each.n, sources: [each], isHandover: true }));
+  // A conditional write that this region chose with a second one may be missing in a third, so no single region is enough.
+  const votes = decisionsOf(topology)
+    .filter((decision) => votesWithOthers(decision, here))
+    .map(({ regions, from = regions, damaged = [], n }) => ({
+      n,
+      sources: [{ from, damaged, n, isLast: false }],
+      isHandover: false,
+    }));
+  const copies = namespaces
+    .filter((info) => isServedIn(info, here))
+    .map((info) => {
+      const { n } = info;
+      const regions = others.filter(({ id, change }) => change?.kind !== "fills" && isServedIn(info, id));
+      return {
+        n,
+        sources: regions.map(({ id }) => ({ from: [id], damaged: [], n, isLast: false })),
+        isHandover: false,
+      };
+    });
+  // Most namespaces have the same needs.
+  return [
+    ...new Map([...handovers, ...votes, ...copies].map((need) => [JSON.stringify(need), need])).values(),
+  ];
 }

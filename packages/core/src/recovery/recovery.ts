@@ -30,8 +30,9 @@ import type { Topology } from "../model/topology.ts";
 import type { Minter } from "../replica/minter.ts";
 import { localMembers } from "../ring/regions.ts";
 import type { AcceptorStore } from "../storage/acceptor-store.ts";
-import { takenOver } from "../topology/handovers.ts";
+import { decisionsOf, takenOver, votesWithOthers } from "../topology/handovers.ts";
 import type { HybridClock } from "../version/hlc.ts";
+import type { VoteRecovery } from "../voting/vote-recovery.ts";
 import { clusterIdOf, judgeEmptyDirectory } from "./founding.ts";
 import { RecoveryGoal } from "./recovery-goal.ts";
 import { type RestoreCheck, heldText } from "./restore-check.ts";
@@ -47,6 +48,7 @@ export interface RecoveryParts {
   readonly minter: Minter;
   readonly acceptors: AcceptorStore;
   readonly runFloor: Pick<RunFloor, "onRecoveryEnding">;
+  readonly votes: Pick<VoteRecovery, "restart" | "ask" | "awaited">;
   readonly log: SyncLog;
   readonly sync: SyncScheduler;
   readonly restoreCheck: RestoreCheck;
@@ -85,7 +87,7 @@ export class Recovery extends Timer {
   #beganMs = 0;
   /** The partitions to verify. Null outside the phases `meeting` and `comparing`. */
   #goal: RecoveryGoal | null = null;
-  /** Identifies the handovers to this region that were in progress when the current comparison began. */
+  /** Identifies the handovers to this region, and the decisions in which it voted with others, when the current comparison began. */
   #handovers = "";
 
   constructor(parts: RecoveryParts) {
@@ -309,6 +311,7 @@ export class Recovery extends Timer {
     assert(goal !== null, "a running recovery has a goal");
     // A handover may end on the word of the lost directory, and the neighbours may have got its data after they were compared.
     if (this.#phase === "comparing" && this.#handovers !== handoversOf(topology)) this.#compare(goal, nowMs);
+    if (this.#phase === "comparing") this.#parts.votes.ask();
     if (this.#waitsFor().length > 0) return;
     if (this.#phase === "comparing") {
       if (!restoreCheck.isPending) this.#finish(goal);
@@ -326,6 +329,7 @@ export class Recovery extends Timer {
   #compare(goal: RecoveryGoal, nowMs: number): void {
     this.#handovers = handoversOf(this.#parts.topology);
     goal.fence(nowMs);
+    this.#parts.votes.restart();
     // Paxos state is copied again, because a vote of the old directory could complete a proposal until now.
     this.#copyAcceptors();
   }
@@ -358,7 +362,7 @@ export class Recovery extends Timer {
     const replicas = peersIn(this.#goal.awaited());
     if (this.#phase === "comparing") {
       const unasked = restoreCheck.unasked();
-      return unasked.length > 0 ? unasked : replicas;
+      return unasked.length > 0 ? unasked : replicas.length > 0 ? replicas : this.#parts.votes.awaited();
     }
     const unmet = links.unmet();
     if (timers.nowMs() - this.#beganMs < limits.timeoutMsMax) return unmet;
@@ -367,7 +371,6 @@ export class Recovery extends Timer {
 }
 
 function handoversOf(topology: Topology): string {
-  return takenOver(topology)
-    .map(({ since }) => since)
-    .join();
+  const votes = decisionsOf(topology).filter((decision) => votesWithOthers(decision, topology.region ?? 0));
+  return [...takenOver(topology), ...votes].map(({ since }) => since).join();
 }

@@ -12,7 +12,7 @@ import { type Ballot, NO_BALLOT, ballotText, isBallot } from "../paxos/ballot.ts
 import type { Events } from "../ports/events.ts";
 import type { AcceptorStore, AcceptorHandler } from "../storage/acceptor-store.ts";
 import type { KeyEntry, RecordHandler } from "../storage/records/key-entry.ts";
-import { acceptorKey, isSoundRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
+import { acceptorKey, isSoundRecordKey } from "../storage/keyspace.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
 import type { KeyPlacement } from "../topology/key-placement.ts";
 import { HLC_TICKS, type HybridClock } from "../version/hlc.ts";
@@ -75,7 +75,7 @@ export class CasAcceptor {
     if (clock.reading() > deadline) return;
     const client = new RemoteProposer(this.#parts, peer, id);
     if (!isSoundRecordKey(storageKey)) client.onPrepared("INVALID", NOTHING_PREPARED);
-    else if (peers.frameEpoch < placement.sinceOf(slotOfRecordKey(storageKey)))
+    else if (peers.frameEpoch < placement.ballotEpochOf(storageKey))
       client.onPrepared("EPOCH", NOTHING_PREPARED);
     else this.prepare(ballot, copyBytes(storageKey), copyBytes(head), client);
   }
@@ -126,7 +126,7 @@ export class CasAcceptor {
     if (!placement.holds(self, storageKey)) return "EPOCH";
     if (this.#isFull()) return "OVERLOADED";
     if (!isBallot(ballot)) return "OK";
-    const since = placement.sinceOf(slotOfRecordKey(storageKey));
+    const since = placement.ballotEpochOf(storageKey);
     if (ballot.epoch !== since) return "EPOCH";
     return clock.observe(ballot.clock) ? storable(storageKey, record) : "CLOCK";
   }
@@ -273,7 +273,7 @@ class Acceptance implements AcceptorHandler {
   }
 
   onDurable(): void {
-    const since = this.#parts.placement.sinceOf(slotOfRecordKey(this.#storageKey));
+    const since = this.#parts.placement.ballotEpochOf(this.#storageKey);
     // Do not acknowledge if the partition moved during the append: a new replica may already have copied our acceptor
     // state without this value.
     this.#client.onAccepted(since === this.#proposal.ballot.epoch ? "OK" : "EPOCH", NO_BALLOT);

@@ -11,6 +11,7 @@ import { type NamespaceInfo, withSettings } from "../model/namespace.ts";
 import type { Topology } from "../model/topology.ts";
 import { allocate } from "./allocator.ts";
 import { candidatesOf } from "./domains.ts";
+import { decidingAmong } from "./regions.ts";
 import {
   type NamespaceWish,
   type TopologyLists,
@@ -41,6 +42,7 @@ export function formTopology(lists: TopologyLists, limits: Limits = DEFAULT_LIMI
     name: names[at] ?? "",
     preferenceLists,
   }));
+  const deciding = decidingAmong(regions).map(({ id }) => id);
   const agreed = {
     cluster,
     epoch: 1,
@@ -49,6 +51,7 @@ export function formTopology(lists: TopologyLists, limits: Limits = DEFAULT_LIMI
     replicas: placed[0]?.replicas ?? 0,
     preferenceLists: placed[0]?.lists ?? [],
     ...(regions.length > 1 ? { regions, region: 1 } : {}),
+    ...(deciding.length > 1 ? { systemDecision: { regions: deciding, since: 0, run: 0 } } : {}),
   };
   return { ok: true, topology: { ...agreed, digest: topologyDigest(topologyText(agreed)) } };
 }

@@ -1,7 +1,7 @@
 /** Maps a slot to its partition, and a partition to its replicas. */
 import { assert } from "../base/assert.ts";
 import { type MemberId, memberOf } from "../model/member.ts";
-import type { Move, PreferenceList, Topology } from "../model/topology.ts";
+import type { Electorate, Move, PreferenceList, Topology } from "../model/topology.ts";
 import { SLOTS } from "./slot.ts";
 
 /** Returns a slot's partition. Partitions are equal ranges of slots; their number is a power of two, at most `SLOTS`. */
@@ -30,13 +30,6 @@ export function replicasOf(topology: Topology, n: number, partition: number): re
   return n >= replicas.length ? replicas : replicas.slice(0, n);
 }
 
-/** The members that count in the quorums of a partition's keys. */
-export interface Electorate {
-  readonly members: readonly MemberId[];
-  /** 1 while the last of `members` is joining in a move, else 0. Each quorum then needs this many answers more than usual. */
-  readonly extra: 0 | 1;
-}
-
 /**
  * Returns the members that count in a partition's quorums, for a namespace with `n` copies. While a moving member joins, any q
  * + 1 of the replicas and the moving member include a quorum of the old replicas and a quorum of the new ones, since the two
@@ -53,15 +46,6 @@ export function electorateOf(topology: Topology, n: number, partition: number): 
   const replaced = memberOf(topology, members[move.position] ?? 0);
   if (replaced?.state === "lost") return { members, extra: 0 };
   return { members: [...members, move.member], extra: 1 };
-}
-
-/**
- * Returns the members that vote on the next topology. Lost members can be left out, because each epoch is decided only
- * by the members of the epoch before.
- */
-export function votersOf(topology: Topology, partition: number, lost: ReadonlySet<MemberId>): Electorate {
-  const { members, extra } = electorateOf(topology, topology.replicas, partition);
-  return { members: members.filter((member) => !lost.has(member)), extra };
 }
 
 /** The members that have a partition in common with `member`, as replicas or moving members. Includes `member` if it has any. */

@@ -1,6 +1,6 @@
 /** Parses the canonical text of a topology. The text may come from a peer, so any text that is not canonical is refused. */
 import type { MemberAddresses, MemberFuture, MemberId, MemberInfo } from "../model/member.ts";
-import { type NamespaceInfo, withSettings } from "../model/namespace.ts";
+import { type Decision, type NamespaceInfo, withSettings } from "../model/namespace.ts";
 import type { JournalReader, Move, MoveStage, PreferenceList, Region, Topology } from "../model/topology.ts";
 import { policyNamed } from "./topology-problems.ts";
 import {
@@ -48,6 +48,7 @@ export function readTopology(
     else if (kind === "reader") readers.push({ name: first, region: words[2] ?? "" });
     else settings.set(kind, first);
   }
+  const system = settings.get("system");
   const read = {
     cluster: settings.get("cluster") ?? "",
     epoch: Number(settings.get("epoch")),
@@ -56,6 +57,7 @@ export function readTopology(
     replicas: Number(settings.get("replicas")),
     isPaused: settings.get("moves") === "paused",
     decidesSince: Number(settings.get("decides-since") ?? 0),
+    systemDecision: system === undefined ? undefined : readDecision(system),
     announced: settings.get("announced") ?? "",
     members,
     namespaces,
@@ -102,8 +104,7 @@ function readChange(text: string): Pick<Region, "change"> {
   const [name, other, since, ready = ""] = text.split(":", 5);
   const kind = REGION_CHANGES.find((each) => each === name);
   if (kind === undefined) return {};
-  const members = ready === "" ? [] : ready.split(",").map(Number);
-  return { change: { kind, other: Number(other), since: Number(since), ready: members } };
+  return { change: { kind, other: Number(other), since: Number(since), ready: readIds(ready) } };
 }
 
 function readMember(
@@ -137,12 +138,18 @@ function readNamespace([
     ...regions,
     ...readNamespaceRegionChange(change),
   };
-  if (decision === "-") return known;
-  const [region, since, run, from, ready = ""] = decision.split(":", 6);
-  const decides = { region: Number(region), since: Number(since), run: Number(run) };
-  if (from === undefined) return { ...known, decision: decides };
-  const members = ready === "" ? [] : ready.split(",").map(Number);
-  return { ...known, decision: { ...decides, from: Number(from), ready: members } };
+  return decision === "-" ? known : { ...known, decision: readDecision(decision) };
+}
+
+function readDecision(text: string): Decision {
+  const [regions, since, run, from, ready, damaged] = text.split(":", 7);
+  const decision = { regions: readIds(regions), since: Number(since), run: Number(run) };
+  if (from === undefined) return decision;
+  return { ...decision, from: readIds(from), damaged: readIds(damaged), ready: readIds(ready) };
+}
+
+function readIds(text = ""): number[] {
+  return text === "" ? [] : text.split(",").map(Number);
 }
 
 function readSettings(info: NamespaceInfo, [, , keys, number]: readonly string[]): NamespaceInfo {
@@ -154,14 +161,13 @@ function readNamespaceRegionChange(text: string): Pick<NamespaceInfo, "change"> 
   const [name, region, other, since, ready = ""] = text.split(":", 6);
   const kind = PLACE_CHANGES.find((each) => each === name);
   if (kind === undefined) return {};
-  const members = ready === "" ? [] : ready.split(",").map(Number);
   return {
     change: {
       kind,
       region: Number(region),
       other: Number(other),
       since: Number(since),
-      ready: members,
+      ready: readIds(ready),
     },
   };
 }

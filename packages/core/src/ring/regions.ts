@@ -4,7 +4,7 @@
  * region; its canonical text is the same from every region.
  */
 import { type MemberId, type MemberInfo, memberOf } from "../model/member.ts";
-import type { Decision, NamespaceInfo } from "../model/namespace.ts";
+import { type Decision, type NamespaceInfo, SYSTEM_NAMESPACE } from "../model/namespace.ts";
 import type { Epoch, PreferenceList, Region, RegionId, Topology } from "../model/topology.ts";
 
 /** The fields of a topology that place partitions, in one region or in several. */
@@ -24,7 +24,7 @@ export function seenFrom(topology: Topology, name: string): Topology {
   const region = regions.find((each) => each.name === name);
   if (region === undefined || region.id === topology.region) return topology;
   // Copy field by field: a `LiveTopology` has only getters, which object spread would miss.
-  const { cluster, epoch, members, namespaces, replicas, digest } = topology;
+  const { cluster, epoch, members, namespaces, replicas, systemDecision, digest } = topology;
   const same = {
     cluster,
     epoch,
@@ -36,6 +36,7 @@ export function seenFrom(topology: Topology, name: string): Topology {
     isPaused,
     announced,
     readers,
+    systemDecision,
     digest,
     regions,
   };
@@ -156,15 +157,42 @@ export function elsewhereText(topology: Topology, info: NamespaceInfo, member: M
 }
 
 /**
- * Returns which region decides the conditional writes of `namespace`. The default, also for the system namespace, is
+ * Returns which regions decide the conditional writes of `namespace`. The default is
  * the first region. Under `merge` every region decides for itself, so it is the one that the topology is seen from.
  */
 export function decisionOf(
   { regions = [], region = 0, decidesSince = 0 }: Topology,
   namespace?: NamespaceInfo,
 ): Decision {
-  if (namespace?.policy === "merge") return { region, since: 0, run: 0 };
-  return namespace?.decision ?? { region: regions[0]?.id ?? 0, since: decidesSince, run: decidesSince };
+  if (namespace?.policy === "merge") return { regions: [region], since: 0, run: 0 };
+  return namespace?.decision ?? { regions: [regions[0]?.id ?? 0], since: decidesSince, run: decidesSince };
+}
+
+/** Whether `region` decides, is taking over, or is being taken over from. */
+export function involves({ regions, from = [] }: Decision, region: RegionId): boolean {
+  return regions.includes(region) || from.includes(region);
+}
+
+/** The fewest regions of which a majority may decide. Two would stop whenever either of them is away. */
+export const MAJORITY_REGIONS_MIN = 3;
+
+/** Which of these regions decide for the cluster as a whole: all if there are enough for a majority, else the first. */
+export function decidingAmong(regions: readonly Region[]): readonly Region[] {
+  return regions.length >= MAJORITY_REGIONS_MIN ? regions : regions.slice(0, 1);
+}
+
+/** Returns the names of these regions, leaving out those that are lost. */
+export function namesOfRegions({ regions = [] }: Topology, ids: readonly RegionId[]): string[] {
+  return ids.flatMap((id) => regions.find((region) => region.id === id)?.name ?? []);
+}
+
+/** Describes the system namespace, which is in no list of namespaces. */
+export function systemNamespaceOf({
+  replicas,
+  systemDecision,
+}: Pick<Topology, "replicas" | "systemDecision">): NamespaceInfo {
+  const info = { id: SYSTEM_NAMESPACE, name: "", policy: "strong", n: replicas } as const;
+  return systemDecision === undefined ? info : { ...info, decision: systemDecision };
 }
 
 /** Fences all partitions: sets `since` to `epoch`, so that replicas refuse requests routed in an earlier epoch. */

@@ -6,10 +6,10 @@
  */
 import type { Limits } from "../config/limits.ts";
 import { SHARED_MEMBER, type MemberId, unknownAddresses } from "../model/member.ts";
-import { type NamespaceInfo, SYSTEM_NAMESPACE } from "../model/namespace.ts";
+import { LOST_REGION, type NamespaceInfo, SYSTEM_NAMESPACE } from "../model/namespace.ts";
 import type { JournalReader, PreferenceList, Region, Topology } from "../model/topology.ts";
 import { holdersOf } from "./placement.ts";
-import { fromAll, localMembers } from "./regions.ts";
+import { fromAll, localMembers, systemNamespaceOf } from "./regions.ts";
 import { isWhole, topologyProblems } from "./topology-problems.ts";
 import { lastIdOf, printable } from "./topology-text.ts";
 
@@ -41,7 +41,9 @@ export function topologyFault(topology: Topology, limits: Limits, before?: Topol
   return (
     readersFault(topology.readers ?? []) ??
     firstOf(regions, (region) => regionFault(topology, region)) ??
-    firstOf(namespaces, (namespace) => namespaceFault(topology, namespace)) ??
+    firstOf([...namespaces, systemNamespaceOf(topology)], (namespace) =>
+      namespaceFault(topology, namespace),
+    ) ??
     firstOf(fromAll(topology), (seen, at) => listsFault(seen, before && fromAll(before)[at]))
   );
 }
@@ -64,11 +66,23 @@ function regionFault({ regions = [], epoch }: Topology, { id, name, change }: Re
 
 function namespaceFault({ epoch, regions: all = [] }: Topology, info: NamespaceInfo): string | null {
   const { name, decision, change, regions = [] } = info;
-  // Check region ids only for range: a removed region may still be named as the previous decider or source of data.
-  const named = [...regions, decision?.region, decision?.from, change?.region, change?.other];
+  const { regions: deciding = [], from = deciding, damaged = [] } = decision ?? {};
+  // A removed region may still be named as a source of data.
+  const named = [...regions, ...deciding, ...from, ...damaged, change?.region, change?.other];
   const epochs = [decision?.since, decision?.run, change?.since];
+  // A region that is listed twice would vote twice.
+  const hasMajority = (list: readonly number[]): boolean => {
+    const seated = list.filter((region) => region !== LOST_REGION);
+    const known = all.filter(({ id }) => seated.includes(id));
+    return (
+      known.length === seated.length &&
+      known.length > list.length / 2 &&
+      (list.length === 1 || info.policy === "strong")
+    );
+  };
   const isDecided =
-    decision === undefined || all.length === 0 || all.some(({ id }) => id === decision.region);
+    decision === undefined ||
+    (all.length === 0 ? deciding.length === 1 : hasMajority(deciding) && hasMajority(from));
   const isSound =
     named.every((region = 0) => isWhole(region, 0, REGION_ID_MAX)) &&
     epochs.every((since = 0) => isWhole(since, 0, epoch)) &&

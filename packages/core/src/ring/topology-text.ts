@@ -12,7 +12,7 @@ import { digest16 } from "../base/hash.ts";
 import { compareTexts } from "../base/text-order.ts";
 import { utf8Encode } from "../base/utf8.ts";
 import type { MemberId, MemberInfo } from "../model/member.ts";
-import type { NamespaceInfo, NamespaceRegionChange } from "../model/namespace.ts";
+import type { Decision, NamespaceInfo, NamespaceRegionChange } from "../model/namespace.ts";
 import type { PreferenceList, Region, Topology } from "../model/topology.ts";
 
 /** First line of the text, with the format version. */
@@ -33,7 +33,7 @@ export function regionLine({ id, name, change }: Omit<Region, "preferenceLists">
 
 /** Formats the part of the text before the preference lists, which follow it region by region. */
 export function headText(topology: Omit<Topology, "digest">): string {
-  const { origin = "", isPaused = false, decidesSince = 0, announced = "" } = topology;
+  const { origin = "", isPaused = false, decidesSince = 0, announced = "", systemDecision } = topology;
   const lines = [
     FORMAT,
     `cluster ${topology.cluster}`,
@@ -43,6 +43,7 @@ export function headText(topology: Omit<Topology, "digest">): string {
     `replicas ${topology.replicas}`,
     ...(isPaused ? ["moves paused"] : []),
     ...(decidesSince === 0 ? [] : [`decides-since ${decidesSince}`]),
+    ...(systemDecision === undefined ? [] : [`system ${decisionText(systemDecision)}`]),
     ...(announced === "" ? [] : [`announced ${announced}`]),
     ...topology.members.map(memberLine),
     ...topology.namespaces.flatMap((info) => [namespaceLine(info), ...settingsLines(info)]),
@@ -65,8 +66,12 @@ function namespaceLine({ id, name, policy, n, decision, regions, change }: Names
   // A namespace that is in all regions has no region list in its line.
   const places = regions === undefined ? "" : ` ${regions.join() || "-"}${placeChangeText(change)}`;
   if (decision === undefined) return places === "" ? line : `${line} -${places}`;
-  const { region, since, run, from, ready = [] } = decision;
-  return `${line} ${region}:${since}:${run}${from === undefined ? "" : `:${from}:${ready.join()}`}${places}`;
+  return `${line} ${decisionText(decision)}${places}`;
+}
+
+function decisionText({ regions, since, run, from, ready = [], damaged = [] }: Decision): string {
+  const takeover = from === undefined ? [] : [from.join(), ready.join(), damaged.join()];
+  return [regions.join(), since, run, ...takeover].join(":");
 }
 
 /** The line that follows a namespace's own if any of its settings is not the default. */
@@ -179,7 +184,16 @@ function parse(text: string): Parsed | null {
     } else if (kind === "region" && second !== "" && rest.length <= 1) {
       where = ` in region ${second}`;
     } else if (
-      [...SETTINGS, "replicas", "origin", "last-id", "moves", "decides-since", "announced"].includes(kind) &&
+      [
+        ...SETTINGS,
+        "replicas",
+        "origin",
+        "last-id",
+        "moves",
+        "decides-since",
+        "system",
+        "announced",
+      ].includes(kind) &&
       second === "" &&
       !settings.has(kind)
     ) {

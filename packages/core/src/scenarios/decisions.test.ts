@@ -16,7 +16,7 @@ function cutRegions(cluster: TestCluster): void {
 
 function decides(cluster: TestCluster, at: number, region: string): string {
   const answer: Answer<string> = { result: null };
-  const change = { kind: "decide", namespace: 1, region } as const;
+  const change = { kind: "decide", namespace: 1, regions: [region] } as const;
   cluster.at(at).member?.changeMembers(change, 2_000, (code, text) => (answer.result = `${code} ${text}`));
   return cluster.wait(answer);
 }

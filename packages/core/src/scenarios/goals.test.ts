@@ -44,7 +44,7 @@ test("a move that waits for an absent replica says so, and does not compare with
 test("what a handover copies counts among the exchanges with the other region", () => {
   const cluster = new TestCluster(6, { regionWindowMax: 0 }, "siblings", 2);
   cluster.set(1, "key", "value", { w: 3 });
-  expect(cluster.change(1, { kind: "decide", namespace: 1, region: "region-2" })).toBe("OK ");
+  expect(cluster.change(1, { kind: "decide", namespace: 1, regions: ["region-2"] })).toBe("OK ");
   cluster.run(100);
   expect(maintenanceOf(cluster, 4)?.goals).toMatchObject([{ name: "handover", partitions: 16, absent: [] }]);
   cluster.run(3_000);

@@ -13,7 +13,7 @@ test("a region leaves, with all that it has acknowledged", () => {
     "INVALID region-1 decides conditional writes of default; first: kvorum namespace decides default region-2",
   );
   expect(increment(cluster, 1, "count")).toBe("OK 1");
-  expect(cluster.change(1, { kind: "decide", namespace: 1, region: "region-2" })).toBe("OK ");
+  expect(cluster.change(1, { kind: "decide", namespace: 1, regions: ["region-2"] })).toBe("OK ");
   cluster.run(3_000);
   // Cut the regions apart, so that the following writes exist only in the first one.
   for (const a of [1, 2, 3]) for (const b of [4, 5, 6]) cluster.cut(a, b);

@@ -150,7 +150,7 @@ test("another region takes over what it has, and no other namespace", () => {
   cluster.set(1, "key", "one", OWN);
   const change = (namespace: number): string => {
     const answer: Answer<string> = { result: null };
-    const wish = { kind: "decide", namespace, region: "region-2" } as const;
+    const wish = { kind: "decide", namespace, regions: ["region-2"] } as const;
     cluster.at(4).member?.changeMembers(wish, 2_000, (code, text) => (answer.result = `${code} ${text}`));
     return cluster.wait(answer);
   };

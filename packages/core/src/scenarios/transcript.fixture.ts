@@ -116,7 +116,7 @@ export class Transcript {
     join: ({ subject }) =>
       this.#say(`${this.#cluster.join(subject).trim()}, member ${this.#cluster.members.length}`),
     "add-region": ({ subject }) => this.#change({ kind: "add-region", region: subject }),
-    decide: ({ subject }) => this.#change({ kind: "decide", namespace: 1, region: subject }),
+    decide: ({ subject }) => this.#change({ kind: "decide", namespace: 1, regions: [subject] }),
     weigh: ({ subject, options }) =>
       this.#change({ kind: "weigh", member: atOf(options), weight: Number(subject) }),
     stored: ({ subject }) => {

@@ -197,6 +197,10 @@ export function acceptorKey(storageKey: Bytes): Bytes {
   return out;
 }
 
+export function recordKeyOfAcceptorKey(key: Bytes): Bytes {
+  return Uint8Array.from(key).fill(RECORD_SPACE, 0, 1);
+}
+
 export function isAcceptorKey(storageKey: Bytes): boolean {
   return storageKey.length >= RECORD_PREFIX_BYTES && storageKey[0] === ACCEPTOR_SPACE;
 }

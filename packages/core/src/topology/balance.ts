@@ -5,7 +5,7 @@ import type { PreferenceList, RegionId, Topology } from "../model/topology.ts";
 import { candidatesOf, hostCount } from "../ring/domains.ts";
 import { succeeding, withArrived, withFormers } from "../ring/placement.ts";
 import { rebalancing } from "../ring/rebalance.ts";
-import { fromAll, localMembers, otherRegions } from "../ring/regions.ts";
+import { fromAll, localMembers, namesOfRegions, otherRegions } from "../ring/regions.ts";
 import { awaitedHere, takenOver } from "./handovers.ts";
 import { lostAmong, withLostReplaced } from "./lost-replicas.ts";
 import { followedBy, isGone } from "./succession.ts";
@@ -261,8 +261,8 @@ function planOf(
   }
   // No move starts during a handover from another region, so that region's unreachable members hold up the moves too.
   for (const { from } of takenOver(topology)) {
-    const there = topology.regions?.find(({ id }) => id === from)?.name;
-    need(topology.members.filter(({ region }) => region === there).map(({ id }) => id));
+    const there = namesOfRegions(topology, from);
+    need(topology.members.filter(({ region }) => there.includes(region)).map(({ id }) => id));
   }
   const goals = new Map(localMembers(topology).map(({ id }) => [id, 0]));
   const settled = settledLists(topology);

@@ -1,74 +1,129 @@
 /**
- * In a handover, the members of one region fetch all writes that another region has acknowledged: before they decide conditional
- * writes in its place, before they first serve clients, or before the other region leaves. The topology records both regions and
+ * In a handover, the members of some regions fetch all writes that others have acknowledged: before they decide conditional
+ * writes in their place, before they first serve clients, or before the other region leaves. The topology records the regions and
  * the members that are ready, so any member may crash at any moment. `moves/handover-sync.ts` compares the data.
  */
 import type { MemberId } from "../model/member.ts";
-import type { Decision, NamespaceInfo } from "../model/namespace.ts";
-import type { Epoch, Region, RegionId, Topology } from "../model/topology.ts";
+import type { Decision, NamespaceId, NamespaceInfo } from "../model/namespace.ts";
+import type { Epoch, Region, RegionChange, RegionId, Topology } from "../model/topology.ts";
+import { holdsForMajority } from "../quorum/regions.ts";
+import { involves, systemNamespaceOf } from "../ring/regions.ts";
+import { mapDecisions, withSystemDecision } from "./decisions.ts";
+import { lostAmong } from "./lost-replicas.ts";
 import { clearedIn } from "./namespace-region-change.ts";
 import { regionGone } from "./region-change.ts";
 import { followedBy } from "./succession.ts";
 
-export interface Handover {
-  readonly from: RegionId;
-  readonly to: RegionId;
-  /**
-   * The epoch in which the handover began, which also identifies it. From this epoch on, the replicas in `from` either
-   * refuse requests routed earlier, or replicate new writes to `to`.
-   */
-  readonly since: Epoch;
-  /** Number of each partition's replicas that take part in the handover. */
+/** Regions that hold some data: every acknowledged write is at a majority of the replicas in a majority of them. */
+export interface Sources {
+  readonly from: readonly RegionId[];
+  /** Those of `from` that do not count towards that majority. See `Decision.damaged`. */
+  readonly damaged: readonly RegionId[];
+  /** Number of each partition's replicas that hold the data. */
   readonly n: number;
-  readonly ready: readonly MemberId[];
-  /** Whether region `from` is giving up the data. Then all its replicas must be compared; otherwise a majority is enough. */
+  /** Whether `from` is giving up the data. Then all its replicas must be compared, not only a majority. */
   readonly isLast: boolean;
 }
 
-function handoversOf({ namespaces, regions = [], replicas: n }: Topology): readonly Handover[] {
-  const decisions = namespaces.flatMap(({ decision, n: copies }) => {
-    if (decision?.from === undefined) return [];
-    const { region: to, from, since, ready = [] } = decision;
-    return [{ from, to, since, n: copies, ready, isLast: false }];
+export interface Handover extends Sources {
+  /** Tells the handover from all others, past and present. */
+  readonly name: string;
+  readonly to: readonly RegionId[];
+  /**
+   * The epoch in which the handover began. From this epoch on, the replicas in `from` either
+   * refuse requests routed earlier, or replicate new writes to `to`.
+   */
+  readonly since: Epoch;
+  readonly ready: readonly MemberId[];
+  /** True for a region that leaves while it is still needed for the takeover of the system namespace, which comes first. */
+  readonly isDeferred: boolean;
+}
+
+function nameOf(
+  subject: "decision" | "namespace" | "region",
+  id: NamespaceId,
+  { since }: { readonly since: Epoch },
+): string {
+  return `${subject} ${id} ${since}`;
+}
+
+/** Every decision that the topology names explicitly, with the id and the replica count of its namespace. */
+export function decisionsOf(topology: Topology): readonly (Decision & Pick<NamespaceInfo, "id" | "n">)[] {
+  return [...topology.namespaces, systemNamespaceOf(topology)].flatMap(({ id, n, decision }) =>
+    decision === undefined ? [] : { ...decision, id, n },
+  );
+}
+
+function handoversOf(topology: Topology): readonly Handover[] {
+  const { namespaces, regions = [], replicas, systemDecision } = topology;
+  const takeovers = decisionsOf(topology).flatMap((decision) => {
+    const { id, regions: to, from, damaged = [], since, ready = [], n } = decision;
+    if (from === undefined) return [];
+    return {
+      name: nameOf("decision", id, decision),
+      from,
+      to,
+      damaged,
+      since,
+      n,
+      ready,
+      isLast: false,
+      isDeferred: false,
+    };
   });
-  const places = namespaces.flatMap(({ change, n: copies }) => {
-    if (change === undefined || change.kind === "clears") return [];
-    const { kind, region, other, since, ready } = change;
-    return kind === "fills"
-      ? [{ from: other, to: region, since, n: copies, ready, isLast: false }]
-      : [{ from: region, to: other, since, n: copies, ready, isLast: true }];
-  });
+  const places = namespaces.flatMap(({ id, change, n }) =>
+    change === undefined || change.kind === "clears"
+      ? []
+      : copyOf(nameOf("namespace", id, change), change.region, { ...change, kind: change.kind }, n),
+  );
   const changes = regions.flatMap(({ id, change }) => {
     if (change === undefined) return [];
-    const { kind, other, since, ready } = change;
-    return kind === "fills"
-      ? [{ from: other, to: id, since, n, ready, isLast: false }]
-      : [{ from: id, to: other, since, n, ready, isLast: true }];
+    const isDeferred = systemDecision !== undefined && involves(systemDecision, id);
+    return { ...copyOf(nameOf("region", id, change), id, change, replicas), isDeferred };
   });
-  return [...decisions, ...places, ...changes];
+  return [...takeovers, ...places, ...changes];
+}
+
+function copyOf(
+  name: string,
+  region: RegionId,
+  { kind, other, since, ready }: RegionChange,
+  n: number,
+): Handover {
+  const isLast = kind === "leaves";
+  const [from, to] = isLast ? [region, other] : [other, region];
+  return { name, from: [from], to: [to], damaged: [], since, n, ready, isLast, isDeferred: false };
+}
+
+/** Whether `region` is one of several whose acceptors have the latest votes under this decision. */
+export function votesWithOthers({ regions, from = regions }: Decision, region: RegionId): boolean {
+  return from.length > 1 && from.includes(region);
 }
 
 /**
- * Returns the takeover of the system namespace, which is part of the handover of the first region when that leaves. Null at other
- * times. Topologies are exempt: the first region decides them until it is gone, and the next one needs none of its keys.
+ * Whether a member of region `to` copies the acceptor rows under this decision from members of region `from`: in a takeover, and
+ * while it recovers if both regions vote.
  */
-export function systemTakeoverOf({ regions = [], decidesSince = 0 }: Topology): Decision | null {
-  const [first] = regions;
-  if (first?.change?.kind !== "leaves") return null;
-  return { region: first.change.other, since: first.change.since, run: decidesSince, from: first.id };
+export function copiesRows(decision: Decision, from: RegionId, to: RegionId, isRecovering: boolean): boolean {
+  if (decision.from?.includes(from) === true && decision.regions.includes(to)) return true;
+  return isRecovering && votesWithOthers(decision, from) && votesWithOthers(decision, to);
 }
 
-/** Returns the takeovers of conditional writes that are in progress from one region to another, each by its `since`. */
-export function takeoversBetween(topology: Topology, from: RegionId, to: RegionId): Epoch[] {
-  const decisions = [...topology.namespaces.map(({ decision }) => decision), systemTakeoverOf(topology)];
-  return decisions.flatMap((decision) =>
-    decision?.from === from && decision.region === to ? [decision.since] : [],
-  );
+/** Returns the decisions for which `copiesRows` holds, each by its `since`. */
+export function decisionsToCopy(
+  topology: Topology,
+  from: RegionId,
+  to: RegionId,
+  isRecovering: boolean,
+): Epoch[] {
+  return decisionsOf(topology)
+    .filter((decision) => copiesRows(decision, from, to, isRecovering))
+    .map(({ since }) => since);
 }
 
 /** Returns the handovers in which the region that the topology is seen from receives data. */
 export function takenOver(topology: Topology): readonly Handover[] {
-  return handoversOf(topology).filter(({ to }) => to === topology.region);
+  return handoversOf(topology).filter(({ to }) => to.includes(topology.region ?? 0));
 }
 
 /**
@@ -76,65 +131,95 @@ export function takenOver(topology: Topology): readonly Handover[] {
  * data, and those in which it leaves, since its members must be ready before they are compared.
  */
 export function awaitedHere(topology: Topology): readonly Handover[] {
-  const { region } = topology;
-  return handoversOf(topology).filter(({ to, from, isLast }) => to === region || (isLast && from === region));
+  const { region = 0 } = topology;
+  return handoversOf(topology).filter(
+    ({ to, from, isLast }) => to.includes(region) || (isLast && from.includes(region)),
+  );
 }
 
-/**
- * Returns the next topology, with `member` marked ready in the handover begun at epoch `since`. Null if it is ready
- * already, or the handover is over.
- */
-export function withReady(topology: Topology, member: MemberId, since: Epoch): Topology | null {
-  const handover = awaitedHere(topology).find((each) => each.since === since);
-  const region = topology.regions?.find(({ id }) => id === handover?.to);
-  if (handover === undefined || region === undefined || handover.ready.includes(member)) return null;
-  const ready = [...handover.ready, member].toSorted((a, b) => a - b);
-  const isDone = isMajorityOfEach(region, handover.n, ready);
-  const leaving = topology.regions?.find(({ id, change }) => id === handover.from && change?.since === since);
-  if (isDone && leaving !== undefined) return regionGone(topology, leaving);
-  return followedBy(topology, {
-    namespaces: topology.namespaces.map((info) =>
-      placeAfter(namespaceAfter(info, since, ready, isDone), since, ready, isDone, topology.epoch + 1),
-    ),
-    regions: (topology.regions ?? []).map((each) => regionAfter(each, since, ready, isDone)),
-  });
+/** The first `n` replicas of a partition in a region; none if the region is lost. */
+export function replicasIn(
+  { regions = [] }: Topology,
+  region: RegionId,
+  partition: number,
+  n: number,
+): readonly MemberId[] {
+  return regions.find(({ id }) => id === region)?.preferenceLists[partition]?.replicas.slice(0, n) ?? [];
 }
 
-function namespaceAfter(
-  info: NamespaceInfo,
-  since: Epoch,
-  ready: readonly MemberId[],
-  isDone: boolean,
-): NamespaceInfo {
-  const { decision } = info;
-  if (decision?.from === undefined || decision.since !== since) return info;
-  const { region, run } = decision;
-  return { ...info, decision: isDone ? { region, since, run } : { ...decision, ready } };
+/** Whether the replicas for which `isCopied` holds have, between them, every write of the partition that `sources` acknowledged. */
+export function coversQuorum(
+  topology: Topology,
+  { from, damaged, n, isLast }: Sources,
+  partition: number,
+  isCopied: (replica: MemberId) => boolean,
+): boolean {
+  const isCovered = (region: RegionId): boolean =>
+    !damaged.includes(region) && holdsForMajority(replicasIn(topology, region, partition, n), isCopied);
+  return !isLast && holdsForMajority(from, isCovered);
 }
 
-function placeAfter(
-  info: NamespaceInfo,
-  since: Epoch,
-  ready: readonly MemberId[],
-  isDone: boolean,
-  epoch: Epoch,
-): NamespaceInfo {
+/** The members that are ready in a handover, or null when it is complete. */
+type Progress = readonly MemberId[] | null;
+
+/** Returns the next topology, with `member` marked ready in the named handovers. Null if it is ready already, or they are over. */
+export function withReady(topology: Topology, member: MemberId, names: readonly string[]): Topology | null {
+  const { regions = [], epoch } = topology;
+  const progress = new Map<string, Progress>();
+  for (const handover of awaitedHere(topology).filter(({ name }) => names.includes(name))) {
+    const ready = [...new Set([...handover.ready, member])].toSorted((a, b) => a - b);
+    if (isComplete(topology, { ...handover, ready })) progress.set(handover.name, null);
+    else if (ready.length > handover.ready.length) progress.set(handover.name, ready);
+  }
+  if (progress.size === 0) return null;
+  const progressOf = ({ id, change }: Region): Progress | undefined =>
+    change && progress.get(nameOf("region", id, change));
+  const gone = regions.find((region) => region.change?.kind === "leaves" && progressOf(region) === null);
+  if (gone !== undefined) return regionGone(topology, gone);
+  const { namespaces, systemDecision } = mapDecisions(topology, (decision, { id }) =>
+    decisionAfter(decision, progress.get(nameOf("decision", id, decision))),
+  );
+  return withSystemDecision(
+    followedBy(topology, {
+      systemDecision,
+      namespaces: namespaces.map((info) =>
+        placeAfter(info, info.change && progress.get(nameOf("namespace", info.id, info.change)), epoch + 1),
+      ),
+      regions: regions.map((region) => regionAfter(region, progressOf(region))),
+    }),
+  );
+}
+
+function decisionAfter(decision: Decision, ready: Progress | undefined): Decision {
+  const { regions, since, run } = decision;
+  if (ready === undefined) return decision;
+  return ready === null ? { regions, since, run } : { ...decision, ready };
+}
+
+function placeAfter(info: NamespaceInfo, ready: Progress | undefined, epoch: Epoch): NamespaceInfo {
   const { change, ...rest } = info;
-  if (change?.since !== since) return info;
-  if (!isDone) return { ...info, change: { ...change, ready } };
+  if (change === undefined || ready === undefined) return info;
+  if (ready !== null) return { ...info, change: { ...change, ready } };
   return change.kind === "leaves" ? clearedIn(info, change.region, epoch) : rest;
 }
 
-function regionAfter(each: Region, since: Epoch, ready: readonly MemberId[], isDone: boolean): Region {
+function regionAfter(each: Region, ready: Progress | undefined): Region {
   const { change, ...region } = each;
-  if (change?.since !== since) return each;
-  return isDone ? region : { ...region, change: { ...change, ready } };
+  if (change === undefined || ready === undefined) return each;
+  return ready === null ? region : { ...region, change: { ...change, ready } };
 }
 
-/** Whether `members` include a majority of the first `n` replicas of every partition of the region. */
-function isMajorityOfEach({ preferenceLists }: Region, n: number, members: readonly MemberId[]): boolean {
-  return preferenceLists.every(({ replicas }) => {
-    const counted = replicas.slice(0, n);
-    return counted.filter((replica) => members.includes(replica)).length > counted.length / 2;
-  });
+/**
+ * Whether a quorum of each partition's receivers is ready. Where lost members leave a region no majority, all the others have to be
+ * ready instead: the members that replace the lost ones will copy from them.
+ */
+export function isComplete(topology: Topology, { to, n, ready }: Handover): boolean {
+  const [lost, isReady] = [lostAmong(topology.members), new Set(ready)];
+  return topology.preferenceLists.every((_, partition) =>
+    holdsForMajority(to, (region) => {
+      const replicas = replicasIn(topology, region, partition, n);
+      const areAllReady = replicas.length > 0 && replicas.every((id) => isReady.has(id) || lost.has(id));
+      return areAllReady || holdsForMajority(replicas, (id) => isReady.has(id));
+    }),
+  );
 }

@@ -4,29 +4,25 @@ import type { MemberId } from "../model/member.ts";
 import {
   type ConflictPolicy,
   type Decision,
+  LOST_REGION,
   type NamespaceId,
   type NamespaceInfo,
   SYSTEM_NAMESPACE,
 } from "../model/namespace.ts";
-import type { Epoch, RegionChange, RegionId, Topology } from "../model/topology.ts";
-import {
-  type Electorate,
-  electorateOf,
-  partitionOfSlot,
-  preferenceListOf,
-  votersOf,
-} from "../ring/placement.ts";
-import { decisionOf, isIn, otherRegions } from "../ring/regions.ts";
-import { keyOfRecordKey, namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
-import { systemTakeoverOf } from "./handovers.ts";
+import type { Electorate, Epoch, RegionChange, RegionId, Topology } from "../model/topology.ts";
+import { electorateOf, partitionOfSlot, preferenceListOf } from "../ring/placement.ts";
+import { decisionOf, fromAll, isIn, otherRegions, systemNamespaceOf } from "../ring/regions.ts";
+import { namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import { lostAmong } from "./lost-replicas.ts";
-import { isTopologyKey } from "./topology-key.ts";
 
 const NO_ELECTORATE: Electorate = { members: [], extra: 0 };
 
 export class KeyPlacement {
   readonly #topology: Topology;
   #namespaces: ReadonlyMap<NamespaceId, NamespaceInfo> = new Map();
+  #decisions: ReadonlyMap<NamespaceId, Decision> = new Map();
+  /** The topology as seen from each region. */
+  #views: ReadonlyMap<RegionId | undefined, Topology> = new Map();
   #lastMove: Epoch = 1;
   #regionChange: RegionChange | null = null;
   #lost: ReadonlySet<MemberId> = new Set();
@@ -51,8 +47,10 @@ export class KeyPlacement {
     const info = this.#current().get(namespace);
     if (info === undefined || !this.#isHere(info)) return NO_ELECTORATE;
     const partition = partitionOfSlot(slot, this.#topology.preferenceLists.length);
-    if (namespace === SYSTEM_NAMESPACE) return votersOf(this.#topology, partition, this.#lost);
-    return electorateOf(this.#topology, info.n, partition);
+    const electorate = electorateOf(this.#topology, info.n, partition);
+    if (namespace !== SYSTEM_NAMESPACE) return electorate;
+    // Lost members are left out, so that the operator can still log in to add the members that replace them.
+    return { ...electorate, members: electorate.members.filter((member) => !this.#lost.has(member)) };
   }
 
   /** Returns the members of `electorateOf`: the replicas, and a moving member that is joining. */
@@ -98,47 +96,58 @@ export class KeyPlacement {
     return kind !== "clears" || region !== this.#topology.region || ready.includes(member);
   }
 
-  /** Which region decides conditional writes of a namespace. */
+  /** Which regions decide conditional writes of a namespace. */
   decisionOf(namespace: NamespaceId): Decision {
-    return decisionOf(this.#topology, this.#current().get(namespace));
+    this.#current();
+    return this.#decisions.get(namespace) ?? decisionOf(this.#topology);
   }
 
-  /** Which region decides conditional writes of a key. Differs from `decisionOf` only as `systemTakeoverOf` describes. */
   decisionOfRecordKey(storageKey: Bytes): Decision {
-    const namespace = namespaceOfRecordKey(storageKey);
-    const isOrdinary = namespace !== SYSTEM_NAMESPACE || isTopologyKey(keyOfRecordKey(storageKey));
-    return (isOrdinary ? null : systemTakeoverOf(this.#topology)) ?? this.decisionOf(namespace);
+    return this.decisionOf(namespaceOfRecordKey(storageKey));
   }
 
-  /** Whether the conditional writes of the key are passing to another region, which copies the acceptors' rows. */
+  /** Whether the conditional writes of the key are passing to other regions, which copy the acceptors' rows. */
   isInTakeover(storageKey: Bytes): boolean {
     return this.decisionOfRecordKey(storageKey).from !== undefined;
   }
 
-  /**
-   * Returns the Paxos acceptors for conditional writes in a slot; empty during a takeover. With several regions, a
-   * single region decides for all, because majorities of two regions would not intersect. Under `merge` they need not.
-   */
-  decidersOf(namespace: NamespaceId, slot: number): readonly MemberId[] {
-    if (this.decidesHere(namespace)) return this.replicasOf(namespace, slot);
-    const { region, from } = this.decisionOf(namespace);
-    return from === undefined && region !== this.#topology.region
-      ? this.replicasIn(region, namespace, slot)
-      : [];
-  }
-
-  /** Whether this region decides conditional writes of a namespace. */
+  /** Whether this region decides conditional writes of a namespace, alone or with others. */
   decidesHere(namespace: NamespaceId): boolean {
-    const { regions = [], region } = this.#topology;
+    const { region = 0 } = this.#topology;
     if (this.policyOf(namespace) === "merge")
       return !this.isHandedOver(namespace) && !this.isElsewhere(namespace);
-    const decision = this.decisionOf(namespace);
-    return decision.from === undefined && (regions.length === 0 || decision.region === region);
+    const { regions, from } = this.decisionOf(namespace);
+    return from === undefined && (region === 0 || regions.includes(region));
   }
 
+  /** Returns the Paxos acceptors of a key in each deciding region, for a member of one of those. */
+  acceptorsOf(storageKey: Bytes): readonly Electorate[] {
+    const { regions } = this.decisionOfRecordKey(storageKey);
+    if (regions.length === 1) return [this.electorateOfRecordKey(storageKey)];
+    const { n = 0 } = this.namespace(namespaceOfRecordKey(storageKey)) ?? {};
+    const partition = partitionOfSlot(slotOfRecordKey(storageKey), this.#topology.preferenceLists.length);
+    return regions.map((region) => {
+      const view = this.#views.get(region);
+      return view === undefined ? NO_ELECTORATE : electorateOf(view, n, partition);
+    });
+  }
+
+  /** Returns the members that may propose conditional writes of a key, in order of preference; none during a takeover. */
   decidersOfRecordKey(storageKey: Bytes): readonly MemberId[] {
-    if (this.isInTakeover(storageKey)) return [];
-    return this.decidersOf(namespaceOfRecordKey(storageKey), slotOfRecordKey(storageKey));
+    const { regions, from } = this.decisionOfRecordKey(storageKey);
+    const [region = 0] = regions;
+    if (from !== undefined) return [];
+    if (regions.length > 1) return this.acceptorsOf(storageKey).flatMap(({ members }) => members);
+    if (this.decidesHere(namespaceOfRecordKey(storageKey))) return this.replicasOfRecordKey(storageKey);
+    return region === this.#topology.region ? [] : this.electorateIn(region, storageKey).members;
+  }
+
+  /** Returns the epoch that a key's ballots carry: the last in which its acceptors have changed, in any deciding region. */
+  ballotEpochOf(storageKey: Bytes): Epoch {
+    const { regions } = this.decisionOfRecordKey(storageKey);
+    const slot = slotOfRecordKey(storageKey);
+    if (regions.length === 1) return this.sinceOf(slot);
+    return Math.max(...regions.map((region) => (region === LOST_REGION ? 0 : this.sinceIn(region, slot))));
   }
 
   /** Returns the members that form a key's quorums in `region`; null means this member's region. */
@@ -228,11 +237,13 @@ export class KeyPlacement {
 
   #current(): ReadonlyMap<NamespaceId, NamespaceInfo> {
     if (this.#epoch === this.#topology.epoch) return this.#namespaces;
-    const { epoch, members, namespaces, replicas, preferenceLists, regions = [], region } = this.#topology;
+    const { epoch, members, namespaces, preferenceLists, regions = [], region } = this.#topology;
     this.#regionChange = regions.find(({ id }) => id === region)?.change ?? null;
     this.#lost = lostAmong(members);
-    const system = { id: SYSTEM_NAMESPACE, name: "", policy: "strong", n: replicas } as const;
-    this.#namespaces = new Map([...namespaces, system].map((namespace) => [namespace.id, namespace]));
+    const all = [...namespaces, systemNamespaceOf(this.#topology)];
+    this.#namespaces = new Map(all.map((info) => [info.id, info]));
+    this.#decisions = new Map(all.map((info) => [info.id, decisionOf(this.#topology, info)]));
+    this.#views = new Map(fromAll(this.#topology).map((view) => [view.region, view]));
     this.#lastMove = preferenceLists.reduce((last, { since = 1 }) => Math.max(last, since), 1);
     this.#epoch = epoch;
     return this.#namespaces;

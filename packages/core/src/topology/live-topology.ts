@@ -1,7 +1,7 @@
 /** The member's current topology. It changes while the member runs, so read it at each use and do not cache its fields. */
 import { assert } from "../base/assert.ts";
 import type { MemberAddresses, MemberId, MemberInfo } from "../model/member.ts";
-import type { NamespaceInfo } from "../model/namespace.ts";
+import type { Decision, NamespaceInfo } from "../model/namespace.ts";
 import type { Epoch, JournalReader, PreferenceList, Region, RegionId, Topology } from "../model/topology.ts";
 import { seenBy } from "../ring/regions.ts";
 import { lastIdOf } from "../ring/topology-text.ts";
@@ -79,6 +79,10 @@ export class LiveTopology implements Topology {
 
   get decidesSince(): Epoch {
     return this.#current.decidesSince ?? 0;
+  }
+
+  get systemDecision(): Decision | undefined {
+    return this.#current.systemDecision;
   }
 
   get digest(): Uint8Array {

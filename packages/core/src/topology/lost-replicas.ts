@@ -10,7 +10,7 @@ import { rebalance } from "../ring/rebalance.ts";
  * members, with their new states.
  *
  * A lost member keeps its position until a move has replaced it, so quorums keep their size. Only a partition that has
- * lost all its replicas gets new ones at once, because each partition must be able to decide the epochs that follow.
+ * lost all its replicas gets new ones at once, because no move could copy it.
  */
 export function listsAfterLoss(
   { preferenceLists: lists, replicas: copies }: Topology,

@@ -16,6 +16,7 @@ import {
   decisionOf,
   fencedIn,
   fromAll,
+  involves,
   listsOfAll,
   regionNames,
   regionOf,
@@ -62,7 +63,7 @@ export function withPlaces(
   }
   // Pin the deciding region: the default, the cluster's first region, may one day not be among the namespace's regions.
   const decided = decisionOf(topology, info);
-  const decision = { ...decided, region: decided.region || FIRST_REGION };
+  const decision = { ...decided, regions: regions.length === 0 ? [FIRST_REGION] : decided.regions };
   const pinned = info.policy === "merge" ? info : { ...info, decision };
   const next = { ...pinned, regions: [...new Set([...before, ...added])].toSorted((a, b) => a - b) };
   if (region === null) return { ok: true, topology: following(topology, next) };
@@ -82,8 +83,7 @@ function withChange(
     return no(`region ${nameOf(region)} does not serve clients now; see: kvorum region list`);
   const other = sourceOf(info, region, regions);
   if (other === null) return no(`no other region serves ${info.name} now; see: kvorum region list`);
-  const { region: decides, from } = decisionOf(topology, info);
-  if (kind === "leaves" && info.policy !== "merge" && (decides === region || from === region))
+  if (kind === "leaves" && info.policy !== "merge" && involves(decisionOf(topology, info), region))
     return no(
       `${nameOf(region)} decides conditional writes of ${info.name}; first: kvorum namespace decides ${info.name} ${nameOf(other)}`,
     );

@@ -75,7 +75,7 @@ test("a region leaves when one other has all its namespaces", () => {
 });
 
 test("the first region hands over to the second, which decides the system namespace afterwards", () => {
-  const decided = changed(formed(), { kind: "decide", namespace: 1, region: "eu" });
+  const decided = changed(formed(), { kind: "decide", namespace: 1, regions: ["eu"] });
   const removal = { kind: "remove-region", region: "asia" } as const;
   expect(tried(having(decided, "carts", ["asia", "us"]), removal)).toBe(
     "eu would take the data of asia, the oldest region, and does not have carts; first take asia off their regions with: kvorum namespace regions",
@@ -84,7 +84,7 @@ test("the first region hands over to the second, which decides the system namesp
 
 test("what only a lost region had is lost, and its name can be used again", () => {
   const topology = having(having(formed(), "carts", ["us"]), "visits", ["eu", "us"]);
-  const decided = changed(topology, { kind: "decide", namespace: 3, region: "us" });
+  const decided = changed(topology, { kind: "decide", namespace: 3, regions: ["us"] });
   const left = changed(seenBy(decided, 1), { kind: "abandon", members: [7, 8, 9] });
   expect(places(left)).toEqual({ default: "asia,eu", carts: "", visits: "eu" });
   expect(left.namespaces[2]?.decision).toMatchObject({ region: 2 });
@@ -126,7 +126,7 @@ test("one region after the other comes to have a namespace", () => {
   expect(place(next, "asia", "us", "eu")).toBe(
     "us gets its data of carts still; wait for that: kvorum namespace list",
   );
-  expect(tried(next, { kind: "decide", namespace: 2, region: "us" })).toBe(
+  expect(tried(next, { kind: "decide", namespace: 2, regions: ["us"] })).toBe(
     "us gets its data of carts still; see: kvorum namespace list",
   );
   for (const region of ["us", "asia"])

@@ -9,12 +9,12 @@
  */
 import type { Limits } from "../config/limits.ts";
 import type { MemberInfo } from "../model/member.ts";
-import type { NamespaceInfo } from "../model/namespace.ts";
 import type { Region, Topology } from "../model/topology.ts";
 import { allocate } from "../ring/allocator.ts";
 import { candidatesOf } from "../ring/domains.ts";
-import { decisionOf, fencedIn, fromAll, regionNames, regionsWith } from "../ring/regions.ts";
+import { decisionOf, fencedIn, fromAll, involves, regionNames, regionsWith } from "../ring/regions.ts";
 import { printable } from "../ring/topology-text.ts";
+import { mapDecisions, withSystemDecision } from "./decisions.ts";
 import { FIRST_REGION, lackingIn, withinRegions } from "./namespace-regions.ts";
 import { type NextTopology, followedBy } from "./succession.ts";
 
@@ -84,14 +84,9 @@ export function withoutRegion(topology: Topology, name: string): NextTopology | 
   if (others.length === 0) return no("no other region has all data");
   const other = others.find((each) => lackingIn(namespaces, region, each).length === 0);
   if (other === undefined) return no(keptText(topology, region, others));
-  // The first region hands over the system namespace too, which the second one decides afterwards.
-  const [first, second] = regions;
-  if (region === first && second !== undefined && other !== second)
-    return no(successorText(namespaces, region, second));
-  const decided = namespaces.filter((info) => {
-    const { region: decides, from } = decisionOf(topology, info);
-    return info.policy !== "merge" && (decides === region.id || from === region.id);
-  });
+  const decided = namespaces.filter(
+    (info) => info.policy !== "merge" && involves(decisionOf(topology, info), region.id),
+  );
   if (decided.length > 0) {
     const [{ name: one } = { name: "" }] = decided;
     return no(
@@ -104,7 +99,7 @@ export function withoutRegion(topology: Topology, name: string): NextTopology | 
   const preferenceLists = fencedIn(region.preferenceLists, epoch + 1);
   const change = { kind: "leaves", other: other.id, since: epoch + 1, ready: [] } as const;
   const next = regions.map((each) => (each.id === region.id ? { ...each, preferenceLists, change } : each));
-  return { ok: true, topology: followedBy(topology, listsOf(topology, next)) };
+  return { ok: true, topology: withSystemDecision(followedBy(topology, listsOf(topology, next))) };
 }
 
 /**
@@ -122,7 +117,7 @@ export function regionGone(topology: Topology, gone: Region): Topology {
   const isOne = left.length === 1 && announced === "";
   const lists = listsOf(topology, left);
   const namespaces = withinRegions(topology.namespaces, left);
-  const alone = isOne ? { regions: [], region: 0, namespaces: decidedAlone(namespaces) } : {};
+  const alone = isOne ? { regions: [], region: 0, ...decidedAlone({ ...topology, namespaces }) } : {};
   return followedBy(topology, { ...lists, members, namespaces, ...alone });
 }
 
@@ -139,22 +134,16 @@ function keptText(topology: Topology, region: Region, others: readonly Region[])
   return `${least.other.name} would take the data of ${region.name}, and does not have ${all}; first: kvorum namespace regions ${info.name} ${names}`;
 }
 
-/** Explains why the second region cannot take the data of the first. */
-function successorText(namespaces: readonly NamespaceInfo[], first: Region, second: Region): string {
-  const start = `${second.name} would take the data of ${first.name}, the oldest region`;
-  if (second.change !== undefined) return `${start}, and does not serve clients now; see: kvorum region list`;
-  const lacking = lackingIn(namespaces, first, second).map(({ name }) => name);
-  return `${start}, and does not have ${lacking.join(", ")}; first take ${first.name} off their regions with: kvorum namespace regions`;
-}
-
-/** Renumbers the namespaces' regions to `FIRST_REGION` when one region is left, because it gets that id when another is added. */
-export function decidedAlone(namespaces: readonly NamespaceInfo[]): readonly NamespaceInfo[] {
-  return namespaces.map((info) => {
-    const { change: _, ...rest } = info;
-    const { decision, regions = [] } = rest;
-    const one = regions.length === 0 ? rest : { ...rest, regions: [FIRST_REGION] };
-    return decision === undefined ? one : { ...one, decision: { ...decision, region: FIRST_REGION } };
-  });
+/** Renumbers regions to `FIRST_REGION` when one region is left, because it gets that id when another is added. */
+export function decidedAlone(topology: Topology): Pick<Topology, "namespaces" | "systemDecision"> {
+  const namespaces = topology.namespaces.map(({ change: _, ...info }) =>
+    (info.regions ?? []).length === 0 ? info : { ...info, regions: [FIRST_REGION] },
+  );
+  return mapDecisions({ ...topology, namespaces }, ({ since, run }) => ({
+    regions: [FIRST_REGION],
+    since,
+    run,
+  }));
 }
 
 /** Returns the topology's regions, with an explicit entry also for a single-region cluster. */

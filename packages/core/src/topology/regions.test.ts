@@ -134,7 +134,7 @@ test("a region that is new can be given up before it serves", () => {
   expect(filling.regions?.[2]).toMatchObject({ name: "asia", change: { kind: "fills", other: 1 } });
   expect(filling.announced).toBe("");
   expect(topologyText(adopted(joined, filling))).toBe(topologyText(filling));
-  expect(afterChange(filling, { kind: "decide", namespace: 1, region: "asia" }, DEFAULT_LIMITS)?.ok).toBe(
+  expect(afterChange(filling, { kind: "decide", namespace: 1, regions: ["asia"] }, DEFAULT_LIMITS)?.ok).toBe(
     false,
   );
   const gone = changed(filling, { kind: "remove-region", region: "asia" });

@@ -42,6 +42,7 @@ type Changed =
   | "namespaces"
   | "isPaused"
   | "decidesSince"
+  | "systemDecision"
   | "announced"
   | "readers"
   | keyof Lists;
@@ -61,12 +62,13 @@ export function followedBy(topology: Topology, changes: Changes, epoch = topolog
     decidesSince = 0,
     announced = "",
     readers = [],
+    systemDecision,
   } = topology;
   const { preferenceLists = topology.preferenceLists, regions = topology.regions ?? [] } = changes;
   const lists = withLists({ regions, region: changes.region ?? topology.region ?? 0 }, preferenceLists);
   const lastId = lastIdOf(topology);
   const same = { cluster, lastId, members, namespaces, replicas, isPaused, decidesSince, announced, readers };
-  const next = { ...same, ...changes, ...lists, epoch, origin: originOf(topology) } as const;
+  const next = { ...same, systemDecision, ...changes, ...lists, epoch, origin: originOf(topology) } as const;
   return { ...next, digest: topologyDigest(topologyText(next)) };
 }
 
@@ -170,7 +172,7 @@ export function withNamespace(topology: Topology, wish: PlacedWish, limits: Limi
   const text = typeof regions === "string" ? regions : listProblem(namespaces, wish.n, regions);
   if (typeof regions === "string" || text !== null) return { ok: false, text: text ?? "" };
   // Name the deciding region explicitly: the default, the cluster's first region, may not hold this namespace.
-  const decision = { region: regions[0] ?? 0, since: 0, run: 0 };
+  const decision = { regions: regions.slice(0, 1), since: 0, run: 0 };
   const placed = created.policy === "merge" ? { ...created, regions } : { ...created, decision, regions };
   return { ok: true, topology: followedBy(topology, { namespaces: [...namespaces, placed] }) };
 }

@@ -7,7 +7,7 @@ import { hostCount } from "../ring/domains.ts";
 import { type Lists, fencedIn, fromAll, listsOfAll, localMembers, seenFrom } from "../ring/regions.ts";
 import { readersFault } from "../ring/topology-fault.ts";
 import { topologyProblems } from "../ring/topology-problems.ts";
-import { decidedWithout, withDecision } from "./decisions.ts";
+import { decidedWithout, withDecision, withSystemDecision, withVotesRestored } from "./decisions.ts";
 import { listsAfterLoss, withoutMove } from "./lost-replicas.ts";
 import { lackingIn } from "./namespace-regions.ts";
 import { withPlaces } from "./namespace-region-change.ts";
@@ -16,6 +16,7 @@ import {
   type MemberWish,
   type NextTopology,
   followedBy,
+  isGone,
   withMember,
   withNamespaceSettings,
 } from "./succession.ts";
@@ -35,8 +36,8 @@ export type TopologyRequest =
   | { readonly kind: "pause"; readonly isPaused: boolean }
   /** Splits the ring into `partitions` partitions, a power of two. No data moves. */
   | { readonly kind: "split"; readonly partitions: number }
-  /** Makes the named region decide the namespace's conditional writes. */
-  | { readonly kind: "decide"; readonly namespace: NamespaceId; readonly region: string }
+  /** Makes the named region, or a majority of the named regions, decide the namespace's conditional writes. */
+  | { readonly kind: "decide"; readonly namespace: NamespaceId; readonly regions: readonly string[] }
   /** Sets the regions, by name, that hold the namespace. */
   | { readonly kind: "place"; readonly namespace: NamespaceId; readonly regions: readonly string[] }
   /** Changes settings of the namespace. */
@@ -65,9 +66,12 @@ export function afterChange(
   }
   if (change.kind === "several") return afterAll(topology, change.changes, limits);
   if (change.kind === "reader") return withReader(topology, change, change.isListed);
-  if (change.kind === "abandon") return withoutMajority(topology, change.members, limits, topology.epoch + 1);
+  if (change.kind === "abandon") {
+    const isSo = change.members.every((member) => isGone(topology, member));
+    return isSo ? null : withoutMajority(topology, change.members, limits, topology.epoch + 1);
+  }
   if (change.kind === "split") return withPartitions(topology, change.partitions, limits);
-  if (change.kind === "decide") return withDecision(topology, change.namespace, change.region);
+  if (change.kind === "decide") return withDecision(topology, change.namespace, change.regions);
   if (change.kind === "place") return withPlaces(topology, change.namespace, change.regions);
   if (change.kind === "set") return withNamespaceSettings(topology, change.namespace, change.settings);
   if (change.kind === "add-region") return withRegion(topology, change.region, limits);
@@ -129,7 +133,7 @@ function withAdded(
   // Apply the addition and the loss in the same epoch, so that partitions move only once.
   return {
     ok: true,
-    topology: afterLoss(seenFrom(added.topology, wish.region), limits, added.topology.epoch),
+    topology: afterLoss(topology, seenFrom(added.topology, wish.region), limits, added.topology.epoch),
   };
 }
 
@@ -144,7 +148,8 @@ function withoutMember(
   const members = replaced(topology.members, { ...member, state });
   if (state === "lost") {
     const marked = { ...topology, members };
-    if (hasSurvivor(marked)) return { ok: true, topology: afterLoss(marked, limits, topology.epoch + 1) };
+    if (hasSurvivor(marked))
+      return { ok: true, topology: afterLoss(topology, marked, limits, topology.epoch + 1) };
     const text = `${member.name} is the last member of its region; give up both with: kvorum member abandon ${member.name}`;
     return { ok: false, text };
   }
@@ -163,9 +168,9 @@ function withoutMember(
 /**
  * Returns the topology of `epoch` after a loss. In `marked`, members of the region that it is seen from have just been marked lost.
  */
-function afterLoss(marked: Topology, { fallbacksMax }: Limits, epoch: Epoch): Topology {
+function afterLoss(before: Topology, marked: Topology, { fallbacksMax }: Limits, epoch: Epoch): Topology {
   const preferenceLists = listsAfterLoss(marked, localMembers(marked), fallbacksMax, epoch);
-  return followedBy(marked, { preferenceLists }, epoch);
+  return withVotesRestored(before, followedBy(marked, { preferenceLists }, epoch));
 }
 
 /** Whether the region that the topology is seen from has a member that can hold data. */
@@ -175,7 +180,7 @@ function hasSurvivor(topology: Topology): boolean {
 
 /**
  * Returns a topology for `epoch` in which the members `lost` are given up. Partitions with no replica left get new
- * ones, so that each can decide the epochs that follow. Too few remaining hosts are no reason to refuse, because no
+ * ones. Too few remaining hosts are no reason to refuse, because no
  * member can be added before this is done.
  */
 export function withoutMajority(
@@ -194,7 +199,8 @@ export function withoutMajority(
   );
   const isWhole = fromAll(marked).every(hasSurvivor);
   const changes = isWhole ? lists : withoutRegions(topology, lists, epoch);
-  return { ok: true, topology: followedBy(topology, { members, ...changes }, epoch) };
+  const next = withSystemDecision(followedBy(topology, { members, ...changes }, epoch));
+  return { ok: true, topology: withVotesRestored(topology, next) };
 }
 
 /** Drops the regions that have no member left. If members of such a region still run, their messages are refused from now on. */
@@ -202,7 +208,7 @@ function withoutRegions(
   topology: Topology,
   lists: Lists,
   epoch: Epoch,
-): Lists & Pick<Topology, "decidesSince" | "namespaces"> {
+): Lists & Pick<Topology, "decidesSince" | "namespaces" | "systemDecision"> {
   const { regions: before = [], decidesSince = 0 } = topology;
   const left = (lists.regions ?? []).filter(({ preferenceLists }) => preferenceLists.length > 0);
   const fenced = left.map((region) => ({
@@ -211,14 +217,14 @@ function withoutRegions(
   }));
   const { id = 0, preferenceLists = [] } = fenced.find((region) => region.id === lists.region) ?? {};
   const isOther = fenced[0]?.id !== before[0]?.id;
-  const namespaces = decidedWithout(topology, fenced, epoch);
+  const decisions = decidedWithout(topology, fenced, epoch);
   const isOne = fenced.length === 1 && (topology.announced ?? "") === "";
   return {
     preferenceLists,
     regions: isOne ? [] : fenced,
     region: isOne ? 0 : id,
     decidesSince: isOther ? epoch : decidesSince,
-    namespaces: isOne ? decidedAlone(namespaces) : namespaces,
+    ...(isOne ? decidedAlone({ ...topology, ...decisions }) : decisions),
   };
 }
 

@@ -31,8 +31,8 @@ import { contextWith } from "../version/causal-context.ts";
 import { encodeToken } from "../version/context-token.ts";
 import { type Dot, type Version, sharedDot } from "../version/dot.ts";
 import { hlcOfMs } from "../version/hlc.ts";
-import { encodeRecord, headOf } from "../version/record.ts";
-import { seenOf } from "../version/seen-context.ts";
+import { encodeRecord, headOf, newestLive } from "../version/record.ts";
+import { seenOf, seenOfJoin } from "../version/seen-context.ts";
 import { encodeReplicate } from "./encode.ts";
 
 /** A hybrid clock value one day before the start time of a `TestCluster`. */
@@ -94,6 +94,11 @@ export function payloadSamples(): Record<string, string> {
     merge: sampleMergeWrite().map(hex).join(),
     head: hex(headOf(RECORD)),
     token: encodeToken({ cluster: 5, namespace: 7 }, KEY, seenOf(RECORD)),
+    tokenOfJoin: encodeToken(
+      { cluster: 5, namespace: 7 },
+      KEY,
+      seenOfJoin(newestLive(sampleMergeWrite()[0] ?? null, 0)),
+    ),
     conflict: hex(encodeConflict(conflict, 100)),
     conflictOfLargeValue: hex(encodeConflict(conflict, 1)),
     corruption: hex(corruptBytes(9)),
@@ -129,7 +134,7 @@ function fullTopology(plain: Topology): Required<Topology> {
     severalKeys: "batch",
     database: 1,
     n: 3,
-    decision: { region: 1, since: 4, run: 5, from: 2, ready: [1, 3] },
+    decision: { regions: [1], since: 4, run: 5, from: [2, 0, 1], damaged: [2], ready: [1, 3] },
     regions: [1, 2],
     change: { kind: "clears", region: 2, other: 1, since: 8, ready: [1, 2] },
   };
@@ -149,6 +154,7 @@ function fullTopology(plain: Topology): Required<Topology> {
     region: 1,
     isPaused: true,
     decidesSince: 3,
+    systemDecision: { regions: [1, 2, 0], since: 2, run: 1 },
     readers: [{ name: "feed:search", region: "eu" }],
   };
 }
@@ -182,7 +188,7 @@ export function dataReplies(): (string | null)[] {
       ...range,
       digests: digestsOf(clusterHashOf(cluster.topology), [{ key: STORAGE_KEY, value: RECORD }]),
     }),
-    replyTo(fetchAcceptors, { ...partitions, takeovers: [], from: acceptorKey(STORAGE_KEY) }),
+    replyTo(fetchAcceptors, { ...partitions, decisions: [], from: acceptorKey(STORAGE_KEY) }),
   ];
 }
 

@@ -108,7 +108,7 @@ function lossText(view: Topology, hasOtherRegions: boolean): string {
 /** The namespaces whose conditional writes the region of `view` decides for all regions. */
 function decidedIn(view: Topology): Topology["namespaces"] {
   return view.namespaces.filter(
-    (info) => info.policy !== "merge" && decisionOf(view, info).region === view.region,
+    (info) => info.policy !== "merge" && decisionOf(view, info).regions.join() === String(view.region),
   );
 }
 

@@ -342,7 +342,7 @@ class Striker implements Target {
     const { regions = [] } = api?.topology ?? {};
     const region = regions[between(this.#random, 0, regions.length - 1)]?.name ?? "";
     if (api === null || region === "") return false;
-    api.changeMembers({ kind: "decide", namespace: 1, region }, 3_000, () => undefined);
+    api.changeMembers({ kind: "decide", namespace: 1, regions: [region] }, 3_000, () => undefined);
     return true;
   }
 

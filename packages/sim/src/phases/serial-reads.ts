@@ -41,7 +41,7 @@ export function readSerially(world: World, recorder: Recorder): void {
 function deciderOf(world: World): MemberId {
   const { namespaces, regions = [], members } = world.latestTopology;
   const [info] = namespaces;
-  const region = regions.find(({ id }) => id === info?.decision?.region) ?? regions[0];
+  const region = regions.find(({ id }) => id === info?.decision?.regions[0]) ?? regions[0];
   return members.find((member) => member.region === region?.name)?.id ?? 1;
 }
 

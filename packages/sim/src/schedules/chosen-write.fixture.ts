@@ -158,7 +158,7 @@ export class ChosenWrite {
   }
 
   beginTakeover(region: string): void {
-    this.change({ kind: "decide", namespace: 1, region });
+    this.change({ kind: "decide", namespace: 1, regions: [region] });
   }
 
   awaitTakeover(): void {

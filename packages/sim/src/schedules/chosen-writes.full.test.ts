@@ -200,7 +200,7 @@ function mix(seed: number): (c: ChosenWrite) => readonly MemberId[] {
     c.loseCommit();
     for (let step = 0; step < 24; step++) {
       const what = random.below(12);
-      if (what < 5) request({ kind: "decide", namespace: 1, region: `region-${1 + random.below(3)}` });
+      if (what < 5) request({ kind: "decide", namespace: 1, regions: [`region-${1 + random.below(3)}`] });
       else if (what < 7)
         c.separate(
           [anyone()],

@@ -87,11 +87,11 @@ export function addRegion(script: Script, region: string, ids: readonly number[]
 /** Makes `region` decide conditional writes, and waits until the takeover is complete. */
 export function takeOver(script: Script, member: number, region: string): void {
   const { world } = script;
-  change(script, member, { kind: "decide", namespace: 1, region });
+  change(script, member, { kind: "decide", namespace: 1, regions: [region] });
   const isDone = (): boolean => {
     const { namespaces, regions = [] } = world.latestTopology;
     const { decision } = namespaces[0] ?? {};
-    const name = regions.find(({ id }) => id === decision?.region)?.name;
+    const name = regions.find(({ id }) => id === decision?.regions[0])?.name;
     return name === region && decision?.from === undefined;
   };
   if (!world.passUntil(30_000, isDone)) throw new Error(`${region} does not take over`);

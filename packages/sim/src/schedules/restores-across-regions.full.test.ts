@@ -236,7 +236,7 @@ test("a restored member removes its records of a namespace that was lost with it
   for (let i = 0; i < 20; i++) lost.write(1);
   restores.write();
   const copy = restores.copy(1);
-  restores.change({ kind: "decide", namespace: 2, region: SECOND });
+  restores.change({ kind: "decide", namespace: 2, regions: [SECOND] });
   restores.change({ kind: "place", namespace: 2, regions: [SECOND] });
   restores.loseRegion(SECOND);
   new ApartKeys(world, [FIRST]).create(1);

@@ -118,7 +118,7 @@ function loseReady(code: CoreCode): readonly string[] {
   const { world } = script;
   decide(script, 1, key, "first");
   for (const near of [1, 2, 3]) for (const far of [5, 6]) world.cut(near, far);
-  change(script, 4, { kind: "decide", namespace: 1, region: "region-2" });
+  change(script, 4, { kind: "decide", namespace: 1, regions: ["region-2"] });
   const decision = (): NamespaceInfo["decision"] => world.latestTopology.namespaces[0]?.decision;
   if (!world.passUntil(30_000, () => decision()?.ready?.includes(4) === true))
     throw new Error("member 4 does not get ready");

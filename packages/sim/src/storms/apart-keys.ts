@@ -66,7 +66,7 @@ export class ApartKeys {
    * the other regions.
    */
   decide(member: MemberId, region: string): void {
-    this.#change(member, { kind: "decide", namespace: this.#namespace?.id ?? 0, region });
+    this.#change(member, { kind: "decide", namespace: this.#namespace?.id ?? 0, regions: [region] });
   }
 
   /** The pending change of the namespace's regions, as JSON; "" if there is none. */

@@ -121,7 +121,7 @@ class Storm {
     const what = this.#random.below(16);
     if (what < 4) change({ kind: "add-region", region: "region-3" });
     else if (what < 7) this.#join(7 + this.#random.below(3), one);
-    else if (what < 9) change({ kind: "decide", namespace: 1, region });
+    else if (what < 9) change({ kind: "decide", namespace: 1, regions: [region] });
     else if (what === 9) change({ kind: "remove-region", region });
     else if (what === 10) world.member(one).kill();
     else if (what === 11) for (const a of world.regionOf(one)) for (const b of world.ids) this.#cut(a, b);

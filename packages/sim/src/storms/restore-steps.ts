@@ -112,7 +112,7 @@ export class Restores {
       if (!regions.includes(region)) continue;
       if (!regions.includes(heir))
         this.change({ kind: "place", namespace: info.id, regions: [...regions, heir] });
-      this.begin({ kind: "decide", namespace: info.id, region: heir });
+      this.begin({ kind: "decide", namespace: info.id, regions: [heir] });
     }
     this.settle();
     this.change({ kind: "remove-region", region });

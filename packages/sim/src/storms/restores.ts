@@ -121,7 +121,7 @@ class RestoreStorm {
       .filter(({ regions }) => regions.length > 1 && regions.includes(region))
       .map(({ namespace, regions }) => () => {
         const rest = regions.filter((name) => name !== region);
-        restores.change({ kind: "decide", namespace, region: this.#pick(rest) });
+        restores.change({ kind: "decide", namespace, regions: [this.#pick(rest)] });
         this.#change({ kind: "place", namespace, regions: rest });
       });
     const hasSpares = (topology.lastId ?? world.memberIds.length) < world.ids.length;

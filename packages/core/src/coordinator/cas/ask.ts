@@ -30,6 +30,7 @@ import type { ConditionalRequest } from "../request/conditional.ts";
 import type { GetHandler, GetResult } from "../request/request.ts";
 import { SILENCES_MORE, mayTryElsewhere } from "../write/forward-operation.ts";
 import { type ConditionalEndHandler, failedOutcome } from "./conditional-job.ts";
+import { farthestMs } from "./deciding-regions.ts";
 import { importRecord } from "./import-record.ts";
 import type { ProposerHedges } from "./proposer-hedges.ts";
 
@@ -50,6 +51,9 @@ export interface AskHost {
 /** Interval between probes of the proposer that a request is waiting for. */
 const WATCH_EVERY_MS = 5;
 const WATCH_HEDGED_EVERY_MS = 25;
+
+/** Round trips between regions that a request may take: one to its proposer, and four each for the round before and its own. */
+const SPANNING_ROUND_TRIPS = 9;
 
 function predecessorIn(
   open: readonly Ask[],
@@ -179,7 +183,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     const { run } = placement.decisionOf(this.request.namespace);
     // Switch to a new run only if no earlier copy can have taken effect: the outcomes of the old run were lost with its region.
     if (this.#awaited.length === 0 && !this.#isUnsure) this.#run = run;
-    const deciders = run === this.#run ? placement.decidersOfRecordKey(this.storageKey) : [];
+    const deciders = run === this.#run ? this.#proposers() : [];
     const isFree = (member: MemberId): boolean =>
       !this.#awaited.includes(member) &&
       !this.#spent.includes(member) &&
@@ -200,6 +204,26 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
         "the proposer was lost, and no other replica could tell what became of the write (outcome unknown)",
       );
     else this.#fail("QUORUM", "no replica of this key can be reached; nothing was written");
+  }
+
+  /** The members to ask, in order. Any acceptor can answer the read of a quiet key, so a member that is none asks its own region first. */
+  #proposers(): readonly MemberId[] {
+    const { self, placement } = this.parts;
+    const deciders = placement.decidersOfRecordKey(this.storageKey);
+    if (this.#line !== null || !this.#spansRegions || deciders.includes(self)) return deciders;
+    const near = placement.replicasOfRecordKey(this.storageKey).filter((member) => deciders.includes(member));
+    return [...new Set([...near, ...deciders])];
+  }
+
+  /** Whether a majority of several regions decides this request. */
+  get #spansRegions(): boolean {
+    return this.parts.placement.decisionOf(this.request.namespace).regions.length > 1;
+  }
+
+  /** The longest round trip between the regions that decide together; 0 if one region decides. */
+  get #spanMs(): number {
+    const { peers, placement } = this.parts;
+    return this.#spansRegions ? farthestMs(peers, placement.decidersOfRecordKey(this.storageKey)) : 0;
   }
 
   /** Sends the request to the proposer at `member`. Returns false if it was definitely not sent. */
@@ -290,7 +314,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
   #take(proposer: MemberId, at: number, outcome: ConditionalOutcome): void {
     const { self, probes, timers } = this.parts;
     for (const overtaken of this.#awaited.slice(0, at)) if (overtaken !== self) probes.passOver(overtaken);
-    if (proposer !== self)
+    if (proposer !== self && !this.#spansRegions)
       this.#host.hedges.onAnswered(timers.nowMs() - this.#sentMs - this.#distanceMs(proposer));
     const local = this.#local;
     const { record } = outcome;
@@ -311,12 +335,13 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
   }
 
   #isSlow(proposer: MemberId): boolean {
-    return this.parts.probes.isSlow(proposer, this.#host.hedges.toleratedMs);
+    return this.parts.probes.isSlow(proposer, this.#host.hedges.toleratedMs + 2 * this.#spanMs);
   }
 
-  /** Round-trip time to a proposer in another region. 0 within this region, where it is negligible. */
+  /** How long this request may spend between regions on its way through a healthy proposer. */
   #distanceMs(proposer: MemberId): number {
     const { placement, peers } = this.parts;
+    if (this.#spansRegions) return SPANNING_ROUND_TRIPS * this.#spanMs;
     return placement.decidesHere(this.request.namespace) ? 0 : peers.roundTripMs(proposer);
   }
 
@@ -327,7 +352,12 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
   override onPeerSilent(peer: MemberId): void {
     if (!this.#awaited.includes(peer)) return;
     this.#silentMs = Math.min(this.#silentMs, this.parts.timers.nowMs());
-    if (this.#awaited.length === 1) this.#askNext();
+    const { self, peers } = this.parts;
+    // If a region is cut off, the request may have been hedged to a second proposer there.
+    const areAllSilent = this.#awaited.every(
+      (member) => member === peer || (member !== self && !peers.reachable(member)),
+    );
+    if (areAllSilent) this.#askNext();
   }
 
   override onPeerDown(peer: MemberId): void {

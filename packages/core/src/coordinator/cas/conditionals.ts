@@ -3,7 +3,7 @@ import { ByteMap, keyHash } from "../../base/byte-map.ts";
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
 import { latin1Decode } from "../../base/utf8.ts";
 import type { MemberId } from "../../model/member.ts";
-import { type NamespaceId, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
+import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import { isClusterState } from "../../replica/admission.ts";
 import { decodeToken } from "../../version/context-token.ts";
 import { isRecord, latestClock } from "../../version/record.ts";
@@ -21,6 +21,7 @@ import {
   failedOutcome,
   isFromClient,
 } from "./conditional-job.ts";
+import { takeoverText, unreachableText } from "./deciding-regions.ts";
 import { FastSerialRead } from "./fast-serial-read.ts";
 import { ProposerHedges } from "./proposer-hedges.ts";
 import { Proposers } from "./proposers.ts";
@@ -99,7 +100,16 @@ export class Conditionals implements AskHost {
     }
     const deadlineMs = timers.nowMs() + timeoutMs;
     const asked = { request, storageKey, asker: peer, asking: { ...given, carried }, deadlineMs, handler };
-    this.#readOr(asked, () => this.#propose(asked));
+    this.#readOr(asked, () => (this.#isNearestRead(asked) ? this.#send(asked) : this.#propose(asked)));
+  }
+
+  /** Whether a serial read came here only because this acceptor is near. Proposing it here would compete with the usual proposer. */
+  #isNearestRead({ request, storageKey, asker }: Proposable): boolean {
+    const { self, placement } = this.#parts;
+    if (request.change !== "none" || placement.decisionOfRecordKey(storageKey).regions.length === 1)
+      return false;
+    const deciders = placement.decidersOfRecordKey(storageKey);
+    return deciders.includes(self) && !deciders.includes(asker);
   }
 
   proposeHere(ask: Ask, asking: Asking): void {
@@ -143,7 +153,7 @@ export class Conditionals implements AskHost {
   }
 
   #send({ request, storageKey, deadlineMs, handler }: Proposable): void {
-    const absence = this.#absence(request.namespace, storageKey);
+    const absence = this.#absence(storageKey);
     if (absence !== null) {
       this.#refuse(handler, absence);
       return;
@@ -175,29 +185,15 @@ export class Conditionals implements AskHost {
     else this.#proposers.submit(storageKey, new ConditionalJob(parts, asked));
   }
 
-  /** Returns a refusal if the deciding region is unreachable or a takeover between regions is in progress, otherwise null. */
-  #absence(namespace: NamespaceId, storageKey: Bytes): Refusal | null {
-    const { topology, placement, peers, self } = this.#parts;
-    const { region, from } = placement.decisionOfRecordKey(storageKey);
-    const name = topology.regions?.find(({ id }) => id === region)?.name;
-    if (from !== undefined) {
-      const text = `region ${name} is taking over the decision on conditional writes; nothing was written; retry`;
-      return { code: "QUORUM", text };
-    }
-    const deciders = placement.decidersOfRecordKey(storageKey);
-    const isThere = deciders.some((member) => member === self || peers.reachable(member));
-    if (name === undefined || region === topology.region || isThere) return null;
-    const what =
-      namespace === SYSTEM_NAMESPACE
-        ? "changes of members, regions and namespaces"
-        : "conditional writes of this namespace";
-    // A `strong` namespace needs one order for all regions, so `merge` would be bad advice.
-    const hint =
-      placement.policyOf(namespace) === "strong"
-        ? ""
-        : "; in a namespace with the policy merge, every region decides for itself";
-    const text = `region ${name} decides ${what} and cannot be reached; nothing was written${hint}`;
-    return { code: "QUORUM", text };
+  /** Returns a refusal if the deciding regions are unreachable or a takeover between regions is in progress, otherwise null. */
+  #absence(storageKey: Bytes): Refusal | null {
+    const { topology, placement, peers } = this.#parts;
+    const { region = 0 } = topology;
+    const { regions, from } = placement.decisionOfRecordKey(storageKey);
+    if (from !== undefined) return { code: "QUORUM", text: takeoverText(this.#parts, storageKey) };
+    if (region === 0 || regions.includes(region)) return null;
+    const isThere = placement.decidersOfRecordKey(storageKey).some((member) => peers.reachable(member));
+    return isThere ? null : { code: "QUORUM", text: unreachableText(this.#parts, storageKey) };
   }
 
   #refuse(handler: ConditionalEndHandler, { code, text }: Refusal): void {

@@ -6,6 +6,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import { NO_BALLOT } from "../../paxos/ballot.ts";
+import { hasQuorum } from "../../quorum/regions.ts";
 import { WATCH_AFTER_MS } from "../../replica/probes.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
 import type { PreparedReply } from "../../wire/messages.ts";
@@ -69,8 +70,9 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
     this.watch(WATCH_AFTER_MS);
     this.#isWatched = false;
     this.#isAsking = true;
+    // Several regions are all asked at once, so that the nearest ones answer.
     for (const replica of this.#replicasInOrder())
-      if (!this.#isOver && this.poll.wantsMore) this.#ask(replica);
+      if (!this.#isOver && (this.poll.wantsMore || this.regions.length > 1)) this.#ask(replica);
     this.#first = this.where.replicas.filter((replica) => this.poll.isAwaited(replica));
     this.#askedMs = this.parts.timers.nowMs();
     this.#isAsking = false;
@@ -82,7 +84,7 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
     const { self, peers, probes } = this.parts;
     const order = (replica: MemberId): number =>
       replica === self ? 0 : !peers.reachable(replica) ? 3 : probes.isSlow(replica) ? 2 : 1;
-    return this.where.replicas.toSorted((a, b) => order(a) - order(b));
+    return this.acceptors.toSorted((a, b) => order(a) - order(b));
   }
 
   onCommitted(): void {
@@ -141,16 +143,15 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
    */
   #goOn(): void {
     const { self, peers } = this.parts;
-    const hopeful = this.where.replicas.filter(
-      (replica) => replica === self || this.poll.hasAnsweredWell(replica) || peers.reachable(replica),
-    );
-    if (hopeful.length < this.where.w) this.#giveUp();
-    else this.#askAll();
+    const mayAnswer = (replica: MemberId): boolean =>
+      replica === self || this.poll.hasAnsweredWell(replica) || peers.reachable(replica);
+    if (hasQuorum(this.regions, mayAnswer)) this.#askAll();
+    else this.#giveUp();
   }
 
   #askAll(): void {
     this.#isAsking = true;
-    for (const replica of this.where.replicas) if (!this.poll.wasAsked(replica)) this.#ask(replica);
+    for (const replica of this.acceptors) if (!this.poll.wasAsked(replica)) this.#ask(replica);
     this.#isAsking = false;
     this.#settle();
   }

@@ -1,16 +1,19 @@
 /** State that all phases of a proposal share: replicas, jobs, deadline, answers. */
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
-import type { Epoch } from "../../model/topology.ts";
+import type { MemberId } from "../../model/member.ts";
+import type { Electorate, Epoch } from "../../model/topology.ts";
 import { type Ballot, NO_BALLOT } from "../../paxos/ballot.ts";
 import { QUORUM, replicasNeeded } from "../../quorum/needed.ts";
-import { namespaceOfRecordKey, slotOfRecordKey } from "../../storage/keyspace.ts";
+import type { Tally } from "../../quorum/poll.ts";
+import { hasQuorum, tallyOf } from "../../quorum/regions.ts";
+import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
 import { sharedRunOf } from "../../topology/namespace-regions.ts";
 import { HLC_TICKS } from "../../version/hlc.ts";
 import { expiresWithin, headOf } from "../../version/record.ts";
+import { farthestMs, unreachableText } from "./deciding-regions.ts";
 import { type Plan, planOf } from "./plan.ts";
 import type { ConditionalJob } from "./conditional-job.ts";
 import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
-import { Poll } from "./poll.ts";
 import type { WritePlace } from "../write/write-place.ts";
 
 const REST_MS_MIN = 2;
@@ -22,9 +25,12 @@ const REST_MS_MAX = 100;
 const REST_ANSWERS_MAX = 16;
 
 export abstract class ProposalFrame extends CoordinatorOperation {
+  /** The replicas in this region. */
   protected where: WritePlace;
-  protected poll: Poll;
-  /** Epoch since which the key's quorums are unchanged (`sinceOf`). Ballots carry this epoch. */
+  /** The acceptors of each deciding region. */
+  protected regions: readonly Electorate[];
+  protected poll: Tally;
+  /** Epoch since which the key's quorums are unchanged (`ballotEpochOf`). Ballots carry this epoch. */
   #since: Epoch;
   /** Topology epoch in which `where` was computed. */
   #placed: Epoch;
@@ -42,7 +48,8 @@ export abstract class ProposalFrame extends CoordinatorOperation {
   constructor(parts: CoordinatorParts, storageKey: Bytes) {
     super(parts);
     this.where = this.#place(storageKey);
-    this.poll = new Poll(this.where.replicas, this.where.w);
+    this.regions = parts.placement.acceptorsOf(storageKey);
+    this.poll = tallyOf(this.regions);
     this.#since = this.#sinceNow;
     this.#placed = parts.topology.epoch;
   }
@@ -67,7 +74,8 @@ export abstract class ProposalFrame extends CoordinatorOperation {
 
   #take(where: WritePlace): void {
     this.where = where;
-    this.poll = new Poll(where.replicas, where.w);
+    this.regions = this.parts.placement.acceptorsOf(where.storageKey);
+    this.poll = tallyOf(this.regions);
     this.#placed = this.parts.topology.epoch;
     this.#since = this.#sinceNow;
   }
@@ -85,9 +93,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
 
   /** Whether this member's region decides the conditional writes of the key. */
   protected get isDecider(): boolean {
-    const { placement } = this.parts;
-    const { storageKey } = this.where;
-    return placement.decidesHere(namespaceOfRecordKey(storageKey)) && !placement.isInTakeover(storageKey);
+    return this.parts.placement.decidesHere(namespaceOfRecordKey(this.where.storageKey));
   }
 
   get #runNow(): Epoch {
@@ -102,7 +108,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
   }
 
   get #sinceNow(): Epoch {
-    return this.parts.placement.sinceOf(slotOfRecordKey(this.where.storageKey));
+    return this.parts.placement.ballotEpochOf(this.where.storageKey);
   }
 
   /** Starts a phase under a new operation id, so that late replies to earlier phases are dropped. */
@@ -171,16 +177,34 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     return !expiresWithin(record, this.#askedClockMs, nowMs);
   }
 
-  /** Randomized exponential backoff, in ms, after the given number of `failures`. At most about two seconds. */
+  /**
+   * Randomized exponential backoff, in ms, after the given number of `failures`. Within a region it is at most about two seconds.
+   * Between regions it is at least a round trip, or one refusal nearby would end each phase before the other regions could answer.
+   */
   protected restMs(failures: number): number {
+    const distanceMs = this.regions.length === 1 ? 0 : farthestMs(this.parts.peers, this.acceptors);
     const limit = Math.max(REST_MS_MAX, REST_ANSWERS_MAX * this.#answerMs);
-    const longest = Math.min(REST_MS_MIN * (1 << Math.min(failures, 10)), limit);
-    return 1 + Math.floor((this.parts.random.u32() / 0x1_0000_0000) * longest);
+    const longest =
+      Math.min(REST_MS_MIN * (1 << Math.min(failures, 10)), limit) + distanceMs * Math.min(1 + failures, 4);
+    return 1 + Math.floor(distanceMs + (this.parts.random.u32() / 0x1_0000_0000) * longest);
   }
 
-  protected get reachable(): number {
+  /** The acceptors of all deciding regions. */
+  protected get acceptors(): readonly MemberId[] {
+    return this.regions.length === 1 ? this.where.replicas : this.regions.flatMap(({ members }) => members);
+  }
+
+  /** Returns an error text if the acceptors that can be reached are no quorum, otherwise null. */
+  protected get shortage(): string | null {
     const { self, peers } = this.parts;
-    return this.where.replicas.filter((replica) => replica === self || peers.reachable(replica)).length;
+    const { storageKey, replicas, w } = this.where;
+    const isReachable = (replica: MemberId): boolean => replica === self || peers.reachable(replica);
+    if (this.regions.length > 1)
+      return hasQuorum(this.regions, isReachable) ? null : unreachableText(this.parts, storageKey);
+    const { length } = replicas.filter((replica) => isReachable(replica));
+    return length >= w
+      ? null
+      : `only ${length} of the ${w} replicas asked for can be reached; nothing was written`;
   }
 
   protected ballotAt(clock: number): Ballot {

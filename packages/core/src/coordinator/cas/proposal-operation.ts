@@ -10,6 +10,8 @@
  * 3. *Accept* at a majority, on disk. The record is now chosen, even if another member completes the round.
  * 4. *Commit*: replicate the record, fsynced at a majority, and answer the jobs.
  *
+ * Where several regions decide, "a majority" means a majority of the replicas in a majority of them (`quorum/regions.ts`).
+ *
  * If no job writes anything, a look may be all that is needed: when a majority holds the same record and has accepted
  * nothing newer, that record is the answer. Otherwise a full round runs with the current record, so that the next
  * reader finds the same.
@@ -191,13 +193,19 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   }
 
   override onPeerDown(peer: MemberId): void {
-    if (this.#phase === "committing") this.#committing?.replication.onFailure(peer);
+    if (this.#phase === "committing") this.#committing?.onFailure(peer);
     else this.#lose(peer);
     this.#settle();
   }
 
+  /** A region that is cut off tells its clients so, instead of letting them wait for their deadlines. */
+  override onPeerSilent(): void {
+    const shortage = this.regions.length > 1 && this.jobs.length > 0 ? this.shortage : null;
+    if (shortage !== null) this.#refuse("QUORUM", shortage);
+  }
+
   override onBulkDown(peer: MemberId): void {
-    if (this.#phase === "committing") this.#committing?.replication.onBulkDown(peer);
+    if (this.#phase === "committing") this.#committing?.onBulkDown(peer);
     else this.#lose(peer);
     this.#settle();
   }
@@ -207,7 +215,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
    * recovery it refuses all ballots up to its clock at that time.
    */
   override onPeerForgot(peer: MemberId): void {
-    if (this.#phase === "committing") this.#committing?.replication.onForgotten(peer);
+    if (this.#phase === "committing") this.#committing?.onForgotten(peer);
     else if (this.#phase === "accepting" && this.poll.hasAnsweredWell(peer))
       this.#fail(peer, "QUORUM", NO_BALLOT);
     this.#settle();
@@ -262,7 +270,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
 
   #open(): void {
     this.renew();
-    const { reachable } = this;
+    const { shortage } = this;
     if (!this.isDecider) {
       this.#refuse("QUORUM", DECIDED_ELSEWHERE);
       return;
@@ -271,9 +279,8 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
       this.#refuse(STALLED.code, STALLED.text);
       return;
     }
-    if (reachable < this.where.w && !this.#hasProposed) {
-      const text = `only ${reachable} of the ${this.where.w} replicas asked for can be reached; nothing was written`;
-      this.#refuse("QUORUM", text);
+    if (shortage !== null && !this.#hasProposed) {
+      this.#refuse("QUORUM", shortage);
       return;
     }
     this.#enter("opening");
@@ -308,7 +315,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.#ballot = ballot;
     this.#promises = new Promises(this.#own);
     this.#ask(() => {
-      for (const replica of this.where.replicas) {
+      for (const replica of this.acceptors) {
         this.poll.ask(replica);
         if (!this.#acceptors.prepare(replica, this.deadline, ballot, head))
           this.#fail(replica, "QUORUM", NO_BALLOT);
@@ -459,7 +466,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.#next = minted === 0 ? NO_BALLOT : this.ballotAt(minted);
     const proposal = { ballot, outcomes, next: this.#next, record };
     this.#ask(() => {
-      for (const replica of this.where.replicas) {
+      for (const replica of this.acceptors) {
         const bits = replica === corrupt ? ACCEPT_REPAIRS : 0;
         this.poll.ask(replica);
         if (!this.#acceptors.accept(replica, this.deadline, bits, proposal))
@@ -514,7 +521,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   #sendCommit(): void {
     assert(this.#proposed !== null, "what is committed was proposed");
     const { record } = this.#proposed;
-    const commit = new Commit(this.parts, this.where);
+    const commit = new Commit(this.parts, this.where, this.regions);
     this.#committing = commit;
     this.parts.regions.owe(this.where.storageKey, null);
     commit.send(this.id, this.deadline, record, () => {

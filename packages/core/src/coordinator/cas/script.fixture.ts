@@ -87,7 +87,7 @@ class ScriptedMember {
   readonly #time = new ManualClock(msOfHlc(NOW), 1_000);
   readonly #clock = new HybridClock(this.#time, 10_000, 0);
   readonly #topology = { epoch: 1, members: [], region: 1, regions: [{ id: 1, name: "here" }] };
-  readonly #decision = { region: 1, since: 0, run: 0 };
+  readonly #decision = { regions: [1], since: 0, run: 0 };
   readonly #entry = { corrupt: false, committed: null as Bytes | null, latest: null };
   readonly #disk = { isStalled: false };
   readonly #slow = new Set<number>();
@@ -165,11 +165,13 @@ class ScriptedMember {
       electorateIn: () => ({ members: this.#replicas, extra: 0 }),
       electorateOfRecordKey: () => ({ members: this.#replicas, extra: 0 }),
       fallbacksOf: () => [],
+      acceptorsOf: () => [{ members: this.#replicas, extra: 0 }],
+      ballotEpochOf: () => this.#since,
       sinceOf: () => this.#since,
       decisionOf: () => this.#decision,
       decisionOfRecordKey: () => this.#decision,
-      decidesHere: () => this.#decision.region === 1,
-      decidersOfRecordKey: () => (this.#decision.region === 1 ? this.#replicas : [4, 5, 6]),
+      decidesHere: () => this.#decision.regions[0] === 1 && !("takeover" in this.#settings),
+      decidersOfRecordKey: () => (this.#decision.regions[0] === 1 ? this.#replicas : [4, 5, 6]),
       isInTakeover: () => "takeover" in this.#settings,
       isHandedOver: () => false,
     },
@@ -223,7 +225,7 @@ class ScriptedMember {
       Object.assign(this.#entry, { committed: RECORDS[name] ?? null, corrupt: name === "corrupt" }),
     stall: () => this.#notify("onDiskStalled", 0, () => (this.#disk.isStalled = true)),
     replicas: (ids) => (this.#replicas = ids === "none" ? [] : ids.split(",").map(Number)),
-    "other-region-decides": () => this.#decision.region++,
+    "other-region-decides": () => (this.#decision.regions = [2]),
     "new-run": () => (this.#decision.since = ++this.#decision.run),
     // Both announce a new topology. A fence also voids the votes of the key's replicas.
     topology: () => this.#notify("onTopology", 0, () => this.#topology.epoch++),

@@ -12,6 +12,7 @@ import {
   DATABASE_MAX,
   SEVERAL_KEYS,
   decisionOf,
+  namesOfRegions,
   regionsWith,
 } from "@kvorum/core";
 import { argument, utf8, wholeNumber } from "../../protocol/arguments.ts";
@@ -45,14 +46,14 @@ function answerOf(member: MemberApi, info: NamespaceInfo): AdminAnswers["NAMESPA
   const { topology } = member;
   const answer = namespaceAnswer(member, info);
   if (answer.regions?.length === 0) return { ...answer, decides: "", before: "", change: null };
-  const { region, from } = decisionOf(topology, info);
+  const { regions, from = [] } = decisionOf(topology, info);
   const nameOf = (wanted: number | undefined): string =>
     topology.regions?.find((each) => each.id === wanted)?.name ?? "";
   const { change } = info;
   return {
     ...answer,
-    decides: info.policy === "merge" ? "" : nameOf(region),
-    before: nameOf(from),
+    decides: info.policy === "merge" ? "" : namesOfRegions(topology, regions).join(),
+    before: namesOfRegions(topology, from).join(),
     change:
       change === undefined
         ? null
@@ -61,7 +62,8 @@ function answerOf(member: MemberApi, info: NamespaceInfo): AdminAnswers["NAMESPA
 }
 
 const USAGES = {
-  "DECIDE-NAMESPACE": "the names of a namespace and of a region",
+  "DECIDE-NAMESPACE":
+    "the name of a namespace, and that of a region or those of three or more with commas between them",
   "PLACE-NAMESPACE": "the name of a namespace, and those of all its regions with commas between them",
   "SET-NAMESPACE": "the name of a namespace, then SEVERAL-KEYS or DATABASE or both, each with a value",
 } as const;
@@ -104,13 +106,11 @@ export function changeNamespace(
   const namespace = find()?.id;
   if (namespace === undefined)
     return slot.error("ERR there is no namespace of this name; KV.ADMIN NAMESPACES lists them");
-  const region = utf8(argument(words, 1));
+  const regions = utf8(argument(words, 1)).split(",");
   const change: TopologyRequest =
     settings !== null
       ? { kind: "set", namespace, settings }
-      : verb === "DECIDE-NAMESPACE"
-        ? { kind: "decide", namespace, region }
-        : { kind: "place", namespace, regions: region.split(",") };
+      : { kind: verb === "DECIDE-NAMESPACE" ? "decide" : "place", namespace, regions };
   slot.change(
     (ended) => member.changeMembers(change, changeTimeoutMs(member), ended),
     () => {

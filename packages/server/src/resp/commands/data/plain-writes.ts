@@ -139,12 +139,14 @@ function expire(session: Session, slot: ReplySlot, args: readonly Bytes[], time:
 /** Whether the proposer decides this connection's changes of an expiry. Their replies are then exact, unlike that of DEL. */
 function usesPaxos({ frontend: { member }, namespace, defaults }: Session): boolean {
   const { topology } = member;
-  const { region, from } = decisionOf(
+  const { regions, from } = decisionOf(
     topology,
     topology.namespaces.find(({ id }) => id === namespace),
   );
   const isOnlyRegion = (topology.regions ?? []).length === 0;
-  return defaults.w === QUORUM && from === undefined && (isOnlyRegion || region === topology.region);
+  return (
+    defaults.w === QUORUM && from === undefined && (isOnlyRegion || regions.includes(topology.region ?? 0))
+  );
 }
 
 /** GETEX with a time that has passed is a conditional write: it must return exactly the value that it deletes. */

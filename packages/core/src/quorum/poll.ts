@@ -1,6 +1,9 @@
 /** Tracks which acceptors were asked in a Paxos phase and how each answered, with one bitmask per state. */
-import { countBits } from "../../base/bits.ts";
-import type { MemberId } from "../../model/member.ts";
+import { countBits } from "../base/bits.ts";
+import type { MemberId } from "../model/member.ts";
+
+/** The answers of one region, or of several (`regions.ts`). */
+export type Tally = Pick<Poll, keyof Poll>;
 
 export class Poll {
   readonly #replicas: readonly MemberId[];

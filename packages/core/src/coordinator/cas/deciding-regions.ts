@@ -1,0 +1,35 @@
+/** How far away the regions are that decide a key, and what a client is told when they cannot decide. */
+import type { Bytes } from "../../base/bytes.ts";
+import type { MemberId } from "../../model/member.ts";
+import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
+import type { Peers } from "../../replica/peers.ts";
+import { namesOfRegions } from "../../ring/regions.ts";
+import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
+import type { CoordinatorParts } from "../operation/coordination.ts";
+
+/** The longest round trip to any of these members that can be reached, in ms. */
+export function farthestMs(peers: Peers, members: readonly MemberId[]): number {
+  return Math.max(0, ...members.map((member) => (peers.reachable(member) ? peers.roundTripMs(member) : 0)));
+}
+
+export function takeoverText({ topology, placement }: CoordinatorParts, storageKey: Bytes): string {
+  const names = namesOfRegions(topology, placement.decisionOfRecordKey(storageKey).regions);
+  const who = names.length === 1 ? `region ${names.join()} is` : `the regions ${names.join(", ")} are`;
+  return `${who} taking over the decision on conditional writes; nothing was written; retry`;
+}
+
+export function unreachableText({ topology, placement }: CoordinatorParts, storageKey: Bytes): string {
+  const namespace = namespaceOfRecordKey(storageKey);
+  const { regions } = placement.decisionOf(namespace);
+  const names = namesOfRegions(topology, regions).join(", ");
+  const what =
+    namespace === SYSTEM_NAMESPACE ? "changes of users and feeds" : "conditional writes of this namespace";
+  if (regions.length > 1)
+    return `${what} need ${Math.floor(regions.length / 2) + 1} of the regions ${names}, and fewer can be reached; nothing was written`;
+  // A `strong` namespace needs one order for all regions, so `merge` would be bad advice.
+  const hint =
+    placement.policyOf(namespace) === "strong"
+      ? ""
+      : "; in a namespace with the policy merge, every region decides for itself";
+  return `region ${names} decides ${what} and cannot be reached; nothing was written${hint}`;
+}
