@@ -11,7 +11,7 @@ import { Visitor, parseSync } from "oxc-parser";
 export const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
 const FOLDERS = ["replica", "paxos", "coordinator/cas", "coordinator/write", "pages", "hints", "moves"]
-  .concat("recovery", "forgetting", "backup", "changes", "merge")
+  .concat("recovery", "forgetting", "backup", "changes", "merge", "voting")
   .map((name) => `packages/core/src/${name}`);
 const FILES = ["restore", "undo"].map((name) => `packages/cli/src/transfer/${name}.ts`);
 const EXITS = new Set(["ReturnStatement", "ContinueStatement", "BreakStatement", "ThrowStatement"]);

@@ -110,6 +110,7 @@ class World extends OneReplica {
       log: { unverifiedSince: () => new Map() },
       sync: this.sync,
       restoreCheck: this.check,
+      votes: { restart: () => undefined, ask: () => undefined, awaited: () => [] },
       onRecovered: vi.fn<() => void>(),
     }),
   );

@@ -21,6 +21,13 @@ function decides(cluster: TestCluster, at: number, region: string): string {
   return cluster.wait(answer);
 }
 
+/** The first region begins to take over, and the second one is cut off before it hears of that. */
+function takeBackAndCut(cluster: TestCluster): void {
+  const change = { kind: "decide", namespace: 1, regions: ["region-1"] } as const;
+  cluster.at(1).member?.changeMembers(change, 2_000, () => undefined);
+  cutRegions(cluster);
+}
+
 const decisionAt = (cluster: TestCluster, at: number) =>
   cluster.at(at).member?.topology.namespaces[0]?.decision;
 const count = (cluster: TestCluster, at: number) => increment(cluster, at, "count");
@@ -33,7 +40,7 @@ test("another region takes over, with all that was acknowledged", () => {
   cluster.run(5_000);
   const { epoch = 0 } = cluster.at(1).member?.topology ?? {};
   for (const member of [1, 6]) {
-    expect(decisionAt(cluster, member)).toMatchObject({ region: 2 });
+    expect(decisionAt(cluster, member)).toMatchObject({ regions: [2] });
     expect(decisionAt(cluster, member)).not.toHaveProperty("from");
   }
   expect(count(cluster, 1)).toBe("OK 3");
@@ -60,8 +67,7 @@ test("a region that cannot be asked keeps the decision until it returns", () => 
   expect(decides(cluster, 1, "region-2")).toBe("OK ");
   cluster.run(5_000);
   expect(count(cluster, 5)).toBe("OK 1");
-  cutRegions(cluster);
-  expect(decides(cluster, 1, "region-1")).toBe("OK ");
+  takeBackAndCut(cluster);
   cluster.run(5_000);
   const refused = cluster.wait(propose(cluster, 2, "count", { change: "put", value: "0" }));
   expect(refused).toMatchObject({
@@ -71,7 +77,7 @@ test("a region that cannot be asked keeps the decision until it returns", () => 
   expect(count(cluster, 5)).toBe("OK 2");
   cluster.heal(5_000);
   expect(count(cluster, 5)).toBe("OK 3");
-  expect(decisionAt(cluster, 5)).toMatchObject({ region: 1 });
+  expect(decisionAt(cluster, 5)).toMatchObject({ regions: [1] });
 });
 
 test("the region before decides again when it is asked to, or when the other one is lost", () => {
@@ -80,8 +86,7 @@ test("the region before decides again when it is asked to, or when the other one
   cluster.run(5_000);
   expect(count(cluster, 1)).toBe("OK 1");
   cluster.run(500);
-  cutRegions(cluster);
-  expect(decides(cluster, 1, "region-1")).toBe("OK ");
+  takeBackAndCut(cluster);
   const answer: Answer<string> = { result: null };
   const change = { kind: "abandon", members: [4, 5, 6] } as const;
   cluster.at(1).member?.changeMembers(change, 2_000, (code, text) => (answer.result = `${code} ${text}`));
@@ -134,3 +139,13 @@ test.each([
     expect(removal.result?.code).toBe(code);
   },
 );
+
+test("no takeover begins while the region that decides cannot be reached", () => {
+  const cluster = twoRegions();
+  expect(decides(cluster, 1, "region-2")).toBe("OK ");
+  cluster.run(5_000);
+  cutRegions(cluster);
+  expect(decides(cluster, 1, "region-1")).toMatch(
+    /^INVALID most members of region region-2 cannot be reached/,
+  );
+});

@@ -143,16 +143,16 @@ test("a member that cannot save the latest topology neither gives members up nor
   cluster.at(5).crash();
   cluster.at(1).storage.holdRows("latest-topology");
   expect(cluster.change(2, { kind: "pause", isPaused: true })).toBe("OK ");
-  expect(cluster.change(1, { kind: "abandon", members: [5] })).toMatch(/^EPOCH/);
+  expect(cluster.change(1, { kind: "abandon", members: [5] })).toBe("TIMEOUT ");
   expect(cluster.change(1, { kind: "weigh", member: 2, weight: 2 })).toBe("TIMEOUT ");
 });
 
-test("members are not given up while a leaving one is silent", () => {
+test("without a quorum, members are not given up while a leaving one is silent", () => {
   const cluster = new TestCluster(5);
   cluster.change(1, { kind: "pause", isPaused: true });
   cluster.change(1, { kind: "remove", member: 4, state: "leaves" });
-  for (const id of [4, 5]) cluster.at(id).crash();
-  expect(cluster.change(1, { kind: "abandon", members: [5] })).toMatch(/^INVALID .* either: member-4/);
+  for (const id of [3, 4, 5]) cluster.at(id).crash();
+  expect(cluster.change(1, { kind: "abandon", members: [3, 5] })).toMatch(/^INVALID .* either: member-4/);
 });
 
 test("a dry run shows the moves of a change, or why it is refused", () => {

@@ -2,11 +2,10 @@ import { expect, it } from "vitest";
 import type { OutcomeCode } from "../base/outcome.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { MemberId } from "../model/member.ts";
-import { type NamespaceSettings, SYSTEM_NAMESPACE } from "../model/namespace.ts";
+import type { NamespaceSettings } from "../model/namespace.ts";
 import { topologyText } from "../ring/topology-text.ts";
 import { isRecordKey } from "../storage/keyspace.ts";
 import { TestCluster } from "./cluster.fixture.ts";
-import { propose } from "./conditional.fixture.ts";
 
 interface Creation {
   code: OutcomeCode | null;
@@ -93,7 +92,7 @@ it("members that create at the same time get both, each with an id of its own", 
   for (const id of [2, 3]) expect(namesAt(cluster, id)).toEqual(namesAt(cluster, 1));
 });
 
-it("the texts of earlier topologies take no room, and no epoch is decided anew", () => {
+it("the texts of earlier topologies take no room", () => {
   const cluster = new TestCluster(3);
   for (const [at, name] of ["carts", "logins"].entries()) {
     create(cluster, at + 1, name);
@@ -105,14 +104,6 @@ it("the texts of earlier topologies take no room, and no epoch is decided anew",
   });
   // Each member keeps only the current topology and the one with which the cluster was formed.
   for (const kept of epochs) expect(kept).toEqual(new Set(["1", "3"]));
-  const again = propose(cluster, 1, "topology 2", {
-    namespace: SYSTEM_NAMESPACE,
-    change: "put",
-    condition: "absent",
-    value: "x",
-  });
-  cluster.run(500);
-  expect(again.result?.code).toBe("CONDITION");
 });
 
 it("a member that was away learns of it when it returns, and knows it after a restart alone", () => {

@@ -74,20 +74,12 @@ test("a region leaves when one other has all its namespaces", () => {
   );
 });
 
-test("the first region hands over to the second, which decides the system namespace afterwards", () => {
-  const decided = changed(formed(), { kind: "decide", namespace: 1, regions: ["eu"] });
-  const removal = { kind: "remove-region", region: "asia" } as const;
-  expect(tried(having(decided, "carts", ["asia", "us"]), removal)).toBe(
-    "eu would take the data of asia, the oldest region, and does not have carts; first take asia off their regions with: kvorum namespace regions",
-  );
-});
-
 test("what only a lost region had is lost, and its name can be used again", () => {
   const topology = having(having(formed(), "carts", ["us"]), "visits", ["eu", "us"]);
   const decided = changed(topology, { kind: "decide", namespace: 3, regions: ["us"] });
   const left = changed(seenBy(decided, 1), { kind: "abandon", members: [7, 8, 9] });
   expect(places(left)).toEqual({ default: "asia,eu", carts: "", visits: "eu" });
-  expect(left.namespaces[2]?.decision).toMatchObject({ region: 2 });
+  expect(left.namespaces[2]?.decision).toMatchObject({ regions: [2] });
   expect(places(adopted(topology, left))).toEqual(places(left));
   const again = having(left, "carts", ["asia"]);
   expect(again.namespaces.map(({ id, name }) => `${id} ${name}`)).toEqual([

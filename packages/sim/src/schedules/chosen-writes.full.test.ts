@@ -276,7 +276,7 @@ function recoverAfterTheEnd(c: ChosenWrite): readonly MemberId[] {
 function readyAfterTheLoss(c: ChosenWrite): readonly MemberId[] {
   c.separate(NEAR, FAR);
   c.beginTakeover("region-2");
-  const accepts = [c.hold(2, [3], /ACCEPT /), c.hold(3, [2], /ACCEPT /)];
+  const accepts = [c.hold(2, [3], "kvorum topology"), c.hold(3, [2], "kvorum topology")];
   c.join(NEAR, [4]);
   c.until("the proposal", () => accepts.some(({ isHeld }) => isHeld));
   c.separate([2], [3]);
@@ -452,16 +452,17 @@ testPlanted([
     run: lockAcross(readyAfterTheLoss),
   },
   {
-    bug: "a takeover copies rows before records",
+    bug: "a cleared row arrives before its record, and without its value",
     problem: /a lock that was chosen is given again/,
     patches: [
+      patch("antientropy/acceptor-fetch.ts", "state?.record.length !== 0", "true"),
       patch(
         SCHEDULER,
         'copyHistory("OK");',
         `{ const { topology } = this.#parts;
-           const takeovers = takeoversBetween(topology, regionOf(topology, peer), topology.region);
+           const decisions = decisionsToCopy(topology, regionOf(topology, peer), topology.region);
            const partitions = [...topology.preferenceLists.keys()];
-           copyAcceptors(peer, { partitionCount: partitions.length, partitions, takeovers }, copyHistory); }`,
+           copyAcceptors(peer, { partitionCount: partitions.length, partitions, decisions }, copyHistory); }`,
       ),
     ],
     run: clearedRow,

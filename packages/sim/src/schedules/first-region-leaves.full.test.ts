@@ -1,6 +1,6 @@
 /**
- * Tests the removal of the first region, which passes the system namespace to the next one. That namespace holds the topologies, and
- * also users, scripts and the state of feeds.
+ * Tests the removal of the first region, which passes the system namespace to the next one. That namespace holds
+ * users, scripts and the state of feeds.
  */
 import { SYSTEM_NAMESPACE } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
@@ -18,15 +18,16 @@ function inSystemNamespace(code: CoreCode): ChosenWrite {
   return c;
 }
 
-/** Members 4 and 5 copy everything, and only the report of member 5 is missing to end the removal. Returns what releases it. */
+/** Members 4 and 5 copy everything, and the report of member 5 is held back. Returns what releases it. */
 function removeAlmost(c: ChosenWrite): () => void {
-  const isReady = (): boolean => c.world.latestTopology.regions?.[0]?.change?.ready.includes(4) === true;
-  c.separate(FIRST, [5, 6]);
+  const isReady = (): boolean => {
+    const { regions = [], systemDecision } = c.world.latestTopology;
+    return [regions[0]?.change, systemDecision].some((each) => each?.ready?.includes(4) === true);
+  };
+  const report = c.hold(5, FIRST, /ProposeTopology/);
+  c.separate(FIRST, [6]);
   c.change(REMOVAL);
-  c.until("member 4", isReady);
-  const report = c.hold(5, FIRST, /CONDITIONAL /);
-  c.join(FIRST, [5]);
-  c.until("member 5", () => report.isHeld);
+  c.until("both members", () => isReady() && report.isHeld);
   return () => report.release();
 }
 
@@ -50,29 +51,11 @@ function chooseBefore(code: CoreCode): readonly string[] {
   return c.lockAt([5, 6]);
 }
 
-/** Member 4 proposes a topology for the epoch that ends the removal, and its request reaches only the region that remains. */
-function proposeAcross(code: CoreCode): readonly string[] {
-  const c = inSystemNamespace(code);
-  const finish = removeAlmost(c);
-  const request = c.hold(4, FIRST, /CONDITIONAL /);
-  let ending = "";
-  c.world
-    .member(4)
-    .process?.api?.changeMembers({ kind: "pause", isPaused: true }, 5_000, (end) => (ending = end));
-  c.until("the proposal", () => request.isHeld);
-  finish();
-  c.until("an answer", () => ending !== "");
-  c.world.pass(1_000);
-  return ending === "OK" && c.world.latestTopology.isPaused !== true
-    ? ["an acknowledged change is not made"]
-    : [];
-}
-
 testPlanted([
   {
     bug: "the first region decides system keys while it leaves",
     problem: /an acknowledged write has left with its region/,
-    patches: [patch("topology/key-placement.ts", "isTopologyKey(keyOfRecordKey(storageKey))", "true")],
+    patches: [patch("topology/decisions.ts", "wanted.length === 0 ||", "true ||")],
     run: writeAfterTheCopy,
   },
   {
@@ -80,11 +63,5 @@ testPlanted([
     problem: /a lock that was chosen is given again/,
     patches: [NO_ROWS],
     run: chooseBefore,
-  },
-  {
-    bug: "the next region decides an epoch for a second time",
-    problem: /an acknowledged change is not made/,
-    patches: [patch("moves/topology-changes.ts", "this.#decider !== decisionOf(topology).region", "false")],
-    run: proposeAcross,
   },
 ]);

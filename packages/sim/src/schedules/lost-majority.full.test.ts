@@ -29,7 +29,7 @@ function abandon(script: Script, at: MemberId, members: readonly MemberId[]): En
   return ended;
 }
 
-/** Starts seven members, writes keys, and kills the last `count` members. */
+/** Starts seven members, writes keys, and kills `count` of them, with three of the five voters. */
 function burnt(
   count: number,
   code: CoreCode,
@@ -37,7 +37,7 @@ function burnt(
   const script = new Script({ members: 7, code, change: { replicas: 3 } });
   script.form();
   for (let i = 0; i < KEYS; i++) script.ok(script.put(1, `key-${i}`, { replicas: 3 }));
-  const lost = [7, 6, 5, 4].slice(0, count);
+  const lost = [7, 5, 4, 3, 6].slice(0, count);
   for (const id of lost) script.world.member(id).kill();
   script.world.pass(2_000);
   return { script, lost };
@@ -49,7 +49,7 @@ function run(code: CoreCode): readonly string[] {
   const { world } = script;
   const ended = abandon(script, 2, lost);
   if (ended.code !== "OK") return [`giving members up ended with ${ended.code}`];
-  const alive = [1, 2, 3];
+  const alive = [1, 2, 6];
   const { preferenceLists } = world.latestTopology;
   const isArrived = (): boolean =>
     world.isSettled(alive) &&
@@ -57,12 +57,12 @@ function run(code: CoreCode): readonly string[] {
   if (!world.passUntil(SETTLING_MS_MAX, isArrived)) return ["partitions do not arrive"];
   const problems: string[] = [];
   for (let i = 0; i < KEYS; i++) {
-    const read = script.ended(script.get(3, `key-${i}`, { timeoutMs: 10_000 }));
+    const read = script.ended(script.get(6, `key-${i}`, { timeoutMs: 10_000 }));
     const slot = core.slotOf(new TextEncoder().encode(`key-${i}`));
     const since = preferenceLists[core.partitionOfSlot(slot, preferenceLists.length)]?.since ?? 1;
     // An empty read is expected if the partition had no replica left and was recreated (`since` > 1).
     if (read.ending !== "ok" || (read.values.length === 0 && since === 1)) problems.push(`key-${i} is lost`);
-    script.ok(script.put(3, `key-${i}`));
+    script.ok(script.put(6, `key-${i}`));
   }
   return problems;
 }
@@ -71,22 +71,20 @@ testPlanted([
   {
     bug: "members that are lost have to agree to the epochs that follow",
     problem: /partitions do not arrive/,
-    patches: [
-      patch("ring/placement.ts", "members: members.filter((member) => !lost.has(member))", "members"),
-    ],
+    patches: [patch("topology/voters.ts", 'member.state !== "lost"', "true")],
     run,
   },
 ]);
 
-test("members are given up only by those that all of the others can hear", () => {
-  const { script, lost } = burnt(2, core);
-  expect(abandon(script, 1, [7])).toEqual({
+test("without a quorum, members are given up only by those that all of the others can hear", () => {
+  const { script, lost } = burnt(5, core);
+  expect(abandon(script, 1, [7, 5, 4, 3])).toEqual({
     code: "INVALID",
     text: "these do not answer either: member-6; start them, or give them up too",
   });
-  expect(abandon(script, 1, [7, 6, 5])).toEqual({
+  expect(abandon(script, 1, [7, 6, 2])).toEqual({
     code: "INVALID",
-    text: "these answer still: member-5; stop them first",
+    text: "these answer still: member-2; stop them first",
   });
   expect(script.world.latestTopology.epoch).toBe(1);
   expect(abandon(script, 1, lost).code).toBe("OK");

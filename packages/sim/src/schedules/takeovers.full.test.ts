@@ -158,15 +158,13 @@ testPlanted([
   {
     bug: "acceptors of the region before go on",
     problem: /two clients have replaced the same value/,
-    patches: [
-      patch("topology/decisions.ts", "fencedIn(seen.preferenceLists, epoch + 1)", "seen.preferenceLists"),
-    ],
+    patches: [patch("topology/decisions.ts", "fencedIn(still, epoch)", "still")],
     run: acceptLate,
   },
   {
     bug: "a region that decides again does not copy the rows that replace its own",
     problem: /what was never chosen stands beside what was: CONDITION/,
-    patches: [patch("antientropy/sync-scheduler.ts", "takeovers.length === 0 ||", "true ||")],
+    patches: [patch("antientropy/sync-scheduler.ts", "decisions.length === 0 ||", "true ||")],
     run: (code) => remember(code, (script) => takeOver(script, 5, "region-1")),
   },
   {

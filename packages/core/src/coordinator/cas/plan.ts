@@ -118,7 +118,7 @@ function knownVerdict(job: ConditionalJob, outcomes: Outcomes, rules: BatchRules
 
 const ANSWER_LOST = "its answer, too large to be recorded, was lost with a member that failed or was slow";
 /** The text of a `QUORUM` after which a retry succeeds at once. */
-export const REFUSAL_LOST = `the request changed nothing, and ${ANSWER_LOST}; nothing was written; retry`;
+const REFUSAL_LOST = `the request changed nothing, and ${ANSWER_LOST}; nothing was written; retry`;
 const REFUSAL_NOT_RECORDED = unwritten("QUORUM", REFUSAL_LOST);
 const REPLY_NOT_RECORDED = unwritten("UNKNOWN", `the write took effect, and ${ANSWER_LOST}`);
 
