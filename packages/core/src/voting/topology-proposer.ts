@@ -8,6 +8,8 @@ import type { OutcomeCode } from "../base/outcome.ts";
 import { type Caller, defineCall } from "../calls/call.ts";
 import type { Calls } from "../calls/calls.ts";
 import { bytes, checked, fields, oneOf, u32 } from "../calls/codec.ts";
+import type { Limits } from "../config/limits.ts";
+import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Electorate, Epoch, Topology } from "../model/topology.ts";
 import { type Ballot, compareBallots } from "../paxos/ballot.ts";
@@ -35,6 +37,8 @@ export const proposeTopology = defineCall({
 export interface TopologyProposerParts {
   readonly self: MemberId;
   readonly topology: Topology;
+  readonly limits: Limits;
+  readonly timers: Timers;
   readonly clock: HybridClock;
   readonly calls: Calls;
   readonly peers: Pick<Peers, "reachable" | "session">;
@@ -87,7 +91,9 @@ export class TopologyProposer {
 
   /** Runs one phase. `ended` runs once, when a quorum has agreed or no longer can. */
   #poll({ ballot, voters }: Round, text: Bytes, ended: (code: OutcomeCode, votes: Vote[]) => void): void {
-    const { self, calls, peers } = this.#parts;
+    const { self, calls, peers, limits, timers } = this.#parts;
+    // A voter that has lost its vote waits only this long for a proposer that it cannot tell so (`recovery/recovery.ts`).
+    const expiresMs = timers.nowMs() + limits.timeoutMsMax;
     const tally = tallyOf(voters);
     const votes: Vote[] = [];
     const sessions = new Map<MemberId, number>();
@@ -96,7 +102,7 @@ export class TopologyProposer {
     const onAnswer = (member: MemberId, code: OutcomeCode, vote: Vote | null): void => {
       if (isOver) return;
       this.#highest = Math.max(this.#highest, vote?.promised.clock ?? 0);
-      if (vote?.counts === true) {
+      if (vote?.counts === true && timers.nowMs() < expiresMs) {
         tally.onGood(member);
         votes.push(vote);
         if (member !== self) sessions.set(member, peers.session(member));
