@@ -54,7 +54,9 @@ export class Promises {
       this.#committed = mergeRecords(this.#committed, record);
     }
     if (unfinished.length > 0) this.#hasUnfinished = true;
-    if (compareBallots(accepted, this.#accepted) <= 0) return;
+    const order = compareBallots(accepted, this.#accepted);
+    // Of two rows of one ballot, that with the value counts: a newcomer may have copied a cleared row, and not yet its record.
+    if (order < 0 || (order === 0 && unfinished.length === 0)) return;
     this.#accepted = accepted;
     this.#outcomes = copyBytes(outcomes);
     this.#unfinished = unfinished.length === 0 ? EMPTY_BYTES : copyBytes(unfinished);
