@@ -130,7 +130,11 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     if (entry.corrupt) this.parts.repairer.repair(entry, null);
     this.#own = entry.corrupt ? null : entry.committed;
     const isRead = this.jobs.every((job) => job.isRead);
-    if (this.#hasProposed || (entry.corrupt && !isRead)) this.#prepare();
+    // An idle member has to reserve timestamps on disk. Finding that out after a look would waste a round trip between regions.
+    if (!isRead && this.regions.length > 1 && this.parts.minter.mint(0) === 0) {
+      this.#rest();
+      this.parts.minter.wait(this);
+    } else if (this.#hasProposed || (entry.corrupt && !isRead)) this.#prepare();
     // If nothing will be written, look instead of preparing. A promise is stored on disk, and for a key without a
     // record it would never be removed.
     else if (isRead || isBallot(this.#proposer.ballot) || !this.decided(this.#own).needsRound)
