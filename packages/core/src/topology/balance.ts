@@ -147,11 +147,15 @@ function* nextMoves(topology: Topology, options: BalanceOptions): Steps<readonly
   // A namespace with a smaller n uses only the first replicas, so reordering a list would move its data.
   const mayReorder = topology.namespaces.every(({ n }) => n >= topology.replicas);
   const lost = lostAmong(topology.members);
-  const next = yield* mapped(lists, (list, partition) =>
-    list.move === undefined
-      ? succeeding(list, towards(list, goals[partition] ?? list, mayReorder, lost))
-      : list,
-  );
+  const { down, repaired } = repairsAmongReachable(topology, isReachable);
+  const next = yield* mapped(lists, (list, partition) => {
+    if (list.move !== undefined) return list;
+    const goal = goals[partition] ?? list;
+    const planned = towards(list, goal, mayReorder, lost);
+    const { replicas } = repaired[partition] ?? list;
+    const isDiverted = down.has(planned.move?.member ?? 0) && replicas.join() !== list.replicas.join();
+    return succeeding(list, isDiverted ? towards(list, { ...goal, replicas }, mayReorder, lost) : planned);
+  });
   const moves = [...next.entries()].flatMap(([partition, { replicas, move }]) => {
     if (move === undefined || move.stage === "draining") return [];
     const canRun = [move.member, ...replicas].every((id) => lost.has(id) || isReachable(id));
@@ -174,6 +178,23 @@ function* nextMoves(topology: Topology, options: BalanceOptions): Steps<readonly
     else if (canRun) arriving.set(member, count + 1);
   }
   return next;
+}
+
+/**
+ * The members that are down, and a placement that replaces lost replicas without them. A repair uses it instead of waiting for its
+ * planned member, and later moves restore the balance. A member without data is waited for: it was just added as the replacement.
+ */
+function repairsAmongReachable(
+  topology: Topology,
+  isReachable: BalanceOptions["isReachable"],
+): { down: ReadonlySet<MemberId>; repaired: readonly PreferenceList[] } {
+  const members = localMembers(topology);
+  const lists = lostAmong(members).size === 0 ? [] : topology.preferenceLists;
+  const staying = members.filter(({ state }) => state === undefined);
+  const holders = new Set(lists.flatMap(({ replicas }) => replicas));
+  const down = new Set(staying.map(({ id }) => id).filter((id) => holders.has(id) && !isReachable(id)));
+  const takers = staying.filter(({ id }) => isReachable(id));
+  return { down, repaired: down.size === 0 ? [] : withLostReplaced(lists, members, takers) };
 }
 
 const EMPTY_LIST: PreferenceList = { replicas: [], fallbacks: [] };
