@@ -132,7 +132,9 @@ export class Proposal extends Timer {
     // The chosen topology normally arrives at once, but its proposer may stop before it has told anyone.
     if (reply === "superseded") this.#retryMs += BACKOFF_MS_MAX;
     else if (isUnanswered || code === "CONFLICT" || code === "EPOCH") {
-      const longest = Math.min((LOOK_EVERY_MS + tookMs) * ++this.#failures, BACKOFF_MS_MAX);
+      // The wait for a proposer that has fallen silent says nothing about the length of a round.
+      const roundMs = code === "QUORUM" ? 0 : tookMs;
+      const longest = Math.min((LOOK_EVERY_MS + roundMs) * ++this.#failures, BACKOFF_MS_MAX);
       this.#retryMs += (random.u32() / 0x1_0000_0000) * longest;
     } else {
       this.#spent.add(proposer);

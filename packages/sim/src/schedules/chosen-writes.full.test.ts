@@ -112,6 +112,8 @@ function cancel(c: ChosenWrite): readonly MemberId[] {
 }
 
 function redirect(c: ChosenWrite): readonly MemberId[] {
+  // The vote must not wait for member 1: by then the next cut would be noticed, and the takeover refused.
+  c.world.pass(1_000);
   c.separate(NEAR, [5, 6]);
   c.beginTakeover("region-2");
   c.until("member 4", () => c.decision?.ready?.includes(4) === true);

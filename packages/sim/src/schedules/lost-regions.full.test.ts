@@ -86,24 +86,20 @@ function lockAgain(code: CoreCode): readonly string[] {
   return early !== "OK" && late === "CONDITION" ? [] : [`the lock is taken again: ${early} ${late}`];
 }
 
-/** Three regions have one member each. Two are restored from old copies, and reach each other before they reach the third. */
+/** Five regions have one member each. Two are restored from old copies, and reach each other before they reach the rest. */
 function restoreTwo(code: CoreCode): readonly string[] {
-  const script = formed(code, { members: 3, replicas: 1, regions: 3 });
+  const script = formed(code, { members: 5, replicas: 1, regions: 5 });
   const { world } = script;
   const restore = copyOf(world, [1, 2]);
   const { id } = script.ok(script.put(1, "key"));
   world.pass(10_000);
-  world.cut(1, 3);
-  world.cut(2, 3);
+  for (const restored of [1, 2]) for (const other of [3, 4, 5]) world.cut(restored, other);
   restore();
   world.pass(20_000);
   if (isServing(world.member(1))) return ["member 1 serves with an old copy"];
-  // Heal only the link between members 2 and 3, so that member 1 can get the data only through member 2.
-  for (const [a, b] of [
-    [2, 3],
-    [3, 2],
-  ] as const)
-    world.network.heal(a, b);
+  // Member 1 stays cut off from member 3, so it has a majority of intact regions only when member 2 has recovered.
+  world.healWays([2, 3]);
+  world.healWays([1, 2, 4, 5]);
   if (!world.passUntil(60_000, () => isServing(world.member(1)))) return ["member 1 does not recover"];
   const found = script.valuesAt(1, "key");
   return found.join() === String(id) ? [] : [`member 1 has ${found.join()}, not ${id}`];
@@ -174,6 +170,7 @@ testPlanted([
         "const remote =",
         "if (open.some(({ length }) => length === 0)) return [];\nconst remote =",
       ),
+      patch("recovery/recovery.ts", "this.#parts.votes.awaited()", "[]"),
     ],
     run: restoreTwo,
   },
