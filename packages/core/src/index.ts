@@ -80,6 +80,7 @@ export {
 export {
   decisionOf,
   namesOfRegions,
+  holdsForMost,
   elsewhereText,
   fromAll,
   isIn,
