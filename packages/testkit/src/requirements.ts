@@ -33,8 +33,9 @@ function condaForge(packages: string): string {
 const REQUIREMENTS = {
   chromium: programs(debian("chromium fonts-dejavu-core"), "chromium"),
   containers: {
-    probe: `[ "$(id -u)" = 0 ] && podman image exists ${NODE_IMAGE}`,
-    advice: `be root, ${debian("podman crun netavark aardvark-dns")}, and podman pull ${NODE_IMAGE}`,
+    // With Podman's older network backend, containers may not resolve each other's names, and a test would hang.
+    probe: `[ "$(id -u)" = 0 ] && podman image exists ${NODE_IMAGE} && podman info | grep "networkBackend: netavark"`,
+    advice: `be root, ${debian("podman crun netavark aardvark-dns")}, set network_backend = "netavark" under [network] in containers.conf, and podman pull ${NODE_IMAGE}`,
     needsRoot: true,
   },
   curl: programs(debian("curl"), "curl"),
