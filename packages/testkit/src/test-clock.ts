@@ -9,6 +9,7 @@
 import { chmodSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { IS_GATE } from "./sets.ts";
 import { hang, HANG_MS, pause } from "./waiting.ts";
 
 const TIME_SCALE = 40;
@@ -36,6 +37,13 @@ performance.now = () => {
   return nowMs + skipped(nowMs);
 };`;
 
+/**
+ * Makes V8 compile without inlining. A member of the gate lives for seconds, too briefly to earn back what inlining costs. The timer
+ * spares short commands: after a change of flags, Node compiles its own modules without their cache.
+ */
+const CHEAP_COMPILER = `
+setTimeout(() => require("node:v8").setFlagsFromString("--no-turbo-inlining"), 1000).unref();`;
+
 export class TestClock {
   readonly folder = mkdtempSync(join(tmpdir(), "kvorum-clock-"));
   #skippedMs = 0;
@@ -43,7 +51,7 @@ export class TestClock {
   constructor() {
     // Some tests run a member as another user.
     chmodSync(this.folder, 0o755);
-    writeFileSync(join(this.folder, "preload.cjs"), PRELOAD);
+    writeFileSync(join(this.folder, "preload.cjs"), PRELOAD + (IS_GATE ? CHEAP_COMPILER : ""));
     writeFileSync(join(this.folder, "skipped"), "");
   }
 
