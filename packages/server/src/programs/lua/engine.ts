@@ -88,6 +88,20 @@ export function digestOf(text: Bytes): string {
   return createHash("sha1").update(text).digest("hex");
 }
 
+/** The compiled module has no state, so the engines of simulated members share it. */
+let compiled: object | undefined;
+
+function compile(): object {
+  const folder = dirname(createRequire(import.meta.url).resolve("lua-redis-wasm"));
+  return new WebAssembly.Module(
+    metered(
+      readFileSync(join(folder, "redis_lua.wasm")),
+      MEMORY_BYTES / 65_536,
+      STACK_BYTES - FRAME_BYTES_MAX,
+    ),
+  );
+}
+
 export class LuaEngine {
   /** Fuel that the last `run` used. */
   used = 0;
@@ -103,14 +117,7 @@ export class LuaEngine {
   #at = 0;
 
   constructor() {
-    const folder = dirname(createRequire(import.meta.url).resolve("lua-redis-wasm"));
-    const module = new WebAssembly.Module(
-      metered(
-        readFileSync(join(folder, "redis_lua.wasm")),
-        MEMORY_BYTES / 65_536,
-        STACK_BYTES - FRAME_BYTES_MAX,
-      ),
-    );
+    const module = (compiled ??= compile());
     // All other imports are for files, or end the program. Only a script that has broken the interpreter can reach them.
     const unreachable = WebAssembly.Module.imports(module).map(
       ({ name }) => [name, () => stop("stack")] as const,
