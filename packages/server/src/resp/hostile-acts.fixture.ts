@@ -12,6 +12,7 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 /** Longest time to wait for the member to accept a hostile client's bytes. */
 const PUSH_MS_MAX = 4_000;
+const LOOK_EVERY_MS = 5;
 
 export class HostileClients {
   readonly #port: number;
@@ -53,7 +54,7 @@ async function push(socket: Socket, bytes: Buffer | string, times: number): Prom
     socket.write(bytes);
     while (socket.writableLength > MIB && !socket.destroyed) {
       if (performance.now() > untilMs) return;
-      await nextTurn();
+      await later(LOOK_EVERY_MS);
     }
   }
 }
@@ -64,7 +65,7 @@ async function taken(sockets: readonly Socket[]): Promise<void> {
     performance.now() < untilMs &&
     sockets.some(({ writableLength, destroyed }) => writableLength > 0 && !destroyed)
   )
-    await nextTurn();
+    await later(LOOK_EVERY_MS);
   await later(100);
 }
 

@@ -40,9 +40,10 @@ export class HostileStand {
 
   /**
    * Runs an act and measures the harm. A busy machine processes the act late, so this waits up to `PATIENCE_MS` for the
-   * memory growth to fall to `bytesMax`.
+   * memory growth to fall to `bytesMax`. If resident memory is within `residentBytesMax` too, it forces no further garbage
+   * collections, which could only lower the figures.
    */
-  async measure({ name, act }: HostileAct, bytesMax = Infinity): Promise<Harm> {
+  async measure({ name, act }: HostileAct, bytesMax = Infinity, residentBytesMax = -Infinity): Promise<Harm> {
     const { member } = this;
     const clients = new HostileClients(member.port);
     const before = await member.settled();
@@ -52,7 +53,10 @@ export class HostileStand {
     const peak = member.peakBytes;
     const wrongReply = await this.#wrongReply(name);
     const untilMs = performance.now() + PATIENCE_MS;
-    let standing = await member.settled();
+    let standing = await member.settled(
+      ({ usedBytes, rssBytes }) =>
+        usedBytes - before.usedBytes <= bytesMax && rssBytes - before.rssBytes <= residentBytesMax,
+    );
     while (standing.usedBytes - before.usedBytes > bytesMax && performance.now() < untilMs)
       standing = await member.settled();
     clients.leave();

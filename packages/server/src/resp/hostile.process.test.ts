@@ -23,7 +23,11 @@ beforeAll(async () => {
 afterAll(() => stand.dispose());
 
 test.each(HOSTILE_ACTS)("$name", async (act) => {
-  const { heldBytes, residentBytes, wrongReply } = await stand.measure(act, HELD_BYTES_MAX);
+  const { heldBytes, residentBytes, wrongReply } = await stand.measure(
+    act,
+    HELD_BYTES_MAX,
+    RESIDENT_BYTES_MAX,
+  );
   expect([wrongReply, stand.member.lives]).toEqual([null, true]);
   expect(heldBytes).toBeLessThanOrEqual(HELD_BYTES_MAX);
   expect(residentBytes).toBeLessThanOrEqual(RESIDENT_BYTES_MAX);

@@ -101,9 +101,9 @@ export class LoneMember {
    * Probes several times with garbage collection, and returns the lowest memory figures, because freed buffers are
    * released in the background.
    */
-  async settled(): Promise<Probed> {
+  async settled(isLowEnough: (least: Probed) => boolean = () => false): Promise<Probed> {
     let least = await this.probe(true);
-    for (let look = 1; look < LOOKS; look++) {
+    for (let look = 1; look < LOOKS && !isLowEnough(least); look++) {
       await later(LOOK_EVERY_MS);
       const next = await this.probe(true);
       least = {
