@@ -210,7 +210,7 @@ function isRefused(outcome: Outcome): outcome is StorageRefusal {
 
 export class Recoveries {
   readonly #options: LabOptions;
-  readonly #known = new Map<string, { readonly outcome: Outcome; readonly images: readonly Image[] }>();
+  readonly #known = new Set<string>();
   readonly #closures = new Map<string, readonly Outcome[]>();
 
   constructor(options: LabOptions) {
@@ -227,31 +227,32 @@ export class Recoveries {
     const closureKey = `${cuts} ${image.key}`;
     const known = this.#closures.get(closureKey);
     if (known !== undefined) return known;
-    const { outcome, images } = this.#recover(image);
+    const { outcome, images } = this.#recover(image, cuts > 0);
     const outcomes: Outcome[] = [outcome];
-    if (cuts > 0) for (const next of images) outcomes.push(...this.outcomes(next, cuts - 1));
+    for (const next of images) outcomes.push(...this.outcomes(next, cuts - 1));
     const distinct = new Map(outcomes.map((each) => [outcomeKey(each), each]));
     const list = [...distinct.values()];
     this.#closures.set(closureKey, list);
     return list;
   }
 
-  #recover(image: Image): { readonly outcome: Outcome; readonly images: readonly Image[] } {
-    const known = this.#known.get(image.key);
-    if (known !== undefined) return known;
+  /** Recovers `image`. If `mayCrash`, also lists the images that a crash of that recovery could leave, which costs far more. */
+  #recover(
+    image: Image,
+    mayCrash: boolean,
+  ): { readonly outcome: Outcome; readonly images: readonly Image[] } {
+    this.#known.add(image.key);
     const life = new Life(image, this.#options);
     const images = new Map<string, Image>();
     let noted = -1;
     // Collect crash images at every step of the opening, and of the removal of old segments after it.
     do {
-      if (life.changeCount === noted) continue;
+      if (!mayCrash || life.changeCount === noted) continue;
       noted = life.changeCount;
       for (const [, next] of life.crashes()) images.set(next.key, next);
     } while (life.work.step());
     const outcome = life.refusal ?? contentsOf(life.engine);
-    const found = { outcome, images: [...images.values()] };
-    this.#known.set(image.key, found);
-    return found;
+    return { outcome, images: [...images.values()] };
   }
 }
 
