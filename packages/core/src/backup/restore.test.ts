@@ -101,6 +101,11 @@ test.each<[string, Setting, string]>([
   ["a malformed note", { note: "5000", prefix: latin1Encode("b") }, "under the prefix b is not empty"],
   ["a missing namespace", { namespaces: [namespace(), namespace({ id: 2, name: "gone" })] }, "has the key b"],
   ["a missing key after a finished run", after(1, { groups: 2 }), "a client has deleted keys, such as c"],
+  [
+    "a missing key that the archive got last",
+    { instant: LATEST, note: `${LATEST} 1500 1 1 0 9000` },
+    "a client has deleted keys, such as c",
+  ],
   ["another type", { stored: [written(1, "b", "v", { type: "set" })] }, "a client has written b"],
   ["another expiry", { stored: [written(1, "b", "v", { expiryMs: 9_000 })] }, "a client has written b"],
 ])("a repeated restore refuses a target with %s", (_, setting, text) => {

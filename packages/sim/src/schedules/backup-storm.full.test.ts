@@ -18,6 +18,7 @@ testPlanted([
     problem: /a repeated restore has undone what a client did/,
     patches: [patch("backup/restore.ts", "note.extent === extent", "false")],
     run: (code) => backupStorm(6_500_002, code),
+    isNightly: true,
   },
   {
     bug: "a second step of a clock that is already wrong counts as a correction",

@@ -15,11 +15,14 @@ export interface Schedule {
   readonly run: (code: CoreCode) => readonly string[];
   /** Matches the problem that the bug must cause. Any other problem would not show that the intended check works. */
   readonly problem: RegExp;
+  /** Leaves the schedule to the nightly set. Only for a bug that another test of the gate catches. */
+  readonly isNightly?: boolean;
 }
 
 export function testPlanted(schedules: readonly Schedule[]): void {
   const distinct = schedules.filter(
-    ({ run }, at) => schedules.findIndex((other) => other.run === run) === at,
+    ({ run, isNightly = false }, at) =>
+      (IS_NIGHTLY || !isNightly) && schedules.findIndex((other) => other.run === run) === at,
   );
   test.each(distinct)("guards against: $bug", ({ run }) => {
     expect(run(core)).toEqual([]);

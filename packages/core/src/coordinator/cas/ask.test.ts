@@ -26,6 +26,8 @@ const SCRIPTS = {
     ${ASKED}; silent 4; bulk-down 4; down 4; 2 OK > OK`,
   "no third proposer is asked while the second is prompt": `
     ${HEDGED}; wait 100; slow 2; silent 2; 2 TIMEOUT; 3 OK recorded > OK`,
+  "a timeout at the last of two proposers does not say that nothing was written": `
+    ${HEDGED}; down 4; 2 TIMEOUT; 3 TIMEOUT > TIMEOUT; says no text`,
   "a write is not hedged without a budget": `
     spend-hedges; ${ASKED}; wait 100`,
   "a write is not hedged if all proposers are slow": `
