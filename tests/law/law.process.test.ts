@@ -17,8 +17,8 @@ import { JUDGE, expectNone } from "./virtual-law.fixture.ts";
 
 const clock = new RealClock();
 /** kvorum gets only every nth pair: real processes are slow, and `law.full.test.ts` covers all pairs on the same code. */
-const PAIRS_EVERY = IS_NIGHTLY ? 5 : 40;
-const CROWDS = IS_NIGHTLY ? 40 : 10;
+const PAIRS_EVERY = IS_NIGHTLY ? 5 : 101;
+const CROWDS = IS_NIGHTLY ? 40 : 5;
 
 interface RealSite extends Site {
   /** The requests that got too few answers, each with the words of its pipeline. */

@@ -2,9 +2,8 @@
 import { cpSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { slotOf } from "@kvorum/core";
-import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
-import { COMPLETE, RUN, Site, complaintOf, quietInstant } from "./site.fixture.ts";
+import { COMPLETE, FEW_SLOTS, LAST_SLOT, RUN, Site, complaintOf, quietInstant } from "./site.fixture.ts";
 
 test("an undo and a history keep types, also where the bytes are the same", async () => {
   const site = await Site.start("--members", "1");
@@ -29,7 +28,7 @@ test("an undo and a history keep types, also where the bytes are the same", asyn
 
 test("a backup is forgotten only with --yes", async () => {
   const site = await Site.start("--members", "1");
-  const running = site.begin(RUN);
+  const running = site.begin(`${RUN} ${FEW_SLOTS}`);
   await running.says(COMPLETE);
   await running.stop();
   const [name = ""] = /archive-\w+/.exec((await site.begin("status").ended).out) ?? [];
@@ -42,17 +41,14 @@ test("a backup is forgotten only with --yes", async () => {
 
 test("bad objects, keys, times and targets are refused by name, and nothing wrong is written", async () => {
   const site = await Site.start("--members", "1");
-  // Each object is decrypted on its own, twice in each case, so the gate backs up only a sixteenth of the slots.
-  const lastSlot = IS_NIGHTLY ? 16_383 : 1_023;
-  const slots = `--slots 0-${lastSlot}`;
   const keys = Array.from({ length: 2_000 }, (_, at) => `old:${at}`).filter(
-    (key) => slotOf(Buffer.from(key)) <= lastSlot,
+    (key) => slotOf(Buffer.from(key)) <= LAST_SLOT,
   );
   const client = await site.client(1);
   await client.mset(keys.flatMap((key) => [key, key]));
   const recipient = (await site.run("backup key right.key")).trim();
   await site.run("backup key wrong.key");
-  const backup = site.begin(`${RUN} ${slots} --recipient ${recipient}`);
+  const backup = site.begin(`${RUN} ${FEW_SLOTS} --recipient ${recipient}`);
   await backup.says(COMPLETE);
   await client.mset(keys.slice(0, 2).flatMap((key) => [key, "secret"]));
   const [instant, right] = [await quietInstant(), await site.contents(1)];
@@ -60,7 +56,7 @@ test("bad objects, keys, times and targets are refused by name, and nothing wron
   await backup.stop();
   const bad = site.shop.path("bad");
   const namesIn = (folder: string): string[] => {
-    const path = join(bad, `region-1.0-${lastSlot}`, folder);
+    const path = join(bad, `region-1.0-${LAST_SLOT}`, folder);
     return readdirSync(path)
       .toSorted()
       .map((name) => join(path, name));
@@ -95,7 +91,7 @@ test("bad objects, keys, times and targets are refused by name, and nothing wron
     cpSync(site.shop.path("archive"), bad, { recursive: true });
     spoil();
     await site.run(`namespace create case-${at}`);
-    const refused = await site.begin(`restore --from bad --into case-${at} ${slots} ${options}`).ended;
+    const refused = await site.begin(`restore --from bad --into case-${at} ${FEW_SLOTS} ${options}`).ended;
     expect(complaintOf(refused, 4)).toMatch(said);
     expect(right).toMatchObject(await site.contents(1, `case-${at}`));
     if (options !== usual) continue;
@@ -103,9 +99,9 @@ test("bad objects, keys, times and targets are refused by name, and nothing wron
     expect([code, out]).toEqual([1, expect.stringMatching(/wrong: .*(log\/|base\/010-|notes\.txt)/)]);
   }
   // With the object back, the same command finishes what was refused half-way.
-  await site.run(`restore --from archive --into case-1 ${slots} ${usual}`);
+  await site.run(`restore --from archive --into case-1 ${FEW_SLOTS} ${usual}`);
   expect(await site.contents(1, "case-1")).toEqual(right);
-  expect((await site.begin(`restore --from archive ${slots} ${usual}`).ended).err).toContain(
+  expect((await site.begin(`restore --from archive ${FEW_SLOTS} ${usual}`).ended).err).toContain(
     "default is not empty",
   );
   const other = await Site.start("--members", "1");
@@ -118,11 +114,13 @@ test("a restore into a new cluster brings back the settings of namespaces", asyn
   const source = await Site.start("--members", "1");
   await source.run("namespace set default --several-keys batch");
   await source.run("namespace create cache --database 1");
-  await source.begin(RUN).says(COMPLETE);
+  await source.begin(`${RUN} ${FEW_SLOTS}`).says(COMPLETE);
   await source.backedUp(1);
   const target = await Site.start("--members", "1");
-  await target.run(`restore --from ${source.shop.path("archive")} --at latest`);
-  await target.run(`restore --from ${source.shop.path("archive")} --at latest --namespace cache --into copy`);
+  await target.run(`restore ${FEW_SLOTS} --from ${source.shop.path("archive")} --at latest`);
+  await target.run(
+    `restore ${FEW_SLOTS} --from ${source.shop.path("archive")} --at latest --namespace cache --into copy`,
+  );
   const client = await target.client(1);
   expect(JSON.parse(String(await client.call("KV.ADMIN", "NAMESPACES")))).toMatchObject([
     { name: "default", severalKeys: "batch", database: null },

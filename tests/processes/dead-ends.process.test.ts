@@ -12,6 +12,7 @@ import { textLike } from "../../packages/cli/src/matching.fixture.ts";
 
 const HOST = "127.0.0.1";
 const FOUNDERS = [1, 2, 3];
+const PARTITIONS = IS_NIGHTLY ? 256 : 32;
 const KEYS = Array.from({ length: 100 }, (_, i) => `key-${i}`);
 const SETTLED = "Every member has its share of the data.\n";
 /** A configuration line with a disk reserve larger than any disk, so that the member considers its disk full. */
@@ -46,7 +47,7 @@ class Site {
 
   begin(id: number, { at = id, lines = "", options = [] }: Machine = {}): Running {
     const listed = FOUNDERS.includes(id)
-      ? `self: ${id}\nmembers:\n${FOUNDERS.map((each) => memberLine(each, each)).join("")}`
+      ? `self: ${id}\npartitions: ${PARTITIONS}\nmembers:\n${FOUNDERS.map((each) => memberLine(each, each)).join("")}`
       : `join: ["${HOST}:${ports.base + 1}"]\nmembers:\n${memberLine(id, at)}`;
     const path = this.shop.path(`m${id}-${at}.yaml`);
     writeFileSync(path, `cluster: orchard\ndir: ${this.shop.path(`m${id}-${at}`)}\n${listed}${lines}`);
@@ -138,8 +139,9 @@ test("a lost majority: two of three", async () => {
   ).split(" ");
   const early = await site.begin(4).ended;
   expect(early.err).toMatch(/QUORUM[^]*kvorum status says what to do/);
-  const loss =
-    /cannot be undone[^]*256 of 256 partitions would have no quorum[^]*add members on 2 more[^]*--yes/;
+  const loss = new RegExp(
+    `cannot be undone[^]*${PARTITIONS} of ${PARTITIONS} partitions would have no quorum[^]*add members on 2 more[^]*--yes`,
+  );
   expect(await site.kvorum(...abandon)).toMatchObject({ code: 4, err: textLike(loss) });
   const lack = /1 of their 3 replicas, so requests that need a quorum fail. Add members on 2 other hosts/;
   expect(await site.kvorum(...abandon, "--yes")).toMatchObject({ code: 0, out: textLike(lack) });

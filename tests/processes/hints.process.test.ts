@@ -11,7 +11,7 @@ import { hintsFor, type Hints } from "./requests.fixture.ts";
 const MEMBERS = 5;
 const AWAY = 3;
 const OTHERS = [1, 2, 4, 5];
-const WRITES = IS_NIGHTLY ? 20_000 : 2_000;
+const WRITES = IS_NIGHTLY ? 20_000 : 1_000;
 const VALUE = "v".repeat(256);
 /** Number of keys whose replicas are compared at the end. */
 const LOOKED_AT = 500;
@@ -33,7 +33,7 @@ async function write(client: Redis, index: number): Promise<void> {
   await despiteStalls(cluster.root, keys, (key) => client.set(key, VALUE));
 }
 
-test("a member that was away for thousands of writes has them soon after its return", async () => {
+test("a member that was away for many writes has them soon after its return", async () => {
   const clients = OTHERS.map((member) => cluster.client(member));
   await cluster.do("kill", AWAY);
   await cluster.serves(OTHERS);

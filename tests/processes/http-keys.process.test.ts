@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { eventually, installedPackage, IS_NIGHTLY, needs, until } from "@kvorum/testkit";
+import { eventually, installedPackage, IS_NIGHTLY, needs, pause, until } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { Site } from "./site.fixture.ts";
 
@@ -127,7 +127,7 @@ test("If-Match beside INCR loses no increment while members stop, hang, die and 
     await new Promise((resolve) => setTimeout(resolve, 100));
   };
   const loops = [...[1, 2, 3, 2].map((member) => () => overHttp(member)), overResp].map(async (step) => {
-    while (!isOver) await step();
+    for (; !isOver; await pause(IS_NIGHTLY ? 0 : 50)) await step();
   });
   for (const line of [
     "dev stop 2",

@@ -6,21 +6,33 @@ import { promisify } from "node:util";
 import { eventually, launcherOfSet, needs, RedisServer, until } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
 import { expect, onTestFinished, test } from "vitest";
-import { COMPLETE, RUN, Site, clientAt, complaintOf, contentsOf, quietInstant } from "./site.fixture.ts";
+import {
+  COMPLETE,
+  FEW_SLOTS,
+  RUN,
+  Site,
+  clientAt,
+  complaintOf,
+  contentsOf,
+  inFewSlots,
+  quietInstant,
+} from "./site.fixture.ts";
 
 const INCOMPLETE = 6;
 
 async function fill(client: Redis, prefix: string, count: number, value = "old"): Promise<void> {
-  await Promise.all(Array.from({ length: count }, (_, at) => client.set(`${prefix}:${at}`, value)));
+  await Promise.all(
+    Array.from({ length: count }, (_, at) => client.set(inFewSlots(`${prefix}:${at}`), value)),
+  );
 }
 
 test("a repeated restore takes the newest state, and never undoes what a client has done", async () => {
   const site = await Site.start("--members", "1", "--allow-flush");
   const source = await site.client(1);
-  await site.begin(RUN).says(COMPLETE);
+  await site.begin(`${RUN} ${FEW_SLOTS}`).says(COMPLETE);
   await fill(source, "first", 20);
   await site.backedUp(1);
-  const restore = "restore --from archive --at latest --into copy";
+  const restore = `restore ${FEW_SLOTS} --from archive --at latest --into copy`;
   await site.run(restore);
   const copy = await site.client(1, "copy");
   await copy.flushdb();
@@ -28,25 +40,25 @@ test("a repeated restore takes the newest state, and never undoes what a client 
   await site.backedUp(1);
   expect(await site.run(restore)).toContain("restored 70 keys");
 
-  await source.del("first:1");
-  await source.set("first:2", "new");
+  await source.del(inFewSlots("first:1"));
+  await source.set(inFewSlots("first:2"), "new");
   await site.backedUp(1);
   expect(await site.run(restore)).toContain("restored 2 keys, besides 68");
   expect(await contentsOf(copy)).toEqual(await contentsOf(source));
 
   const acts = [
-    () => copy.set("first:3", "live"),
-    () => copy.set("another", "live"),
-    () => copy.del("first:3"),
-    () => copy.expire("first:3", 86_400),
+    () => copy.set(inFewSlots("first:3"), "live"),
+    () => copy.set(inFewSlots("another"), "live"),
+    () => copy.del(inFewSlots("first:3")),
+    () => copy.expire(inFewSlots("first:3"), 86_400),
   ];
   for (const act of acts) {
     await act();
     const live = await contentsOf(copy);
     expect(complaintOf(await site.begin(restore).ended, 4)).toMatch(/not empty: .* a client has /);
     expect(await contentsOf(copy)).toEqual(live);
-    await copy.set("first:3", "old");
-    await copy.del("another");
+    await copy.set(inFewSlots("first:3"), "old");
+    await copy.del(inFewSlots("another"));
   }
 });
 

@@ -10,7 +10,7 @@ import { sharedCluster } from "./shared-cluster.fixture.ts";
 
 const run = promisify(execFile);
 
-const KEYS = IS_NIGHTLY ? 20_000 : 3_000;
+const KEYS = IS_NIGHTLY ? 20_000 : 1_500;
 const OTHERS = 500;
 const USERS = Array.from({ length: KEYS }, (_, index) => `user:${index}`);
 

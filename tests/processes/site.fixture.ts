@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
+import { slotOf } from "@kvorum/core";
 import { IS_NIGHTLY, claimPorts, eventually, launcherOfSet, pause, TestClock, until } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { onTestFinished } from "vitest";
@@ -14,6 +15,15 @@ export type Contents = Record<string, string>;
 /** The command that runs a backup, and what it says when it has caught up. */
 export const RUN = "backup run --to archive --every 1s";
 export const COMPLETE = "the backup is complete";
+
+/** A backup has an object for every 64 slots, even without keys. So some tests of the gate use only a sixteenth of the slots. */
+export const LAST_SLOT = IS_NIGHTLY ? 16_383 : 1_023;
+export const FEW_SLOTS = `--slots 0-${LAST_SLOT}`;
+
+/** A key that begins with `name`, and lies in `FEW_SLOTS`. */
+export function inFewSlots(name: string): string {
+  for (let at = 0; ; at++) if (slotOf(Buffer.from(`${name}.${at}`)) <= LAST_SLOT) return `${name}.${at}`;
+}
 
 /** Far more than the error of a restore's instant. */
 const QUIET_MS = 1_000;
