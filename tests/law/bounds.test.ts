@@ -1,6 +1,6 @@
 /** What Redis commands may store while disks are full, and what scripts and feeds can make a cluster hold. Runs in virtual time. */
 import { SCRIPTS_PREFIX, SYSTEM_NAMESPACE, type Explanation } from "@kvorum/core";
-import { describe, expect, test } from "vitest";
+import { beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { digestOf } from "../../packages/server/src/programs/lua/engine.ts";
 import { type Reply, readReply } from "../processes/raw-replies.fixture.ts";
 import { VirtualSite } from "./virtual-site.fixture.ts";
@@ -24,13 +24,14 @@ describe.each([
   ["one region", { members: 4 }],
   ["two regions", { members: 6, regions: 2 }],
 ])("with all disks full, in %s", (_where, choices) => {
-  function fullSite(): VirtualSite {
-    const site = new VirtualSite({ seed: 1, ...choices });
+  let site: VirtualSite;
+  beforeAll(() => void (site = new VirtualSite({ seed: 1, ...choices })));
+  beforeEach(() => {
+    for (const member of site.world.members) member.isAtReserve = false;
     ask(site, 1, ["SET", "s", "7", "EX", "600"], ["HSET", "h", "a", "1", "b", "2"], ["SADD", "t", "a", "b"]);
     site.run<void>((done) => site.after(1_000_000, done));
     fillDisks(site);
-    return site;
-  }
+  });
 
   test.each<[string[], Reply, string[], Reply]>([
     [["EVAL", RELEASE, "1", "s", "7"], 1, ["EXISTS", "s"], 0],
@@ -51,7 +52,6 @@ describe.each([
     [["SET", "s", "8"], "DISKFULL", ["GET", "s"], "7"],
     [["EVAL", "return redis.call('set', KEYS[1], 'v')", "1", "new"], "DISKFULL", ["EXISTS", "new"], 0],
   ])("%j returns %j", (command, reply, check, found) => {
-    const site = fullSite();
     expect([ask(site, 2, command), ask(site, 3, check)]).toEqual([reply, found]);
   });
 });

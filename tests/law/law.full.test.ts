@@ -70,19 +70,16 @@ function watchers(length: number, samples?: readonly Sample[]): (planner: Planne
 
 describe.each(KINDS.map((kind, index) => ({ ...kind, seed: SEED + index })))("$kind", (trial) => {
   // Each pair runs on every second kind of cluster, each time from a different initial state.
-  test("pairs, at two members at once", () => {
+  test("pairs at two members at once, and three or four clients with random commands", () => {
     const violations = inEachFamily(trial, (planner) =>
       planner.pairs
         .filter((_, at) => (at + trial.seed) % (2 * THINNING) === 0)
         .map((pair, at) =>
           planner.race(pair, planner.starts[(at + (trial.seed >> 1)) % planner.starts.length]),
-        ),
+        )
+        .concat(crowds(80 / THINNING)(planner)),
     );
     expectNone(violations);
-  });
-
-  test("three or four clients with random commands", () => {
-    expectNone(inEachFamily(trial, crowds(80 / THINNING)));
   });
 });
 

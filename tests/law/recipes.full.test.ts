@@ -1,4 +1,5 @@
 /** Runs common Redis usage patterns in virtual time, and checks their results and how many fsyncs they cost. */
+import { IS_NIGHTLY } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
 import { type Reply, readReply } from "../processes/raw-replies.fixture.ts";
 import { crash, lag, stutter } from "./disturbances.fixture.ts";
@@ -28,7 +29,7 @@ test.each([
   const site = new VirtualSite({ seed: 1, skewMs: 50 });
   const lines = [1, 2, 3, 4].map((member) => site.connect(member));
   disturb(site);
-  for (let round = 0; round < 40; round++) {
+  for (let round = 0; round < (IS_NIGHTLY ? 40 : 20); round++) {
     const pipeline = Array.from({ length: 5 }, () => ["INCR", `counter-${round}`]);
     const replies = lines.map((): string[] => []);
     site.run<void>((done) => {

@@ -173,9 +173,9 @@ export class World {
   isWhole(ids: readonly MemberId[]): boolean {
     return ids.every((id) => {
       const api = this.member(id).process?.api ?? null;
-      if (api === null) return false;
+      if (api === null || !ids.every((other) => api.reachable(other))) return false;
       const { state, clock } = api.status();
-      return state === "serving" && !clock.suspended && ids.every((other) => api.reachable(other));
+      return state === "serving" && !clock.suspended;
     });
   }
 }
