@@ -422,6 +422,7 @@ testPlanted([
     problem: /a lock that was chosen is given again/,
     patches: [NO_ROWS],
     run: lockAcross(mix(seed), THREE_REGIONS),
+    isNightly: seed > 1,
   })),
   {
     bug: "a member that was ready recovers its rows from its neighbours alone",

@@ -10,6 +10,7 @@ import {
   type PreferenceList,
   toyChange,
 } from "@kvorum/core";
+import { IS_NIGHTLY } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { loadPatchedCore } from "../mutants/patched-core.ts";
@@ -126,7 +127,9 @@ function newcomerDies(
 
 describe.each([3, 5])("of %i members", (members) => {
   describe.each([false, true])("with one that is replaced: %s", (isReplacing) => {
-    test.each(["added", "copying", "joint", "arrived"] as const)("the newcomer dies in stage %s", (stage) => {
+    const stages: Stage[] =
+      IS_NIGHTLY || members === 3 ? ["added", "copying", "joint", "arrived"] : ["joint"];
+    test.each(stages)("the newcomer dies in stage %s", (stage) => {
       expect(newcomerDies(core, members, isReplacing, stage)).toEqual([]);
     });
   });
@@ -267,6 +270,7 @@ testPlanted([
     problem: /is not served/,
     patches: [patch("ring/placement.ts", 'replaced?.state === "lost"', "false")],
     run: (code) => newcomerDies(code, 3, true, "joint"),
+    isNightly: true,
   },
   {
     bug: "the advice is to remove members one by one, though too few are left to decide that",

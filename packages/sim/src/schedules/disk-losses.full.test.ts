@@ -12,7 +12,7 @@ import type { CoreCode } from "../world/core-code.ts";
 import { keyText } from "../workloads/key-bytes.ts";
 import { Script } from "../storms/script.ts";
 
-const SEEDS = IS_NIGHTLY ? 150 : 37;
+const SEEDS = IS_NIGHTLY ? 150 : 12;
 
 class Storm {
   readonly #random: Prng;

@@ -131,6 +131,8 @@ function restoredUnaware(code: CoreCode, added: "region" | "members"): readonly 
   return [...problems, ...lost.map((key) => `${key} is lost`)];
 }
 
+const unawareOfRegion = (code: CoreCode): readonly string[] => restoredUnaware(code, "region");
+
 const CURRENT_AFTER_LOSS = patch(
   "recovery/restore-check.ts",
   "this.#markCurrent([...topology.preferenceLists.keys()]);",
@@ -196,7 +198,7 @@ testPlanted([
     bug: "restored members count as current before they have met a later region",
     problem: /a copy brought back/,
     patches: [CURRENT_AFTER_LOSS],
-    run: (code) => restoredUnaware(code, "region"),
+    run: unawareOfRegion,
   },
   {
     bug: "restored members count as current before they have met later members",
@@ -208,19 +210,21 @@ testPlanted([
     bug: "a member that has served since its restore removes its data when it hears of an order",
     problem: /is lost/,
     patches: [patch("recovery/restore-check.ts", "clock < own.lastLoss", "false")],
-    run: (code) => restoredUnaware(code, "region"),
+    run: unawareOfRegion,
   },
   {
     bug: "orders are filed by region id, in the storm",
     problem: /a copy brought back/,
     patches: FILED_BY_ID,
     run: (code) => restoreStorm(60, code),
+    isNightly: true,
   },
   {
     bug: "an order is not recorded for a region that lacks the namespace, in the storm",
     problem: /a copy brought back/,
     patches: [NO_OMISSION],
     run: (code) => restoreStorm(29, code),
+    isNightly: true,
   },
 ]);
 

@@ -3,7 +3,13 @@ import * as core from "@kvorum/core";
 import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
-import { type SlowFault, type SlowLoad, judgeSlowMember, slowLoads } from "../storms/slow-member.ts";
+import {
+  SLOW_FAULTS,
+  type SlowFault,
+  type SlowLoad,
+  judgeSlowMember,
+  slowLoads,
+} from "../storms/slow-member.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
@@ -17,7 +23,11 @@ const loads = [
 );
 
 test.each(loads)("$members members, $client, $keys keys, seed $seed: no fault is felt", (load) => {
-  expect(judgeSlowMember(core, load).flatMap(({ problems }) => problems)).toEqual([]);
+  const faults =
+    IS_NIGHTLY || load.client === "pool"
+      ? SLOW_FAULTS
+      : (["stutters 50/500", "hangs", "disk hangs"] as const);
+  expect(judgeSlowMember(core, load, faults).flatMap(({ problems }) => problems)).toEqual([]);
 });
 
 function felt(fault: SlowFault, load: Partial<SlowLoad> = {}): (code: CoreCode) => readonly string[] {
