@@ -11,7 +11,7 @@ import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { Fleet } from "../storms/fleet.ts";
-import { CATCHING_UP_MS, FORGETS_SOON } from "../storms/forgetting.ts";
+import { FORGETS_SOON } from "../storms/forgetting.ts";
 import { Restores, keysOnDisks } from "../storms/restore-steps.ts";
 import { Script } from "../storms/script.ts";
 import { keyBytes } from "../workloads/key-bytes.ts";
@@ -21,6 +21,8 @@ import type { World } from "../world/world.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
 const ROUND_MS = 3 * FORGETS_SOON.recordAgeMsMax;
+/** Long enough for members to reconnect after a cut, and to deliver the copies that they hold. */
+const CATCHING_UP_MS = 20_000;
 
 function clusterOf(
   code: CoreCode,
