@@ -40,18 +40,18 @@ export function lockBy(holder: string): Wish {
 export class ChosenWrite {
   readonly script: Script;
   readonly world: World;
-  readonly key: string;
+  key: string;
   /** The namespace of the key. */
   namespace = 1;
 
-  constructor(code: CoreCode, options: Partial<WorldOptions> = {}) {
+  constructor(code: CoreCode, options: Partial<WorldOptions> = {}, key?: string) {
     const { members = 6 } = options;
     const limits = { ...DEFAULT_LIMITS, timeoutMsMax: 10_000, recordAgeMsMax: 30_000 };
     this.script = new Script({ members, code, change: { replicas: 3, regions: 2, limits, ...options } });
     this.world = this.script.world;
     this.world.boot();
     this.until("the cluster", () => this.world.isWhole(this.world.memberIds));
-    this.key = keyIn(this.world, [1, 2, 3]);
+    this.key = key ?? keyIn(this.world, [1, 2, 3]);
     this.world.pass(300);
   }
 
