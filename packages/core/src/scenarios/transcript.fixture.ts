@@ -203,6 +203,11 @@ export class Transcript {
       (options.get("policy") ?? "siblings") as ConflictPolicy,
       Number(options.get("regions") ?? 1),
     );
+    if (isOn("majority")) {
+      const regions = this.#cluster.topology.regions?.map(({ name }) => name) ?? [];
+      this.#cluster.change(1, { kind: "decide", namespace: 1, regions });
+      this.#cluster.run(3_000);
+    }
     this.#readers = new ChangeReaders(this.#cluster);
     this.#cluster.onDelivery = (from, to, bytes) => this.#messages.read(from, to, bytes);
   }
