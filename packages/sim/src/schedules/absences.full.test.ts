@@ -38,11 +38,13 @@ function replace(m: Majority, at: MemberId, lost: MemberId, spare: MemberId): vo
   world.pass(500);
 }
 
-test.each([
-  { region: 1, away: 1, first: 4, second: 7 },
-  { region: 2, away: 4, first: 7, second: 1 },
-  { region: 3, away: 7, first: 1, second: 4 },
-])("two regions go on while region $region is cut off, and then destroyed", ({ away, first, second }) => {
+test.each(
+  [
+    { region: 1, away: 1, first: 4, second: 7 },
+    { region: 2, away: 4, first: 7, second: 1 },
+    { region: 3, away: 7, first: 1, second: 4 },
+  ].slice(0, IS_NIGHTLY ? undefined : 1),
+)("two regions go on while region $region is cut off, and then destroyed", ({ away, first, second }) => {
   const m = new Majority(core, { members: 12, regions: 4, spares: 3, limits }).decidedBy([1, 2, 3]);
   const { world, script } = m;
   const region = world.regionOf(away);
@@ -52,10 +54,10 @@ test.each([
       ended(script, attempt(script, member, key, "", { ...lockBy("alice"), namespace })),
     );
   const work = (member: MemberId, name: string): void => {
-    expect(lock(member, name), name).toEqual(["OK", "OK"]);
-    expect(m.codeOf(m.create(member, name)), name).toBe("OK");
+    expect(lock(member, name)).toEqual(["OK", "OK"]);
+    expect(m.codeOf(m.create(member, name))).toBe("OK");
     taken.push(name);
-    for (const key of taken) expect(lock(second, key), key).toEqual(["CONDITION", "CONDITION"]);
+    for (const key of taken) expect(lock(second, key)).toEqual(["CONDITION", "CONDITION"]);
   };
   work(away, "before");
 

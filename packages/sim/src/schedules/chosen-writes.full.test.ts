@@ -459,6 +459,7 @@ testPlanted([
     problem: /a lock that was chosen is given again/,
     patches: [
       patch("antientropy/acceptor-fetch.ts", "state?.record.length !== 0", "true"),
+      patch("coordinator/cas/promises.ts", "order === 0 && unfinished.length === 0", "order === 0"),
       patch(
         SCHEDULER,
         'copyHistory("OK");',

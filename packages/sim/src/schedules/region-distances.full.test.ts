@@ -53,36 +53,36 @@ class Distant extends Majority {
   nearestMs(member: MemberId): number {
     return Math.min(...this.world.ids.map((id) => this.tripMs(member, id) || Infinity));
   }
+}
 
-  timeOf(member: MemberId, wish: Wish): number {
-    const startMs = this.nowMs;
-    expect(this.ended(this.ask(member, wish)).code).toBe("OK");
-    return this.nowMs - startMs;
-  }
+function timeOf(d: Distant, member: MemberId, wish: Wish): number {
+  const startMs = d.nowMs;
+  expect(d.ended(d.ask(member, wish)).code).toBe("OK");
+  return d.nowMs - startMs;
+}
 
-  /** Each of `members` has a client that increments the key and one that reads it. Returns the longest that any request took. */
-  contend(members: readonly MemberId[], meanwhile: () => void): number {
-    const codes = new Set<string>();
-    let [longestMs, increments, running, isOver] = [0, 0, 0, false];
-    const ask = (member: MemberId, wish: Wish): void => {
-      const startMs = this.nowMs;
-      running++;
-      this.script.conditional(member, this.key, { ...wish, timeoutMs: 10_000 }, ({ code }) => {
-        running--;
-        codes.add(code);
-        longestMs = Math.max(longestMs, this.nowMs - Math.max(startMs, this.cutMs));
-        if (wish.change === "apply") increments++;
-        if (code === "OK" && !isOver) ask(member, wish);
-      });
-    };
-    for (const member of members) for (const wish of [toyChange("increment"), {}]) ask(member, wish);
-    meanwhile();
-    isOver = true;
-    this.until("the last answers", () => running === 0);
-    expect([...codes]).toEqual(["OK"]);
-    expect(this.ended(this.ask(members[0] ?? 0)).value).toBe(`${increments}`);
-    return longestMs;
-  }
+/** Each of `members` has a client that increments the key and one that reads it. Returns the longest that any request took. */
+function contend(d: Distant, members: readonly MemberId[], meanwhile: () => void): number {
+  const codes = new Set<string>();
+  let [longestMs, increments, running, isOver] = [0, 0, 0, false];
+  const ask = (member: MemberId, wish: Wish): void => {
+    const startMs = d.nowMs;
+    running++;
+    d.script.conditional(member, d.key, { ...wish, timeoutMs: 10_000 }, ({ code }) => {
+      running--;
+      codes.add(code);
+      longestMs = Math.max(longestMs, d.nowMs - Math.max(startMs, d.cutMs));
+      if (wish.change === "apply") increments++;
+      if (code === "OK" && !isOver) ask(member, wish);
+    });
+  };
+  for (const member of members) for (const wish of [toyChange("increment"), {}]) ask(member, wish);
+  meanwhile();
+  isOver = true;
+  d.until("the last answers", () => running === 0);
+  expect([...codes]).toEqual(["OK"]);
+  expect(d.ended(d.ask(members[0] ?? 0)).value).toBe(`${increments}`);
+  return longestMs;
 }
 
 describe.each(LAYOUTS.slice(0, IS_NIGHTLY ? undefined : 1))(
@@ -95,14 +95,14 @@ describe.each(LAYOUTS.slice(0, IS_NIGHTLY ? undefined : 1))(
         if (member === d.world.ids.length) d.world.pass(2 * DEFAULT_LIMITS.clockReserveMs);
         const lockMs = d.tripMs(member, 1) + 3 * d.nearestMs(1) + LOCAL_MS;
         const times = [lockBy("alice"), {}, { change: "delete" } as const].map((wish) =>
-          d.timeOf(member, wish),
+          timeOf(d, member, wish),
         );
         const [lock, read, unlock] = times;
         expect.soft(lock, `lock at ${member}`).toBeLessThan(lockMs);
         expect.soft(read, `read at ${member}`).toBeLessThan(d.nearestMs(member) + LOCAL_MS);
         expect.soft(unlock, `unlock at ${member}`).toBeLessThan(lockMs);
       }
-      const longestMs = d.contend(d.world.ids, () => d.world.pass(5_000));
+      const longestMs = contend(d, d.world.ids, () => d.world.pass(5_000));
       // A request waits for at most one round before its own. A read may first have tried to do without the proposer.
       expect(longestMs).toBeLessThan(2 * Math.max(...layout.tripsMs) + 7 * d.nearestMs(1));
     });
@@ -114,7 +114,7 @@ describe.each(LAYOUTS.slice(0, IS_NIGHTLY ? undefined : 1))(
         const { world } = d;
         const away = world.regionOf(region * layout.size);
         const others = world.ids.filter((id) => !away.includes(id));
-        const longestMs = d.contend(others, () => {
+        const longestMs = contend(d, others, () => {
           world.pass(1_000);
           for (const a of away) for (const b of others) world.cut(a, b);
           d.cutMs = d.nowMs;
