@@ -102,22 +102,24 @@ export const fetchAcceptors = defineCall({
       else caller.refuse("EPOCH");
     };
     const refuse = caller.refuse.bind(caller);
-    const onPage = (page: RowPage): void => {
-      if (decisions.length === 0) reply(page);
-      else
-        runTask(withValues(parts, page), (whole) =>
-          whole instanceof TaskError ? refuse("CORRUPT") : reply(whole),
-        );
-    };
+    const onPage = (page: RowPage): void =>
+      runTask(withValues(parts, page, decisions.length > 0), (whole) =>
+        whole instanceof TaskError ? refuse("CORRUPT") : reply(whole),
+      );
     replyWithPage(storage, { reply: onPage, refuse }, rangeOf(partitions, partitionCount), from, choose);
   },
 });
 
 /**
  * Puts the committed record back into each row whose value was cleared. Such a row hides the same value in other rows, so it must
- * never arrive without its record: the caller copies only from some acceptors, and may vote when it has copied only a part.
+ * never arrive without its record: the caller may vote when it has copied only a part. A corrupt record fails the page if the caller
+ * `needsAll` values. A neighbour does not, because it goes on to copy the records of all replicas.
  */
-function* withValues({ store, repairer }: FetchAcceptorsParts, page: RowPage): Task<RowPage> {
+function* withValues(
+  { store, repairer }: FetchAcceptorsParts,
+  page: RowPage,
+  needsAll: boolean,
+): Task<RowPage> {
   const whole: Row[] = [];
   let added = 0;
   for (const { key, value } of page.rows) {
@@ -136,9 +138,9 @@ function* withValues({ store, repairer }: FetchAcceptorsParts, page: RowPage): T
       };
       store.withUnasked(recordKeyOfAcceptorKey(key), true, { onEntry, onCommitted: () => undefined }, 0);
     });
-    if (row === null) throw new TaskError("CORRUPT", "the record of an acceptor row is corrupt");
-    added += row.length;
-    whole.push({ key, value: row });
+    if (row === null && needsAll) throw new TaskError("CORRUPT", "the record of an acceptor row is corrupt");
+    added += row?.length ?? 0;
+    whole.push({ key, value: row ?? value });
   }
   return { rows: whole, next: page.next };
 }

@@ -183,7 +183,7 @@ export class Transcript {
     );
     const handovers = awaitedHere(topology).map(
       ({ from, to, ready }) =>
-        `region ${to} takes over from region ${from}, ready: ${ready.join(" ") || "none"}`,
+        `region ${to.join()} takes over from region ${from.join()}, ready: ${ready.join(" ") || "none"}`,
     );
     this.#say(`epoch ${topology.epoch}: ${[...moves, ...handovers].join("; ") || "nothing under way"}`);
   }

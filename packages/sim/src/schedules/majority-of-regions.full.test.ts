@@ -376,7 +376,10 @@ testPlanted([
   {
     bug: "a newcomer's cleared row hides the value",
     problem: GIVEN_AGAIN,
-    patches: [patch("coordinator/cas/promises.ts", "order === 0 && unfinished.length === 0", "order === 0")],
+    patches: [
+      patch("antientropy/acceptor-fetch.ts", "state?.record.length !== 0", "true"),
+      patch("coordinator/cas/promises.ts", "order === 0 && unfinished.length === 0", "order === 0"),
+    ],
     run: newcomerAnswersFirst,
   },
 ]);

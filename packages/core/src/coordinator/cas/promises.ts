@@ -55,7 +55,7 @@ export class Promises {
     }
     if (unfinished.length > 0) this.#hasUnfinished = true;
     const order = compareBallots(accepted, this.#accepted);
-    // Of two rows of one ballot, that with the value counts: a newcomer may have copied a cleared row, and not yet its record.
+    // Of two rows of one ballot, that with the value counts: a newcomer may have copied a cleared row whose record was corrupt.
     if (order < 0 || (order === 0 && unfinished.length === 0)) return;
     this.#accepted = accepted;
     this.#outcomes = copyBytes(outcomes);
