@@ -137,7 +137,8 @@ export class TopologyChanges {
     if (next?.ok !== true || removedBy(change, "lost").length > 0) return next;
     const isAway = (name: string): boolean => !holdsForMost(current, name, (member) => this.#isHere(member));
     const begun = decisionsOf(next.topology).filter(({ since }) => since > current.epoch);
-    for (const list of begun.flatMap(({ regions, from = regions }) => [regions, from])) {
+    // Cancelling a takeover copies nothing, so it needs none of the regions.
+    for (const list of begun.flatMap(({ regions, from }) => (from === undefined ? [] : [regions, from]))) {
       const names = namesOfRegions(current, list);
       const away = names.filter((name) => isAway(name));
       if (names.length - away.length > list.length / 2) continue;
