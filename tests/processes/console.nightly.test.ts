@@ -204,7 +204,7 @@ describe("the console", needs("chromium"), () => {
     await row(3).getByText("(cut off)").waitFor();
     await row(3).getByText("region-1 decides conditional writes").waitFor();
     const refusal =
-      /cannot reach region-1, so it refuses conditional .* default; all commands go on in namespace demo/;
+      /cannot reach region-1, region-2\. Refused there: conditional .* default; changes of the cluster.* all commands in namespace demo/;
     await card(page, "Needs attention").getByText(refusal).waitFor();
     const beyond = await open(3);
     await headline(beyond, "Some commands are refused in region-3");

@@ -88,6 +88,8 @@ test("both regions go on while they are cut off from each other, and catch up af
   const loss = (await at(3, "region", "lost", "region-1")).err;
   expect(loss).toContain("member-1, member-2 could never return");
   expect(loss).toContain("No other region has these namespaces, so they would be lost: letters.");
+  expect(loss).toContain("a lock could be granted twice: default.");
+  expect(loss).toContain("one member would decide this alone");
   expect((await at(3, "region", "lost", "region-1", "--yes")).code).toBe(0);
   expect((await at(4, "put", "lock", "yours", "--if-value", "mine")).code).toBe(0);
   expect((await at(4, "namespace", "list")).out).toMatch(/letters +siblings +3 +none: lost/);

@@ -84,7 +84,14 @@ function Moves({ moves }: { moves: NonNullable<Overview["moves"]> }): JSX.Elemen
     isPaused ? "Moves are paused; go on with: kvorum moves resume" : "",
   ];
   return (
-    <Card title="Moves" aside={<span class="quiet">{counted(moving, "partition")} moving now</span>}>
+    <Card
+      title="Moves"
+      aside={
+        <span class="quiet">
+          {counted(moving, "partition")} {awaited.length > 0 ? "unfinished" : "moving now"}
+        </span>
+      }
+    >
       <progress aria-label="Replicas copied" max={most.current} value={most.current - replicas} />
       <p>
         <Prose text={sentences.join(" ")} />

@@ -30,7 +30,7 @@ function Condition({ member }: { member: Member }): JSX.Element {
     );
   if (!member.hasQuorum) return <Status tone="failing">no quorum</Status>;
   if (state === "leaves" || arriving > 0)
-    return <Status tone="info">{state === "leaves" ? "leaving" : "copying"}</Status>;
+    return <Status tone="info">{state === "leaves" ? "leaving" : "gaining partitions"}</Status>;
   return <Status tone="well">serving</Status>;
 }
 

@@ -89,7 +89,9 @@ export {
   regionOf,
   regionsWith,
   seenBy,
+  systemNamespaceOf,
 } from "./ring/regions.ts";
+export { votersOf } from "./topology/voters.ts";
 export type { ConflictStatus } from "./ledger/conflict-ledger.ts";
 export { SLOTS, slotOf } from "./ring/slot.ts";
 export { WEIGHT_MAX } from "./ring/topology-problems.ts";

@@ -4,6 +4,8 @@ export { OUTCOMES } from "./base/outcome.ts";
 export { DEFAULT_LIMITS, VALUE_BYTES_CEILING } from "./config/limits.ts";
 export { CONFLICT_POLICIES, type ConflictPolicy, SEVERAL_KEYS } from "./model/namespace.ts";
 export { VALUE_TYPES, type ValueType } from "./model/value-type.ts";
+export { holdsForMajority } from "./quorum/regions.ts";
+export { MAJORITY_REGIONS_MIN } from "./ring/regions.ts";
 export { SLOTS } from "./ring/slot.ts";
 export { WEIGHT_MAX } from "./ring/topology-problems.ts";
 export { PROCESSES_MAX, entryOf, membersNamed, processName } from "./model/processes.ts";

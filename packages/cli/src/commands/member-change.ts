@@ -1,14 +1,18 @@
 /** Shared code of the commands that change members or partitions: `--dry-run`, printing the result, and the next step. */
 import type { Command } from "commander";
+import { fragileDecisions } from "@kvorum/server/findings/deciders";
+import { SYSTEM_NAME, takeoversOf } from "@kvorum/server/findings/region-waits";
 import { adviceOnMoves } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
+import { askPlacement, takenOver } from "../client/takeovers.ts";
 import { isMoved, movesText } from "../output/moves.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { serversToAsk } from "./servers.ts";
 
 const CHANGE_MS = 60_000;
+const WATCH = "Watch it with: kvorum moves --wait\n";
 
 export interface ChangeOptions extends CommonOptions {
   readonly dryRun?: true;
@@ -21,7 +25,7 @@ export function withChangeOptions(command: Command): Command {
 export async function changeMembers(
   terminal: Terminal,
   options: ChangeOptions,
-  verb: "ABANDON-MEMBERS" | "KEEP-MEMBER" | "REMOVE-MEMBER" | "SPLIT-PARTITIONS" | "WEIGH-MEMBER",
+  verb: "KEEP-MEMBER" | "REMOVE-MEMBER" | "SPLIT-PARTITIONS" | "WEIGH-MEMBER",
   words: readonly string[],
 ): Promise<void> {
   const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
@@ -30,9 +34,25 @@ export async function changeMembers(
     ? await askAdmin(servers, ADMIN_MS, "MOVES", [verb, ...words])
     : await askAdmin(servers, CHANGE_MS, verb, words);
   if (options.json === true) return printJson(terminal, json);
-  const next = isMoved(value) ? "" : "Watch it with: kvorum moves --wait\n";
+  const next = isMoved(value) ? "" : WATCH;
   const advice = isTrial ? [] : await adviceOnMoves(servers);
-  // Confirm the success first, because the report that follows may be bad news.
-  const done = verb === "ABANDON-MEMBERS" ? `Abandoned: ${words.join(", ")}.\n` : "";
-  terminal.out(`${done}${movesText(value, advice)}${isTrial ? "Nothing was changed.\n" : next}`);
+  terminal.out(`${movesText(value, advice)}${isTrial ? "Nothing was changed.\n" : next}`);
+}
+
+/** Gives up members or whole regions, and waits for the takeovers that this starts. */
+export async function abandonMembers(
+  terminal: Terminal,
+  options: CommonOptions,
+  names: readonly string[],
+): Promise<void> {
+  const given = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
+  const earlier = new Set(takeoversOf(await askPlacement(given)).map(({ name }) => name));
+  const servers = [(await askAdmin(given, CHANGE_MS, "ABANDON-MEMBERS", names)).server, ...given];
+  // The success is confirmed first, because the wait may be long, and the report may be bad news.
+  if (options.json !== true) terminal.out(`Abandoned: ${names.join(", ")}.\n`);
+  const placement = await takenOver(terminal, servers, (name) => name === SYSTEM_NAME || !earlier.has(name));
+  const { value, json } = await askAdmin(servers, ADMIN_MS, "MOVES");
+  if (options.json === true) return printJson(terminal, json);
+  terminal.out(`${movesText(value, await adviceOnMoves(servers))}${isMoved(value) ? "" : WATCH}`);
+  for (const text of fragileDecisions(placement)) terminal.out(`Note: ${text}\n`);
 }

@@ -3,12 +3,13 @@ import type { Command } from "commander";
 import { WEIGHT_MAX, membersNamed } from "@kvorum/core/terms";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS, tellEach } from "../client/each-member.ts";
-import { lossLines, lossOf } from "../output/loss.ts";
+import { askPlacement } from "../client/takeovers.ts";
+import { decisionLines, lossLines, lossOf } from "../output/loss.ts";
 import { type ConfirmationOptions, unconfirmed, withConfirmation } from "../shell/confirmation.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { serversToAsk } from "./servers.ts";
-import { changeMembers, withChangeOptions, type ChangeOptions } from "./member-change.ts";
+import { abandonMembers, changeMembers, withChangeOptions, type ChangeOptions } from "./member-change.ts";
 
 interface RemoveOptions extends ChangeOptions, ConfirmationOptions {
   readonly lost?: true;
@@ -33,7 +34,7 @@ export function addMember(program: Command, terminal: Terminal): void {
     .option("--lost", "it will never answer again: the others do without what only it had")
     .action(async (name: string, options: RemoveOptions) => {
       const { lost = false, yes = false, dryRun = false } = options;
-      if (lost && !yes && !dryRun) throw unconfirmed(await lossWith([name], terminal, options));
+      if (lost && !yes && !dryRun) throw unconfirmed(await lossWith([name], "remove", terminal, options));
       await changeMembers(terminal, options, "REMOVE-MEMBER", [name, ...(lost ? ["LOST"] : [])]);
     });
   withChangeOptions(member.command("keep"))
@@ -45,18 +46,19 @@ export function addMember(program: Command, terminal: Terminal): void {
   withConfirmation(withCommonOptions(member.command("abandon")))
     .summary("go on after the loss of so many machines that the others cannot decide")
     .description(
-      "go on without members that are lost for ever, when those that are left cannot decide it with a majority; name all that are lost at once",
+      "go on without members that are lost for ever; name all of them at once; the others vote on it if they have a quorum, and otherwise one of them decides alone",
     )
     .argument("<names...>")
     .action(async (names: readonly string[], options: CommonOptions & ConfirmationOptions) => {
-      if (options.yes !== true) throw unconfirmed(await lossWith(names, terminal, options));
-      await changeMembers(terminal, options, "ABANDON-MEMBERS", names);
+      if (options.yes !== true) throw unconfirmed(await lossWith(names, "abandon", terminal, options));
+      await abandonMembers(terminal, options, names);
     });
 }
 
 /** Says what is lost if the members or hosts in `names` are given up. */
 async function lossWith(
   names: readonly string[],
+  command: "remove" | "abandon",
   terminal: Terminal,
   options: CommonOptions,
 ): Promise<string[]> {
@@ -71,7 +73,11 @@ async function lossWith(
   const near = known.filter((each) => each.region === region && each.reachable).map(({ resp }) => resp);
   const ring = await askAdmin([...near, ...servers], ADMIN_MS, "RING");
   const { value: members } = await askAdmin([ring.server], ADMIN_MS, "MEMBERS");
-  return [...lossLines(lost, lossOf(ring.value, members, lost)), ...(await recoveringLines(servers))];
+  return [
+    ...lossLines(lost, lossOf(ring.value, members, lost)),
+    ...(command === "abandon" ? decisionLines(lost, known, await askPlacement(servers)) : []),
+    ...(await recoveringLines(servers)),
+  ];
 }
 
 /**

@@ -5,25 +5,35 @@ import { CONFLICT_POLICIES, DEFAULT_LIMITS, SEVERAL_KEYS } from "@kvorum/core/te
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
-import { usage } from "../shell/failure.ts";
+import { handoverNotices, takenOver } from "../client/takeovers.ts";
+import { EXIT, Failure, usage } from "../shell/failure.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
+import { seatsText } from "@kvorum/server/findings/deciders";
 import { placeText } from "@kvorum/server/findings/region-waits";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 
 /** Timeout for changes to a namespace. The member's own timeout is shorter, so it answers first. */
 const CREATE_MS = 60_000;
-const TAKEOVER_MS = 10_000;
 const LOOK_EVERY_MS = 200;
 
 const POLICIES_HELP = `
 Policies (docs/active-active.md); a namespace keeps its policy for good:
   siblings  keeps concurrent values; one region decides INCR, HSET and SET NX
   lww       like siblings, but keeps only the newest value
-  strong    one region decides every read and write; use it for locks
+  strong    one region, or a majority of regions, decides every read and
+            write; use it for locks
   merge     every region decides for itself, and counters, hashes and sets
             merge; locks and conditions hold within a region only`;
+
+const DECIDES_HELP = `
+Examples (docs/regions.md):
+  kvorum namespace decides carts us
+      fast in us; other regions refuse conditional writes while us is away
+  kvorum namespace decides locks eu,us,asia
+      any one region may fail; a write takes three round trips between
+      regions in eu, and four elsewhere; only for the policy strong`;
 
 interface SetOptions extends CommonOptions {
   readonly severalKeys?: string;
@@ -128,19 +138,27 @@ function addSet(namespace: Command, terminal: Terminal): void {
 
 function addChanges(namespace: Command, terminal: Terminal): void {
   withCommonOptions(namespace.command("decides"))
-    .summary("choose the region that decides its conditional writes")
+    .summary("choose the regions that decide its conditional writes")
     .description(
-      "lets a region decide the conditional writes of a namespace; until it has what the region before has acknowledged, they are refused; not for the policy merge, under which every region decides",
+      "lets one region, or a majority of several, decide the conditional writes of a namespace; waits for the takeover, during which they are refused; not for the policy merge, under which every region decides",
     )
     .argument("<name>")
-    .argument("<region>")
-    .action(async (name: string, region: string, options: CommonOptions) => {
+    .argument("<regions>", "one region, or three or more, such as eu,us,asia")
+    .addHelpText("after", DECIDES_HELP)
+    .action(async (name: string, regions: string, options: CommonOptions) => {
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
-      await askAdmin(servers, CREATE_MS, "DECIDE-NAMESPACE", [name, region]);
-      const value = await takenOver(servers, name);
+      const { server } = await askAdmin(servers, CREATE_MS, "DECIDE-NAMESPACE", [name, regions]);
+      const { namespaces } = await takenOver(terminal, [server, ...servers], (each) => each === name);
+      const value = namespaces.find((each) => each.name === name);
+      if (value?.decides.join() !== regions)
+        throw new Failure(
+          EXIT.refused,
+          "SUPERSEDED",
+          `another command has changed the regions that decide ${name} meanwhile`,
+          "see them with: kvorum namespace list",
+        );
       if (options.json === true) return printJson(terminal, value);
-      if (value.before === "") terminal.out(`${value.decides} decides conditional writes of ${name}\n`);
-      else terminal.out(waitingText(value));
+      terminal.out(`${seatsText(value.decides)} decides conditional writes of ${name}\n`);
     });
   withCommonOptions(namespace.command("regions"))
     .summary("choose the regions that have it")
@@ -167,7 +185,7 @@ const DOES: Readonly<Record<string, string>> = {
 };
 
 function listText(namespaces: AdminAnswers["NAMESPACES"]): string {
-  const hasRegions = namespaces.some(({ decides }) => decides !== "");
+  const hasRegions = namespaces.some(({ decides }) => decides.length > 0);
   const isApart = namespaces.some(({ regions }) => regions !== null);
   const hasSettings = namespaces.some(
     ({ severalKeys, database }) => severalKeys === "batch" || database !== null,
@@ -175,7 +193,7 @@ function listText(namespaces: AdminAnswers["NAMESPACES"]): string {
   const rows = namespaces.map(
     ({ id, name, policy, n, severalKeys, database, regions, decides, before, change }) => {
       const settings = hasSettings ? [severalKeys, String(database ?? "")] : [];
-      const decider = before === "" ? decides : `${decides}, after ${before}`;
+      const decider = `${seatsText(decides)}${before.length === 0 ? "" : ` (taking over from ${seatsText(before)})`}`;
       const region = policy === "merge" && regions?.length !== 0 ? "every region" : decider;
       const names = regions?.map((each) =>
         each === change?.region ? `${each} (${DOES[change.state]})` : each,
@@ -215,33 +233,11 @@ async function namespaceNamed(servers: readonly string[], name: string): Promise
  * regions to delete their copies.
  */
 async function placed(terminal: Terminal, servers: readonly string[], name: string): Promise<Decided> {
-  for (let isTold = false; ; isTold = true) {
-    const value = await namespaceNamed(servers, name);
-    if (value.change === null || value.change.state === "clears") return value;
-    if (!isTold) terminal.err(`${placeText(value.name, value.change)}\n`);
-    await sleep(LOOK_EVERY_MS);
-  }
-}
-
-/**
- * Waits for the new region to take over conditional writes, but only for `TAKEOVER_MS`: the previous region cannot hand
- * over while it is cut off.
- */
-async function takenOver(servers: readonly string[], name: string): Promise<Decided> {
-  const untilMs = Date.now() + TAKEOVER_MS;
+  const tell = handoverNotices(terminal, servers);
   for (;;) {
     const value = await namespaceNamed(servers, name);
-    if (value.before === "" || Date.now() > untilMs) return value;
+    if (value.change === null || value.change.state === "clears") return value;
+    await tell(placeText(value.name, value.change));
     await sleep(LOOK_EVERY_MS);
   }
-}
-
-function waitingText({ name, decides, before }: Decided): string {
-  return [
-    `${decides} is to decide conditional writes of ${name}, and waits for members of ${before}.`,
-    `As long as ${before} is cut off, it decides for its own clients. It hands over when it returns.`,
-    `To leave it as it was: kvorum namespace decides ${name} ${before}`,
-    `Only if it can never return, see what would be lost: kvorum region lost ${before}`,
-    "",
-  ].join("\n");
 }

@@ -2,8 +2,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
+import { SYSTEM_NAME } from "@kvorum/server/findings/region-waits";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
+import { askPlacement, handoverNotices, takenOver } from "../client/takeovers.ts";
+import { decisionLines } from "../output/loss.ts";
 import {
   type ConfirmationOptions,
   givenUpLine,
@@ -14,7 +17,7 @@ import { usage } from "../shell/failure.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
-import { changeMembers } from "./member-change.ts";
+import { abandonMembers } from "./member-change.ts";
 import { serversToAsk } from "./servers.ts";
 
 const CHANGE_MS = 60_000;
@@ -58,7 +61,7 @@ export function addRegion(program: Command, terminal: Terminal): void {
   withConfirmation(withCommonOptions(region.command("lost")))
     .summary("go on without a region that will never return")
     .description(
-      "go on without a region that will never return: the others forget deleted keys again, and one of them decides conditional writes if this one did",
+      "go on without a region that will never return: the others forget deleted keys again, and take over what it decided alone; a region that is only cut off needs no command",
     )
     .argument("<name>")
     .action(async (name: string, options: CommonOptions & ConfirmationOptions) => {
@@ -70,15 +73,8 @@ export function addRegion(program: Command, terminal: Terminal): void {
         throw usage(`there is no region ${name}`, `the cluster has ${regions}`);
       }
       if (names.length === all.length) throw usage(`all members are in ${name}; nothing would be left`);
-      if (options.yes === true) return changeMembers(terminal, options, "ABANDON-MEMBERS", names);
-      const known = (await askAdmin(servers, ADMIN_MS, "NAMESPACES")).value;
-      const namespaces = known.filter(({ regions }) => regions?.join() === name).map((each) => each.name);
-      throw unconfirmed([
-        givenUpLine(names),
-        ...(namespaces.length === 0
-          ? []
-          : [`No other region has these namespaces, so they would be lost: ${namespaces.join(", ")}.`]),
-      ]);
+      if (options.yes === true) return abandonMembers(terminal, options, names);
+      throw unconfirmed([givenUpLine(names), ...decisionLines(names, all, await askPlacement(servers))]);
     });
 }
 
@@ -88,13 +84,16 @@ function serversOf(terminal: Terminal, { server, dir }: CommonOptions): readonly
   return serversToAsk({ server: server ?? null, dir, env: terminal.env });
 }
 
-/** Waits until a region has finished joining or leaving, and prints a notice if it has to wait. */
+/** Waits until a region has finished joining or leaving, and for the takeover of the system namespace that goes with it. */
 async function settled(terminal: Terminal, servers: readonly string[], name: string): Promise<Regions> {
-  for (let isTold = false; ; isTold = true) {
+  const tell = handoverNotices(terminal, servers);
+  for (;;) {
     const regions = (await askAdmin(servers, ADMIN_MS, "REGIONS")).value;
     const region = regions.find((each) => each.name === name);
-    if (region?.state !== "fills" && region?.state !== "leaves") return regions;
-    if (!isTold) terminal.err(`${name} ${stateText(region)}\n`);
+    if (region?.state === "announced") return regions;
+    if (region === undefined || region.state === "serves")
+      return (await takenOver(terminal, servers, (namespace) => namespace === SYSTEM_NAME)).regions;
+    await tell(`${name} ${stateText(region)}`);
     await sleep(LOOK_EVERY_MS);
   }
 }

@@ -115,38 +115,69 @@ describe("wrong is", () => {
     ]);
   });
 
-  test("what each side of a cut refuses, also if only one side answers", () => {
+  describe("what each side of a cut refuses and serves", () => {
+    const regions = ["eu", "us", "asia"];
     const common = {
       id: 1,
       n: 3,
       severalKeys: "refuse",
       database: null,
       regions: null,
-      before: "",
+      before: [],
       change: null,
     } as const;
-    const namespaces = [
-      { ...common, name: "default", policy: "siblings", decides: "eu" },
-      { ...common, name: "letters", policy: "lww", decides: "eu", regions: ["eu"] },
-      { ...common, name: "locks", policy: "strong", decides: "us" },
-      { ...common, name: "carts", policy: "merge", decides: "" },
-    ];
-    const refusals = (eu: Seen, ...us: Seen[]): string[] => {
-      const all = [eu, ...us.map((one) => ({ ...one, member: { ...one.member, region: "us" } }))];
-      return findingsOf(all, { namespaces, regions: [] }, []).wrong.filter((text) =>
-        text.includes("refuses"),
-      );
+    const serving = { state: "serves", other: "", ready: 0, members: 3, hosts: 3, hostsNeeded: 3 };
+    const voters = regions.map((_, at) => [1, 2, 3].map((id) => `m${3 * at + id}`));
+    const placement = {
+      namespaces: [
+        { ...common, name: "default", policy: "siblings", decides: ["eu"] },
+        { ...common, name: "letters", policy: "lww", decides: ["eu"], regions: ["eu"] },
+        { ...common, name: "locks", policy: "strong", decides: regions },
+        { ...common, name: "carts", policy: "merge", decides: [] },
+      ],
+      regions: regions.map((name) => ({ ...serving, name })),
+      deciders: { voters, system: { decides: regions, before: [] } },
     };
-    const rest = "all commands go on in namespace carts (policy merge)";
-    const inEu = `cannot reach us, so it refuses reads and writes in namespace locks; ${rest}`;
-    const inUs = `cannot reach eu, so it refuses conditional writes (such as INCR, HSET, SADD, SET NX and scripts) in namespace default; ${rest}`;
-    const [eu, us] = [seen(1, { peers: [down(2)] }), seen(2, { peers: [down(1)] })];
-    expect(refusals(eu, us)).toEqual([`eu ${inEu}`, `us ${inUs}`]);
-    expect(refusals(eu, gone(2))).toEqual([`eu ${inEu}`, `if us is running, it ${inUs}`]);
-    expect(refusals(gone(1), us)).toEqual([`if eu is running, it ${inEu}`, `us ${inUs}`]);
-    // Neither a single dead member nor a region that only the command cannot reach is a cut.
-    expect(refusals(eu, gone(2), seen(3))).toEqual([]);
-    expect(refusals(seen(1), gone(2))).toEqual([]);
+    const [EU, OTHERS] = [
+      [1, 2, 3],
+      [4, 5, 6, 7, 8, 9],
+    ];
+    /** The members `apart` reach only each other, and those that are `silent` do not answer the command. */
+    const sides = (apart: readonly number[], silent: readonly number[]): string[] => {
+      const all = [...EU, ...OTHERS].map((id, at, ids) => {
+        const peers = ids
+          .filter((other) => other !== id)
+          .map((other) => (apart.includes(other) === apart.includes(id) ? peer(other) : down(other)));
+        const member = memberRow(id, {
+          region: regions[Math.floor(at / 3)] ?? "",
+          reachable: !silent.includes(id),
+        });
+        return { ...(silent.includes(id) ? gone(id) : seen(id, { peers })), member };
+      });
+      return findingsOf(all, placement, []).wrong.filter((text) => text.includes("Refused there"));
+    };
+    const changes = "changes of the cluster; changes of users and reads of feeds";
+    const inEu = `cannot reach us, asia. Refused there: reads and writes in namespace locks; ${changes}. Still served: all commands in namespaces default, letters, carts.`;
+    const inOthers = `cannot reach eu. Refused there: conditional writes (such as INCR, HSET, SADD, SET NX and scripts) in namespace default. Still served: all commands in namespaces locks, carts; plain reads and writes in namespace default; ${changes}.`;
+
+    test("also if only one side answers", () => {
+      expect(sides(EU, [])).toEqual([`eu ${inEu}`, `us, asia ${inOthers}`]);
+      expect(sides(EU, EU)).toEqual([`if eu is running, it ${inEu}`, `us, asia ${inOthers}`]);
+      expect(sides(EU, OTHERS)).toEqual([
+        `eu ${inEu}`,
+        `if us, asia are running and connected, they ${inOthers}`,
+      ]);
+    });
+
+    test("without counting a region of which most members are down", () => {
+      const [, us, asia] = sides([...EU, 8, 9], [...EU, 8, 9]);
+      expect(us).toContain(`reads and writes in namespace locks; ${changes}. Still served`);
+      expect(asia).toContain("Still served: nothing.");
+    });
+
+    test("but not for one dead member, or a region that only the command cannot reach", () => {
+      expect([...sides([1], [1]), ...sides([], EU)]).toEqual([]);
+    });
   });
 
   test("a stalled disk is told once, and not as a broken link", () => {

@@ -3,8 +3,10 @@ import type { Command } from "commander";
 import { adviceOfEach } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS, noAnswer, tellEach, type MemberRow } from "../client/each-member.ts";
+import { askPlacement } from "../client/takeovers.ts";
 import { EXIT, Failure, type ExitCode } from "../shell/failure.ts";
-import { type Placement, findingsOf } from "@kvorum/server/findings/findings";
+import type { Placement } from "@kvorum/server/findings/deciders";
+import { findingsOf } from "@kvorum/server/findings/findings";
 import { serves, type Health, type Seen, type StatusRow } from "@kvorum/server/findings/health";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
@@ -63,8 +65,10 @@ async function look(options: StatusOptions, terminal: Terminal): Promise<Look> {
     return { member, raw: answer?.raw ?? null, status: answer?.status ?? null, error };
   });
   const answering = seen.flatMap(({ member, status }) => (status === null ? [] : [member.resp]));
+  // A member that is cut off may have missed changes, so the one with the latest topology is asked.
+  const [latest] = seen.toSorted((a, b) => (b.status?.epoch ?? -1) - (a.status?.epoch ?? -1));
   const [placement, advice] = await Promise.all([
-    placementOf(answering.slice(0, 1)),
+    placementOf(answering.filter((server) => server === latest?.member.resp)),
     adviceOfEach(answering),
   ]);
   return { seen, health: findingsOf(seen, placement, advice) };
@@ -73,11 +77,9 @@ async function look(options: StatusOptions, terminal: Terminal): Promise<Look> {
 /** Ignores failed requests, because a silent member is reported elsewhere. */
 async function placementOf(servers: readonly string[]): Promise<Placement> {
   try {
-    const namespaces = await askAdmin(servers, ADMIN_MS, "NAMESPACES");
-    const regions = await askAdmin(servers, ADMIN_MS, "REGIONS");
-    return { namespaces: namespaces.value, regions: regions.value };
+    return await askPlacement(servers);
   } catch {
-    return { namespaces: [], regions: [] };
+    return { namespaces: [], regions: [], deciders: { voters: [], system: { decides: [], before: [] } } };
   }
 }
 

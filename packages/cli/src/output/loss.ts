@@ -1,5 +1,6 @@
 /** Estimates the data loss from abandoning several members. */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
+import { type Decision, type Placement, canVote, hasMajority } from "@kvorum/server/findings/deciders";
 import { givenUpLine } from "../shell/confirmation.ts";
 import { usage } from "../shell/failure.ts";
 
@@ -60,4 +61,37 @@ export function lossLines(
     ],
   ] as const;
   return [givenUpLine(names), ...lines.filter(([count]) => count > 0).map(([, line]) => line)];
+}
+
+/** Says what becomes of the namespaces of regions that have no members besides `names`, and warns if no vote is possible. */
+export function decisionLines(
+  names: readonly string[],
+  members: AdminAnswers["MEMBERS"],
+  { namespaces, deciders }: Placement,
+): string[] {
+  const others = members.filter(
+    ({ name, state }) => !names.includes(name) && state !== "lost" && state !== "left",
+  );
+  const isLeft = (region: string): boolean => others.some((member) => member.region === region);
+  const fateOf = ({ decides, before }: Decision): "untouched" | "kept" | "restarted" => {
+    const seats = before.length > 0 ? before : decides;
+    if (seats.every((seat) => seat === null || isLeft(seat))) return "untouched";
+    return hasMajority(seats, isLeft) ? "kept" : "restarted";
+  };
+  const isLost = (regions: readonly string[]): boolean => regions.length > 0 && !regions.some(isLeft);
+  const lines = Object.entries({
+    lost: "No other region has these namespaces, so they would be lost",
+    restarted:
+      "Another region would decide these namespaces, and may lack their latest conditional writes, so a lock could be granted twice",
+    kept: "A majority of regions still decides these namespaces, so they would lose no acknowledged write",
+  }).flatMap(([fate, text]) => {
+    const some = namespaces.filter((each) => (isLost(each.regions ?? []) ? "lost" : fateOf(each)) === fate);
+    return some.length === 0 ? [] : `${text}: ${some.map(({ name }) => name).join(", ")}.`;
+  });
+  if (fateOf(deciders.system) === "restarted") lines.push("The latest changes of users could be lost.");
+  if (!canVote(deciders, (voter) => others.some(({ name, reachable }) => name === voter && reachable)))
+    lines.push(
+      "Too few voters are left, so one member would decide this alone, and all remaining members must run. If the missing members are only cut off, they may go on as a second cluster, whose changes will be lost.",
+    );
+  return lines;
 }

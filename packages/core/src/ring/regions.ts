@@ -181,6 +181,21 @@ export function decidingAmong(regions: readonly Region[]): readonly Region[] {
   return regions.length >= MAJORITY_REGIONS_MIN ? regions : regions.slice(0, 1);
 }
 
+/** Suggests who should decide a namespace that `leaving` gives up: a majority again if enough regions remain, or else `other`. */
+export function decidersWithout(
+  topology: Topology,
+  info: NamespaceInfo,
+  leaving: RegionId,
+  other: string,
+): string {
+  const { regions = [] } = topology;
+  const rest = regions.filter(
+    ({ id, change }) => id !== leaving && change === undefined && isServedIn(info, id),
+  );
+  const isMajority = decisionOf(topology, info).regions.length > 1 && rest.length >= MAJORITY_REGIONS_MIN;
+  return isMajority ? rest.map(({ name }) => name).join() : other;
+}
+
 /** Returns the names of these regions, leaving out those that are lost. */
 export function namesOfRegions({ regions = [] }: Topology, ids: readonly RegionId[]): string[] {
   return ids.flatMap((id) => regions.find((region) => region.id === id)?.name ?? []);

@@ -103,6 +103,27 @@ test("a region that cannot be reached does not come to decide, and the one befor
   expect(count(cluster, 2)).toBe("OK 1");
 });
 
+test("a takeover whose source is cut off is reported as stuck, and can be cancelled", () => {
+  const cluster = twoRegions();
+  const stuck = () =>
+    cluster
+      .at(1)
+      .member?.advice()
+      .filter(({ kind }) => kind === "handover-waits");
+  expect(decides(cluster, 1, "region-2")).toBe("OK ");
+  cluster.run(5_000);
+  expect(count(cluster, 1)).toBe("OK 1");
+  expect(decides(cluster, 1, "region-1")).toBe("OK ");
+  expect(stuck()).toEqual([]);
+  cutRegions(cluster);
+  cluster.run(3_000);
+  expect(stuck()).toMatchObject([{ name: "default", awaited: ["member-4", "member-5", "member-6"] }]);
+  expect(decides(cluster, 1, "region-2")).toBe("OK ");
+  expect(stuck()).toEqual([]);
+  cluster.heal(3_000);
+  expect(count(cluster, 1)).toBe("OK 2");
+});
+
 test("what cannot be is refused", () => {
   const cluster = twoRegions();
   expect(decides(cluster, 1, "asia")).toBe(

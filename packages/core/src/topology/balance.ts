@@ -9,6 +9,7 @@ import { fromAll, localMembers, namesOfRegions, otherRegions } from "../ring/reg
 import { awaitedHere, takenOver } from "./handovers.ts";
 import { lostAmong, withLostReplaced } from "./lost-replicas.ts";
 import { followedBy, isGone } from "./succession.ts";
+import { votersAwaited } from "./voters.ts";
 
 /**
  * Computes and caches the target placement of partitions. A plan is kept while the members stay the same and the moves
@@ -254,6 +255,8 @@ export function movePlan(
     return planOf(seen, { goals: goalsOf(seen.region ?? 0), isReachable }, partitionBytes);
   });
   const awaited = new Set(plans.flatMap((plan) => plan.awaited));
+  if (plans.some((plan) => plan.replicas + plan.moving > 0))
+    for (const voter of votersAwaited(topology, isReachable)) awaited.add(voter);
   return {
     replicas: plans.reduce((sum, plan) => sum + plan.replicas, 0),
     moving: plans.reduce((sum, plan) => sum + plan.moving, 0),

@@ -26,6 +26,9 @@ export interface Sources {
 }
 
 export interface Handover extends Sources {
+  /** What is handed over: the decision or the data of the namespace `id`, or all data because the region `id` comes or goes. */
+  readonly subject: "decision" | "namespace" | "region";
+  readonly id: number;
   /** Tells the handover from all others, past and present. */
   readonly name: string;
   readonly to: readonly RegionId[];
@@ -39,11 +42,7 @@ export interface Handover extends Sources {
   readonly isDeferred: boolean;
 }
 
-function nameOf(
-  subject: "decision" | "namespace" | "region",
-  id: NamespaceId,
-  { since }: { readonly since: Epoch },
-): string {
+function nameOf(subject: Handover["subject"], id: NamespaceId, { since }: { readonly since: Epoch }): string {
   return `${subject} ${id} ${since}`;
 }
 
@@ -54,12 +53,14 @@ export function decisionsOf(topology: Topology): readonly (Decision & Pick<Names
   );
 }
 
-function handoversOf(topology: Topology): readonly Handover[] {
+export function handoversOf(topology: Topology): readonly Handover[] {
   const { namespaces, regions = [], replicas, systemDecision } = topology;
   const takeovers = decisionsOf(topology).flatMap((decision) => {
     const { id, regions: to, from, damaged = [], since, ready = [], n } = decision;
     if (from === undefined) return [];
     return {
+      subject: "decision" as const,
+      id,
       name: nameOf("decision", id, decision),
       from,
       to,
@@ -74,25 +75,39 @@ function handoversOf(topology: Topology): readonly Handover[] {
   const places = namespaces.flatMap(({ id, change, n }) =>
     change === undefined || change.kind === "clears"
       ? []
-      : copyOf(nameOf("namespace", id, change), change.region, { ...change, kind: change.kind }, n),
+      : copyOf("namespace", id, change.region, { ...change, kind: change.kind }, n),
   );
   const changes = regions.flatMap(({ id, change }) => {
     if (change === undefined) return [];
     const isDeferred = systemDecision !== undefined && involves(systemDecision, id);
-    return { ...copyOf(nameOf("region", id, change), id, change, replicas), isDeferred };
+    return { ...copyOf("region", id, id, change, replicas), isDeferred };
   });
   return [...takeovers, ...places, ...changes];
 }
 
 function copyOf(
-  name: string,
+  subject: Handover["subject"],
+  id: number,
   region: RegionId,
   { kind, other, since, ready }: RegionChange,
   n: number,
 ): Handover {
   const isLast = kind === "leaves";
   const [from, to] = isLast ? [region, other] : [other, region];
-  return { name, from: [from], to: [to], damaged: [], since, n, ready, isLast, isDeferred: false };
+  const name = nameOf(subject, id, { since });
+  return {
+    subject,
+    id,
+    name,
+    from: [from],
+    to: [to],
+    damaged: [],
+    since,
+    n,
+    ready,
+    isLast,
+    isDeferred: false,
+  };
 }
 
 /** Whether `region` is one of several whose acceptors have the latest votes under this decision. */

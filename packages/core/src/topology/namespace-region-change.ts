@@ -13,6 +13,7 @@ import type { NamespaceId, NamespaceInfo, NamespaceRegionChange } from "../model
 import type { Epoch, RegionId, Topology } from "../model/topology.ts";
 import {
   type Lists,
+  decidersWithout,
   decisionOf,
   fencedIn,
   fromAll,
@@ -85,7 +86,7 @@ function withChange(
   if (other === null) return no(`no other region serves ${info.name} now; see: kvorum region list`);
   if (kind === "leaves" && info.policy !== "merge" && involves(decisionOf(topology, info), region))
     return no(
-      `${nameOf(region)} decides conditional writes of ${info.name}; first: kvorum namespace decides ${info.name} ${nameOf(other)}`,
+      `${nameOf(region)} decides conditional writes of ${info.name}; first: kvorum namespace decides ${info.name} ${decidersWithout(topology, info, region, nameOf(other))}`,
     );
   if (fromAll(topology).some(isMoving)) return no(MOVING);
   const since = epoch + 1;

@@ -12,7 +12,15 @@ import type { MemberInfo } from "../model/member.ts";
 import type { Region, Topology } from "../model/topology.ts";
 import { allocate } from "../ring/allocator.ts";
 import { candidatesOf } from "../ring/domains.ts";
-import { decisionOf, fencedIn, fromAll, involves, regionNames, regionsWith } from "../ring/regions.ts";
+import {
+  decidersWithout,
+  decisionOf,
+  fencedIn,
+  fromAll,
+  involves,
+  regionNames,
+  regionsWith,
+} from "../ring/regions.ts";
 import { printable } from "../ring/topology-text.ts";
 import { mapDecisions, withSystemDecision } from "./decisions.ts";
 import { FIRST_REGION, lackingIn, withinRegions } from "./namespace-regions.ts";
@@ -84,15 +92,13 @@ export function withoutRegion(topology: Topology, name: string): NextTopology | 
   if (others.length === 0) return no("no other region has all data");
   const other = others.find((each) => lackingIn(namespaces, region, each).length === 0);
   if (other === undefined) return no(keptText(topology, region, others));
-  const decided = namespaces.filter(
+  const decided = namespaces.find(
     (info) => info.policy !== "merge" && involves(decisionOf(topology, info), region.id),
   );
-  if (decided.length > 0) {
-    const [{ name: one } = { name: "" }] = decided;
+  if (decided !== undefined)
     return no(
-      `${name} decides conditional writes of ${one}; first: kvorum namespace decides ${one} ${other.name}`,
+      `${name} decides conditional writes of ${decided.name}; first: kvorum namespace decides ${decided.name} ${decidersWithout(topology, decided, region.id, other.name)}`,
     );
-  }
   if (regions.some(({ change }) => change?.other === region.id))
     return no(`another region gets its data from ${name}; see: kvorum region list`);
   if (fromAll(topology).some(isMoving)) return no(MOVING);

@@ -2,8 +2,9 @@
  * Chooses the members that vote on the successor of a topology (ADR 91). Each epoch is decided by itself, and only by the voters of
  * the epoch before. So voters hand nothing over, and may differ freely from one epoch to the next.
  */
-import type { MemberInfo } from "../model/member.ts";
+import type { MemberId, MemberInfo } from "../model/member.ts";
 import type { Electorate, Region, Topology } from "../model/topology.ts";
+import { hasQuorum } from "../quorum/regions.ts";
 import { decidingAmong, localMembers, seenFrom } from "../ring/regions.ts";
 
 /** The regions that have voters. A new region has none until it serves. Empty in a cluster of one region. */
@@ -15,6 +16,14 @@ export function votingRegions({ regions = [] }: Topology): readonly Region[] {
 export function votersOf(topology: Topology): readonly Electorate[] {
   const views = votingRegions(topology).map(({ name }) => seenFrom(topology, name));
   return (views.length === 0 ? [topology] : views).map((view) => votersIn(view));
+}
+
+/** Returns the voters that do not count now, if the others are too few to decide a topology. Otherwise returns none. */
+export function votersAwaited(topology: Topology, counts: (member: MemberId) => boolean): MemberId[] {
+  const voters = votersOf(topology);
+  return hasQuorum(voters, counts)
+    ? []
+    : voters.flatMap(({ members }) => members.filter((id) => !counts(id)));
 }
 
 /** The oldest members on different hosts, spread evenly over the zones. A member without data is left out: it may never have run. */

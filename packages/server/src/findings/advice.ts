@@ -16,6 +16,8 @@ export function adviceText(advice: Advice): string {
     }
     case "abandon":
       return `Start ${advice.members.join(", ")}: too few members are left to decide changes. Only if none can ever return, see what would be lost: kvorum member abandon ${advice.members.join(" ")}`;
+    case "region-lost":
+      return `No member of ${advice.region} can be reached. Start them, or look for a broken network. Only if the region can never return, see what would be lost: kvorum region lost ${advice.region}`;
     case "add-members": {
       const members =
         advice.count === 1 ? "a member on another host" : `members on ${advice.count} other hosts`;
@@ -27,6 +29,22 @@ export function adviceText(advice: Advice): string {
     }
     case "await-repair":
       return `Other members are copying what ${advice.members.join(", ")} had; until then some keys lack a replica. Watch it with: kvorum moves --wait`;
+    case "repair-waits": {
+      const cause = {
+        voters: `a quorum of the members that vote on changes. ${absentText(advice.awaited)}`,
+        handover: "a takeover or another handover between regions to end.",
+        replicas: `all other members of the same partitions. ${absentText(advice.awaited)}`,
+      }[advice.cause];
+      return `Some keys lack the replica that ${advice.members.join(", ")} had. Their repair waits for ${cause}`;
+    }
+    case "handover-waits": {
+      const subject = {
+        decision: `The takeover of ${advice.name === "" ? "users and feeds" : `namespace ${advice.name}`}`,
+        namespace: `The copying of namespace ${advice.name} between regions`,
+        region: `The copying of data to or from region ${advice.name}`,
+      }[advice.subject];
+      return `${subject} is stuck, and holds up moves, until more members serve. ${absentText(advice.awaited)}`;
+    }
     case "resume-moves":
       return `Moves are paused, so no member copies what ${advice.members.join(", ")} had. Go on with: kvorum moves resume`;
     case "keep-copy":
@@ -41,6 +59,10 @@ export function adviceText(advice: Advice): string {
 /** A member's name stands for all its processes, so they need not be listed beside it. */
 function entriesOf(names: readonly string[]): string[] {
   return names.filter((each) => entryOf(each) === each || !names.includes(entryOf(each)));
+}
+
+function absentText(names: readonly string[]): string {
+  return `${names.join(", ")} ${names.length === 1 ? "is" : "are"} down, cut off or recovering.`;
 }
 
 function startText(names: readonly string[]): string {
@@ -59,6 +81,11 @@ export function mergedAdvice(lists: readonly (readonly Advice[])[]): Advice[] {
 /** Names of the members that `advice` reports as unreachable. */
 export function missedIn(advice: readonly Advice[]): readonly string[] {
   return advice.flatMap((each) =>
-    each.kind === "start" || each.kind === "remove-lost" || each.kind === "abandon" ? each.members : [],
+    each.kind === "start" ||
+    each.kind === "remove-lost" ||
+    each.kind === "abandon" ||
+    each.kind === "region-lost"
+      ? each.members
+      : [],
   );
 }

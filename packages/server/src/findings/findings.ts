@@ -1,25 +1,21 @@
 /** Everything that `kvorum status` and the console say about a cluster. Both call this, so they cannot disagree. */
-import type { AdminAnswers } from "../resp/commands/admin/answers.ts";
 import { type Advice, adviceText, missedIn } from "./advice.ts";
+import { type Placement, fragileDecisions } from "./deciders.ts";
 import { type Health, type Seen, healthOf } from "./health.ts";
 import { withoutBackup } from "./readers.ts";
 import { refusedTexts } from "./refused.ts";
-import { refusalsOfCuts } from "./region-cuts.ts";
+import { effectsOfCuts } from "./region-cuts.ts";
 import { regionWaits } from "./region-waits.ts";
 import { sharedHosts } from "./shared-hosts.ts";
 
-export interface Placement {
-  readonly namespaces: AdminAnswers["NAMESPACES"];
-  readonly regions: AdminAnswers["REGIONS"];
-}
-
 export function findingsOf(
   seen: readonly Seen[],
-  { namespaces, regions }: Placement,
+  placement: Placement,
   advice: readonly Advice[],
 ): Required<Health> {
   const { wrong, look, well = [] } = healthOf(seen);
-  const waits = regionWaits(namespaces, regions);
+  const { namespaces } = placement;
+  const waits = regionWaits(placement, advice);
   const members = seen.map(({ member }) => member);
   const shared = sharedHosts(members, namespaces).map(
     (text) =>
@@ -33,9 +29,15 @@ export function findingsOf(
     (each) => !problems.includes(each) && !missedIn([each]).some((name) => answering.has(name)),
   );
   return {
-    wrong: [...refusalsOfCuts(seen, namespaces), ...wrong, ...waits.wrong, ...problems.map(adviceText)],
+    wrong: [...effectsOfCuts(seen, placement), ...wrong, ...waits.wrong, ...problems.map(adviceText)],
     next: next.map(adviceText),
-    look: [...look, ...shared, ...waits.look, ...withoutBackup(namespaces, backedUp)],
+    look: [
+      ...look,
+      ...shared,
+      ...waits.look,
+      ...fragileDecisions(placement),
+      ...withoutBackup(namespaces, backedUp),
+    ],
     refused: refusedTexts(seen.flatMap(({ status }) => status?.refused ?? [])),
     well,
   };

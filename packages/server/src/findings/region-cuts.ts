@@ -1,32 +1,113 @@
-/** Says which requests a region refuses because it cannot reach the region that decides them. */
-import type { AdminAnswers } from "../resp/commands/admin/answers.ts";
-import { type Seen, isSilentLink } from "./health.ts";
+/** Says what each side of a cut between regions refuses, and what it still serves. */
+import { holdsForMajority } from "@kvorum/core/terms";
+import { type Decision, type Placement, canVote, hasMajority } from "./deciders.ts";
+import { type Seen, isSilentLink, serves } from "./health.ts";
 
 interface Namespace {
   readonly name: string;
   readonly policy: string;
 }
 
-/** A region that does not answer may be running on the other side of the cut, so what it would refuse is reported too. */
-export function refusalsOfCuts(seen: readonly Seen[], namespaces: AdminAnswers["NAMESPACES"]): string[] {
-  const regions = [...new Set(seen.map(({ member }) => member.region))];
-  const membersOf = (region: string): Seen[] => seen.filter(({ member }) => member.region === region);
-  return regions.flatMap((region) => {
-    const here = membersOf(region);
-    const answers = here.some(({ status }) => status !== null);
-    const stored = namespaces.filter((each) => each.regions?.includes(region) ?? true);
+export const SYSTEM_REQUESTS = "changes of users and reads of feeds";
+
+/**
+ * Returns one finding for each group of regions that fare alike. A region that does not answer may be running on the other side of
+ * the cut, so it is reported too.
+ */
+export function effectsOfCuts(seen: readonly Seen[], placement: Placement): string[] {
+  const regions = placement.regions.filter(({ state }) => state === "serves" || state === "leaves");
+  const membersOf = (region: string): Seen[] =>
+    seen.filter(({ member }) => member.region === region && member.state !== "lost");
+  const silent = regions
+    .map(({ name }) => name)
+    .filter((name) => membersOf(name).every(({ status }) => status === null));
+  const sides = new Map<string, Side>();
+  for (const { name: region } of regions.filter(({ state }) => state === "serves")) {
+    const [here, answers] = [membersOf(region), !silent.includes(region)];
     const away = regions
-      .filter((other) => other !== region && stored.some(({ decides }) => decides === other))
-      .filter((other) => (answers ? reachNone(here, membersOf(other)) : reachNone(membersOf(other), here)));
-    // During a takeover the previous region may still decide for its own clients; `regionWaits` reports that case.
-    const refused = stored.filter(({ decides, before }) => away.includes(decides) && before === "");
-    if (refused.length === 0) return [];
-    const who = answers ? region : `if ${region} is running, it`;
-    const merged = stored.filter(({ policy }) => policy === "merge");
-    const rest =
-      merged.length === 0 ? "" : `; all commands go on in ${namespacesText(merged)} (policy merge)`;
-    return [`${who} cannot reach ${away.join(", ")}, so it refuses ${decidedText(refused)}${rest}`];
-  });
+      .map(({ name }) => name)
+      .filter(
+        (other) =>
+          other !== region &&
+          (answers ? reachNone(here, membersOf(other)) : reachNone(membersOf(other), here)),
+      );
+    if (away.length === 0) continue;
+    // A region of which nothing is known is taken to be whole.
+    const counts = (one: Seen): boolean =>
+      !away.includes(one.member.region) &&
+      (one.status === null ? one.member.reachable || silent.includes(one.member.region) : serves(one));
+    const counting = new Set(seen.filter(counts).map(({ member }) => member.name));
+    const hasVoters = canVote(placement.deciders, (member) => counting.has(member));
+    const effects = effectsIn(
+      region,
+      placement,
+      (other) => holdsForMajority(membersOf(other), counts),
+      hasVoters,
+    );
+    const side = { answers, away, ...effects };
+    const key = JSON.stringify(side);
+    sides.set(key, { ...side, regions: [...(sides.get(key)?.regions ?? []), region] });
+  }
+  return [...sides.values()].map(sideText);
+}
+
+interface Effects {
+  readonly refused: readonly string[];
+  readonly served: readonly string[];
+}
+
+interface Side extends Effects {
+  readonly regions: readonly string[];
+  readonly answers: boolean;
+  readonly away: readonly string[];
+}
+
+function effectsIn(
+  region: string,
+  { namespaces, deciders }: Placement,
+  hasQuorum: (region: string) => boolean,
+  hasVoters: boolean,
+): Effects {
+  const isDecided = ({ decides, before }: Decision): boolean =>
+    before.length === 0 && hasMajority(decides, hasQuorum);
+  const stored = namespaces.filter(
+    ({ regions, change }) => (regions?.includes(region) ?? true) && change?.region !== region,
+  );
+  // Only the policy strong can do without a quorum in the client's own region.
+  const able = stored.filter(({ policy }) => policy === "strong" || hasQuorum(region));
+  const whole = able.filter((each) => each.policy === "merge" || isDecided(each));
+  const rest = able.filter((each) => !whole.includes(each));
+  // During a takeover the previous regions may still decide for their own clients; `regionWaits` reports that case.
+  const undecided = rest.filter(({ before }) => before.length === 0);
+  const refused = [
+    ...(undecided.length === 0 ? [] : [decidedText(undecided)]),
+    ...within(
+      "requests that need a local quorum",
+      stored.filter((each) => !able.includes(each)),
+    ),
+  ];
+  const served = [
+    ...within("all commands", whole),
+    ...within(
+      "plain reads and writes",
+      rest.filter(({ policy }) => policy !== "strong"),
+    ),
+  ];
+  (hasVoters ? served : refused).push("changes of the cluster");
+  (isDecided(deciders.system) ? served : refused).push(SYSTEM_REQUESTS);
+  return { refused, served };
+}
+
+function within(requests: string, namespaces: readonly Namespace[]): string[] {
+  return namespaces.length === 0 ? [] : [`${requests} in ${namespacesText(namespaces)}`];
+}
+
+function sideText({ regions, answers, away, refused, served }: Side): string {
+  const names = regions.join(", ");
+  const supposed =
+    regions.length === 1 ? `if ${names} is running, it` : `if ${names} are running and connected, they`;
+  const [no, yes] = [refused, served].map((list) => list.join("; ") || "nothing");
+  return `${answers ? names : supposed} cannot reach ${away.join(", ")}. Refused there: ${no}. Still served: ${yes}.`;
 }
 
 /** Whether some of `from` answer, and none of those reaches any of `to`. */
@@ -42,7 +123,7 @@ function reachNone(from: readonly Seen[], to: readonly Seen[]): boolean {
   );
 }
 
-/** Names the requests in `namespaces` that need the deciding region. */
+/** Names the requests in `namespaces` that need the deciding regions. */
 export function decidedText(namespaces: readonly Namespace[]): string {
   const strong = namespaces.filter(({ policy }) => policy === "strong");
   const others = namespaces.filter(({ policy }) => policy !== "strong");
@@ -54,7 +135,7 @@ export function decidedText(namespaces: readonly Namespace[]): string {
 }
 
 function namespacesText(namespaces: readonly Namespace[]): string {
-  return `${namespaces.length === 1 ? "namespace" : "namespaces"} ${namesText(namespaces)}`;
+  return `${namespaces.length === 1 ? "namespace" : "namespaces"} ${namespaces.map(({ name }) => name).join(", ")}`;
 }
 
 export function namesText(namespaces: readonly Namespace[]): string {

@@ -1,30 +1,57 @@
 /** Describes unfinished hand-overs between regions, and their effect on requests. */
 import type { AdminAnswers } from "../resp/commands/admin/answers.ts";
+import type { Advice } from "./advice.ts";
+import { type Decision, type Placement, seatsText } from "./deciders.ts";
 import type { Health } from "./health.ts";
+import { SYSTEM_REQUESTS, decidedText } from "./region-cuts.ts";
 
 type NamespaceRegionChange = NonNullable<AdminAnswers["NAMESPACES"][number]["change"]>;
 
-export function regionWaits(
-  namespaces: AdminAnswers["NAMESPACES"],
-  regions: AdminAnswers["REGIONS"],
-): Health {
-  const decisions = namespaces.filter(({ before }) => before !== "");
-  const changes = regions.filter(({ state }) => state === "fills" || state === "leaves");
+/** Leaves out the copying that `advice` reports as stuck. */
+export function regionWaits(placement: Placement, advice: readonly Advice[]): Health {
+  const { namespaces, regions } = placement;
+  const isStuck = (subject: string, name: string): boolean =>
+    advice.some((each) => each.kind === "handover-waits" && each.subject === subject && each.name === name);
+  const changes = regions.filter(
+    ({ name, state }) => (state === "fills" || state === "leaves") && !isStuck("region", name),
+  );
   return {
-    wrong: decisions.map(
-      ({ name, decides, before }) =>
-        `conditional writes of ${name} are refused until ${decides} has what ${before} acknowledged; ` +
-        `if ${before} is away for long: kvorum namespace decides ${name} ${before}`,
-    ),
+    wrong: takeoversOf(placement).map(({ text }) => text),
     look: [
       ...changes.map(({ name, state, other }) =>
         state === "fills"
           ? `${name} gets its data from ${other}, and serves no clients yet`
           : `${name} hands its data to ${other}, and serves no clients any more`,
       ),
-      ...namespaces.flatMap(({ name, change }) => (change === null ? [] : [placeText(name, change)])),
+      ...namespaces.flatMap(({ name, change }) =>
+        change === null || isStuck("namespace", name) ? [] : [placeText(name, change)],
+      ),
     ],
   };
+}
+
+/** The name by which takeovers and advice refer to the system namespace. */
+export const SYSTEM_NAME = "";
+
+/** Describes each takeover in progress, together with the name of its namespace. */
+export function takeoversOf({ namespaces, deciders }: Placement): { name: string; text: string }[] {
+  const all = [
+    ...namespaces.map((each) => ({ ...each, requests: decidedText([each]) })),
+    { ...deciders.system, name: SYSTEM_NAME, requests: SYSTEM_REQUESTS },
+  ];
+  return all
+    .filter(({ before }) => before.length > 0)
+    .map((each) => ({
+      name: each.name,
+      text: `${each.requests} are refused until ${takeoverText(each.name, each)}`,
+    }));
+}
+
+function takeoverText(name: string, { decides, before }: Decision): string {
+  if (decides.join() === before.join()) return `${seatsText(decides)} has restored the votes of lost members`;
+  const canCancel = name !== SYSTEM_NAME && !before.includes(null);
+  const cancel = canCancel ? `; to cancel that: kvorum namespace decides ${name} ${before.join()}` : "";
+  return `${seatsText(decides)} has taken over from ${seatsText(before)}${cancel}`;
 }
 
 /** Describes a region that is receiving, handing over or deleting a namespace's data. */

@@ -99,3 +99,31 @@ test("each region is judged by itself, and one that cannot be reached is not jud
   expect(said(topology, [1, 2, 3], { self: 4 })).toContain("Keys are readable and writable in us;");
   expect(detail(1, 4, 5, 6)).toContain("their reads fail there, and so do all writes of carts. Plain");
 });
+
+test("a namespace that a majority of regions decides is refused only on the smaller side", () => {
+  const parts = Object.entries({ eu: cluster(3), us: cluster(3, 4), asia: cluster(3, 7) });
+  const decided = (regions: number[], more = {}): Topology => ({
+    ...cluster(3),
+    members: parts.flatMap(([region, { members }]) => members.map((member) => ({ ...member, region }))),
+    regions: parts.map(([name, { preferenceLists }], at) => ({ id: at + 1, name, preferenceLists })),
+    region: 1,
+    namespaces: [
+      { id: 1, name: "locks", policy: "strong", n: 3, decision: { regions, since: 2, run: 0, ...more } },
+    ],
+  });
+  const topology = decided([1, 2, 3]);
+  expect(said(topology, [1, 2, 3], { self: 4 })).toContain("Keys are readable and writable in us, asia;");
+  expect(said(topology, [4, 5, 6, 7, 8, 9])).toContain("Some commands are refused in eu;");
+  expect(said(decided([1, 0, 3]), [7, 8, 9])).toContain("Some commands are refused in eu, us;");
+  expect(said(decided([1, 2, 3], { from: [1] }), [])).toContain("refused during a takeover");
+  const detail = (...up: MemberId[]): string =>
+    verdictOf(topology, {
+      self: 1,
+      isFounded: true,
+      answering: new Set(up),
+      serving: new Set(up),
+      full: new Set(),
+    }).detail;
+  expect(detail(1, 4, 5, 7, 8)).toContain("A majority of regions still serves locks.");
+  expect(detail(1, 4, 5)).toContain("Reads and writes of locks can fail in every region.");
+});

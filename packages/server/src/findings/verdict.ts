@@ -10,6 +10,7 @@ import {
   localMembers,
   replicasNeeded,
 } from "@kvorum/core";
+import { holdsForMajority } from "@kvorum/core/terms";
 import type { AdminAnswers } from "../resp/commands/admin/answers.ts";
 import { decidedText, namesText } from "./region-cuts.ts";
 
@@ -66,10 +67,11 @@ export function verdictOf(topology: Topology, known: Knowledge): Verdict {
       `${name} reaches no ${known.answering.size === 1 ? "other member" : "region that serves"}, and has no quorum.`,
       `This is only its own view: the others are down, or ${name} is cut off and they go on without it. Ask each member directly: kvorum status`,
     );
+  const intact = (): Topology[] => reached.filter((view) => marginOf(view, known.serving).spare >= 0);
   if (reads.spare < 0)
     return failing(
       `${reads.share === 1 ? "The keys" : shareText(reads)}${reads.of}${reads.where} have no quorum.`,
-      `As far as ${name} can see, ${lossText(reads.view, regions.length > 1)} Plain writes succeed only where fallbacks stand in, and never under the policies strong and merge. For the next step, run: kvorum status`,
+      `As far as ${name} can see, ${lossText(reads.view, regions.length > 1)}${majoritiesText(topology, intact())} Plain writes succeed only where fallbacks stand in, and never under the policies strong and merge. For the next step, run: kvorum status`,
     );
   if (writes.spare < 0)
     return failing(
@@ -80,6 +82,13 @@ export function verdictOf(topology: Topology, known: Knowledge): Verdict {
   const margin =
     spare === 0 ? "no more members may fail" : `${NUMBERS[spare] ?? `${spare} more members`} may fail`;
   if (away.length > 0) return cutVerdict(name, reached, away, margin);
+  const paused = topology.namespaces.filter(({ decision }) => decision?.from !== undefined);
+  if (paused.length > 0)
+    return {
+      level: "tight",
+      text: "Some commands are refused during a takeover.",
+      detail: `Until it ends, members refuse ${decidedText(paused)}.`,
+    };
   if (spare > 0)
     return {
       level: "well",
@@ -105,6 +114,24 @@ function lossText(view: Topology, hasOtherRegions: boolean): string {
   return `${local} Conditional writes${of} are decided there, so they fail in every region.`;
 }
 
+/** Says how the namespaces fare that several regions decide, when only the `intact` regions have a quorum for every key. */
+function majoritiesText(topology: Topology, intact: readonly Topology[]): string {
+  const shared = topology.namespaces.filter((info) => decisionOf(topology, info).regions.length > 1);
+  const served = shared.filter((info) => isDecidedBy(intact, info));
+  const others = shared.filter((info) => !served.includes(info));
+  return [
+    served.length === 0 ? "" : ` A majority of regions still serves ${namesText(served)}.`,
+    others.length === 0 ? "" : ` Reads and writes of ${namesText(others)} can fail in every region.`,
+  ].join("");
+}
+
+/** Whether the regions of `views` can decide the namespace's conditional writes without any others. */
+function isDecidedBy(views: readonly Topology[], info: Topology["namespaces"][number]): boolean {
+  if (views[0] === undefined) return false;
+  const { regions, from } = decisionOf(views[0], info);
+  return from === undefined && holdsForMajority(regions, (id) => views.some(({ region }) => region === id));
+}
+
 /** The namespaces whose conditional writes the region of `view` decides for all regions. */
 function decidedIn(view: Topology): Topology["namespaces"] {
   return view.namespaces.filter(
@@ -120,11 +147,9 @@ function cutVerdict(
   margin: string,
 ): Verdict {
   const [here, there] = [reached, away].map((views) => views.map((view) => regionIn(view)?.name).join(", "));
-  const decided = away.flatMap(decidedIn);
-  const refused = decided.filter((info) => reached.some(({ region = 0 }) => isIn(info, region)));
-  const missing = (away[0]?.namespaces ?? []).filter(
-    (info) => !reached.some(({ region = 0 }) => isIn(info, region)),
-  );
+  const namespaces = away[0]?.namespaces ?? [];
+  const missing = namespaces.filter((info) => !reached.some(({ region = 0 }) => isIn(info, region)));
+  const refused = namespaces.filter((info) => !missing.includes(info) && !isDecidedBy(reached, info));
   const detail = [
     refused.length === 0 ? "" : `This side refuses ${decidedText(refused)}.`,
     missing.length === 0 ? "" : `No region on this side stores ${namesText(missing)}.`,

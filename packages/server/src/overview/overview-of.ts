@@ -6,7 +6,7 @@ import { type Seen, serves } from "../findings/health.ts";
 import { verdictOf } from "../findings/verdict.ts";
 import type { AdminAnswers } from "../resp/commands/admin/answers.ts";
 import { membersOf } from "../resp/commands/admin/members-of.ts";
-import { namespacesOf } from "../resp/commands/admin/namespaces-of.ts";
+import { decidersOf, namespacesOf } from "../resp/commands/admin/namespaces-of.ts";
 import { regionsOf } from "../resp/commands/admin/regions-of.ts";
 import type { Report } from "./report.ts";
 
@@ -39,7 +39,11 @@ export function overviewOf(
     serving,
     full: ids(({ report }) => report?.advice.some(({ kind }) => kind === "free-disk") === true),
   });
-  const { wrong, next, look, refused, well } = findingsOf(seen, placement, adviceOf(member, reports));
+  const { wrong, next, look, refused, well } = findingsOf(
+    seen,
+    { ...placement, deciders: decidersOf(member) },
+    adviceOf(member, reports),
+  );
   const names = regionNames(topology);
   const withoutQuorum = new Set(
     fromAll(topology)
@@ -84,7 +88,10 @@ function adviceOf(member: MemberApi, reports: ReadonlyMap<MemberId, Report>): Ad
     .advice()
     .filter(
       (each) =>
-        !("member" in each) && each.kind !== "abandon" && !missedIn([each]).some((name) => reached.has(name)),
+        !("member" in each) &&
+        each.kind !== "abandon" &&
+        each.kind !== "region-lost" &&
+        !missedIn([each]).some((name) => reached.has(name)),
     );
   return [...general, ...all.flatMap(({ advice }) => advice)];
 }

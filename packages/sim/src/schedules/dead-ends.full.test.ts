@@ -147,6 +147,23 @@ test("what is written while a lost replica is replaced outlives the loss of anot
   expect(site.probe(4)).toEqual([]);
 });
 
+test("a repair that needs a member that is down says so, and ends when that member is started", () => {
+  const site = new Site(core, 5);
+  const { world } = site;
+  expect(site.probe(1, 3)).toEqual([]);
+  const [lost = 0, down = 0, asked = 0] = world.latestTopology.preferenceLists[0]?.replicas ?? [];
+  world.member(down).kill();
+  site.lose(lost);
+  world
+    .member(asked)
+    .process?.api?.changeMembers({ kind: "remove", member: lost, state: "lost" }, 3_000, () => undefined);
+  world.pass(20_000);
+  expect(site.adviceAt(asked).slice(1)).toEqual([
+    { kind: "repair-waits", members: [`member-${lost}`], cause: "replicas", awaited: [`member-${down}`] },
+  ]);
+  expect([...followAdvice(world, false), ...site.probe(asked, 3)]).toEqual([]);
+});
+
 /**
  * Loses the members `lost`, leaving each partition at least one replica. That replica has every write, because the
  * writes waited for all replicas.
@@ -275,7 +292,7 @@ testPlanted([
   {
     bug: "the advice is to remove members one by one, though too few are left to decide that",
     problem: /following the advice leads nowhere/,
-    patches: [patch("moves/advice.ts", "isRegionGone || !canDecide(sources)", "isRegionGone")],
+    patches: [patch("moves/advice.ts", "!hasQuorum(votersOf(topology), counts)", "false")],
     run: (code) => majorityLost(code, 3, [2, 3]),
   },
   {

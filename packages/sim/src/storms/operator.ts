@@ -35,7 +35,8 @@ export function followAdvice(world: World, replaces: boolean): readonly string[]
     if (advice.length === 0 && epoch === world.latestTopology.epoch && isFinished(world)) return [];
     // Send each command to a different member, as a CLI with several addresses would.
     const asked = running[(waitedMs / LOOK_EVERY_MS) % running.length];
-    const [first] = advice;
+    // Advice that only reports a wait must not hide the step that another member asks for.
+    const first = advice.find(({ kind }) => kind !== "repair-waits" && kind !== "handover-waits");
     if (asked !== undefined && first !== undefined) follow(world, asked, first, replaces);
   }
   return [`following the advice leads nowhere; the last was ${JSON.stringify(advice)}`];
@@ -58,6 +59,7 @@ function follow(world: World, api: MemberApi, advice: Advice, replaces: boolean)
       else if (member !== undefined) command({ kind: "remove", member, state: "lost" });
       return;
     }
+    case "region-lost":
     case "abandon": {
       const members = lostAfterStarting(world, advice.members);
       if (members.length > 0) command({ kind: "abandon", members });
@@ -75,6 +77,8 @@ function follow(world: World, api: MemberApi, advice: Advice, replaces: boolean)
       machineOf(world, advice.member).isAtReserve = false;
       return;
     case "await-repair":
+    case "repair-waits":
+    case "handover-waits":
     case "step-refused":
       return;
   }

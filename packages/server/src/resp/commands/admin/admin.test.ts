@@ -49,7 +49,7 @@ test("members and namespaces", async () => {
   ]);
   const settings = { policy: "siblings", n: 3, severalKeys: "refuse", database: null, regions: null };
   expect(await json(frontend, "NAMESPACES")).toEqual([
-    { id: 1, name: "default", ...settings, decides: "", before: "", change: null },
+    { id: 1, name: "default", ...settings, decides: [], before: [], change: null },
   ]);
   const carts = { id: 2, name: "carts", ...settings };
   expect(await json(frontend, "CREATE-NAMESPACE", "carts", "POLICY", "siblings", "N", "3")).toEqual(carts);
@@ -61,7 +61,7 @@ test("members and namespaces", async () => {
     ["KV.ADMIN CREATE-NAMESPACE carts N three", "-ERR N must be a number from 1 to 7\r\n"],
     [
       "KV.ADMIN DECIDE-NAMESPACE carts",
-      "-ERR KV.ADMIN DECIDE-NAMESPACE takes the names of a namespace and of a region\r\n",
+      "-ERR KV.ADMIN DECIDE-NAMESPACE takes the name of a namespace, and that of a region or those of three or more with commas between them\r\n",
     ],
     [
       "KV.ADMIN PLACE-NAMESPACE carts eu us",

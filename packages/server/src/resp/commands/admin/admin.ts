@@ -33,7 +33,7 @@ import { changeReader, replyNote, topologyOf } from "./backup.ts";
 import { addMember, changeMembers, moves } from "./change-members.ts";
 import { createNamespace } from "./create-namespace.ts";
 import { membersOf } from "./members-of.ts";
-import { changeNamespace, namespacesOf } from "./namespaces-of.ts";
+import { changeNamespace, decidersOf, namespacesOf } from "./namespaces-of.ts";
 import { replyHistory, replyOverview } from "./overview.ts";
 import { changeRegions, regionsOf } from "./regions-of.ts";
 import { leaseRestart, restartSafe } from "./restart.ts";
@@ -105,6 +105,13 @@ const VERBS: ReadonlyMap<string, Verb> = new Map<string, Verb>([
       run: ({ frontend }, slot, _, words) => changeNamespace(frontend.member, slot, name, words),
     },
   ]),
+  [
+    "DECIDERS",
+    {
+      word: "never",
+      run: ({ frontend }, slot) => replyAnswer(slot, "DECIDERS", decidersOf(frontend.member)),
+    },
+  ],
   [
     "REGIONS",
     { word: "never", run: ({ frontend }, slot) => replyAnswer(slot, "REGIONS", regionsOf(frontend.member)) },

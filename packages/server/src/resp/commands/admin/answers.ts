@@ -48,6 +48,19 @@ const advice = z.discriminatedUnion("kind", [
     kind: z.enum(["start", "remove-lost", "abandon", "await-repair", "resume-moves"]),
     members: list(text),
   }),
+  z.object({ kind: z.literal("region-lost"), region: text, members: list(text) }),
+  z.object({
+    kind: z.literal("repair-waits"),
+    members: list(text),
+    cause: z.enum(["voters", "handover", "replicas"]),
+    awaited: list(text),
+  }),
+  z.object({
+    kind: z.literal("handover-waits"),
+    subject: z.enum(["decision", "namespace", "region"]),
+    name: text,
+    awaited: list(text),
+  }),
   z.object({ kind: z.literal("add-members"), region: text, count: number, replicas: number, left: number }),
   z.object({ kind: z.literal("keep-copy"), member: text, partitions: number }),
   z.object({ kind: z.literal("free-disk"), member: text }),
@@ -87,8 +100,14 @@ const namespace = z.object({
 });
 
 /**
- * A namespace with its state across regions. `decides` is the region that decides conditional writes, or is taking that
- * over from the region `before`. Both are empty in a single-region cluster, and under `merge`, where every region decides.
+ * A majority of the regions in `decides` decides conditional writes. During a takeover none does, and `before` has the regions that
+ * did; otherwise it is empty. Null is the seat of a lost region, which still counts in the length of its list. Both lists are empty
+ * in a single-region cluster, and under `merge`, where every region decides.
+ */
+const decision = z.object({ decides: list(text.nullable()), before: list(text.nullable()) });
+
+/**
+ * A namespace with its state across regions.
  *
  * `change` is null if all of `regions` serve the namespace. Otherwise `change.region` does not serve it, and
  * `change.state` says why:
@@ -98,8 +117,7 @@ const namespace = z.object({
  * - `clears`: the region is no longer in `regions`, and is deleting its copy.
  */
 const decided = namespace.extend({
-  decides: text,
-  before: text,
+  ...decision.shape,
   change: z.object({ region: text, state: text, other: text }).nullable(),
 });
 
@@ -374,6 +392,11 @@ export const ADMIN_ANSWERS = {
   }),
   "CREATE-NAMESPACE": namespace,
   "DECIDE-NAMESPACE": decided,
+  /**
+   * `voters` has a list of members for each region that votes on changes of the cluster. A change needs a majority in a majority of
+   * the lists. `system` is about the system namespace, which holds the users and the positions of feeds.
+   */
+  DECIDERS: z.object({ voters: list(texts), system: decision }),
   EXCHANGES: maintenance.extend({ id: number, name: text }),
   EXPLAIN: place.extend({ equal: z.boolean(), joined: z.boolean(), views: list(view) }),
   HINTS: z.object({ id: number, name: text, hints: list(hint) }),

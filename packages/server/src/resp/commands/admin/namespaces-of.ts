@@ -1,11 +1,12 @@
 /**
- * The `KV.ADMIN` verbs for namespaces. `NAMESPACES` lists them. `DECIDE-NAMESPACE name region` makes that region decide
+ * The `KV.ADMIN` verbs for namespaces. `NAMESPACES` lists them. `DECIDE-NAMESPACE name eu,us,asia` makes these regions decide
  * the namespace's conditional writes. `PLACE-NAMESPACE name eu,us` keeps the namespace in exactly these regions.
  * `SET-NAMESPACE name [SEVERAL-KEYS batch|refuse] [DATABASE n|none]` changes its settings.
  */
 import {
   type Bytes,
   type MemberApi,
+  type Topology,
   type TopologyRequest,
   type NamespaceInfo,
   type NamespaceSettings,
@@ -14,6 +15,8 @@ import {
   decisionOf,
   namesOfRegions,
   regionsWith,
+  systemNamespaceOf,
+  votersOf,
 } from "@kvorum/core";
 import { argument, utf8, wholeNumber } from "../../protocol/arguments.ts";
 import { isWord } from "../../protocol/command-table.ts";
@@ -24,6 +27,22 @@ import { changeTimeoutMs } from "./change-timeout.ts";
 
 export function namespacesOf(member: MemberApi): AdminAnswers["NAMESPACES"] {
   return member.topology.namespaces.map((info) => answerOf(member, info));
+}
+
+export function decidersOf({ topology }: MemberApi): AdminAnswers["DECIDERS"] {
+  return {
+    voters: votersOf(topology).map(({ members }) =>
+      topology.members.filter(({ id }) => members.includes(id)).map(({ name }) => name),
+    ),
+    system: decisionAnswer(topology, systemNamespaceOf(topology)),
+  };
+}
+
+function decisionAnswer(topology: Topology, info: NamespaceInfo): AdminAnswers["DECIDERS"]["system"] {
+  if (info.policy === "merge" || (topology.regions ?? []).length === 0) return { decides: [], before: [] };
+  const { regions, from = [] } = decisionOf(topology, info);
+  const seatOf = (id: number): string | null => namesOfRegions(topology, [id])[0] ?? null;
+  return { decides: regions.map(seatOf), before: from.map(seatOf) };
 }
 
 export function namespaceAnswer(
@@ -45,15 +64,13 @@ export function namespaceAnswer(
 function answerOf(member: MemberApi, info: NamespaceInfo): AdminAnswers["NAMESPACES"][number] {
   const { topology } = member;
   const answer = namespaceAnswer(member, info);
-  if (answer.regions?.length === 0) return { ...answer, decides: "", before: "", change: null };
-  const { regions, from = [] } = decisionOf(topology, info);
+  if (answer.regions?.length === 0) return { ...answer, decides: [], before: [], change: null };
   const nameOf = (wanted: number | undefined): string =>
     topology.regions?.find((each) => each.id === wanted)?.name ?? "";
   const { change } = info;
   return {
     ...answer,
-    decides: info.policy === "merge" ? "" : namesOfRegions(topology, regions).join(),
-    before: namesOfRegions(topology, from).join(),
+    ...decisionAnswer(topology, info),
     change:
       change === undefined
         ? null

@@ -1,0 +1,52 @@
+/** Asks which regions store and decide what, and waits for takeovers. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { adviceText } from "@kvorum/server/findings/advice";
+import type { Placement } from "@kvorum/server/findings/deciders";
+import { takeoversOf } from "@kvorum/server/findings/region-waits";
+import type { Terminal } from "../shell/terminal.ts";
+import { askAdmin } from "./ask.ts";
+import { ADMIN_MS } from "./each-member.ts";
+
+const LOOK_EVERY_MS = 300;
+
+export async function askPlacement(servers: readonly string[]): Promise<Placement> {
+  const [namespaces, regions, deciders] = await Promise.all([
+    askAdmin(servers, ADMIN_MS, "NAMESPACES"),
+    askAdmin(servers, ADMIN_MS, "REGIONS"),
+    askAdmin(servers, ADMIN_MS, "DECIDERS"),
+  ]);
+  return { namespaces: namespaces.value, regions: regions.value, deciders: deciders.value };
+}
+
+/** Returns a function for each poll of a wait. It prints the given notices, and why handovers are stuck, unless it just has. */
+export function handoverNotices(
+  terminal: Terminal,
+  servers: readonly string[],
+): (...notices: string[]) => Promise<void> {
+  let told: readonly string[] = [];
+  return async (...notices) => {
+    const { value: advice } = await askAdmin(servers, ADMIN_MS, "ADVICE");
+    const stuck = advice
+      .filter(({ kind }) => kind === "handover-waits")
+      .map((each) => `${adviceText(each)} Ctrl-C ends only the wait. For the next step, run: kvorum status`);
+    const lines = [...notices, ...stuck];
+    for (const line of lines) if (!told.includes(line)) terminal.err(`${line}\n`);
+    told = lines;
+  };
+}
+
+/** Waits until no namespace for which `isAwaited` holds is being taken over. There is no time limit, because data may have to be copied. */
+export async function takenOver(
+  terminal: Terminal,
+  servers: readonly string[],
+  isAwaited: (namespace: string) => boolean,
+): Promise<Placement> {
+  const tell = handoverNotices(terminal, servers);
+  for (;;) {
+    const placement = await askPlacement(servers);
+    const open = takeoversOf(placement).filter(({ name }) => isAwaited(name));
+    if (open.length === 0) return placement;
+    await tell(...open.map(({ text }) => `waiting: ${text}`));
+    await sleep(LOOK_EVERY_MS);
+  }
+}

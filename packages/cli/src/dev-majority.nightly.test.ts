@@ -1,0 +1,72 @@
+/** Follows what the commands say while a majority of regions decides: through a cut, and the loss, addition and removal of a region. */
+import { eventually } from "@kvorum/testkit";
+import { expect, test } from "vitest";
+import { workshopForFile } from "./kvorum-process.fixture.ts";
+
+const { shop, base } = await workshopForFile();
+
+/** Runs a command against one member. Member N is the only one of region-N. */
+const at = (member: number, command: string) =>
+  shop.run(...command.split(" "), "--server", `127.0.0.1:${base + member}`);
+const say = (...words: string[]) => shop.run("dev", ...words);
+const status = async (): Promise<string> => (await at(2, "status")).out.replaceAll(/\s+/g, " ");
+const lock = async (member: number, key: string) =>
+  (await at(member, `put ${key} mine --if-absent --namespace locks`)).code;
+
+/** Runs a command that must succeed, and must leave no takeover behind. Returns its output. */
+async function done(command: string): Promise<string> {
+  const { code, out, err } = await at(2, command);
+  expect(code, `${command}: ${err}`).toBe(0);
+  expect(await status()).not.toContain("are refused until");
+  return out;
+}
+
+/** Runs the command for the namespace `locks` that `text` advises. */
+const follow = (text: string) => done(/kvorum (namespace decides locks [\w,-]+)/.exec(text)?.[1] ?? text);
+
+test("the advised commands lead to a majority of regions, and back to one after a loss", async () => {
+  const dev = await shop.dev("--regions", "3", "--members", "1", "--port-base", String(base));
+  expect((await at(2, "namespace create locks --policy strong")).code).toBe(0);
+  expect((await at(2, "namespace decides locks region-1,region-2")).err).toContain("at least three");
+  expect((await at(2, "namespace decides default region-1,region-2,region-3")).err).toContain(
+    "policy strong",
+  );
+  expect(await follow(await status())).toBe(
+    "a majority of region-1, region-2, region-3 decides conditional writes of locks\n",
+  );
+
+  await say("partition", "region-1");
+  await eventually(async () => {
+    const text = await status();
+    expect(text).toContain(
+      "region-1 cannot reach region-2, region-3. Refused there: reads and writes in namespace locks; changes of the cluster",
+    );
+    expect(text).toMatch(
+      /region-2, region-3 cannot reach region-1\. .* Still served: all commands in namespace locks/,
+    );
+  });
+  expect([await lock(1, "door"), await lock(3, "door")]).toEqual([4, 0]);
+
+  await say("kill", "1");
+  const { err: loss } = await at(2, "region lost region-1");
+  expect(loss).toContain("a lock could be granted twice: default.");
+  expect(loss).toContain("would lose no acknowledged write: locks.");
+  expect(loss).not.toContain("alone");
+  expect(await done("region lost region-1 --yes")).toContain("it needs each of region-2, region-3");
+  expect(JSON.parse((await at(2, "namespace list --json")).out)).toMatchObject([
+    { decides: ["region-2"], before: [] },
+    { decides: [null, "region-2", "region-3"], before: [] },
+  ]);
+
+  expect((await at(2, "region add region-4")).code).toBe(0);
+  expect(await say("add", "region-4")).toMatchObject({ code: 0 });
+  expect(await done("region add region-4")).toBe("region-4 serves clients\n");
+  await follow(await status());
+  expect((await at(2, "namespace list")).out).toContain("a majority of region-2, region-3, region-4\n");
+  expect(await lock(4, "door")).toBe(1);
+
+  await follow((await at(2, "region remove region-3")).err);
+  await done("region remove region-3");
+  expect([await lock(4, "door"), await lock(4, "gate")]).toEqual([1, 0]);
+  await dev.stop();
+});
