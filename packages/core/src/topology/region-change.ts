@@ -142,9 +142,10 @@ function keptText(topology: Topology, region: Region, others: readonly Region[])
 
 /** Renumbers regions to `FIRST_REGION` when one region is left, because it gets that id when another is added. */
 export function decidedAlone(topology: Topology): Pick<Topology, "namespaces" | "systemDecision"> {
-  const namespaces = topology.namespaces.map(({ change: _, ...info }) =>
-    (info.regions ?? []).length === 0 ? info : { ...info, regions: [FIRST_REGION] },
-  );
+  const namespaces = topology.namespaces.map((info) => {
+    const { change: _, ...rest } = info;
+    return (rest.regions ?? []).length === 0 ? rest : { ...rest, regions: [FIRST_REGION] };
+  });
   return mapDecisions({ ...topology, namespaces }, ({ since, run }) => ({
     regions: [FIRST_REGION],
     since,
