@@ -13,7 +13,7 @@ import {
   unconfirmed,
   withConfirmation,
 } from "../shell/confirmation.ts";
-import { usage } from "../shell/failure.ts";
+import { EXIT, Failure, usage } from "../shell/failure.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
@@ -39,9 +39,12 @@ export function addRegion(program: Command, terminal: Terminal): void {
       "lets members join a region that is new; when there are enough, run it again: they get all data, and then serve",
     )
     .argument("<name>")
-    .action(async (name: string, options: CommonOptions) => {
+    .option("--wait", "also wait for its members to join, and end only when the region serves")
+    .action(async (name: string, options: CommonOptions & { readonly wait?: true }) => {
       const servers = serversOf(terminal, options);
       await askAdmin(servers, CHANGE_MS, "ADD-REGION", [name]);
+      if (options.wait === true)
+        return report(terminal, options, name, await serving(terminal, servers, name));
       return report(terminal, options, name, await settled(terminal, servers, name));
     });
   withCommonOptions(region.command("remove"))
@@ -95,6 +98,27 @@ async function settled(terminal: Terminal, servers: readonly string[], name: str
       return (await takenOver(terminal, servers, (namespace) => namespace === SYSTEM_NAME)).regions;
     await tell(`${name} ${stateText(region)}`);
     await sleep(LOOK_EVERY_MS);
+  }
+}
+
+/** Waits until an announced region has enough members, lets it copy the data, and waits until it serves. */
+async function serving(terminal: Terminal, servers: readonly string[], name: string): Promise<Regions> {
+  for (let toldHosts = -1; ; await sleep(LOOK_EVERY_MS)) {
+    const regions = await settled(terminal, servers, name);
+    const region = regions.find((each) => each.name === name);
+    if (region === undefined)
+      throw new Failure(
+        EXIT.refused,
+        "REGION",
+        `the addition of ${name} was cancelled`,
+        "see: kvorum region list",
+      );
+    const { state, hosts, hostsNeeded } = region;
+    if (state === "serves") return regions;
+    if (hosts >= hostsNeeded) await askAdmin(servers, CHANGE_MS, "ADD-REGION", [name]);
+    else if (hosts !== toldHosts)
+      terminal.err(`waiting: ${name} has members on ${hosts} of ${hostsNeeded} hosts\n`);
+    toldHosts = hosts;
   }
 }
 
