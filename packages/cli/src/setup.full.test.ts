@@ -28,6 +28,10 @@ function files(): Record<string, string> {
   return Object.fromEntries(names.map((name) => [name, read(name)]));
 }
 
+function machinesIn(region: string, length = 3): string[] {
+  return Array.from({ length }, (_, at) => `${region}/${region}-${at + 1}`);
+}
+
 test("addresses and zones reach the configuration and the certificates; secrets are private", async () => {
   expect((await setup("orchard", "DB-1=north", "10.0.0.2=south", "fd00::3=7")).code).toBe(0);
   const self = { member: "db-1", source: "test" };
@@ -57,6 +61,30 @@ test("--policy sets the policy of the namespace default, which a later run canno
   expect((await setup("orchard", "b", "--policy", "merge")).code).toBe(0);
 });
 
+test("regions reach the configuration, and only some of them may have zones", async () => {
+  expect((await setup("orchard", "eu/a=x", "eu/b=y", "eu/fd00::3=z", ...machinesIn("us"))).code).toBe(0);
+  const self = { member: "a", source: "test" };
+  const { topology } = await parseConfigText({ source: "", text: read("kvorum.yaml"), baseDir: dir, self });
+  expect(topology.members.map(({ region }) => region).join()).toBe("eu,eu,eu,us,us,us");
+  const before = files();
+  expect((await setup("orchard", "us/a")).text).toContain("cannot move to us");
+  expect((await setup("orchard", "d")).text).toContain("the others are in eu, us");
+  expect((await setup("orchard", "su/d")).text).toContain("check the region's spelling");
+  expect(files()).toEqual(before);
+});
+
+test("regions are added one at a time, and each member that joins can find the cluster through any region", async () => {
+  await setup("orchard", ...machinesIn("region-1", 16));
+  await setup("orchard", "early");
+  const { text } = await setup("orchard", "region-1/late", ...machinesIn("us"), ...machinesIn("au"));
+  expect(text.match(/(?<=ssh root@)\S+|(?<=region )add .*(?= --config)/g)?.join(", ")).toBe(
+    "add au, au-1, au-2, au-3, add au --wait, add us, us-1, us-2, us-3, add us --wait, late",
+  );
+  for (const name of ["early", "late", "us-2"])
+    expect(read(`${name}.sh`)).toContain('join: ["region-1-1:7401","us-1:7401","au-1:7401",');
+  expect(read("join-us-1.yaml")).not.toMatch(/^join: .*us-1/m);
+});
+
 test.each([
   [["orchard"], "for a new cluster: kvorum setup orchard db-1"],
   [["orchard", "db-1", "--renew"], "run this where you first ran it"],
@@ -70,6 +98,14 @@ test.each([
   [["orchard", "db-1", "DB-1"], "named twice"],
   [["orchard", "db-1="], "cannot name a zone"],
   [["orchard", "db-1=north", "db-2"], "db-2=ZONE"],
+  [["orchard", "eu/a=north", "eu/b"], "eu/b=ZONE"],
+  [["orchard", "eu/a", "b"], "write REGION/b; the others are in eu"],
+  [["orchard", "/a"], "cannot name a region"],
+  [["orchard", "eu/north/a"], "eu/db-1"],
+  [["orchard", "10.0.0.1/24"], "REGION/10.0.0.1"],
+  [["orchard", "eu/a", "us/a"], "named twice"],
+  [["orchard", ...machinesIn("eu"), "us/a", "us/b"], "us needs at least 3 machines, and has 2"],
+  [["orchard", ..."abcdefghi".split("").flatMap((region) => machinesIn(region))], "9 regions"],
 ])("%j is refused, and nothing is written", async (words, advice) => {
   const { code, text } = await setup(...words);
   expect(text).toContain(advice);

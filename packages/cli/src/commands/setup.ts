@@ -24,7 +24,7 @@ export function addSetup(program: Command, terminal: Terminal): void {
       "make a cluster's configuration, certificates and password, and a script for each machine that installs its member under systemd",
     )
     .argument("<cluster>", "the cluster's name")
-    .argument("[machines...]", "host names or IP addresses, each with =ZONE if the machines are in zones")
+    .argument("[machines...]", "host names or IP addresses; with regions or zones, [REGION/]ADDRESS[=ZONE]")
     .option("--dir <dir>", "where the cluster's files are kept; by default its name")
     .addOption(
       new Option("--policy <policy>", "the policy of the namespace default; siblings if not given").choices(
@@ -40,6 +40,8 @@ export function addSetup(program: Command, terminal: Terminal): void {
         "  kvorum setup orchard db-1 db-2 db-3    a new cluster",
         "  kvorum setup orchard db-4              one more machine, which joins it",
         "  kvorum setup orchard                   new installers, after you have edited a configuration",
+        "",
+        "  kvorum setup orchard us/us-1 us/us-2 us/us-3    the region us; see docs/deploying-regions.md",
         "",
         "The policy cannot change later. Choose merge if the cluster may get more regions, and counters, hashes and scripts",
         "must work in each while it is cut off. Locks then hold within a region only. See docs/active-active.md.",
@@ -72,17 +74,36 @@ function nextSteps(cluster: string, dir: string, members: readonly SetUpMember[]
   if (added.length === 0)
     return ["No machine is new. To bring the machines' files up to date:", ...members.map(install)];
   const names = added.map(({ name }) => name).join(", ");
-  const steps = [...added.map(copy), ...added.map(install)];
+  const config = `--config ${join(dir, "kvorum.yaml")}`;
   if (added.some(({ joins }) => joins))
-    return [`${names} will join ${cluster}, which must be running:`, ...steps];
+    return [
+      `${names} will join ${cluster}, which must be running:`,
+      ...added.map(copy),
+      ...joinSteps(members, config),
+    ];
   return [
     `Made the files of the new cluster ${cluster} in ${dir}. Keep that directory, and keep it secret.`,
     ...(added.length < 3
       ? ["With fewer than three machines, the cluster stops when one of them fails."]
       : []),
     `To install ${names}, and found the cluster:`,
-    ...steps,
-    `  kvorum init --config ${join(dir, "kvorum.yaml")}`,
+    ...added.map(copy),
+    ...added.map(install),
+    `  kvorum init ${config}`,
+  ];
+}
+
+/** New regions come first and one at a time, because a cluster takes no region while another one joins or partitions move. */
+function joinSteps(members: readonly SetUpMember[], config: string): string[] {
+  const old = new Set(members.filter(({ isNew }) => !isNew).map(({ region }) => region));
+  const regions = new Set(members.map(({ region }) => region).filter((region) => !old.has(region)));
+  return [
+    ...[...regions].flatMap((name) => [
+      `  kvorum region add ${name} ${config}`,
+      ...members.filter(({ region }) => region === name).map(install),
+      `  kvorum region add ${name} --wait ${config}`,
+    ]),
+    ...members.filter(({ isNew, region }) => isNew && old.has(region)).map(install),
   ];
 }
 

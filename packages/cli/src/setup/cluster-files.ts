@@ -16,7 +16,7 @@ import { makeDirectoryDurably } from "@kvorum/server/durable-files";
 import { writeWhole } from "../dev/dev-directory.ts";
 import { EXIT, Failure, usage } from "../shell/failure.ts";
 import { installerText } from "./installer.ts";
-import { configText, type Machine } from "./machines.ts";
+import { configText, joinLine, type Machine, serverOf } from "./machines.ts";
 
 export interface SetupWish {
   readonly cluster: string;
@@ -31,6 +31,7 @@ export interface SetupWish {
 export interface SetUpMember {
   readonly name: string;
   readonly address: string;
+  readonly region: string;
   readonly installer: string;
   readonly joins: boolean;
   /** Whether this run has added the member. */
@@ -40,10 +41,13 @@ export interface SetUpMember {
 interface Listed {
   readonly name: string;
   readonly zone: string;
+  readonly region: string;
   readonly resp: { readonly host: string; readonly port: number };
   readonly httpPort: number;
   readonly hosts: readonly string[];
   readonly joins: boolean;
+  /** The name of the configuration file that lists the member. */
+  readonly file: string;
   /** The configuration as the member's machine gets it. */
   readonly config: string;
 }
@@ -51,6 +55,9 @@ interface Listed {
 const FOUNDERS = "kvorum.yaml";
 const JOINER = /^join-.+\.yaml$/;
 const DEFAULT_ZONE = "zone-1";
+const DEFAULT_REGION = "region-1";
+/** Each region has all replicas of a key, on different machines. */
+const REGION_MACHINES_MIN = 3;
 /** The member for which a new configuration is checked. */
 const FIRST = { member: "1", source: "kvorum setup" };
 
@@ -66,9 +73,10 @@ export async function setUp(wish: SetupWish): Promise<SetUpMember[]> {
     );
   const known = exists ? await listedIn(wish) : [];
   const added = newAmong(machines, known);
-  const servers = known.map(({ resp }) => addressText(resp));
+  checkRegions(added, known);
+  checkZones(added, known);
   const files = exists
-    ? added.map((each) => ({ name: `join-${each.name}.yaml`, text: configText(cluster, [each], servers) }))
+    ? joinFiles(wish, added, known)
     : [{ name: FOUNDERS, text: configText(cluster, added, [], wish.policy) }];
   for (const { name, text } of files)
     await parseConfigText({ source: name, text, baseDir: dir, self: FIRST });
@@ -83,6 +91,7 @@ export async function setUp(wish: SetupWish): Promise<SetUpMember[]> {
   return (await listedIn(wish)).map((member) => ({
     name: member.name,
     address: member.resp.host,
+    region: member.region,
     installer: writeInstaller(wish, member),
     joins: member.joins,
     isNew: added.some(({ name }) => name === member.name),
@@ -120,8 +129,18 @@ async function listedIn({ cluster, dir, policy }: SetupWish): Promise<Listed[]> 
           `the namespace default has the policy ${fixed}, and a policy cannot change; nothing was changed`,
           `run kvorum namespace create NAME --policy ${policy}; or, if nothing is installed yet, delete ${dir} and begin again`,
         );
-      for (const { zone, resp, http } of topology.members.filter(({ id }) => id === self))
-        listed.push({ name, zone, resp, httpPort: http.port, hosts, joins: needs.joins, config });
+      for (const { zone, region, resp, http } of topology.members.filter(({ id }) => id === self))
+        listed.push({
+          name,
+          zone,
+          region,
+          file,
+          resp,
+          httpPort: http.port,
+          hosts,
+          joins: needs.joins,
+          config,
+        });
     }
   }
   return listed;
@@ -131,19 +150,89 @@ async function listedIn({ cluster, dir, policy }: SetupWish): Promise<Listed[]> 
 function newAmong(machines: readonly Machine[], known: readonly Listed[]): Machine[] {
   const added: Machine[] = [];
   for (const machine of machines) {
-    const { name, address, zone } = machine;
+    const { name, address, zone, region } = machine;
     if (added.some((each) => each.name === name)) throw usage(`${address} is named twice`);
     const member = known.find((each) => each.name === name || each.hosts.includes(address));
     if (member === undefined) added.push(machine);
+    else if (region !== null && region !== member.region)
+      throw usage(`${member.name} is in the region ${member.region}, and cannot move to ${region}`);
     else if (zone !== null && zone !== member.zone)
       throw usage(`${member.name} is in the zone ${member.zone}, and cannot move to ${zone}`);
   }
-  // A member without a zone would form a zone of its own, and so get a replica of far too many keys.
-  const hasZones = [...known, ...added].some(({ zone }) => zone !== null && zone !== DEFAULT_ZONE);
-  const bare = added.find(({ zone }) => zone === null);
-  if (hasZones && bare !== undefined)
-    throw usage(`${bare.address} needs a zone, as other machines have one`, `write ${bare.address}=ZONE`);
   return added;
+}
+
+function regionOf({ region }: Machine | Listed): string {
+  return region ?? DEFAULT_REGION;
+}
+
+/** Throws if the region of a machine is unclear, or if a new region is too small, as one with a mistyped name is. */
+function checkRegions(added: readonly Machine[], known: readonly Listed[]): void {
+  const regions = new Set([...known, ...added].flatMap(({ region }) => region ?? []));
+  const bare = added.find(({ region }) => region === null);
+  if (bare !== undefined && [...regions].some((region) => region !== DEFAULT_REGION))
+    throw usage(
+      `${bare.address} needs a region, as other machines have one`,
+      `write REGION/${bare.address}; the others are in ${[...regions].join(", ")}`,
+    );
+  if (regions.size < 2) return;
+  for (const region of newRegions(added, known)) {
+    const count = added.filter((each) => each.region === region).length;
+    if (count < REGION_MACHINES_MIN)
+      throw usage(
+        `the new region ${region} needs at least ${REGION_MACHINES_MIN} machines, and has ${count}`,
+        "check the region's spelling, and name all its machines in one command",
+      );
+  }
+}
+
+function newRegions(added: readonly Machine[], known: readonly Listed[]): string[] {
+  return [...new Set(added.map(regionOf))].filter((region) => !known.some((each) => each.region === region));
+}
+
+/** Throws if a machine lacks a zone in a region with zones. It would form a zone of its own, and get a replica of far too many keys. */
+function checkZones(added: readonly Machine[], known: readonly Listed[]): void {
+  const zoned = [...known, ...added]
+    .filter(({ zone }) => zone !== null && zone !== DEFAULT_ZONE)
+    .map(regionOf);
+  const bare = added.find((each) => each.zone === null && zoned.includes(regionOf(each)));
+  if (bare === undefined) return;
+  const word = bare.region === null ? bare.address : `${bare.region}/${bare.address}`;
+  throw usage(`${bare.address} needs a zone, as other machines have one`, `write ${word}=ZONE`);
+}
+
+/**
+ * The configurations to write when machines join. A member needs `join` again after it has lost its disk, when any region may be gone.
+ * So the list takes members of all regions in turn, and a new region also gets into the lists of members that joined earlier.
+ */
+function joinFiles(
+  { cluster, dir }: SetupWish,
+  added: readonly Machine[],
+  known: readonly Listed[],
+): { name: string; text: string }[] {
+  const all = [
+    ...known.map(({ name, region, resp }) => ({ name, region, server: addressText(resp) })),
+    ...added.map((each) => ({ name: each.name, region: regionOf(each), server: serverOf(each) })),
+  ];
+  const inTurn = all
+    .map((each, at) => ({
+      each,
+      turn: all.slice(0, at).filter(({ region }) => region === each.region).length,
+    }))
+    .toSorted((a, b) => a.turn - b.turn);
+  const serversFor = (name: string): string[] =>
+    inTurn.flatMap(({ each }) => (each.name === name ? [] : [each.server]));
+  const earlier = newRegions(added, known).length === 0 ? [] : known.filter(({ joins }) => joins);
+  return [
+    ...earlier.map(({ name, file }) => ({
+      name: file,
+      text: readFileSync(join(dir, file), "utf8").replace(/^join: \[.*\]$/m, joinLine(serversFor(name))),
+    })),
+    ...added.map((each) => ({
+      name: `join-${each.name}.yaml`,
+      text: configText(cluster, [each], serversFor(each.name)),
+    })),
+  ];
 }
 
 /** Makes the certificates that are due. Only then is `ca.key` needed, so it can be kept elsewhere between such runs. */

@@ -1,5 +1,5 @@
 /** The machines that `kvorum setup` is given, and the configuration that it writes for them. */
-import { isIPv6 } from "node:net";
+import { isIP, isIPv6 } from "node:net";
 import type { ConflictPolicy } from "@kvorum/core/terms";
 import { parseAddress } from "@kvorum/server";
 import { usage } from "../shell/failure.ts";
@@ -10,6 +10,7 @@ export interface Machine {
   /** A host name or IP address, without brackets. */
   readonly address: string;
   readonly zone: string | null;
+  readonly region: string | null;
 }
 
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
@@ -24,21 +25,33 @@ export function checkName(what: string, text: string): void {
     );
 }
 
-/** Parses `ADDRESS` or `ADDRESS=ZONE`. Throws a usage error. */
+/** Parses `[REGION/]ADDRESS[=ZONE]`. Throws a usage error. */
 export function machineOf(word: string): Machine {
-  const [, given = "", zone = null] = /^([^=]*)(?:=(.*))?$/s.exec(word) ?? [];
+  const [, region = null, given = "", zone = null] = /^(?:([^/=]*)\/)?([^=]*)(?:=(.*))?$/s.exec(word) ?? [];
+  if (region !== null && isIP(region) !== 0)
+    throw usage(`${word} has an IP address where the region belongs`, `write ${region} or REGION/${region}`);
   const address = given.toLowerCase();
   if (parseAddress(at(address, 7401)) === null)
     throw usage(
       `${JSON.stringify(given)} is not a host name or an IP address`,
-      "name a machine without user or port, as in db-1, 10.0.0.1 or db-1=north",
+      "name a machine without user or port, as in db-1, 10.0.0.1, db-1=north or eu/db-1",
     );
   const name = address.replace(/^:/, "0:").replaceAll(":", "-");
   checkName("a member", name);
   if (name === "ca")
     throw usage("a member cannot be called ca, as the authority is", "give another name of that machine");
   if (zone !== null) checkName("a zone", zone);
-  return { name, address, zone };
+  if (region !== null) checkName("a region", region);
+  return { name, address, zone, region };
+}
+
+/** The address at which the member of a new machine serves clients. */
+export function serverOf({ address }: Machine): string {
+  return at(address, 7401);
+}
+
+export function joinLine(servers: readonly string[]): string {
+  return `join: ${JSON.stringify(servers.slice(0, JOIN_MAX))}`;
 }
 
 /** The configuration of members that found a cluster or, with the addresses `join`, of one that joins it. */
@@ -49,10 +62,11 @@ export function configText(
   policy: ConflictPolicy | null = null,
 ): string {
   const quoted = JSON.stringify;
-  const members = machines.flatMap(({ name, address, zone }, index) => [
+  const members = machines.flatMap(({ name, address, zone, region }, index) => [
     `  - id: ${index + 1}`,
     `    name: ${quoted(name)}`,
     `    host: ${quoted(name)}`,
+    ...(region === null ? [] : [`    region: ${quoted(region)}`]),
     ...(zone === null ? [] : [`    zone: ${quoted(zone)}`]),
     `    peer: ${quoted(at(address, 7601))}`,
     `    resp: ${quoted(at(address, 7401))}`,
@@ -60,7 +74,7 @@ export function configText(
   ]);
   const lines = [
     `cluster: ${quoted(cluster)}`,
-    ...(join.length === 0 ? [] : [`join: ${quoted(join.slice(0, JOIN_MAX))}`]),
+    ...(join.length === 0 ? [] : [joinLine(join)]),
     "dir: /var/lib/kvorum # the only place where the systemd unit lets a member write",
     "tls: {}",
     "passwordFile: password",
