@@ -29,13 +29,13 @@ const FROM_ETC = ["passwd", "group", "nsswitch.conf", "login.defs", "ld.so.cache
 
 export class Machines {
   readonly #shop: Workshop;
-  readonly #lab: NetworkLab;
+  readonly lab: NetworkLab;
   /** The operator's directory. */
   readonly desk: string;
 
   constructor(shop: Workshop, names: readonly string[]) {
     this.#shop = shop;
-    this.#lab = new NetworkLab(shop.path("hosts"));
+    this.lab = new NetworkLab(shop.path("hosts"));
     this.desk = shop.path("desk");
     for (const dir of ["desk", "bin", "tools"]) mkdirSync(shop.path(dir));
     symlinkSync(join("/mnt", relative(NODE_PREFIX, process.execPath)), shop.path("bin", "node"));
@@ -44,27 +44,40 @@ export class Machines {
     this.#script("bin/systemctl", SYSTEMCTL);
     this.#script("tools/ssh", `#!/bin/sh\nm=\${1#root@}; shift; exec "${shop.root}/$m/enter" "$*"`);
     this.#script("tools/scp", `#!/bin/sh\nm=\${2#root@}; [ $# = 2 ] && cp "$1" "${shop.root}/\${m%:}/home"`);
-    this.#lab.add("desk", "10.79.0.100");
+    this.lab.add("desk", "10.79.0.100");
     for (const [index, name] of names.entries()) this.#add(name, `10.79.0.${index + 1}`);
   }
 
-  /** Runs a line of shell as the operator. `npm install --global` installs into a directory of the test. */
-  run(line: string): Promise<Ended> {
+  /** Runs a line of shell as the operator, in the network of the machine `from`. `npm install --global` installs into a directory of the test. */
+  run(line: string, from = "desk"): Promise<Ended> {
     const prefix = this.#shop.path("global");
     const path = [this.#shop.path("tools"), join(prefix, "bin"), process.env["PATH"]].join(":");
     const env = { ...process.env, PATH: path, npm_config_prefix: prefix, npm_config_offline: "true" };
-    const [file, ...words] = [...this.#lab.on("desk"), "sh", "-ec", line];
+    const [file, ...words] = [...this.lab.on(from), "sh", "-ec", line];
     return new Running(spawn(file, words, { cwd: this.desk, env, stdio: ["ignore", "pipe", "pipe"] })).ended;
+  }
+
+  /** Like `run`, but returns the output, and throws if the line fails. */
+  async output(line: string, from?: string): Promise<string> {
+    const { code, out, err } = await this.run(line, from);
+    if (code !== 0) throw new Error(`${line} ended with ${code}:\n${out}${err}`);
+    return out.trim();
+  }
+
+  /** Gives the operator and the machines `names` the package that is installed at `prefix`. With npm, each would take many seconds. */
+  preinstall(prefix: string, names: readonly string[]): void {
+    for (const place of ["global", ...names.map((name) => `${name}/opt/kvorum`)])
+      execFileSync("cp", ["--archive", "--link", prefix, this.#shop.path(place)]);
   }
 
   /** Kills all processes on the machines, and removes their network. */
   dispose(): void {
-    this.#lab.killAll();
-    this.#lab.dispose();
+    this.lab.killAll();
+    this.lab.dispose();
   }
 
   #add(name: string, address: string): void {
-    this.#lab.add(name, address);
+    this.lab.add(name, address);
     const root = this.#shop.path(name);
     for (const dir of ["etc/systemd/system", "opt", "var/lib", "home"])
       mkdirSync(join(root, dir), { recursive: true });
@@ -80,7 +93,7 @@ export class Machines {
     // Log in with a strict umask, as on hardened machines.
     const login = `umask 077; cd ${root}/home; exec env -i HOME=$PWD PATH=/usr/local/bin:/usr/bin:/bin sh -c "$1"`;
     this.#script(`${name}/login`, ["#!/bin/sh -e", ...mounts, login].join("\n"));
-    const through = this.#lab.on(name).map((word) => `'${word}'`);
+    const through = this.lab.on(name).map((word) => `'${word}'`);
     this.#script(`${name}/enter`, `#!/bin/sh\nexec ${through.join(" ")} ${root}/login "$1"`);
   }
 

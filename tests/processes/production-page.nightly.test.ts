@@ -19,12 +19,8 @@ let machines: Machines;
 /** Runs lines one by one, and returns the output of the last. Throws if one fails. */
 async function follow(...lines: string[]): Promise<string> {
   let last = "";
-  for (const line of lines) {
-    const { code, out, err } = await machines.run(line);
-    if (code !== 0) throw new Error(`${line} ended with ${code}:\n${out}${err}`);
-    last = out;
-  }
-  return last.trim();
+  for (const line of lines) last = await machines.output(line);
+  return last;
 }
 
 function on(name: string, line: string): Promise<string> {

@@ -1,7 +1,10 @@
 /** Simulates machines with their own addresses and links: one network namespace each, joined by a bridge in a further namespace. */
-import { execFileSync } from "node:child_process";
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
-import { killNow } from "@kvorum/testkit";
+import { fileURLToPath } from "node:url";
+import { killNow, PYTHON } from "@kvorum/testkit";
+
+const WAN = fileURLToPath(new URL("network-lab-wan.fixture.py", import.meta.url));
 
 export class NetworkLab {
   readonly #prefix = `kv${process.pid}`;
@@ -9,6 +12,7 @@ export class NetworkLab {
   readonly #hostsFile: string;
   /** IP address of each machine, by name. */
   readonly #addresses = new Map<string, string>();
+  #wan: ChildProcess | undefined;
 
   /** The lab writes `hostsFile`, and every machine sees it as `/etc/hosts`. */
   constructor(hostsFile: string) {
@@ -43,6 +47,28 @@ export class NetworkLab {
     ip("-n", this.#switch, "link", "set", name, state);
   }
 
+  /**
+   * Moves the machines of each region to a bridge of their own, and delays every frame between two regions by `delayMs`. Call it
+   * once. A test that does so needs "tap-devices".
+   */
+  divide(regions: Readonly<Record<string, readonly string[]>>, delayMs: number): void {
+    for (const [region, names] of Object.entries(regions)) {
+      ip("-n", this.#switch, "link", "add", `lan-${region}`, "up", "type", "bridge");
+      ip("-n", this.#switch, "tuntap", "add", `wan-${region}`, "mode", "tap");
+      for (const name of [...names, `wan-${region}`])
+        ip("-n", this.#switch, "link", "set", name, "master", `lan-${region}`, "up");
+    }
+    const taps = Object.keys(regions).map((region) => `wan-${region}`);
+    const words = ["netns", "exec", this.#switch, PYTHON, WAN, String(delayMs), ...taps];
+    this.#wan = spawn("ip", words, { stdio: ["pipe", "ignore", "inherit"] });
+  }
+
+  /** Silently drops all frames between a region and the others, or lets them pass again. */
+  uplink(region: string, state: "down" | "up"): void {
+    const bridge = state === "up" ? ["master", `lan-${region}`] : ["nomaster"];
+    ip("-n", this.#switch, "link", "set", `wan-${region}`, ...bridge);
+  }
+
   /** Returns the command prefix that runs a program on the machine `name`. */
   on(name: string): string[] {
     const withHosts = 'mount --bind "$0" /etc/hosts && exec "$@"';
@@ -58,6 +84,7 @@ export class NetworkLab {
   }
 
   dispose(): void {
+    this.#wan?.kill();
     for (const name of this.#addresses.keys()) remove(this.#spaceOf(name));
     remove(this.#switch);
   }

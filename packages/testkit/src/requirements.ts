@@ -71,6 +71,11 @@ const REQUIREMENTS = {
   "redis-tools": programs(debian("redis-tools"), "redis-cli", "redis-benchmark"),
   strace: { probe: "strace -o /dev/null true", advice: `${debian("strace")}, and allow ptrace` },
   systemd: programs(debian("systemd"), "systemd-analyze"),
+  "tap-devices": {
+    probe: `test -x ${PYTHON} && unshare --net ip tuntap add probe mode tap`,
+    advice: `be root on a machine with /dev/net/tun, and ${debian("iproute2 python3")}`,
+    needsRoot: true,
+  },
 } satisfies Record<string, Requirement>;
 
 type Name = keyof typeof REQUIREMENTS;
