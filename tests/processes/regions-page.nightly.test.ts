@@ -1,0 +1,188 @@
+/**
+ * Runs the commands of docs/deploying-regions.md as they are written, on simulated machines with a delay between regions. Within a
+ * suite, each test continues the previous one.
+ */
+import { cpSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { installedPackage, needs } from "@kvorum/testkit";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { blockWith, soon } from "./containers.fixture.ts";
+import { Machines } from "./machines.fixture.ts";
+
+const ROUND_TRIP_MS = 80;
+const NEEDS = needs("network-namespaces", "tap-devices", "redis-tools");
+const { folder, tarball } = await installedPackage();
+
+let machines: Machines;
+
+function block(words: string): string {
+  return blockWith(folder, "deploying-regions.md", words);
+}
+
+function namesIn(region: string): string[] {
+  return [1, 2, 3].map((at) => `${region}-${at}`);
+}
+
+/** Gives the current suite three machines in each region. The operator is at a further site. */
+function useRegions(...regions: string[]): void {
+  const shop = new Workshop();
+  beforeAll(() => {
+    const names = regions.flatMap(namesIn);
+    machines = new Machines(shop, names);
+    machines.preinstall(dirname(tarball), names);
+    const sites = Object.fromEntries(regions.map((region) => [region, namesIn(region)]));
+    machines.lab.divide({ ...sites, office: ["desk"] }, ROUND_TRIP_MS / 2);
+    cpSync(tarball, join(machines.desk, basename(tarball)));
+  });
+  afterAll(() => {
+    machines.dispose();
+    shop.dispose();
+  });
+}
+
+/** Runs commands with the page's variables and function. */
+function follow(commands: string, from?: string): Promise<string> {
+  return machines.output(`${block("export KVORUM_SERVER")}${commands}`, from);
+}
+
+/** Sends a command as a client within `region`. Rejects if the reply is an error. */
+function redis(region: string, command: string): Promise<string> {
+  return follow(`redis -h ${region}-2 ${command}`, `${region}-1`);
+}
+
+function untilReply(region: string, command: string, reply: string): Promise<void> {
+  return soon(async () => expect(await redis(region, command)).toBe(reply));
+}
+
+/** Tries to take a lock in the name of `region`, and resolves to its holder. */
+function contend(region: string, lock: string): Promise<string> {
+  return soon(async () => (await redis(region, `-n 1 set ${lock} ${region} nx get`)) || region);
+}
+
+/** Increments a counter once for `region`, even if a timeout makes it repeat the request. */
+async function count(region: string): Promise<void> {
+  const script = `if redis.call("hsetnx", KEYS[1], ARGV[1], 1) == 1 then redis.call("hincrby", KEYS[1], "sum", 1) end`;
+  await soon(() => redis(region, `eval '${script}' 1 visits ${region}`));
+}
+
+async function untilWhole(): Promise<void> {
+  await soon(() => follow("kvorum status"));
+}
+
+async function destroy(region: string): Promise<void> {
+  for (const command of ["kill -9 $(cat /var/lib/pid)", "rm -rf /var/lib/pid /var/lib/kvorum /etc/kvorum"])
+    for (const name of namesIn(region)) await follow(`ssh root@${name} '${command}'`);
+}
+
+/** Cuts off `away`, and expects that only `other` can take a lock and add a user. Both must reach `away` after its return. */
+async function expectToOutlast(away: string, other: string): Promise<void> {
+  expect(await contend(away, `before-${away}`)).toBe(away);
+  machines.lab.uplink(away, "down");
+  expect(await contend(other, `before-${away}`)).toBe(away);
+  expect(await contend(other, `without-${away}`)).toBe(other);
+  await untilReply(other, `acl setuser without-${away} on '>secret' '~*' +@read`, "OK");
+  await expectRefusals(away);
+  await untilReply(away, `set session:${away} apart`, "OK");
+  machines.lab.uplink(away, "up");
+  expect(await contend(away, `without-${away}`)).toBe(other);
+  for (const region of [away, other])
+    await untilReply(region, `--user without-${away} --pass secret get session:${away}`, "apart");
+  await untilWhole();
+}
+
+async function expectRefusals(region: string): Promise<void> {
+  for (const command of ["-n 1 set alone yes nx", "-n 1 get lock:report", "acl setuser alone on"])
+    await expect(redis(region, command)).rejects.toThrow(/QUORUM|TIMEOUT|UNKNOWN/);
+}
+
+/** Expects that `region` has all that was written before and during the cut of `asia`. */
+async function expectAllData(region: string): Promise<void> {
+  await untilReply(region, "--user oncall --pass choose-a-password get session:ann", "hello");
+  await untilReply(region, "hget visits sum", "3");
+  expect(await contend(region, "lock:report")).toBe("ann");
+  expect(await contend(region, "lock:invoice")).toBe("bob");
+}
+
+describe("three regions", NEEDS, () => {
+  useRegions("eu", "us", "asia", "au");
+
+  test("serve sessions and locks with TLS, across a delay", async () => {
+    await machines.output(block("--policy merge"));
+    await follow(block("namespace create locks"));
+    await soon(() => follow(block("session:ann")));
+    await untilWhole();
+    await untilReply("eu", "get session:ann", "hello");
+    const holders = await Promise.all(["eu", "us", "asia"].map((region) => contend(region, "contested")));
+    expect(new Set(holders).size).toBe(1);
+    await expect(follow("redis-cli -e -h eu-1 -p 7401 ping")).rejects.toThrow(/TLS|reset|closed/);
+    const [fastestMs] = (await follow("redis -h us-1 --latency", "eu-1")).split(" ");
+    expect(Number(fastestMs)).toBeGreaterThanOrEqual(ROUND_TRIP_MS);
+  });
+
+  test("take a lock and add a user while the oldest is cut off, which catches up when it returns", async () => {
+    // Among the regions that found a cluster, the first in alphabetical order is the oldest.
+    machines.lab.uplink("asia", "down");
+    await soon(() => follow(block("acl setuser")));
+    expect(await contend("eu", "lock:report")).toBe("ann");
+    await expectRefusals("asia");
+    for (const region of ["eu", "us", "asia"]) await count(region);
+    await untilReply("eu", "hget visits sum", "2");
+    await untilReply("asia", "hget visits sum", "1");
+    await expect(follow("kvorum status")).rejects.toThrow("asia");
+
+    machines.lab.uplink("asia", "up");
+    for (const region of ["eu", "us", "asia"]) await expectAllData(region);
+    await untilWhole();
+  });
+
+  test("refill the oldest after it has lost all disks", async () => {
+    await destroy("asia");
+    expect(await contend("us", "while-destroyed")).toBe("us");
+    await untilReply("us", "acl setuser rescuer on", "OK");
+    await follow(block("for machine in asia-1"));
+    await expectAllData("asia");
+    expect(await contend("asia", "while-destroyed")).toBe("us");
+    await untilWhole();
+  });
+
+  test("replace the oldest by a new region, and then outlast a cut of the next", async () => {
+    machines.lab.uplink("asia", "down");
+    await destroy("asia");
+    await soon(() => follow(block("region lost")));
+    await expectAllData("us");
+    expect(await follow(block("region add au"))).toMatch(/au serves clients$/);
+    await follow(block("eu,us,au"));
+    await expectAllData("au");
+    await untilWhole();
+    await expectToOutlast("eu", "au");
+  });
+});
+
+describe("two regions and a witness", NEEDS, () => {
+  useRegions("eu", "us", "witness");
+
+  test("the witness stores locks, and no sessions", async () => {
+    await machines.output(block("--policy merge").replaceAll(/ asia[\w/-]+/g, ""));
+    await follow(block("namespace create locks").replace(/.*namespace decides.*/, ""));
+    const write = async (when: string): Promise<void> => {
+      await untilReply("eu", `set probe-session-${when} hello`, "OK");
+      await untilReply("us", `get probe-session-${when}`, "hello");
+      await contend("us", `probe-lock-${when}`);
+    };
+    await write("before");
+    await follow(block("region add witness"));
+    await write("after");
+    await untilWhole();
+    const search = 'grep -rahoE "probe-(lock|session)-(before|after)" /var/lib/kvorum | sort -u';
+    for (const name of namesIn("witness"))
+      await soon(async () =>
+        expect(await follow(`ssh root@${name} '${search}'`)).toBe("probe-lock-after\nprobe-lock-before"),
+      );
+  });
+
+  test.each([
+    ["eu", "us"],
+    ["us", "eu"],
+  ])("while %s is cut off, %s takes a lock and adds a user", expectToOutlast);
+});
