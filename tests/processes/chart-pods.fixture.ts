@@ -13,10 +13,15 @@ export class Pods {
   objects: readonly Manifest[] = [];
   readonly #dir: string;
   readonly #network: string;
+  readonly #domain: string;
   readonly #running = new Map<string, Container>();
 
-  /** `dir` has a directory for each Secret, with a file for each key. `network` is an existing network of Podman. */
-  constructor(dir: string, network: string) {
+  /**
+   * `dir` has a directory for each Secret, with a file for each key. `network` is an existing network of Podman. Members also have
+   * a name in `domain`, as the operator of several regions must arrange.
+   */
+  constructor(dir: string, network: string, domain: string) {
+    this.#domain = domain;
     this.#dir = dir;
     this.#network = network;
   }
@@ -51,7 +56,9 @@ export class Pods {
       "--no-healthcheck",
       `--name=${this.#idOf(pod)}`,
       `--network=${this.#network}`,
-      ...(serviceName === undefined ? [] : [`--network-alias=${pod}.${serviceName}.kvorum.svc`]),
+      ...(serviceName === undefined
+        ? []
+        : [`--network-alias=${pod}.${serviceName}.kvorum.svc`, `--network-alias=${pod}.${this.#domain}`]),
       `--user=${runAsUser}:${runAsGroup}`,
       `--group-add=${fsGroup}`,
       `--read-only=${container.securityContext.readOnlyRootFilesystem}`,

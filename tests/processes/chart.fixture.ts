@@ -71,11 +71,15 @@ export async function chartFolder(): Promise<string> {
 }
 
 /** The objects of the release `kvorum` in the namespace `kvorum`. `words` are further arguments of `helm template`. */
-export async function render(...words: string[]): Promise<Manifest[]> {
+export function render(...words: string[]): Promise<Manifest[]> {
+  return renderAs("kvorum", ...words);
+}
+
+export async function renderAs(release: string, ...words: string[]): Promise<Manifest[]> {
   const chart = await chartFolder();
   const text = await output("helm", [
     "template",
-    "kvorum",
+    release,
     chart,
     "-n",
     "kvorum",

@@ -10,7 +10,7 @@ import { claimPorts, eventually, installedPackage, needs } from "@kvorum/testkit
 import { describe, expect, onTestFinished, test } from "vitest";
 import { parse } from "yaml";
 import { read } from "../house/sources.ts";
-import { REQUIRED, chartFolder, ofKind, render } from "./chart.fixture.ts";
+import { REQUIRED, chartFolder, ofKind, render, renderAs } from "./chart.fixture.ts";
 import { blockWith, output, soon } from "./containers.fixture.ts";
 
 /** Values that turn on all parts of the chart that need no operator. */
@@ -47,6 +47,10 @@ describe("the chart", needs("helm"), () => {
     ["replicas=2", "replicas"],
     ["replica=4", "replica"],
     ["config.insecure=true", "insecure"],
+    ["join=kvorum,region=us,seeds={a:7401}", "must be called kvorum-us"],
+    ["region=us,seeds={a:7401}", "would found another"],
+    ["found=false,seeds={a}", "seeds"],
+    ["domain=*.example.com", "domain"],
     ["backup.to=/backup", "set backup.claim"],
     ["monitoring.enabled=true", "set monitoring.loginSecret"],
   ])("refuses %s", async (value, advice) => {
@@ -62,6 +66,23 @@ describe("the chart", needs("helm"), () => {
     expect(ofKind(five, "ConfigMap").data?.["kvorum-4.yaml"]).toContain("zone: b");
     expect(ofKind(five, "StatefulSet").spec?.template).toEqual(pod);
     expect(ofKind(configured, "StatefulSet").spec?.template).not.toEqual(pod);
+  });
+
+  test("restarts pods for a new domain, but not for new seeds", async () => {
+    const pod = ofKind(await render(), "StatefulSet").spec?.template;
+    const seeded = await render("--is-upgrade", "--set", "seeds={a:7401}");
+    expect(ofKind(seeded, "StatefulSet").spec?.template).toEqual(pod);
+    expect(ofKind(await render("--set", "domain=eu"), "StatefulSet").spec?.template).not.toEqual(pod);
+  });
+
+  test("needs seeds for a further region, whose certificate names the cluster and the domain", async () => {
+    const values = `${OPERATORS},join=kvorum,region=us,domain=us.example.com`;
+    await expect(renderAs("kvorum-us", "--set", values)).rejects.toThrow("set seeds");
+    const objects = await renderAs("kvorum-us", "--set", `${values},seeds={a:7401}`);
+    expect(ofKind(objects, "Certificate").spec).toMatchObject({
+      dnsNames: expect.arrayContaining(["*.us.example.com"]) as unknown,
+      uris: [0, 1, 2].map((at) => `kvorum://kvorum/member/kvorum-us-${at}`),
+    });
   });
 
   test("has the alerts of the docs, and asks cert-manager for a certificate that names every member", async () => {
@@ -122,6 +143,13 @@ describe("the chart", needs("helm"), () => {
         "cannot change after the installation",
       );
       expect(await shell("kubectl get statefulset kvorum -o jsonpath={.spec.replicas}")).toBe("4");
+
+      await expect(helm("upgrade", `${MORE},region=eu`)).rejects.toThrow(
+        "cannot change after the installation",
+      );
+      writeFileSync(join(dir, "us.yaml"), blockWith(folder, "kubernetes.md", "join: kvorum"));
+      await shell(`helm install kvorum-us ${chart} -f values.yaml -f us.yaml`);
+      expect(await shell("kubectl get jobs -o name")).toBe("job.batch/kvorum-us-init\n");
     },
   );
 });

@@ -12,6 +12,16 @@ image:
 # The number of members, at least 3. Remove a member with `kvorum member remove` before you lower it.
 replicas: 3
 
+# For a cluster of several regions, with one release in each; see "Regions" in the docs.
+# The region of this release's members. It cannot change later.
+region: region-1
+# The running cluster that this release joins as a new region: the name of its first release. If empty, this release is the first.
+join: ""
+# Client addresses of members in other regions, such as [kvorum-0.eu.example.com:7401]. A pod with an empty volume asks them.
+seeds: []
+# Members advertise the name POD.DOMAIN, which all regions must resolve and reach. RELEASE-members.NAMESPACE.svc if empty.
+domain: ""
+
 # A Secret whose key `password` has the password of the user `default`.
 passwordSecret: ""
 
@@ -52,7 +62,8 @@ updateStrategy: RollingUpdate
 # How long a pod that is to stop waits for `kvorum restart-safe`. Then it is stopped anyway.
 stopWaitSeconds: 600
 
-# Whether `helm install` founds the cluster. With tools that use `helm template`, turn it off after the first deployment.
+# Whether `helm install` founds the cluster or, with `join`, adds the region.
+# With tools that use `helm template`, turn it off after the first deployment.
 found: true
 
 monitoring:

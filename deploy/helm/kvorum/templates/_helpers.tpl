@@ -1,4 +1,4 @@
-{{/* The name of the cluster, and the prefix of all objects. The limit leaves room for the suffixes that Kubernetes adds. */}}
+{{/* The prefix of all objects and members. The limit leaves room for the suffixes that Kubernetes adds. */}}
 {{- define "kvorum.name" -}}
 {{- if not (regexMatch "^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$" .Release.Name) -}}
 {{- fail "the release's name must begin with a letter, and have at most 40 letters, digits or dashes" -}}
@@ -6,13 +6,26 @@
 {{- .Release.Name -}}
 {{- end -}}
 
-{{/* The DNS domain of the members' pods. The pods' search path completes it, whatever the cluster's domain is. */}}
+{{/* The name of the cluster. Members are named after their release, so the releases of a cluster need different names. */}}
+{{- define "kvorum.cluster" -}}
+{{- with .Values.join -}}
+  {{- if ne $.Release.Name (printf "%s-%s" . $.Values.region) -}}
+    {{- fail (printf "a release that joins %s as the region %s must be called %s-%s; check region and the release's name" . $.Values.region . $.Values.region) -}}
+  {{- end -}}
+  {{- if not $.Values.seeds -}}
+    {{- fail "set seeds to client addresses of the cluster that this release joins; see docs/kubernetes.md" -}}
+  {{- end -}}
+{{- end -}}
+{{- .Values.join | default (include "kvorum.name" .) -}}
+{{- end -}}
+
+{{/* The DNS domain of the members' pods within Kubernetes. The pods' search path completes it, whatever the cluster's domain is. */}}
 {{- define "kvorum.domain" -}}
 {{ include "kvorum.name" . }}-members.{{ .Release.Namespace }}.svc
 {{- end -}}
 
-{{/* The client addresses of the three founders, with commas. */}}
-{{- define "kvorum.founders" -}}
+{{/* The client addresses of the first three pods, with commas. */}}
+{{- define "kvorum.servers" -}}
 {{- range $i := until 3 -}}
 {{ if $i }},{{ end }}{{ include "kvorum.name" $ }}-{{ $i }}.{{ include "kvorum.domain" $ }}:7401
 {{- end -}}
@@ -66,7 +79,7 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
 env:
-  - { name: KVORUM_SERVER, value: {{ include "kvorum.founders" . | quote }} }
+  - { name: KVORUM_SERVER, value: {{ include "kvorum.servers" . | quote }} }
   - { name: KVORUM_CA, value: /run/kvorum/ca.crt }
   - { name: KVORUM_PASSWORD_FILE, value: /run/kvorum/password }
 {{- end -}}

@@ -16,8 +16,11 @@ spec:
     - {{ $name }}.{{ .Release.Namespace }}.svc
     - {{ $name }}
     - localhost
+    {{- with .Values.domain }}
+    - "*.{{ . }}"
+    {{- end }}
   uris:
     {{- range $i := until (int .Values.replicas) }}
-    - kvorum://{{ $name }}/member/{{ $name }}-{{ $i }}
+    - kvorum://{{ include "kvorum.cluster" $ }}/member/{{ $name }}-{{ $i }}
     {{- end }}
 {{- end }}

@@ -1,8 +1,11 @@
 {{- /*
-Founds the cluster, at the installation only. The Job is no post-install hook: `helm install --wait` runs hooks when the pods are
-ready, and they are ready only in a founded cluster.
+Founds the cluster or adds the region, at the installation only. The Job is no post-install hook: `helm install --wait` runs hooks when the pods are
+ready, and they are ready only after this Job.
 */ -}}
 {{- if and .Release.IsInstall .Values.found }}
+{{- if and .Values.seeds (not .Values.join) }}
+  {{- fail "seeds names a running cluster, but this release would found another; set join for a new region, or found: false to install the first region again" }}
+{{- end }}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -18,7 +21,11 @@ spec:
       containers:
         - name: init
           {{- include "kvorum.container" . | nindent 10 }}
+          {{- if .Values.join }}
+          args: [region, add, {{ quote .Values.region }}, --wait, --server, {{ join "," .Values.seeds | quote }}]
+          {{- else }}
           args: [init, --wait-seconds, "600"]
+          {{- end }}
           resources:
             requests: { cpu: 100m, memory: 128Mi }
             limits: { memory: 256Mi }

@@ -17,8 +17,8 @@ spec:
     metadata:
       labels: {{- $labels | nindent 8 }}
       annotations:
-        # A change of `config` restarts the pods, and a change of `replicas` does not.
-        kvorum/config: {{ toJson .Values.config | sha256sum | quote }}
+        # A change of `config` or `domain` restarts the pods, and a change of `replicas` or `seeds` does not.
+        kvorum/config: {{ list .Values.config .Values.domain | toJson | sha256sum | quote }}
         {{- range $key, $value := .Values.podAnnotations }}
         {{ quote $key }}: {{ quote $value }}
         {{- end }}
