@@ -8,7 +8,7 @@ import { dirname, join, relative } from "node:path";
 import { type Ended, Running, type Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
 import { NetworkLab } from "../../packages/cli/src/network-lab.fixture.ts";
 
-/** Starts the unit's own `ExecStart` with its user, umask and state directory, but without its sandbox. */
+/** Starts the unit's own `ExecStart` detached, with its user, umask and state directory, but without its sandbox. */
 const SYSTEMCTL = String.raw`#!/bin/sh -e
 [ "$*" != daemon-reload ] || exit 0
 if [ "$1" = is-failed ]; then ! grep -qs '^State:.[^Z]' "/proc/$(cat /var/lib/pid)/status"; exit; fi
@@ -19,7 +19,7 @@ install -d -o "$(of User)" -g "$(of Group)" -m "$(of StateDirectoryMode)" "/var/
 umask "$(of UMask)"
 cd /
 env -i PATH=/usr/local/bin:/usr/bin $(of Environment) \
-  setpriv --reuid "$(of User)" --regid "$(of Group)" --init-groups --no-new-privs $(of ExecStart) >/var/lib/log 2>&1 &
+  setsid setpriv --reuid "$(of User)" --regid "$(of Group)" --init-groups --no-new-privs $(of ExecStart) >/var/lib/log 2>&1 &
 echo $! >/var/lib/pid
 `;
 
