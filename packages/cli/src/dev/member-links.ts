@@ -74,6 +74,13 @@ export class MemberLinks {
         if (low.id < high.id && low.region !== high.region) await this.#proxyBetween({ low, high });
   }
 
+  /** Gives an added member the latency and the cuts of its region, which it would otherwise bridge. Call before it starts. */
+  admit(added: MemberPlan): Promise<void> {
+    const admitted = this.#queue.then(() => this.#admit(added));
+    this.#queue = admitted.catch(() => undefined);
+    return admitted;
+  }
+
   /**
    * Cuts the link `A:B` in both directions, or with `isOneWay` only from A to B. A single member or region is cut
    * off from all others.
@@ -94,6 +101,20 @@ export class MemberLinks {
   close(): void {
     this.#isClosed = true;
     for (const { proxy } of this.#proxied.values()) proxy.close();
+  }
+
+  async #admit(added: MemberPlan): Promise<void> {
+    await this.spread();
+    const cuts = new Set(this.cuts.map(({ from, to }) => `${from}>${to}`));
+    const near = this.#plans.filter((plan) => plan.region === added.region && plan !== added);
+    if (near.length === 0) return;
+    for (const far of this.#plans.filter(({ region }) => region !== added.region)) {
+      const ways: WayName[] = [];
+      if (near.every(({ id }) => cuts.has(`${far.id}>${id}`))) ways.push("out");
+      if (near.every(({ id }) => cuts.has(`${id}>${far.id}`))) ways.push("back");
+      if (ways.length > 0) (await this.#proxyBetween({ low: far, high: added })).cut(...ways);
+    }
+    if (this.#isClosed) this.close();
   }
 
   async #cut(link: string, isOneWay: boolean): Promise<Verdict> {

@@ -171,6 +171,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
     keepSettings(this.#directory, settings);
     const child = new MemberChild(plan, this.#directory, this);
     this.#children.push(child);
+    await this.#links.admit(plan);
     const { ok, text } = await child.start();
     if (ok) this.#tell(text);
     const next = region === "" ? "partitions move to it: kvorum moves --wait" : "see: kvorum region list";
@@ -178,8 +179,11 @@ export class Supervisor implements ChildHandler, LinksHandler {
   }
 
   /** Joins an added member to the cluster, which assigns its id. Also needed at a restart, in case it has lost its directory. */
-  async #join({ name }: MemberPlan): Promise<void> {
-    const others = this.#children.filter(({ plan }) => plan.name !== name);
+  async #join({ name, region }: MemberPlan): Promise<void> {
+    // The member's own region is asked first, because another one may be cut off, and would refuse.
+    const others = this.#children
+      .filter(({ plan }) => plan.name !== name)
+      .toSorted((a, b) => Number(b.plan.region === region) - Number(a.plan.region === region));
     const up = others.filter(({ state }) => state === "up");
     const servers = (up.length > 0 ? up : others).map(({ plan }) => respOf(plan));
     await joinCluster(
