@@ -65,6 +65,20 @@ describe("with Go", needs("go"), () => {
     });
 
   if (IS_NIGHTLY)
+    test("three regions that decide together are accepted under faults", async () => {
+      const { code, output } = await run("--minutes 1 --seed 4 --policy strong --regions 3");
+      expect(output).toMatch(/\n\d{4,} operations, \d+ keys, [1-9]\d* faults, 0 failed\n$/);
+      expect(code).toBe(0);
+    });
+
+  if (IS_NIGHTLY)
+    test("each of three regions is cut off and destroyed, and the others go on", async () => {
+      const { code, output } = await run("--seed 4 --policy strong --regions 3 --outages");
+      expect(output).toMatch(/\n\d{4,} operations, \d+ keys, 6 faults, 0 failed\n$/);
+      expect(code).toBe(0);
+    });
+
+  if (IS_NIGHTLY)
     test("members whose EXEC ignores WATCH are rejected, and the evidence is kept", async () => {
       const find = 'if (request.condition !== "fingerprint")';
       const replace = `if (request.condition === "fingerprint") return true; ${find}`;

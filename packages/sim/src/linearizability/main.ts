@@ -19,7 +19,7 @@ import {
 import { buildChecker, check, missingTools } from "./porcupine.ts";
 import { type Recording, recordKvorum, recordRedis } from "./record.ts";
 
-const USAGE = `npm run linearizability -- [--minutes 5] [--seed SEED] [--policy siblings] [--regions 1] [--redis]
+const USAGE = `npm run linearizability -- [--minutes 5] [--seed SEED] [--policy siblings] [--regions 1] [--outages] [--redis]
 
 Sends Redis commands to three members that are killed, paused and cut off, and checks each key's history with porcupine.
 It needs Go. Exits with 1 if a history is not linearizable, a check is inconclusive, or a member exits by itself.
@@ -27,7 +27,10 @@ It needs Go. Exits with 1 if a history is not linearizable, a check is inconclus
   --minutes  how long the clients run
   --seed     repeats the faults that are drawn, but not the timing of the processes
   --policy   of the namespace: ${CONFLICT_POLICIES.join(", ")}
-  --regions  1 to 3, of three members each; needs --policy merge, and the clients of each key stay in one region
+  --regions  1 to 3, of three members each. With --policy merge, the clients of each key stay in one region.
+             With --policy strong, a majority of three regions decides, and each key has clients in all of them
+  --outages  instead of random faults for --minutes, cuts off and then destroys each region in turn, while the others
+             take locks and change members, namespaces and users; needs --policy strong --regions 3
   --redis    runs the same clients against a redis-server without faults, as a control`;
 
 const NO_REDIS = "--redis needs redis-server on the PATH. Install it with `apt-get install redis-server`.";
@@ -64,6 +67,7 @@ async function main(words: string[]): Promise<number> {
       seed: { type: "string" },
       policy: { type: "string", default: "siblings" },
       regions: { type: "string" },
+      outages: { type: "boolean", default: false },
       redis: { type: "boolean", default: false },
       help: { type: "boolean", default: false },
     },
@@ -77,7 +81,13 @@ async function main(words: string[]): Promise<number> {
   const regions = number("regions", values.regions, 1, /^[123]$/);
   const policy = CONFLICT_POLICIES.find((each) => each === values.policy);
   if (policy === undefined) throw new UsageError(`--policy does not take "${values.policy}"`);
-  if (regions > 1 && policy !== "merge") throw new UsageError("--regions needs --policy merge");
+  const isShared = regions === 3 && policy === "strong";
+  if (regions > 1 && policy !== "merge" && !isShared)
+    throw new UsageError("--regions needs --policy merge, or three regions and --policy strong");
+  if (values.outages && (!isShared || values.redis || values.minutes !== undefined))
+    throw new UsageError(
+      "--outages needs --policy strong --regions 3, and takes neither --minutes nor --redis",
+    );
   const missing = values.redis && redisServerVersion() === "" ? NO_REDIS : missingTools();
   if (missing !== "") {
     process.stderr.write(`${missing}\n`);
@@ -85,12 +95,21 @@ async function main(words: string[]): Promise<number> {
   }
   await buildChecker();
   const target = values.redis ? "redis-server" : `${regions} times 3 members, policy ${policy}`;
-  print(`linearizability: seed ${seed}, ${target}, ${minutes} minutes`);
-  const options = { seed, policy, regions, durationMs: minutes * 60_000, log: print, signal: interruption() };
+  print(`linearizability: seed ${seed}, ${target}, ${values.outages ? "outages" : `${minutes} minutes`}`);
+  const options = {
+    seed,
+    policy,
+    regions,
+    hasOutages: values.outages,
+    durationMs: minutes * 60_000,
+    log: print,
+    signal: interruption(),
+  };
   const recording = values.redis
     ? { ...(await recordRedis(options)), root: mkdtempSync(join(tmpdir(), "kvorum-history-")) }
     : await recordKvorum(options);
-  if (!options.signal.aborted && (await judge(recording, recording.root, values.redis)) > 0)
+  const isStrict = values.redis || policy === "strong";
+  if (!options.signal.aborted && (await judge(recording, recording.root, isStrict)) > 0)
     return EXIT.violations;
   rmSync(recording.root, { recursive: true });
   return options.signal.aborted ? EXIT.interrupted : EXIT.well;

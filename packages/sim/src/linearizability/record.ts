@@ -10,11 +10,14 @@ import { between } from "../world/draws.ts";
 import { Client } from "./client.ts";
 import type { KeyHistory } from "./history.ts";
 import { type Key, Keys } from "./keys.ts";
+import { Outages } from "./outages.ts";
 
 /** With as many members as replicas there are no fallbacks, whose writes the guarantees exempt. */
 const MEMBERS = 3;
 const CLIENTS = 10;
 const THINK_MS_MAX = 20;
+/** Outages take minutes, and members copy data more slowly while clients keep them busy. */
+const OUTAGE_THINK_MS_MAX = 500;
 /** A client waits this long after a failure, so that refused requests do not use up the keys. */
 const BACKOFF_MS = 50;
 /** A run goes on until this many requests were answered, so that a short run on a slow machine still checks something. */
@@ -27,6 +30,8 @@ export interface RecordOptions {
   readonly durationMs: number;
   readonly policy: ConflictPolicy;
   readonly regions: number;
+  /** Replaces the random faults with `Outages`. The clients run until those are over. */
+  readonly hasOutages: boolean;
   readonly log: (text: string) => void;
   /** Ends the run early. */
   readonly signal: AbortSignal;
@@ -43,17 +48,17 @@ export interface Recording {
 }
 
 interface Target {
-  /** The members of each region. All requests for a key go to one region. */
-  readonly regions: readonly (readonly MemberId[])[];
+  /** All requests for a key go to the members of one of these groups. */
+  readonly groups: readonly (readonly MemberId[])[];
   readonly portOf: (member: MemberId) => number;
   /** Injects faults until `signal` is aborted, and resolves when all of them have been ended. */
-  readonly disturb: (signal: AbortSignal) => Promise<void>;
+  readonly disturb: (signal: AbortSignal, answered: () => number) => Promise<void>;
 }
 
 export async function recordRedis(options: RecordOptions): Promise<Recording> {
   const redis = await RedisServer.start();
   try {
-    const target = { regions: [[1]], portOf: () => redis.port, disturb: () => Promise.resolve() };
+    const target = { groups: [[1]], portOf: () => redis.port, disturb: () => Promise.resolve() };
     return { ...(await runClients(options, new RealClock(), target)), faults: [], deaths: [] };
   } finally {
     await redis.dispose();
@@ -69,31 +74,54 @@ export async function recordKvorum(options: RecordOptions): Promise<Recording & 
   const regions = Array.from({ length: options.regions }, (_, at) =>
     members.slice(at * MEMBERS, (at + 1) * MEMBERS),
   );
+  const log = (text: string): void =>
+    options.log(`${(clock.nowUs / 1_000_000).toFixed(1).padStart(7)} s  ${text}`);
   const strikes = new Strikes({
     cluster,
     random: new Prng(options.seed).fork("strikes"),
     regions,
     holdMsMax: Math.max(1_000, options.durationMs / HOLD_PART),
     nowUs: () => clock.nowUs,
-    log: (text) => options.log(`${(clock.nowUs / 1_000_000).toFixed(1).padStart(7)} s  ${text}`),
+    log,
   });
-  const disturb = (signal: AbortSignal): Promise<void> => strikes.run(signal).then(() => cluster.mendAll());
+  const outages = new Outages({ local, regions, log, signal: options.signal });
+  const isShared = options.policy === "strong" && options.regions > 1;
+  const portOf = (member: MemberId): number => local.port(member);
+  const target: Target = options.hasOutages
+    ? // The last member of each region gets no clients, because it is replaced.
+      {
+        portOf,
+        groups: [regions.flatMap((ids) => ids.slice(0, -1))],
+        disturb: (_, answered) => outages.run(answered),
+      }
+    : {
+        portOf,
+        groups: isShared ? [members] : regions,
+        disturb: (signal) => strikes.run(signal).then(() => cluster.mendAll()),
+      };
   try {
-    const recorded = await runClients(options, clock, { regions, portOf: (id) => local.port(id), disturb });
-    const faults = strikes.struck.map(({ strike }) => strike.kind);
+    if (isShared) await outages.shareDecision();
+    else if (options.regions > 1) await cluster.hastenAntiEntropy();
+    const recorded = await runClients(options, clock, target);
+    const faults = [...outages.faults, ...strikes.struck.map(({ strike }) => strike.kind)];
     return { ...recorded, faults, deaths: cluster.deaths(), root: local.root };
+  } catch (error) {
+    if (options.signal.aborted)
+      return { histories: [], endings: [], faults: [], deaths: [], root: local.root };
+    options.log([...cluster.deaths(), `the members' data and logs are kept in ${local.root}`].join("\n"));
+    throw error;
   } finally {
     await local.stop();
   }
 }
 
 async function runClients(
-  { seed, durationMs, signal }: RecordOptions,
+  { seed, durationMs, hasOutages, signal }: RecordOptions,
   clock: RealClock,
-  { regions, portOf, disturb }: Target,
+  { groups, portOf, disturb }: Target,
 ): Promise<Pick<Recording, "histories" | "endings">> {
-  const wire = new Connections({ members: regions.flat(), portOf, wasHeldUp: () => false });
-  const size = regions[0]?.length ?? 0;
+  const wire = new Connections({ members: groups.flat(), portOf, wasHeldUp: () => false });
+  const size = groups[0]?.length ?? 0;
   const keys = new Keys();
   const endings: string[] = [];
   const parts = { wire, clock, onEnded: (ending: string) => void endings.push(ending) };
@@ -103,22 +131,29 @@ async function runClients(
     return {
       client: new Client(id, parts, random),
       random,
-      member: ({ index }: Key) => (index % regions.length) * size + between(random, 1, size),
+      member: ({ index }: Key) => groups[index % groups.length]?.[between(random, 0, size - 1)] ?? 0,
     };
   });
   const over = new AbortController();
-  const disturbed = disturb(over.signal);
+  let answered = 0;
+  const disturbed = disturb(over.signal, () => answered);
+  const end = (): void => over.abort();
+  void disturbed.then(hasOutages ? end : null, end);
   try {
     const untilMs = performance.now() + durationMs;
-    let answered = 0;
-    const isOver = (): boolean => signal.aborted || (performance.now() > untilMs && answered >= ANSWERED_MIN);
+    const isOver = (): boolean =>
+      signal.aborted ||
+      over.signal.aborted ||
+      (!hasOutages && performance.now() > untilMs && answered >= ANSWERED_MIN);
     await Promise.all(
       clients.map(async ({ client, random, member }) => {
         while (!isOver()) {
           const key = keys.choose(random);
           const isAnswered = await client.takeTurn(key, member(key));
           if (isAnswered) answered++;
-          await sleep(isAnswered ? between(random, 0, THINK_MS_MAX) : BACKOFF_MS);
+          await sleep(
+            isAnswered ? between(random, 0, hasOutages ? OUTAGE_THINK_MS_MAX : THINK_MS_MAX) : BACKOFF_MS,
+          );
         }
       }),
     );

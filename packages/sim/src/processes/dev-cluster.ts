@@ -26,14 +26,6 @@ export class DevCluster implements Breakable {
     options: readonly string[] = [],
   ): Promise<DevCluster> {
     const local = await LocalCluster.start({ members, regions, options });
-    if (regions > 1) {
-      // Run anti-entropy every second, so that writes that the region backlog did not deliver are repaired soon.
-      for (const member of local.members)
-        local.configure(member, "limits:\n  regionExchangeEveryMs: 1000\n  exchangeEveryMs: 1000");
-      await local.do("stop", ...local.members);
-      await local.do("start", ...local.members);
-      await local.serves();
-    }
     return new DevCluster(local, nowUs);
   }
 
@@ -44,6 +36,16 @@ export class DevCluster implements Breakable {
 
   get members(): readonly MemberId[] {
     return this.local.members;
+  }
+
+  /** Restarts the members with anti-entropy every second, so that writes that the region backlog did not deliver are repaired soon. */
+  async hastenAntiEntropy(): Promise<void> {
+    const { local, members } = this;
+    for (const member of members)
+      local.configure(member, "limits:\n  regionExchangeEveryMs: 1000\n  exchangeEveryMs: 1000");
+    await local.do("stop", ...members);
+    await local.do("start", ...members);
+    await local.serves();
   }
 
   async kill(member: MemberId): Promise<void> {

@@ -46,6 +46,7 @@ const HOLD_PART = 6;
 export async function runNemesis(options: NemesisOptions): Promise<NemesisReport | null> {
   const clock = new RealClock();
   const cluster = await DevCluster.start(options.members, options.regions ?? 1, () => clock.nowUs);
+  if ((options.regions ?? 1) > 1) await cluster.hastenAntiEntropy();
   let isKept = true;
   try {
     const report = await disturb(options, cluster, clock);
