@@ -208,6 +208,32 @@ if (IS_NIGHTLY)
   });
 
 if (IS_NIGHTLY)
+  test("two of five members are down: changes are decided, and the lost one is repaired", async () => {
+    await site.found();
+    await site.start(4);
+    await site.start(5);
+    await site.movesEnd("m5");
+    const replicasOnSurvivors = async (): Promise<number> => {
+      const { out } = await site.kvorum("members", "--json");
+      return (JSON.parse(out) as { name: string; partitions: number }[])
+        .filter(({ name }) => name !== "m2" && name !== "m3")
+        .reduce((sum, { partitions }) => sum + partitions, 0);
+    };
+    const before = await replicasOnSurvivors();
+    await Promise.all([site.stop(2), site.lose(3)]);
+    await site.advises(/--replace m[23]/, DEFAULT_LIMITS.lostAfterMs);
+    expect(await site.kvorum("namespace", "create", "carts")).toMatchObject({ code: 0 });
+    expect(await site.kvorum("member", "remove", "m3", "--lost", "--yes")).toMatchObject({ code: 0 });
+    // The partitions that m2 and m3 shared have one replica left, and wait for m2. The others are repaired without it.
+    await eventually(async () => expect(await replicasOnSurvivors()).toBeGreaterThan(before));
+    await site.start(2);
+    await site.movesEnd();
+    await site.becomesHealthy();
+    await site.stop(1);
+    await site.servesAll(5);
+  });
+
+if (IS_NIGHTLY)
   test("a member that has just fallen silent is not given up by following the advice", async () => {
     await site.found();
     await site.start(4);
