@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import { availabilityRows } from "../members/availability.ts";
 import { memberRows } from "../members/growth.ts";
+import { OUTAGE_HEADS, outageRows } from "../members/region-outages.ts";
 import { progress } from "../processes/progress.ts";
 import { markdownTable } from "../report/markdown.ts";
 import { writeTable } from "../report/page.ts";
@@ -9,6 +10,7 @@ import { deliver, wholeNumber, type CommonFlags } from "./common-flags.ts";
 
 interface MembersFlags extends CommonFlags {
   readonly members?: number;
+  readonly outages?: true;
   readonly write?: true;
 }
 
@@ -34,15 +36,18 @@ export function addAvailability(program: Command): void {
   program
     .command("availability")
     .description("how many requests fail for each kind of single fault, in the simulator")
+    .option("--outages", "instead, how many writes of each kind fail when one of three regions does")
     .option("--write", "write the table into docs/guarantees.md")
     .action((_own: unknown, command: Command) => {
       const heads = ["fault", "requests", "failed", "acknowledged writes lost"];
-      print("availability", heads, availabilityRows(), command.optsWithGlobals());
+      const flags = command.optsWithGlobals<MembersFlags>();
+      if (flags.outages === true) print("outages", OUTAGE_HEADS, outageRows(), flags);
+      else print("availability", heads, availabilityRows(), flags);
     });
 }
 
 function print(
-  name: "members" | "availability",
+  name: "members" | "availability" | "outages",
   heads: readonly string[],
   measured: Iterable<string[]>,
   flags: MembersFlags,
@@ -53,7 +58,7 @@ function print(
     progress(row.join(": "));
   }
   const run = { kind: name, at: new Date().toISOString(), rows };
-  const text = `${run.at.slice(0, 10)}.\n\n${markdownTable(heads, name === "members" ? 2 : 1, rows)}\n`;
-  if (flags.write === true) writeTable("availability", text);
+  const text = `${run.at.slice(0, 10)}.\n\n${markdownTable(heads, name === "availability" ? 1 : 2, rows)}\n`;
+  if (flags.write === true && name !== "members") writeTable(name, text);
   deliver(run, text, flags);
 }

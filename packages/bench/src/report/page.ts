@@ -5,7 +5,12 @@ import { BenchFailure } from "../processes/failure.ts";
 const ROOT = new URL("../../../../", import.meta.url);
 
 /** The page of each table. */
-const PAGES = { evidence: "docs/performance.md", overview: "README.md", availability: "docs/guarantees.md" };
+const PAGES = {
+  evidence: "docs/performance.md",
+  overview: "README.md",
+  availability: "docs/guarantees.md",
+  outages: "docs/guarantees.md",
+};
 
 type TableName = keyof typeof PAGES;
 

@@ -14,6 +14,7 @@ import {
 import type { Operation } from "../history/history.ts";
 import { keyText } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../world/core-code.ts";
+import type { WorldOptions } from "../world/options.ts";
 import { infoOf } from "../world/topology.ts";
 import type { World } from "../world/world.ts";
 import { start } from "./operator.ts";
@@ -30,6 +31,8 @@ export interface FleetShape {
   readonly partitions: number;
   readonly requestsPerSecond: number;
   readonly limits?: Partial<Limits>;
+  /** The namespaces beside `default`. */
+  readonly namespaces?: WorldOptions["namespaces"];
 }
 
 const LIMITS = { ...DEFAULT_LIMITS, timeoutMsMax: 5_000, recordAgeMsMax: 15_000 };
@@ -52,7 +55,7 @@ export class Fleet {
   onSecond: (() => void) | null = null;
 
   constructor(code: CoreCode, shape: FleetShape) {
-    const { members, spares, processes, regions, partitions } = shape;
+    const { members, spares, processes, regions, partitions, namespaces = [] } = shape;
     const network = { ...CALM_NETWORK, farUs: 30_000, sendBufferBytes: 16 * 1024 * 1024 };
     const limits = { ...LIMITS, ...shape.limits };
     const change = {
@@ -60,6 +63,7 @@ export class Fleet {
       processes,
       regions,
       partitions,
+      namespaces,
       network,
       limits,
       replicas: 3,
