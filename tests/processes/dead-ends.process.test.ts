@@ -221,7 +221,7 @@ if (IS_NIGHTLY)
     };
     const before = await replicasOnSurvivors();
     await Promise.all([site.stop(2), site.lose(3)]);
-    await site.advises(/--replace m[23]/, DEFAULT_LIMITS.lostAfterMs);
+    await site.advises(/kvorum member remove NAME --lost/, DEFAULT_LIMITS.lostAfterMs);
     expect(await site.kvorum("namespace", "create", "carts")).toMatchObject({ code: 0 });
     expect(await site.kvorum("member", "remove", "m3", "--lost", "--yes")).toMatchObject({ code: 0 });
     // The partitions that m2 and m3 shared have one replica left, and wait for m2. The others are repaired without it.
