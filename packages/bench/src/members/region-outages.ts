@@ -51,7 +51,6 @@ function* rowsOf(struck: string, isDestroyed: boolean): Generator<string[]> {
   else for (const id of ids) for (const other of world.ids) if (!ids.includes(other)) world.cut(id, other);
   const during = send(fleet, isDestroyed ? others : REGIONS, SECONDS);
   world.pass(DRAIN_MS);
-  const hasFailed = (write: Write): boolean => !write.isAcknowledged();
   const outside = during.filter(({ region }) => region !== struck);
   const inside = during.filter(({ region }) => region === struck);
   yield [
@@ -66,6 +65,10 @@ function* rowsOf(struck: string, isDestroyed: boolean): Generator<string[]> {
   const all = [...before, ...during];
   const lost = lostOf(fleet, all, fleet.at({ region: others[0] ?? "" })[0] ?? 0);
   yield ["", "acknowledged, and lost", ...counts(all, (write) => lost.has(write))];
+}
+
+function hasFailed(write: Write): boolean {
+  return !write.isAcknowledged();
 }
 
 /** The number of writes of each kind, which is the same for all kinds, and then how many of each kind are counted. */
