@@ -9,7 +9,7 @@ import { inWorld } from "./runs/run-seed.ts";
 import { runStorms } from "./commands/storms.ts";
 
 const USAGE = `npm run sim -- --seeds N [--from SEED] [--minutes M]   fresh seeds, or those from SEED on
-npm run sim -- --storm NAME --seeds N [--from SEED]    one mechanism under attack: backups, forgetting, members, merge, regions, restores
+npm run sim -- --storm NAME --seeds N [--from SEED]    one mechanism under attack: backups, forgetting, majority, members, merge, regions, restores
 npm run sim -- --seed SEED [--trace [--key KEY]]       one seed, with everything that happens in it
 npm run sim -- --seed SEED --checkpoints               one seed, with the hash of its log every 1,000 entries
 npm run sim -- --shrink SEED [--save NAME]             makes a failing seed small, and keeps it as a regression

@@ -2,6 +2,7 @@
 import * as core from "@kvorum/core";
 import { backupStorm } from "../storms/backups.ts";
 import { forgettingStorm } from "../storms/forgetting.ts";
+import { majorityStorm } from "../storms/majority.ts";
 import { memberStorm } from "../storms/members.ts";
 import { mergeStorm } from "../storms/merge.ts";
 import { regionStorm } from "../storms/regions.ts";
@@ -12,6 +13,7 @@ import { print } from "./print.ts";
 export const STORMS: Readonly<Record<string, (seed: number, code: CoreCode) => readonly string[]>> = {
   backups: backupStorm,
   forgetting: forgettingStorm,
+  majority: majorityStorm,
   members: memberStorm,
   merge: mergeStorm,
   regions: regionStorm,

@@ -43,6 +43,7 @@ export function followAdvice(world: World, replaces: boolean): readonly string[]
 }
 
 function isFinished(world: World): boolean {
+  if (world.latestTopology.regions?.some(({ change }) => change !== undefined) === true) return false;
   const ids = world.memberIds;
   const plan = world.member(ids[0] ?? 1).process?.api?.planMoves(null);
   return world.isSettled(ids) && world.isWhole(ids) && typeof plan === "object" && plan.replicas === 0;

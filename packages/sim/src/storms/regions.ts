@@ -13,6 +13,7 @@ import {
   topologyText,
 } from "@kvorum/core";
 import { checkDurability } from "../checkers/durability-ledger.ts";
+import { watchEpochs } from "../checkers/epochs.ts";
 import { checkAgreement } from "../checkers/liveness.ts";
 import type { Operation } from "../history/history.ts";
 import type { CoreCode } from "../world/core-code.ts";
@@ -47,6 +48,7 @@ class Storm {
   /** Runs the storm and returns a description of each problem found. */
   run(): readonly string[] {
     const { world } = this.#script;
+    const forks = watchEpochs(world);
     world.boot();
     if (!world.passUntil(60_000, () => world.isWhole([1, 2, 3, 4, 5, 6])))
       return ["the cluster did not form"];
@@ -79,7 +81,7 @@ class Storm {
     };
     if (!world.passUntil(SETTLING_MS_MAX, isOver)) return [`regions do not settle: ${this.#state()}`];
     world.pass(60_000);
-    return [...this.#judge(), ...tombstones.judge(this.#serving()[0] ?? 1)];
+    return [...forks, ...this.#judge(), ...tombstones.judge(this.#serving()[0] ?? 1)];
   }
 
   /** Randomly changes the regions that store the extra namespace, or the region that decides its conditional writes. */
@@ -124,20 +126,15 @@ class Storm {
     else if (what < 9) change({ kind: "decide", namespace: 1, regions: [region] });
     else if (what === 9) change({ kind: "remove-region", region });
     else if (what === 10) world.member(one).kill();
-    else if (what === 11) for (const a of world.regionOf(one)) for (const b of world.ids) this.#cut(a, b);
+    else if (what === 11) world.isolate(world.regionOf(one));
     else if (what === 12) world.healWays(world.ids);
     else for (const member of world.members) member.boot();
-  }
-
-  #cut(a: MemberId, b: MemberId): void {
-    const { world } = this.#script;
-    if (!world.regionOf(a).includes(b)) world.cut(a, b);
   }
 
   #join(id: MemberId, teller: MemberId): void {
     const { world } = this.#script;
     const { id: _, ...wish } = infoOf(world.options, id);
-    if (id === 1 + (world.latestTopology.lastId ?? 6))
+    if (id === 1 + world.lastId)
       world
         .member(teller)
         .process?.api?.changeMembers({ kind: "add", wish, replaces: null }, 3_000, () => this.#start(id));

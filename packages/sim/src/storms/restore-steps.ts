@@ -95,7 +95,7 @@ export class Restores {
   /** Adds the region of the next spare machine, with all its machines. */
   addRegion(): void {
     const { world } = this;
-    const next = (world.latestTopology.lastId ?? world.memberIds.length) + 1;
+    const next = world.lastId + 1;
     const wish = { kind: "add-region", region: infoOf(world.options, next).region } as const;
     this.begin(wish);
     for (const _ of world.regionOf(next)) {
@@ -200,16 +200,7 @@ export class Restores {
     const holders = this.namespaces.map(({ id }) => {
       return { id, members: new Set(this.membersWith(id).flatMap((member) => this.world.regionOf(member))) };
     });
-    for (const [id, copy] of copies) {
-      const member = this.world.member(id);
-      const { disk } = member;
-      member.kill();
-      if (copy === null) disk.lose();
-      else {
-        disk.goBack(copy);
-        disk.doubt = { text: "a copy", resolve: () => void (disk.doubt = null) };
-      }
-    }
+    for (const [id, copy] of copies) this.world.member(id).restore(copy);
     this.#survivors = holders.flatMap(({ id, members }) => {
       const onDisks = keysOnDisks(this.world, [...members]);
       return this.#kept.filter((key) => this.#namespaceOf.get(key) === id && onDisks.has(key));

@@ -124,7 +124,7 @@ class RestoreStorm {
         restores.change({ kind: "decide", namespace, regions: [this.#pick(rest)] });
         this.#change({ kind: "place", namespace, regions: rest });
       });
-    const hasSpares = (topology.lastId ?? world.memberIds.length) < world.ids.length;
+    const hasSpares = world.lastId < world.ids.length;
     const keepsDefault = places[0]?.regions.some((name) => name !== region) === true;
     const partitions = 2 * topology.preferenceLists.length;
     const kinds = [

@@ -27,6 +27,8 @@ import { type Wish, plainRead } from "../workloads/stage.ts";
 export interface ScriptChoices {
   readonly members: number;
   readonly code: CoreCode;
+  /** Decides the delays of network and disks, and the limits that are not given. Defaults to `members`. */
+  readonly seed?: number;
   readonly tracer?: Tracer;
   readonly change?: Partial<WorldOptions>;
   /** Overrides individual limits, whereas `change.limits` replaces all of them. */
@@ -56,8 +58,8 @@ export class Script {
   readonly recorder: Recorder;
   readonly #tokens = new Map<Operation, string>();
 
-  constructor({ members, code, tracer, change, limits, programs }: ScriptChoices) {
-    const root = new Prng(members);
+  constructor({ members, seed = members, code, tracer, change, limits, programs }: ScriptChoices) {
+    const root = new Prng(seed);
     const chosen = { ...calm(drawOptions(members, root), members), engineBatchBytes: 0, ...change };
     const options = { ...chosen, limits: { ...chosen.limits, ...limits } };
     this.world = new World(

@@ -68,11 +68,8 @@ export class SerialAsk implements Target, ConditionalHandler {
     }
     this.#isBegun = true;
     const { key, action, id } = this.#operation;
-    api.conditional(
-      { ...requestOf(action), key: keyBytes(key), timeoutMs: this.#request.timeoutMs },
-      this,
-      id,
-    );
+    const { namespace = NAMESPACE, timeoutMs } = this.#request;
+    api.conditional({ ...requestOf(action), namespace, key: keyBytes(key), timeoutMs }, this, id);
   }
 
   #giveUp(): void {

@@ -1,5 +1,5 @@
 /** The interface through which clients of conditional writes reach a cluster, simulated or real. */
-import type { MemberId } from "@kvorum/core";
+import type { MemberId, NamespaceId } from "@kvorum/core";
 import type { RegisterAction } from "../checkers/linearizability/register-model.ts";
 import type { SerialOperation } from "../checkers/linearizability/serial-history.ts";
 import type { Target } from "../world/scheduler.ts";
@@ -20,6 +20,8 @@ export interface SerialRequest {
   /** The history entry created by `beginSerial`. */
   readonly operation: OpenSerial;
   readonly member: MemberId;
+  /** Only simulated members can be asked for another namespace than the default one. */
+  readonly namespace?: NamespaceId;
   readonly timeoutMs: number;
   /** Called exactly once, when the operation ends. */
   onEnded(operation: OpenSerial): void;

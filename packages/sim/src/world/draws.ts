@@ -25,6 +25,11 @@ export function pickFrom<T>(random: Random, choices: readonly T[]): T {
   return pick(random, [first, ...others]);
 }
 
+export function shuffled<T>(random: Random, items: readonly T[]): T[] {
+  const left = [...items];
+  return items.flatMap(() => left.splice(between(random, 0, left.length - 1), 1));
+}
+
 /**
  * An exponentially distributed number, capped at 12 times `mean`. Rounded, because JavaScript engines differ in the
  * last digits of a logarithm.

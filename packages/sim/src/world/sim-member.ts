@@ -90,6 +90,8 @@ export class SimMember {
   /** When set, the reported free space equals the disk reserve. With `disk.isFull` it is zero. */
   isAtReserve = false;
   joined: Topology | null = null;
+  /** Called when a process of this machine begins to use a new topology. */
+  onAdopted: ((topology: Topology) => void) | null = null;
   #hasPower = true;
   /** True between a process's fatal error and the `kill` that cleans up after it. */
   #isDying = false;
@@ -186,6 +188,17 @@ export class SimMember {
     this.lostRows = this.disk.copy().rows;
     this.disk.lose();
     this.#surroundings.network.silence(this.id, true);
+  }
+
+  /** Kills the process and replaces its directory with an older copy, or with an empty one. The machine can boot again. */
+  restore(copy: DiskCopy | null): void {
+    const { disk } = this;
+    this.kill();
+    if (copy === null) disk.lose();
+    else {
+      disk.goBack(copy);
+      disk.doubt = { text: "a copy", resolve: () => void (disk.doubt = null) };
+    }
   }
 
   /** Adds the counters of a process that is ending to `events`. */
@@ -384,6 +397,7 @@ export class SimProcess implements Host, Target, Events {
     if (!this.#isAlive) return;
     const { log, scheduler } = this.#surroundings;
     this.#machine.events.set(name, (this.#machine.events.get(name) ?? 0) + 1);
+    if (name === "topology-adopted" && this.api !== null) this.#machine.onAdopted?.(this.api.topology);
     if (log.tracing) {
       log.trace(scheduler.nowUs, this.member, "note", `${level} ${name}: ${text} ${JSON.stringify(fields)}`);
     }

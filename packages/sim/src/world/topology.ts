@@ -46,7 +46,9 @@ export function infoOf(options: WorldOptions, id: MemberId): MemberInfo {
 }
 
 /** The number of the region of member `id`, counted from 1. */
-export function regionOf({ members, processes, regions = 1 }: WorldOptions, id: MemberId): number {
+export function regionOf(options: WorldOptions, id: MemberId): number {
+  const { members, processes, regions = 1, regionNumbers } = options;
+  if (regionNumbers !== undefined) return regionNumbers[id - 1] ?? 1;
   if (processes !== undefined) return 1 + (Math.floor((id - 1) / processes) % regions);
   return 1 + Math.floor(((id - 1) * regions) / members);
 }

@@ -112,6 +112,17 @@ export class World {
     this.network.cut(b, a);
   }
 
+  /** Cuts the network between the given members and all others. */
+  isolate(ids: readonly MemberId[]): void {
+    for (const a of ids) for (const b of this.ids) if (!ids.includes(b)) this.cut(a, b);
+  }
+
+  /** The highest id that the cluster has given to a member. */
+  get lastId(): MemberId {
+    const { members, lastId = members.length } = this.latestTopology;
+    return lastId;
+  }
+
   /** Members whose disks are not lost. */
   get lasting(): readonly MemberId[] {
     return this.members.filter(({ diskLostUs }) => diskLostUs === Infinity).map(({ id }) => id);
@@ -165,6 +176,7 @@ export class World {
     return (
       lists.every(({ move }) => move === undefined) &&
       this.latestTopology.namespaces.every(({ decision }) => decision?.from === undefined) &&
+      this.latestTopology.systemDecision?.from === undefined &&
       ids.every((id) => this.member(id).process?.api?.topology.epoch === epoch)
     );
   }

@@ -1,0 +1,16 @@
+/** Checks that no epoch is decided twice: all members that ever use an epoch use the same topology, even if their disks are lost later. */
+import { type Epoch, topologyText } from "@kvorum/core";
+import type { World } from "../world/world.ts";
+
+/** Returns a set to which a description of each violation is added while the world runs. */
+export function watchEpochs(world: World): ReadonlySet<string> {
+  const texts = new Map<Epoch, string>();
+  const problems = new Set<string>();
+  for (const member of world.members)
+    member.onAdopted = (topology) => {
+      const [{ epoch }, text] = [topology, topologyText(topology)];
+      if (!texts.has(epoch)) texts.set(epoch, text);
+      else if (texts.get(epoch) !== text) problems.add(`epoch ${epoch} was decided twice`);
+    };
+  return problems;
+}

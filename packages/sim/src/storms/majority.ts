@@ -1,0 +1,409 @@
+/**
+ * The storm for decisions by a majority of regions (ADRs 90 and 91). In each round, one region loses data amid crashes, cuts, wrong
+ * clocks, takeovers and moves, often while a region is added or removed. The operator then follows the advice, and the cluster must
+ * go on without any one region, or any two members of a large one. No loss of an acknowledged write is ever excused.
+ */
+import { type MemberId, Prng, type TopologyRequest, fromAll, regionNames } from "@kvorum/core";
+import { watchEpochs } from "../checkers/epochs.ts";
+import { seconds } from "../history/history.ts";
+import { NAMESPACE } from "../workloads/key-bytes.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import type { DiskCopy } from "../world/disk.ts";
+import { between, oneIn, pick, pickFrom, shuffled } from "../world/draws.ts";
+import { infoOf } from "../world/topology.ts";
+import type { World } from "../world/world.ts";
+import { FORGETS_SOON } from "./forgetting.ts";
+import { followAdvice, join } from "./operator.ts";
+import { CALM_NETWORK, Script, batchesOf } from "./script.ts";
+import { StrongKeys, TIMEOUT_MS } from "./strong-keys.ts";
+
+/** The replicas of a key in each region, and the initial members of each region. One replica makes many regions cheap to simulate. */
+const SHAPES: readonly (readonly [number, readonly number[]])[] = [
+  [3, [3, 3, 3]],
+  [3, [4, 3, 3]],
+  [3, [3, 3]],
+  [1, [1, 2, 1, 1]],
+  [3, [5, 3]],
+  [1, [2, 2, 2]],
+  [1, [1, 1, 2, 1, 1]],
+  [2, [2, 3, 2]],
+];
+const SPARES = 12;
+const STEPS = 16;
+const LIMITS = {
+  ...FORGETS_SOON,
+  timeoutMsDefault: TIMEOUT_MS,
+  timeoutMsMax: TIMEOUT_MS,
+  recordAgeMsMax: 6_000,
+  expiredAgeMsMax: 6_000,
+};
+/** Requests must succeed again this long after members have fallen silent. */
+const RESUMES_MS = 2_000;
+
+class Storm {
+  readonly #random: Prng;
+  readonly #world: World;
+  readonly #keys: StrongKeys;
+  readonly #regionNumbers: number[];
+  readonly #copies = new Map<MemberId, DiskCopy>();
+  /** What the storm has done, for the report of a failure. */
+  readonly #story: string[] = [];
+  /** The region that loses data in this round. It never decides alone, because acknowledged writes could then be lost by design. */
+  #victim = "";
+  /** Members that are to be given up. Those that still run are cut off from all others. */
+  #doomed: readonly MemberId[] = [];
+
+  constructor(seed: number, code: CoreCode) {
+    const random = new Prng(seed).fork("storm");
+    const [replicas, sizes] = SHAPES[seed % SHAPES.length] ?? [3, []];
+    const regionNumbers = [...sizes, SPARES].flatMap((length, at) => Array.from({ length }, () => at + 1));
+    const change = {
+      ...batchesOf(seed),
+      policy: "strong",
+      replicas,
+      regions: sizes.length,
+      regionNumbers,
+      spares: SPARES,
+      partitions: 16,
+      // Without hints, a region that has missed a write stays without it for longer.
+      limits: { ...LIMITS, hintsMax: pick(random, [0, LIMITS.hintsMax]) },
+      network: {
+        ...CALM_NETWORK,
+        delayUsMean: pick(random, [50, 2_000]),
+        farUs: pick(random, [1_000, 10_000, 40_000]),
+      },
+      machines: regionNumbers.map(() => ({ clockOffsetMs: between(random, -200, 200), clockDriftPpm: 0 })),
+    } as const;
+    const script = new Script({ members: regionNumbers.length, seed, code, change });
+    this.#random = random;
+    this.#regionNumbers = regionNumbers;
+    this.#world = script.world;
+    this.#keys = new StrongKeys(script, random.fork("clients"));
+  }
+
+  run(): readonly string[] {
+    const world = this.#world;
+    const forks = watchEpochs(world);
+    const problems: string[] = [];
+    try {
+      world.boot();
+      this.#await("the cluster forms", () => world.isWhole(world.memberIds));
+      this.#decideByAll();
+      this.#withoutTwoMembers();
+      this.#round();
+      if (oneIn(this.#random, 4)) {
+        this.#withoutRegion(false);
+        this.#awaitForgetting();
+        this.#round();
+      }
+      if (this.#regions.length < 3) this.#demand(this.#keys.readAll(world.memberIds));
+      this.#withoutRegion(oneIn(this.#random, 2));
+    } catch (error) {
+      problems.push(error instanceof Error ? (error.stack ?? error.message) : String(error));
+    }
+    const stops = world.members.flatMap(({ fatals }) => fatals.filter((code) => code !== "removed"));
+    problems.push(...forks, ...stops, ...this.#keys.judge());
+    return problems.length === 0 ? [] : [...problems, this.#story.join("; ")];
+  }
+
+  /** Runs the faults of one round, and lets the cluster recover. */
+  #round(): void {
+    const [world, random] = [this.#world, this.#random];
+    const regionChange = this.#planRound();
+    const lossStep = between(random, 3, STEPS - 5);
+    const changeStep = lossStep + between(random, -3, 2);
+    const stopClients = this.#keys.startClients();
+    for (let step = 0; step < STEPS; step++) {
+      for (const id of world.memberIds)
+        if (!this.#copies.has(id) || oneIn(random, 2 * STEPS))
+          this.#copies.set(id, world.member(id).disk.copy());
+      this.#keys.poke();
+      if (step === changeStep || (step > changeStep && oneIn(random, 4)))
+        this.#request(regionChange ?? this.#otherList());
+      world.pass(between(random, 1, pick(random, [30, 300, 1_500])));
+      if (step === lossStep) this.#loseData();
+      this.#strike();
+      if (this.#doomed.length > 0 && oneIn(random, 3))
+        this.#request({ kind: "abandon", members: this.#doomed });
+    }
+    this.#mend();
+    world.pass(RESUMES_MS);
+    stopClients();
+    this.#settle();
+    // A region that was announced must not be left half made.
+    if (regionChange?.kind === "add-region" && !this.#regions.includes(regionChange.region)) {
+      this.#change(regionChange);
+      this.#settle();
+    }
+    this.#decideByAll();
+  }
+
+  /** Waits for the first tombstone to be forgotten, so that others are forgotten amid the next faults, and disk copies are outdated. */
+  #awaitForgetting(): void {
+    const world = this.#world;
+    this.#mend();
+    this.#await(
+      "all members are back",
+      () => world.isWhole(world.memberIds) && world.isSettled(world.memberIds),
+    );
+    this.#demand(this.#keys.createAndDelete(world.memberIds.slice(0, 3)));
+    this.#await("a tombstone is forgotten", () =>
+      world.members.some(({ process }) => (process?.api?.status().forgetting.forgotten ?? 0) > 0),
+    );
+  }
+
+  /** Chooses the victim, and prepares the addition or removal of a region. Returns the request that begins it, if there is one. */
+  #planRound(): TopologyRequest | null {
+    const [world, random] = [this.#world, this.#random];
+    let staying = this.#regions;
+    let request: TopologyRequest | null = null;
+    if (staying.length < 3 && (staying.length === 1 || !oneIn(random, 4))) {
+      const number = 1 + Math.max(...this.#regionNumbers.slice(0, world.lastId));
+      request = { kind: "add-region", region: `region-${number}` };
+      this.#change(request);
+      this.#placeSpares(request.region);
+      for (let i = 0; i < world.options.replicas; i++) {
+        const { length } = world.memberIds;
+        join(world, world.member(pickFrom(random, world.memberIds)));
+        this.#await(
+          "a member joins",
+          () => world.memberIds.length > length && world.isWhole(world.memberIds),
+        );
+      }
+    } else if (staying.length >= 3 && oneIn(random, 4)) {
+      const region = pickFrom(random, staying);
+      staying = staying.filter((name) => name !== region);
+      request = { kind: "remove-region", region };
+      this.#decideByAll(staying);
+    }
+    const victims = staying.length >= 3 ? staying : staying.slice(1);
+    this.#victim = victims.length === 0 ? "" : pickFrom(random, victims);
+    return request;
+  }
+
+  #strike(): void {
+    const [world, random] = [this.#world, this.#random];
+    const member = world.member(pickFrom(random, world.memberIds));
+    const [here, there] = [world.regionOf(member.id), world.regionOf(pickFrom(random, world.memberIds))];
+    const faults = {
+      kill: () => member.kill(),
+      "power cut": () => member.powerCut(),
+      pause: () => member.pause(),
+      "cut off the region of": () => world.isolate(here),
+      "heal all but the region of": () => {
+        this.#mend();
+        world.isolate(here);
+      },
+      "cut one way from the region of": () => {
+        for (const a of here) for (const b of there) if (!here.includes(b)) world.network.cut(a, b);
+      },
+      "set the clock wrong at": () => {
+        if (world.members.every(({ clock }) => Math.abs(clock.offsetMs) < 1_000))
+          member.stepClock(pick(random, [-3_600_000, -3_000, 3_000, 3_600_000]));
+      },
+    };
+    const what = random.below(12);
+    if (what < 3) this.#mend();
+    else if (what === 3) this.#request(this.#otherList());
+    else if (what === 4) this.#request(this.#otherWeight());
+    else if (what === 5) this.#contestEpoch();
+    else {
+      const [name, strike] = pickFrom(random, Object.entries(faults));
+      this.#note(`${name} ${member.id}`);
+      strike();
+    }
+  }
+
+  /** Requests a change, and returns the first member that uses the next topology, before another region can hear of that. */
+  #beginEpoch(tellers: readonly MemberId[], request?: TopologyRequest): MemberId | undefined {
+    const world = this.#world;
+    const { epoch } = world.latestTopology;
+    this.#request(request ?? (oneIn(this.#random, 2) ? this.#otherList() : this.#otherWeight()), tellers);
+    for (let ms = 0; ms < 400 && world.latestTopology.epoch === epoch; ms++) world.pass(1);
+    return world.members.find(({ process }) => (process?.api?.topology.epoch ?? 0) > epoch)?.id;
+  }
+
+  /** Cuts off the only region that knows a chosen topology, and asks the others for a different one. */
+  #contestEpoch(): void {
+    const world = this.#world;
+    this.#mend();
+    const first = this.#beginEpoch(world.regionOf(world.memberIds[0] ?? 1));
+    if (first === undefined) return;
+    this.#cutOff(infoOf(world.options, first).region);
+    for (let i = 0; i < 2; i++) this.#request(this.#otherWeight());
+    world.pass(300);
+  }
+
+  #otherWeight(): TopologyRequest {
+    const { id, weight } = pickFrom(this.#random, this.#world.latestTopology.members);
+    return { kind: "weigh", member: id, weight: weight === 1 ? 2 : 1 };
+  }
+
+  /** Takes the data of some or all members of the victim. Often the region has just decided writes that another one has missed. */
+  #loseData(): void {
+    const [world, random] = [this.#world, this.#random];
+    const all = shuffled(this.#random, this.#membersOf(this.#victim));
+    const ids = all.slice(0, pick(random, [1, 2, 2, all.length, all.length]));
+    const others = this.#regions.filter((name) => name !== this.#victim);
+    const [behind = "", informed = ""] = oneIn(random, 3) ? [] : shuffled(this.#random, others);
+    if (informed !== "") {
+      this.#mend();
+      this.#cutOff(behind);
+      for (const isSystem of [false, true]) this.#keys.create(this.#membersOf(informed), isSystem);
+      if (oneIn(random, 2)) this.#beginEpoch(this.#membersOf(informed));
+    }
+    const how = pick(random, ["wipe", "wipe", "restore", "destroy", "destroy", "isolate for good"]);
+    this.#note(`${how} ${ids.join()}`);
+    if (how === "destroy" || how === "isolate for good") this.#doomed = ids;
+    world.isolate(this.#doomed);
+    for (const member of ids.map((id) => world.member(id))) {
+      if (how === "destroy") member.loseDisk();
+      if (this.#doomed.length > 0) continue;
+      member.restore(how === "wipe" ? null : (this.#copies.get(member.id) ?? null));
+      // A process that starts with a clock far ahead is refused by the others even after the correction (docs/operating.md).
+      if (member.clock.offsetMs > LIMITS.maxClockDriftMs) member.stepClock(0);
+      member.boot();
+    }
+    if (informed === "") return;
+    // The two regions that lack those writes now get the time to form a quorum, which they must not do.
+    if (this.#doomed.length > 0) world.pass(1_000);
+    this.#mend();
+    if (this.#doomed.length > 0) {
+      world.pass(200);
+      this.#beginEpoch(this.#membersOf(informed), { kind: "abandon", members: ids });
+      world.pass(50);
+    }
+    this.#cutOff(informed);
+    world.pass(TIMEOUT_MS);
+    this.#request(this.#otherWeight(), this.#membersOf(behind));
+    if (this.#regions.includes(behind)) this.#keys.readAll(this.#membersOf(behind));
+  }
+
+  #otherList(): TopologyRequest {
+    const names = shuffled(this.#random, this.#regions);
+    const regions =
+      names.length < 3 || oneIn(this.#random, 3)
+        ? names.filter((name) => name !== this.#victim).slice(0, 1)
+        : names.slice(0, between(this.#random, 3, names.length));
+    return { kind: "decide", namespace: NAMESPACE, regions };
+  }
+
+  #mend(): void {
+    const world = this.#world;
+    this.#note("heal");
+    world.heal(world.ids.filter((id) => !this.#doomed.includes(id) && world.member(id).fatals.length === 0));
+  }
+
+  /** Ends all faults, and follows the advice until all data is where it belongs. */
+  #settle(): void {
+    const world = this.#world;
+    for (const id of this.#doomed) world.member(id).loseDisk();
+    this.#doomed = [];
+    if (this.#victim !== "") this.#placeSpares(this.#victim);
+    this.#mend();
+    this.#demand(followAdvice(world, oneIn(this.#random, 2)));
+  }
+
+  /** Makes a majority of these regions decide, or the first of two. */
+  #decideByAll(names = this.#regions): void {
+    const world = this.#world;
+    const regions = names.length < 3 ? names.slice(0, 1) : shuffled(this.#random, names);
+    if (this.#regions.length === 1) return;
+    this.#change({ kind: "decide", namespace: NAMESPACE, regions });
+    this.#await("the takeover ends", () => world.isSettled(world.memberIds));
+  }
+
+  /** Checks that three or more regions go on without one of them, and without an operator. */
+  #withoutRegion(isDestroyed: boolean): void {
+    if (this.#regions.length < 3) return;
+    const region = pickFrom(this.#random, this.#regions);
+    const world = this.#world;
+    const absent = this.#membersOf(region);
+    const others = world.memberIds.filter((id) => !absent.includes(id));
+    if (isDestroyed) for (const id of absent) world.member(id).loseDisk();
+    this.#cutOff(region);
+    for (const isSystem of [false, true])
+      this.#demand(this.#keys.create(shuffled(this.#random, others).slice(0, 3), isSystem));
+    this.#demand(this.#keys.readAll(others));
+    for (const isPaused of [true, false]) this.#change({ kind: "pause", isPaused }, others);
+  }
+
+  /** Checks that a region of five that votes alone can give up one member while another is down, and repairs what does not need that one. */
+  #withoutTwoMembers(): void {
+    const world = this.#world;
+    const [region = ""] = this.#regions;
+    const [down = 0, lost = 0, ...others] = shuffled(this.#random, this.#membersOf(region));
+    if (others.length < 3) return;
+    this.#note(`kill ${down} and destroy ${lost}`);
+    world.member(down).kill();
+    world.member(lost).loseDisk();
+    world.pass(RESUMES_MS);
+    this.#change({ kind: "remove", member: lost, state: "lost" }, others);
+    this.#await("repairs end", () =>
+      fromAll(world.latestTopology).every(({ preferenceLists }) =>
+        preferenceLists.every(({ replicas }) => !replicas.includes(lost) || replicas.includes(down)),
+      ),
+    );
+    this.#victim = region;
+    this.#settle();
+  }
+
+  #cutOff(region: string): void {
+    this.#note(`cut off ${region}`);
+    this.#world.isolate(this.#membersOf(region));
+    this.#world.pass(RESUMES_MS);
+  }
+
+  /** Asks one of the `tellers` for a change. The result gets the outcome when there is one. */
+  #request(request: TopologyRequest, tellers = this.#world.memberIds): { outcome: string } {
+    const result = { outcome: "" };
+    if (tellers.length === 0) return result;
+    const { id, process } = this.#world.member(pickFrom(this.#random, tellers));
+    if (process?.admits({ onDue: () => undefined }, 0) !== true) return result;
+    const at = this.#note(`${Object.values(request).join(" ")} at ${id}`);
+    process.api?.changeMembers(request, TIMEOUT_MS, (code, text) => {
+      result.outcome = `${code} ${text}`.trim();
+      this.#story[at] += ` (${code})`;
+    });
+    return result;
+  }
+
+  /** Makes a change that must succeed at the first attempt. */
+  #change(request: TopologyRequest, tellers = this.#world.memberIds): void {
+    const result = this.#request(request, tellers);
+    this.#await(`${request.kind} is answered`, () => result.outcome !== "");
+    if (result.outcome !== "OK") this.#demand([`${request.kind} ends in ${result.outcome}`]);
+  }
+
+  #await(what: string, isSo: () => boolean): void {
+    for (let ms = 0; !isSo(); ms += 200) {
+      if (ms >= 60_000) throw new Error(`after a minute, it is not so that ${what}`);
+      this.#world.pass(200);
+    }
+  }
+
+  #demand(problems: readonly string[]): void {
+    if (problems.length > 0) throw new Error(problems.slice(0, 3).join("; "));
+  }
+
+  #note(text: string): number {
+    return this.#story.push(`${seconds(this.#world.scheduler.nowUs)} ${text}`) - 1;
+  }
+
+  #placeSpares(region: string): void {
+    this.#regionNumbers.fill(Number(region.slice("region-".length)), this.#world.lastId);
+  }
+
+  get #regions(): readonly string[] {
+    return regionNames(this.#world.latestTopology);
+  }
+
+  #membersOf(region: string): MemberId[] {
+    return this.#world.memberIds.filter((id) => infoOf(this.#world.options, id).region === region);
+  }
+}
+
+/** Runs the storm for one seed and returns a description of each problem found. */
+export function majorityStorm(seed: number, code: CoreCode): readonly string[] {
+  return new Storm(seed, code).run();
+}
