@@ -130,6 +130,7 @@ export class Users {
         known.users.find((account) => account.name === name) ??
         (name === DEFAULT_USER ? this.#default : null);
       const account = await edit(old);
+      if (old === null && account === null) return;
       const others = known.users.filter((each) => each.name !== name);
       const next = account === null ? others : [...others, account];
       if (next.length > USERS_MAX) throw new StoreError(`LIMIT a cluster has at most ${USERS_MAX} users`);

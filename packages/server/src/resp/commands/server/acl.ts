@@ -154,11 +154,22 @@ function delUser(session: Session, slot: ReplySlot, args: readonly Bytes[]): voi
     slot.error("ERR The 'default' user cannot be removed");
     return;
   }
-  const known = [...new Set(names)].filter((name) => users.find(name) !== null);
+  // This member's copy of the users may be outdated, so only the stored ones tell which exist.
+  const removed = new Set<string>();
   const remove = async (): Promise<void> => {
-    for (const name of known) await users.change(name, async () => null);
+    for (const name of new Set(names))
+      await users.change(name, async (old) => {
+        if (old !== null) removed.add(name);
+        return null;
+      });
   };
-  answer(session, slot, remove(), `ACL DELUSER ${known.join(" ")}`, () => slot.integer(known.length));
+  answer(
+    session,
+    slot,
+    remove(),
+    `ACL DELUSER ${names.filter((name) => USER_NAME.test(name)).join(" ")}`,
+    () => slot.integer(removed.size),
+  );
 }
 
 function exportUsers(session: Session, slot: ReplySlot): void {
