@@ -22,12 +22,12 @@ const LIMITS = {
   suspectAfterMs: 1_200,
 };
 
-/** Three regions with the counter `k`, of which the first loses data. */
+/** Several regions with the counter `k`, of which the first loses data. */
 class Loss extends Cluster {
   readonly world: World = this.site.world;
   readonly home = this.world.regionOf(1);
-  readonly second = this.world.regionOf(this.home.length + 1);
-  readonly third = this.world.regionOf(this.site.members);
+  /** A replica of the key in the last region. The first region can recover from a quorum of the others without it. */
+  readonly far = this.replicas(this.site.members)[0] ?? 0;
   /** The key's replicas in the first region. */
   readonly a: number;
   readonly b: number;
@@ -40,17 +40,19 @@ class Loss extends Cluster {
     this.world.pass(1_000);
   }
 
-  replicas(): readonly number[] {
-    return preferenceListOf(seenBy(this.world.latestTopology, this.home[0] ?? 0), slotOf(Buffer.from("k")))
-      .replicas;
+  replicas(near = 1): readonly number[] {
+    return preferenceListOf(seenBy(this.world.latestTopology, near), slotOf(Buffer.from("k"))).replicas;
   }
 
-  /** Adds 10, which only `a`, `b` and the third region learn. Then calls `afterwards`, and kills `a` and `b`. */
+  /** Adds 10, which only `a`, `b` and `far` learn. Then cuts `far` off, calls `afterwards`, and kills `a` and `b`. */
   addTen(afterwards?: () => void): void {
-    const absent = [this.stale, ...this.second].filter((id) => id !== 0);
+    const absent = this.world.ids.filter(
+      (id) => id === this.stale || (id !== this.far && !this.home.includes(id)),
+    );
     this.kill(absent);
     this.ask(this.a, "INCRBY k 10");
     this.world.pass(1_000);
+    this.cutOff([this.far]);
     afterwards?.();
     this.kill([this.a, this.b].filter((id) => id !== 0));
     this.start(absent);
@@ -79,15 +81,14 @@ class Loss extends Cluster {
           (code, text) => (said = `${code} ${text}`),
         ),
     );
-    const others = world.memberIds.filter((id) => !members.includes(id));
+    const others = world.memberIds.filter((id) => !members.includes(id) && id !== this.far);
     const isRepaired = (): boolean =>
       world.isSettled(others) && !world.memberIds.some((id) => members.includes(id));
     if (!world.passUntil(60_000, isRepaired)) throw new Error(`the members are not replaced: ${said}`);
   }
 
-  /** Adds 100 in the first region, which must have lost the 10, and checks the sum in the third. */
+  /** Adds 100 in the first region, which must have lost the 10, and checks the sum at `far`. */
   addHundred(member: number): string[] {
-    this.cutOff(this.third);
     const reply = this.ask(member, "INCRBY k 100");
     return reply === 101 ? this.endsWith("111") : [`the increment answers ${JSON.stringify(reply)}`];
   }
@@ -95,7 +96,7 @@ class Loss extends Cluster {
   endsWith(sum: string): string[] {
     this.world.healWays(this.world.ids);
     this.world.pass(5_000);
-    const found = this.ask(this.site.members, "KV.DEFAULTS R each_quorum ; GET k");
+    const found = this.ask(this.far, "KV.DEFAULTS R each_quorum ; GET k");
     return found === sum ? [] : [`the counter is ${JSON.stringify(found)}`];
   }
 }
@@ -103,7 +104,6 @@ class Loss extends Cluster {
 function twoWiped(code: CoreCode): string[] {
   const loss = new Loss(code);
   loss.addTen();
-  loss.cutOff(loss.third);
   loss.wipe([loss.a, loss.b]);
   loss.start([loss.a, loss.b]);
   loss.kill(loss.home);
@@ -144,7 +144,7 @@ function wipedAndLost(code: CoreCode): string[] {
 }
 
 function onlyReplicaRestored(code: CoreCode): string[] {
-  const loss = new Loss(code, { members: 3 });
+  const loss = new Loss(code, { members: 5, regions: 5 });
   const { disk } = loss.world.member(loss.a);
   const copy = disk.copy();
   loss.addTen();
@@ -176,7 +176,7 @@ function wipedInTurn(code: CoreCode): string[] {
     world.network.reset(b, a);
     world.network.hold(b, a, (chunk) => (isHeld ||= Buffer.from(chunk).includes(record)));
     expect(world.passUntil(30_000, () => isHeld)).toBe(true);
-    world.pass(2_000);
+    world.pass(LIMITS.timeoutMsMax + 500);
   }
   loss.wipe([b]);
   world.network.reset(b, a);
@@ -241,13 +241,21 @@ const NIGHTLY = [
   dropsTen("lost members raise no floor", twoLost, FLOOR, "...lostAmong(topology.members),", ""),
   dropsTen("the floor does not move with the rows", wipedThenMoved, FLOOR, "peer.runFloor", "0"),
   dropsTen("a wiped and a lost replica do not add up", wipedAndLost, FLOOR, "[self]", "[]"),
-  dropsTen(
-    "a run goes on although the record lacks its last write",
-    wipedInTurn,
-    "coordinator/cas/plan.ts",
-    "< outcomes.runClock",
-    "< 0",
-  ),
+  {
+    bug: "a run goes on although the record lacks its last write",
+    run: wipedInTurn,
+    // The last two patches remove further guards: a copied row has its value, and rows are copied again from a recovering peer.
+    patches: [
+      patch("coordinator/cas/plan.ts", "< outcomes.runClock", "< 0"),
+      patch("antientropy/acceptor-fetch.ts", "state?.record.length !== 0", "true"),
+      patch(
+        "antientropy/sync-scheduler.ts",
+        "this.#needMetadata.has(peer)",
+        "this.#needMetadata.delete(peer)",
+      ),
+    ],
+    problem: /the counter is "101"/,
+  },
   {
     bug: "a request runs again after its outcome was lost",
     run: repeatedAfterLoss,
