@@ -150,7 +150,7 @@ export class Proposal extends Timer {
   }
 }
 
-function noQuorumText(topology: Topology): string {
+export function noQuorumText(topology: Topology): string {
   const names = votingRegions(topology).map(({ name }) => name);
   const changes = "changes of members, regions and namespaces";
   if (names.length > 1)

@@ -10,6 +10,7 @@ import { type MemberId, type MemberInfo, addressText } from "../model/member.ts"
 import type { NamespaceInfo } from "../model/namespace.ts";
 import type { Epoch, Topology } from "../model/topology.ts";
 import type { Events } from "../ports/events.ts";
+import { hasQuorum } from "../quorum/regions.ts";
 import { holdsForMost, namesOfRegions } from "../ring/regions.ts";
 import { saveLatestTopologyText } from "../storage/metadata-store.ts";
 import { decisionsOf } from "../topology/handovers.ts";
@@ -28,7 +29,13 @@ import { TopologyProposer, type TopologyProposerParts } from "../voting/topology
 import { VoteRecovery } from "../voting/vote-recovery.ts";
 import { Voter, type VoterParts } from "../voting/voter.ts";
 import type { StepRefusal } from "./advice.ts";
-import { type ChangeEnded, Proposal, type ProposalParts, type TopologyChange } from "./proposal.ts";
+import {
+  type ChangeEnded,
+  Proposal,
+  type ProposalParts,
+  type TopologyChange,
+  noQuorumText,
+} from "./proposal.ts";
 
 export interface NamespaceRequest extends PlacedWish {
   readonly timeoutMs: number;
@@ -93,7 +100,9 @@ export class TopologyChanges {
     const { timeoutMs } = request;
     const find = (current: Topology) => current.namespaces.find((each) => isAsWished(current, each, request));
     const change = (current: Topology) =>
-      find(current) === undefined ? withNamespace(current, request, limits) : null;
+      find(current) === undefined
+        ? withNamespace(current, request, limits, (region) => !this.#isAway(region))
+        : null;
     this.propose(change, timeoutMs, (code, text) => {
       const created = code === "OK" ? (find(topology) ?? null) : null;
       // The deadline can pass after the decision, but before this member has saved the new topology.
@@ -123,6 +132,8 @@ export class TopologyChanges {
         `there is a member ${double.name} already, and it runs at ${addressText(double.peer)}; stop it first, or give this one another name`,
       );
     else if (change.kind === "abandon") this.#abandon(change, timeoutMs, ended);
+    else if (this.#seemsDoneInMinority(change))
+      ended("QUORUM", `${noQuorumText(this.parts.topology)}; kvorum status says what to do`);
     else
       this.propose(
         (current) => this.#afterChange(current, change),
@@ -131,16 +142,26 @@ export class TopologyChanges {
       );
   }
 
+  /**
+   * Whether a change is in effect only as far as this member knows, while a quorum that it cannot reach may have undone it. Members
+   * and backups repeat their requests at each start, and have to start also in a region that is cut off.
+   */
+  #seemsDoneInMinority(change: TopologyRequest): boolean {
+    const { topology, limits } = this.parts;
+    if (change.kind === "add" || (change.kind === "reader" && change.isListed)) return false;
+    const hasVoters = hasQuorum(this.voting.voter.voters, (member) => this.#isHere(member));
+    return !hasVoters && afterChange(topology.current, change, limits) === null;
+  }
+
   /** Refuses to begin a takeover that could not end, because no region would decide until it does. Losses are never refused. */
   #afterChange(current: Topology, change: TopologyRequest): NextTopology | null {
     const next = afterChange(current, change, this.parts.limits);
     if (next?.ok !== true || removedBy(change, "lost").length > 0) return next;
-    const isAway = (name: string): boolean => !holdsForMost(current, name, (member) => this.#isHere(member));
     const begun = decisionsOf(next.topology).filter(({ since }) => since > current.epoch);
     // Cancelling a takeover copies nothing, so it needs none of the regions.
     for (const list of begun.flatMap(({ regions, from }) => (from === undefined ? [] : [regions, from]))) {
       const names = namesOfRegions(current, list);
-      const away = names.filter((name) => isAway(name));
+      const away = names.filter((name) => this.#isAway(name));
       if (names.length - away.length > list.length / 2) continue;
       const text = `most members of ${away.length === 1 ? "region" : "the regions"} ${away.join(", ")} cannot be reached from here, so the decision on conditional writes could not be handed over; nothing was changed; try again when they can`;
       return { ok: false, text };
@@ -154,6 +175,10 @@ export class TopologyChanges {
       (member) =>
         member.name === name && this.#isHere(member.id) && addressText(member.peer) !== addressText(peer),
     );
+  }
+
+  #isAway(region: string): boolean {
+    return !holdsForMost(this.parts.topology, region, (member) => this.#isHere(member));
   }
 
   #isHere(member: MemberId): boolean {
@@ -183,7 +208,10 @@ export class TopologyChanges {
         !lost.includes(id) && !this.#isHere(id) && (state === undefined || state === "leaves"),
     );
     if (silent.length > 0) {
-      ended("INVALID", `these do not answer either: ${namesOf(silent)}; start them, or give them up too`);
+      ended(
+        "INVALID",
+        `these do not answer either: ${namesOf(silent)}; start them, or give them all up at once with: kvorum member abandon`,
+      );
       return;
     }
     if (topology.members.some(({ id }) => links.epochOf(id) > topology.epoch)) {

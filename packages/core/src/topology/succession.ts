@@ -18,7 +18,7 @@ import {
 } from "../model/namespace.ts";
 import type { PreferenceList, Topology } from "../model/topology.ts";
 import { readTopology } from "../ring/read-topology.ts";
-import { type Lists, fromAll, regionNames, regionsWith, withLists } from "../ring/regions.ts";
+import { type Lists, fromAll, isIn, regionNames, regionsWith, withLists } from "../ring/regions.ts";
 import { topologyFault } from "../ring/topology-fault.ts";
 import { policyNamed, topologyProblems } from "../ring/topology-problems.ts";
 import { type PlacedWish, listProblem, regionIdsOf, withInfo } from "./namespace-regions.ts";
@@ -127,8 +127,13 @@ export function afterLeaving(topology: Topology, id: MemberId): Topology | null 
   return followedBy(topology, { members: next });
 }
 
-/** Returns the next topology, with the namespace added, or the reason why it cannot be created. */
-export function withNamespace(topology: Topology, wish: PlacedWish, limits: Limits): NextTopology {
+/** Returns the next topology, with the namespace added, or the reason why it cannot be created. The first of its regions that `isUp` decides. */
+export function withNamespace(
+  topology: Topology,
+  wish: PlacedWish,
+  limits: Limits,
+  isUp: (region: string) => boolean = () => true,
+): NextTopology {
   const { cluster, members, preferenceLists } = topology;
   const taken = topology.namespaces.find(({ name }) => name === wish.name);
   // A namespace that was lost with its regions may be created again, and then gets a new id.
@@ -166,15 +171,23 @@ export function withNamespace(topology: Topology, wish: PlacedWish, limits: Limi
     { id, name: wish.name, policy: policyNamed(wish.policy) ?? "siblings", n: wish.n },
     wish,
   );
-  if (wish.regions === undefined)
-    return { ok: true, topology: followedBy(topology, { namespaces: [...namespaces, created] }) };
-  const regions = regionIdsOf(topology, wish.regions);
-  const text = typeof regions === "string" ? regions : listProblem(namespaces, wish.n, regions);
-  if (typeof regions === "string" || text !== null) return { ok: false, text: text ?? "" };
-  // Name the deciding region explicitly: the default, the cluster's first region, may not hold this namespace.
-  const decision = { regions: regions.slice(0, 1), since: 0, run: 0 };
-  const placed = created.policy === "merge" ? { ...created, regions } : { ...created, decision, regions };
+  const regions = wish.regions && regionIdsOf(topology, wish.regions);
+  const text = typeof regions === "object" ? listProblem(namespaces, wish.n, regions) : null;
+  if (typeof regions === "string" || text !== null) return { ok: false, text: text ?? String(regions) };
+  const placed = withFirstDecision(topology, regions === undefined ? created : { ...created, regions }, isUp);
   return { ok: true, topology: followedBy(topology, { namespaces: [...namespaces, placed] }) };
+}
+
+/** Names the deciding region if the default, the cluster's first region, may not hold the namespace, or could not decide now. */
+function withFirstDecision(
+  { regions = [] }: Topology,
+  info: NamespaceInfo,
+  isUp: (region: string) => boolean,
+): NamespaceInfo {
+  const able = regions.find(({ id, name, change }) => isIn(info, id) && change === undefined && isUp(name));
+  const region = (able === regions[0] ? undefined : able?.id) ?? info.regions?.[0];
+  if (region === undefined || info.policy === "merge") return info;
+  return { ...info, decision: { regions: [region], since: 0, run: 0 } };
 }
 
 /** Returns the next topology, in which the namespace has `settings`. Null if it has them already. */

@@ -80,7 +80,7 @@ test("without a quorum, members are given up only by those that all of the other
   const { script, lost } = burnt(5, core);
   expect(abandon(script, 1, [7, 5, 4, 3])).toEqual({
     code: "INVALID",
-    text: "these do not answer either: member-6; start them, or give them up too",
+    text: "these do not answer either: member-6; start them, or give them all up at once with: kvorum member abandon",
   });
   expect(abandon(script, 1, [7, 6, 2])).toEqual({
     code: "INVALID",

@@ -30,7 +30,7 @@ import type { ConditionalRequest } from "../request/conditional.ts";
 import type { GetHandler, GetResult } from "../request/request.ts";
 import { SILENCES_MORE, mayTryElsewhere } from "../write/forward-operation.ts";
 import { type ConditionalEndHandler, failedOutcome } from "./conditional-job.ts";
-import { farthestMs } from "./deciding-regions.ts";
+import { farthestMs, proposersOf } from "./deciding-regions.ts";
 import { importRecord } from "./import-record.ts";
 import type { ProposerHedges } from "./proposer-hedges.ts";
 
@@ -183,7 +183,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     const { run } = placement.decisionOf(this.request.namespace);
     // Switch to a new run only if no earlier copy can have taken effect: the outcomes of the old run were lost with its region.
     if (this.#awaited.length === 0 && !this.#isUnsure) this.#run = run;
-    const deciders = run === this.#run ? this.#proposers() : [];
+    const deciders = run === this.#run ? proposersOf(this.parts, this.storageKey, this.#line === null) : [];
     const isFree = (member: MemberId): boolean =>
       !this.#awaited.includes(member) &&
       !this.#spent.includes(member) &&
@@ -204,15 +204,6 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
         "the proposer was lost, and no other replica could tell what became of the write (outcome unknown)",
       );
     else this.#fail("QUORUM", "no replica of this key can be reached; nothing was written");
-  }
-
-  /** The members to ask, in order. Any acceptor can answer the read of a quiet key, so a member that is none asks its own region first. */
-  #proposers(): readonly MemberId[] {
-    const { self, placement } = this.parts;
-    const deciders = placement.decidersOfRecordKey(this.storageKey);
-    if (this.#line !== null || !this.#spansRegions || deciders.includes(self)) return deciders;
-    const near = placement.replicasOfRecordKey(this.storageKey).filter((member) => deciders.includes(member));
-    return [...new Set([...near, ...deciders])];
   }
 
   /** Whether a majority of several regions decides this request. */

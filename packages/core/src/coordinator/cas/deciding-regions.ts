@@ -1,4 +1,4 @@
-/** How far away the regions are that decide a key, and what a client is told when they cannot decide. */
+/** Whom to ask in the regions that decide a key, how far away they are, and what a client is told when they cannot decide. */
 import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
@@ -6,6 +6,19 @@ import type { Peers } from "../../replica/peers.ts";
 import { namesOfRegions } from "../../ring/regions.ts";
 import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
+
+/** The members to ask, in order. Any acceptor can answer the read of a quiet key, so a member that is none asks its own region first. */
+export function proposersOf(
+  { self, placement }: CoordinatorParts,
+  storageKey: Bytes,
+  isRead: boolean,
+): readonly MemberId[] {
+  const deciders = placement.decidersOfRecordKey(storageKey);
+  if (!isRead || placement.decisionOfRecordKey(storageKey).regions.length === 1 || deciders.includes(self))
+    return deciders;
+  const near = placement.replicasOfRecordKey(storageKey).filter((member) => deciders.includes(member));
+  return [...new Set([...near, ...deciders])];
+}
 
 /** The longest round trip to any of these members that can be reached, in ms. */
 export function farthestMs(peers: Peers, members: readonly MemberId[]): number {
