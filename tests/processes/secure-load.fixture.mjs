@@ -26,6 +26,8 @@ const client = new Cluster(
     // Poll the slot map: a member that is cut off stays silent, so only the others can report that it has lost its slots.
     slotsRefreshInterval: 1_000,
     enableReadyCheck: false,
+    // After a stall of the machine, ioredis closes the silent connection. By default it would then repeat an `INCR` that has run.
+    retryDelayOnFailover: 0,
     redisOptions: {
       tls,
       username: USER,
