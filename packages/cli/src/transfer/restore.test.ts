@@ -71,6 +71,7 @@ class Cluster {
       cluster: { clusterId: 1 },
       nowMs: () => this.nowMs,
       persist,
+      topology: async () => ({ namespaces: [] }),
       admin: async (...words: string[]) => this.#admin(words),
       export: async (request: ExportRequest) => ({ rows: this.#rows(request), next: [] }),
       atAny: (use: (connection: object) => unknown) => use(connection),
@@ -119,6 +120,7 @@ class Cluster {
   #admin([verb, name = "", ...words]: string[]): unknown {
     const [text, found] = [this.#notes.get(name) ?? "", this.namespaces.find((each) => each.name === name)];
     if (verb === "REGIONS") return this.regions;
+    if (verb === "MEMBERS") return [];
     if (verb === "NOTE" && words[0] === text) this.#notes.set(name, words[1] ?? "");
     const settings = { severalKeys: words[1], database: words[3] === "none" ? null : Number(words[3]) };
     if (verb === "SET-NAMESPACE") Object.assign(found ?? {}, settings);

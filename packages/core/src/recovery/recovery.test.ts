@@ -107,7 +107,7 @@ class World extends OneReplica {
         reconnect: vi.fn<() => void>(),
       },
       minter: { saveNow: (saved) => this.saves.push(saved) },
-      log: { unverifiedSince: () => new Map() },
+      log: { unverifiedSince: () => new Map(), isIntactSince: () => true },
       sync: this.sync,
       restoreCheck: this.check,
       votes: { restart: () => undefined, ask: () => undefined, awaited: () => [] },

@@ -19,8 +19,8 @@ export const PAXOS_BUGS: readonly Mutant[] = [
     patches: [
       patch(
         "coordinator/cas/promises.ts",
-        "if (compareBallots(accepted, this.#accepted) <= 0)",
-        "if (unfinished.length > 0) this.#committed = mergeRecords(this.#committed, copyBytes(unfinished));\n        if (compareBallots(accepted, this.#accepted) <= 0)",
+        "this.#hasUnfinished = true;",
+        "[this.#hasUnfinished, this.#committed] = [true, mergeRecords(this.#committed, copyBytes(unfinished))];",
       ),
     ],
     checkers: ["linearizability"],

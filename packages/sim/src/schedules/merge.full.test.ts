@@ -65,23 +65,21 @@ const countingAtOnce = schedule((regions) => {
   }
 });
 
-/** The second increment survives only in the third region, while member 3 still names the run to which it belongs. */
+/** The second increment survives only at member 7, while member 3 still names the run to which it belongs. */
 const recovery = schedule(
   (regions) => {
     const { world } = regions;
     regions.run(1, "INCR");
     regions.converge();
-    regions.isolate(4);
-    world.member(3).kill();
+    for (const id of [3, 4, 5, 6, 8, 9]) world.member(id).kill();
     world.pass(2_000);
     regions.run(1, "INCR");
     regions.noteLoss([1, 2]);
+    for (const id of world.ids) if (id !== 7) world.cut(7, id);
     regions.restores.restore([
       [1, null],
       [2, null],
     ]);
-    regions.reconnect();
-    regions.isolate(7);
     regions.until(() => world.isWhole([1, 2, 3]));
     regions.run(1, "INCR");
   },

@@ -5,6 +5,7 @@ import { eventually } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 import { accountsText, newAccount } from "../../../access/account.ts";
 import { wordsOf } from "../../../access/rules.ts";
+import { UserStore } from "../../../access/user-store.ts";
 import { temporaryDirectory } from "../../../storage/temporary-directory.fixture.ts";
 import { digestOf } from "../../../programs/lua/engine.ts";
 import { array, expectConversation, NULL, OK, repliesTo } from "../../conversation.fixture.ts";
@@ -117,6 +118,15 @@ test("what a user may do changes while it is connected, and ends when it is dele
   expect(await joe.ask(request("get", "a"), "-NOPERM")).toContain("-NOPERM User joe");
   expect(await admin.ask(request("acl", "deluser", "joe"), ":1\r\n")).toBe(":1\r\n");
   expect(await joe.ask(request("get", "a"), NO_AUTH)).toBe(NO_AUTH);
+});
+
+test("a user that this member has not heard of yet is deleted", async () => {
+  const frontend = await closed();
+  frontend.server.users.stop();
+  const store = new UserStore(frontend.member);
+  await store.replace(null, Buffer.from(accountsText([newAccount("joe")], 1)));
+  expect(await repliesTo(frontend, login, "acl deluser joe")).toBe(`${OK}:1\r\n`);
+  expect(Buffer.from((await store.read()) ?? []).toString()).not.toContain("joe");
 });
 
 test("words that are wrong are told, change nothing, and no password is said back", async () => {
