@@ -64,6 +64,8 @@ async function main(words: string[]): Promise<boolean> {
     planted: values.planted ?? null,
   };
   const world = values.world === undefined ? null : inWorld(wholeNumber("world", values.world, 0));
+  if (values.seed !== undefined && values.storm !== undefined)
+    return runStorms(values.storm, wholeNumber("seed", values.seed, 0), 1, Infinity);
   if (values.seed !== undefined) return runOne(wholeNumber("seed", values.seed, 0), one, world);
   if (values.regression !== undefined) return runRegression(values.regression, one);
   if (values.shrink !== undefined)
