@@ -1,7 +1,8 @@
-/** Checks that a lock does not expire early when a member restarts with its clock 8 s ahead. */
+/** Checks what a restart does to the clocks. A lock must not expire early when a member restarts with its clock 8 s ahead. */
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { msOfHlc } from "@kvorum/core";
 import { LocalCluster, eventually, pause } from "@kvorum/testkit";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
@@ -33,6 +34,23 @@ beforeAll(async () => {
 afterAll(async () => {
   await cluster.dispose();
   for (const file of [wrong, preload]) if (existsSync(file)) rmSync(file);
+});
+
+test("a quick restart does not move the hybrid clock ahead", async () => {
+  const before = await cluster.connected(3);
+  await before.incr("restarts");
+  await cluster.do("kill", 3);
+  await cluster.do("start", 3);
+  await cluster.serves();
+  const after = await cluster.connected(3);
+  await after.set("stamped", "v");
+  const words = [await after.call("KV.GET", "stamped")].flat(3);
+  const clock = Number(
+    String(words[words.indexOf("dot") + 1])
+      .split(".")
+      .at(-1),
+  );
+  expect(msOfHlc(clock)).toBeLessThanOrEqual(Date.now() + 50);
 });
 
 test("nobody else gets the lock before its time, and the wrong clock is reported", async () => {

@@ -102,7 +102,7 @@ export { msOfHlc } from "./version/hlc.ts";
 export { dotText, minterOf, typeOf, type Dot, type Version, type VersionKind } from "./version/dot.ts";
 export type { MovePlan } from "./topology/balance.ts";
 export type { TopologyRequest } from "./topology/topology-request.ts";
-export { bootMember, type BootParts, type BootHandler } from "./member/boot.ts";
+export { bootMember, loadStartDelay, type BootParts, type BootHandler } from "./member/boot.ts";
 export { Member } from "./member/member.ts";
 export type { Doubt, MemberParts } from "./member/parts.ts";
 export type { ChangeKind, ConditionKind, Wanted } from "./wire/conditional.ts";

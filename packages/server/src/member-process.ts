@@ -4,6 +4,7 @@
  */
 import {
   bootMember,
+  loadStartDelay,
   type Address,
   type Member,
   type MemberId,
@@ -277,7 +278,11 @@ function startPrograms({ limits }: MemberConfig): RedisPrograms {
   return programs;
 }
 
-function boot(turn: Turn, parts: BootParts): Promise<Member> {
+async function boot(turn: Turn, parts: BootParts): Promise<Member> {
+  await new Promise((resolve) => {
+    loadStartDelay(parts, (delayMs) => setTimeout(resolve, delayMs));
+    turn.arm();
+  });
   return new Promise((resolve) => {
     bootMember(parts, { onBooted: resolve });
     turn.arm();

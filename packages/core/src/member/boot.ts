@@ -25,6 +25,7 @@ import { LiveTopology } from "../topology/live-topology.ts";
 import { isGone, relationOf } from "../topology/succession.ts";
 import { drawNumber } from "../peers/draw-number.ts";
 import { withDirectoryId } from "../peers/memory.ts";
+import { msOfHlc } from "../version/hlc.ts";
 import { Member } from "./member.ts";
 import type { MemberParts } from "./parts.ts";
 import { REMOVED } from "../moves/topology-changes.ts";
@@ -56,6 +57,20 @@ export function bootMember(parts: BootParts, handler: BootHandler): void {
   loadTopologyText(parts.storage, boot, TOPOLOGY);
   loadLatestTopologyText(parts.storage, boot, LATEST);
   loadAddresses(parts.storage, boot, ADDRESSES);
+}
+
+/**
+ * Finds out how long to wait before `bootMember`, in ms. A member's hybrid clock begins at its stored ceiling, which after a quick
+ * restart is still in the future. Peers would adopt that clock one after another, and meanwhile take each other's deadlines for
+ * expired. CockroachDB waits in the same way. Safety does not depend on it, so the wait is at most `clockReserveMs`.
+ */
+export function loadStartDelay(parts: BootParts, onLoaded: (delayMs: number) => void): void {
+  const { storage, clock, limits } = parts;
+  const onRows: StorageHandler["onRows"] = (_tag, _error, _keys, [stored = null]) => {
+    const { ceiling } = (stored === null ? null : decodeDirectoryState(stored)) ?? NEW_DIRECTORY_STATE;
+    onLoaded(Math.max(0, Math.min(msOfHlc(ceiling) - clock.wallMs(), limits.clockReserveMs)));
+  };
+  loadDirectoryState(storage, { onRows, onStored: () => undefined }, CLOCKS);
 }
 
 const CLOCKS = 0;

@@ -49,8 +49,11 @@ export const MERGE_LIMITS = checkLimits({
   pingEveryMs: 500,
   suspectAfterMs: 1_500,
   scrubPassMs: 0,
+  // A real server waits out its reserve before it starts (`loadStartDelay`), and a simulated one does not.
+  clockReserveMs: 400,
 });
-const TIMEOUT_MS = 2_000;
+/** Longer than the leap that a restart can cause in the hybrid clocks: the skew and the reserve. */
+const TIMEOUT_MS = 3_000;
 const WAIT_MS_MAX = 180_000;
 const LOOK_EVERY_MS = 500;
 
