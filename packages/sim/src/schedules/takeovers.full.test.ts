@@ -19,9 +19,6 @@ const LIMITS = {
   timeoutMsMax: 30_000,
 };
 
-/** A slowdown factor that makes a one-way delay about a second. */
-const VERY_SLOW = 15_000;
-
 /** Starts two regions: members 1 to 3, which decide, and members 4 to 6. The clock of member 1 is `aheadMs` ahead. */
 function formed(code: CoreCode, aheadMs = 0): { readonly script: Script; readonly key: string } {
   const machines = [1, 2, 3, 4, 5, 6].map((id) => ({
@@ -62,7 +59,7 @@ function acceptLate(code: CoreCode): readonly string[] {
   decide(script, 1, key, "before");
   const wish = { condition: "value", operand: bytes("before"), timeoutMs: 30_000 } as const;
   const late = pastLook(script, () => attempt(script, 1, key, "late", wish));
-  for (const member of [2, 3]) world.network.slow(1, member, VERY_SLOW);
+  for (const member of [2, 3]) world.network.hold(1, member, () => true);
   // The new region must not copy the proposal from its proposer's own acceptor.
   for (const far of [4, 5, 6]) world.cut(1, far);
   takeOver(script, 3, "region-2");
@@ -70,6 +67,7 @@ function acceptLate(code: CoreCode): readonly string[] {
     script,
     attempt(script, 5, key, "next", { condition: "value", operand: bytes("before") }),
   );
+  for (const member of [2, 3]) world.network.hold(1, member, null);
   const codes = [ended(script, late), next];
   return codes.filter((each) => each === "OK").length < 2 ? [] : ["two clients have replaced the same value"];
 }
@@ -152,7 +150,7 @@ testPlanted([
   {
     bug: "a region decides before it has what the one before has acknowledged",
     problem: /two regions have let a client take the lock: OK/,
-    patches: [patch("moves/handover-sync.ts", "!log.isIntactSince(", "false && !log.isIntactSince(")],
+    patches: [patch("moves/handover-sync.ts", "peer === self ||", "true ||")],
     run: lockTwice,
   },
   {
