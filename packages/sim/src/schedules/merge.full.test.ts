@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import type { MergeCommandName } from "../history/merge-history.ts";
 import { type Patch, loadPatchedCore } from "../mutants/patched-core.ts";
 import { Merges, SKEW_MS } from "../storms/merge-steps.ts";
+import { join } from "../storms/operator.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import type { WorldOptions } from "../world/options.ts";
 import { type Schedule, testPlanted } from "./planted.fixture.ts";
@@ -84,6 +85,27 @@ const recovery = schedule(
     regions.run(1, "INCR");
   },
   { replicas: 3 },
+);
+
+/** The member of a new region gets increments while its region is added. Until then it routes them to the first region. */
+const newcomer = schedule(
+  (regions) => {
+    const { world } = regions;
+    const wish = { kind: "add-region", region: regions.regionOf(3) } as const;
+    regions.restores.begin(wish);
+    join(world, world.member(1));
+    world.pass(5_000);
+    const onDue = (): void => {
+      regions.send(3, "key", { name: "INCR", field: "", ttlMs: 0 });
+      // The reset makes the member repeat its unanswered requests.
+      if (world.member(3).process?.api?.topology.region === 3) world.network.reset(1, 3);
+      else world.scheduler.after(12_000, { onDue }, 0);
+    };
+    regions.impaired.add(wish.region);
+    onDue();
+    regions.restores.change(wish);
+  },
+  { spares: 1 },
 );
 
 /** The first region deletes a key that it has never seen, after the second one has written it. */
@@ -250,6 +272,14 @@ testPlanted([
     patches: [inWrite("|| holder.run.start <= runFloor", "")],
     run: recovery,
     problem: /^lost: /,
+  },
+  {
+    bug: "a region runs the requests of another",
+    patches: [
+      patch("coordinator/cas/conditionals.ts")("regionOf(topology, peer)", "regionOf(topology, self)"),
+    ],
+    run: newcomer,
+    problem: /^doubled: /,
   },
   {
     bug: "dots count up from the record, not from the clock",

@@ -5,6 +5,7 @@ import { latin1Decode } from "../../base/utf8.ts";
 import type { MemberId } from "../../model/member.ts";
 import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import { isClusterState } from "../../replica/admission.ts";
+import { regionOf } from "../../ring/regions.ts";
 import { decodeToken } from "../../version/context-token.ts";
 import { isRecord, latestClock } from "../../version/record.ts";
 import type { Asking, ForwardedConditional } from "../../wire/conditional.ts";
@@ -76,8 +77,20 @@ export class Conditionals implements AskHost {
    * `given` are valid only during the call.
    */
   onForwarded(peer: MemberId, id: number, deadline: number, lent: ForwardedConditional, given: Asking): void {
-    const { clock, timers } = this.#parts;
+    const { self, clock, timers, placement, topology } = this.#parts;
     const handler = new RemoteConditionalHandler(this.#parts, peer, id);
+    // Under `merge`, outcomes never leave their region, so a request that reached two regions would take effect twice. The
+    // members of a region that is only announced still route to the first region.
+    if (
+      placement.policyOf(lent.namespace) === "merge" &&
+      regionOf(topology, peer) !== regionOf(topology, self)
+    ) {
+      this.#refuse(handler, {
+        code: "LOADING",
+        text: "this region has not been added yet; nothing was written; ask a member of another one",
+      });
+      return;
+    }
     const timeoutMs = this.#checks.timeLeftMs(deadline);
     const { key, operand, value } = lent;
     const request = {
