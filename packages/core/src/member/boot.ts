@@ -66,8 +66,8 @@ export function bootMember(parts: BootParts, handler: BootHandler): void {
  */
 export function loadStartDelay(parts: BootParts, onLoaded: (delayMs: number) => void): void {
   const { storage, clock, limits } = parts;
-  const onRows: StorageHandler["onRows"] = (_tag, _error, _keys, [stored = null]) => {
-    const { ceiling } = (stored === null ? null : decodeDirectoryState(stored)) ?? NEW_DIRECTORY_STATE;
+  const onRows: StorageHandler["onRows"] = (_tag, _error, _keys, [row = null]) => {
+    const { ceiling } = (row === null ? null : decodeDirectoryState(row)) ?? NEW_DIRECTORY_STATE;
     onLoaded(Math.max(0, Math.min(msOfHlc(ceiling) - clock.wallMs(), limits.clockReserveMs)));
   };
   loadDirectoryState(storage, { onRows, onStored: () => undefined }, CLOCKS);
