@@ -8,6 +8,12 @@ test("the default gives core's default caches", () => {
   expect(DEFAULT_LIMITS).toMatchObject(cacheLimitsOf(MEMORY_BYTES.default));
 });
 
+test("the cache of ballots grows with the memory, up to a limit", () => {
+  expect([0.5, 8, 1_024].map((gib) => cacheLimitsOf(gib * GIB).proposersMax)).toEqual([
+    8_192, 131_072, 500_000,
+  ]);
+});
+
 test.each([
   [0.5, 8, 8, 2],
   [1, 1, 16, 2],
