@@ -57,7 +57,11 @@ export function project(
       setupFiles: ["tests/house/properties.ts"],
       // Bundles of core with a planted bug: Node loads them as they are.
       server: { deps: { external: [/kvorum-mutant-/] } },
-      env: { KVORUM_PROPERTY_RUNS: process.env["KVORUM_PROPERTY_RUNS"] ?? String(cases) },
+      env: {
+        KVORUM_PROPERTY_RUNS: process.env["KVORUM_PROPERTY_RUNS"] ?? String(cases),
+        // A warm-up costs several seconds of CPU at each restart.
+        ...(set === "nightly" ? {} : { KVORUM_WARM_UP: "off" }),
+      },
       testTimeout: HANG_MS,
       hookTimeout: HANG_MS,
       retry: 0,

@@ -11,7 +11,7 @@ import { expectNoViolations, ioredis, libraryLoad, NODE_REDIS_DEFAULTS, nodeRedi
 const ROUNDS = IS_NIGHTLY ? 3 : 1;
 
 test("no client notices when members are stopped and started in turn", async () => {
-  const cluster = await LocalCluster.start({ launcher: await launcherOfSet() });
+  const cluster = await LocalCluster.start({ launcher: await launcherOfSet(), warmsUp: IS_NIGHTLY });
   onTestFinished(() => cluster.dispose());
   const socket = { host: "127.0.0.1", port: cluster.port(1) };
   const load = libraryLoad(cluster.root);

@@ -61,6 +61,7 @@ export {
   SEVERAL_KEYS,
   SCRIPTS_PREFIX,
   SYSTEM_NAMESPACE,
+  WARM_UP_PREFIX,
   USERS_KEY,
 } from "./model/namespace.ts";
 export type { Epoch, PreferenceList, Topology } from "./model/topology.ts";

@@ -21,6 +21,7 @@ import type { RedisPrograms } from "./programs/programs.ts";
 import type { Compactor } from "./storage/space-reclaimer.ts";
 import { clientDoor, type DoorMaker } from "./tls/client-door.ts";
 import type { Turn } from "./transport/turn.ts";
+import { WarmUp } from "./warm-up.ts";
 
 interface FrontendParts {
   readonly config: MemberConfig;
@@ -40,6 +41,7 @@ interface FrontendParts {
 export class Frontends {
   readonly #config: MemberConfig;
   readonly #resp: RespServer;
+  readonly #warmUp: WarmUp;
   readonly #gate: Gate;
   readonly #http: HttpServer;
   readonly #data: DataSize;
@@ -69,15 +71,12 @@ export class Frontends {
       certificates === null || config.tls === null
         ? null
         : clientDoor(certificates, config.tls, refusals(log, listener), connections.handshakes);
+    const common = { member, programs, turn, events: log, host, space, slowRequestMs, allowFlush };
+    // The warm-up's frontend is built first, because the last one answers the other members' questions for the console.
+    this.#warmUp = new WarmUp(common);
+    turn.add(() => this.#warmUp.flush());
     const resp = new RespServer({
-      member,
-      programs,
-      turn,
-      events: log,
-      host,
-      space,
-      slowRequestMs,
-      allowFlush,
+      ...common,
       limits: { ...limits, connectionsMax: connections.clients, turnedAwayMax: connections.turnedAway },
       door: doorOf("redis"),
       firstPassword,
@@ -107,10 +106,25 @@ export class Frontends {
     await begin("http", http, ({ host, port }) => this.#http.listen(host, port));
   }
 
+  /** Whether another member of this region takes clients. */
+  get hasAlternatives(): boolean {
+    return this.#resp.cluster.alternatives().length > 0;
+  }
+
+  /** Must come before `listenResp`: the copy on disk may list users that were deleted while this member was down. */
+  refreshUsers(): Promise<void> {
+    return this.#resp.users.start();
+  }
+
+  async warmUp(log: Log, isStopAsked: () => boolean): Promise<void> {
+    const beganMs = performance.now();
+    const requests = await this.#warmUp.run(isStopAsked);
+    const ms = Math.round(performance.now() - beganMs);
+    log.lifecycle("warmed-up", "the member has warmed up", { requests, ms });
+  }
+
   async listenResp(begin: Listen): Promise<void> {
     const { resp } = this.#config.listen;
-    // Refresh the users before accepting clients: the copy on disk may list users that were deleted while this member was down.
-    await this.#resp.users.start();
     await begin("redis", resp, ({ host, port }) => this.#resp.listen(host, port));
   }
 

@@ -21,7 +21,7 @@ import { SystemRandom } from "./environment/system-random.ts";
 import { TimerAlarm } from "./environment/timer-alarm.ts";
 import { Frontends } from "./frontends.ts";
 import { readiness } from "./http/readiness.ts";
-import { listenWith, tellInsecure } from "./listen.ts";
+import { type Listen, listenWith, tellInsecure } from "./listen.ts";
 import type { Log } from "./observability/log.ts";
 import { refusals } from "./observability/refusals.ts";
 import { RedisPrograms } from "./programs/programs.ts";
@@ -69,6 +69,7 @@ const ANSWER_MS = 5_000;
 const SETTLE_MS_MAX = 2000;
 /** How long a starting member waits for a quorum of peers before it accepts clients anyway. */
 const MEET_MS = 5_000;
+const FIRST_PING_MS = 200;
 const LOOK_EVERY_MS = 10;
 /** The journal counts as idle after this many consecutive polls without activity. */
 const QUIET_LOOKS = 5;
@@ -136,7 +137,7 @@ function warnOfUnusedOverrides({ config, log }: StartParts, { topology }: Member
 }
 
 async function assemble(parts: StartParts): Promise<RunningMember> {
-  const { config, log, turn, opened, credentials, isStopAsked } = parts;
+  const { config, log, turn, opened, credentials } = parts;
   const [{ storage, engine }, { certificates }, overrides] = [opened, credentials, config.peerOverrides];
   const [disk, names] = [new FreeDisk(config.dir), new NameLookup()];
   const reserve = new DiskReserve({ dir: config.dir, engine, disk, limits: config.limits, events: log });
@@ -186,20 +187,39 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
     await opened.close();
   };
   try {
-    const listen = listenWith(names, log, !config.insecure);
-    await listen("peers", config.listen.peer, (address) => transport.listen(address));
-    await frontends.listenHttp(listen);
-    certificates?.watch(log);
-    booted.start();
-    turn.arm();
-    if (!awaitsInit(booted)) await untilTrue(MEET_MS, () => missing().length === 0 || isStopAsked());
-    await frontends.listenResp(listen);
-    if (config.insecure) tellInsecure(config.listen, log);
+    await openPorts(parts, { transport, booted, frontends }, listenWith(names, log, !config.insecure));
   } catch (error) {
     await leave();
     throw error;
   }
   return { missing, stop, callAt: (peer, address) => transport.callAt(peer, address) };
+}
+
+async function openPorts(
+  { config, log, turn, credentials, isStopAsked }: StartParts,
+  { transport, booted, frontends }: Pick<Parts, "transport" | "booted" | "frontends">,
+  listen: Listen,
+): Promise<void> {
+  const warmsUp = !awaitsInit(booted) && process.env["KVORUM_WARM_UP"] !== "off";
+  const canServe = (): boolean =>
+    readiness(booted, "traffic").missing.every(({ code }) => code === "warm-up");
+  booted.setWarmingUp(warmsUp);
+  await listen("peers", config.listen.peer, (address) => transport.listen(address));
+  await frontends.listenHttp(listen);
+  credentials.certificates?.watch(log);
+  booted.start();
+  turn.arm();
+  if (!awaitsInit(booted)) await untilTrue(MEET_MS, () => canServe() || isStopAsked());
+  await frontends.refreshUsers();
+  if (warmsUp && canServe()) {
+    // A peer says whether it takes clients just after the handshake. If none does, waiting would prolong an outage.
+    await untilTrue(FIRST_PING_MS, () => frontends.hasAlternatives);
+    if (frontends.hasAlternatives) await frontends.warmUp(log, isStopAsked);
+  }
+  await frontends.listenResp(listen);
+  booted.setWarmingUp(false);
+  turn.arm();
+  if (config.insecure) tellInsecure(config.listen, log);
 }
 
 function connectionLimitsOf({ limits, clients }: MemberConfig, log: Log): ConnectionLimits {

@@ -38,6 +38,8 @@ export interface LocalClusterOptions {
   readonly options?: readonly string[];
   /** The `kvorum` script to run, such as that of `installedPackage`. Default: the checkout's. */
   readonly launcher?: string;
+  /** Whether restarted members warm up, as they do in production. */
+  readonly warmsUp?: boolean;
 }
 
 export interface ControlReply {
@@ -85,7 +87,7 @@ export class LocalCluster {
     // Use a separate process group, so that Ctrl-C reaches only this process and the cluster is then shut down cleanly.
     this.#supervisor = spawn(process.execPath, [launcher, ...words], {
       cwd: this.root,
-      env: this.clock.env,
+      env: { ...this.clock.env, KVORUM_WARM_UP: wish.warmsUp === true ? "on" : "off" },
       stdio: ["ignore", "pipe", "pipe"],
       detached: true,
     });

@@ -149,7 +149,9 @@ export class MemberChild {
   #spawn(): ChildProcess {
     const log = openSync(this.#directory.logFile(this.plan.name), "a", 0o600);
     try {
-      return spawnMember(["--config", this.#directory.configFile(this.plan.name)], log);
+      return spawnMember(["--config", this.#directory.configFile(this.plan.name)], log, {
+        KVORUM_WARM_UP: "off",
+      });
     } finally {
       closeSync(log);
     }

@@ -2,11 +2,15 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { memberEntry } from "@kvorum/server";
 import { memberTuning } from "./node-tuning.ts";
 
-/** Starts a member as a child process with an IPC channel. `output` is a file descriptor for its log. */
-export function spawnMember(words: readonly string[], output: number | "inherit"): ChildProcess {
+/** Starts a member as a child process with an IPC channel. `output` is a file descriptor for its log, and `defaults` are for its environment. */
+export function spawnMember(
+  words: readonly string[],
+  output: number | "inherit",
+  defaults: NodeJS.ProcessEnv = {},
+): ChildProcess {
   const { flags, env } = memberTuning();
   return spawn(process.execPath, [...flags, memberEntry, ...words], {
     stdio: ["ignore", output, output, "ipc"],
-    env,
+    env: { ...defaults, ...env },
   });
 }

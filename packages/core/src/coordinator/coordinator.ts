@@ -8,7 +8,7 @@ import { transientCopy } from "../base/transient-bytes.ts";
 import type { MemberId } from "../model/member.ts";
 import { type NamespaceId, SYSTEM_NAMESPACE } from "../model/namespace.ts";
 import { EACH_QUORUM, QUORUM, replicasNeeded } from "../quorum/needed.ts";
-import { isClusterState } from "../replica/admission.ts";
+import { isPlainSystemKey } from "../replica/admission.ts";
 import { partitionOfSlot } from "../ring/placement.ts";
 import { SLOTS, slotOf } from "../ring/slot.ts";
 import { isRecordKey, isSoundRecordKey, recordKey, slotOfRecordKey } from "../storage/keyspace.ts";
@@ -64,7 +64,8 @@ export class Coordinator {
     const parts = this.#parts;
     // Members read the system namespace all the time, so those reads do not count as gets.
     if (request.namespace !== SYSTEM_NAMESPACE) parts.counters.gets++;
-    if (request.serial ?? parts.placement.policyOf(request.namespace) === "strong") {
+    const isStrong = parts.placement.policyOf(request.namespace) === "strong";
+    if (request.serial ?? (isStrong && !isPlainSystemKey(request.namespace, request.key))) {
       this.conditionals.begin(
         serialRead(request),
         new SerialGet(handler, (refusal) => this.#failedGet(refusal)),
@@ -92,7 +93,7 @@ export class Coordinator {
     const ended = new LocalWriteHandler(this.#parts, request, handler, tag);
     const { kind, w, namespace } = request;
     // Scripts are stored by plain writes, so that no region waits for another. They do not count as writes of clients.
-    if (namespace === SYSTEM_NAMESPACE && !isClusterState(namespace, request.key)) {
+    if (isPlainSystemKey(namespace, request.key)) {
       this.#writes.begin(request, ended, true);
       return;
     }

@@ -10,10 +10,11 @@ import type { Bytes } from "../base/bytes.ts";
 import { latin1Decode } from "../base/utf8.ts";
 import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
-import { SCRIPTS_PREFIX, SYSTEM_NAMESPACE, USERS_KEY } from "../model/namespace.ts";
+import { SYSTEM_NAMESPACE, USERS_KEY } from "../model/namespace.ts";
 import type { Epoch, Region, RegionId, Topology } from "../model/topology.ts";
 import type { Calls } from "../calls/calls.ts";
 import { outcomesOf } from "../pages/record-page.ts";
+import { isPlainSystemKey } from "../replica/admission.ts";
 import type { Peers } from "../replica/peers.ts";
 import type { MergeParts } from "../replica/record-merge.ts";
 import type { Crossing, RegionKeeper } from "../replica/region-keeper.ts";
@@ -321,6 +322,6 @@ function isSame(a: Region, b: Region): boolean {
 
 /** Whether every region reads its own copy of a key of the system namespace. Members learn of topologies without the backlog. */
 function isReadInEachRegion(storageKey: Bytes): boolean {
-  const key = latin1Decode(keyOfRecordKey(storageKey));
-  return key === USERS_KEY || key.startsWith(SCRIPTS_PREFIX);
+  const key = keyOfRecordKey(storageKey);
+  return latin1Decode(key) === USERS_KEY || isPlainSystemKey(SYSTEM_NAMESPACE, key);
 }

@@ -74,6 +74,8 @@ export interface MemberApi {
   lateMs(): number;
   /** Whether this member believes that it can reach `member` now. For its own id, true unless its disk has stalled. */
   reachable(member: MemberId): boolean;
+  /** Whether `member`, which may be this one, runs but takes no clients yet (ADR 94). */
+  isWarmingUp(member: MemberId): boolean;
   status(): MemberStatus;
   /** Prepares a planned stop: tells other members to send no new requests, and lets running ones finish. */
   leave(): void;

@@ -331,6 +331,15 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     return member === this.id ? !this.#disk.isStalled : this.#links.reachable(member);
   }
 
+  isWarmingUp(member: MemberId): boolean {
+    return member === this.id ? this.#links.isWarmingUp : this.#links.isPeerWarmingUp(member);
+  }
+
+  setWarmingUp(isWarmingUp: boolean): void {
+    this.#links.isWarmingUp = isWarmingUp;
+    this.#links.pingAll();
+  }
+
   status(): MemberStatus {
     return memberStatus({
       id: this.id,

@@ -8,8 +8,11 @@ export type NamespaceId = number;
  */
 export const SYSTEM_NAMESPACE: NamespaceId = 0xffff;
 
-/** The keys of the system namespace that hold clients' scripts begin with this. They alone get plain writes, in every region. */
+/** The keys of the system namespace that hold clients' scripts begin with this. */
 export const SCRIPTS_PREFIX = "scripts ";
+
+/** The keys of the system namespace with which starting members warm up begin with this. */
+export const WARM_UP_PREFIX = "warm-up ";
 
 /** The key of the system namespace that holds the users. */
 export const USERS_KEY = "users";

@@ -27,7 +27,7 @@ export type LinkPhase = "hello" | "naming" | "confirming" | "up" | "closed";
 export interface LinkOwner {
   /** Called when a whole frame has arrived, before its messages are decoded. Return false to discard the frame. */
   onLinkFrame(link: PeerLink, header: Readonly<FrameHeader>): boolean;
-  onLinkPing(link: PeerLink, echo: number, minted: number, isStalled: boolean): void;
+  onLinkPing(link: PeerLink, echo: number, minted: number, isStalled: boolean, isWarmingUp: boolean): void;
   onLinkPong(link: PeerLink, echo: number, minted: number): void;
   onLinkLeave(link: PeerLink): void;
   onLinkAddresses(link: PeerLink, rows: Bytes): void;
@@ -229,8 +229,8 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
     this.#parts.owner.onLinkAddresses(this, rows);
   }
 
-  onPing(echo: number, minted: number, isStalled: boolean): void {
-    this.#parts.owner.onLinkPing(this, echo, minted, isStalled);
+  onPing(echo: number, minted: number, isStalled: boolean, isWarmingUp: boolean): void {
+    this.#parts.owner.onLinkPing(this, echo, minted, isStalled, isWarmingUp);
   }
 
   onPong(echo: number, minted: number): void {

@@ -383,14 +383,16 @@ export class PeerLinks
     return true;
   }
 
-  onLinkPing(link: PeerLink, echo: number, minted: number, isStalled: boolean): void {
+  onLinkPing(link: PeerLink, echo: number, minted: number, isStalled: boolean, isWarmingUp: boolean): void {
     if (link.phase === "confirming") this.#handshake.confirm(link);
     if (!this.#noteMinted(link, minted)) return;
     const writer = link.writer();
     if (writer !== null) encodePong(writer, echo, this.#parts.hlc.minted);
     const peer = this.peers.get(link.peer);
-    // Take `isStalled` only from the foreground link: a ping on the bulk link may be older than the last foreground ping.
-    if (peer?.links.foreground !== link || peer.isStalled === isStalled) return;
+    // Take the flags only from the foreground link: a ping on the bulk link may be older than the last foreground ping.
+    if (peer?.links.foreground !== link) return;
+    peer.isWarmingUp = isWarmingUp;
+    if (peer.isStalled === isStalled) return;
     peer.isStalled = isStalled;
     if (isStalled)
       this.#tell("warn", "peer-stalled", peer, `the disk of ${peer.title} has stalled, so it is passed over`);
@@ -516,6 +518,7 @@ export class PeerLinks
     peer.isRecovering = link.isRecovering;
     peer.leavingMs = Infinity;
     peer.isStalled = false;
+    peer.isWarmingUp = true;
     peer.suspect = false;
     peer.refusal = "";
     this.#tell("info", "peer-up", peer, `${peer.title} is up`);
@@ -535,7 +538,8 @@ export class PeerLinks
     const writer = link.writer();
     const { hlc, disk } = this.#parts;
     link.isPinged = true;
-    if (writer !== null) encodePing(writer, Math.floor(this.#nowMs() * 1000), hlc.minted, disk.isStalled);
+    if (writer !== null)
+      encodePing(writer, Math.floor(this.#nowMs() * 1000), hlc.minted, disk.isStalled, this.isWarmingUp);
   }
 
   onSilent(peer: Peer): void {

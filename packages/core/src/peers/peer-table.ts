@@ -11,6 +11,12 @@ export class PeerTable {
    * must not count in any quorum, because its replacement would not know of the write (`electorateOf`).
    */
   protected lost: ReadonlySet<MemberId> = new Set();
+  /** What this member's pings say about itself. */
+  isWarmingUp = false;
+
+  isPeerWarmingUp(peer: MemberId): boolean {
+    return this.linked(peer) && this.peers.get(peer)?.isWarmingUp === true;
+  }
 
   /** Whether a peer can serve requests: it is `linked`, and is not lost, recovering or shutting down. */
   reachable(peer: MemberId): boolean {

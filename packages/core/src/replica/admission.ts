@@ -5,7 +5,7 @@ import { latin1Decode } from "../base/utf8.ts";
 import type { Limits } from "../config/limits.ts";
 import { needsJoin } from "../merge/join.ts";
 import { CAS_MEMBER, type MemberId } from "../model/member.ts";
-import { type NamespaceId, SCRIPTS_PREFIX, SYSTEM_NAMESPACE } from "../model/namespace.ts";
+import { type NamespaceId, SCRIPTS_PREFIX, SYSTEM_NAMESPACE, WARM_UP_PREFIX } from "../model/namespace.ts";
 import type { Topology } from "../model/topology.ts";
 import type { PeerLinks } from "../peers/links.ts";
 import { preferenceListOf } from "../ring/placement.ts";
@@ -26,7 +26,14 @@ const LAST_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Whether a key holds state that the cluster needs for its own operation, such as the topology or the users. */
 export function isClusterState(namespace: NamespaceId, key: Bytes): boolean {
-  return namespace === SYSTEM_NAMESPACE && !latin1Decode(key).startsWith(SCRIPTS_PREFIX);
+  return namespace === SYSTEM_NAMESPACE && !isPlainSystemKey(namespace, key);
+}
+
+/** Whether a key of the system namespace gets plain reads and writes, in every region. */
+export function isPlainSystemKey(namespace: NamespaceId, key: Bytes): boolean {
+  if (namespace !== SYSTEM_NAMESPACE) return false;
+  const text = latin1Decode(key);
+  return text.startsWith(SCRIPTS_PREFIX) || text.startsWith(WARM_UP_PREFIX);
 }
 
 /**

@@ -85,12 +85,18 @@ export function encodeAddresses(writer: LinkWriter, rows: Bytes): void {
   putBytes(writer, rows);
 }
 
-/** Echo u64, minted u64, stalled u8 (0 or 1). */
-export function encodePing(writer: LinkWriter, echo: number, minted: number, isStalled = false): void {
+/** Echo u64, minted u64, flags u8 (1: stalled, 2: warming up). */
+export function encodePing(
+  writer: LinkWriter,
+  echo: number,
+  minted: number,
+  isStalled = false,
+  isWarmingUp = false,
+): void {
   beginMessage(writer, PING, 17);
   putU64(writer, echo);
   putU64(writer, minted);
-  putU8(writer, isStalled ? 1 : 0);
+  putU8(writer, (isStalled ? 1 : 0) | (isWarmingUp ? 2 : 0));
 }
 
 /** Echo u64, minted u64. */

@@ -25,9 +25,10 @@ export interface LinkHandler {
   onAddresses(rows: Bytes): void;
   /**
    * A heartbeat. `echo` is to be returned unchanged in the PONG. `minted` is the highest clock that the sender has
-   * minted since it started, or 0. `isStalled` says that the sender's disk does not answer.
+   * minted since it started, or 0. `isStalled` says that the sender's disk does not answer, and `isWarmingUp` that it
+   * takes no clients yet.
    */
-  onPing(echo: number, minted: number, isStalled: boolean): void;
+  onPing(echo: number, minted: number, isStalled: boolean, isWarmingUp: boolean): void;
   onPong(echo: number, minted: number): void;
   /** The peer is about to stop, and should get no new requests. */
   onLeave(): void;

@@ -133,9 +133,9 @@ function refuse(reader: ByteReader, link: LinkHandler): boolean {
 function ping(reader: ByteReader, link: LinkHandler): boolean {
   const echo = reader.u64();
   const minted = reader.u64();
-  const stalled = reader.u8();
-  if (!reader.complete || stalled > 1) return false;
-  link.onPing(echo, minted, stalled === 1);
+  const flags = reader.u8();
+  if (!reader.complete || flags > 3) return false;
+  link.onPing(echo, minted, (flags & 1) !== 0, (flags & 2) !== 0);
   return true;
 }
 

@@ -119,7 +119,10 @@ export const anyMessage: fc.Arbitrary<PlainMessage> = fc.oneof(
   named("topology" as const, fc.record({ text })),
   named("refuse" as const, fc.record({ code: latin1(64), text })),
   named("addresses" as const, fc.record({ rows: bytes })),
-  named("ping" as const, fc.record({ echo: u64, minted: u64, isStalled: fc.boolean() })),
+  named(
+    "ping" as const,
+    fc.record({ echo: u64, minted: u64, isStalled: fc.boolean(), isWarmingUp: fc.boolean() }),
+  ),
   named("pong" as const, fc.record({ echo: u64, minted: u64 })),
   named("leave" as const, fc.constant({})),
   named("leaveReply" as const, fc.constant({})),

@@ -43,7 +43,9 @@ test("requests and replies need a link that is up", () => {
   const recorder = newRecorder();
   recorder.up = false;
   expect(decode(writer, recorder)).toBe("a message of type 18 is malformed, unknown or out of place");
-  expect(recorder.messages).toEqual([{ name: "ping", fields: { echo: 1, minted: 2, isStalled: false } }]);
+  expect(recorder.messages).toEqual([
+    { name: "ping", fields: { echo: 1, minted: 2, isStalled: false, isWarmingUp: false } },
+  ]);
 });
 
 test("nothing more is dispatched once the link is being closed", () => {

@@ -231,7 +231,8 @@ export class GateClient implements Holder {
   }
 }
 
-function encoded(words: Words): Buffer {
+/** Encodes a command as a RESP request. */
+export function encoded(words: Words): Buffer {
   const sizes = words.map((word) => Buffer.byteLength(word));
   const bytes = Buffer.allocUnsafe(sizes.reduce((sum, size) => sum + size + 16, 16));
   let at = bytes.write(`*${words.length}`, "latin1");

@@ -26,7 +26,7 @@ export interface Readiness {
   readonly state: MemberState;
   /** Reasons why the member is not ready; empty when it is. `code` is stable, so programs may rely on it. */
   readonly missing: readonly {
-    readonly code: "state" | "disk" | "quorum" | "certificate" | "behind";
+    readonly code: "state" | "disk" | "quorum" | "certificate" | "behind" | "warm-up";
     readonly text: string;
   }[];
   /** Peers that this member cannot reach, whether or not a quorum depends on them. */
@@ -67,6 +67,12 @@ export function readiness(
     const text = `the member holds no data yet, and reaches no other member (${peers[0]?.reason})`;
     missing.push({ code: "quorum", text });
   }
+  for (const { id, name: starting } of member.topology.members)
+    if ((wanted === "traffic") === (id === stopping) && member.isWarmingUp(id))
+      missing.push({
+        code: "warm-up",
+        text: `${starting} is warming up, and takes clients in a few seconds`,
+      });
   const gone = wanted === "restart" ? stopping : null;
   if (gone === member.id && certificate !== null) missing.push(...certificateObstacles(name, certificate));
   missing.push(...shortNamespaces(member, gone, leaving).map((text) => ({ code: "quorum" as const, text })));

@@ -327,6 +327,10 @@ export class MemoryMember implements MemberApi {
     return this.late;
   }
 
+  isWarmingUp(): boolean {
+    return false;
+  }
+
   reachable(member: MemberId): boolean {
     return !this.unreachable.has(member);
   }

@@ -4,7 +4,7 @@
  */
 import { createServer, type AddressInfo, type Server, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { assert, localMembers, type Events, type MemberApi } from "@kvorum/core";
+import { assert, type NamespaceId, type Events, type MemberApi } from "@kvorum/core";
 import { systemClock } from "../environment/system-clock.ts";
 import type { HostStatus } from "../observability/host-status.ts";
 import { AccessLog } from "../access/access-log.ts";
@@ -67,6 +67,8 @@ export interface RespServerOptions {
   readonly usersFile?: string | null;
   /** Wraps accepted sockets, for TLS. Null for plain TCP. */
   readonly door?: DoorMaker | null;
+  /** The namespace in which connections begin, instead of the default one. */
+  readonly namespace?: NamespaceId;
   readonly limits?: Partial<RespLimits>;
   /** Test overrides for the monotonic clock and for the event loop's total idle time. */
   readonly nowMs?: () => number;
@@ -129,6 +131,7 @@ export class RespServer implements CommandContext {
   startedMs = Date.now();
   port = 0;
   readonly #turn: { arm(): void };
+  readonly #namespace: NamespaceId | undefined;
   readonly #server: Server;
   readonly #door: ReturnType<DoorMaker> | null;
   readonly #connections = new Set<Connection>();
@@ -188,6 +191,7 @@ export class RespServer implements CommandContext {
     this.#traffic = traffic;
     this.overviews = new Overviews({ member, traffic, status: () => statusOf(this), arm: () => this.arm() });
     this.#turn = options.turn;
+    this.#namespace = options.namespace;
     const onClient = (socket: Socket): void => this.#onSocket(socket);
     const door = options.door?.(onClient) ?? null;
     this.#door = door;
@@ -219,9 +223,7 @@ export class RespServer implements CommandContext {
    * requests. Resolves when all have ended, or after `msMax`.
    */
   leave(msMax: number): Promise<void> {
-    const others = localMembers(this.member.topology).filter(
-      ({ id }) => id !== this.member.id && this.member.reachable(id),
-    );
+    const others = this.cluster.alternatives();
     for (const connection of this.#connections)
       if (!this.#local.has(connection)) connection.leave(others[connection.id % others.length]?.resp ?? null);
     this.#door?.close();
@@ -373,7 +375,7 @@ export class RespServer implements CommandContext {
   }
 
   #open(stream: Duplex, socket: Socket): Connection {
-    const namespace = defaultNamespace(this.member.topology).id;
+    const namespace = this.#namespace ?? defaultNamespace(this.member.topology).id;
     const guest = certifiedUser(socket, this.member.topology.cluster, this.users) ?? this.users.guest;
     const onGone = (gone: Connection): void => this.#onGone(gone);
     const connection = new Connection(this, stream, socket, this.#nextId++, namespace, guest, onGone);

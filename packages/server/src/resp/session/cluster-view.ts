@@ -1,6 +1,6 @@
 /**
  * The cluster as Redis Cluster clients see it: ranges of slots, each with a master and replicas. The master is the
- * first replica that this member can reach. Any member serves any key, so an outdated view costs only extra messages
+ * first replica that this member can reach and that has warmed up. Any member serves any key, so an outdated view costs only extra messages
  * between members.
  *
  * In Redis Cluster a master has the same replicas for all its slots, and clients rely on that: ioredis sends a pipeline
@@ -14,6 +14,7 @@ import { createHash } from "node:crypto";
 import {
   SLOTS,
   assert,
+  localMembers,
   replicasOf,
   slotsOfPartition,
   type MemberApi,
@@ -98,9 +99,21 @@ export class ClusterView {
     return replicasOf(topology, defaultNamespace(topology).n, partition);
   }
 
+  /** The other members of this region to which clients can go. */
+  alternatives(): readonly MemberInfo[] {
+    const { id: self, topology } = this.#member;
+    return localMembers(topology).filter(({ id }) => id !== self && this.#takesClients(id));
+  }
+
+  #takesClients(id: MemberId): boolean {
+    return this.#member.reachable(id) && !this.#member.isWarmingUp(id);
+  }
+
   #refresh(): void {
     const { topology } = this.#member;
-    const reached = topology.members.map(({ id }) => (this.#member.reachable(id) ? "1" : "0")).join("");
+    const reached = topology.members
+      .map(({ id }) => Number(this.#member.reachable(id)) + Number(this.#takesClients(id)))
+      .join("");
     const { epoch, members } = topology;
     if (epoch === this.#epoch && members === this.#members && reached === this.#reached) return;
     this.#epoch = epoch;
@@ -122,7 +135,7 @@ export class ClusterView {
     for (const [partition, replicas] of lists.entries()) {
       const reached = replicas.filter((id) => this.#member.reachable(id));
       if (reached.length > replicas.length / 2) this.#slotsOk += SLOTS / partitions;
-      const master = reached[0] ?? replicas[0];
+      const master = reached.find((id) => this.#takesClients(id)) ?? reached[0] ?? replicas[0];
       assert(master !== undefined, "a partition has a replica");
       const members = nodes.get(master) ?? [
         ...nodesOf(master, shared.get(master) ?? new Map(), topology.members, replicas.length),
