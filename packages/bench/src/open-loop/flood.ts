@@ -1,24 +1,31 @@
 /**
- * A load generator for overloads, which must leave the cores to the servers. All requests are encoded in advance and written in
- * batches, and replies are only counted. Half of the requests are writes. Requests are never withdrawn or repeated.
+ * A load generator for overloads and heavy clients, which must leave the cores to the servers. All requests are encoded in advance,
+ * and replies are only counted. Requests are never withdrawn or retried.
  */
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
 import { Prng } from "@kvorum/core";
+import { drawKind } from "./mix.ts";
 import type { DriverLoad } from "./plan.ts";
 import { GIVE_UP_MS } from "./recorder.ts";
 import { ReplyReader } from "./reply-reader.ts";
 import { commandOf } from "./resp-channel.ts";
 
-const CONNECTIONS_OF_EACH = 8;
-const BATCH_REQUESTS = 40;
-const BATCHES = 1_000;
+const REQUESTS = 40_000;
 const TICK_MS = 2;
 const SILENCE_MS_MAX = 30_000;
 const READ_BUFFER = Buffer.alloc(64 * 1024);
 
-/** Rates in the second half of a flood. The first half lets the queues fill. */
+/** An open loop has `perSecond`. A closed loop keeps `depth` requests in flight on each connection. */
+export type FloodShape = ({ readonly perSecond: number } | { readonly depth: number }) & {
+  /** The number of connections to all ports together. */
+  readonly connections: number;
+  /** A connection sends requests in multiples of this number. Default: 1. */
+  readonly batch?: number;
+};
+
 export interface FloodReport {
   readonly sentPerSecond: number;
   /** Successful replies within `GIVE_UP_MS` of the time at which the request was due: the goodput. */
@@ -31,43 +38,61 @@ export interface FloodReport {
   readonly generatorCores: number;
 }
 
+interface Line {
+  readonly socket: Socket;
+  send(requests: number, dueMs: number): void;
+}
+
 const noCounts = () => ({ sent: 0, good: 0, late: 0, refused: 0 });
 
 export class Flood {
-  readonly #batches: readonly Buffer[];
+  readonly #bytes: Buffer;
+  /** The offset of each request in `#bytes`. */
+  readonly #starts: readonly number[];
   #next = 0;
   #counts = noCounts();
 
-  constructor({ keys, valueBytes }: Pick<DriverLoad, "keys" | "valueBytes">) {
+  /** Requests of a mix, for keys that are drawn uniformly. */
+  static of({ keys, valueBytes, mix }: DriverLoad): Flood {
     const random = new Prng(1);
-    const value = Buffer.from(Array.from({ length: valueBytes }, () => random.below(256))).toString("latin1");
-    const command = (_: unknown, at: number): string =>
-      commandOf({ kind: at % 2 === 0 ? "write" : "read", key: random.below(keys) }, value);
-    this.#batches = Array.from({ length: BATCHES }, () =>
-      Buffer.from(Array.from({ length: BATCH_REQUESTS }, command).join(""), "latin1"),
-    );
+    const value = randomBytes(valueBytes).toString("latin1");
+    const request = (): string => commandOf({ kind: drawKind(mix, random), key: random.below(keys) }, value);
+    return new Flood(Array.from({ length: REQUESTS }, request));
   }
 
-  /** Sends `perSecond` requests a second. With null, each connection sends a batch when its last one has been answered. */
-  async run(ports: readonly number[], perSecond: number | null, seconds: number): Promise<FloodReport> {
-    const lines = Array.from({ length: CONNECTIONS_OF_EACH }).flatMap(() =>
-      ports.map((port) => this.#dial(port, perSecond === null)),
+  /** `requests` are encoded in RESP. After the last one, the flood begins again with the first. */
+  constructor(requests: readonly string[]) {
+    let end = 0;
+    this.#starts = requests.map(({ length }) => (end += length) - length);
+    this.#bytes = Buffer.from(requests.join(""), "latin1");
+  }
+
+  /** Floods for `settleSeconds`, which lets the queues fill, and then reports the rates of `seconds` more. */
+  run(
+    ports: readonly number[],
+    shape: FloodShape,
+    settleSeconds: number,
+    seconds: number,
+  ): Promise<FloodReport> {
+    return this.during(ports, shape, async () => {
+      await pause(1000 * settleSeconds);
+      return this.count(seconds);
+    });
+  }
+
+  /** Floods until `use` has ended. */
+  async during<T>(ports: readonly number[], shape: FloodShape, use: () => Promise<T>): Promise<T> {
+    const { connections, batch = 1 } = shape;
+    const depth = "depth" in shape ? shape.depth : 0;
+    const lines = Array.from({ length: connections }, (_, index) =>
+      this.#dial(ports[index % ports.length] ?? 0, depth, batch),
     );
     let timer: NodeJS.Timeout | undefined;
     try {
       await Promise.all(lines.map(({ socket }) => once(socket, "connect")));
-      const startMs = performance.now();
-      if (perSecond === null) for (const { send } of lines) send(startMs);
-      else {
-        const everyMs = (1000 * BATCH_REQUESTS) / perSecond;
-        let batch = 0;
-        timer = setInterval(() => {
-          for (; startMs + batch * everyMs <= performance.now(); batch++)
-            lines[batch % lines.length]?.send(startMs + batch * everyMs);
-        }, TICK_MS);
-      }
-      await pause(500 * seconds);
-      return await this.#count(500 * seconds);
+      if ("perSecond" in shape) timer = sendAtRate(lines, shape.perSecond, batch);
+      else for (const line of lines) line.send(depth, performance.now());
+      return await use();
     } finally {
       clearInterval(timer);
       for (const { socket } of lines)
@@ -76,14 +101,15 @@ export class Flood {
     }
   }
 
-  async #count(ms: number): Promise<FloodReport> {
+  /** Reports the rates of the running flood over the next `secondsMin`. */
+  async count(secondsMin: number): Promise<FloodReport> {
     this.#counts = noCounts();
     const fromMs = performance.now();
     const fromCpu = process.cpuUsage();
-    await pause(ms);
+    await pause(1000 * secondsMin);
     // On a busy machine, a short window may end before its first reply.
     const isSilent = (): boolean => this.#counts.good + this.#counts.late + this.#counts.refused === 0;
-    while (isSilent() && performance.now() - fromMs < SILENCE_MS_MAX) await pause(ms);
+    while (isSilent() && performance.now() - fromMs < SILENCE_MS_MAX) await pause(1000 * secondsMin);
     const seconds = (performance.now() - fromMs) / 1000;
     const { user, system } = process.cpuUsage(fromCpu);
     const { sent, good, late, refused } = this.#counts;
@@ -96,26 +122,36 @@ export class Flood {
     };
   }
 
-  #dial(port: number, isClosedLoop: boolean): { socket: Socket; send: (dueMs: number) => void } {
-    /** When each batch of this connection was due. */
+  #write(socket: Socket, requests: number): void {
+    this.#counts.sent += requests;
+    for (let left = requests; left > 0;) {
+      const end = Math.min(this.#next + left, this.#starts.length);
+      socket.write(this.#bytes.subarray(this.#starts[this.#next], this.#starts[end]));
+      left -= end - this.#next;
+      this.#next = end % this.#starts.length;
+    }
+  }
+
+  #dial(port: number, depth: number, batch: number): Line {
+    /** When each request of this connection was due. */
     const duesMs: number[] = [];
     let replies = 0;
     let nowMs = 0;
-    const send = (dueMs: number): void => {
-      duesMs.push(dueMs);
-      this.#counts.sent += BATCH_REQUESTS;
-      socket.write(this.#batches[this.#next++ % BATCHES] ?? "");
+    const send = (requests: number, dueMs: number): void => {
+      for (let added = 0; added < requests; added++) duesMs.push(dueMs);
+      this.#write(socket, requests);
     };
     const reader = new ReplyReader((error) => {
-      const dueMs = duesMs[Math.floor(replies++ / BATCH_REQUESTS)] ?? 0;
+      const dueMs = duesMs[replies++] ?? 0;
       if (error !== null) this.#counts.refused++;
       else if (nowMs - dueMs > GIVE_UP_MS) this.#counts.late++;
       else this.#counts.good++;
-      if (isClosedLoop && replies % BATCH_REQUESTS === 0) send(nowMs);
     });
     const callback = (count: number): boolean => {
       nowMs = performance.now();
       reader.push(READ_BUFFER.subarray(0, count));
+      const room = depth - (duesMs.length - replies);
+      if (room >= batch) send(room - (room % batch), nowMs);
       return true;
     };
     const socket = connect({
@@ -128,4 +164,20 @@ export class Flood {
     socket.on("error", () => undefined);
     return { socket, send };
   }
+}
+
+/** Gives batches to the connections in turn. Those that one connection gets in one tick share a write. */
+function sendAtRate(lines: readonly Line[], perSecond: number, batch: number): NodeJS.Timeout {
+  const startMs = performance.now();
+  const everyMs = (1000 * batch) / perSecond;
+  let sent = 0;
+  return setInterval(() => {
+    const due = Math.ceil((performance.now() - startMs) / everyMs);
+    for (let next = sent; next < Math.min(due, sent + lines.length); next++)
+      lines[next % lines.length]?.send(
+        batch * Math.ceil((due - next) / lines.length),
+        startMs + next * everyMs,
+      );
+    sent = due;
+  }, TICK_MS);
 }

@@ -11,6 +11,8 @@ export class ReplyReader {
   #rest: Buffer = NOTHING;
   /** Number of array elements still needed to complete the current reply. */
   #missing = 0;
+  /** Bytes of a bulk string that have not arrived yet. They are skipped, because collecting a large value would copy it many times. */
+  #skipping = 0;
 
   /** `onReply` is called for each reply, with the first word of an error (such as `QUORUM`), or null on success. */
   constructor(onReply: (error: string | null) => void) {
@@ -22,19 +24,21 @@ export class ReplyReader {
    */
   push(chunk: Buffer): void {
     const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
-    let at = 0;
+    let at = Math.min(this.#skipping, bytes.length);
+    this.#skipping -= at;
+    if (at > 0 && this.#skipping === 0 && this.#missing === 0) this.#onReply(null);
     while (at < bytes.length) {
       const lineEnd = bytes.indexOf(CR, at);
       if (lineEnd < 0 || lineEnd + 2 > bytes.length) break;
       const kind = bytes[at];
       let end = lineEnd + 2;
       if (kind === DOLLAR && bytes[at + 1] !== MINUS) end += numberIn(bytes, at + 1, lineEnd) + 2;
-      if (end > bytes.length) break;
+      this.#skipping = Math.max(0, end - bytes.length);
       if (this.#missing > 0) this.#missing--;
       if (kind === STAR && bytes[at + 1] !== MINUS) this.#missing += numberIn(bytes, at + 1, lineEnd);
-      if (this.#missing === 0)
+      if (this.#missing === 0 && this.#skipping === 0)
         this.#onReply(kind === MINUS ? firstWord(bytes.toString("latin1", at + 1, lineEnd)) : null);
-      at = end;
+      at = end - this.#skipping;
     }
     this.#rest = at === bytes.length ? NOTHING : Buffer.from(bytes.subarray(at));
   }

@@ -53,7 +53,10 @@ function wordsOf({ kind, key: index }: Pick<Call, "kind" | "key">, value: string
 
 /** Encodes a request in RESP. */
 export function commandOf(call: Pick<Call, "kind" | "key">, value: string): string {
-  const words = wordsOf(call, value);
+  return encodeCommand(wordsOf(call, value));
+}
+
+export function encodeCommand(words: readonly string[]): string {
   let text = `*${words.length}\r\n`;
   for (const word of words) text += `$${word.length}\r\n${word}\r\n`;
   return text;

@@ -53,6 +53,10 @@ export interface Overload extends FloodReport {
   readonly capacity: number;
 }
 
+const BATCHES = { connections: 24, batch: 40 };
+/** The closed loop whose throughput is the capacity. */
+export const SATURATING = { ...BATCHES, depth: BATCHES.batch };
+
 /** The load goes on for at least this long after a hang, and before the hang of a leader. */
 const MARGIN_SECONDS = 0.25;
 /** A queue that grows at twice the capacity delays replies by a second after two seconds, so measure from then on. */
@@ -80,10 +84,16 @@ export async function takeTurn(system: System, parts: TurnParts): Promise<Turn> 
 
 /** Measures the capacity with many requests in flight, then sends twice as much. */
 export async function overload(system: System, flood: Flood, seconds: number): Promise<Overload> {
-  const { goodPerSecond, latePerSecond } = await flood.run(system.target.ports, null, seconds);
+  const { goodPerSecond, latePerSecond } = await flood.run(
+    system.target.ports,
+    SATURATING,
+    seconds / 2,
+    seconds / 2,
+  );
   const capacity = goodPerSecond + latePerSecond;
   if (capacity === 0) throw new BenchFailure("LOAD", `${system.name} served no request of a closed loop`);
-  const report = await flood.run(system.target.ports, 2 * capacity, OVERLOAD_SECONDS);
+  const shape = { ...BATCHES, perSecond: 2 * capacity };
+  const report = await flood.run(system.target.ports, shape, OVERLOAD_SECONDS / 2, OVERLOAD_SECONDS / 2);
   await rest(system);
   return { capacity, ...report };
 }

@@ -12,7 +12,7 @@ import { startEtcd } from "../systems/etcd.ts";
 import { KvorumCluster } from "../systems/kvorum.ts";
 import { startRedisCluster } from "../systems/redis-cluster.ts";
 import type { System } from "../systems/system.ts";
-import { overload, takeTurn, type Overload, type Turn, type TurnParts } from "./evidence-turn.ts";
+import { overload, SATURATING, takeTurn, type Overload, type Turn, type TurnParts } from "./evidence-turn.ts";
 
 /** The stores, in the order of the report. */
 const STORES = [
@@ -73,7 +73,7 @@ export async function runEvidence(ground: Ground, options: EvidenceOptions): Pro
   const driver = await DriverProcess.start(ground);
   const load = { keys, valueBytes: VALUE_BYTES, distribution: "uniform", mix: "50/50" } as const;
   const parts = { driver, load, perSecond: options.rate, seconds };
-  const flood = new Flood(load);
+  const flood = Flood.of(load);
   const stores: StoreResult[] = [];
   const overloads = { waiting: new Array<Overload>(), shedding: new Array<Overload>() };
   /** The steps of one round. */
@@ -104,7 +104,7 @@ export async function runEvidence(ground: Ground, options: EvidenceOptions): Pro
   const clients = { surplusMsMax: SURPLUS_MS_MAX };
   const shedding = await KvorumCluster.start(ground, { name: "shedding", clients });
   await driver.fill(shedding.target, load);
-  await flood.run(shedding.ports, null, 3 * seconds);
+  await flood.run(shedding.ports, SATURATING, 0, 3 * seconds);
   await addOverload("shedding", shedding);
   await playRounds(steps, options, elapsed, say);
   return {
