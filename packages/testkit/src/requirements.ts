@@ -31,6 +31,7 @@ function condaForge(packages: string): string {
 }
 
 const REQUIREMENTS = {
+  cc: programs(debian("gcc libc6-dev"), "cc"),
   chromium: programs(debian("chromium fonts-dejavu-core"), "chromium"),
   containers: {
     // With Podman's older network backend, containers may not resolve each other's names, and a test would hang.

@@ -91,12 +91,12 @@ export class ServerProcess {
   }
 
   /** Polls `isReady` until it returns true. Rejects if the process exits first, or on timeout. */
-  async answers(isReady: () => Promise<boolean>): Promise<void> {
+  async answers(isReady: () => Promise<boolean>, everyMs = LOOK_EVERY_MS): Promise<void> {
     const endMs = performance.now() + READY_SECONDS_MAX * 1000;
     while (!(await isReady())) {
       if (this.#hasEnded) throw this.#failure("ended before it was ready");
       if (performance.now() > endMs) throw this.#failure(`was not ready within ${READY_SECONDS_MAX} s`);
-      await pause(LOOK_EVERY_MS);
+      await pause(everyMs);
     }
   }
 
