@@ -9,6 +9,7 @@ import { afterAll, expect, it } from "vitest";
 import type { Comparison } from "./runs/run-comparison.ts";
 import type { Evidence } from "./runs/run-evidence.ts";
 import type { Faults } from "./runs/run-faults.ts";
+import type { TailRow } from "./runs/run-tail.ts";
 
 const main = fileURLToPath(new URL("../dist/main.js", import.meta.url));
 const dir = mkdtempSync(join(tmpdir(), "kvorum-bench-test-"));
@@ -52,6 +53,48 @@ it("measures clients of the other members while one member hangs", () => {
     reports.flatMap(({ phases }) => phases.flatMap((one) => Object.keys(one.codes))),
   );
   expect(codes).not.toContain("ERR");
+});
+
+const TAIL = "faults --tail --keys 2000 --rate 300 --seconds 0.3 --warm-up 0.5";
+
+it("pairs heavy clients with a baseline under dilation", needs("cc"), () => {
+  const { stdout, run } = measure(`${TAIL} --dilation 2 --only scans --baseline .`);
+  const rounds = (run as { rows: TailRow[] }).rows.flatMap((row) =>
+    row.rounds.concat(row.baseline?.rounds ?? []),
+  );
+  expect(rounds.map(({ heavyPerSecond = 0 }) => heavyPerSecond > 0)).toEqual([true, true]);
+  expect(stdout).toMatch(/p99 wait for fsync, ms +\| ≤ 1 +\| (met|MISSED)/);
+  expect(stdout).not.toContain("not measured");
+});
+
+it("follows a member through a restart, a recovery, a join and a leave", needs("cc"), () => {
+  const { rows } = measure(`${TAIL} --dilation 1 --only restart --only recovery --only join`).run as {
+    rows: TailRow[];
+  };
+  expect(rows.map(({ name }) => name)).toEqual(["restart", "recovery", "join", "leave"]);
+  for (const { turnMs, listenSeconds, speedOfIdle } of rows.flatMap(({ rounds }) => rounds)) {
+    expect(turnMs).toBeGreaterThan(0);
+    expect(listenSeconds ?? speedOfIdle).toBeGreaterThan(0);
+  }
+});
+
+it("says what dilation lacks", needs("cc"), () => {
+  const tail = (env: NodeJS.ProcessEnv) =>
+    spawnSync(process.execPath, [main, "faults", "--tail"], {
+      encoding: "utf8",
+      env: { ...process.env, ...env },
+    });
+  expect(tail({ PATH: dir })).toMatchObject({
+    status: 4,
+    stderr: "bench: MISSING: cc not found; apt-get install gcc libc6-dev\n",
+  });
+  expect(tail({ TMPDIR: mkdtempSync(join(dir, "with space")) }).stderr).toContain(
+    "dilate.so was not loaded; set TMPDIR",
+  );
+  expect(bench("faults", "--dilation", "4").stderr).toContain("--dilation needs --tail");
+  const unbuilt = bench("faults", "--tail", "--baseline", dir);
+  expect(unbuilt.status).toBe(2);
+  expect(unbuilt.stderr).toContain("is not a built checkout");
 });
 
 it("sets kvorum beside etcd, and floods it", needs("etcd"), () => {

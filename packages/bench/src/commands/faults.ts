@@ -1,35 +1,101 @@
 /** `npm run bench -- faults`: latencies and errors while faults are injected into the cluster. */
-import type { Command } from "commander";
+import { Option, type Command } from "commander";
+import { Dilation, dilationEnvironment, runAgainWith } from "../dilation/dilation.ts";
+import { BenchFailure, EXIT } from "../processes/failure.ts";
 import { Ground } from "../processes/ground.ts";
+import { progress } from "../processes/progress.ts";
 import { faultsText, slowMemberText } from "../report/faults.ts";
-import { runFaults, runSlowMember, type FaultsOptions } from "../runs/run-faults.ts";
+import { readDocument, writeDocument, writeTable } from "../report/page.ts";
+import { figuresText, mergedRows, tailText, targetsText } from "../report/tail.ts";
+import { runFaults, runSlowMember } from "../runs/run-faults.ts";
+import { runTail, type TailOptions, type TailRow } from "../runs/run-tail.ts";
 import { deliver, seconds, wholeNumber, type CommonFlags } from "./common-flags.ts";
 
-const QUICK = { rounds: 1, seconds: 3, keys: 20_000, massKeys: 50_000, warmUp: 10 };
-const FULL = { rounds: 3, seconds: 10, keys: 100_000, massKeys: 1_000_000, warmUp: 10 };
+const QUICK = { rounds: 1, seconds: 3, keys: 20_000, warmUp: 10 };
+const FULL = { rounds: 3, seconds: 10, keys: 100_000, warmUp: 10 };
 const SLOW_QUICK = { ...QUICK, keys: 500, rate: 500 };
 const SLOW_FULL = { ...FULL, rounds: 5, seconds: 5, keys: 10_000, warmUp: 20, rate: 500 };
+const TAIL_FULL = { rounds: 5, seconds: 2, keys: 60_000, warmUp: 6, rate: 3_000, dilation: 4 };
+const TAIL_QUICK = { ...TAIL_FULL, rounds: 1, keys: 20_000 };
+const DILATION_MAX = 20;
+const TAIL_RESULTS = "docs/benchmark-tail.json";
+
+type Flags = CommonFlags &
+  Partial<TailOptions> &
+  Readonly<Partial<Record<"slowMember" | "tail" | "write", true>>>;
 
 export function addFaults(program: Command): void {
+  const tail =
+    "other scenarios, each with targets: heavy clients, restarts, moves and overloads, with a core for each thread";
   program
     .command("faults")
     .description("latencies and errors at half load while a member is killed, paused, restarted, slow, ...")
     .option(
       "--rate <n>",
-      "requests a second (half of what the cluster takes; with --slow-member, 500)",
+      `requests a second (half of what the cluster takes; with --slow-member, ${SLOW_FULL.rate}; with --tail, ${TAIL_FULL.rate})`,
       wholeNumber,
     )
+    .option("--keys <n>", "how many keys the cluster holds", wholeNumber)
     .option("--tls", "members speak TLS with each other")
     .option("--slow-member", "other scenarios: what clients of the other members feel of one slow member")
+    .addOption(new Option("--tail", tail).conflicts(["slowMember", "tls"]))
+    .option(
+      "--dilation <n>",
+      `with --tail: how many times slower time runs (${TAIL_FULL.dilation}); with 1, members share the real cores and disk`,
+      wholeNumber,
+    )
+    .option("--write", `with --tail: replace the measured rows in docs/performance.md and ${TAIL_RESULTS}`)
     .option("--warm-up <s>", "how long the members are warmed up, also after a restart", seconds)
-    .action(async (_own: unknown, command: Command) => {
-      const flags = command.optsWithGlobals<CommonFlags & Partial<FaultsOptions> & { slowMember?: true }>();
-      const { quick, full, measure, format } =
-        flags.slowMember === true
-          ? { quick: SLOW_QUICK, full: SLOW_FULL, measure: runSlowMember, format: slowMemberText }
-          : { quick: QUICK, full: FULL, measure: runFaults, format: faultsText };
-      const options = { ...(flags.quick === true ? quick : full), ...flags };
-      const run = await Ground.use(flags.dir, (ground) => measure(ground, options));
-      deliver(run, format(run), flags);
+    .action((_own: unknown, command: Command) => {
+      const flags = command.optsWithGlobals<Flags>();
+      return flags.tail === true ? measureTail(flags) : measureFaults(flags);
     });
+}
+
+async function measureFaults(flags: Flags): Promise<void> {
+  const misplaced = (["dilation", "baseline", "write"] as const).find((flag) => flags[flag] !== undefined);
+  if (misplaced !== undefined) throw new BenchFailure("USAGE", `--${misplaced} needs --tail`, EXIT.usage);
+  const { quick, full, measure, format } =
+    flags.slowMember === true
+      ? { quick: SLOW_QUICK, full: SLOW_FULL, measure: runSlowMember, format: slowMemberText }
+      : { quick: QUICK, full: FULL, measure: runFaults, format: faultsText };
+  const options = { ...(flags.quick === true ? quick : full), ...flags };
+  const run = await Ground.use(flags.dir, (ground) => measure(ground, options));
+  deliver(run, format(run), flags);
+}
+
+async function measureTail(flags: Flags): Promise<void> {
+  const options = { ...(flags.quick === true ? TAIL_QUICK : TAIL_FULL), ...flags };
+  if (options.dilation > DILATION_MAX)
+    throw new BenchFailure("USAGE", `--dilation is at most ${DILATION_MAX}`, EXIT.usage);
+  const isDilated = options.dilation > 1;
+  const clock = Dilation.ofThisProcess();
+  if (clock === null) {
+    process.exitCode = await Ground.use(undefined, async ({ root }) =>
+      runAgainWith(await dilationEnvironment(root, isDilated)),
+    );
+    return;
+  }
+  // This is the second process. It must end with the first, and the channel between them must not keep it alive.
+  process.on("disconnect", () => process.exit(EXIT.failed)).channel?.unref();
+  const rows: TailRow[] = [];
+  try {
+    await runTail(clock, options, {
+      onRound: (title, figures) => progress(`${title}: ${figuresText([figures])}`),
+      onRows: (measured) => {
+        rows.push(...measured);
+        if (flags.write === true) writeRows(isDilated ? "own-cores" : "shared-cores", measured);
+      },
+    });
+  } finally {
+    const targets = isDilated ? `\n${targetsText(rows)}\n` : "";
+    if (rows.length > 0) deliver({ rows }, `${tailText(rows)}\n${targets}`, flags);
+  }
+}
+
+function writeRows(table: "own-cores" | "shared-cores", measured: readonly TailRow[]): void {
+  const results = JSON.parse(readDocument(TAIL_RESULTS)) as Record<typeof table, TailRow[]>;
+  results[table] = mergedRows(results[table], measured);
+  writeDocument(TAIL_RESULTS, `${JSON.stringify(results, null, 2)}\n`);
+  writeTable(table, tailText(results[table]));
 }

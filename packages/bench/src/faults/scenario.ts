@@ -21,6 +21,10 @@ export interface PlayParts {
   readonly calmSeconds?: number;
   /** Minimum duration of the phase "after", if it differs from that of "before". */
   readonly afterSeconds?: number;
+  /** Replaces `GAP_MS`. */
+  readonly gapMs?: number;
+  /** Chooses the keys of the measured load. */
+  readonly seed?: number;
 }
 
 export interface Stage extends PlayParts {
@@ -28,8 +32,6 @@ export interface Stage extends PlayParts {
   readonly cluster: KvorumCluster;
   /** Sends the extra loads of the scenarios. */
   readonly loader: DriverProcess;
-  /** Number of keys that the scenario "mass load" writes. */
-  readonly massKeys: number;
   /** Adds a sentence to the report. */
   readonly note: (text: string) => void;
 }
@@ -57,19 +59,19 @@ const GAP_MS = 250;
 const RUN_SECONDS_MAX = 3600;
 
 export async function playScenario<On extends PlayParts>(
-  scenario: Scenario<On>,
+  scenario: Partial<Scenario<On>>,
   stage: On,
 ): Promise<DriverReport> {
-  const { driver, target, load, perSecond, seconds } = stage;
+  const { driver, target, load, perSecond, seconds, seed = 1 } = stage;
   const { calmSeconds = seconds, afterSeconds = calmSeconds } = stage;
   await scenario.prepare?.(stage);
-  const report = driver.open(target, load, { perSecond, seconds: RUN_SECONDS_MAX, phase: "before" });
+  const report = driver.open(target, load, { perSecond, seconds: RUN_SECONDS_MAX, phase: "before", seed });
   await driver.hasBegun();
   let mendedMs = 0;
   try {
     await Promise.all([scenario.before?.(stage), pause(calmSeconds * 1000)]);
     driver.mark("during");
-    await pause(GAP_MS);
+    await pause(stage.gapMs ?? GAP_MS);
     await Promise.all([scenario.strike?.(stage), pause(seconds * 1000)]);
     driver.mark("after");
     mendedMs = performance.now();

@@ -79,12 +79,6 @@ export const SCENARIOS: readonly Scenario[] = [
   compaction("compaction of one", "one member compacts all its data, again and again", [STRUCK]),
   compaction("compaction of all", "all members compact all their data, again and again", [0, 1, STRUCK]),
   {
-    name: "join",
-    what: "a fourth member joins, and the phase lasts until it has its partitions; in the phase after it is removed again",
-    strike: ({ cluster }) => cluster.join(),
-    mend: ({ cluster }) => cluster.shrink(),
-  },
-  {
     name: "silent connections",
     what: "each port of one member gets 2,000 connections that send nothing, and 500 that only begin a TLS handshake",
     strike: ({ cluster: { ports, peerPorts, httpPorts } }) =>
@@ -100,18 +94,6 @@ export const SCENARIOS: readonly Scenario[] = [
       await abusers.hears("ready");
       await pause(seconds * 1000);
       await abusers.stop();
-    },
-  },
-  {
-    name: "mass load",
-    what: "another client writes keys as fast as it can, 1,024 at a time",
-    strike: async ({ loader, target, load, massKeys, note }) => {
-      const { answered, errors, firstError, seconds } = await loader.load(target, {
-        ...load,
-        keys: massKeys,
-      });
-      const failed = errors === 0 ? "none failed" : `${errors} failed (${firstError})`;
-      note(`The mass load wrote ${Math.round(answered / seconds)} keys a second; ${failed}.`);
     },
   },
   overloadScenario(),

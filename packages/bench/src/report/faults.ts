@@ -29,9 +29,15 @@ function errorsText(phases: readonly PhaseReport[]): string {
   return counts.map(([code, count]) => `${grouped(count)} ${code}`).join(", ") || "0";
 }
 
+/** The machine's stalls in all phases together: their share of the time, and the longest. */
+function stallsCell({ stalls }: ScenarioRow): string {
+  const share = median(stalls.map(({ stalledPercent }) => stalledPercent));
+  return `${share.toFixed(1)} %, ${median(stalls.map(({ stallMs }) => stallMs)).toFixed(1)} ms`;
+}
+
 function reportText(run: Faults, method: string, table: string): string {
   const blocks = [
-    `${runLine(run)}. Three members, ${grouped(run.perSecond)} requests a second over ${grouped(run.keys)} keys. ${method} Latencies count from the intended start, and are medians of ${run.rounds} rounds. Failed requests are those of all rounds; a client gives up after 1 s.`,
+    `${runLine(run)}. Three members, ${grouped(run.perSecond)} requests a second over ${grouped(run.keys)} keys. ${method} Latencies count from the intended start, and are medians of ${run.rounds} rounds. Failed requests are those of all rounds; a client gives up after 1 s. Stalls are those of the machine in all phases: their share of the time, and the longest.`,
     table,
     [...new Set(run.rows.map(({ scenario }) => `- _${scenario.name}_: ${scenario.what}.`))].join("\n"),
     ...run.notes,
@@ -54,10 +60,21 @@ export function faultsText(run: Faults): string {
         median(series("p999Ms")).toFixed(2),
         estimateText(pairedRatio(series("p99Ms"), series("p99Ms", "before"))),
         errorsText(roundsOf(row, name)),
+        name === "during" ? stallsCell(row) : "",
       ];
     }),
   );
-  const head = ["what happens", "phase", "p50 ms", "p99 ms", "range", "p99.9 ms", "p99 ÷ before", "failed"];
+  const head = [
+    "what happens",
+    "phase",
+    "p50 ms",
+    "p99 ms",
+    "range",
+    "p99.9 ms",
+    "p99 ÷ before",
+    "failed",
+    "stalls",
+  ];
   const method = "Half of them are writes, and keys are zipfian. Ratios have 95 % intervals.";
   return reportText(run, method, markdownTable(head, 2, lines));
 }
@@ -72,8 +89,9 @@ export function slowMemberText(run: Faults): string {
       return p99s.length === 0 ? "none" : median(p99s).toFixed(1);
     }),
     errorsText(row.reports.flatMap(({ phases }) => phases)),
+    stallsCell(row),
   ]);
-  const head = ["one member", "client", ...COLUMNS.map(([, name]) => name), "failed"];
+  const head = ["one member", "client", ...COLUMNS.map(([, name]) => name), "failed", "stalls"];
   const method = `None goes to the slow member. The table shows the p99 in ms during a fault of ${run.seconds} s.`;
   return reportText(run, method, markdownTable(head, 2, lines));
 }

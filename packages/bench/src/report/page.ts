@@ -7,6 +7,8 @@ const ROOT = new URL("../../../../", import.meta.url);
 /** The page of each table. */
 const PAGES = {
   evidence: "docs/performance.md",
+  "own-cores": "docs/performance.md",
+  "shared-cores": "docs/performance.md",
   overview: "README.md",
   availability: "docs/guarantees.md",
   outages: "docs/guarantees.md",
@@ -25,7 +27,12 @@ export function withTable(page: string, name: TableName, text: string): string {
 }
 
 export function writeTable(name: TableName, text: string): void {
-  writeDocument(PAGES[name], withTable(readFileSync(new URL(PAGES[name], ROOT), "utf8"), name, text));
+  writeDocument(PAGES[name], withTable(readDocument(PAGES[name]), name, text));
+}
+
+/** `path` is relative to the root of the repository. */
+export function readDocument(path: string): string {
+  return readFileSync(new URL(path, ROOT), "utf8");
 }
 
 /** `path` is relative to the root of the repository. */

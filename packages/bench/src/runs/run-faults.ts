@@ -9,13 +9,14 @@ import type { DriverReport } from "../open-loop/recorder.ts";
 import { cpuUsOf, residentBytesOf } from "../processes/cpu-time.ts";
 import type { Ground } from "../processes/ground.ts";
 import { progress } from "../processes/progress.ts";
+import { StallProbe, stallsText, type Stalls } from "../processes/stall-probe.ts";
 import { untilAtRest } from "../processes/waiting.ts";
 import { chosen } from "../rounds/chosen.ts";
 import { describeRun, type Run } from "../rounds/machine.ts";
 import { KvorumCluster } from "../systems/kvorum.ts";
 import { pidsOf } from "../systems/system.ts";
 
-export interface FaultsOptions extends Pick<Stage, "seconds" | "massKeys"> {
+export interface FaultsOptions extends Pick<Stage, "seconds"> {
   readonly rounds: number;
   /** Size of the key space of the measured load. */
   readonly keys: number;
@@ -34,6 +35,8 @@ export interface ScenarioRow {
   readonly client: string;
   /** The driver's reports, one per round, each with the phases "before", "during" and "after". */
   readonly reports: DriverReport[];
+  /** The machine's stalls in each round. */
+  readonly stalls: Stalls[];
 }
 
 export interface Faults extends Run, FaultsOptions {
@@ -80,6 +83,7 @@ async function runSuite(ground: Ground, suite: Suite, options: FaultsOptions): P
   const { rounds, warmUp } = options;
   const driver = await DriverProcess.start(ground);
   const loader = await DriverProcess.start(ground);
+  const probe = await StallProbe.start(ground);
   progress(`fill: ${load.keys} keys`);
   await driver.fill(cluster.target, load);
   // The capacity is that of the warm-up's second half, because the members' JIT is still busy in the first.
@@ -95,14 +99,18 @@ async function runSuite(ground: Ground, suite: Suite, options: FaultsOptions): P
       client,
       target,
       reports: new Array<DriverReport>(),
+      stalls: new Array<Stalls>(),
     })),
   );
   for (let round = 1; round <= rounds; round++) {
-    for (const { scenario, client, target, reports } of rows) {
+    for (const { scenario, client, target, reports, stalls } of rows) {
       progress(`round ${round} of ${rounds}: ${client}: ${scenario.name}`);
       await untilAtRest(() => cpuUsOf(pidsOf(cluster)));
       const struck = cluster.member(STRUCK);
-      reports.push(await playScenario<Stage>(scenario, { ...stage, target }));
+      const [report, stalled] = await probe.beside(() => playScenario<Stage>(scenario, { ...stage, target }));
+      reports.push(report);
+      stalls.push(stalled);
+      progress(`  ${stallsText(stalled)}`);
       await cluster.isWhole();
       // Warm up a restarted member. Cold code would inflate the latencies of the next scenario.
       if (cluster.member(STRUCK) !== struck) await driver.closed(cluster.target, load, warmUp);

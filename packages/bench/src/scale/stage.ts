@@ -1,6 +1,4 @@
 /** A filled cluster with a load driver, on which one part of `npm run bench -- scale` runs. */
-import { rmSync } from "node:fs";
-import { dirname } from "node:path";
 import { ADMIN_ANSWERS, type AdminAnswers } from "@kvorum/server/admin-answers";
 import { DriverProcess } from "../open-loop/driver-process.ts";
 import type { DriverTarget } from "../open-loop/plan.ts";
@@ -73,8 +71,7 @@ export class Stage {
 
   /** Starts a member with an empty directory. Resolves to the seconds until it has recovered. */
   async loseDisk(index: number): Promise<number> {
-    await this.cluster.member(index).kill();
-    rmSync(dirname(this.cluster.engineDir(index)), { recursive: true });
+    await this.cluster.loseDisk(index);
     const startMs = performance.now();
     this.cluster.spawnAgain(index);
     await this.until(index, ({ recovery }) => recovery !== "");

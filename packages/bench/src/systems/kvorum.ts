@@ -1,5 +1,5 @@
 /** Starts a kvorum cluster, using the same entry script as in production. */
-import { existsSync, writeFileSync } from "node:fs";
+import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { joiningMember } from "@kvorum/server";
 import { ADMIN_ANSWERS } from "@kvorum/server/admin-answers";
@@ -97,6 +97,12 @@ export class KvorumCluster implements System {
     return join(this.#ground.make(this.member(index).name), "engine");
   }
 
+  /** Kills a member, and removes its data directory. */
+  async loseDisk(index: number): Promise<void> {
+    await this.member(index).kill();
+    rmSync(this.#ground.make(this.member(index).name), { recursive: true });
+  }
+
   /** Restarts a stopped member, and resolves when all members serve and are connected. */
   async startAgain(index: number): Promise<void> {
     this.spawnAgain(index);
@@ -119,6 +125,12 @@ export class KvorumCluster implements System {
    * would have its own machine.
    */
   async join(): Promise<void> {
+    yieldCpu((await this.add()).pid);
+    await this.hasMoved();
+  }
+
+  /** Adds a member and spawns it, without waiting for it. */
+  async add(): Promise<ServerProcess> {
     const servers = this.ports.map((port) => `127.0.0.1:${port}`);
     const member = this.#newMember();
     this.#writeConfig(member.name, { members: [member] });
@@ -126,20 +138,18 @@ export class KvorumCluster implements System {
     const joining = await joiningMember({ config, dir: null, self: null }, servers);
     const joined = await askAdmin(this.port(0), "ADD-MEMBER", ...(joining?.words ?? []));
     joining?.keep(ADMIN_ANSWERS["ADD-MEMBER"].parse(joined));
-    yieldCpu(this.#spawn(servers.length, member.name).pid);
-    await this.#hasMoved();
+    return this.#spawn(servers.length, member.name);
   }
 
-  /** Removes the member that joined last, waits until its partitions have moved, and stops it. */
+  /** Removes the member that joined last, and waits until its partitions have moved. */
   async shrink(): Promise<void> {
     const leaver = this.member(this.processes.length - 1);
     await ask(this.port(0), "KV.ADMIN", "REMOVE-MEMBER", leaver.name);
     for (const list of [this.processes, this.ports, this.peerPorts, this.httpPorts]) list.pop();
-    await this.#hasMoved();
-    await leaver.stop();
+    await this.hasMoved();
   }
 
-  async #hasMoved(): Promise<void> {
+  async hasMoved(): Promise<void> {
     await until("partitions are evenly distributed", MOVE_SECONDS_MAX, async () => {
       const members = (await askAdmin(this.port(0), "MEMBERS")) ?? [];
       const shares = members.map(({ partitions, arriving, leaving, state }) =>

@@ -1,0 +1,139 @@
+/** The scenarios of `faults --tail` in which a member restarts, recovers, joins or leaves. */
+import { setTimeout as pause } from "node:timers/promises";
+import { without } from "../open-loop/plan.ts";
+import { until } from "../processes/waiting.ts";
+import { askAdmin, isListening } from "../systems/ask.ts";
+import { STRUCK } from "./scenario.ts";
+import {
+  dilated,
+  lightFigures,
+  observed,
+  secondsOf,
+  single,
+  withLightClients,
+  type Figures,
+  type TailScenario,
+  type TailStage,
+} from "./tail.ts";
+
+const FIRST_SECONDS = 2;
+const WAIT_SECONDS_MAX = 600;
+/** Looks at a closed port or at a log cost the member nothing, so they can be frequent. */
+const LOOK_EVERY_MS = 10;
+/** A member counts as idle after five seconds without a request. */
+const IDLE_AFTER_MS = 5_500;
+
+const MOVE = {
+  atMost: { p99Ms: 15, failed: 0, turnMs: 20, roundKb: 128 },
+  atLeast: { speedOfIdle: 0.7 },
+  ofBaseline: { seconds: 1.15 },
+};
+
+/** The stage with only the light clients of the members that are not struck. */
+function atOthers(stage: TailStage): TailStage {
+  return { ...stage, target: without(stage.target, STRUCK), perSecond: (2 * stage.perSecond) / 3 };
+}
+
+/** Kills a member and starts it again. It gets its third of the light clients as soon as it listens. */
+export const RESTART = single(
+  "restart",
+  { atMost: { p99Ms: 5, failed: 0, listenSeconds: 10 } },
+  async (stage) => {
+    const { cluster, driver, loader, load } = stage;
+    const { target, perSecond } = atOthers(stage);
+    const port = cluster.port(STRUCK);
+    await cluster.member(STRUCK).kill();
+    return dilated(stage, async () => {
+      const others = loader.open(target, load, {
+        perSecond,
+        seconds: WAIT_SECONDS_MAX,
+        phase: "others",
+        seed: 2,
+      });
+      await loader.hasBegun();
+      const listenSeconds = await secondsOf(() => {
+        cluster.spawnAgain(STRUCK);
+        return cluster.member(STRUCK).answers(() => isListening(port), LOOK_EVERY_MS);
+      });
+      return observed(stage, async () => {
+        const mode = { perSecond: stage.perSecond / 3, seconds: FIRST_SECONDS, phase: "during" };
+        const own = await driver.open({ ...target, ports: [port] }, load, mode);
+        loader.finish();
+        return { ...lightFigures([...own.phases, ...(await others).phases]), listenSeconds };
+      });
+    });
+  },
+);
+
+/** Measures a copy, which takes as long as `copy` does. `before` leads up to it. */
+type Measure = (
+  stage: TailStage,
+  copy: () => Promise<unknown>,
+  before?: () => Promise<void>,
+) => Promise<Figures>;
+
+const underLoad: Measure = (stage, copy, before) =>
+  dilated(stage, () => withLightClients(stage, async () => ({ seconds: await secondsOf(copy) }), before));
+
+const whenIdle: Measure = async (stage, copy, before) => {
+  await pause(IDLE_AFTER_MS);
+  return dilated(stage, async () => {
+    await before?.();
+    return { seconds: await secondsOf(copy) };
+  });
+};
+
+/** Plays copies under load, and again without clients. No target needs the idle speed of the baseline, so that is left out. */
+function loadedAndIdle(
+  play: (stage: TailStage, measure: Measure) => Promise<Figures[]>,
+): TailScenario["play"] {
+  return async (stage) => {
+    const loaded = await play(stage, underLoad);
+    if (stage.isBaseline) return loaded;
+    const idle = await play(stage, whenIdle);
+    return loaded.map((figures, row) => {
+      const idleSeconds = idle[row]?.seconds ?? Number.NaN;
+      return { ...figures, idleSeconds, speedOfIdle: idleSeconds / (figures.seconds ?? Number.NaN) };
+    });
+  };
+}
+
+/** Starts a member with an empty directory. The measurement lasts from its event `recovering` to its event `recovered`. */
+export const RECOVERY: TailScenario = {
+  name: "recovery",
+  rows: { recovery: { atMost: { failed: 0, turnMs: 20 }, atLeast: MOVE.atLeast } },
+  play: loadedAndIdle(async (stage, measure) => {
+    const { cluster } = stage;
+    await cluster.loseDisk(STRUCK);
+    const logged = cluster.member(STRUCK).log().length;
+    const untilEvent = (event: string): Promise<void> => {
+      const member = cluster.member(STRUCK);
+      return member.answers(async () => member.log().includes(`"event":"${event}"`, logged), LOOK_EVERY_MS);
+    };
+    const start = (): Promise<void> => {
+      cluster.spawnAgain(STRUCK);
+      return untilEvent("recovering");
+    };
+    const figures = await measure(atOthers(stage), () => untilEvent("recovered"), start);
+    await cluster.isWhole();
+    return [figures];
+  }),
+};
+
+/** Adds a fourth member, which gets no clients, and removes it. Moves are paused while it starts, so that only they are measured. */
+export const MOVES: TailScenario = {
+  name: "join and leave",
+  rows: { join: MOVE, leave: MOVE },
+  play: loadedAndIdle(async (stage, measure) => {
+    const { cluster } = stage;
+    const order = (verb: "PAUSE-MOVES" | "RESUME-MOVES") =>
+      until(`the cluster accepts ${verb}`, WAIT_SECONDS_MAX, () => askAdmin(cluster.port(0), verb));
+    await order("PAUSE-MOVES");
+    const newcomer = await cluster.add();
+    await cluster.isWhole();
+    const join = await measure(stage, () => order("RESUME-MOVES").then(() => cluster.hasMoved()));
+    const leave = await measure(stage, () => cluster.shrink());
+    await newcomer.stop();
+    return [join, leave];
+  }),
+};

@@ -1,0 +1,121 @@
+/** What the scenarios of `faults --tail` have in common: their figures, their targets, and the light clients that they disturb. */
+import type { Dilation } from "../dilation/dilation.ts";
+import type { Trace } from "../dilation/trace.ts";
+import type { DriverLoad } from "../open-loop/plan.ts";
+import { errorCounts, type PhaseReport } from "../open-loop/recorder.ts";
+import { progress } from "../processes/progress.ts";
+import type { StallProbe } from "../processes/stall-probe.ts";
+import { playScenario, type Stage } from "./scenario.ts";
+
+/** Every figure that a scenario can report, with its label. */
+export const FIGURES = {
+  p99Ms: "p99 ms",
+  failed: "failed",
+  turnMs: "longest turn, CPU ms",
+  othersTurnMs: "longest turn at the first two members",
+  roundKb: "largest journal round, kB",
+  syncWaitMs: "p99 wait for fsync, ms",
+  heavyPerSecond: "heavy requests a second",
+  heavyRefused: "heavy requests refused a second",
+  seconds: "seconds",
+  idleSeconds: "seconds when idle",
+  speedOfIdle: "speed ÷ idle speed",
+  listenSeconds: "seconds until it listens",
+  capacity: "capacity a second",
+  sentPercent: "sent %",
+  goodputPercent: "goodput %",
+  latePercent: "late %",
+  refusedPercent: "refused %",
+  cpuUs: "server CPU µs",
+  stalledPercent: "machine stalled %",
+  stallMs: "longest stall, ms",
+  busyPercent: "real cores busy %",
+};
+
+export type Figure = keyof typeof FIGURES;
+export type Figures = Readonly<Partial<Record<Figure, number>>>;
+
+/** The targets of one row. Those in `ofBaseline` are upper bounds of the ratio to 1.0.0-beta.1. */
+export type Targets = Readonly<Partial<Record<"atMost" | "atLeast" | "ofBaseline", Figures>>>;
+
+export interface TailStage extends Omit<Stage, "note"> {
+  readonly clock: Dilation;
+  /** The factor by which time is dilated during measurements. */
+  readonly dilation: number;
+  readonly probe: StallProbe;
+  /** By the index of the member. */
+  readonly traces: readonly Trace[];
+  readonly isBaseline: boolean;
+}
+
+export interface TailScenario {
+  readonly name: string;
+  /** The keys that the cluster holds, if they are not the usual ones. Scenarios that share this object share a cluster. */
+  readonly data?: Pick<DriverLoad, "keys" | "valueBytes">;
+  /** The rows that the scenario adds to the report, by name. */
+  readonly rows: Readonly<Record<string, Targets>>;
+  /** Plays one round, and resolves to the figures of each row. */
+  readonly play: (stage: TailStage) => Promise<Figures[]>;
+}
+
+/** New connections and a disturbance that has just begun get this long to settle. */
+export const SETTLE_SECONDS = 0.4;
+
+/** A scenario with a single row. */
+export function single(
+  name: string,
+  targets: Targets,
+  play: (stage: TailStage) => Promise<Figures>,
+): TailScenario {
+  return { name, rows: { [name]: targets }, play: async (stage) => [await play(stage)] };
+}
+
+export function dilated<T>({ clock, dilation }: TailStage, run: () => Promise<T>): Promise<T> {
+  return clock.during(dilation, run);
+}
+
+/** Adds the machine's stalls, and the worst turns and fsyncs of all members, to the figures of `run`. */
+export async function observed({ probe, traces }: TailStage, run: () => Promise<Figures>): Promise<Figures> {
+  for (const trace of traces) trace.begin();
+  const [figures, stalls] = await probe.beside(run);
+  const reports = traces.map((trace) => trace.end());
+  const worst = (figure: "turnMs" | "roundKb" | "syncWaitMs", members = reports): number =>
+    Math.max(...members.map((report) => report[figure]));
+  // A member whose system calls the library does not see must show as not measured, rather than as perfect.
+  const turns = worst("turnMs") > 0 && {
+    turnMs: worst("turnMs"),
+    othersTurnMs: worst("turnMs", reports.slice(0, 2)),
+  };
+  const syncs = worst("roundKb") > 0 && { roundKb: worst("roundKb"), syncWaitMs: worst("syncWaitMs") };
+  return { ...figures, ...turns, ...syncs, ...stalls };
+}
+
+/** Measures the light clients for as long as `during` takes. They already run while `before` does. */
+export async function withLightClients(
+  stage: TailStage,
+  during: () => Promise<Figures>,
+  before: () => Promise<void> = () => Promise.resolve(),
+): Promise<Figures> {
+  let figures: Figures = {};
+  const scenario = {
+    before,
+    strike: async () => void (figures = await observed(stage, during)),
+  };
+  const times = { calmSeconds: SETTLE_SECONDS, gapMs: 0, seconds: 0, afterSeconds: 0 };
+  const { phases } = await playScenario<TailStage>(scenario, { ...stage, ...times });
+  return { ...lightFigures(phases), ...figures };
+}
+
+/** The p99 of the phase "during", and the failures of all phases. */
+export function lightFigures(phases: readonly PhaseReport[]): Figures {
+  const failed = phases.reduce((sum, { errors }) => sum + errors, 0);
+  if (failed > 0) progress(`  failed requests: ${JSON.stringify(errorCounts(phases))}`);
+  const during = phases.find(({ name, count, errors }) => name === "during" && count + errors > 0);
+  return during === undefined ? { failed } : { p99Ms: during.ofAll.p99Ms, failed };
+}
+
+export async function secondsOf(run: () => Promise<unknown>): Promise<number> {
+  const startMs = performance.now();
+  await run();
+  return (performance.now() - startMs) / 1000;
+}

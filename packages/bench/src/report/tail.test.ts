@@ -1,0 +1,50 @@
+import { expect, it } from "vitest";
+import type { Figures } from "../faults/tail.ts";
+import type { TailRow } from "../runs/run-tail.ts";
+import { mergedRows, tailText, targetsText } from "./tail.ts";
+
+function row(name: string, rounds: Figures[], commit = "new"): TailRow {
+  const machine = {
+    cpu: "",
+    cores: 2,
+    memoryBytes: 2 ** 30,
+    system: "",
+    node: "20",
+    fdatasyncUs: 100,
+    commit,
+  };
+  return {
+    name,
+    at: "2030-01-02T03:04:05Z",
+    machine,
+    dilation: 4,
+    rate: 3000,
+    keys: 1000,
+    seconds: 2,
+    rounds,
+  };
+}
+
+const unpadded = (text: string): string => text.replaceAll(/ +/g, " ");
+
+it("judges ratios within rounds, hides no failure, and passes nothing that was not measured", () => {
+  const own = row(
+    "scans",
+    [4, 30, 20].map((p99Ms, round) => ({ p99Ms, failed: round === 0 ? 2 : 0 })),
+  );
+  const baseline = { commit: "old", rounds: [10, 100, 20].map((p99Ms) => ({ p99Ms })) };
+  const text = unpadded(targetsText([{ ...own, baseline }, row("join", [{ speedOfIdle: 0.6, seconds: 1 }])]));
+  expect(text).toContain("| scans | p99 ms | ratio ≤ 0.5 | met | 20 | 20 | 0.40 | 4; 30; 20 |");
+  expect(text).toContain("| scans | failed | ≤ 0 | MISSED | 2 |");
+  expect(text).toContain("| scans | longest turn, CPU ms | ≤ 20 | not measured |");
+  expect(text).toContain("| join | speed ÷ idle speed | ≥ 0.7 | MISSED |");
+  expect(text).toContain("| join | seconds | ratio ≤ 1.15 | not measured |");
+});
+
+it("keeps the rows of an earlier run, and says which run each row is from", () => {
+  const kept = ["steady", "KEYS"].map((name) => row(name, [{ p99Ms: 9 }], "old"));
+  const text = unpadded(tailText(mergedRows(kept, [row("KEYS", [{ p99Ms: 3 }])])));
+  expect(text).toMatch(
+    /\| steady \| \| 9 \|.* 1 \|\n\| KEYS \| \| 3 \|.* 2 \|\n\n1\. .*commit old\.\n2\. .*commit new\.$/,
+  );
+});

@@ -1,0 +1,161 @@
+/** `npm run bench -- faults --tail`: plays each scenario in rounds, which alternate with those of a baseline. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import type { Dilation } from "../dilation/dilation.ts";
+import { Trace } from "../dilation/trace.ts";
+import { STRUCK } from "../faults/scenario.ts";
+import { TAIL_SCENARIOS } from "../faults/tail-scenarios.ts";
+import type { Figures, TailScenario, TailStage } from "../faults/tail.ts";
+import { DriverProcess } from "../open-loop/driver-process.ts";
+import { cpuUsOf } from "../processes/cpu-time.ts";
+import { BenchFailure, EXIT } from "../processes/failure.ts";
+import { Ground } from "../processes/ground.ts";
+import { progress } from "../processes/progress.ts";
+import { firstLineOf, requirePrograms } from "../processes/run-program.ts";
+import { StallProbe } from "../processes/stall-probe.ts";
+import { untilAtRest } from "../processes/waiting.ts";
+import { chosen } from "../rounds/chosen.ts";
+import { describeRun, type Run } from "../rounds/machine.ts";
+import { KvorumCluster } from "../systems/kvorum.ts";
+import { pidsOf } from "../systems/system.ts";
+import type { FaultsOptions } from "./run-faults.ts";
+
+export interface TailOptions extends FaultsOptions {
+  readonly rate: number;
+  readonly dilation: number;
+  readonly baseline?: string;
+  readonly dir?: string;
+}
+
+/** Each row says how it was measured, because the page may combine rows of several runs. */
+export interface TailRow extends Run, Pick<TailOptions, "dilation" | "rate" | "keys" | "seconds"> {
+  readonly name: string;
+  readonly rounds: readonly Figures[];
+  readonly baseline?: { readonly commit: string; readonly rounds: readonly Figures[] };
+}
+
+export interface TailListener {
+  readonly onRound: (title: string, figures: Figures) => void;
+  /** Called after each scenario, so that a long run that is interrupted loses little. */
+  readonly onRows: (rows: readonly TailRow[]) => void;
+}
+
+/** Three members, and the one that joins. */
+const MEMBERS_MAX = 4;
+const LIGHT_CONNECTIONS_OF_EACH = 8;
+
+export async function runTail(clock: Dilation, options: TailOptions, listener: TailListener): Promise<void> {
+  const { baseline, dilation, rate, seconds } = options;
+  const scenarios = chosen("scenario", TAIL_SCENARIOS, options.only);
+  if (scenarios.some(({ name }) => name.includes("redis-cli"))) requirePrograms("redis-tools", "redis-cli");
+  const commit = baseline === undefined ? "" : commitOf(baseline);
+  const timed = async <T>(what: string, run: () => Promise<T>): Promise<T> => {
+    const startSeconds = clock.realSeconds();
+    const result = await run();
+    progress(`${what} took ${Math.round(clock.realSeconds() - startSeconds)} s of real time`);
+    return result;
+  };
+  for (const data of new Set(scenarios.map((scenario) => scenario.data)))
+    await Ground.use(options.dir, async (ground) => {
+      const sizes = data ?? { keys: options.keys, valueBytes: 256 };
+      const method = { ...describeRun(ground), dilation, rate, seconds, keys: sizes.keys };
+      progress(`start, fill and warm-up: ${sizes.keys} keys of ${sizes.valueBytes} bytes`);
+      const stages = await timed("the start", () => startStages(ground, clock, options, sizes));
+      for (const scenario of scenarios.filter((each) => each.data === data)) {
+        const [own = [], other] = await timed(scenario.name, () =>
+          playRounds(scenario, stages, options, listener),
+        );
+        listener.onRows(
+          Object.keys(scenario.rows).map((name, row) => {
+            const roundsOf = (rounds: Figures[][]): Figures[] => rounds.map((rows) => rows[row] ?? {});
+            return {
+              name,
+              ...method,
+              rounds: roundsOf(own),
+              ...(other && { baseline: { commit, rounds: roundsOf(other) } }),
+            };
+          }),
+        );
+      }
+    });
+}
+
+function commitOf(checkout: string): string {
+  if (!existsSync(join(checkout, "packages/server/dist/main.js")))
+    throw new BenchFailure(
+      "USAGE",
+      `${checkout} is not a built checkout; run npm ci and npm run build there`,
+      EXIT.usage,
+    );
+  return firstLineOf("git", ["-C", checkout, "rev-parse", "--short", "HEAD"]) ?? "";
+}
+
+/** Starts a cluster with default settings, and another one for the baseline. */
+async function startStages(
+  ground: Ground,
+  clock: Dilation,
+  options: TailOptions,
+  sizes: NonNullable<TailScenario["data"]>,
+): Promise<TailStage[]> {
+  const { baseline, dilation, seconds, rate: perSecond } = options;
+  const load = { ...sizes, distribution: "uniform", mix: "50/50" } as const;
+  const [driver, loader, probe] = await Promise.all([
+    DriverProcess.start(ground),
+    DriverProcess.start(ground),
+    StallProbe.start(ground),
+  ]);
+  const common = { ground, clock, dilation, driver, loader, probe, load, perSecond, seconds };
+  const stages: TailStage[] = [];
+  for (const checkout of new Set([undefined, baseline])) {
+    const isBaseline = checkout !== undefined;
+    const name = isBaseline ? "baseline" : "kvorum";
+    const traces = Array.from(
+      { length: MEMBERS_MAX },
+      (_, index) => new Trace(join(ground.root, `${name}-${index}.trace`)),
+    );
+    const environmentOf = (index: number) => traces[index]?.environment;
+    const cluster = await KvorumCluster.start(ground, { name, checkout, environmentOf });
+    const target = { ...cluster.target, connectionsOfEach: LIGHT_CONNECTIONS_OF_EACH };
+    const stage = { ...common, cluster, target, traces, isBaseline };
+    await driver.fill(cluster.target, load);
+    await warmUp(stage, options.warmUp);
+    stages.push(stage);
+  }
+  return stages;
+}
+
+/** Full load compiles the members' code soonest. Light load follows, because it takes other paths, also in the driver. */
+async function warmUp({ driver, target, load, perSecond }: TailStage, seconds: number): Promise<void> {
+  await driver.closed(target, load, 0.7 * seconds);
+  await driver.open(target, load, { perSecond, seconds: 0.3 * seconds, phase: "warm-up" });
+}
+
+/** Resolves to the figures by stage, round and row. */
+async function playRounds(
+  scenario: TailScenario,
+  stages: readonly TailStage[],
+  options: TailOptions,
+  { onRound }: TailListener,
+): Promise<Figures[][][]> {
+  const sides = stages.map((stage) => ({
+    stage,
+    struck: stage.cluster.member(STRUCK),
+    rounds: new Array<Figures[]>(),
+  }));
+  for (let round = 1; round <= options.rounds; round++)
+    // The order alternates, so that a drift of the machine's speed favours neither side.
+    for (const { stage, rounds } of round % 2 === 1 ? sides : sides.toReversed()) {
+      const pids = stages.flatMap(({ cluster }) => pidsOf(cluster));
+      await untilAtRest(() => cpuUsOf(pids) / pids.length, { lookMs: 300, mostMs: 15_000 });
+      // Each round asks for other keys, or it would find those of the last one in the caches.
+      const rows = await scenario.play({ ...stage, seed: 1_000 * round + TAIL_SCENARIOS.indexOf(scenario) });
+      rounds.push(rows);
+      for (const [row, name] of Object.keys(scenario.rows).entries())
+        onRound(`round ${round} of ${options.rounds}: ${stage.cluster.name}: ${name}`, rows[row] ?? {});
+      await stage.cluster.isWhole();
+    }
+  // The cold code of a restarted member would inflate the latencies of the next scenario.
+  for (const { stage, struck } of sides)
+    if (stage.cluster.member(STRUCK) !== struck) await warmUp(stage, options.warmUp);
+  return sides.map(({ rounds }) => rounds);
+}
