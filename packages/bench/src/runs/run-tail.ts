@@ -114,7 +114,13 @@ async function startStages(
       (_, index) => new Trace(join(ground.root, `${name}-${index}.trace`)),
     );
     const environmentOf = (index: number) => traces[index]?.environment;
-    const cluster = await KvorumCluster.start(ground, { name, checkout, environmentOf });
+    // The end of a recovery is read from the log, and the default level leaves it out.
+    const cluster = await KvorumCluster.start(ground, {
+      name,
+      checkout,
+      environmentOf,
+      log: { level: "info" },
+    });
     const target = { ...cluster.target, connectionsOfEach: LIGHT_CONNECTIONS_OF_EACH };
     const stage = { ...common, cluster, target, traces, isBaseline };
     await driver.fill(cluster.target, load);

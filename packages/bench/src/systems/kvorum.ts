@@ -30,6 +30,7 @@ export interface KvorumOptions {
   readonly limits?: NonNullable<ConfigInput["limits"]>;
   readonly clients?: NonNullable<ConfigInput["clients"]>;
   readonly namespaces?: NonNullable<ConfigInput["namespaces"]>;
+  readonly log?: NonNullable<ConfigInput["log"]>;
   /** Enables TLS for members and clients. Plaintext clients are still accepted, so that `askAdmin` works. */
   readonly isSecure?: boolean;
   /** Path of another built checkout, whose code the members run instead. */
@@ -55,12 +56,12 @@ export class KvorumCluster implements System {
   #lastId = 0;
 
   static async start(ground: Ground, options: KvorumOptions = {}): Promise<KvorumCluster> {
-    const { limits = {}, clients = {}, namespaces = [], isSecure = false } = options;
+    const { limits = {}, clients = {}, namespaces = [], log = {}, isSecure = false } = options;
     const cluster = new KvorumCluster(ground, options);
     const members = Array.from({ length: options.members ?? MEMBERS }, () => cluster.#newMember());
     const tls = isSecure ? { tls: await cluster.#secure(members) } : {};
     for (const [index, { name }] of members.entries()) {
-      cluster.#writeConfig(name, { members, limits, clients, namespaces, ...tls });
+      cluster.#writeConfig(name, { members, limits, clients, namespaces, log, ...tls });
       cluster.#spawn(index, name);
     }
     await cluster
