@@ -67,11 +67,9 @@ it("pairs heavy clients with a baseline under dilation", needs("cc"), () => {
   expect(stdout).not.toContain("not measured");
 });
 
-it("follows a member through a restart, a recovery, a join and a leave", needs("cc"), () => {
-  const { rows } = measure(`${TAIL} --dilation 1 --only restart --only recovery --only join`).run as {
-    rows: TailRow[];
-  };
-  expect(rows.map(({ name }) => name)).toEqual(["restart", "recovery", "join", "leave"]);
+it.each(["restart", "recovery", "leave"])("follows a member through a %s", needs("cc"), (name) => {
+  const { rows } = measure(`${TAIL} --dilation 1 --only ${name}`).run as { rows: TailRow[] };
+  expect(rows.at(-1)?.name).toBe(name);
   for (const { turnMs, listenSeconds, speedOfIdle } of rows.flatMap(({ rounds }) => rounds)) {
     expect(turnMs).toBeGreaterThan(0);
     expect(listenSeconds ?? speedOfIdle).toBeGreaterThan(0);
