@@ -14,6 +14,8 @@ const account = z.strictObject({
   keys: z.array(z.string()),
   /** Names of the namespaces that the user may use; `*` means all. */
   namespaces: z.array(z.string()),
+  /** How the user is treated in an overload (ADR 92). If it is absent, the member judges each connection by its commands. */
+  workload: z.enum(["interactive", "batch"]).optional(),
 });
 
 export type Account = Readonly<z.infer<typeof account>>;

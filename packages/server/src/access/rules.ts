@@ -70,7 +70,13 @@ function passwordChange({ passwords }: Account, word: string, kept: string): Par
 function changeOf(account: Account, word: string, catalogue: Catalogue): Partial<Account> {
   switch (word.toLowerCase()) {
     case "reset":
-      return newAccount(account.name);
+      return { ...newAccount(account.name), workload: undefined };
+    case "workload:interactive":
+      return { workload: "interactive" };
+    case "workload:batch":
+      return { workload: "batch" };
+    case "workload:auto":
+      return { workload: undefined };
     case "on":
     case "off":
       return { isOn: word.toLowerCase() === "on" };
@@ -101,6 +107,8 @@ function changeOf(account: Account, word: string, catalogue: Catalogue): Partial
   if (word.startsWith("&")) return {};
   if (/^[~%]/.test(word)) return { keys: withPattern(account.keys, word) };
   if (/^namespace:/i.test(word)) return { namespaces: withNamespace(account.namespaces, word) };
+  if (/^workload:/i.test(word))
+    throw wrong(word, "give workload:interactive, workload:batch or workload:auto");
   if (/^[+-]/.test(word)) return { commands: withCommand(account.commands, word.toLowerCase(), catalogue) };
   if (word.startsWith("("))
     throw wrong(word, "selectors are not supported; make a user for each set of rules");
@@ -149,16 +157,17 @@ function without(list: readonly string[], ...words: readonly string[]): string[]
 
 function wrong(word: string, text: string): RuleError {
   // Echo only words that are clearly rules. Any other may be a password without its `>`, and errors end up in logs.
-  const shown = /^([+~&%-]|namespace:)/.test(word) ? word.slice(0, 64) : "...";
+  const shown = /^([+~&%-]|namespace:|workload:)/.test(word) ? word.slice(0, 64) : "...";
   return new RuleError(`ERR Error in ACL SETUSER modifier '${shown}': ${text}`);
 }
 
 /** Renders an account as rule words, in the order that `ACL LIST` shows them. */
 export function wordsOf(account: Account): string[] {
-  const { isOn, needsNoPassword, passwords, keys, namespaces, commands } = account;
+  const { isOn, needsNoPassword, passwords, keys, namespaces, commands, workload } = account;
   return [
     isOn ? "on" : "off",
     ...(needsNoPassword ? ["nopass"] : passwords.map((kept) => `#${passwordId(kept)}`)),
+    ...(workload === undefined ? [] : [`workload:${workload}`]),
     ...keys,
     ...(namespaces.includes("*")
       ? ["allnamespaces"]

@@ -208,6 +208,7 @@ export class Users {
     }
     const common = this.#users.get(DEFAULT_USER);
     const isOpen = !this.needsPasswords && common?.account.isOn === true && common.account.needsNoPassword;
+    this.guest.account = isOpen ? common.account : OPEN_ACCOUNT;
     this.guest.rights = isOpen ? common.rights : this.#nobody;
   }
 

@@ -1,155 +1,135 @@
 import { describe, expect, test } from "vitest";
-import { FairShare, Place } from "./fair-share.ts";
-import type { Load } from "./load-watch.ts";
+import { FairShare, type Group, Place } from "./fair-share.ts";
 
-const IDLE = { isBusy: false, perMs: 0 };
-const LIMITS = { fairShareMax: 100, fairShareMin: 4, fairShareGreedyMax: 12 };
+const LIMITS = { fairShareMax: 100, fairShareMin: 4, fairShareGreedyMax: 12, fairShareBatchMax: 80 };
 
-function fairShareOf(connections: number, each: number): { fairShare: FairShare; places: Place[] } {
-  const fairShare = new FairShare(LIMITS);
-  const places = Array.from({ length: connections }, () => new Place(fairShare));
-  for (const place of places) for (let i = 0; i < each; i++) place.begin();
-  return { fairShare, places };
+function placeIn(group: Group, underWay: number, wake = (): void => undefined): Place {
+  const place = new Place(group, wake);
+  for (let i = 0; i < underWay; i++) place.begin();
+  return place;
 }
-
-test.each([
-  [99, 1024],
-  [100, 100],
-  [101, 100],
-])("one connection alone with %d under way may have %d", (underWay, share) => {
-  expect(fairShareOf(1, underWay).fairShare.share(1024, true)).toBe(share);
-});
-
-test.each([
-  [10, 10],
-  [20, 5],
-  [25, 4],
-  [50, 2],
-  [200, 1],
-])("%d connections in a crowd may have %d each", (connections, share) => {
-  const { fairShare } = fairShareOf(connections, 10);
-  expect([fairShare.share(1024, false), fairShare.share(1, false)]).toEqual([share, 1]);
-});
-
-test("what has ended counts no more", () => {
-  const { fairShare, places } = fairShareOf(20, 10);
-  for (const place of places) for (let i = 0; i < 10; i++) place.end();
-  expect([fairShare.underWay, fairShare.busy, fairShare.share(1024, false)]).toEqual([0, 0, 1024]);
-});
-
-describe("while modest clients are about", () => {
-  test.each([
-    [1, 12],
-    [3, 4],
-    [5, 2],
-    [50, 1],
-  ])("%d greedy ones may have %d each, and the others what they like", (greedy, share) => {
-    const { fairShare, places } = fairShareOf(60, 1);
-    for (const place of places.slice(0, greedy)) place.isGreedy = true;
-    expect(fairShare.share(1024, true)).toBe(1024);
-    fairShare.hasLightClients = true;
-    expect([fairShare.share(1024, true), fairShare.share(1024, false)]).toEqual([share, 1024]);
-  });
-
-  test("greedy are those that have something under way, as long as they are", () => {
-    const { fairShare, places } = fairShareOf(2, 1);
-    const [first, second] = places;
-    if (first === undefined || second === undefined) throw new Error("two");
-    first.isGreedy = true;
-    second.isGreedy = true;
-    expect(fairShare.greedy).toBe(2);
-    first.end();
-    second.isGreedy = false;
-    expect(fairShare.greedy).toBe(0);
-    first.begin();
-    expect(fairShare.greedy).toBe(1);
-  });
-});
 
 /** Applies the same load sample until the adaptive limits have converged. */
-function adapt(fairShare: FairShare, load: Load): void {
-  for (let i = 0; i < 50; i++) fairShare.adapt(load);
+function adapt(fairShare: FairShare, utilization: number, perMs: number): void {
+  for (let i = 0; i < 50; i++) fairShare.adapt(utilization, perMs);
 }
 
-describe("while the process is busy", () => {
-  test.each([
-    [0, 32],
-    [1, 32],
-    [3, 75],
-    [100, 100],
-  ])("with %d answers a millisecond, shares begin at %d under way", (perMs, most) => {
-    const { fairShare, places } = fairShareOf(10, 0);
-    adapt(fairShare, { isBusy: true, perMs });
-    const [first, second] = places;
-    for (let i = 1; i < most; i++) (i % 2 === 0 ? first : second)?.begin();
-    expect(fairShare.share(1024, false)).toBe(1024);
-    first?.begin();
-    expect(fairShare.share(1024, false)).toBe(Math.floor(most / 2));
-    adapt(fairShare, IDLE);
-    expect(fairShare.share(1024, false)).toBe(most === 100 ? 50 : 1024);
-  });
+test.each([
+  [1, 99, 0, 0, Infinity],
+  [1, 100, 0, 0, 100],
+  [20, 10, 0, 0, 5],
+  [200, 10, 0, 0, 1],
+  [1, 31, 1, 0, Infinity],
+  [2, 16, 1, 1, 16],
+  [2, 37, 1, 3, Infinity],
+  [3, 25, 1, 3, 25],
+  [3, 25, 0.94, 3, Infinity],
+  [33, 3, 1, 1, 4],
+  [34, 3, 1, 1, 1],
+])(
+  "%d connections with %d in flight, at utilization %d and %d answers a ms, may have %d each",
+  (count, each, utilization, perMs, share) => {
+    const fairShare = new FairShare(LIMITS);
+    for (let i = 0; i < count; i++) placeIn(fairShare.modest, each);
+    adapt(fairShare, utilization, perMs);
+    expect(fairShare.share(fairShare.modest)).toBe(share);
+  },
+);
 
-  test("beside an open loop, the bound does not follow a rate that has just fallen", () => {
-    const { fairShare, places } = fairShareOf(1, 40);
-    for (const place of places) place.isOpenLoop = true;
-    adapt(fairShare, { isBusy: true, perMs: 6 });
-    for (let look = 0; look < 10; look++) fairShare.adapt({ isBusy: true, perMs: 1 });
-    expect(fairShare.isFull(40)).toBe(false);
-    for (let look = 0; look < 100; look++) fairShare.adapt({ isBusy: true, perMs: 1 });
-    expect(fairShare.isFull(40)).toBe(true);
-  });
-
-  test("many connections have a few each, until too many are under way after all", () => {
-    const { fairShare, places } = fairShareOf(33, 3);
-    adapt(fairShare, { isBusy: true, perMs: 1 });
-    expect(fairShare.share(1024, false)).toBe(4);
-    places[0]?.begin();
-    expect(fairShare.share(1024, false)).toBe(1);
-  });
+test("a connection takes its requests along to another group", () => {
+  const { modest, greedy } = new FairShare(LIMITS);
+  placeIn(modest, 3).endTurn(greedy);
+  placeIn(modest, 0).endTurn(greedy);
+  expect([modest.underWay, modest.busy, greedy.underWay, greedy.busy]).toEqual([0, 0, 3, 1]);
 });
 
-test("greedy connections may have more while the process waits for something else, and modest ones are about", () => {
-  const { fairShare, places } = fairShareOf(1, 1);
-  fairShare.hasLightClients = true;
-  const [only] = places;
-  if (only === undefined) throw new Error("one");
-  only.isGreedy = true;
-  adapt(fairShare, IDLE);
-  expect(fairShare.share(1024, true)).toBe(100);
-  adapt(fairShare, { isBusy: true, perMs: 1 });
-  expect(fairShare.share(1024, true)).toBe(12);
+test.each([
+  [0, 12, 10],
+  [20, 100, 10],
+  [50, 100, 80],
+])(
+  "idle for %d of 100 ms, greedy connections get %d and batch users %d, until they are alone",
+  (idleMs, ...windows) => {
+    let samples = 0;
+    const fairShare = new FairShare(LIMITS, () => samples * idleMs);
+    const { modest, greedy, batch } = fairShare;
+    placeIn(greedy, 1);
+    for (; samples < 50; samples++) {
+      fairShare.onAnswered(modest);
+      fairShare.onTurnEnd(100 * samples, true);
+    }
+    expect([fairShare.share(greedy), fairShare.share(batch)]).toEqual(windows);
+    fairShare.onAnswered(batch);
+    fairShare.onTurnEnd(100 * samples, false);
+    expect([fairShare.share(greedy), fairShare.share(batch)]).toEqual([Infinity, Infinity]);
+  },
+);
+
+describe("connections that wait for a full window", () => {
+  function crowd(): { fairShare: FairShare; holder: Place; places: Place[]; woken: number[] } {
+    const fairShare = new FairShare(LIMITS);
+    fairShare.onTurnEnd(0, true);
+    fairShare.onTurnEnd(1, true);
+    const holder = placeIn(fairShare.greedy, 12);
+    const woken: number[] = [];
+    const places = [0, 1, 2].map((index) => placeIn(fairShare.greedy, 0, () => void woken.push(index)));
+    expect(places.filter((place) => place.admits(0, 1))).toEqual([]);
+    fairShare.onTurnEnd(2, true);
+    expect(woken).toEqual([]);
+    return { fairShare, holder, places, woken };
+  }
+
+  test("get their turns in order, and one that closes passes its turn on", () => {
+    const { fairShare, holder, places, woken } = crowd();
+    while (holder.underWay > 5) holder.end();
+    expect(holder.admits(5, 12)).toBe(false);
+    fairShare.onTurnEnd(3, true);
+    expect(places.map((place) => place.admits(0, 1))).toEqual([true, false, false]);
+    places[0]?.onClosed();
+    fairShare.onTurnEnd(4, true);
+    expect(woken).toEqual([0, 1]);
+  });
+
+  test.each<[when: string, happen: (fairShare: FairShare) => void]>([
+    ["the modest clients have left", (fairShare) => fairShare.onTurnEnd(3, false)],
+    ["the requests in the window hang", (fairShare) => fairShare.sweep()],
+    [
+      "the modest clients have many more in flight",
+      (fairShare) => {
+        placeIn(fairShare.modest, 50);
+        fairShare.onTurnEnd(3, true);
+      },
+    ],
+  ])("all go on when %s", (_when, happen) => {
+    const { fairShare, places, woken } = crowd();
+    happen(fairShare);
+    expect([woken, places.every((place) => place.admits(0, 1))]).toEqual([[0, 1, 2], true]);
+  });
 });
 
 describe("open loops", () => {
-  /** Creates open-loop and closed-loop connections. Each array entry is one connection's number of requests in flight. */
-  function openLoops(open: readonly number[], closed: readonly number[]): Place[] {
-    const { fairShare, places } = fairShareOf(open.length + closed.length, 0);
-    adapt(fairShare, { isBusy: true, perMs: 1 });
-    [...open, ...closed].forEach((count, index) => {
-      for (let i = 0; i < count; i++) places[index]?.begin();
-    });
-    for (const place of places.slice(0, open.length)) place.isOpenLoop = true;
-    return places;
-  }
-
-  test.each<[what: string, open: number[], closed: number[], full: boolean[]]>([
-    ["may have what is answered soon", [15, 16], [], [false, false]],
-    ["may have no more", [16, 16], [], [true, true]],
-    ["have a part each", [30, 2], [], [true, false]],
-    ["may have as many as all others", [20, 20], [50], [false, false]],
-    ["may have no more than all others", [25, 25], [50], [true, true]],
+  test.each<[what: string, open: number[], closed: number, full: boolean[]]>([
+    ["may have what is answered soon", [15, 16], 0, [false, false]],
+    ["may have no more", [16, 16], 0, [true, true]],
+    ["may have a few each in a large pool", Array(20).fill(3), 0, Array(20).fill(false)],
+    ["have a part each", [30, 2], 0, [true, false]],
+    ["may have as many as all others", [20, 20], 50, [false, false]],
+    ["may have no more than all others", [25, 25], 50, [true, true]],
   ])("%s", (_what, open, closed, full) => {
-    const places = openLoops(open, closed).slice(0, open.length);
-    expect(places.map(({ isFull }) => isFull)).toEqual(full);
+    const fairShare = new FairShare(LIMITS);
+    adapt(fairShare, 1, 1);
+    placeIn(fairShare.modest, closed);
+    const places = open.map((count) => placeIn(fairShare.openLoops, count));
+    expect(places.map((place) => fairShare.isFull(place))).toEqual(full);
   });
 
-  test("are counted while they are open loops and have something under way", () => {
-    const [first, second] = openLoops([32, 1], []);
-    if (first === undefined || second === undefined) throw new Error("two");
-    expect([first.isFull, second.isFull]).toEqual([true, false]);
-    second.isOpenLoop = false;
-    expect(first.isFull).toBe(true);
-    first.end();
-    expect(first.isFull).toBe(false);
+  test("have a bound that does not follow a rate that has just fallen", () => {
+    const fairShare = new FairShare(LIMITS);
+    const place = placeIn(fairShare.openLoops, 40);
+    adapt(fairShare, 1, 3);
+    for (let look = 0; look < 10; look++) fairShare.adapt(1, 1);
+    expect(fairShare.isFull(place)).toBe(false);
+    for (let look = 0; look < 100; look++) fairShare.adapt(1, 1);
+    expect(fairShare.isFull(place)).toBe(true);
   });
 });

@@ -1,102 +1,158 @@
 /**
- * Limits the requests that each connection may have in flight when many compete, so that a client with a thousand
- * pipelined requests does not delay the others. A lone client has no such limit. While light ("modest") clients are
- * active, heavy ("greedy") clients share `fairShareGreedyMax` requests.
+ * Limits the requests in flight, so that a client with a thousand pipelined requests does not delay the others (ADR 92). Each
+ * connection belongs to a group, whose connections share one window of requests in flight and take turns when it is full.
  */
 import type { RespLimits } from "../config/limits.ts";
-import { type Load, LoadWatch } from "./load-watch.ts";
 
-type Bounds = Pick<RespLimits, "fairShareMax" | "fairShareMin" | "fairShareGreedyMax">;
+type Bounds = Pick<RespLimits, "fairShareMax" | "fairShareMin" | "fairShareGreedyMax" | "fairShareBatchMax">;
 
+/** Interval at which the load is sampled and the windows are adjusted. */
+const SAMPLE_MS = 100;
 /** Target for how long a request waits inside the member while the event loop is busy. */
 const QUEUE_MS = 25;
-/**
- * Replaces `QUEUE_MS` while there are open-loop clients (ADR 40). Shorter, because replies keep their order, so an
- * `OVERLOADED` reply waits for the requests before it.
- */
-const OPEN_LOOP_QUEUE_MS = 12;
+/** Utilization above which the event loop is the reason why requests wait. */
+const SATURATED = 0.95;
+/** Replaces `SATURATED` for open loops and batch users. Members that share cores, or wait for each other, reach their limit here. */
+const BUSY = 0.6;
 /** Floor of the adaptive in-flight limit. With fewer requests in flight, an event-loop turn would do too little work. */
 const LEAST = 32;
-/** Factors by which the adaptive in-flight limits shrink or grow in one step. */
+/** Factors by which a window shrinks or grows in one step. */
 const SHRINK = 0.8;
 const GROW = 1.5;
 /** Decay of the peak answer rate per load sample. The peak halves in seven seconds. */
 const FADE = 0.99;
+/** Requests that a connection may start when its turn has come. Their replies can share one write to the socket. */
+const QUANTUM = 8;
+
+export class Group {
+  /** Requests that the group may have in flight. `Infinity` while there is nobody to yield to. */
+  window = Infinity;
+  underWay = 0;
+  /** Number of connections with requests in flight, plus multi-key commands that take a share of their own. */
+  busy = 0;
+  /** Connections that wait for room in the window, oldest first, and those whose turn has come. */
+  readonly waiting = new Set<Place>();
+  readonly called = new Set<Place>();
+  #hasMoved = false;
+
+  /** Gives waiting connections their turn, as far as `window` has room for them. */
+  call(window = this.window): void {
+    if (this.waiting.size === 0) return;
+    for (const place of this.waiting) {
+      if (this.underWay + QUANTUM * this.called.size >= window) return;
+      this.waiting.delete(place);
+      this.called.add(place);
+      this.#hasMoved = true;
+      place.wake();
+    }
+  }
+
+  /** Gives all a turn if none has had one since the last sweep, so that requests that hang do not block other connections. */
+  sweep(): void {
+    if (!this.#hasMoved) this.call(Infinity);
+    this.#hasMoved = false;
+  }
+}
 
 export class FairShare {
-  readonly load: LoadWatch;
+  readonly modest = new Group();
+  /** Connections with long pipelines. They have a window while modest ones are active. */
+  readonly greedy = new Group();
+  /** Connections of batch users. They have a window while other users are active. */
+  readonly batch = new Group();
+  /** Connections whose surplus is refused (`isFull`) instead of delayed; see `SendPattern`. */
+  readonly openLoops = new Group();
   readonly #limits: Bounds;
-  underWay = 0;
-  /** Number of connections with at least one request in flight. */
-  busy = 0;
-  /** Number of busy connections, plus multi-key commands, that want more than their fair share. */
-  greedy = 0;
-  /**
-   * Totals of open-loop connections, which send without waiting for replies (see `SendPattern`): their requests in
-   * flight, and how many of these connections have any.
-   */
-  readonly openLoops = { underWay: 0, busy: 0 };
-  /** Whether light clients were active recently, so that greedy connections must be throttled. */
-  hasLightClients = false;
-  /** Whether the last load sample saw no request answered. Requests then wait because of a fault, not because of load. */
-  isStalled = false;
-  /**
-   * Adaptive limit on all requests in flight. Under load it approaches the number that can be answered within the
-   * target queueing time.
-   */
+  readonly #idleMs: () => number;
+  /** Adaptive limit on all requests in flight. Under load it approaches what can be answered within the target queueing time. */
   #soon: number;
+  #greedyMost: number;
+  #batchMost: number;
   /** Requests answered per millisecond. While there are open loops, the recent peak of that rate. */
   #perMs = 0;
-  #greedyMost: number;
+  /** When the current sample began, the event loop's idle time by then, and the requests answered since. */
+  #sample: { readonly sinceMs: number; readonly idleMs: number; all: number; ofBatch: number } | null = null;
 
-  /** `idleMs` returns the event loop's total idle time; see `LoadWatch`. */
-  constructor(limits: Bounds, idleMs?: () => number) {
-    this.load = new LoadWatch(idleMs);
+  /** `idleMs` returns the total time that the event loop has been idle. */
+  constructor(limits: Bounds, idleMs = () => performance.eventLoopUtilization().idle) {
     this.#limits = limits;
+    this.#idleMs = idleMs;
     this.#soon = limits.fairShareMax;
     this.#greedyMost = limits.fairShareGreedyMax;
+    this.#batchMost = limits.fairShareBatchMax;
   }
 
-  onTurnEnd(nowMs: number, hasLightClients: boolean): void {
-    this.hasLightClients = hasLightClients;
-    const load = this.load.look(nowMs, this.openLoops.busy > 0);
-    if (load !== null) this.adapt(load);
+  get underWay(): number {
+    return this.modest.underWay + this.greedy.underWay + this.batch.underWay + this.openLoops.underWay;
+  }
+
+  get busy(): number {
+    return this.modest.busy + this.greedy.busy + this.batch.busy + this.openLoops.busy;
+  }
+
+  /** Counts a read or write that ran and was answered. */
+  onAnswered(group: Group): void {
+    if (this.#sample === null) return;
+    this.#sample.all++;
+    if (group === this.batch) this.#sample.ofBatch++;
+  }
+
+  onTurnEnd(nowMs: number, isModestAbout: boolean): void {
+    const last = this.#sample;
+    if (last === null || nowMs - last.sinceMs >= SAMPLE_MS) {
+      this.#sample = { sinceMs: nowMs, idleMs: this.#idleMs(), all: 0, ofBatch: 0 };
+      if (last === null) return;
+      const ms = nowMs - last.sinceMs;
+      this.adapt(1 - (this.#sample.idleMs - last.idleMs) / ms, last.all / ms);
+      this.batch.window = last.all > last.ofBatch ? this.#batchMost : Infinity;
+    }
+    this.greedy.window = isModestAbout || this.modest.busy > 0 ? this.#greedyMost : Infinity;
+    // Connections that must take turns get half the window, since each costs reads and writes of its own socket. They may have as
+    // many requests as the modest ones, so that a crowd of those cannot starve them.
+    this.greedy.call(Math.max(this.greedy.window / 2, this.modest.underWay));
+    this.batch.call();
+  }
+
+  sweep(): void {
+    this.greedy.sweep();
+    this.batch.sweep();
+  }
+
+  /** Adjusts the windows. They grow while the event loop has time: requests then wait for something else, such as another region. */
+  adapt(utilization: number, perMs: number): void {
+    const { fairShareMax, fairShareGreedyMax, fairShareBatchMax } = this.#limits;
+    const step = (window: number, grows: boolean, least: number, most = fairShareMax): number =>
+      Math.min(most, grows ? GROW * window : Math.max(least, SHRINK * window));
+    const isShedding = this.openLoops.busy > 0;
+    const hasTime = utilization <= (isShedding ? BUSY : SATURATED);
+    // Refusals lower the current rate, and a limit that followed it would cause ever more refusals.
+    this.#perMs = isShedding ? Math.max(perMs, FADE * this.#perMs) : perMs;
+    this.#soon = step(this.#soon, hasTime, Math.max(LEAST, QUEUE_MS * this.#perMs));
+    this.#greedyMost = step(this.#greedyMost, hasTime && this.greedy.busy > 0, fairShareGreedyMax);
+    this.#batchMost = step(this.#batchMost, utilization <= BUSY, fairShareBatchMax / 8, fairShareBatchMax);
+  }
+
+  /** How many requests one connection, or one multi-key command, of `group` may have in flight now. */
+  share(group: Group): number {
+    if (group.window < Infinity)
+      return partOf(group.window, group.busy + group.waiting.size + group.called.size, 1);
+    const { underWay } = this;
+    if (underWay < this.#soon) return Infinity;
+    return partOf(
+      this.#soon,
+      this.busy,
+      underWay < this.#limits.fairShareMax ? this.#limits.fairShareMin : 1,
+    );
   }
 
   /**
-   * Adjusts the in-flight limits to a new load sample. The limits grow while the event loop is not busy: requests then
-   * wait for something other than the CPU, such as another region, so more may be in flight.
+   * Whether an open loop has used up its share. Open loops together may have the adaptive limit, or as many requests as all other
+   * connections if that is more. A large pool gets a few for each connection, or its sockets would take most of the CPU.
    */
-  adapt({ isBusy, perMs }: Load): void {
-    const { fairShareMax, fairShareGreedyMax } = this.#limits;
-    const more = (bound: number): number => Math.min(fairShareMax, GROW * bound);
-    const fewer = (bound: number, least: number): number =>
-      Math.min(fairShareMax, Math.max(least, SHRINK * bound));
-    // With open loops, use the recent peak rate. Refusals lower the current rate, and a limit that followed it would
-    // cause ever more refusals.
-    this.#perMs = this.openLoops.busy > 0 ? Math.max(perMs, FADE * this.#perMs) : perMs;
-    const queueMs = this.openLoops.busy > 0 ? OPEN_LOOP_QUEUE_MS : QUEUE_MS;
-    this.#soon = isBusy ? fewer(this.#soon, Math.max(LEAST, queueMs * this.#perMs)) : more(this.#soon);
-    const wantsMore = !isBusy && this.greedy > 0;
-    this.#greedyMost = wantsMore ? more(this.#greedyMost) : fewer(this.#greedyMost, fairShareGreedyMax);
-    this.isStalled = perMs === 0;
-  }
-
-  /** How many requests one connection, or one multi-key command, may have in flight now. Never more than `most`. */
-  share(most: number, isGreedy: boolean): number {
-    if (isGreedy && this.hasLightClients) return Math.min(most, partOf(this.#greedyMost, this.greedy, 1));
-    const { fairShareMax, fairShareMin } = this.#limits;
-    if (this.underWay < this.#soon) return most;
-    return Math.min(most, partOf(this.#soon, this.busy, this.underWay < fairShareMax ? fairShareMin : 1));
-  }
-
-  /**
-   * Whether an open-loop connection with `underWay` requests in flight has used up its share. Open loops together may
-   * have the adaptive limit, or as many requests as all other connections if that is more.
-   */
-  isFull(underWay: number): boolean {
+  isFull({ underWay }: Place): boolean {
     const { openLoops } = this;
-    const all = Math.max(this.#soon, this.underWay - openLoops.underWay);
+    const least = Math.min(this.#limits.fairShareMax, QUANTUM * openLoops.busy);
+    const all = Math.max(this.#soon, least, this.underWay - openLoops.underWay);
     return openLoops.underWay >= all && underWay * openLoops.busy >= all;
   }
 }
@@ -105,52 +161,53 @@ function partOf(all: number, connections: number, least: number): number {
   return Math.max(least, Math.floor(all / Math.max(1, connections)));
 }
 
-/** Counts one connection's requests in flight, and keeps the totals in `FairShare` up to date. */
+/** One connection's part in its group. */
 export class Place {
-  readonly #fairShare: FairShare;
-  #underWay = 0;
-  #isGreedy = false;
-  #isOpenLoop = false;
+  group: Group;
+  underWay = 0;
+  readonly wake: () => void;
 
-  constructor(fairShare: FairShare) {
-    this.#fairShare = fairShare;
+  constructor(group: Group, wake: () => void) {
+    this.group = group;
+    this.wake = wake;
   }
 
   begin(): void {
-    if (this.#underWay++ === 0) this.#count(1);
-    this.#fairShare.underWay++;
-    if (this.#isOpenLoop) this.#fairShare.openLoops.underWay++;
+    if (this.underWay++ === 0) this.group.busy++;
+    this.group.underWay++;
   }
 
   end(): void {
-    if (--this.#underWay === 0) this.#count(-1);
-    this.#fairShare.underWay--;
-    if (this.#isOpenLoop) this.#fairShare.openLoops.underWay--;
+    if (--this.underWay === 0) this.group.busy--;
+    this.group.underWay--;
   }
 
-  set isGreedy(isGreedy: boolean) {
-    if (isGreedy === this.#isGreedy) return;
-    this.#isGreedy = isGreedy;
-    if (this.#underWay > 0) this.#fairShare.greedy += isGreedy ? 1 : -1;
+  /** Whether a connection with `unanswered` requests may start another. If the window is full, it is woken when its turn comes. */
+  admits(unanswered: number, share: number): boolean {
+    const { window, underWay, waiting, called } = this.group;
+    if (window === Infinity) return unanswered < share;
+    if (called.has(this)) return Math.max(unanswered, this.underWay) < Math.max(share, QUANTUM);
+    if (unanswered >= share) return false;
+    if (underWay < window && waiting.size + called.size === 0) return true;
+    waiting.add(this);
+    return false;
   }
 
-  /** Records whether the client keeps sending without waiting for replies. */
-  set isOpenLoop(isOpenLoop: boolean) {
-    if (isOpenLoop === this.#isOpenLoop) return;
-    this.#isOpenLoop = isOpenLoop;
-    const { openLoops } = this.#fairShare;
-    openLoops.underWay += isOpenLoop ? this.#underWay : -this.#underWay;
-    if (this.#underWay > 0) openLoops.busy += isOpenLoop ? 1 : -1;
+  /** Ends the connection's turn, and moves it with its requests in flight to `group`. */
+  endTurn(group: Group): void {
+    const { group: old, underWay } = this;
+    if (old.called.size > 0) old.called.delete(this);
+    if (group === old) return;
+    this.group = group;
+    old.underWay -= underWay;
+    group.underWay += underWay;
+    old.busy -= Math.sign(underWay);
+    group.busy += Math.sign(underWay);
+    if (old.waiting.delete(this)) this.wake();
   }
 
-  /** Whether this connection, as an open loop, has used up its share of requests in flight. */
-  get isFull(): boolean {
-    return this.#fairShare.isFull(this.#underWay);
-  }
-
-  #count(change: 1 | -1): void {
-    this.#fairShare.busy += change;
-    if (this.#isGreedy) this.#fairShare.greedy += change;
-    if (this.#isOpenLoop) this.#fairShare.openLoops.busy += change;
+  onClosed(): void {
+    this.group.waiting.delete(this);
+    this.group.called.delete(this);
   }
 }

@@ -97,3 +97,15 @@ test("the size of a list is not taken for that of a value", () => {
   window.ended(LIST, 6 * MIB);
   expect(admitted(window, 1000)).toBe(16);
 });
+
+test.each([
+  [100, 5],
+  [1_000, 1],
+])("after a value of %d bytes, %d reads fill a window of 500 bytes in flight", (bytes, reads) => {
+  const window = new ReadWindow(1_000_000, 1_000, 500);
+  window.began(1);
+  window.ended(1, bytes);
+  let begun = 0;
+  for (; window.admits(1, 0); begun++) window.began(1);
+  expect(begun).toBe(reads);
+});

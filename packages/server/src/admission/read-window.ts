@@ -12,6 +12,7 @@ export const LIST = -1;
 
 export class ReadWindow {
   readonly #budgetBytes: number;
+  readonly #inFlightBytesMax: number;
   #expectedBytes: number;
   /**
    * Size estimate for single-value reads. Negative until this connection has read a value; until then `charge` uses the
@@ -21,7 +22,8 @@ export class ReadWindow {
   #values = 0;
   #isListing = false;
 
-  constructor(budgetBytes: number, valueBytesMax: number) {
+  constructor(budgetBytes: number, valueBytesMax: number, inFlightBytesMax = Infinity) {
+    this.#inFlightBytesMax = inFlightBytesMax;
     this.#budgetBytes = budgetBytes;
     this.#expectedBytes = valueBytesMax;
   }
@@ -32,6 +34,8 @@ export class ReadWindow {
    */
   admits(values: number, unsentBytes: number, budgetBytes = this.#budgetBytes): boolean {
     if (values === 0 || (this.#values === 0 && !this.#isListing)) return true;
+    // Large values that arrive together make a long turn. Only sizes that were seen count, so that new connections start fast.
+    if (this.#values * this.#singleBytes >= this.#inFlightBytesMax) return false;
     const isList = values === LIST;
     if (isList && this.#isListing) return false;
     const all = this.#values + (isList ? 0 : values);

@@ -1,23 +1,41 @@
 import { describe, expect, test } from "vitest";
 import { SendPattern } from "./send-pattern.ts";
 
-const GET = "*2\r\n$3\r\nGET\r\n$1\r\nk\r\n";
-
 const SURPLUS_MS_MAX = 500;
+const NONE = {
+  graceMs: SURPLUS_MS_MAX,
+  isDrained: true,
+  isCapped: false,
+  isOverloaded: false,
+  unanswered: 0,
+  answered: 0,
+};
 
 /** A simulated connection whose requests start at once, and are answered when the test says so. */
 class Talk {
-  readonly pattern = new SendPattern(SURPLUS_MS_MAX);
+  readonly pattern = new SendPattern();
   nowMs = 1_000;
   #begun = 0;
   #answered = 0;
   #startedMs: number[] = [];
+  readonly #graceMs: number;
+
+  constructor(graceMs = SURPLUS_MS_MAX) {
+    this.#graceMs = graceMs;
+  }
 
   /** Sends `count` requests in one chunk. */
-  send(count: number, bytes = GET.repeat(count), isDrained = true): void {
+  send(count: number, isDrained = true): void {
     const oldestMs = this.#startedMs[this.#answered] ?? this.nowMs;
-    const backlog = { isDrained, begun: this.#begun, answered: this.#answered, oldestMs, isStalled: false };
-    this.pattern.onRead(this.nowMs, Buffer.from(bytes), backlog);
+    const unanswered = this.unanswered + count;
+    this.pattern.onInput(this.nowMs, {
+      ...NONE,
+      graceMs: this.#graceMs,
+      isDrained,
+      unanswered,
+      answered: this.#answered,
+      oldestMs,
+    });
     for (let i = 0; i < count; i++) this.#startedMs.push(this.nowMs);
     this.#begun += count;
   }
@@ -57,13 +75,12 @@ describe("an open loop", () => {
 
   test("is none any more when nothing has been refused for half a second, and one again as soon as it has to wait", () => {
     const { pattern, nowMs } = talk(2, 1);
-    const none = { isDrained: true, begun: 0, answered: 0, oldestMs: nowMs, isStalled: false };
     pattern.onRefused(nowMs);
-    pattern.onRead(nowMs + 500, Buffer.from(GET), none);
+    pattern.onInput(nowMs + 500, { ...NONE, oldestMs: nowMs + 500 });
     expect(pattern.isOpenLoop).toBe(true);
-    pattern.onRead(nowMs + 501, Buffer.from(GET), none);
+    pattern.onInput(nowMs + 501, { ...NONE, oldestMs: nowMs + 501 });
     expect(pattern.isOpenLoop).toBe(false);
-    pattern.onRead(nowMs + 502, Buffer.from(GET), { ...none, begun: 1 });
+    pattern.onInput(nowMs + 502, { ...NONE, unanswered: 1, oldestMs: nowMs });
     expect(pattern.isOpenLoop).toBe(true);
   });
 });
@@ -91,14 +108,18 @@ describe("no open loop", () => {
     expect(one.pattern.isOpenLoop).toBe(false);
   });
 
-  test("sends one large value after the other", () => {
-    const one = new Talk();
-    for (let i = 0; i < 100; i++) {
-      one.send(1, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1000000\r\n");
-      for (let part = 0; part < 16; part++) one.send(0, "x".repeat(60_000), false);
-      one.nowMs += 60;
-      if (i > 3) one.answer(1);
+  test("sends more and more, and is always answered after 60 ms, as from another region", () => {
+    const one = new Talk(3_000);
+    for (let step = 1; step < 500; step++) {
+      one.nowMs += 10;
+      one.answer(Math.max(0, step - 6));
+      one.send(step);
+      expect(one.pattern.isOpenLoop).toBe(false);
     }
+  });
+
+  test("waits behind one request that hangs", () => {
+    const one = talk(5, 0);
     expect(one.pattern.isOpenLoop).toBe(false);
   });
 });
@@ -109,7 +130,7 @@ test("an open loop is found out if its commands wait from one read to the next",
   for (let i = 0; i < 100; i++) {
     one.nowMs += 10;
     one.answer(5);
-    one.send(10, GET.repeat(10), false);
+    one.send(10, false);
   }
   expect(one.pattern.isOpenLoop).toBe(true);
 });

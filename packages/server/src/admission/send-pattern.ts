@@ -1,20 +1,16 @@
 /**
- * Distinguishes clients that send requests at their own pace (open loop) from clients that wait for replies (closed
- * loop); see ADR 40. Both have to wait when a member is busy. A closed loop never has more unanswered requests than it
- * began with, however slow the replies are, so it can simply wait. The backlog of an open loop grows until all its
- * requests time out.
- *
- * A client that sends a large batch and only then waits looks like an open loop until the batch is sent, so detection
- * takes time.
+ * Finds the clients whose surplus is refused in an overload (ADR 92). A client that waits for replies (a closed loop) has a bounded
+ * backlog, however slow the replies are, so it can simply wait. The backlog of a client that sends at its own pace (an open loop)
+ * grows until all its requests time out. A large batch looks like an open loop until it is sent, so detection takes time.
  */
 
 /** A client counts as delayed when its oldest unanswered request is older than this. */
 const LATE_MS = 50;
-/** For this long after a client becomes delayed, its unanswered requests are measured as the baseline for growth. */
+/** For this long after a backlog begins to grow, its size is measured as the baseline. */
 const LEARN_MS = 100;
 /**
- * A client is an open loop when its unanswered requests exceed `GROWTH` times the baseline, plus `FEW`. A closed loop
- * spread over connections to three members can come close, when one member is slow and all requests pile up there.
+ * The backlog of an open loop exceeds `GROWTH` times the baseline, plus `FEW`. A closed loop spread over connections to three
+ * members can come close, when one member is slow and all requests pile up there.
  */
 const GROWTH = 3;
 const FEW = 2;
@@ -22,65 +18,92 @@ const FEW = 2;
 const CALM_MS = 500;
 /** For this long after its last refusal, a former open loop that is delayed again counts as an open loop at once. */
 const RELAPSE_MS = 3_000;
-
-const STAR = 0x2a;
-const NEXT_REQUEST = "\r\n*";
+/** A client counts as a reader if it has lately sent more than one read for this many writes. */
+const WRITES_PER_READ = 32;
+const READ_CREDIT_MAX = 16 * WRITES_PER_READ;
 
 /** State of a connection at the moment when new input arrives. */
 export interface Backlog {
+  /** How long the backlog may grow before its client counts as an open loop. */
+  readonly graceMs: number;
   /** Whether all commands of earlier input have been started or queued. */
   readonly isDrained: boolean;
-  /** Numbers of requests started and answered since the connection was opened. */
-  readonly begun: number;
+  /** Whether the member has left input in the socket for lack of memory, so that `unanswered` is only a lower bound. */
+  readonly isCapped: boolean;
+  /** Whether the member already refuses other clients. This one then gets their capacity, which masks the growth of its backlog. */
+  readonly isOverloaded: boolean;
+  readonly unanswered: number;
+  /** Number of requests answered since the connection was opened. */
   readonly answered: number;
-  /** Start time of the oldest unanswered request; the current time if there is none. */
+  /** Start time of the oldest request in flight; the current time if there is none. */
   readonly oldestMs: number;
-  /** Whether the member is answering no requests at all, in which case a backlog says nothing about the load. */
-  readonly isStalled: boolean;
 }
 
 export class SendPattern {
   /** Whether the client keeps sending without waiting for replies, so that its backlog grows. */
   isOpenLoop = false;
+  #readCredit = 0;
   #refusedMs = -Infinity;
-  /** When the client became delayed, in monotonic ms. `Infinity` while it is served promptly. */
-  #lateMs = Infinity;
-  /** Baseline: the highest number of unanswered requests in the first `LEARN_MS` of the delay. */
-  #usual = 0;
-  /** Estimated number of requests received since the connection was opened. `NaN` if some input was not counted. */
-  #sent = NaN;
-  /** When input last arrived with no earlier input waiting. */
+  /** When input last arrived, and when it did so with no earlier input waiting. */
+  #inputMs = 0;
   #drainedMs = 0;
-  readonly #surplusMsMax: number;
+  /** Number of requests answered, and when that was last seen to change. */
+  #answered = 0;
+  #answeredMs = 0;
+  /** The largest backlog since the client became delayed, and when it was reached. */
+  #peak = 0;
+  #peakMs = -Infinity;
+  /** When the backlog began to grow without a pause, how many requests had been answered by then, and its size at first. */
+  #sinceMs = 0;
+  #answeredBefore = 0;
+  #baseline = 0;
 
-  /** `surplusMsMax` is how long a client must be delayed, with a growing backlog, before it counts as an open loop. */
-  constructor(surplusMsMax: number) {
-    this.#surplusMsMax = surplusMsMax;
+  /** A client that reads looks at its replies, and so notices a refusal. One that only writes may be a loader that does not. */
+  get isReader(): boolean {
+    return this.#readCredit > WRITES_PER_READ;
   }
 
-  /** Updates the classification when `chunk` arrives. `backlog` is null for a client that must never count as an open loop. */
-  onRead(nowMs: number, chunk: Buffer, backlog: Backlog | null): void {
+  onCommand(isRead: boolean): void {
+    const credit = this.#readCredit + (isRead ? WRITES_PER_READ : -1);
+    this.#readCredit = Math.max(0, Math.min(READ_CREDIT_MAX, credit));
+  }
+
+  /** Updates the classification when input arrives. `backlog` is null for a client that must not be refused. */
+  onInput(nowMs: number, backlog: Backlog | null): void {
     if (backlog === null || nowMs - this.#refusedMs > CALM_MS) this.isOpenLoop = false;
-    if (backlog?.isDrained === true) {
-      this.#drainedMs = nowMs;
-      this.#sent = backlog.begun;
-    }
-    // Count requests even while the client is served promptly: by the next read, commands of this chunk may be waiting.
-    this.#sent = backlog === null ? NaN : this.#sent + requestsIn(chunk);
-    if (backlog === null || Number.isNaN(this.#sent) || isPrompt(backlog, nowMs)) {
-      this.#lateMs = Infinity;
-      this.#usual = 0;
-      return;
-    }
-    if (nowMs - this.#refusedMs < RELAPSE_MS) this.isOpenLoop = true;
-    const unanswered = this.#sent - backlog.answered;
-    this.#lateMs = backlog.isStalled ? nowMs : Math.min(this.#lateMs, nowMs);
-    const lateMs = nowMs - this.#lateMs;
-    if (lateMs < LEARN_MS) this.#usual = Math.max(this.#usual, unanswered);
-    else if (!this.isOpenLoop && lateMs >= this.#surplusMsMax && unanswered > GROWTH * this.#usual + FEW) {
+    if (backlog?.isDrained === true) this.#drainedMs = nowMs;
+    if (backlog === null || (backlog.isDrained && nowMs - backlog.oldestMs < LATE_MS)) {
+      this.#peak = 0;
+      this.#peakMs = -Infinity;
+    } else if (nowMs - this.#refusedMs < RELAPSE_MS) this.isOpenLoop = true;
+    else if (this.#keepsGrowing(nowMs, backlog)) {
       this.isOpenLoop = true;
       this.#refusedMs = nowMs;
     }
+    this.#inputMs = nowMs;
+  }
+
+  #keepsGrowing(nowMs: number, backlog: Backlog): boolean {
+    const { graceMs, unanswered, answered, oldestMs, isCapped, isOverloaded } = backlog;
+    if (answered > this.#answered) this.#answeredMs = nowMs;
+    this.#answered = answered;
+    // Growth that was gradual until it was masked is assumed to go on. A batch fills the memory as fast as the network can.
+    const growsUnseen = (isCapped || isOverloaded) && this.#peakMs - this.#sinceMs >= graceMs / 3;
+    if (unanswered <= this.#peak && !growsUnseen) return false;
+    // Start over after a pause in the growth, and behind a request that hangs: that is a fault or a slow command, not load.
+    const pauseMs = (growsUnseen ? this.#inputMs : nowMs) - this.#peakMs;
+    const hangsMs = nowMs - Math.max(this.#answeredMs, oldestMs);
+    if (Math.max(pauseMs, hangsMs) > graceMs / 2) {
+      this.#sinceMs = nowMs;
+      this.#answeredBefore = answered;
+    }
+    this.#peak = Math.max(this.#peak, unanswered);
+    this.#peakMs = nowMs;
+    const grownMs = nowMs - this.#sinceMs;
+    if (grownMs < LEARN_MS) this.#baseline = this.#peak;
+    const waitMs = (unanswered * grownMs) / (answered - this.#answeredBefore);
+    const neededMs = isOverloaded ? graceMs / 3 : graceMs;
+    return grownMs >= neededMs && waitMs >= neededMs / 6 && this.#peak > GROWTH * this.#baseline + FEW;
   }
 
   /** Whether the connection's input has been backed up for more than half of `LATE_MS`. */
@@ -91,16 +114,4 @@ export class SendPattern {
   onRefused(nowMs: number): void {
     this.#refusedMs = nowMs;
   }
-}
-
-/** Whether the client is served promptly: no input is backed up, and no request has been unanswered for `LATE_MS`. */
-function isPrompt({ isDrained, begun, answered, oldestMs }: Backlog, nowMs: number): boolean {
-  return isDrained && (begun === answered || nowMs - oldestMs < LATE_MS);
-}
-
-/** Estimates how many requests start in `chunk`. May overcount, because a value can contain bytes that look like a request. */
-function requestsIn(chunk: Buffer): number {
-  let count = chunk[0] === STAR ? 1 : 0;
-  for (let at = chunk.indexOf(NEXT_REQUEST); at >= 0; at = chunk.indexOf(NEXT_REQUEST, at + 1)) count++;
-  return count;
 }

@@ -12,7 +12,10 @@ export interface RespLimits {
   readonly turnedAwayMax: number;
   /** Unanswered commands per connection. At this limit the socket is no longer read (backpressure). */
   readonly inFlightMax: number;
-  /** Argument bytes of one connection's unanswered commands. At this limit the socket is no longer read. */
+  /**
+   * Argument bytes of one connection's unanswered commands, and expected bytes of its reads, at which further commands wait. It is
+   * small because the writes of all clients share rounds of the journal, and wait for all bytes of their round.
+   */
   readonly inFlightBytesMax: number;
   /** Argument bytes of unanswered commands over all connections. A command beyond it is refused with OVERLOADED before it runs. */
   readonly inFlightTotalBytesMax: number;
@@ -23,8 +26,10 @@ export interface RespLimits {
   readonly fairShareMax: number;
   /** Smallest share of requests in flight for a connection. Drops to 1 once `fairShareMax` requests are in flight in total. */
   readonly fairShareMin: number;
-  /** Requests in flight that heavy ("greedy") connections share while light ("modest") ones are active. Each gets at least one. */
+  /** Requests in flight that heavy ("greedy") connections share while light ("modest") ones are active. */
   readonly fairShareGreedyMax: number;
+  /** Requests in flight that batch users share while other users are active. A busy member allows an eighth of it. */
+  readonly fairShareBatchMax: number;
   /** How many keys of a multi-key command are requested concurrently. */
   readonly fanOutMax: number;
 
@@ -83,7 +88,7 @@ export interface RespLimits {
   readonly stuckMsMax: number;
   /**
    * How long a client of a busy member may keep sending faster than it is answered before the surplus is refused (ADR
-   * 40). With 0, nothing is refused and the requests wait.
+   * 92). With 0, nothing is refused and the requests wait.
    */
   readonly surplusMsMax: number;
   /** How long, and for how many bytes, a connection is still read after the server has begun to close it. */
@@ -121,8 +126,11 @@ export const DEFAULT_CLIENT_LIMITS: ClientLimits = {
   requestMsMax: 30_000,
   idleMsMax: 0,
   stuckMsMax: 60_000,
-  surplusMsMax: 0,
+  surplusMsMax: 3_000,
 };
+
+/** Upper bound of `surplusMsMax` for a user that is declared `workload:interactive`. */
+export const INTERACTIVE_SURPLUS_MS_MAX = 500;
 
 /**
  * The lower backpressure threshold for a connection's unsent replies, used while more than half of `outputTotalBytesMax` is taken.
@@ -130,8 +138,8 @@ export const DEFAULT_CLIENT_LIMITS: ClientLimits = {
 export const STRAITENED_PAUSE_BYTES = 64 * KIB;
 
 /**
- * A throttled connection counts as greedy only if it has more unparsed input than this, so that a few waiting commands
- * do not count.
+ * A throttled connection counts as greedy only if it has more unparsed input than this, or more unanswered commands than
+ * `turnShareMax`, so that a few waiting commands do not count.
  */
 export const BACKLOG_BYTES = 4 * KIB;
 
@@ -154,12 +162,13 @@ export function respLimits(limits: Limits, changes: Partial<RespLimits> = {}): R
     ...DEFAULT_CLIENT_LIMITS,
     turnedAwayMax: 128,
     inFlightMax: 1_024,
-    inFlightBytesMax: 2 * commandBytesMax,
+    inFlightBytesMax: 512 * KIB,
     fairShareMax: 1_024,
     fairShareMin: 4,
     fairShareGreedyMax: 64,
+    fairShareBatchMax: 128,
     fanOutMax: 256,
-    walkPagesMax: 4,
+    walkPagesMax: 1,
     walkListsMax: 4,
     walkCountsMax: 2,
     keyListMax: 100_000,

@@ -1,6 +1,6 @@
-/** Tests overload in virtual time, with a member that can answer 4 requests per millisecond (ADR 40). */
+/** Tests overload in virtual time, with a member that can answer 4 requests per millisecond (ADR 92). */
 import { describe, expect, test } from "vitest";
-import { VirtualLoad, type Pattern } from "./virtual-load.fixture.ts";
+import { VirtualLoad, type Pattern, type Script } from "./virtual-load.fixture.ts";
 
 const PER_MS = 4;
 const SECOND = 1_000;
@@ -28,6 +28,129 @@ function batches(size: number): Pattern {
   return (unanswered) => (unanswered === 0 ? size : 0);
 }
 
+/** A client that sends `count` requests, `perMs` per millisecond, and only then waits. */
+function burst(count: number, perMs: number): Pattern {
+  return () => {
+    const now = Math.min(count, perMs);
+    count -= now;
+    return now;
+  };
+}
+
+/** Writes of `value`, of which every `readEvery`th is replaced by a read. */
+function writes(value = "v", readEvery = Infinity): Script {
+  return { command: (at) => (at % readEvery === 0 ? ["GET", "absent"] : ["SET", `k${at % 2_000}`, value]) };
+}
+
+const LARGE = "v".repeat(4_096);
+/** Leaves room for 8 MiB of input to be read ahead. */
+const LITTLE_MEMORY = { unfinishedTotalBytesMax: 16 << 20 };
+
+describe("with the default grace", () => {
+  test.each<[connections: number, what: string, script: Script]>([
+    [1, "small values", writes("v", 2)],
+    [100, "small values", writes("v", 2)],
+    [8, "one read in twenty commands", writes("v", 20)],
+    [1, "values that fill the memory for input", writes(LARGE, 2)],
+    [8, "values that fill the memory for input", writes(LARGE, 2)],
+    [100, "values that fill the memory for input", writes(LARGE, 2)],
+  ])("twice the load over %d connections, with %s, is answered in time after 5 s", (count, _what, script) => {
+    const load = new VirtualLoad(2, LITTLE_MEMORY);
+    load.connect(count, (index) => openLoop(() => 4 / count, index / count), script);
+    expect(load.run(3 * SECOND).refused.length).toBe(0);
+    load.run(2 * SECOND);
+    expect(load.run(SECOND / 2).answered.filter((ms) => ms < 500).length).toBeGreaterThan(0.9 * SECOND);
+  });
+
+  test.each<[what: string, pattern: Pattern, script: Script]>([
+    ["writes without end", burst(Infinity, 2), writes()],
+    ["writes without end, and seldom reads", burst(Infinity, 2), writes("v", 100)],
+    [
+      "reads first, and then only writes",
+      burst(Infinity, 2),
+      { command: (at) => (at < 500 ? ["GET", "a"] : ["SET", "b", "v"]) },
+    ],
+    ["reads and writes for almost 3 s", burst(8_700, 3), writes("v", 2)],
+    ["sends more at once than fits into memory", burst(10_000, 10), writes(LARGE, 2)],
+    ["takes 2 s to fill its window", window(2_000, 2), writes("v", 2)],
+    ["has values that look like requests", window(2_000), writes("\r\n*1".repeat(20), 2)],
+  ])("a loader loses nothing if it %s", (_what, pattern, script) => {
+    const load = new VirtualLoad(1, LITTLE_MEMORY);
+    load.connect(1, () => pattern, script);
+    const { answered, refused } = load.run(5 * SECOND);
+    expect([answered.length > 4.9 * SECOND, refused.length]).toEqual([true, 0]);
+  });
+});
+
+test("once a member sheds load, a further open loop is refused after a third of the grace", () => {
+  const load = new VirtualLoad(1);
+  load.connect(1, () => () => 2);
+  load.run(3.5 * SECOND);
+  const late = load.connect(1, () => () => 2);
+  load.run(SECOND);
+  expect(late.refused.length).toBe(0);
+  load.run(SECOND / 2);
+  expect(late.refused.length).toBeGreaterThan(0);
+});
+
+test("a closed loop that reads is not refused beside an open loop that is", () => {
+  const load = new VirtualLoad(2, { surplusMsMax: 500 });
+  const closed = load.connect(1, () => window(1_000));
+  const open = load.connect(1, () => () => 4);
+  load.run(2 * SECOND);
+  expect([closed.refused.length, closed.answered.length > SECOND, open.refused.length > 0]).toEqual([
+    0,
+    true,
+    true,
+  ]);
+});
+
+describe("a declared workload", () => {
+  test("interactive: writes alone are refused within a second, until the declaration is taken back", async () => {
+    const load = new VirtualLoad(2);
+    load.connect(3, (index) => openLoop(() => 4 / 3, index / 3), writes());
+    await load.setUser("default", "workload:interactive");
+    expect(load.run(SECOND).refused.length).toBeGreaterThan(0);
+    expect(load.run(SECOND).answered.filter((ms) => ms < 250).length).toBeGreaterThan(1.8 * SECOND);
+    await load.setUser("default", "workload:auto");
+    load.run(100);
+    expect(load.run(SECOND).refused.length).toBe(0);
+  });
+
+  const manyKeys = Array.from({ length: 20 }, (_, at) => [`k${at}`, "v"]).flat();
+  test.each<[what: string, connections: number, pattern: Pattern, keys: number, script: Script]>([
+    ["an open loop that reads", 1, () => 2 * PER_MS, 1, {}],
+    ["workers with one request each", 200, window(1), 1, {}],
+    ["commands with many keys", 20, window(2), 20, { command: () => ["MSET", ...manyKeys] }],
+  ])("batch: %s can use all capacity, but yield to others", async (_what, count, pattern, keys, script) => {
+    const load = new VirtualLoad(PER_MS, { surplusMsMax: 500 });
+    await load.setUser("loader", "workload:batch");
+    const batch = load.connect(count, () => pattern, { ...script, first: "AUTH loader any" });
+    await load.logIn();
+    expect(load.run(SECOND).answered.length * keys).toBeGreaterThan(0.8 * PER_MS * SECOND);
+    const others = load.connect(10, () => window(10));
+    load.run(SECOND / 2);
+    batch.answered.length = others.answered.length = 0;
+    load.run(SECOND);
+    expect(others.answered.length).toBeGreaterThan(0.75 * PER_MS * SECOND);
+    expect([batch.answered.length > 0, batch.refused.length]).toEqual([true, 0]);
+  });
+});
+
+test("200 pipelines take turns in one window, so that a light client waits for few of their requests", () => {
+  const load = new VirtualLoad(PER_MS);
+  const heavy = Array.from({ length: 200 }, () =>
+    load.connect(1, () => window(100), writes("v".repeat(100))),
+  );
+  const light = load.connect(1, () => window(1));
+  load.run(1.5 * SECOND);
+  for (const { answered } of [light, ...heavy]) answered.length = 0;
+  expect(load.run(SECOND).answered.length).toBeGreaterThan(0.95 * PER_MS * SECOND);
+  // Behind one request of each pipeline, it would wait for 50 ms.
+  expect(light.p99Ms).toBeLessThan(30);
+  expect(Math.min(...heavy.map(({ answered }) => answered.length))).toBeGreaterThanOrEqual(16);
+});
+
 describe("clients that do not wait for answers", () => {
   test.each([
     [3, 0],
@@ -35,7 +158,7 @@ describe("clients that do not wait for answers", () => {
     [200, 0],
     [20, 0.2],
   ])(
-    "over %d connections, idle for %d of the time: twice the load is refused within 50 ms, and costs no throughput",
+    "over %d connections, idle for %d of the time: twice the load is refused promptly, and costs no throughput",
     (count, idleShare) => {
       const load = new VirtualLoad(PER_MS, { surplusMsMax: 500 });
       load.idleShare = idleShare;
@@ -48,7 +171,8 @@ describe("clients that do not wait for answers", () => {
       const during = load.run(SECOND);
       expect(during.answered.length).toBeGreaterThan(0.9 * PER_MS * SECOND);
       expect(during.refused.length).toBeGreaterThan(0.9 * PER_MS * SECOND);
-      expect(during.refusedP99Ms).toBeLessThan(50);
+      // Each connection of a large pool has eight requests in flight, which take 2 ms.
+      expect(during.refusedP99Ms).toBeLessThan(50 + 2 * count);
       share = 0.5;
       load.run(SECOND);
       const after = load.run(SECOND);
@@ -65,29 +189,16 @@ describe("clients that do not wait for answers", () => {
     expect([answered.length > 0.9 * PER_MS * SECOND, p99Ms < 500]).toEqual([true, true]);
   });
 
-  test("may send twice what is answered for ten seconds, if they wait for it then", () => {
-    const load = new VirtualLoad(PER_MS, { surplusMsMax: 10_000 });
-    let left = 19 * PER_MS * SECOND;
-    load.connect(1, () => () => {
-      const count = Math.min(left, 2 * PER_MS);
-      left -= count;
-      return count;
-    });
-    const { answered, refused } = load.run(20 * SECOND);
-    expect([answered.length, refused.length]).toEqual([19 * PER_MS * SECOND, 0]);
-  });
-
-  test("wait unless they are to be refused: many write files or arrays at once, and wait only then", () => {
-    const load = new VirtualLoad(PER_MS);
-    load.connect(1, () => openLoop(() => 2 * PER_MS, 0));
-    const { answered, refused } = load.run(13 * SECOND);
-    expect(answered.length).toBeGreaterThan(12.9 * PER_MS * SECOND);
-    expect(refused).toEqual([]);
+  test.each([0, 10_000])("wait for longer with surplusMsMax: %d", (surplusMsMax) => {
+    const load = new VirtualLoad(1, { surplusMsMax });
+    load.connect(1, () => burst(10 * SECOND, 2));
+    const { answered, refused } = load.run(10.1 * SECOND);
+    expect([answered.length, refused.length]).toEqual([10 * SECOND, 0]);
   });
 
   test("wait when they have said that they have time", () => {
     const load = new VirtualLoad(PER_MS, { surplusMsMax: 500 });
-    load.connect(1, () => openLoop(() => 2 * PER_MS, 0), "KV.DEFAULTS TIMEOUT 60000\r\n");
+    load.connect(1, () => openLoop(() => 2 * PER_MS, 0), { first: "KV.DEFAULTS TIMEOUT 60000" });
     const { answered, refused } = load.run(3 * SECOND);
     expect(answered.length).toBeGreaterThan(2.9 * PER_MS * SECOND);
     expect(refused).toEqual([]);

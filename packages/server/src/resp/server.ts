@@ -329,6 +329,7 @@ export class RespServer implements CommandContext {
     this.walks.pages.sweep(nowMs);
     this.counts.sweep(nowMs);
     this.reads.sweep(nowMs);
+    this.fairShare.sweep();
     this.statistics.sweep(nowMs);
     for (const connection of this.#connections) {
       const limit = connection.overdue(nowMs);

@@ -4,20 +4,22 @@
  */
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { assert } from "@kvorum/core";
+import { OPEN_ACCOUNT } from "../access/account.ts";
+import { edit } from "../access/rules.ts";
 import type { RespLimits } from "../config/limits.ts";
 import type { MemoryMember } from "./memory-member.fixture.ts";
-import { makeFrontend, request } from "./resp-server.fixture.ts";
+import { makeFrontend } from "./resp-server.fixture.ts";
 import type { RespServer } from "./server.ts";
 
-const GET = request("GET", "some-key").toString("latin1");
 /** Cost of refusing a request, as a fraction of the cost of answering one. */
 const REFUSAL_COST = 0.03;
 
 /** Fake socket for the server's end of a connection. */
 class VirtualSocket extends EventEmitter {
   /** Bytes that the client has sent and the server has not read yet. */
-  unread = "";
+  readonly unread: string[] = [];
   replies = "";
   #isPaused = false;
   #written: (() => void)[] = [];
@@ -50,10 +52,11 @@ class VirtualSocket extends EventEmitter {
    */
   deliver(chunkBytes: number): void {
     for (const written of this.#written.splice(0)) written();
-    while (this.unread !== "" && !this.#isPaused) {
-      const chunk = Buffer.from(this.unread.slice(0, chunkBytes), "latin1");
-      this.unread = this.unread.slice(chunkBytes);
-      this.emit("data", chunk);
+    while (this.unread.length > 0 && !this.#isPaused) {
+      let text = "";
+      while (this.unread.length > 0 && text.length < chunkBytes) text += this.unread.shift();
+      if (text.length > chunkBytes) this.unread.unshift(text.slice(chunkBytes));
+      this.emit("data", Buffer.from(text.slice(0, chunkBytes), "latin1"));
     }
   }
 }
@@ -61,33 +64,55 @@ class VirtualSocket extends EventEmitter {
 /** A client's behaviour: how many requests it sends in the next millisecond, given its number of unanswered requests. */
 export type Pattern = (unanswered: number) => number;
 
+export interface Script {
+  /** A command that each client sends first. Its reply must be `OK`. */
+  readonly first?: string;
+  /** The words of a client's request with this number. By default, all are reads. */
+  readonly command?: (index: number) => readonly string[];
+}
+
 class VirtualClient {
   readonly socket = new VirtualSocket();
   readonly #pattern: Pattern;
   readonly #sentMs: number[] = [];
   #ended = 0;
+  readonly #command: NonNullable<Script["command"]>;
+  readonly #tally: Tally;
+  #awaitsFirst: boolean;
 
-  constructor(pattern: Pattern) {
+  constructor(pattern: Pattern, { first, command = () => ["GET", "some-key"] }: Script, tally: Tally) {
     this.#pattern = pattern;
+    this.#command = command;
+    this.#tally = tally;
+    this.#awaitsFirst = first !== undefined;
+    if (first !== undefined) this.socket.unread.push(`${first}\r\n`);
   }
 
   send(nowMs: number): void {
-    const count = this.#pattern(this.#sentMs.length - this.#ended);
-    for (let i = 0; i < count; i++) this.#sentMs.push(nowMs);
-    this.socket.unread += GET.repeat(count);
+    let text = "";
+    for (let count = this.#pattern(this.#sentMs.length - this.#ended); count > 0; count--) {
+      const words = this.#command(this.#sentMs.push(nowMs) - 1);
+      text += `*${words.length}\r\n`;
+      for (const word of words) text += `$${word.length}\r\n${word}\r\n`;
+    }
+    if (text !== "") this.socket.unread.push(text);
   }
 
-  read(nowMs: number, { answered, refused }: Tally): void {
+  read(nowMs: number, all: Tally): void {
+    if (this.socket.replies === "") return;
     const lines = this.socket.replies.split("\r\n");
     this.socket.replies = lines.pop() ?? "";
     for (const line of lines) {
-      if (line === "+OK") continue;
-      const tookMs = nowMs - (this.#sentMs[this.#ended++] ?? 0);
-      if (line === "$-1") answered.push(tookMs);
-      else {
-        assert(/^-OVERLOADED .*nothing was done/.test(line), line);
-        refused.push(tookMs);
+      if (this.#awaitsFirst) {
+        assert(line === "+OK", line);
+        this.#awaitsFirst = false;
+        continue;
       }
+      const tookMs = nowMs - (this.#sentMs[this.#ended++] ?? 0);
+      const outcome = line === "$-1" || line === "+OK" ? "answered" : "refused";
+      assert(outcome === "answered" || /^-OVERLOADED .*nothing was done.*workload:batch/.test(line), line);
+      all[outcome].push(tookMs);
+      this.#tally[outcome].push(tookMs);
     }
   }
 }
@@ -144,14 +169,27 @@ export class VirtualLoad {
     this.#server = server;
   }
 
-  /** Connects `count` clients. Each begins by sending the command `first`, if given, whose reply must be `OK`. */
-  connect(count: number, pattern: (index: number) => Pattern, first = ""): void {
+  /** Connects `count` clients, and returns the tally that collects their results. */
+  connect(count: number, pattern: (index: number) => Pattern, script: Script = {}): Tally {
+    const tally = new Tally();
     for (let index = 0; index < count; index++) {
-      const client = new VirtualClient(pattern(index));
-      client.socket.unread = first;
+      const client = new VirtualClient(pattern(index), script, tally);
       this.#clients.push(client);
       this.#accept(client.socket as unknown as Socket);
     }
+    return tally;
+  }
+
+  /** Stores a user that has all rights, no password, and the ACL rule `rule`. */
+  setUser(name: string, rule: string): Promise<void> {
+    const { users } = this.#server;
+    return users.change(name, () => edit({ ...OPEN_ACCOUNT, name }, [rule], users.catalogue));
+  }
+
+  /** Completes the `AUTH` commands of new clients, which are asynchronous. */
+  async logIn(): Promise<void> {
+    this.run(1);
+    await nextTurn();
   }
 
   /** Advances virtual time by `ms`, and returns the requests answered and refused in that time. */

@@ -343,3 +343,14 @@ describe("coming and going", () => {
     await expect(server.listen("127.0.0.1", frontend.port)).rejects.toThrow("EADDRINUSE");
   });
 });
+
+test("writes that were read ahead before a long pause of the process are refused", async () => {
+  const { client, member, server } = await startWithClient({ answering: "held", resp: { inFlightMax: 2 } });
+  const input = "GET a\r\nGET b\r\n" + `SET k ${"v".repeat(10_000)}\r\n`.repeat(20);
+  client.send(input);
+  await untilTrue(() => server.stats.bytesIn === input.length);
+  member.late = 6_000;
+  member.releaseAll("inside");
+  const replies = await client.until((text) => text.split("\r\n").length > 22);
+  expect([replies.match(/was paused/g)?.length, member.puts]).toEqual([20, []]);
+});

@@ -12,7 +12,7 @@ import type { CloseReason } from "../../admission/disconnects.ts";
 import type { Command } from "../session/command.ts";
 import type { Claim } from "../session/command-info.ts";
 import { NO_COMMAND_ROW } from "../session/command-meter.ts";
-import { Place } from "../../admission/fair-share.ts";
+import { type Group, Place } from "../../admission/fair-share.ts";
 import {
   SURPLUS,
   accessOf,
@@ -27,11 +27,12 @@ import { KeyspaceChoice } from "../session/keyspace-choice.ts";
 import { Transaction } from "../session/transaction.ts";
 import { keyCount } from "../../access/key-flags.ts";
 import type { User } from "../../access/users.ts";
-import { BACKLOG_BYTES, type RespLimits, STRAITENED_PAUSE_BYTES } from "../../config/limits.ts";
+import { type RespLimits, STRAITENED_PAUSE_BYTES } from "../../config/limits.ts";
 import { KeyOrder, Queued, type Wait } from "./key-order.ts";
 import { movingNotice } from "./moving-notice.ts";
 import { Output } from "./output.ts";
 import { ARGUMENT_COST_BYTES, RequestParser } from "../protocol/parser.ts";
+import { BacklogWatch } from "./backlog-watch.ts";
 import { ConnectionTimeouts, type Overdue } from "./connection-timeouts.ts";
 import type { PausedReader } from "../../admission/read-ahead.ts";
 import type { Reader } from "../../admission/read-queue.ts";
@@ -46,15 +47,14 @@ import { SlotRedirect } from "../session/slot-redirect.ts";
 import type { CommandContext } from "../session/command.ts";
 import type { Flushable, Resumable } from "../../admission/turn-end.ts";
 import { destroyAfter } from "../../transport/destroy-after.ts";
-import { type Backlog, SendPattern } from "../../admission/send-pattern.ts";
 import { TurnShare } from "../../admission/turn-shares.ts";
 import { DirectWriter, READ_BYTES, readDirectly } from "../../transport/direct-socket.ts";
 
-/** Limit on the input buffered from a delayed client to find out whether it is an open loop (see `SendPattern`). */
-const WATCHED_BYTES = 1024 * 1024;
-
 /** A client that has sent nothing for this long counts as idle, and can be disconnected at once before a planned stop. */
 const AT_REST_MS = 100;
+
+/** Commands of an open loop that do not count against its share of a turn. Most are refused, which is cheap and must keep up. */
+const SHED_AT_ONCE = 256;
 
 const QUEUED = { status: "QUEUED" };
 
@@ -94,7 +94,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   readonly #window: ReadWindow;
   readonly #output: Output;
   readonly #share = new TurnShare();
-  readonly #pattern: SendPattern;
+  readonly #backlog: BacklogWatch;
   readonly #timeouts: ConnectionTimeouts;
   readonly #age = new RequestAge();
   readonly #redirect: SlotRedirect;
@@ -149,7 +149,11 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.#parser = new RequestParser(frontend.limits);
     this.guest = guest;
     this.user = guest;
-    this.#window = new ReadWindow(frontend.limits.outputBytesMax / 2, frontend.member.limits.valueBytesMax);
+    this.#window = new ReadWindow(
+      frontend.limits.outputBytesMax / 2,
+      frontend.member.limits.valueBytesMax,
+      frontend.limits.inFlightBytesMax,
+    );
     this.#output = new Output(
       frontend.blocks,
       socket,
@@ -162,8 +166,11 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.#order = new KeyOrder(this.#ring);
     this.#timeouts = new ConnectionTimeouts(frontend.nowMs());
     this.#redirect = new SlotRedirect(frontend.slotMasters);
-    this.#place = new Place(frontend.fairShare);
-    this.#pattern = new SendPattern(frontend.limits.surplusMsMax);
+    this.#place = new Place(frontend.fairShare.modest, () => {
+      this.#waiting = true;
+      this.wake();
+    });
+    this.#backlog = new BacklogWatch(this, this.#parser, this.#ring);
     this.#accounts = new Accounts(frontend.budgets);
     // Use half the threshold, because the choice of the bulk link depends on the whole record, not only on the value.
     this.#bulkyBytes = frontend.member.limits.bulkBytesMin / 2;
@@ -180,10 +187,22 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     return this.#last?.name ?? "";
   }
 
+  get isBatch(): boolean {
+    return this.user.account.workload === "batch";
+  }
+
+  get #group(): Group {
+    const { batch, openLoops, greedy, modest } = this.frontend.fairShare;
+    if (this.isBatch) return batch;
+    if (this.#backlog.isShedding) return openLoops;
+    return this.#share.isGreedy ? greedy : modest;
+  }
+
   become(user: User): void {
     const { rights } = user;
     const { limits, strangerLimits, member } = this.frontend;
     this.user = user;
+    this.#place.endTurn(this.#group);
     const isStranger = rights?.isKnown === false;
     this.#limits = isStranger ? strangerLimits : limits;
     this.#parser.believe(this.#limits, isStranger);
@@ -235,6 +254,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.#accounts.unsent.set(0);
     this.frontend.reads.forget(this);
     this.frontend.readAhead.forget(this);
+    this.#place.onClosed();
     this.#onClosed(this);
   }
 
@@ -314,6 +334,9 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.#awaited = false;
     if (this.closed) return;
     this.#waiting = false;
+    // Input that was read ahead grows old in a pause of the process, just as it would have in the socket.
+    if (this.#parser.unreadBytes > READ_BYTES)
+      this.#age.onRead(this.frontend.nowMs(), this.frontend.member.lateMs(), false);
     this.#pump(true);
     this.#accounts.unfinished.set(this.#parser.heldBytes + this.transaction.bytes);
     if (this.#waiting) {
@@ -365,7 +388,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
 
   settled(slot: ReplySlot): void {
     const { writer } = this;
-    if (slot.access !== "none") this.frontend.fairShare.load.onEnd();
+    if (slot.access !== "none") this.frontend.fairShare.onAnswered(this.#place.group);
     this.frontend.meter.ended(slot.row, slot.column, slot.startedMs);
     this.#ring.ended(slot);
     this.#order.ended(slot);
@@ -419,7 +442,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     const isDrained = !this.#isMoreUnread && !this.#held && this.#parser.unreadBytes === 0;
     this.#age.onRead(nowMs, this.frontend.member.lateMs(), isDrained);
     if (this.#age.isLate) for (const queued of this.#order.queued) this.#noteAge(queued);
-    this.#pattern.onRead(nowMs, chunk, this.#backlog(isDrained));
+    this.#backlog.onInput(nowMs, chunk, isDrained);
     this.#isMoreUnread = chunk.length >= READ_BYTES;
     this.#isAlone = isDrained;
     this.#parser.push(chunk);
@@ -431,6 +454,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
       this.#socket.pause();
       this.frontend.readAhead.watch(this);
     }
+    this.#backlog.isCapped = this.#paused && this.frontend.budgets.unfinished.isTight;
     this.frontend.arm();
   }
 
@@ -444,26 +468,9 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
    */
   get #isWatched(): boolean {
     const { budgets, limits } = this.frontend;
-    if (
-      limits.surplusMsMax === 0 ||
-      this.#line.unsent > limits.outputPauseBytes ||
-      budgets.unfinished.isTight
-    )
-      return false;
-    return this.#parser.unreadBytes < WATCHED_BYTES;
-  }
-
-  /**
-   * Describes the backlog for open-loop detection. Null if detection is off, or if the client has set a longer timeout
-   * than the default and so is willing to wait.
-   */
-  #backlog(isDrained: boolean): Backlog | null {
-    const { fairShare, member, meter, limits } = this.frontend;
-    if (limits.surplusMsMax === 0) return null;
-    if (this.defaults.timeoutMs > member.limits.timeoutMsDefault) return null;
-    const { begun, answered } = this.#ring;
-    const oldestMs = this.#ring.first()?.startedMs ?? meter.clock.nowMs();
-    return { isDrained, begun, answered, oldestMs, isStalled: fairShare.isStalled };
+    return (
+      this.#backlog.graceMs > 0 && this.#line.unsent <= limits.outputPauseBytes && !budgets.unfinished.isTight
+    );
   }
 
   #onInputEnd(): void {
@@ -480,9 +487,10 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.#awaitsRoom = null;
     const { shares } = this.frontend;
     this.#share.enter(shares, isDue);
+    let uncounted = this.#backlog.isShedding ? SHED_AT_ONCE : 0;
     while (this.#beginQueued() && !this.#closing && !this.#mustPause()) {
       const isMore = this.#held || this.#parser.unreadBytes > 0;
-      if (isMore && !this.#share.take(shares)) {
+      if (isMore && uncounted-- <= 0 && !this.#share.take(shares)) {
         this.#waiting = true;
         this.wake();
         break;
@@ -497,9 +505,8 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
       this.#waiting = this.#held;
       if (this.#held) break;
     }
-    this.#share.leave(shares, this.#isHeldBack && this.#parser.unreadBytes > BACKLOG_BYTES);
-    this.#place.isGreedy = this.#share.isGreedy;
-    this.#place.isOpenLoop = this.#pattern.isOpenLoop;
+    this.#share.leave(shares, this.isBatch || (this.#isHeldBack && this.#backlog.isLong));
+    this.#place.endTurn(this.#group);
     this.#pumping = false;
     if (awaitedRoom && this.#awaitsRoom === null) this.frontend.reads.forget(this);
   }
@@ -535,16 +542,19 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
 
   #mustPause(): boolean {
     const { limits } = this.frontend;
-    const { fairShare } = this.frontend;
-    // Do not pause an open loop at its fair share: `#isSurplus` refuses its excess commands instead.
-    const inFlightMax = this.#pattern.isOpenLoop
-      ? limits.inFlightMax
-      : fairShare.share(limits.inFlightMax, this.#share.isGreedy);
-    this.#isHeldBack = this.#ring.length >= inFlightMax;
+    this.#isHeldBack = this.#ring.length >= limits.inFlightMax || !this.#hasShare();
     const isFull = this.#isHeldBack || this.#accounts.inFlight.bytes >= limits.inFlightBytesMax;
     const { unsent } = this.#line;
     this.#waiting = isFull || unsent > this.#unsentBytesMax(limits.outputPauseBytes);
     return this.#waiting;
+  }
+
+  /** Whether the connection's fair share allows it to go on. A command whose parsing has begun was admitted then. */
+  #hasShare(): boolean {
+    if (this.#held || this.#parser.unfinished || this.#parser.unreadBytes === 0) return true;
+    // Do not pause an open loop: `#isSurplus` refuses its excess commands instead.
+    if (this.#backlog.isShedding) return true;
+    return this.#place.admits(this.#ring.length, this.frontend.fairShare.share(this.#place.group));
   }
 
   /** Returns the limit on this connection's unsent bytes: `bytesMax`, or less while the shared output budget is tight. */
@@ -589,6 +599,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     claim.namespace = this.namespace;
     claim.keys = keysIn(found, args);
     const isTaken = this.#admit(found, claim, found.claim?.(this, claim) ?? valuesOf(found, keys));
+    if (isTaken && claim.access !== "none") this.#backlog.pattern.onCommand(claim.access === "read");
     claim.keys = null;
     return isTaken;
   }
@@ -711,15 +722,16 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
 
   /**
    * Refuses a command of an open-loop client, and returns true, if the client is over its share, its input is backed
-   * up, or the command would wait for a key and delay later replies (ADR 40).
+   * up, or the command would wait for a key and delay later replies (ADR 92).
    */
   #isSurplus(found: Command, wait: Wait): boolean {
-    const { stats, meter } = this.frontend;
-    if (!this.#pattern.isOpenLoop) return false;
+    const { stats, meter, fairShare } = this.frontend;
+    if (!this.#backlog.isShedding) return false;
     const nowMs = meter.clock.nowMs();
     // Only a full share or backed-up input prolongs the open-loop state. Commands wait for keys at any load, so such a
     // wait is no sign of overload.
-    if (this.#place.isFull || this.#pattern.isBehind(nowMs)) this.#pattern.onRefused(nowMs);
+    if (fairShare.isFull(this.#place) || this.#backlog.pattern.isBehind(nowMs))
+      this.#backlog.pattern.onRefused(nowMs);
     else if (wait === "none") return false;
     stats.commandsShed++;
     this.#refuse(SURPLUS, found);

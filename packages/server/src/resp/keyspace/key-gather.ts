@@ -13,6 +13,7 @@ import {
 import { countRead } from "../session/frontend-stats.ts";
 import { type PutCall, failureText, type ReplySlot } from "../session/reply-slot.ts";
 import type { ServerContext } from "../session/session.ts";
+import type { Group } from "../../admission/fair-share.ts";
 import type { Resumable } from "../../admission/turn-end.ts";
 
 /** Sends one request per key, a bounded number at a time. Subclasses build the requests and handle the results. */
@@ -23,7 +24,11 @@ export abstract class KeyGather implements Resumable {
   #next = 0;
   #running = 0;
   #waiting = false;
-  readonly #isGreedy: boolean;
+  /** The group whose window limits this command. A command with many keys takes a share of it, as a connection does. */
+  readonly #group: Group;
+  readonly #shares: 0 | 1;
+  /** The group that counts the requests. It is never the greedy one, whose waiting connections a long command would block. */
+  readonly #counted: Group;
   #failedAt = -1;
   #failure = "";
 
@@ -31,12 +36,15 @@ export abstract class KeyGather implements Resumable {
     this.frontend = frontend;
     this.slot = slot;
     this.#count = count;
-    this.#isGreedy = count > frontend.limits.turnShareMax;
+    const { batch, greedy, modest } = frontend.fairShare;
+    this.#shares = count > frontend.limits.turnShareMax ? 1 : 0;
+    this.#counted = slot.isBatch ? batch : modest;
+    this.#group = this.#shares === 0 || slot.isBatch ? this.#counted : greedy;
   }
 
   start(): void {
     assert(this.#count > 0, "there are keys to ask for");
-    if (this.#isGreedy) this.frontend.fairShare.greedy++;
+    this.#group.busy += this.#shares;
     this.resume();
   }
 
@@ -49,10 +57,10 @@ export abstract class KeyGather implements Resumable {
     const end = Math.min(this.#count, this.#next + limits.fanOutMax);
     while (
       this.#next < end &&
-      this.#running < fairShare.share(this.fanOut(limits.fanOutMax), this.#isGreedy)
+      this.#running < Math.min(this.fanOut(limits.fanOutMax), fairShare.share(this.#group))
     ) {
       this.#running++;
-      fairShare.underWay++;
+      this.#counted.underWay++;
       this.ask(this.#next++);
     }
   }
@@ -85,13 +93,13 @@ export abstract class KeyGather implements Resumable {
       this.#failure = failureText(code, text);
     }
     this.#running--;
-    this.frontend.fairShare.underWay--;
+    this.#counted.underWay--;
     if (this.#next < this.#count) {
       if (this.#waiting) return;
       this.#waiting = true;
       this.frontend.later(this);
     } else if (this.#running === 0) {
-      if (this.#isGreedy) this.frontend.fairShare.greedy--;
+      this.#group.busy -= this.#shares;
       if (this.slot.wanted()) this.reply(this.#failure);
     }
   }

@@ -4,6 +4,7 @@ import { DEFAULT_LIMITS } from "@kvorum/core";
 import { HOSTILE_INPUTS } from "../hostile.fixture.ts";
 import { respLimits } from "../../config/limits.ts";
 import { RequestParser } from "./parser.ts";
+import { RequestCounter } from "./request-counter.ts";
 import { request } from "../resp-server.fixture.ts";
 
 const limits = respLimits(
@@ -14,15 +15,18 @@ const limits = respLimits(
 /** Parses the chunks, and returns every result that a client could observe: commands, size refusals and the protocol error. */
 function outcomes(chunks: readonly Uint8Array[]): string[] {
   const parser = new RequestParser(limits);
+  const counter = new RequestCounter();
   const found: string[] = [];
   for (const chunk of chunks) {
     parser.push(chunk);
+    counter.push(chunk);
     for (let step = parser.next(); step !== "more"; step = parser.next()) {
       if (step === "broken") return [...found, parser.error];
       const words = parser.args.map((arg) => Buffer.from(arg).toString("hex"));
       found.push([parser.oversize, parser.oversizeAt, parser.oversizeBytes, ...words].join(" "));
     }
   }
+  expect(counter.count, "requests counted ahead of the parser").toBe(parser.begun);
   return found;
 }
 

@@ -189,9 +189,9 @@ export function keysIn(found: CommandInfo, args: readonly Bytes[]): Claim["keys"
   return keysAmong(found, args);
 }
 
-/** Error reply for the excess commands of a client that sends faster than it is answered (ADR 40). */
+/** Error reply for the excess commands of a client that sends faster than it is answered (ADR 92). */
 export const SURPLUS =
-  "OVERLOADED this member gets more requests than it can answer; nothing was done; retry after 50 ms";
+  "OVERLOADED this member gets more requests than it can answer; nothing was done; retry after 50 ms, or use a user with workload:batch to wait";
 
 /** Error reply for a command that would exceed the in-flight memory budget of all clients. */
 export function overload({ bytes, bytesMax }: Budget): string {

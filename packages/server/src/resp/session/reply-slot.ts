@@ -51,6 +51,8 @@ import type { Page, Parked, Protocol, ReplyValue, ReplyWriter } from "../protoco
 /** The interface through which a reply slot reports to its connection. */
 export interface SlotOwner {
   readonly closed: boolean;
+  /** Whether the client's user is declared `workload:batch`. */
+  readonly isBatch: boolean;
   readonly writer: ReplyWriter;
   /** Counts a read of one key: a hit if `hasValue`, otherwise a miss. */
   onRead(hasValue: boolean): void;
@@ -365,6 +367,10 @@ export class ReplySlot
   /** Whether the client has disconnected. The slot returns to the pool only when the member has answered. */
   get isOrphan(): boolean {
     return this.#ownerNow().closed;
+  }
+
+  get isBatch(): boolean {
+    return this.#ownerNow().isBatch;
   }
 
   /**

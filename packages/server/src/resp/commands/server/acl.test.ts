@@ -179,7 +179,9 @@ test("forbidding a command of Redis forbids kvorum's own for the same, and scrip
 
 test("a line of ACL LIST can be given back, and a namespace after all namespaces is refused", async () => {
   const frontend = await startFrontend();
-  await expectConversation(frontend, [["acl setuser joe on >pw %R~a* allnamespaces +@read -debug", OK]]);
+  await expectConversation(frontend, [
+    ["acl setuser joe on >pw workload:batch %R~a* allnamespaces +@read -debug", OK],
+  ]);
   const account = frontend.server.users.find("joe")?.account ?? newAccount("nobody");
   await expectConversation(frontend, [
     [["acl", "setuser", "joe", "reset", ...wordsOf(account)], OK],
@@ -189,6 +191,20 @@ test("a line of ACL LIST can be given back, and a namespace after all namespaces
     ],
   ]);
   expect(frontend.server.users.find("joe")?.account).toEqual(account);
+});
+
+test.each(["workload:auto", "reset"])("a declared workload is shown until %s removes it", async (word) => {
+  const frontend = await startFrontend();
+  await expectConversation(frontend, [
+    ["acl setuser joe workload:batch WORKLOAD:interactive", OK],
+    [
+      "acl setuser joe workload:bulk",
+      "-ERR Error in ACL SETUSER modifier 'workload:bulk': give workload:interactive, workload:batch or workload:auto\r\n",
+    ],
+  ]);
+  expect(await repliesTo(frontend, "acl getuser joe")).toContain(bulk("workload:interactive"));
+  await expectConversation(frontend, [[`acl setuser joe ${word}`, OK]]);
+  expect(await repliesTo(frontend, "acl getuser joe", "acl list")).not.toContain("workload");
 });
 
 test("ACL IMPORT adds exported users with their passwords, and refuses what ACL SETUSER would", async () => {

@@ -215,9 +215,13 @@ function getUser({ frontend }: Session, slot: ReplySlot, args: readonly Bytes[])
     slot.value(null);
     return;
   }
-  const { isOn, needsNoPassword, passwords, commands, keys, namespaces }: Account = user.account;
+  const { isOn, needsNoPassword, passwords, commands, keys, namespaces, workload }: Account = user.account;
   slot.value({
-    flags: [isOn ? "on" : "off", ...(needsNoPassword ? ["nopass"] : [])],
+    flags: [
+      isOn ? "on" : "off",
+      ...(needsNoPassword ? ["nopass"] : []),
+      ...(workload === undefined ? [] : [`workload:${workload}`]),
+    ],
     passwords: passwords.map(passwordId),
     commands: commands.join(" "),
     keys: keys.join(" "),

@@ -1,0 +1,71 @@
+/** Measures the backlog of one connection, and decides whether its surplus is refused (ADR 92). */
+import type { Bytes } from "@kvorum/core";
+import { SendPattern } from "../../admission/send-pattern.ts";
+import { BACKLOG_BYTES, INTERACTIVE_SURPLUS_MS_MAX } from "../../config/limits.ts";
+import type { RequestParser } from "../protocol/parser.ts";
+import { RequestCounter } from "../protocol/request-counter.ts";
+import type { Session } from "../session/session.ts";
+import type { ReplyRing } from "./reply-ring.ts";
+
+export class BacklogWatch {
+  readonly pattern = new SendPattern();
+  /** Whether the socket was paused after the last chunk while memory for input was tight. */
+  isCapped = false;
+  readonly #received = new RequestCounter();
+  readonly #session: Session;
+  readonly #parser: RequestParser;
+  readonly #ring: ReplyRing;
+
+  constructor(session: Session, parser: RequestParser, ring: ReplyRing) {
+    this.#session = session;
+    this.#parser = parser;
+    this.#ring = ring;
+  }
+
+  /**
+   * How long the backlog may grow before the surplus is refused, or 0 if this client always waits. A client that has set a longer
+   * timeout than the default has said that it wants to wait.
+   */
+  get graceMs(): number {
+    const { frontend, user, defaults } = this.#session;
+    const { member, limits } = frontend;
+    const { workload } = user.account;
+    if (workload === "batch" || defaults.timeoutMs > member.limits.timeoutMsDefault) return 0;
+    if (workload === "interactive") return Math.min(limits.surplusMsMax, INTERACTIVE_SURPLUS_MS_MAX);
+    return this.pattern.isReader ? limits.surplusMsMax : 0;
+  }
+
+  get isShedding(): boolean {
+    return this.pattern.isOpenLoop && this.graceMs > 0;
+  }
+
+  /** Whether the backlog is more than a few commands. */
+  get isLong(): boolean {
+    return (
+      this.#parser.unreadBytes > BACKLOG_BYTES ||
+      this.#unanswered > this.#session.frontend.limits.turnShareMax
+    );
+  }
+
+  /** Number of requests that have arrived and have no reply yet, including those that wait to be parsed. */
+  get #unanswered(): number {
+    return this.#received.count - this.#parser.begun + this.#ring.length;
+  }
+
+  /** Takes every chunk before the parser does. `isDrained` says that no earlier input is waiting. */
+  onInput(nowMs: number, chunk: Bytes, isDrained: boolean): void {
+    this.#received.push(chunk);
+    const { graceMs } = this;
+    if (graceMs === 0) this.pattern.onInput(nowMs, null);
+    else
+      this.pattern.onInput(nowMs, {
+        graceMs,
+        isDrained,
+        isCapped: this.isCapped,
+        isOverloaded: this.#session.frontend.fairShare.openLoops.busy > 0,
+        unanswered: this.#unanswered,
+        answered: this.#ring.answered,
+        oldestMs: this.#ring.first()?.startedMs ?? nowMs,
+      });
+  }
+}
