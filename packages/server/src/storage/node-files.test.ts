@@ -70,3 +70,11 @@ it("keeps writes off the event loop for a while after a slow one", async () => {
   }
   expect([left, readFileSync(join(dir, "log"), "utf8")]).toEqual([[3, 2, 0], "abc"]);
 });
+
+it("answers a small write before the next turn, so that its fsync waits for no other input", async () => {
+  const files = new FilesAsker(filesIn(temporaryDirectory()));
+  const file = await files.open("log", "create");
+  const nextTurn = new Promise((resolve) => setImmediate(resolve, "next turn"));
+  const written = files.write(file, Buffer.from("a")).then(() => "written");
+  expect(await Promise.race([nextTurn, written])).toBe("written");
+});

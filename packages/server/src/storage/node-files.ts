@@ -78,7 +78,8 @@ export class NodeFiles implements Files {
     const write = { file, bytes: bytes.subarray(0, length), padding, at };
     const written = this.#writeInline(write);
     if (typeof written !== "number") setImmediate(() => this.#answer(handler, tag, written, 0));
-    else if (written >= length) setImmediate(() => this.#answer(handler, tag, null, 0));
+    // An answer within this turn lets the fsync begin before the input of the next turn is processed.
+    else if (written >= length) process.nextTick(() => this.#answer(handler, tag, null, 0));
     else this.#writeFrom(written, write, handler, tag);
   }
 
