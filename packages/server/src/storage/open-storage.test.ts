@@ -42,8 +42,8 @@ async function withoutOlderLog(): Promise<string> {
   const { asker, close } = await opened(dir);
   const write = async (key: string): Promise<void> => {
     await asker.append(key, "1");
-    // Read the key, to make sure that the write has reached the engine.
-    await asker.get(key);
+    // A range read waits until the write has reached the engine.
+    await asker.range("a", "z", 1, 1);
   };
   await write("a");
   const cut = join(temporaryDirectory(), "data");

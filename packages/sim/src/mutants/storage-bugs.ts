@@ -76,9 +76,9 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     trap: "a write is answered when the journal has it, and a read finds what the engine held before",
     patches: [
       patch(
-        "storage/journal/journaled-storage-reads.ts",
-        "batch.needsSequence > this.#gate.appliedSequence",
-        "batch.needsSequence < 0",
+        "storage/journal/engine-feed.ts",
+        "this.#held = [];",
+        "this.#held = []; for (const round of rounds) round.buckets.length = 0;",
       ),
     ],
     checkers: SAFETY,
@@ -87,7 +87,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
   {
     name: "read misses a held round",
     trap: "a write waits in memory for its batch, and a read of its key goes to the engine",
-    patches: [patch("storage/journal/engine-feed.ts", "% PLACES] = round.sequence;", "% PLACES] = 0;")],
+    patches: [patch("storage/journal/engine-feed.ts", "[bucket] = round.sequence;", "[bucket] = 0;")],
     checkers: SAFETY,
     world: 19,
   },

@@ -186,6 +186,22 @@ function lostDisk(code: CoreCode): string[] {
   return bench.end(25_000);
 }
 
+/** Two engines hold back writes, as RocksDB does while its compactions are behind. Clients use keys that are not cached. */
+function stalledEngines(code: CoreCode): string[] {
+  const bench = new Bench(code, { valueCacheBytesMax: 4_096, contextCacheEntriesMax: 4 });
+  const { script, world } = bench;
+  bench.write(200, (i) => `key-${i}`, 1);
+  for (const id of [2, 3]) world.member(id).disk.hang("engine-writes");
+  let failed = 0;
+  for (let i = 0; i < 200; i++) {
+    const request = i < 100 ? script.put(1, `key-${i}`) : script.get(1, `key-${2 * (i - 100)}`);
+    if (script.ended(request).code !== "OK") failed++;
+  }
+  bench.atMost("requests that failed", failed, 0);
+  for (const id of [2, 3]) world.member(id).disk.hang(null);
+  return bench.end(1_000);
+}
+
 /** The copy is interrupted by a crash of `crashing`, and goes on with what is still missing. */
 function interruptedCopy(code: CoreCode, crashing: readonly number[]): string[] {
   const bench = new Bench(code, { backgroundBytesMax: 1_000_000, exchangeEveryMs: NEVER_MS });
@@ -315,6 +331,18 @@ testPlanted([
     problem: /ms to recover \d+ MB/,
     patches: [patch("antientropy/shared-partitions.ts", '? "recovery"', '? "exchange"')],
     run: lostDisk,
+  },
+  {
+    bug: "point reads wait for the engine's writes",
+    problem: /requests that failed/,
+    patches: [
+      patch(
+        "storage/journal/journaled-storage.ts",
+        "this.#points.send();",
+        "if (this.#feed.lag === 0) this.#points.send();",
+      ),
+    ],
+    run: stalledEngines,
   },
   {
     bug: "partitions are reported when the whole exchange has ended",

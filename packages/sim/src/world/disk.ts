@@ -49,8 +49,15 @@ export interface DiskCopy {
 /** How much unsynced data a power cut destroys: all of it, or a random part. */
 export type PowerLoss = "everything" | "drawn";
 
-/** The calls that block on a hung disk: fsyncs, the engine's point reads, or all calls. */
-export type Hang = "syncs" | "reads" | "all";
+/** The calls that block on a hung disk: fsyncs, the engine's point reads, the engine's writes, or all calls. */
+export type Hang = "syncs" | "reads" | "engine-writes" | "all";
+
+const HANG_OF_CALL: Readonly<Record<string, Hang>> = {
+  datasync: "syncs",
+  "engine-get": "reads",
+  "engine-write": "engine-writes",
+  "engine-delete-range": "engine-writes",
+};
 
 /** Cap on the latency of a call, so that a slow disk's calls finish soon after `heal`, when requests must succeed again. */
 const LATENCY_US_MAX = 2_000_000;
@@ -259,8 +266,7 @@ export class SimDisk implements FileCalls {
 
   /** Blocks `call` if the current hang applies to it, and returns whether it did. The call is rescheduled when the hang ends. */
   holds(call: PendingFileCall | PendingEngineCall): boolean {
-    const kind = call.kind === "datasync" ? "syncs" : call.kind === "engine-get" ? "reads" : "all";
-    if (this.#hang !== "all" && this.#hang !== kind) return false;
+    if (this.#hang !== "all" && this.#hang !== HANG_OF_CALL[call.kind]) return false;
     this.#held.push({ call, sinceUs: this.#scheduler.nowUs });
     return true;
   }

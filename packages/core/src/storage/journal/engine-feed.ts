@@ -1,11 +1,11 @@
 /**
  * Passes journal rounds to the storage engine, many in one batch, because each batch costs a hand-over to another
  * thread and a write to the engine's own log, however few rows it has. Rounds stay in memory until a batch is full or a
- * read or flush needs them. No other work waits for the engine to get them, so there is no timer.
+ * range read or flush needs them. Point reads find them here. No other work waits for the engine to get them, so there is no timer.
  */
 import { assert } from "../../base/assert.ts";
 import { keyHash } from "../../base/byte-map.ts";
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES, bytesEqual, compareBytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Engine, EngineError, EngineHandler } from "../../ports/engine.ts";
 import { appliedKey, encodeMark } from "./engine-marks.ts";
@@ -18,7 +18,7 @@ export interface FeedHost {
   onEngineFailed(operation: string, error: EngineError): void;
 }
 
-/** Number of hash buckets in which writes are tracked. A read of a key waits for pending writes to any key in its bucket. */
+/** Number of hash buckets in which writes are tracked. The writes of a bucket form a chain, from the newest to the oldest. */
 const PLACES = 8_192;
 /** A batch is sent at this many rounds, which bounds the `Round` objects that the journal keeps for reuse. */
 const BATCH_ROUNDS_MAX = 128;
@@ -36,7 +36,9 @@ export class EngineFeed implements EngineHandler {
   readonly #batchBytes: number;
   /** For each hash bucket, the sequence of the last round that wrote one of its keys. */
   readonly #lastWrites = new Float64Array(PLACES);
-  #lastRangeRemoval = 0;
+  /** The unapplied rounds: those with keys by their sequence, and the range removals in order. */
+  readonly #written = new Map<number, Round>();
+  readonly #removals: { readonly sequence: number; readonly from: Bytes; readonly to: Bytes }[] = [];
   #held: Round[] = [];
   #heldBytes = 0;
   /** Batches in flight, by the tag of their engine calls. */
@@ -66,15 +68,35 @@ export class EngineFeed implements EngineHandler {
     return batch?.rounds[0]?.sequence ?? 0;
   }
 
-  /** An upper bound on the sequence of the last round that changed `key`. */
-  lastChangeOf(key: Bytes): number {
-    return Math.max(this.#lastWrites[keyHash(key) % PLACES] ?? 0, this.#lastRangeRemoval);
+  /** The value that the unapplied rounds give `key`: null if they remove it, and undefined if they do not change it. */
+  unappliedValueOf(key: Bytes): Bytes | null | undefined {
+    let removedIn = 0;
+    for (const { sequence, from, to } of this.#removals)
+      if (compareBytes(from, key) <= 0 && compareBytes(key, to) < 0) removedIn = sequence;
+    const bucket = keyHash(key) % PLACES;
+    let round = this.#written.get(this.#lastWrites[bucket] ?? 0);
+    while (round !== undefined && round.sequence > removedIn) {
+      let previous = 0;
+      for (let i = round.count - 1; i >= 0; i--) {
+        if (round.buckets[i] !== bucket) continue;
+        if (bytesEqual(round.keys[i] ?? EMPTY_BYTES, key)) return round.values[i];
+        previous = round.previous[i] ?? 0;
+      }
+      round = this.#written.get(previous);
+    }
+    return removedIn > 0 ? null : undefined;
   }
 
   /** Queues the next non-empty round for the engine, and sends the batch if it is full. */
   add(round: Round): void {
     if (round.ranges.length > 0) return this.#sendRemoval(round);
-    for (const key of round.keys) this.#lastWrites[keyHash(key) % PLACES] = round.sequence;
+    for (const key of round.keys) {
+      const bucket = keyHash(key) % PLACES;
+      round.buckets.push(bucket);
+      round.previous.push(this.#lastWrites[bucket] ?? 0);
+      this.#lastWrites[bucket] = round.sequence;
+    }
+    this.#written.set(round.sequence, round);
     this.#held.push(round);
     this.#heldBytes += round.bytes;
     if (this.#heldBytes >= this.#batchBytes || this.#held.length >= BATCH_ROUNDS_MAX) this.send();
@@ -104,6 +126,7 @@ export class EngineFeed implements EngineHandler {
     assert(batch !== undefined, "the engine answers each call once");
     if (--batch.calls > 0) return;
     this.#sent.delete(tag);
+    for (const { sequence } of batch.rounds) if (!this.#written.delete(sequence)) this.#removals.shift();
     this.#host.onApplied(batch.rounds);
   }
 
@@ -119,7 +142,7 @@ export class EngineFeed implements EngineHandler {
     const [[from], [to = null]] = [round.keys, round.values];
     assert(round.count === 1 && from !== undefined && to !== null, "a range removal has a round of its own");
     this.send();
-    this.#lastRangeRemoval = round.sequence;
+    this.#removals.push({ sequence: round.sequence, from, to });
     const tag = this.#tagFor({ rounds: [round], calls: 2 });
     this.#engine.write([appliedKey()], [encodeMark(this.#member, round.sequence)], this, tag);
     this.#engine.deleteRange(from, to, this, tag);

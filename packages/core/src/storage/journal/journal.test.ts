@@ -254,7 +254,6 @@ describe("the engine", () => {
   });
 
   it.each<[string, (storage: JournaledStorage, handler: StorageHandler) => void, unknown]>([
-    ["a read of their key", (storage, handler) => storage.get(KEY, handler, 0), [new Uint8Array(10)]],
     ["a range read", (storage, handler) => storage.range(FROM, TO, 9, 999, handler, 0), [new Uint8Array(10)]],
     ["a range removal", (storage, handler) => storage.deleteRange(FROM, TO, handler, 0), "stored"],
     ["a flush", (storage, handler) => storage.flush(handler, 0), "stored"],
@@ -270,8 +269,12 @@ describe("the engine", () => {
     expect([answers, bench.storage.unapplied]).toEqual([[answer], []]);
   });
 
-  it("need not have them for a read of another key", () => {
-    const { storage } = holding();
-    expect([storage.prepareRead([FROM]), storage.sizes().engineLag]).toEqual([0, 0]);
+  it("need not have them for a point read", () => {
+    const { storage, life } = holding();
+    const answers: unknown[] = [];
+    const onRows: StorageHandler["onRows"] = (_tag, _error, _keys, values) => void answers.push(...values);
+    for (const key of [KEY, FROM]) storage.get(key, { onRows, onStored: () => undefined }, 0);
+    life.settle();
+    expect([answers, storage.unapplied.length]).toEqual([[new Uint8Array(10), null], 9]);
   });
 });

@@ -3,35 +3,31 @@
  * keys are retried one by one, so that one corrupt block does not fail reads of healthy keys. A Bloom filter answers
  * most reads of keys that were never stored.
  *
- * A read must see every append that completed before it, so it waits until the engine has applied all such appends that
- * may touch its keys.
+ * A read must see every append that completed before it. A point read takes what the engine has not applied from memory, so an
+ * engine that holds back writes does not delay it. A range read waits until the engine has applied those appends.
  */
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, copyBytes } from "../../base/bytes.ts";
 import type { Engine, EngineError, EngineHandler } from "../../ports/engine.ts";
 import type { StorageHandler } from "../../ports/storage.ts";
-import type { KeyFilter } from "./key-filter.ts";
 
 /** Tells reads when the engine is up to date enough to serve them. */
 export interface ReadGate {
   /** True once the storage is closing or has failed. From then on no read is started or answered. */
   readonly hasEnded: boolean;
-  /**
-   * Returns the last round that a read of `keys` (null for any key) must see, and sends that round to the engine if it
-   * is still queued.
-   */
-  prepareRead(keys: readonly Bytes[] | null): number;
+  /** The value of `key`, or null for none, if that is known without the engine. Otherwise undefined, and the engine is up to date. */
+  knownValueOf(key: Bytes): Bytes | null | undefined;
+  /** Returns the last round that a range read must see, and sends that round to the engine if it is still queued. */
+  prepareRangeRead(): number;
   /** Sequence up to which the engine has applied all rounds. */
   readonly appliedSequence: number;
 }
-
-const NO_VALUES: readonly (Bytes | null)[] = [];
 
 class PointBatch {
   readonly keys: Bytes[] = [];
   readonly handlers: StorageHandler[] = [];
   readonly tags: number[] = [];
-  /** The engine must have applied all rounds up to this sequence before the batch is read. */
-  needsSequence = 0;
+  /** The answers, if they are known without the engine. */
+  readonly values: (Bytes | null)[] = [];
   /** Serial number of the engine call that reads this batch, counted from 1. */
   call = 0;
 
@@ -45,20 +41,17 @@ class PointBatch {
     this.keys.length = 0;
     this.handlers.length = 0;
     this.tags.length = 0;
+    this.values.length = 0;
   }
 }
 
 export class PointReads implements EngineHandler {
   readonly #engine: Engine;
   readonly #gate: ReadGate;
-  /** Bloom filter of all stored keys; null if the engine was not empty at startup. */
-  readonly #stored: KeyFilter | null;
   #filling = new PointBatch();
-  /** Pending reads of keys that the filter shows were never stored. */
-  #absent = new PointBatch();
+  /** Pending reads that do not need the engine. */
+  #known = new PointBatch();
   readonly #spare: PointBatch[] = [];
-  /** Batches waiting for the engine to apply earlier appends, oldest first. */
-  readonly #held: PointBatch[] = [];
   /** Batches in flight, indexed by the tag of their engine call. */
   readonly #sent: (PointBatch | null)[] = [];
   readonly #freeTags: number[] = [];
@@ -67,11 +60,9 @@ export class PointReads implements EngineHandler {
   readonly #oneKey: Bytes[] = [];
   readonly #oneValue: (Bytes | null)[] = [];
 
-  /** `stored` is a filter of all keys that the engine holds or will hold, or null if those keys are not known. */
-  constructor(engine: Engine, gate: ReadGate, stored: KeyFilter | null) {
+  constructor(engine: Engine, gate: ReadGate) {
     this.#engine = engine;
     this.#gate = gate;
-    this.#stored = stored;
   }
 
   /** Serial number of the oldest engine read in flight; 0 if there is none. */
@@ -82,47 +73,33 @@ export class PointReads implements EngineHandler {
   }
 
   get(key: Bytes, handler: StorageHandler, tag: number): void {
-    const isAbsent = this.#stored !== null && !this.#stored.mayHold(key);
-    (isAbsent ? this.#absent : this.#filling).add(key, handler, tag);
+    const known = this.#gate.knownValueOf(key);
+    if (known === undefined) return this.#filling.add(key, handler, tag);
+    this.#known.add(key, handler, tag);
+    // The handler owns what it gets, and the engine still needs the original.
+    this.#known.values.push(known === null ? null : copyBytes(known));
   }
 
-  /**
-   * Answers reads of never-stored keys without asking the engine. Appends made by their handlers still join this turn's
-   * journal round.
-   */
-  answerAbsent(): void {
-    while (this.#absent.keys.length > 0 && !this.#gate.hasEnded) {
-      const batch = this.#absent;
-      this.#absent = this.#spare.pop() ?? new PointBatch();
-      this.#answer(batch, null, NO_VALUES);
+  /** Answers the reads that do not need the engine. Appends made by their handlers still join this turn's journal round. */
+  answerKnown(): void {
+    while (this.#known.keys.length > 0 && !this.#gate.hasEnded) {
+      const batch = this.#known;
+      this.#known = this.#spare.pop() ?? new PointBatch();
+      this.#answer(batch, null, batch.values);
       this.#recycle(batch);
     }
   }
 
-  /** Sends the point reads collected in this turn as one batch, as soon as the engine has the appends that they must see. */
+  /** Sends the other point reads of this turn to the engine. */
   send(): void {
     const batch = this.#filling;
-    if (batch.keys.length === 0) return;
+    const { length } = batch.keys;
+    if (length === 0 || this.#gate.hasEnded) return;
     this.#filling = this.#spare.pop() ?? new PointBatch();
-    batch.needsSequence = this.#gate.prepareRead(batch.keys);
-    this.#held.push(batch);
-    this.release();
-  }
-
-  /** Sends the waiting batches that are now ready. Must be called whenever the engine has applied more rounds. */
-  release(): void {
-    while (!this.#gate.hasEnded) {
-      const batch = this.#held[0];
-      if (batch === undefined || batch.needsSequence > this.#gate.appliedSequence) return;
-      this.#held.shift();
-      const { length } = batch.keys;
-      const keysMax = this.#engine.batchKeysMax?.(length) ?? length;
-      if (length <= keysMax) this.#ask(batch);
-      else {
-        this.#askInParts(batch, keysMax);
-        this.#recycle(batch);
-      }
-    }
+    const keysMax = this.#engine.batchKeysMax?.(length) ?? length;
+    if (length <= keysMax) return this.#ask(batch);
+    this.#askInParts(batch, keysMax);
+    this.#recycle(batch);
   }
 
   onEngine(): void {
@@ -212,7 +189,7 @@ export class RangeReads implements EngineHandler {
     handler: StorageHandler,
     tag: number,
   ): void {
-    const needsSequence = this.#gate.prepareRead(null);
+    const needsSequence = this.#gate.prepareRangeRead();
     this.#held.push({ from, to, rowsMax, bytesMax, handler, tag, needsSequence });
     this.release();
   }

@@ -1,7 +1,6 @@
 /**
  * Implements `Storage` with a journal in front of a storage engine. An append completes when the journal has it; the
- * engine gets it later (engine-feed.ts). A read waits until the engine has applied the completed appends that may
- * affect its result.
+ * engine gets it later (engine-feed.ts). Until then, point reads find it in memory, and range reads wait.
  *
  * A failure of the journal or the engine stops the storage: the failure is reported once, and no call is answered
  * afterwards.
@@ -76,7 +75,7 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
     this.#opener = opener;
     this.#endedSequence = parts.start.sequence;
     this.#stored = parts.isEmpty ? new KeyFilter() : null;
-    this.#points = new PointReads(parts.engine, this, this.#stored);
+    this.#points = new PointReads(parts.engine, this);
     this.#ranges = new RangeReads(parts.engine, this);
     this.#flusher = new Flusher(parts.engine, this, parts.owner.member, parts.start.sequence);
     this.#journal = new Journal(parts.files, parts.owner, parts.start, parts.limits, this);
@@ -92,10 +91,12 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
     return this.#hasFailed || this.#closer !== null;
   }
 
-  prepareRead(keys: readonly Bytes[] | null): number {
-    let changed = keys === null ? Infinity : 0;
-    for (const key of keys ?? []) changed = Math.max(changed, this.#feed.lastChangeOf(key));
-    const sequence = Math.min(changed, this.#journal.writtenSequence);
+  knownValueOf(key: Bytes): Bytes | null | undefined {
+    return this.#stored?.mayHold(key) === false ? null : this.#feed.unappliedValueOf(key);
+  }
+
+  prepareRangeRead(): number {
+    const sequence = this.#journal.writtenSequence;
     this.#feed.send(sequence);
     return sequence;
   }
@@ -174,7 +175,7 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
 
   onTurnEnd(): void {
     if (this.#hasFailed) return;
-    this.#points.answerAbsent();
+    this.#points.answerKnown();
     this.#journal.onTurnEnd();
     this.#points.send();
   }
@@ -261,7 +262,6 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
 
   onApplied(rounds: readonly Round[]): void {
     for (const round of rounds) this.#journal.onApplied(round);
-    this.#points.release();
     this.#ranges.release();
   }
 

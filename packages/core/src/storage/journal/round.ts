@@ -10,6 +10,9 @@ export class Round implements RoundContents {
   readonly values: (Bytes | null)[] = [];
   readonly ranges: number[] = [];
   readonly copies: number[] = [];
+  /** For each key, filled by `EngineFeed`: its hash bucket, and the round of the previous write to that bucket. */
+  readonly buckets: number[] = [];
+  readonly previous: number[] = [];
   bytes = ROUND_HEADER_BYTES;
   /** The flushed-through mark written in this round's header. */
   flushedThrough = 0;
@@ -62,6 +65,8 @@ export class Round implements RoundContents {
     this.values.length = 0;
     this.ranges.length = 0;
     this.copies.length = 0;
+    this.buckets.length = 0;
+    this.previous.length = 0;
     this.bytes = ROUND_HEADER_BYTES;
     this.flushedThrough = 0;
     this.needsSync = false;
