@@ -308,6 +308,9 @@ class ReadJob implements RecordHandler {
   }
 }
 
+/** Scan pages of at least this size take the bulk link, because many of them may be on their way at once. */
+const BULK_SCAN_BYTES = 4_096;
+
 /** Sends the reply to one SCAN message. */
 class ScanJob implements ScanPageHandler {
   readonly #parts: ReplicaParts;
@@ -325,7 +328,9 @@ class ScanJob implements ScanPageHandler {
   onScanPage(_tag: number, code: OutcomeCode, next: Bytes, rows: Bytes): void {
     const { peers } = this.#parts;
     if (peers.session(this.#peer) !== this.#session) return;
-    const writer = peers.replyWriter(this.#peer, "foreground");
+    // If the bulk link is full, the page takes the other one: it is too small to be worth a refusal.
+    const bulk = rows.length >= BULK_SCAN_BYTES ? peers.replyWriter(this.#peer, "bulk") : null;
+    const writer = bulk ?? peers.replyWriter(this.#peer, "foreground");
     if (writer !== null) encodeScanned(writer, this.#request, OUTCOMES[code].wire, next, rows);
   }
 }

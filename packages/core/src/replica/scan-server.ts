@@ -26,7 +26,7 @@ import type { RecordStore } from "../storage/records/record-store.ts";
 import { headOf, isRecord } from "../version/record.ts";
 import { putScanRow } from "../wire/scan-rows.ts";
 
-/** A page ends at this size, because it shares the foreground link with requests and must not delay them. */
+/** A page ends at this size, because its coordinator merges it in one turn, and must not delay other requests. */
 const REPLY_BYTES_MAX = 48 * 1024;
 
 /** Gaps of more empty slots than this are skipped. Opening a new engine iterator costs as much as stepping over this many. */

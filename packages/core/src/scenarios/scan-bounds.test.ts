@@ -1,7 +1,7 @@
 /** Tests edge cases of scans: crowded buckets, long keys, interleaved namespaces, and peers that send invalid pages. */
 import { describe, expect, it } from "vitest";
 import { crowdedKeys } from "../coordinator/scan-buckets.fixture.ts";
-import { bucketOf, placeOfCursor } from "../coordinator/scan/scan-cursor.ts";
+import { bucketOf, placeOfCursor, slotCursor } from "../coordinator/scan/scan-cursor.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { OUTCOMES } from "../base/outcome.ts";
@@ -12,7 +12,7 @@ import { encodeScan, encodeScanned } from "../wire/encode.ts";
 import { putScanRow } from "../wire/scan-rows.ts";
 import { TestCluster } from "./cluster.fixture.ts";
 import { forge } from "./forged-messages.fixture.ts";
-import { askPage, page, setAll, walk } from "./scan.fixture.ts";
+import { askPage, loseBulkPage, page, setAll, walk } from "./scan.fixture.ts";
 
 describe("keys with the same slot and hash", () => {
   const crowd = crowdedKeys(2, 7).map((storageKey) => latin1Decode(keyOfRecordKey(storageKey)));
@@ -192,4 +192,27 @@ it("a scan for a type returns the keys whose newest value has it", () => {
     walk(cluster, 2, { type }).keys.toSorted(),
   );
   expect(found).toEqual([["text"], ["hash", "retyped"], []]);
+});
+
+describe("a scan of many keys", () => {
+  const keys = Array.from({ length: 400 }, (_, i) => `{tag}${i}`);
+
+  it("fetches small pages, and asks again for one that is lost with the bulk link", () => {
+    const cluster = new TestCluster(2);
+    setAll(cluster, keys);
+    const lost = loseBulkPage(cluster);
+    expect(page(cluster, 1, 0, { count: 1_000 }).keys).toHaveLength(400);
+    expect(lost.result).toBeLessThan(16_000);
+  });
+
+  it.each([
+    ["bulk", ["foreground"]],
+    ["foreground", ["bulk"]],
+  ] as const)("gets a large page over the %s link if the other is full", (_, full) => {
+    const cluster = new TestCluster(2);
+    setAll(cluster, keys);
+    cluster.at(2).fullLanes = full;
+    const cursor = slotCursor(slotOf(latin1Encode("tag")));
+    expect(page(cluster, 1, cursor, { count: 100 }).keys.length).toBeGreaterThanOrEqual(100);
+  });
 });

@@ -73,3 +73,15 @@ export function setAll(cluster: TestCluster, keys: readonly string[]): string[] 
   for (const { result } of answers) if (result?.code !== "OK") throw new Error("a write failed");
   return keys.toSorted();
 }
+
+/** Loses the next large delivery to member 1, together with the bulk link from its sender. The result is its size. */
+export function loseBulkPage(cluster: TestCluster): Answer<number> {
+  const lost: Answer<number> = { result: null };
+  cluster.carry = (from, to, bytes, deliver) => {
+    if (to !== 1 || bytes.length < 4_096 || lost.result !== null) return deliver(bytes);
+    lost.result = bytes.length;
+    for (const { lane, other, owner, link } of cluster.at(1).ends.values())
+      if (lane === "bulk" && other?.owner.id === from) cluster.cutLink(owner, link);
+  };
+  return lost;
+}

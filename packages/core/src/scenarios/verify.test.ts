@@ -7,7 +7,7 @@ import { ALL } from "../quorum/needed.ts";
 import { SLOTS } from "../ring/slot.ts";
 import { bucketStart } from "../storage/keyspace.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
-import { setAll } from "./scan.fixture.ts";
+import { loseBulkPage, setAll } from "./scan.fixture.ts";
 
 function begin(
   cluster: TestCluster,
@@ -194,4 +194,16 @@ test("a replica says how much of each partition it holds, and how old the proofs
   cluster.remove(1, "key-1", { w: ALL });
   // The deleted key still counts, because its tombstone is a record.
   expect(of(0, 16).reduce((sum, { keys }) => sum + keys, 0)).toBe(50);
+});
+
+test("a page that is lost with the bulk link is asked for again", () => {
+  const cluster = new TestCluster(3);
+  setAll(
+    cluster,
+    Array.from({ length: 200 }, (_, i) => `{tag}${i}`),
+  );
+  const undisturbed = cluster.wait(begin(cluster, 1));
+  const lost = loseBulkPage(cluster);
+  expect(cluster.wait(begin(cluster, 1))).toEqual(undisturbed);
+  expect(lost.result).not.toBeNull();
 });

@@ -35,6 +35,8 @@ import { type ScanPlan, planScan } from "./scan-plan.ts";
 
 /** Rows requested beyond the wanted count, because the last bucket of a page may be incomplete and cannot be returned. */
 const SPARE_ROWS = 16;
+/** Most rows that one round asks a replica for. Reading or merging them takes about a millisecond of the event loop. */
+const ROUND_ROWS_MAX = 128;
 /**
  * Approximate limit on the key bytes of one result: the frontend matches its pattern against all of them in one event loop turn.
  */
@@ -124,7 +126,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     );
     const { bucket } = placeOfCursor(request.cursor);
     this.#from = bucketStart(slotOfBucket(bucket), hashOfBucket(bucket), request.namespace);
-    this.#rows = Math.min(request.count + SPARE_ROWS, limits.scanPageRowsMax);
+    this.#rows = Math.min(request.count + SPARE_ROWS, ROUND_ROWS_MAX, limits.scanPageRowsMax);
   }
 
   start(): void {
@@ -140,6 +142,11 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   /** Receives the page read from this member's own store. */
   onScanPage(round: number, code: OutcomeCode, next: Bytes, rows: Bytes): void {
     if (round === this.#round) this.#take(this.parts.self, code, next, rows);
+  }
+
+  /** Asks again, because the peer's page may have been lost with the link. */
+  override onBulkDown(peer: MemberId): void {
+    if (this.#isAwaited(peer) && this.#ask(peer) !== "OK") this.onPeerDown(peer);
   }
 
   override onPeerDown(peer: MemberId): void {
@@ -401,7 +408,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
       this.#stretch *= 2;
     } else this.#from = end;
     const rows = isAfterGap ? ROWS_AFTER_GAP : Math.max(2 * this.#rows, collector.wanted + SPARE_ROWS);
-    this.#rows = Math.min(rows, this.parts.limits.scanPageRowsMax);
+    this.#rows = Math.min(rows, ROUND_ROWS_MAX, this.parts.limits.scanPageRowsMax);
     const { length } = this.#found;
     const isMuch = length >= Math.min(READ_FOR_LITTLE, this.parts.limits.scanPageRowsMax);
     const isLittle = isMuch && LITTLE * this.#live <= length;

@@ -97,6 +97,11 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
     if (round === this.#round) this.#take(this.parts.self, code, next, rows);
   }
 
+  /** Asks again, because the peer's page may have been lost with the link. */
+  override onBulkDown(peer: MemberId): void {
+    if (this.#isAwaited(peer) && this.#askOne(peer) !== "OK") this.onPeerDown(peer);
+  }
+
   override onPeerDown(peer: MemberId): void {
     if (this.#isAwaited(peer)) this.#lose([peer], "QUORUM");
   }
