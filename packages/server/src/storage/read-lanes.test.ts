@@ -24,3 +24,19 @@ test("reads leave two threads free, and begin in their order", () => {
   lanes.begin(() => begun.push(6));
   expect(begun).toEqual([0, 1, 2, 3, 4, 5, 6]);
 });
+
+test.each([
+  ["the page cache", 0, "RPPPP"],
+  ["a disk", 1, "RRPPP"],
+])("range and point reads from %s leave two threads free beside a flush", async (_, step, expected) => {
+  let reads = 0;
+  const lanes = new ReadLanes({ threads: 8, nowMs: () => 0, diskReads: () => (reads += step) });
+  let begun = "";
+  const flushed = lanes.occupy(Promise.resolve());
+  for (let i = 0; i < 6; i++) lanes.beginRange(() => (begun += "R"));
+  for (let i = 0; i < 5 - step; i++) lanes.begin(() => (begun += "P"));
+  expect(begun).toBe(expected);
+  await flushed;
+  lanes.endRange();
+  expect(begun).toBe(`${expected}PR`);
+});

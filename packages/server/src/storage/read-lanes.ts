@@ -1,6 +1,7 @@
 /**
- * Spreads point reads over the thread pool. RocksDB reads the keys of a batch one after another on one thread. That is cheapest
+ * Spreads reads over the thread pool. RocksDB reads the keys of a batch one after another on one thread. That is cheapest
  * while the blocks are in the page cache. Once they come from the disk, each key would wait for all others, so batches are split.
+ * Range reads take turns, because the event loop pays for each of their rows.
  */
 
 /** Threads that reads leave free for the journal's fsync and the engine's writes. */
@@ -10,6 +11,11 @@ const COLD_MS = 10_000;
 const SAMPLE_MS = 250;
 /** While reads queue up, batches grow to this size, because keys wait for each other anyway and each batch costs CPU. */
 const COLD_KEYS_MAX = 8;
+
+/** Reads that may run however few threads are left. */
+const LANES_MIN = 2;
+/** Range reads at a time while they wait for a disk. Otherwise it is one. */
+const COLD_RANGES = 3;
 
 export interface ReadLanesParts {
   readonly threads: number;
@@ -26,16 +32,18 @@ const OF_PROCESS: ReadLanesParts = {
 
 export class ReadLanes {
   readonly #parts: ReadLanesParts;
-  readonly #lanes: number;
   readonly #waiting: (() => void)[] = [];
+  readonly #waitingRanges: (() => void)[] = [];
   #running = 0;
+  /** Range reads that are running or in `#waiting`. */
+  #ranges = 0;
+  #occupied = 0;
   #diskReads: number;
   #sampledMs = -Infinity;
   #coldUntilMs = -Infinity;
 
   constructor(parts = OF_PROCESS) {
     this.#parts = parts;
-    this.#lanes = Math.max(2, parts.threads - THREADS_RESERVED);
     this.#diskReads = parts.diskReads();
   }
 
@@ -47,13 +55,59 @@ export class ReadLanes {
 
   /** Calls `read` when a thread is free. Each read must call `end`. */
   begin(read: () => void): void {
-    if (this.#running++ < this.#lanes) read();
-    else this.#waiting.push(read);
+    this.#waiting.push(read);
+    this.#next();
   }
 
   end(): void {
     this.#running--;
-    this.#waiting.shift()?.();
+    this.#next();
+  }
+
+  /** Like `begin`, for a range read. Each must call `endRange`. */
+  beginRange(read: () => void): void {
+    this.#waitingRanges.push(read);
+    this.#next();
+  }
+
+  endRange(): void {
+    this.#ranges--;
+    this.end();
+  }
+
+  /** Leaves a thread to a flush or a compaction, which blocks one until it ends. */
+  occupy(work: Promise<void>): Promise<void> {
+    this.#occupied++;
+    return work.finally(() => {
+      this.#occupied--;
+      this.#next();
+    });
+  }
+
+  /** Forgets the reads that have not begun, because the database is closing. */
+  dropWaiting(): void {
+    this.#waiting.length = 0;
+    this.#waitingRanges.length = 0;
+  }
+
+  get #lanes(): number {
+    return Math.max(LANES_MIN, this.#parts.threads - THREADS_RESERVED - this.#occupied);
+  }
+
+  /** Range reads leave at least half of the lanes to point reads. */
+  get #rangesMax(): number {
+    return this.#isCold() ? Math.min(COLD_RANGES, this.#lanes >> 1) : 1;
+  }
+
+  #next(): void {
+    while (this.#waitingRanges.length > 0 && this.#ranges < this.#rangesMax) {
+      this.#ranges++;
+      this.#waiting.push(...this.#waitingRanges.splice(0, 1));
+    }
+    while (this.#waiting.length > 0 && this.#running < this.#lanes) {
+      this.#running++;
+      this.#waiting.shift()?.();
+    }
   }
 
   #isCold(): boolean {

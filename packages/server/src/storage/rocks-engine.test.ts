@@ -12,6 +12,15 @@ engineConformance("RocksDB", async () => {
   return engine;
 });
 
+it("runs few range reads at a time, and drops those that still wait when it closes", async () => {
+  const { engine, close } = await openEngine(join(temporaryDirectory(), "engine"));
+  let answers = 0;
+  const handler = { onEngine: () => undefined, onRows: () => void answers++ };
+  for (let i = 0; i < 10; i++) engine.range(Uint8Array.of(0), Uint8Array.of(1), 1, 1, handler, i);
+  await close();
+  expect(answers).toBeLessThanOrEqual(3);
+});
+
 describe("a directory in use", () => {
   it("is refused to a second engine in the same process, until the first has closed", async () => {
     const path = join(temporaryDirectory(), "engine");

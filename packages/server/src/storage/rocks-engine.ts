@@ -14,8 +14,8 @@ import { ReadLanes } from "./read-lanes.ts";
 import { readPage } from "./rocks-page.ts";
 import { loadRocksLibrary } from "./rocks-library.ts";
 
-/** Size limits of one native write batch. Further queued writes go into the next batch. */
-const BATCH_OPERATIONS_MAX = 8192;
+/** Size limits of one native write batch, which is filled in one turn. Further queued writes go into the next batch. */
+const BATCH_OPERATIONS_MAX = 1024;
 const BATCH_BYTES_MAX = 16 * 1024 * 1024;
 /** Initial batch capacities. The library reallocates whenever a batch grows, so batches start large and are reused. */
 const WRITE_CAPACITY = 4096;
@@ -151,10 +151,13 @@ export class RocksEngine implements Engine {
     handler: EngineHandler,
     tag: number,
   ): void {
-    readPage(this.#db, { from, to, rowsMax, bytesMax }, (error, keys, values, more) => {
-      handler.onRows(tag, error === null ? null : this.#failure(error), keys, values, more);
-      this.#onAnswered();
-    });
+    this.#lanes.beginRange(() =>
+      readPage(this.#db, { from, to, rowsMax, bytesMax }, (error, keys, values, more) => {
+        this.#lanes.endRange();
+        handler.onRows(tag, error === null ? null : this.#failure(error), keys, values, more);
+        this.#onAnswered();
+      }),
+    );
   }
 
   /** Approximate bytes of table files for `from <= key < to`, including overwritten and deleted rows. */
@@ -184,12 +187,13 @@ export class RocksEngine implements Engine {
 
   /** Compacts a key range, dropping overwritten and deleted rows. Reads and writes continue meanwhile. */
   compact(from: Bytes, to: Bytes): Promise<void> {
-    return this.#db.compactRange(from, to);
+    return this.#lanes.occupy(this.#db.compactRange(from, to));
   }
 
-  /** Closes the database. Call only after all earlier calls have been answered. */
+  /** Closes the database. Call only after all writes and flushes have been answered. Reads may remain unanswered. */
   async close(): Promise<void> {
     this.#deletions.stop();
+    this.#lanes.dropWaiting();
     this.#writer.destroy();
     for (const reader of this.#readers.splice(0)) reader.destroy();
     await this.#db.close();
@@ -272,7 +276,7 @@ export class RocksEngine implements Engine {
       handler.onEngine(tag, error);
       this.#onAnswered();
     };
-    this.#db.flush().then(
+    this.#lanes.occupy(this.#db.flush()).then(
       () => answer(null),
       (error: unknown) => answer(this.#failure(error)),
     );
