@@ -17,7 +17,8 @@ import { newSum } from "../merkle/leaf-sums.ts";
 import type { MemberId } from "../model/member.ts";
 import { gatherPage } from "../pages/gather-page.ts";
 import { mergePage, storeRecords } from "../pages/merge-page.ts";
-import { PAGE_BYTES_MAX, PAGE_ROWS_MAX, outcomesOf, rows } from "../pages/record-page.ts";
+import type { MergeQueue } from "../pages/merge-queue.ts";
+import { PAGE_BYTES_MAX, PAGE_ROWS_MAX, type RecordPage, outcomesOf, rows } from "../pages/record-page.ts";
 import type { Row, Storage, StorageHandler } from "../ports/storage.ts";
 import type { MergeParts, RecordMerge } from "../replica/record-merge.ts";
 import { slotsOfPartition } from "../ring/placement.ts";
@@ -45,9 +46,12 @@ export interface CompareRecordsParts extends SumParts, MergeParts {
 
 export interface RangeSyncParts extends CompareRecordsParts {
   readonly calls: Calls;
+  readonly merges: MergeQueue;
 }
 
 const DIGEST_BYTES = 8;
+/** Rows of a page within a region, where round trips are cheap. A page is checked, compared and encoded in one turn. */
+const NEAR_PAGE_ROWS = 256;
 /** Rows read or merged in key order that count as one operation of the background budget. */
 const ROWS_OF_OPERATION = 32;
 
@@ -107,7 +111,7 @@ export const compareRecords = defineCall({
 export function readShared(
   parts: CompareRecordsParts,
   { from, to }: KeySpace,
-  share: Pick<Share, "has">,
+  share: Pick<Share, "has"> & Partial<Pick<Share, "region">>,
   ended: (page: SharedPage | null) => void,
 ): void {
   const onRows: StorageHandler["onRows"] = (_tag, error, keys, values, more) => {
@@ -127,7 +131,8 @@ export function readShared(
     // The engine may have shown appends that have not completed. A peer must neither get them yet nor rely on them.
     parts.store.afterAppends(() => ended(error === null ? { rows: shared, next, isFlawed } : null));
   };
-  parts.storage.range(from, to, PAGE_ROWS_MAX, PAGE_BYTES_MAX, { onRows, onStored: () => undefined }, 0);
+  const rowsMax = share.region === (parts.topology.region ?? 0) ? NEAR_PAGE_ROWS : PAGE_ROWS_MAX;
+  parts.storage.range(from, to, rowsMax, PAGE_BYTES_MAX, { onRows, onStored: () => undefined }, 0);
 }
 
 const DIGEST = newSum();
@@ -251,13 +256,27 @@ export class RangeSync {
       else if (this.#own !== null) this.#own.rows = left;
       this.start();
     };
-    const begin = (merge: RecordMerge, row: Row, at: number): OutcomeCode =>
-      this.#merge(merge, row, stored[at] ?? null);
+    this.#parts.merges.add<OutcomeCode>(
+      incoming,
+      (piece, first, merged) =>
+        this.#mergePiece({ rows: piece, deadline }, stored.slice(first, first + piece.length), merged),
+      (codes) => {
+        if (this.#accept(codes)) this.#push(outgoing, next);
+      },
+    );
+  }
+
+  #mergePiece(
+    piece: RecordPage,
+    stored: readonly (Bytes | null)[],
+    ended: (codes: readonly OutcomeCode[]) => void,
+  ): void {
+    // The partition may have been handed over and deleted while the piece waited.
+    if (!this.#host.isWanted(this.#share)) return ended(piece.rows.map(() => "EPOCH"));
+    const [watch, last] = [this.#own?.watch, piece.rows.at(-1)];
+    mergePage(this.#parts, piece, (merge, row, at) => this.#merge(merge, row, stored[at] ?? null), ended);
     // The watch moves on before these merges complete, or it would count each of them as a change.
-    mergePage(this.#parts, { rows: incoming, deadline }, begin, (codes) => {
-      if (this.#accept(codes)) this.#push(outgoing, next);
-    });
-    if (this.#own !== null && compareBytes(this.#own.watch.from, end) < 0) this.#own.watch.from = end;
+    if (watch !== undefined && last !== undefined) watch.from = successorOf(last.key);
   }
 
   #merge(merge: RecordMerge, { key, value }: Row, stored: Bytes | null): OutcomeCode {

@@ -28,6 +28,7 @@ import { HandoverSync } from "../moves/handover-sync.ts";
 import { Moves } from "../moves/moves.ts";
 import { Planner } from "../moves/planner.ts";
 import type { TopologyChanges } from "../moves/topology-changes.ts";
+import { MergeQueue } from "../pages/merge-queue.ts";
 import type { PeerLinks } from "../peers/links.ts";
 import { Recovery } from "../recovery/recovery.ts";
 import { RestoreCheck } from "../recovery/restore-check.ts";
@@ -132,7 +133,7 @@ function antiEntropyOf(
     return hints.isCatchingUp(peer) || regions.isCatchingUp(region) || arrivals.isCatchingUp(region);
   };
   const common = { self, topology, limits, timers, clock, budget };
-  const merging = { storage, store, repairer, storable };
+  const merging = { storage, store, repairer, storable, merges: new MergeQueue(timers, storage) };
   const sharing = {
     ...common,
     ...merging,

@@ -7,6 +7,7 @@ import type { Row } from "../ports/storage.ts";
 import { type MergeParts, RecordMerge } from "../replica/record-merge.ts";
 import { type RefusalParts, refusalOfRecord } from "../replica/record-refusal.ts";
 import { slotOfRecordKey } from "../storage/keyspace.ts";
+import type { MergeQueue } from "./merge-queue.ts";
 import { type RecordPage, outcomes, recordPage } from "./record-page.ts";
 
 /**
@@ -56,11 +57,12 @@ class RowMerge extends RecordMerge {
 
 export interface StorePageParts extends MergeParts, RefusalParts {
   readonly self: MemberId;
+  readonly merges: MergeQueue;
 }
 
 /**
  * Stores a page that a peer has sent, with the checks of a replicated write. `belongsHere` selects the keys that are accepted. The
- * records of an old page are not cached.
+ * records of an old page are merged in pieces, and are not cached.
  */
 export function storePage(
   parts: StorePageParts,
@@ -79,11 +81,17 @@ export function storePage(
   // Do not acknowledge if the partition moved meanwhile: a new replica may already have synced from this one without the record.
   const isLate = ({ key }: Row): boolean =>
     epoch < parts.placement.sinceOf(slotOfRecordKey(key)) || !belongsHere(key);
-  mergePage(parts, page, begin, (codes) => {
+  const onMerged = (codes: OutcomeCode[]): void => {
     for (const [index, row] of page.rows.entries())
       if (codes[index] === "OK" && isLate(row)) codes[index] = "EPOCH";
     ended(codes);
-  });
+  };
+  if (page.isOld !== true) return mergePage(parts, page, begin, onMerged);
+  parts.merges.add<OutcomeCode>(
+    page.rows,
+    (rows, _first, merged) => mergePage(parts, { ...page, rows }, begin, merged),
+    onMerged,
+  );
 }
 
 /** Merges records at once: repairs for which the caller has waited for its budget, and records that came from another region. */

@@ -72,6 +72,8 @@ export interface Storage {
    * storage, so a lower number than before means that acknowledged appends were lost.
    */
   readonly syncedRound: number;
+  /** True while the engine is so far behind the journal that the room which is left must be kept for clients' writes. */
+  readonly isEngineBehind?: boolean;
   /** Absent if the storage has no journal, as in some tests. */
   readonly tail?: JournalTail;
   /**

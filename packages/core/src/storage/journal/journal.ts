@@ -163,6 +163,11 @@ export class Journal implements SegmentLogHandler, JournalTail {
     return this.#queued;
   }
 
+  /** Whether the engine lags by a quarter of what stops the journal. A batch that is still filling does not count. */
+  get isEngineBehind(): boolean {
+    return this.#lagBytes > this.#limits.engineBatchBytes + this.#limits.engineLagBytesMax / 4;
+  }
+
   /** Sequence of the round being written or synced; 0 if there is none. */
   get sequenceInFlight(): number {
     return this.#inFlight?.sequence ?? 0;

@@ -188,6 +188,10 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
     return this.#journal.syncedThrough;
   }
 
+  get isEngineBehind(): boolean {
+    return this.#journal.isEngineBehind;
+  }
+
   sizes(): StorageSizes {
     return {
       journalBytes: this.#journal.bytes,
