@@ -68,14 +68,14 @@ export interface SharingParts {
 }
 
 /**
- * Why an exchange runs. A `routine` one gives way to hints, which bring the same keys at a lower cost. A `goal` does not. A
- * `recovery` is a goal that replaces a lost replica, and has a floor in the budgets of both members.
+ * Why an exchange runs. A `routine` one gives way to hints, which bring the same keys at a lower cost. A `goal` does not, and
+ * has a floor in the budgets of both members. A `recovery` is a goal that replaces a lost replica, and comes before the others.
  */
 export type Purpose = "routine" | "goal" | "recovery";
 export const purpose = oneOf<Purpose>(["routine", "goal", "recovery"]);
 
 export function workClassOf(why: Purpose): WorkClass {
-  return why === "recovery" ? "recovery" : "exchange";
+  return why === "recovery" ? "recovery" : why === "goal" ? "moves" : "exchange";
 }
 
 /** Selects the namespaces of a partition that two members share: see `sharedPosition`. `region` is the peer's. */

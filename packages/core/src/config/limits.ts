@@ -107,7 +107,7 @@ export interface Limits {
   readonly backgroundBytesMax: number;
   /** Floor of the background budget for hints, sent or received, in operations per second. An operation is eight hints. */
   readonly backgroundHintsMin: number;
-  /** Bytes per second at which a lost replica is copied, sent or received, however loaded the member is. */
+  /** Bytes per second at which a lost or moving replica is copied, sent or received, however loaded the member is. */
   readonly recoveryBytesMin: number;
   /**
    * The background budget halves while the p99 of requests exceeds `backgroundP99Ms`, or timers fire more than

@@ -159,9 +159,11 @@ describe("a budget", () => {
 
   test.each([
     ["regions", 12.288, 100],
+    ["moves", 12.288, 100],
+    ["recovery", 12.288, 100],
     ["exchange", 20, 4_000],
     ["hints", 20, 4_000],
-  ] as const)("has a lower limit for what other regions have missed; %s", (workClass, tailMs, after) => {
+  ] as const)("judges copying and catching up by the baseline; %s", (workClass, tailMs, after) => {
     serve(6, 100);
     insatiable(workClass);
     serve(8, 200);
@@ -180,6 +182,7 @@ describe("a budget", () => {
 
   test.each([
     ["recovery", 1_900_000, 2_400_000],
+    ["moves", 450_000, 750_000],
     ["exchange", 50_000, 200_000],
   ] as const)(
     "at its floor, with late timers and slow requests, lets %s copy from %i to %i bytes a second",

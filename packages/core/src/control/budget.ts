@@ -5,14 +5,15 @@
  * Without client requests it doubles at each step and tolerates late timers, since background work then delays only
  * itself. The next request restores the last rate that was in force beside requests.
  *
- * Catching up another region may delay requests less than other work may, since no copy is missing meanwhile. As in
+ * Copying and catching up another region go on for hours, so they may delay requests less than other work may. As in
  * LEDBAT (RFC 6817), the added delay counts: requests are late when they take longer than they did while the budget was
  * at its floor.
  *
  * Waiters are queued, never refused, and served in the order of `WORK_CLASSES`. The least urgent waiting work class gets one of 16
  * turns, so that it never starves. Hints have a higher floor, since a replica that is behind is a missing copy; that
  * floor does not apply while timers are late. A region's backlog has no such floor, because the other regions hold all its copies.
- * Recovery has an allowance of bytes beside the budget, which no load reduces: until it ends, one more failure may lose a quorum.
+ * Recovery and moves share an allowance of bytes beside the budget, which no load reduces: until a recovery ends, one more failure
+ * may lose a quorum, and a cluster needs a new member most when it is busy.
  *
  * Waiters are released in batches, so that about twenty operations share frames and journal writes: one by one they
  * cost several times as much.
@@ -26,19 +27,23 @@ import { LatencyTracker } from "./latency-tracker.ts";
 import type { Timers } from "./timers.ts";
 
 /**
- * Kinds of background work, highest priority first. `recovery` replaces a lost replica. `exchange` includes the copying for other
- * moves. `housekeeping` is the scrub, forgetting, and the removal of namespaces that have left the region.
+ * Kinds of background work, highest priority first. `recovery` replaces a lost replica. `moves` is the copying for other
+ * changes of the topology. `housekeeping` is the scrub, forgetting, and the removal of namespaces that have left the region.
  */
 export const WORK_CLASSES = [
   "hints",
   "readRepair",
   "recovery",
+  "moves",
   "exchange",
   "regions",
   "housekeeping",
 ] as const;
 
 export type WorkClass = (typeof WORK_CLASSES)[number];
+
+/** The classes that share the allowance for copying, highest priority first. */
+const COPYING: readonly WorkClass[] = ["recovery", "moves"];
 
 export interface BudgetWaiter {
   /** The waiter may start one operation, already charged. Called once for each `request`, possibly inside that call. */
@@ -78,7 +83,7 @@ const ALONE_MS = 5_000;
 const ALONE_LATE_MS = 200;
 /** Window size of the baseline p99, which covers the latest 1,000 to 2,000 requests made while the budget was at its floor. */
 const UNDISTURBED_COUNT = 1_000;
-/** While another region catches up, the p99 may reach `SLOWDOWN_MAX` times the baseline, and always `TAIL_MS_MIN`. */
+/** Beside copying or a region's catch-up, the p99 may reach `SLOWDOWN_MAX` times the baseline, and always `TAIL_MS_MIN`. */
 const SLOWDOWN_MAX = 1.5;
 const TAIL_MS_MIN = 5;
 /** Work up to this multiple of the floor still counts as at the floor, because control intervals vary in length. */
@@ -93,8 +98,10 @@ const PACE_MS_MIN = 10;
 const PACE_MS_MAX = 50;
 /** A page of hints is at most this much of the rate, so that it delays a slow member's other work only briefly. */
 const PAGE_MS = 50;
-/** Bytes that a grant takes from recovery's allowance in advance. They limit a burst until the page's real size is known. */
-const RECOVERY_GRANT_BYTES = 4_096;
+/** Bytes that a grant takes from the allowance for copying in advance. They limit a burst until the page's real size is known. */
+const COPYING_GRANT_BYTES = 4_096;
+/** An operation of a move takes at least this much of the allowance: small or equal records cost much CPU for few bytes. */
+const MOVE_OPERATION_BYTES = 32 * 1024;
 /** The lowest-priority waiting work class gets one grant out of this many, so that it never starves. */
 const TURNS = 16;
 
@@ -119,6 +126,7 @@ export class Budget extends Timer {
     hints: new Account("hints"),
     readRepair: new Account("readRepair"),
     recovery: new Account("recovery"),
+    moves: new Account("moves"),
     exchange: new Account("exchange"),
     regions: new Account("regions"),
     housekeeping: new Account("housekeeping"),
@@ -129,8 +137,8 @@ export class Budget extends Timer {
   #bytesRateMax: number;
   #tokens = 1;
   #byteTokens = 1;
-  /** The bytes that are left of recovery's own allowance. */
-  #recoveryBytes = 1;
+  /** The bytes that are left of the allowance for copying. */
+  #copyingBytes = 1;
   #filledMs: number;
   #controlMs: number;
   /** When this member last coordinated a client request or served a part of one. */
@@ -141,9 +149,9 @@ export class Budget extends Timer {
   #lateMs = 0;
   #wasLate = false;
   #halvings = 0;
-  /** Tokens spent in the current control interval: in total, and on catching up other regions. */
+  /** Tokens spent in the current control interval: in total, and on copying or catching up other regions. */
   #spent = 0;
-  #spentOnRegions = 0;
+  #spentOnBulk = 0;
   /** When the spending of a control interval last exceeded the floor. */
   #aboveFloorMs = -Infinity;
   #turns = 0;
@@ -191,7 +199,7 @@ export class Budget extends Timer {
     const isFirst = this.#awaited().length === 0;
     this.#accounts[workClass].waiting.push(waiter);
     this.#wake();
-    if (isFirst || workClass === "recovery") this.#grant();
+    if (isFirst || COPYING.includes(workClass)) this.#grant();
     // While nothing waits, the timer is set for the end of the control interval, which is too late for this waiter.
     const paceAtMs = this.#parts.timers.nowMs() + this.#paceMs;
     if (this.waiting(workClass) > 0 && this.dueMs > paceAtMs) this.#parts.timers.at(this, paceAtMs);
@@ -218,8 +226,9 @@ export class Budget extends Timer {
   charge(workClass: WorkClass, bytes: number, operations = 0): void {
     const account = this.#accounts[workClass];
     account.bytes += bytes;
-    // Recovery draws on the budget only while its allowance is used up.
-    if (workClass === "recovery" && this.#recoveryBytes > -this.#recoveryBurst) this.#recoveryBytes -= bytes;
+    const cost = workClass === "moves" ? Math.max(bytes, (1 + operations) * MOVE_OPERATION_BYTES) : bytes;
+    // Copying draws on the budget only while its allowance is used up.
+    if (COPYING.includes(workClass) && this.#copyingBytes > -this.#copyingBurst) this.#copyingBytes -= cost;
     else this.#spend(account, operations, bytes);
   }
 
@@ -237,11 +246,12 @@ export class Budget extends Timer {
 
   status(): BudgetStatus {
     const of = (value: (account: Account) => number): Readonly<Record<WorkClass, number>> => {
-      const { hints, readRepair, recovery, exchange, regions, housekeeping } = this.#accounts;
+      const { hints, readRepair, recovery, moves, exchange, regions, housekeeping } = this.#accounts;
       return {
         hints: value(hints),
         readRepair: value(readRepair),
         recovery: value(recovery),
+        moves: value(moves),
         exchange: value(exchange),
         regions: value(regions),
         housekeeping: value(housekeeping),
@@ -284,13 +294,13 @@ export class Budget extends Timer {
     return (this.#bytesRateMax * this.#rate) / this.#rateMax;
   }
 
-  /** Recovery's allowance in bytes per second. An operator's maximum limits it too. */
-  get #recoveryRate(): number {
+  /** The allowance for copying, in bytes per second. An operator's maximum limits it too. */
+  get #copyingRate(): number {
     return Math.min(this.#parts.limits.recoveryBytesMin, this.#bytesRateMax);
   }
 
-  get #recoveryBurst(): number {
-    return (this.#recoveryRate * 2 * PACE_MS_MAX) / 1000;
+  get #copyingBurst(): number {
+    return (this.#copyingRate * 2 * PACE_MS_MAX) / 1000;
   }
 
   get #paceMs(): number {
@@ -321,12 +331,12 @@ export class Budget extends Timer {
     return nowMs - this.#requestMs > ALONE_MS;
   }
 
-  /** The p99 latency above which requests count as slow. It is lower while most work is catching up other regions. */
+  /** The p99 latency above which requests count as slow. It is lower while most work is copying, or catching up other regions. */
   #tailMsAllowed(nowMs: number): number {
     const { backgroundP99Ms } = this.#parts.limits;
     const undisturbedMs = this.#undisturbed.p99Ms(nowMs);
-    const isMostlyForRegions = 2 * this.#spentOnRegions > this.#spent;
-    if (!isMostlyForRegions || undisturbedMs === 0) return backgroundP99Ms;
+    const isMostlyBulk = 2 * this.#spentOnBulk > this.#spent;
+    if (!isMostlyBulk || undisturbedMs === 0) return backgroundP99Ms;
     return Math.min(backgroundP99Ms, Math.max(TAIL_MS_MIN, SLOWDOWN_MAX * undisturbedMs));
   }
 
@@ -349,7 +359,7 @@ export class Budget extends Timer {
     if (!isAlone) this.#sharedRate = this.#rate;
     if (this.#spent > (FLOOR_FACTOR * this.#rateMin * CONTROL_MS) / 1000) this.#aboveFloorMs = nowMs;
     this.#spent = 0;
-    this.#spentOnRegions = 0;
+    this.#spentOnBulk = 0;
     this.#wasLate = isLate;
     this.#lateMs = 0;
     this.#isUsed = false;
@@ -360,12 +370,15 @@ export class Budget extends Timer {
   #grant(): void {
     if (this.#isGranting) return;
     this.#isGranting = true;
-    const { recovery } = this.#accounts;
-    for (this.#refill(); this.#recoveryBytes > 0 && recovery.waiting.length > 0;) {
-      this.#recoveryBytes -= RECOVERY_GRANT_BYTES;
-      recovery.operations++;
-      this.#isUsed = true;
-      recovery.waiting.shift()?.onGranted("recovery");
+    this.#refill();
+    for (const workClass of COPYING) {
+      const account = this.#accounts[workClass];
+      while (this.#copyingBytes > 0 && account.waiting.length > 0) {
+        this.#copyingBytes -= COPYING_GRANT_BYTES;
+        account.operations++;
+        this.#isUsed = true;
+        account.waiting.shift()?.onGranted(workClass);
+      }
     }
     while (this.#hasRoom()) {
       const account = this.#next();
@@ -398,7 +411,7 @@ export class Budget extends Timer {
     const byteBurst = Math.max(1, this.#bytesRate * burstSeconds);
     this.#tokens = Math.min(burst, this.#tokens + seconds * this.#rate);
     this.#byteTokens = Math.min(byteBurst, this.#byteTokens + seconds * this.#bytesRate);
-    this.#recoveryBytes = Math.min(this.#recoveryBurst, this.#recoveryBytes + seconds * this.#recoveryRate);
+    this.#copyingBytes = Math.min(this.#copyingBurst, this.#copyingBytes + seconds * this.#copyingRate);
   }
 
   #take(account: Account): void {
@@ -416,6 +429,7 @@ export class Budget extends Timer {
     this.#tokens -= cost * operations;
     this.#byteTokens -= cost * bytes;
     this.#spent += cost * operations;
-    if (account === this.#accounts.regions) this.#spentOnRegions += operations;
+    if (account === this.#accounts.regions || COPYING.includes(account.workClass))
+      this.#spentOnBulk += operations;
   }
 }
