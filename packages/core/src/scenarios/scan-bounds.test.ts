@@ -1,5 +1,5 @@
 /** Tests edge cases of scans: crowded buckets, long keys, interleaved namespaces, and peers that send invalid pages. */
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { crowdedKeys } from "../coordinator/scan-buckets.fixture.ts";
 import { bucketOf, placeOfCursor, slotCursor } from "../coordinator/scan/scan-cursor.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
@@ -215,4 +215,19 @@ describe("a scan of many keys", () => {
     const cursor = slotCursor(slotOf(latin1Encode("tag")));
     expect(page(cluster, 1, cursor, { count: 100 }).keys.length).toBeGreaterThanOrEqual(100);
   });
+});
+
+it("a scan repeats its round once when the topology changes", () => {
+  const cluster = new TestCluster(3);
+  const keys = setAll(cluster, ["a", "b", "c"]);
+  const { storage } = cluster.at(1);
+  // Member 1 reads nothing meanwhile, and member 2 proposes the change, so the scan is still in its first round.
+  storage.silent = true;
+  const answer = askPage(cluster, 1, 0, { count: 1_000 });
+  const reads = vi.spyOn(storage, "get");
+  expect(cluster.change(2, { kind: "pause", isPaused: true })).toMatch(/^OK/);
+  expect(cluster.at(1).member?.topology.epoch).toBe(2);
+  storage.silent = false;
+  expect(cluster.wait(answer).keys.toSorted()).toEqual(keys);
+  expect(reads.mock.calls.length).toBeLessThan(20);
 });

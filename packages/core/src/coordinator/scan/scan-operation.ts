@@ -90,6 +90,8 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   #slotEnd = 0;
   #end: Bytes | null = null;
   #round = 0;
+  /** The epoch of the topology by which this round was planned. */
+  #placed = 0;
   #rows: number;
   #stretch = 1;
   #found: ScannedKey[] = [];
@@ -163,7 +165,8 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
 
   /** Restarts the current round, because the partitions may have other replicas now. */
   override onTopology(): void {
-    if (this.#done || this.#isMerged || this.id === 0) return;
+    // A new round registers anew, and is therefore told of the same topology again.
+    if (this.#done || this.#isMerged || this.id === 0 || this.#placed === this.parts.topology.epoch) return;
     this.#lost.clear();
     this.#nextRound();
   }
@@ -220,6 +223,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
       return;
     }
     this.#round++;
+    this.#placed = this.parts.topology.epoch;
     this.#answers.clear();
     this.#asked = plan.members;
     this.#askedMs = this.parts.timers.nowMs();
@@ -262,10 +266,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   #take(member: MemberId, code: OutcomeCode, next: Bytes, bytes: Bytes): void {
     // Ignore `EPOCH`: this member's topology is stale, and `onTopology` asks again when the new one arrives.
     if (!this.#isAwaited(member) || code === "EPOCH") return;
-    if (code !== "OK") {
-      this.#lose(member, code);
-      return;
-    }
+    if (code !== "OK") return this.#lose(member, code);
     const rows = readScanRows(copyBytes(bytes), this.#isLook ? 0 : this.#rows);
     const range = { namespace: this.#request.namespace, from: this.#from, slotEnd: this.#slotEnd };
     const isHere = this.#isLook && bytesEqual(next, this.#from);
