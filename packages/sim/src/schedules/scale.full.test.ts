@@ -8,11 +8,13 @@ import {
   type Limits,
   type MemberStatus,
   isRecordKey,
+  slotOf,
   slotOfRecordKey,
 } from "@kvorum/core";
 import { checkConvergence } from "../checkers/convergence.ts";
 import { patch } from "../mutants/mutant.ts";
 import { replicasOfSlot } from "../phases/keys.ts";
+import { join } from "../storms/operator.ts";
 import { CALM_NETWORK, type Manner, Script } from "../storms/script.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import type { WorldOptions } from "../world/options.ts";
@@ -36,7 +38,11 @@ class Bench {
       ...change,
     };
     this.script = new Script({ members: change.members ?? 3, code, change: options });
-    this.script.form();
+    if (change.spares === undefined) this.script.form();
+    else {
+      this.world.boot();
+      this.time(() => this.world.isWhole(this.world.memberIds));
+    }
   }
 
   get world() {
@@ -202,6 +208,43 @@ function stalledEngines(code: CoreCode): string[] {
   return bench.end(1_000);
 }
 
+/** Member 1 is taking over 20 MB from member 4 when its engine begins to hold back writes. Then a client's write needs it. */
+function stalledCopy(code: CoreCode): string[] {
+  const bench = new Bench(code, { exchangeEveryMs: NEVER_MS }, { members: 4 });
+  const { script, world } = bench;
+  const first = world.member(1);
+  const tags = Array.from({ length: 50 }, (_, i) => `tag-${i}`);
+  const [moving, staying = ""] = [1, 4].map((id) =>
+    tags.find((tag) => !replicasOfSlot(world)(slotOf(Buffer.from(tag))).includes(id)),
+  );
+  bench.write(400, (i) => `{${moving}}${i}`, 0.5, { valueBytes: 50_000 });
+  first.process?.api?.changeMembers({ kind: "remove", member: 4, state: "leaves" }, 5_000, () => undefined);
+  bench.atMost(
+    "ms until the copy begins",
+    bench.time(() => bench.exchanged("repaired") > 0),
+    5_000,
+  );
+  first.disk.hang("engine-writes");
+  world.pass(3_000);
+  const { code: outcome } = script.ended(script.put(2, staying, { replicas: 3 }));
+  if (outcome !== "OK") bench.problems.push(`a write beside the copy ended in ${outcome}`);
+  return bench.problems;
+}
+
+/** A third member joins while clients keep the budget at its floor. */
+function busyJoin(code: CoreCode): string[] {
+  const bench = new Bench(code, { ...BUSY, backgroundOpsMin: 20 }, { spares: 1 });
+  const { world } = bench;
+  bench.write(200, (i) => `key-${i}`, 0.5, { valueBytes: 20_000 });
+  join(world, world.member(1));
+  const isJoined = (): boolean =>
+    world.latestTopology.preferenceLists.every(({ replicas }) => replicas.includes(3));
+  let ms = 0;
+  for (; ms < 10_000 && !isJoined(); ms += 20) bench.write(1, () => "busy", 0.05);
+  bench.atMost("ms to move 4 MB", ms, 3_000);
+  return bench.end(1_000);
+}
+
 /** The copy is interrupted by a crash of `crashing`, and goes on with what is still missing. */
 function interruptedCopy(code: CoreCode, crashing: readonly number[]): string[] {
   const bench = new Bench(code, { backgroundBytesMax: 1_000_000, exchangeEveryMs: NEVER_MS });
@@ -343,6 +386,18 @@ testPlanted([
       ),
     ],
     run: stalledEngines,
+  },
+  {
+    bug: "copies go on while the engine is behind",
+    problem: /beside the copy ended in/,
+    patches: [patch("pages/merge-queue.ts", "this.#storage.isEngineBehind === true", "false")],
+    run: stalledCopy,
+  },
+  {
+    bug: "moves have no floor",
+    problem: /ms to move/,
+    patches: [patch("antientropy/shared-partitions.ts", '? "moves"', '? "exchange"')],
+    run: busyJoin,
   },
   {
     bug: "partitions are reported when the whole exchange has ended",
