@@ -136,7 +136,7 @@ describe("on a small disk", needs("mounts"), () => {
   const isEven = (key: string): boolean => Number(key) % 2 === 0;
 
   test("a compaction without room is refused, however often, and works after more deletes", async () => {
-    const machine = new Machine({ diskBytes: 900 * MB });
+    const machine = new Machine({ diskBytes: 1_090 * MB });
     const client = await machine.start();
     const { keys, error } = await fill(client, 1_400);
     expect([error, (await machine.compact()).code]).toEqual(["", 0]);
@@ -159,7 +159,7 @@ describe("on a small disk", needs("mounts"), () => {
   });
 
   test("a client that has filled the disk frees it by deleting half of its keys", async () => {
-    const machine = new Machine({ diskBytes: 900 * MB });
+    const machine = new Machine({ diskBytes: 1_090 * MB });
     const client = await machine.start();
     const { keys, error } = await fill(client, Infinity);
     expect(error).toContain("DISKFULL");
@@ -171,7 +171,7 @@ describe("on a small disk", needs("mounts"), () => {
   });
 
   test("a member starts on a disk without a free byte, and serves reads and deletes", async () => {
-    const machine = new Machine({ diskBytes: 600 * MB });
+    const machine = new Machine({ diskBytes: 810 * MB });
     const { keys } = await fill(await machine.start(), 300);
     await eventually(() => expect(machine.log).toContain("ballast-created"));
     await machine.kill();

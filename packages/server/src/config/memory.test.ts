@@ -15,8 +15,8 @@ test("the cache of ballots grows with the memory, up to a limit", () => {
 });
 
 test.each([
-  [0.5, 8, 8, 2],
-  [1, 1, 16, 2],
+  [0.5, 8, 16, 2],
+  [1, 1, 32, 2],
   [16, 32, 64, 6],
   [64, 4, 64, 4],
   [1_024, 64, 64, 8],

@@ -32,7 +32,7 @@ export function cacheLimitsOf(
 export function engineSizesOf(memoryBytes: number, cores = availableParallelism()): EngineSizes {
   return {
     // Four memtables of 64 MiB fill RocksDB's first level. Larger ones would save no compaction.
-    writeBufferBytes: Math.min(64 * MIB, Math.floor(memoryBytes / 64)),
+    writeBufferBytes: Math.min(64 * MIB, Math.floor(memoryBytes / 32)),
     backgroundJobs: Math.max(2, Math.min(8, cores, 2 + Math.floor(memoryBytes / (4 * GIB)))),
     indexBytesMax: memoryBytes / 3,
   };

@@ -4,8 +4,8 @@
  */
 const MIB = 1024 * 1024;
 
-/** RocksDB allocates 1.1 times 64 MiB for each output file in advance, and flushes its write buffer first. */
-const MARGIN_BYTES = 88 * MIB;
+/** RocksDB allocates 1.1 times 64 MiB for each output file in advance, and first flushes a write buffer of up to that size. */
+const MARGIN_BYTES = 142 * MIB;
 /** RocksDB's `max_compaction_bytes`. It divides a larger compaction into jobs, each of which removes its input when it ends. */
 const JOB_BYTES_MAX = 1_600 * MIB;
 

@@ -13,8 +13,8 @@ import type { RocksEngine } from "./rocks-engine.ts";
 
 const MIB = 1024 * 1024;
 export const BALLAST_FILE = "ballast";
-/** Enough for a start, and then for deletes and a small compaction. */
-const BALLAST_BYTES = 128 * MIB;
+/** Enough for a start with the largest write buffer, and then for deletes and a small compaction. */
+const BALLAST_BYTES = 256 * MIB;
 /** The ballast is written when clients have less than this left. Most disks never get that full, and are spared the file. */
 const SCARCE_BYTES = 1024 * MIB;
 const EVERY_MS = 1_000;

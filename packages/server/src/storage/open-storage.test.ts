@@ -238,5 +238,5 @@ it("members that get the same writes fill their write buffers at different times
       /Options\.write_buffer_size: (\d+)/.exec(readFileSync(join(dir, "engine/LOG"), "utf8")) ?? [];
     mebibytes.push(Math.floor(Number(bytes) / 2 ** 20));
   }
-  expect(mebibytes).toEqual([13, 15, 12]);
+  expect(mebibytes).toEqual([27, 30, 25]);
 });

@@ -102,10 +102,10 @@ test("of a terabyte, only the ranges that are dead are rewritten, each in a step
 
 test.each([
   { freeMb: 1_200, hasFailed: false, steps: 4 },
-  { freeMb: 300, hasFailed: false, steps: 1 },
-  { freeMb: 300, hasFailed: true, steps: 0 },
+  { freeMb: 360, hasFailed: false, steps: 1 },
+  { freeMb: 360, hasFailed: true, steps: 0 },
   { freeMb: 200, hasFailed: false, steps: 0 },
-  { freeMb: 300, hasFailed: false, steps: 1, busyLooks: 4 },
+  { freeMb: 360, hasFailed: false, steps: 1, busyLooks: 4 },
 ])(
   "1,000 MB, of which 100 are live, are compacted only if that fits: %j",
   async ({ freeMb, hasFailed, steps, busyLooks = 0 }) => {
