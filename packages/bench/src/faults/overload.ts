@@ -3,14 +3,11 @@ import { setTimeout as pause } from "node:timers/promises";
 import type { PhaseReport } from "../open-loop/recorder.ts";
 import type { Scenario } from "./scenario.ts";
 
-/** The value of `clients.surplusMsMax` that is recommended for websites. */
-export const SURPLUS_MS_MAX = 500;
-
 /** Number of requests in flight that drives the cluster to its maximum throughput. */
 const SATURATING = 1_024;
 const CAPACITY_SECONDS = 3;
 /** Time allowed after an overload begins for all members to start refusing the surplus. */
-const WAITING_SECONDS = 3;
+export const WAITING_SECONDS = 5;
 /** The phase that begins after that time. */
 const REFUSING = "refusing";
 
@@ -19,7 +16,7 @@ export function overloadScenario(): Scenario {
   let floodPhases: readonly PhaseReport[] = [];
   return {
     name: "overload",
-    what: "other clients ask for as much that all together ask for twice what the cluster takes; members refuse the surplus (`clients.surplusMsMax: 500`)",
+    what: "other clients ask for as much that all together ask for twice what the cluster takes; members refuse the surplus",
     prepare: async ({ loader, target, load }) => {
       capacity = (await loader.closed(target, load, CAPACITY_SECONDS, SATURATING)).perSecond;
     },

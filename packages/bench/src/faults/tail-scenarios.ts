@@ -8,6 +8,7 @@ import { BenchFailure } from "../processes/failure.ts";
 import { until } from "../processes/waiting.ts";
 import { ask } from "../systems/ask.ts";
 import { pidsOf } from "../systems/system.ts";
+import { WAITING_SECONDS } from "./overload.ts";
 import { LOADERS } from "./tail-loaders.ts";
 import { MOVES, RECOVERY, RESTART } from "./tail-members.ts";
 import {
@@ -24,8 +25,6 @@ import {
 const LARGE_KEYS = Array.from({ length: 64 }, (_, index) => `large:${index}`);
 const LARGE_BYTES = 2 ** 20 - 100;
 const MASS_KEYS = 200_000;
-/** The goodput counts from this long after an overload begins. */
-const OVERLOAD_SECONDS = 5;
 /** The closed loop whose throughput is the capacity. */
 const SATURATING = { connections: 60, depth: 16 };
 const SMALL_VALUES = { keys: 10_000, valueBytes: 256 };
@@ -93,7 +92,7 @@ function overload(connections: number, data: typeof SMALL_VALUES): TailScenario 
         throw new BenchFailure("LOAD", `${cluster.name} served no request of a closed loop`);
       return observed(stage, async () => {
         const shape = { connections, perSecond: 2 * capacity };
-        const open = await flood.run(cluster.ports, shape, OVERLOAD_SECONDS, seconds / 2);
+        const open = await flood.run(cluster.ports, shape, WAITING_SECONDS, seconds / 2);
         return {
           capacity,
           sentPercent: (100 * open.sentPerSecond) / capacity,

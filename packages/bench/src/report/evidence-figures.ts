@@ -12,7 +12,7 @@ export const STORE_LABELS: Readonly<Record<StoreName, { name: string; promise: s
 };
 
 export const OVERLOAD_LABELS = [
-  ["waiting", "default settings"],
+  ["waiting", "without shedding"],
   ["shedding", "with load shedding"],
 ] as const;
 

@@ -43,13 +43,13 @@ it("pairs the rounds, and does not average failures away", () => {
   expect(text).toMatch(/\| writes \| Redis Cluster \| 8,000 \(.*\) \| 0\.25 \(0\.25–0\.25\) \|/);
   expect(text).toContain("| master hangs | Redis Cluster | 1.0 (1.0–1.0) | no answer | | 600 of 2,000 |");
   expect(text).toContain(
-    "| default settings | 1,000 (1,000–1,000) | 200 | 0 (0–0) | 100 | 0 | 5 % of a core |",
+    "| without shedding | 1,000 (1,000–1,000) | 200 | 0 (0–0) | 100 | 0 | 5 % of a core |",
   );
 });
 
 it("the chart shows even a single failed request, and a goodput of nothing", () => {
   const chart = chartOf(run);
-  for (const words of ["0.05 % failed", "30 % failed", "1.0 / ✕", "default settings: 0 %"])
+  for (const words of ["0.05 % failed", "30 % failed", "1.0 / ✕", "without shedding: 0 %"])
     expect(chart).toContain(`>${words}<`);
   expect(chart).not.toMatch(/NaN|Infinity/);
 });

@@ -1,4 +1,5 @@
 /** The turn of a store in a round of `npm run bench -- evidence`. */
+import { WAITING_SECONDS } from "../faults/overload.ts";
 import { playScenario, STRUCK } from "../faults/scenario.ts";
 import type { DriverProcess } from "../open-loop/driver-process.ts";
 import type { Flood, FloodReport } from "../open-loop/flood.ts";
@@ -59,8 +60,8 @@ export const SATURATING = { ...BATCHES, depth: BATCHES.batch };
 
 /** The load goes on for at least this long after a hang, and before the hang of a leader. */
 const MARGIN_SECONDS = 0.25;
-/** A queue that grows at twice the capacity delays replies by a second after two seconds, so measure from then on. */
-const OVERLOAD_SECONDS = 4.5;
+/** How long an overload is measured, once load shedding has had time to begin. */
+const OVERLOAD_SECONDS = 2;
 const COMPILER_THREADS = /\(C[12] Compiler/;
 
 export async function takeTurn(system: System, parts: TurnParts): Promise<Turn> {
@@ -93,7 +94,7 @@ export async function overload(system: System, flood: Flood, seconds: number): P
   const capacity = goodPerSecond + latePerSecond;
   if (capacity === 0) throw new BenchFailure("LOAD", `${system.name} served no request of a closed loop`);
   const shape = { ...BATCHES, perSecond: 2 * capacity };
-  const report = await flood.run(system.target.ports, shape, OVERLOAD_SECONDS / 2, OVERLOAD_SECONDS / 2);
+  const report = await flood.run(system.target.ports, shape, WAITING_SECONDS, OVERLOAD_SECONDS);
   await rest(system);
   return { capacity, ...report };
 }

@@ -1,5 +1,4 @@
 /** `npm run bench -- evidence`: kvorum beside other stores in interleaved rounds, all under the same load driver. */
-import { SURPLUS_MS_MAX } from "../faults/overload.ts";
 import { DriverProcess } from "../open-loop/driver-process.ts";
 import { Flood } from "../open-loop/flood.ts";
 import type { Ground } from "../processes/ground.ts";
@@ -51,7 +50,7 @@ export interface Evidence extends Run, Pick<TurnParts, "perSecond" | "seconds"> 
   readonly tookSeconds: number;
   /** The first is kvorum. */
   readonly stores: readonly StoreResult[];
-  /** kvorum's overload in each round: with the default settings, and with `clients.surplusMsMax`. */
+  /** kvorum's overload in each round: with load shedding turned off, and with the default settings. */
   readonly overloads: Readonly<Record<"waiting" | "shedding", readonly Overload[]>>;
 }
 
@@ -98,14 +97,13 @@ export async function runEvidence(ground: Ground, options: EvidenceOptions): Pro
       name,
       run: async () => turns.push(await whileAwake(system, () => takeTurn(system, parts))),
     });
-    if (name === "kvorum") await addOverload("waiting", system);
+    if (name === "kvorum") await addOverload("shedding", system);
   }
-  say("start and warm-up: kvorum that sheds load");
-  const clients = { surplusMsMax: SURPLUS_MS_MAX };
-  const shedding = await KvorumCluster.start(ground, { name: "shedding", clients });
-  await driver.fill(shedding.target, load);
-  await flood.run(shedding.ports, SATURATING, 0, 3 * seconds);
-  await addOverload("shedding", shedding);
+  say("start and warm-up: kvorum without load shedding");
+  const waiting = await KvorumCluster.start(ground, { name: "waiting", clients: { surplusMsMax: 0 } });
+  await driver.fill(waiting.target, load);
+  await flood.run(waiting.ports, SATURATING, 0, 3 * seconds);
+  await addOverload("waiting", waiting);
   await playRounds(steps, options, elapsed, say);
   return {
     kind: "evidence",

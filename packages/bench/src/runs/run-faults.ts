@@ -1,5 +1,4 @@
 /** `npm run bench -- faults`: sends requests at a constant rate while faults are injected. */
-import { SURPLUS_MS_MAX } from "../faults/overload.ts";
 import { playScenario, STRUCK, type Scenario, type Stage } from "../faults/scenario.ts";
 import { SCENARIOS } from "../faults/scenarios.ts";
 import { slowMemberScenarios } from "../faults/slow-member-scenarios.ts";
@@ -59,7 +58,6 @@ export async function runFaults(ground: Ground, options: FaultsOptions): Promise
   const scenarios = chosen("scenario", SCENARIOS, options.only);
   const cluster = await KvorumCluster.start(ground, {
     flags: ["--import", hooks],
-    clients: { surplusMsMax: SURPLUS_MS_MAX },
     isSecure: options.tls === true,
   });
   const load = { keys: options.keys, valueBytes: 256, distribution: "zipfian", mix: "50/50" } as const;
