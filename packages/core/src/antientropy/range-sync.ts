@@ -51,7 +51,7 @@ export interface RangeSyncParts extends CompareRecordsParts {
 
 const DIGEST_BYTES = 8;
 /** Rows of a page within a region, where round trips are cheap. A page is checked, compared and encoded in one turn. */
-const NEAR_PAGE_ROWS = 256;
+const NEAR_PAGE_ROWS = 128;
 /** Rows read or merged in key order that count as one operation of the background budget. */
 const ROWS_OF_OPERATION = 32;
 

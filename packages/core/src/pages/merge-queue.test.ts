@@ -37,27 +37,27 @@ class Bench {
 
 test("a turn merges one piece's worth of all pages, or one large row", () => {
   const bench = new Bench();
-  for (const rows of [100, 100, 56]) bench.add(rows);
+  for (const rows of [50, 50, 28]) bench.add(rows);
   bench.add(2, 500_000);
-  expect([1, 2, 3, 4, 5].map(() => bench.turn())).toEqual([[100, 28], [72, 56], [1], [1], []]);
+  expect([1, 2, 3, 4, 5].map(() => bench.turn())).toEqual([[50, 14], [36, 28], [1], [1], []]);
 });
 
 test("a small page that comes after a pause is merged at once", () => {
   const bench = new Bench();
   for (let i = 0; i < 3; i++) {
-    bench.add(100);
-    expect(bench.turn(1)).toEqual([100]);
+    bench.add(50);
+    expect(bench.turn(1)).toEqual([50]);
   }
 });
 
 test("a page ends when all its pieces have, in whatever order", () => {
   const bench = new Bench();
-  bench.add(200);
+  bench.add(100);
   bench.turn();
   bench.completions.pop()?.();
   expect(bench.results).toEqual([]);
   bench.completions.pop()?.();
-  expect(bench.results).toEqual([Array.from({ length: 200 }, (_, i) => i)]);
+  expect(bench.results).toEqual([Array.from({ length: 100 }, (_, i) => i)]);
 });
 
 test("an engine that is behind gets four pieces a second, until it has caught up", () => {

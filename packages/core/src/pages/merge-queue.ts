@@ -7,7 +7,7 @@ import type { Timers } from "../control/timers.ts";
 import type { Row, Storage } from "../ports/storage.ts";
 
 /** Work is counted in bytes. A row costs as much as this many, beside its own size. */
-const ROW_COST = 1_024;
+const ROW_COST = 2_048;
 const PIECE_COST = 128 * 1024;
 /** After a pause of this length, earlier work no longer counts as part of this turn. */
 const PAUSE_MS = 1;
