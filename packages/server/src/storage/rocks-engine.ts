@@ -11,7 +11,7 @@ import { DeletionCompaction } from "./deletion-compaction.ts";
 import { type EngineRefusal, openRefusal } from "./engine-refusal.ts";
 import { engineFilesMax } from "./open-files.ts";
 import { ReadLanes } from "./read-lanes.ts";
-import { readPage } from "./rocks-page.ts";
+import { plainBytes, readPage } from "./rocks-page.ts";
 import { loadRocksLibrary } from "./rocks-library.ts";
 
 /** Size limits of one native write batch, which is filled in one turn. Further queued writes go into the next batch. */
@@ -138,7 +138,11 @@ export class RocksEngine implements Engine {
       this.#onAnswered();
     };
     values.then(
-      (rows) => answer(null, rows),
+      (rows) =>
+        answer(
+          null,
+          rows.map((row) => row && plainBytes(row)),
+        ),
       (error: unknown) => answer(this.#failure(error), []),
     );
   }

@@ -19,6 +19,11 @@ export interface PageRequest {
 
 export type PageAnswer = (error: Error | null, keys: Bytes[], values: Bytes[], more: boolean) => void;
 
+/** Core handles plain byte arrays elsewhere. A `Buffer` from the library would make V8 discard the code that it optimized for them. */
+export function plainBytes({ buffer, byteOffset, length }: Bytes): Bytes {
+  return new Uint8Array(buffer, byteOffset, length);
+}
+
 export function readPage(db: RocksDB, request: PageRequest, answer: PageAnswer): void {
   new Page(db, request, answer).readPart();
 }
@@ -80,8 +85,8 @@ class Page {
   }
 
   #add(key: Bytes, value: Bytes): void {
-    this.#keys.push(key);
-    this.#values.push(value);
+    this.#keys.push(plainBytes(key));
+    this.#values.push(plainBytes(value));
     this.#bytes += key.length + value.length;
   }
 }
