@@ -36,7 +36,7 @@ export class SlotMasters {
   readonly #self: MemberId;
   #lookMs = 0;
   #runs: ReturnType<ClusterView["runs"]> = [];
-  readonly #bySlot: (MemberInfo | undefined)[] = [];
+  readonly #bySlot = new Array<MemberInfo | undefined>(SLOTS).fill(undefined);
   #changedMs = 0;
   /**
    * Whether a member is handing over its data. No `MOVED` is sent then: node-redis disconnects from a node that is
@@ -77,7 +77,7 @@ export class SlotMasters {
     for (const { first, last, members } of runs) {
       const [master] = members;
       if (master === undefined) continue;
-      for (let slot = first; slot <= last; slot++) this.#bySlot[slot] = master;
+      this.#bySlot.fill(master, first, last + 1);
       if (master.id === this.#self) own += last + 1 - first;
     }
     const share = own / SLOTS;
