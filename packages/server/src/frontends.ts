@@ -21,7 +21,7 @@ import type { RedisPrograms } from "./programs/programs.ts";
 import type { Compactor } from "./storage/space-reclaimer.ts";
 import { clientDoor, type DoorMaker } from "./tls/client-door.ts";
 import type { Turn } from "./transport/turn.ts";
-import { WarmUp } from "./warm-up.ts";
+import { warmUp } from "./warm-up.ts";
 
 interface FrontendParts {
   readonly config: MemberConfig;
@@ -41,7 +41,6 @@ interface FrontendParts {
 export class Frontends {
   readonly #config: MemberConfig;
   readonly #resp: RespServer;
-  readonly #warmUp: WarmUp;
   readonly #gate: Gate;
   readonly #http: HttpServer;
   readonly #data: DataSize;
@@ -72,9 +71,6 @@ export class Frontends {
         ? null
         : clientDoor(certificates, config.tls, refusals(log, listener), connections.handshakes);
     const common = { member, programs, turn, events: log, host, space, slowRequestMs, allowFlush };
-    // The warm-up's frontend is built first, because the last one answers the other members' questions for the console.
-    this.#warmUp = new WarmUp(common);
-    turn.add(() => this.#warmUp.flush());
     const resp = new RespServer({
       ...common,
       limits: { ...limits, connectionsMax: connections.clients, turnedAwayMax: connections.turnedAway },
@@ -118,7 +114,7 @@ export class Frontends {
 
   async warmUp(log: Log, isStopAsked: () => boolean): Promise<void> {
     const beganMs = performance.now();
-    const requests = await this.#warmUp.run(isStopAsked);
+    const requests = await this.#resp.warmUp((open) => warmUp(open, isStopAsked));
     const ms = Math.round(performance.now() - beganMs);
     log.lifecycle("warmed-up", "the member has warmed up", { requests, ms });
   }

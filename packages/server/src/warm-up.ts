@@ -1,84 +1,89 @@
 /**
  * Warms a starting member up before it takes clients (ADR 94). V8 optimizes only code that has run often, so the first second of
- * requests would take fifty times as long as later ones. The member therefore sends itself real requests, through a frontend of its
- * own, its peers and its journal. They use a fixed set of keys in the system namespace, which no client, backup or feed sees.
+ * requests would take fifty times as long as later ones. The member therefore sends itself real requests, through its frontend,
+ * its peers and its journal. They write a fixed set of keys in the system namespace, which no client, backup or feed sees.
  */
 import { once } from "node:events";
-import { type Socket, connect } from "node:net";
-import { SYSTEM_NAMESPACE, WARM_UP_PREFIX } from "@kvorum/core";
+import { type Socket, connect, createServer } from "node:net";
+import { WARM_UP_PREFIX } from "@kvorum/core";
 import { type Words, encoded } from "./http/gate-client.ts";
-import { ErrorReply, ReplyReader } from "./resp/protocol/reply-reader.ts";
-import { RespServer, type RespServerOptions } from "./resp/server.ts";
+import { portOf } from "./resp/server.ts";
 
 const LOOPBACK = "127.0.0.1";
 const REQUESTS = 15_000;
+/** Connections are replaced, because V8 discards optimized code when it first meets a new or a closing one. */
+const REQUESTS_OF_CONNECTION = 150;
+/** No request begins after this time. Those in flight end by their timeout. */
 const WARM_UP_MS_MAX = 6_000;
+const PIPELINE_MAX = 4;
 const KEYS = 250;
 const VALUE = "v".repeat(256);
 
 const keyOf = (kind: string, keys: number): string =>
   `${WARM_UP_PREFIX}${kind}:${Math.floor(Math.random() * keys)}`;
 
-/** Half of the reads find no value. */
+/** Half of the reads ask for a key that is in no cache, and find no value. */
 function plain(number: number): Words {
-  return number % 2 === 0 ? ["GET", keyOf("string", 2 * KEYS)] : ["SET", keyOf("string", KEYS), VALUE];
+  return number % 2 === 0
+    ? ["GET", keyOf("string", number % 4 === 0 ? KEYS : 1e9)]
+    : ["SET", keyOf("string", KEYS), VALUE];
 }
 
 function conditional(number: number): Words {
   return number % 2 === 0 ? ["INCR", keyOf("counter", 20)] : ["HSET", keyOf("hash", 20), "f", `${number}`];
 }
 
-/** Conditional writes have their own connections, because they may have to wait for other regions. */
-const CLIENTS = [plain, plain, plain, plain, plain, plain, conditional, conditional];
+/** Clients' namespaces take a few other branches than the system namespace. One connection that only reads shows them to V8. */
+function inDefaultNamespace(number: number): Words {
+  return number === REQUESTS_OF_CONNECTION - 1 ? ["SELECT", "0"] : ["GET", keyOf("absent", 1e9)];
+}
 
-export class WarmUp {
-  /** A separate frontend, so that the statistics and the slow log show only the requests of clients. */
-  readonly #server: RespServer;
-  #sockets: readonly Socket[] = [];
-  #answered = 0;
+/** Conditional writes have their own connection, because they may have to wait for other regions. */
+const CLIENTS = [plain, plain, plain, plain, plain, conditional, inDefaultNamespace];
 
-  constructor(options: RespServerOptions) {
-    this.#server = new RespServer({
-      ...options,
-      namespace: SYSTEM_NAMESPACE,
-      slowRequestMs: 0,
-      // This frontend asks for no password, so no other process may use it.
-      door: (onClient) => ({
-        accept: (socket) => (this.#isOwn(socket) ? onClient(socket) : socket.destroy()),
-        close: () => undefined,
-      }),
+/**
+ * `open` hands a socket to the frontend. Resolves to the number of requests that succeeded. A client gives up at its first error, such
+ * as that of a full disk.
+ */
+export async function warmUp(open: (socket: Socket) => void, isStopAsked: () => boolean): Promise<number> {
+  const sockets = new Set<Socket>();
+  const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
+    // These connections need no password, so no other process may make one.
+    if ([...sockets].some((own) => isOtherEnd(own, socket))) open(socket);
+    else socket.destroy();
+  });
+  await once(server.listen(0, LOOPBACK), "listening");
+  const endMs = performance.now() + WARM_UP_MS_MAX;
+  let answered = 0;
+  const isOver = (): boolean => answered >= REQUESTS || performance.now() >= endMs || isStopAsked();
+
+  const runClient = async (commandOf: (number: number) => Words): Promise<void> => {
+    const socket = connect({ host: LOOPBACK, port: portOf(server), noDelay: true });
+    let [left, awaited, hasFailed] = [REQUESTS_OF_CONNECTION, 0, false];
+    const send = (): void => {
+      awaited = Math.min(left, 1 + Math.floor(Math.random() * PIPELINE_MAX));
+      socket.write(Buffer.concat(Array.from({ length: awaited }, () => encoded(commandOf(--left)))));
+    };
+    sockets.add(socket);
+    send();
+    socket.setEncoding("latin1").on("data", (text: string) => {
+      // No value contains a character with which a reply begins, so the replies can be counted without parsing them.
+      const replies = text.match(/[+:$]/g)?.length ?? 0;
+      hasFailed ||= /^-[A-Z]/m.test(text);
+      if (hasFailed) return void socket.destroy();
+      answered += replies;
+      if ((awaited -= replies) > 0 || replies === 0) return;
+      if (left === 0 || isOver()) socket.end();
+      else send();
     });
-  }
+    await once(socket, "close").finally(() => sockets.delete(socket));
+    if (left === 0 && !hasFailed && !isOver() && commandOf !== inDefaultNamespace) await runClient(commandOf);
+  };
+  await Promise.allSettled(CLIENTS.map(runClient));
+  await once(server.close(), "close");
+  return answered;
+}
 
-  flush(): void {
-    if (this.#sockets.length > 0) this.#server.flush();
-  }
-
-  /** Resolves to the number of requests that succeeded. A connection gives up at its first error, such as that of a full disk. */
-  async run(isStopAsked: () => boolean): Promise<number> {
-    const port = await this.#server.listen(LOOPBACK, 0);
-    const end = (): void => this.#sockets.forEach((socket) => socket.destroy());
-    const timer = setTimeout(end, WARM_UP_MS_MAX);
-    this.#sockets = CLIENTS.map((commandOf) => {
-      const [socket, reader] = [connect({ host: LOOPBACK, port, noDelay: true }), new ReplyReader()];
-      socket.write(encoded(commandOf(0)));
-      return socket.on("data", (chunk: Buffer) => {
-        for (const reply of reader.push(chunk))
-          if (reply instanceof ErrorReply) socket.destroy();
-          else if (++this.#answered >= REQUESTS || isStopAsked()) end();
-          else socket.write(encoded(commandOf(this.#answered)));
-      });
-    });
-    await Promise.allSettled(this.#sockets.map((socket) => once(socket, "close")));
-    clearTimeout(timer);
-    await this.#server.close(0);
-    this.#sockets = [];
-    return this.#answered;
-  }
-
-  #isOwn({ remoteAddress, remotePort }: Socket): boolean {
-    return this.#sockets.some(
-      (own) => !own.destroyed && own.localAddress === remoteAddress && own.localPort === remotePort,
-    );
-  }
+function isOtherEnd(own: Socket, { remoteAddress, remotePort }: Socket): boolean {
+  return !own.destroyed && own.localAddress === remoteAddress && own.localPort === remotePort;
 }

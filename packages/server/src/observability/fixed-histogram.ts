@@ -53,6 +53,11 @@ export class FixedHistogram {
     this.#sumsMs[row] = (this.#sumsMs[row] ?? 0) + ms;
   }
 
+  clear(): void {
+    this.#counts.fill(0);
+    this.#sumsMs.fill(0);
+  }
+
   read(row: number): BucketCounts {
     assert(row < this.#sumsMs.length, "the histogram has this row");
     const cumulative: number[] = [];

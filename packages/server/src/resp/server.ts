@@ -4,10 +4,11 @@
  */
 import { createServer, type AddressInfo, type Server, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { assert, type NamespaceId, type Events, type MemberApi } from "@kvorum/core";
+import { assert, SYSTEM_NAMESPACE, type Events, type MemberApi } from "@kvorum/core";
 import { systemClock } from "../environment/system-clock.ts";
 import type { HostStatus } from "../observability/host-status.ts";
 import { AccessLog } from "../access/access-log.ts";
+import { DEFAULT_USER, OPEN_ACCOUNT } from "../access/account.ts";
 import { Catalogue } from "../access/catalogue.ts";
 import { certifiedUser } from "../access/certified-user.ts";
 import { Logins } from "../access/logins.ts";
@@ -67,8 +68,6 @@ export interface RespServerOptions {
   readonly usersFile?: string | null;
   /** Wraps accepted sockets, for TLS. Null for plain TCP. */
   readonly door?: DoorMaker | null;
-  /** The namespace in which connections begin, instead of the default one. */
-  readonly namespace?: NamespaceId;
   readonly limits?: Partial<RespLimits>;
   /** Test overrides for the monotonic clock and for the event loop's total idle time. */
   readonly nowMs?: () => number;
@@ -131,7 +130,6 @@ export class RespServer implements CommandContext {
   startedMs = Date.now();
   port = 0;
   readonly #turn: { arm(): void };
-  readonly #namespace: NamespaceId | undefined;
   readonly #server: Server;
   readonly #door: ReturnType<DoorMaker> | null;
   readonly #connections = new Set<Connection>();
@@ -191,7 +189,6 @@ export class RespServer implements CommandContext {
     this.#traffic = traffic;
     this.overviews = new Overviews({ member, traffic, status: () => statusOf(this), arm: () => this.arm() });
     this.#turn = options.turn;
-    this.#namespace = options.namespace;
     const onClient = (socket: Socket): void => this.#onSocket(socket);
     const door = options.door?.(onClient) ?? null;
     this.#door = door;
@@ -302,6 +299,19 @@ export class RespServer implements CommandContext {
     return connection;
   }
 
+  /**
+   * Runs the warm-up, which must end before `listen`. `open` serves a socket in the system namespace, with all rights. The commands
+   * leave no trace in the statistics.
+   */
+  async warmUp<T>(run: (open: (socket: Socket) => void) => Promise<T>): Promise<T> {
+    const [stats, user] = [{ ...this.stats }, { name: DEFAULT_USER, account: OPEN_ACCOUNT, rights: null }];
+    this.meter.hide();
+    const result = await run((socket) => this.#open(socket, socket, SYSTEM_NAMESPACE, user));
+    this.meter.restart();
+    Object.assign(this.stats, stats, { connections: this.stats.connections });
+    return result;
+  }
+
   arm(): void {
     this.#turn.arm();
   }
@@ -375,9 +385,12 @@ export class RespServer implements CommandContext {
     return `there are ${this.limits.connectionsMax} connections, the limit (connectionsMax)`;
   }
 
-  #open(stream: Duplex, socket: Socket): Connection {
-    const namespace = this.#namespace ?? defaultNamespace(this.member.topology).id;
-    const guest = certifiedUser(socket, this.member.topology.cluster, this.users) ?? this.users.guest;
+  #open(
+    stream: Duplex,
+    socket: Socket,
+    namespace = defaultNamespace(this.member.topology).id,
+    guest = certifiedUser(socket, this.member.topology.cluster, this.users) ?? this.users.guest,
+  ): Connection {
     const onGone = (gone: Connection): void => this.#onGone(gone);
     const connection = new Connection(this, stream, socket, this.#nextId++, namespace, guest, onGone);
     this.#connections.add(connection);
@@ -423,7 +436,7 @@ function addressOf({ remoteAddress = "", remotePort = 0 }: Socket): string {
   return `${remoteAddress}:${remotePort}`;
 }
 
-function portOf(server: Server): number {
+export function portOf(server: Server): number {
   const address: AddressInfo | string | null = server.address();
   assert(address !== null && typeof address === "object", "a listening server has an address");
   return address.port;

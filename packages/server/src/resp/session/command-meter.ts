@@ -61,6 +61,7 @@ export class CommandMeter {
   readonly #startedMs = new Float64Array(ENDED_MAX);
   #ended = 0;
   #slow = 0;
+  #isHidden = false;
 
   /** Commands that take at least `slowMs` count as slow. 0 disables this. */
   constructor(table: CommandTable<CommandInfo>, events: Events, slowMs: number, nowMs?: () => number) {
@@ -86,6 +87,19 @@ export class CommandMeter {
     return this.#slow;
   }
 
+  /** Until `restart`, commands are counted as usual, but neither reported nor logged. */
+  hide(): void {
+    this.#isHidden = true;
+  }
+
+  /** Discards all counts. */
+  restart(): void {
+    this.#isHidden = false;
+    this.#ended = 0;
+    for (const counts of [this.#counts, this.#rejected]) counts.fill(0);
+    for (const histogram of [this.#latencies, this.#failed]) histogram.clear();
+  }
+
   /** Records an answered command. Its duration is computed at the end of the turn, to save clock readings. */
   ended(row: number, column: number, startedMs: number): void {
     if (this.#ended === ENDED_MAX) this.#count();
@@ -107,6 +121,7 @@ export class CommandMeter {
 
   /** Returns the counts of every command answered at least once, sorted by name. Includes the current turn. */
   read(): CommandCounts[] {
+    if (this.#isHidden) return [];
     if (this.#ended > 0) this.#count();
     const found: CommandCounts[] = [];
     for (const [row, command] of this.#names.entries()) {
@@ -142,6 +157,7 @@ export class CommandMeter {
   }
 
   #tellSlow(row: number, column: number, tookMs: number, nowMs: number): void {
+    if (this.#isHidden) return;
     this.#slow++;
     const command = this.#names[row] ?? "unknown";
     this.slowLog.add(command, tookMs);
