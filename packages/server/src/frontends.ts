@@ -114,7 +114,7 @@ export class Frontends {
 
   async warmUp(log: Log, isStopAsked: () => boolean): Promise<void> {
     const beganMs = performance.now();
-    const requests = await this.#resp.warmUp((open) => warmUp(open, isStopAsked));
+    const requests = await warmUp(this.#resp, isStopAsked);
     const ms = Math.round(performance.now() - beganMs);
     log.lifecycle("warmed-up", "the member has warmed up", { requests, ms });
   }

@@ -5,9 +5,11 @@
  */
 import { once } from "node:events";
 import { type Socket, connect, createServer } from "node:net";
-import { WARM_UP_PREFIX } from "@kvorum/core";
+import { SYSTEM_NAMESPACE, WARM_UP_PREFIX } from "@kvorum/core";
+import { DEFAULT_USER, OPEN_ACCOUNT } from "./access/account.ts";
 import { type Words, encoded } from "./http/gate-client.ts";
-import { portOf } from "./resp/server.ts";
+import type { RespServer } from "./resp/server.ts";
+import { portOf } from "./transport/port-of.ts";
 
 const LOOPBACK = "127.0.0.1";
 const REQUESTS = 15_000;
@@ -41,11 +43,21 @@ function inDefaultNamespace(number: number): Words {
 /** Conditional writes have their own connection, because they may have to wait for other regions. */
 const CLIENTS = [plain, plain, plain, plain, plain, conditional, inDefaultNamespace];
 
-/**
- * `open` hands a socket to the frontend. Resolves to the number of requests that succeeded. A client gives up at its first error, such
- * as that of a full disk.
- */
-export async function warmUp(open: (socket: Socket) => void, isStopAsked: () => boolean): Promise<number> {
+/** Must end before `resp` listens, because it clears the statistics. Resolves to the number of requests that succeeded. */
+export async function warmUp(resp: RespServer, isStopAsked: () => boolean): Promise<number> {
+  const [stats, user] = [{ ...resp.stats }, { name: DEFAULT_USER, account: OPEN_ACCOUNT, rights: null }];
+  resp.meter.hide();
+  const answered = await runClients(
+    (socket) => resp.open(socket, socket, SYSTEM_NAMESPACE, user),
+    isStopAsked,
+  );
+  resp.meter.restart();
+  Object.assign(resp.stats, stats, { connections: resp.stats.connections });
+  return answered;
+}
+
+/** `open` hands a socket to the frontend. A client gives up at its first error, such as that of a full disk. */
+async function runClients(open: (socket: Socket) => void, isStopAsked: () => boolean): Promise<number> {
   const sockets = new Set<Socket>();
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
     // These connections need no password, so no other process may make one.

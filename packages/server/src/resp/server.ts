@@ -2,13 +2,12 @@
  * The RESP frontend of a member. Accepts connections; at the end of each event-loop turn, resumes waiting connections
  * and sends replies, with one write per connection.
  */
-import { createServer, type AddressInfo, type Server, type Socket } from "node:net";
+import { createServer, type Server, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { assert, SYSTEM_NAMESPACE, type Events, type MemberApi } from "@kvorum/core";
+import type { Events, MemberApi } from "@kvorum/core";
 import { systemClock } from "../environment/system-clock.ts";
 import type { HostStatus } from "../observability/host-status.ts";
 import { AccessLog } from "../access/access-log.ts";
-import { DEFAULT_USER, OPEN_ACCOUNT } from "../access/account.ts";
 import { Catalogue } from "../access/catalogue.ts";
 import { certifiedUser } from "../access/certified-user.ts";
 import { Logins } from "../access/logins.ts";
@@ -24,6 +23,7 @@ import { COMMANDS } from "./commands/table.ts";
 import { Connection } from "./connection/connection.ts";
 import { FairShare } from "../admission/fair-share.ts";
 import { destroyAfter } from "../transport/destroy-after.ts";
+import { portOf } from "../transport/port-of.ts";
 import { respLimits, strangerLimits, type RespLimits } from "../config/limits.ts";
 import { SlotPool } from "./session/reply-slot.ts";
 import { ReadAhead } from "../admission/read-ahead.ts";
@@ -294,22 +294,9 @@ export class RespServer implements CommandContext {
       this.disconnects.refused("connectionsMax", this.#fullText, addressOf(socket));
       return `OVERLOADED ${this.#fullText}; nothing was done`;
     }
-    const connection = this.#open(pipe, socket);
+    const connection = this.open(pipe, socket);
     this.#local.set(connection, holder);
     return connection;
-  }
-
-  /**
-   * Runs the warm-up, which must end before `listen`. `open` serves a socket in the system namespace, with all rights. The commands
-   * leave no trace in the statistics.
-   */
-  async warmUp<T>(run: (open: (socket: Socket) => void) => Promise<T>): Promise<T> {
-    const [stats, user] = [{ ...this.stats }, { name: DEFAULT_USER, account: OPEN_ACCOUNT, rights: null }];
-    this.meter.hide();
-    const result = await run((socket) => this.#open(socket, socket, SYSTEM_NAMESPACE, user));
-    this.meter.restart();
-    Object.assign(this.stats, stats, { connections: this.stats.connections });
-    return result;
   }
 
   arm(): void {
@@ -356,7 +343,7 @@ export class RespServer implements CommandContext {
   }
 
   #onSocket(socket: Socket): void {
-    if (this.#hasRoom()) this.#open(socket, socket);
+    if (this.#hasRoom()) this.open(socket, socket);
     else this.#turnAway(socket);
   }
 
@@ -385,7 +372,8 @@ export class RespServer implements CommandContext {
     return `there are ${this.limits.connectionsMax} connections, the limit (connectionsMax)`;
   }
 
-  #open(
+  /** Serves a client without asking whether there is room for it. */
+  open(
     stream: Duplex,
     socket: Socket,
     namespace = defaultNamespace(this.member.topology).id,
@@ -434,10 +422,4 @@ export class RespServer implements CommandContext {
 
 function addressOf({ remoteAddress = "", remotePort = 0 }: Socket): string {
   return `${remoteAddress}:${remotePort}`;
-}
-
-export function portOf(server: Server): number {
-  const address: AddressInfo | string | null = server.address();
-  assert(address !== null && typeof address === "object", "a listening server has an address");
-  return address.port;
 }
