@@ -8,6 +8,8 @@ import type { CallOptions } from "./options.ts";
 /** The largest `TIMEOUT` that members take (`timeoutMsMax`). */
 const MEMBER_MS_MAX = 60_000;
 const BACKOFF_MS_MAX = 500;
+/** The mean of the first wait after `OVERLOADED`. With jitter, it is at least the 50 ms that members ask for. */
+const OVERLOADED_MS = 100;
 
 /** The limits of one call. Instants are those of `performance.now()`. */
 export interface Deadline {
@@ -144,6 +146,8 @@ class Attempts {
   #isFinal = false;
   #rounds = 0;
   #nextMs = 0;
+  /** The end of the backoff after `OVERLOADED`. It applies to all members, because they share the work of the same replicas. */
+  #overloadedUntilMs = 0;
 
   constructor(members: Members, request: Request, deadline: Deadline) {
     this.#members = members;
@@ -170,7 +174,8 @@ class Attempts {
   #attempt(nowMs: number): void {
     const free = this.#members.alive().filter((each) => !this.#inFlight.has(each));
     if (free.length === 0) return;
-    const connection = free.find((each) => !this.#failed.has(each));
+    const hasWaited = this.#error?.code === "OVERLOADED";
+    const connection = free.find((each) => !this.#failed.has(each)) ?? (hasWaited ? free[0] : undefined);
     if (connection === undefined) {
       this.#failed.clear();
       this.#nextMs = nowMs + backoffMs(this.#rounds++);
@@ -197,7 +202,9 @@ class Attempts {
       this.#error = effect === "read" ? new KvorumError(error.code, "not-written", error.message) : error;
       this.#isFinal = !mayPass(error) || this.#error.outcome === "unknown";
       this.#failed.add(connection);
-      this.#nextMs = 0;
+      if (error.code === "OVERLOADED")
+        this.#overloadedUntilMs = performance.now() + backoffMs(this.#rounds++, OVERLOADED_MS);
+      this.#nextMs = this.#overloadedUntilMs;
     } finally {
       this.#inFlight.delete(connection);
       for (const wake of this.#onSettled) wake();
