@@ -34,6 +34,10 @@ const COUNTERPARTS: readonly (readonly [ofRedis: string, ofKvorum: string])[] = 
   ["get", "kv.export"],
   ["set", "kv.put"],
   ["del", "kv.del"],
+  ["incrby", "kv.incr"],
+  ["hincrby", "kv.incr"],
+  ["hset", "kv.fields"],
+  ["hdel", "kv.fields"],
   ["cluster", "kv.admin"],
   ["config", "kv.admin"],
 ];

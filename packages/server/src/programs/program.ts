@@ -18,18 +18,21 @@ export interface Program {
   readonly protocol: Protocol;
   /** Null if no command is a script. */
   readonly caller: Caller | null;
+  /** Whether the error of any command aborts the program, so that nothing is written. Only with protocol 2, and without a caller. */
+  readonly abortsOnError?: boolean;
   readonly commands: readonly (readonly Bytes[])[];
 }
 
 const HEADERS = { 2: Buffer.from("2"), 3: Buffer.from("3") };
+const ABORTING_HEADER = Buffer.from("!");
 const MINUS = 0x2d;
 
-export function encodeProgram({ protocol, caller, commands }: Program): Bytes {
+export function encodeProgram({ protocol, caller, abortsOnError, commands }: Program): Bytes {
   const header =
     caller === null
       ? HEADERS[protocol]
       : Buffer.from(`${protocol} ${caller.denied.join()} ${caller.user}`, "latin1");
-  return encodeItems([header, ...commands.map(encodeItems)]);
+  return encodeItems([abortsOnError === true ? ABORTING_HEADER : header, ...commands.map(encodeItems)]);
 }
 
 export function decodeProgram(bytes: Bytes): Program {
@@ -37,7 +40,8 @@ export function decodeProgram(bytes: Bytes): Program {
   const protocol = header[0] === HEADERS[3][0] ? 3 : 2;
   const [, denied, ...user] = header.length > 1 ? latin1(header).split(" ") : [];
   const caller = denied === undefined ? null : { user: user.join(" "), denied: denied.split(",") };
-  return { protocol, caller, commands: commands.map((command) => decodeItems(command) ?? []) };
+  const abortsOnError = header[0] === ABORTING_HEADER[0];
+  return { protocol, caller, abortsOnError, commands: commands.map((command) => decodeItems(command) ?? []) };
 }
 
 /** The answer of a program that was aborted. A list of replies cannot begin like it: its first would have 700 MB. */

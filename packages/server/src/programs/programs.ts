@@ -11,7 +11,7 @@ import {
 } from "@kvorum/core";
 import { argument } from "../resp/protocol/arguments.ts";
 import { isWord } from "../resp/protocol/command-table.ts";
-import { type Reply, writeReply } from "../resp/protocol/reply.ts";
+import { type Reply, isError, writeReply } from "../resp/protocol/reply.ts";
 import { type Protocol, ReplyWriter } from "../resp/protocol/reply-writer.ts";
 import { Abort, ENTRY_US, KeyState } from "./commands/key-state.ts";
 import { KEY_COMMANDS } from "./commands/table.ts";
@@ -32,7 +32,8 @@ export class RedisPrograms implements Programs {
   }
 
   /** Like `run`, for a program that is run where it was made, because it only reads. */
-  apply({ protocol, caller, commands }: Program, name: Bytes, before: Held | null, nowMs: number): Applied {
+  apply(program: Program, name: Bytes, before: Held | null, nowMs: number): Applied {
+    const { protocol, caller, abortsOnError, commands } = program;
     const key = new KeyState(before, nowMs, this.#limits);
     const most = programBytesMax(this.#limits);
     try {
@@ -46,6 +47,7 @@ export class RedisPrograms implements Programs {
         else if (caller !== null && (isWord(word, "eval") || isWord(word, "eval_ro")))
           reply = this.scripts.run(key, name, args, caller);
         const encoded = this.#encoded(reply, protocol);
+        if (abortsOnError === true && isError(reply)) throw new Abort(reply.error);
         bytes += encoded.length;
         if (bytes <= most) return encoded;
         throw new Abort(

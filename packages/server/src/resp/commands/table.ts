@@ -13,6 +13,7 @@ import { FEED_COMMAND } from "./kv/feed.ts";
 import { HOTKEYS_COMMAND } from "./kv/hotkeys.ts";
 import { INFO_COMMAND } from "./server/info.ts";
 import { KV_COMMANDS } from "./kv/kv.ts";
+import { KV_CHANGE_COMMANDS } from "./kv/kv-changes.ts";
 import { KV_SESSION_COMMANDS } from "./kv/kv-session.ts";
 import { MEMORY_COMMAND } from "./server/memory.ts";
 import { RENAME_COMMANDS } from "./data/rename.ts";
@@ -27,6 +28,7 @@ export const COMMANDS = new CommandTable([
   ...CONNECTION_COMMANDS,
   ...DATA_COMMANDS,
   ...KV_COMMANDS,
+  ...KV_CHANGE_COMMANDS,
   ...KV_SESSION_COMMANDS,
   ...RENAME_COMMANDS,
   ...SCAN_COMMANDS,
