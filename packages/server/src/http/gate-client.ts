@@ -39,7 +39,7 @@ interface LocalSession {
 /** A command with its arguments. Strings are sent as UTF-8. */
 export type Words = readonly [name: string, ...words: (string | Bytes)[]];
 
-const WRITES: ReadonlySet<string> = new Set(["KV.PUT", "KV.DEL"]);
+const WRITES: ReadonlySet<string> = new Set(["KV.PUT", "KV.DEL", "KV.INCR", "KV.FIELDS"]);
 const CLOSED = new ErrorReply("LOADING this connection is being closed; nothing was done; open another one");
 const LOST = new ErrorReply("UNKNOWN the connection was closed during the request");
 

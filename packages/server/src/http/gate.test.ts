@@ -362,6 +362,9 @@ test("/openapi.json is valid, and has the parameters that requests are checked f
     ["get", "head", "put", "delete"],
     ["get", "post"],
   ]);
+  const body = "post.requestBody.content.application/json.schema.properties";
+  expect(document.paths["/v1/counters/{namespace}/{key}"]).toHaveProperty(`${body}.by`);
+  expect(document.paths["/v1/hashes/{namespace}/{key}"]).toHaveProperty(`${body}.set`);
   expect(key["put"]?.parameters.map(({ name }) => name)).toEqual(
     expect.arrayContaining(["w", "ttlMs", "if-match"]),
   );

@@ -1,14 +1,16 @@
-/** The routes under `/v1/kv`. docs/http.md describes them for users. */
-import { isUtf8 } from "node:buffer";
+/** The routes under `/v1/kv`, `/v1/counters` and `/v1/hashes`. docs/http.md describes them for users. */
 import type { Bytes, Limits } from "@kvorum/core";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import type { ZodTypeProvider } from "fastify-type-provider-zod";
 import { z } from "zod";
 import { type Answer, jsonAnswer, problemAnswer } from "./answer.ts";
 import type { Gate } from "./gate.ts";
+import { bytesJson, bytesOf } from "./json-bytes.ts";
+import { BYTES_TYPE, DOCUMENTED } from "./key-documents.ts";
 import * as schemas from "./key-schemas.ts";
 import {
   type Found,
+  NO_VALUE,
   type Preconditions,
   type Target,
   type Written,
@@ -19,18 +21,18 @@ import {
   unmet,
   write,
 } from "./keys.ts";
-import { PROBLEM, PROBLEM_TYPE, Problem } from "./problem.ts";
+import { Problem } from "./problem.ts";
+import { changeHash, getCounter, getHash, increment } from "./typed-values.ts";
 
 const KEY = "/kv/:namespace/:key";
 const NAMESPACE = "/kv/:namespace";
-const BYTES_TYPE = "application/octet-stream";
+const COUNTER = "/counters/:namespace/:key";
+const HASH = "/hashes/:namespace/:key";
 
 /** A batch, and the values in its response, may have this many bytes, or twice `valueBytesMax` if that is more. */
 const BATCH_BYTES_MIN = 2 * 1024 * 1024;
 /** Limit on the brackets and commas of a batch. Parsing and checking cost time for each item, not for each byte. */
-const BATCH_ITEMS_MAX = 16 * schemas.OPERATIONS_MAX;
-
-const NO_VALUE = new Problem(404, "the key has no value", "NOTFOUND");
+const BATCH_ITEMS_MAX = 16 * schemas.OPERATIONS_MAX + 3 * schemas.FIELDS_MAX;
 
 /**
  * Escapes the key in an address once more, so that the router takes it for one segment and hands it over still percent-encoded. The
@@ -54,9 +56,10 @@ export function addKeyRoutes(v1: FastifyInstance, gate: Gate, { valueBytesMax }:
   v1.register(async (scope) => {
     const bytesMax = Math.max(BATCH_BYTES_MIN, 2 * valueBytesMax);
     scope.addContentTypeParser("application/json", async (request: FastifyRequest) =>
-      parseBatch(await bodyOf(gate, request, bytesMax, "of a batch")),
+      parseJson(await bodyOf(gate, request, bytesMax, "of a JSON body")),
     );
     addSeveral(scope, gate, bytesMax);
+    addTyped(scope, gate);
   });
 }
 
@@ -78,12 +81,6 @@ async function bodyOf(
 
 function addSingles(scope: FastifyInstance, gate: Gate): void {
   const app = scope.withTypeProvider<ZodTypeProvider>();
-  const targetOf = (
-    { raw }: FastifyRequest,
-    { namespace, key }: z.output<typeof schemas.KEY_PATH>,
-  ): Target => {
-    return { client: gate.clientOf(raw), namespace, key: percentDecoded(key) };
-  };
   const params = schemas.KEY_PATH;
   const reading = { params, querystring: schemas.READ_QUERY, headers: schemas.READ_HEADERS };
   const writing = { params, headers: schemas.WRITE_HEADERS };
@@ -94,7 +91,7 @@ function addSingles(scope: FastifyInstance, gate: Gate): void {
       exposeHeadRoute: false,
       schema: { ...DOCUMENTED[method], ...reading },
       async handler(request, reply) {
-        const found = await read(targetOf(request, request.params), request.query);
+        const found = await read(targetOf(gate, request, request.params), request.query);
         const { status, headers, body } = foundAnswer(found, conditionsOf(request.headers));
         return reply.code(status).headers(headers).send(body);
       },
@@ -105,7 +102,7 @@ function addSingles(scope: FastifyInstance, gate: Gate): void {
     async (request, reply) => {
       const value = request.body instanceof Uint8Array ? request.body : new Uint8Array();
       const options = { ...request.query, ...conditionsOf(request.headers) };
-      return sendWritten(reply, await write(targetOf(request, request.params), value, options), true);
+      return sendWritten(reply, await write(targetOf(gate, request, request.params), value, options), true);
     },
   );
   app.delete(
@@ -113,9 +110,47 @@ function addSingles(scope: FastifyInstance, gate: Gate): void {
     { schema: { ...DOCUMENTED.DELETE, ...writing, querystring: schemas.DELETE_QUERY } },
     async (request, reply) => {
       const options = { ...request.query, ...conditionsOf(request.headers) };
-      return sendWritten(reply, await write(targetOf(request, request.params), null, options), false);
+      return sendWritten(reply, await write(targetOf(gate, request, request.params), null, options), false);
     },
   );
+}
+
+function addTyped(scope: FastifyInstance, gate: Gate): void {
+  const app = scope.withTypeProvider<ZodTypeProvider>();
+  const reading = { params: schemas.KEY_PATH, querystring: schemas.READ_QUERY };
+  const writing = { params: schemas.KEY_PATH, querystring: z.strictObject({}) };
+  const unconditional = (request: FastifyRequest, params: z.output<typeof schemas.KEY_PATH>): Target => {
+    // Ignoring one of these headers would turn a conditional write into one that always succeeds.
+    const header = Object.keys(schemas.WRITE_HEADERS.shape).find((name) => name in request.headers);
+    if (header !== undefined) throw new Problem(400, `the header ${header} is only for /v1/kv`);
+    return targetOf(gate, request, params);
+  };
+  app.get(
+    COUNTER,
+    { exposeHeadRoute: false, schema: { ...DOCUMENTED.COUNTER, ...reading } },
+    async (request) => getCounter(unconditional(request, request.params), request.query),
+  );
+  app.post(
+    COUNTER,
+    { schema: { ...DOCUMENTED.INCREMENT, ...writing, body: schemas.INCREMENT } },
+    async (request) => increment(unconditional(request, request.params), request.body),
+  );
+  app.get(HASH, { exposeHeadRoute: false, schema: { ...DOCUMENTED.HASH, ...reading } }, async (request) =>
+    getHash(unconditional(request, request.params), request.query),
+  );
+  app.post(
+    HASH,
+    { schema: { ...DOCUMENTED.FIELDS, ...writing, body: schemas.HASH_CHANGE } },
+    async (request) => changeHash(unconditional(request, request.params), request.body),
+  );
+}
+
+function targetOf(
+  gate: Gate,
+  { raw }: FastifyRequest,
+  { namespace, key }: z.output<typeof schemas.KEY_PATH>,
+): Target {
+  return { client: gate.clientOf(raw), namespace, key: percentDecoded(key) };
 }
 
 function percentDecoded(text: string): Buffer {
@@ -188,13 +223,6 @@ function versionJson({ value, type, dot, expires_ms: expiresMs }: Found["version
   return { ...bytesJson("value", value), type: type?.toString(), dot: dot.toString(), expiresMs };
 }
 
-/** Control characters also make base64, because JSON would take six bytes for each. */
-function bytesJson(name: string, bytes: Buffer): Record<string, string> {
-  const text = isUtf8(bytes) ? bytes.toString() : null;
-  const isText = text !== null && !/[^\P{Cc}\t\n\r]/u.test(text);
-  return isText ? { [name]: text } : { [`${name}Base64`]: bytes.toString("base64") };
-}
-
 function addSeveral(scope: FastifyInstance, gate: Gate, bytesMax: number): void {
   const app = scope.withTypeProvider<ZodTypeProvider>();
   const params = schemas.NAMESPACE_PATH;
@@ -221,14 +249,21 @@ function addSeveral(scope: FastifyInstance, gate: Gate, bytesMax: number): void 
       const client = gate.clientOf(request.raw);
       // Refuse an unknown or forbidden namespace once, for the whole batch.
       await client.call(request.params.namespace, ["KV.USE"]);
-      const room = { bytes: bytesMax, bytesMax };
+      let room = bytesMax;
+      const charge = (bytes: number): void => {
+        if (bytes > room)
+          throw Problem.of(
+            `TOOLARGE the values of one batch may have ${bytesMax} bytes; read this key by itself`,
+          );
+        room -= bytes;
+      };
       const results = request.body.operations.map((operation) => {
         const target = {
           client,
           namespace: request.params.namespace,
           key: bytesOf(operation.key, operation.keyBase64),
         };
-        return run(target, operation, room).catch((error: unknown) => {
+        return run(target, operation, charge).catch((error: unknown) => {
           if (error instanceof Problem) return error;
           throw error;
         });
@@ -238,21 +273,20 @@ function addSeveral(scope: FastifyInstance, gate: Gate, bytesMax: number): void 
   );
 }
 
-/** Runs one operation of a batch. `room` is what the batch's response may still carry in values. */
+/** Runs one operation of a batch. `charge` counts the bytes of values in the response, and throws beyond their limit. */
 async function run(
   target: Target,
   operation: schemas.Operation,
-  room: { bytes: number; bytesMax: number },
+  charge: (bytes: number) => void,
 ): Promise<object> {
+  if (operation.op === "getCounter") return { status: 200, ...(await getCounter(target, operation)) };
+  if (operation.op === "getHash") return { status: 200, ...(await getHash(target, operation, charge)) };
+  if (operation.op === "increment") return { status: 200, ...(await increment(target, operation)) };
+  if (operation.op === "changeHash") return { status: 200, ...(await changeHash(target, operation)) };
   if (operation.op === "get") {
     const { versions, context, receipt } = await read(target, operation);
     if (versions.length === 0) return { status: 404, versions, context, receipt };
-    const bytes = versions.reduce((sum, { value }) => sum + value.length, 0);
-    if (bytes > room.bytes)
-      throw Problem.of(
-        `TOOLARGE the values of one batch may have ${room.bytesMax} bytes; read this key by itself`,
-      );
-    room.bytes -= bytes;
+    charge(versions.reduce((sum, { value }) => sum + value.length, 0));
     return {
       status: versions.length > 1 ? 300 : 200,
       versions: versions.map(versionJson),
@@ -268,13 +302,11 @@ async function run(
   return { status, context, etag: value === null ? undefined : etagOf(context), receipt };
 }
 
-function bytesOf(text: string | undefined, base64 = ""): Buffer {
-  return text === undefined ? Buffer.from(base64, "base64") : Buffer.from(text);
-}
-
-function parseBatch(bytes: Bytes): unknown {
+function parseJson(bytes: Bytes): unknown {
   if (itemsIn(bytes) > BATCH_ITEMS_MAX)
-    throw Problem.of(`TOOLARGE a batch may have ${schemas.OPERATIONS_MAX} operations`);
+    throw Problem.of(
+      `TOOLARGE the body has too many items; send at most ${schemas.OPERATIONS_MAX} operations, and ${schemas.FIELDS_MAX} fields in all`,
+    );
   try {
     return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes));
   } catch (error) {
@@ -296,55 +328,3 @@ function itemsIn(json: Bytes): number {
   }
   return items;
 }
-
-const BYTES = z.string().meta({ contentMediaType: BYTES_TYPE, format: "binary" });
-const empty = (description: string): z.ZodType => z.undefined().describe(description);
-const FAILURES = { default: { description: "An error.", content: { [PROBLEM_TYPE]: { schema: PROBLEM } } } };
-const problem = (description: string): object => ({ ...FAILURES.default, description });
-const KEY_FAILURES = {
-  404: problem("The key has no value."),
-  412: problem("A precondition does not hold."),
-  ...FAILURES,
-};
-const READ_RESPONSES = {
-  200: { description: "The value.", content: { [BYTES_TYPE]: { schema: BYTES } } },
-  300: schemas.SIBLINGS.describe("Concurrent writes have left several values. Write one with this context."),
-  304: empty("The value is the one that If-None-Match names."),
-  ...KEY_FAILURES,
-};
-
-/** Summaries and responses of each route for `/openapi.json`, beside the schemas that check its requests. */
-const DOCUMENTED: Readonly<Record<"GET" | "HEAD" | "PUT" | "DELETE" | "LIST" | "BATCH", object>> = {
-  GET: { operationId: "get", summary: "Read a key", response: READ_RESPONSES },
-  HEAD: {
-    // The library appends `-head`.
-    operationId: "get",
-    summary: "Read the headers of a key",
-    response: { 200: empty("There is one value."), default: empty("As for GET, without a body.") },
-  },
-  PUT: {
-    operationId: "put",
-    summary: "Write a key",
-    response: {
-      201: empty("Created, under If-None-Match: *."),
-      204: empty("Written."),
-      412: KEY_FAILURES[412],
-      ...FAILURES,
-    },
-  },
-  DELETE: {
-    operationId: "delete",
-    summary: "Delete a key",
-    response: { 204: empty("Deleted."), ...KEY_FAILURES },
-  },
-  LIST: {
-    operationId: "list",
-    summary: "List keys, in no useful order",
-    response: { 200: schemas.KEY_PAGE, ...FAILURES },
-  },
-  BATCH: {
-    operationId: "batch",
-    summary: "Run several operations; each succeeds or fails by itself",
-    response: { 200: z.object({ results: z.array(z.union([PROBLEM, schemas.BATCH_RESULT])) }), ...FAILURES },
-  },
-};

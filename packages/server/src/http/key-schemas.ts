@@ -3,6 +3,8 @@ import { VALUE_TYPES } from "@kvorum/core";
 import { z } from "zod";
 
 export const OPERATIONS_MAX = 256;
+/** Fields that one operation may set, and that it may delete. */
+export const FIELDS_MAX = 1_000;
 
 /** The options that a conditional write does not take. */
 export const PLAIN_OPTIONS = ["w", "durability", "fallbacks", "context"] as const;
@@ -107,17 +109,57 @@ function optional<Shape extends z.ZodRawShape>(shape: Shape) {
   return z.strictObject(shape).partial();
 }
 
+const field = { field: wellFormed, fieldBase64: base64 };
+
+/** The arguments of `refine` for bytes that must be given in exactly one of their two forms. */
+function either(name: string): [(each: object) => boolean, string] {
+  return [(each) => name in each !== `${name}Base64` in each, `needs either ${name} or ${name}Base64`];
+}
+
+const AMOUNT = "must be a whole number; from 2^53 on, write it as a string";
+const decimal = z.string().regex(/^(0|-?[1-9]\d{0,18})$/, AMOUNT);
+const FIELD = optional({ ...field, ...value })
+  .refine(...either("field"))
+  .refine(...either("value"))
+  .describe("Has `field` or `fieldBase64`, and `value` or `valueBase64`.");
+
+export const INCREMENT = optional({
+  by: z
+    .union([z.int(AMOUNT), decimal], AMOUNT)
+    .describe("1 by default; may be negative. From 2^53 on, a string."),
+  ...field,
+  ttlMs: digits.describe("Time to live in milliseconds, set only if the key has no expiry."),
+  timeoutMs,
+})
+  .refine((each) => !("field" in each && "fieldBase64" in each), "cannot have both field and fieldBase64")
+  .describe("With `field` or `fieldBase64`, the counter is that field of a hash.");
+
+export const HASH_CHANGE = optional({
+  set: z.array(FIELD).max(FIELDS_MAX),
+  delete: z
+    .array(optional(field).refine(...either("field")))
+    .max(FIELDS_MAX)
+    .describe("Applied after `set`."),
+  ttlMs: digits.describe("The key's new time to live in milliseconds. By default, its expiry stays."),
+  timeoutMs,
+}).refine(
+  ({ set = [], delete: deleted = [] }) => set.length + deleted.length > 0,
+  "needs at least one field in set or delete",
+);
+
 const OPERATION = z
   .discriminatedUnion("op", [
     optional({ ...key, ...reading, r: someReplicas, serial: z.boolean().describe(SERIAL) }).extend({
-      op: z.literal("get"),
+      op: z.enum(["get", "getCounter", "getHash"]),
     }),
     optional({ ...putting, ...writing, ...value, ifNoneMatch: z.literal("*") }).extend({
       op: z.literal("put"),
     }),
     optional({ ...deleting, ...writing }).extend({ op: z.literal("delete") }),
+    INCREMENT.safeExtend({ ...optional(key).shape, op: z.literal("increment") }),
+    HASH_CHANGE.safeExtend({ ...optional(key).shape, op: z.literal("changeHash") }),
   ])
-  .refine((each) => "key" in each !== "keyBase64" in each, "needs either key or keyBase64")
+  .refine(...either("key"))
   .refine(
     (each) => each.op !== "put" || "value" in each !== "valueBase64" in each,
     "needs either value or valueBase64",
@@ -147,7 +189,12 @@ export const KEY_PAGE = z.object({
   keys: z.array(z.object(key).partial()),
   cursor: z.string().nullable().describe("Null after the last page. A page before the last may be empty."),
 });
+export const SUM = z.object({ value: decimal.describe("A signed 64-bit integer, as a string.") });
+export const COUNTER = SUM.extend({ expiresMs: version.shape.expiresMs });
+export const HASH = z.object({ fields: z.array(FIELD), expiresMs: version.shape.expiresMs });
+export const HASH_CHANGED = z.object({ added: z.int().describe("Fields that are new."), deleted: z.int() });
 export const BATCH_RESULT = SIBLINGS.partial().extend({
+  ...optional({ ...COUNTER.shape, ...HASH.shape, ...HASH_CHANGED.shape }).shape,
   status: z.int().describe("As if the operation had been a request of its own."),
   etag: z.string().optional(),
   receipt: z.record(z.string(), z.unknown()).optional(),

@@ -51,6 +51,8 @@ export interface Written {
   readonly receipt: z.output<typeof WRITTEN> | null;
 }
 
+export const NO_VALUE = new Problem(404, "the key has no value", "NOTFOUND");
+
 /** Rounds of reading and writing for preconditions that no single conditional write expresses. */
 const ROUNDS_MAX = 8;
 
@@ -172,7 +174,9 @@ async function send(
   return { status: condition[0] === "IFABSENT" ? 201 : 204, receipt };
 }
 
-function wordsOf(options: Readonly<Record<string, Bytes | string | number | undefined>>): (Bytes | string)[] {
+export function wordsOf(
+  options: Readonly<Record<string, Bytes | string | number | undefined>>,
+): (Bytes | string)[] {
   const words: (Bytes | string)[] = [];
   for (const [name, value] of Object.entries(options))
     if (value !== undefined) words.push(name, typeof value === "number" ? String(value) : value);

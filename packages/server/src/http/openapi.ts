@@ -30,7 +30,7 @@ export function addOpenApi(app: FastifyInstance, release: string): void {
     transform(route) {
       const { schema, url } = jsonSchemaTransform(route);
       if (schema?.operationId === undefined) return { schema: { hide: true }, url };
-      if (!url.endsWith(":key")) return { schema, url };
+      if (!url.endsWith("/kv/:namespace/:key")) return { schema, url };
       const responses = Object.entries(schema.response ?? {}) as [string, object][];
       const response = Object.fromEntries(
         responses.map(([status, each]) => [status, { ...each, headers: KEY_HEADERS }]),

@@ -41,7 +41,7 @@ export interface HttpServerOptions {
 
 const METHODS = ["GET", "HEAD", "PUT", "POST", "DELETE"] as const;
 const PATHS_TEXT =
-  "there is nothing at this path; here are / (the console), /v1/kv/NAMESPACE/KEY, /openapi.json, /healthz, /readyz and /metrics";
+  "there is nothing at this path; here are / (the console), /v1/kv/NAMESPACE/KEY (also under /v1/counters and /v1/hashes), /openapi.json, /healthz, /readyz and /metrics";
 
 export class HttpServer {
   readonly #member: MemberApi;
@@ -230,7 +230,7 @@ export class HttpServer {
       return new Problem(400, `${name === "" ? validationContext : name}: ${issue.message?.slice(0, 200)}`);
     }
     if (statusCode === 415)
-      return new Problem(415, "Content-Type must be valid, and application/json for a batch");
+      return new Problem(415, "Content-Type must be valid, and application/json for a POST");
     if (statusCode < 500) return new Problem(statusCode, message);
     this.#tell(error);
     return new Problem(

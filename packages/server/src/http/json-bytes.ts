@@ -1,0 +1,13 @@
+/** Bytes in JSON: text, or base64 under another name. */
+import { isUtf8 } from "node:buffer";
+
+/** Control characters also make base64, because JSON would take six bytes for each. */
+export function bytesJson(name: string, bytes: Buffer): Record<string, string> {
+  const text = isUtf8(bytes) ? bytes.toString() : null;
+  const isText = text !== null && !/[^\P{Cc}\t\n\r]/u.test(text);
+  return isText ? { [name]: text } : { [`${name}Base64`]: bytes.toString("base64") };
+}
+
+export function bytesOf(text: string | undefined, base64 = ""): Buffer {
+  return text === undefined ? Buffer.from(base64, "base64") : Buffer.from(text);
+}

@@ -1,0 +1,80 @@
+/** Counters and hashes for HTTP requests. Each function resolves to the body of a response, or rejects with `Problem`. */
+import { type Bytes, type ValueType, decodeItems, parseInt64 } from "@kvorum/core";
+import type { z } from "zod";
+import { bytesJson, bytesOf } from "./json-bytes.ts";
+import * as schemas from "./key-schemas.ts";
+import { type Found, NO_VALUE, type Target, read, wordsOf } from "./keys.ts";
+import { Problem } from "./problem.ts";
+
+/** What a field or value counts in the response to a batch, beside its bytes. It bounds the time that encoding takes. */
+const ITEM_BYTES = 32;
+
+export async function getCounter(target: Target, options: schemas.ReadOptions): Promise<object> {
+  const { value, expires_ms: expiresMs } = await newest(target, options, "string");
+  const count = parseInt64(value);
+  if (count === null) throw Problem.of("ERR value is not an integer or out of range");
+  return { value: String(count), expiresMs };
+}
+
+/** `charge` is told the size of the response, in parts, and may throw to refuse it. */
+export async function getHash(
+  target: Target,
+  options: schemas.ReadOptions,
+  charge?: (bytes: number) => void,
+): Promise<object> {
+  const { value, expires_ms: expiresMs } = await newest(target, options, "hash");
+  charge?.(value.length);
+  const items = decodeItems(value) ?? [];
+  charge?.(items.length * ITEM_BYTES);
+  const item = (name: string, at: number): object => bytesJson(name, Buffer.from(items[at] ?? []));
+  const fields = Array.from({ length: items.length / 2 }, (_, at) => ({
+    ...item("field", 2 * at),
+    ...item("value", 2 * at + 1),
+  }));
+  return { fields, expiresMs };
+}
+
+export async function increment(target: Target, body: z.output<typeof schemas.INCREMENT>): Promise<object> {
+  const { by = 1, field, fieldBase64 } = body;
+  const place = (field ?? fieldBase64) === undefined ? [] : ["FIELD", bytesOf(field, fieldBase64)];
+  return { value: String(await change(target, "KV.INCR", [String(by), ...place], body)) };
+}
+
+export async function changeHash(
+  target: Target,
+  body: z.output<typeof schemas.HASH_CHANGE>,
+): Promise<object> {
+  const { set = [], delete: deleted = [] } = body;
+  const words = [
+    ...set.flatMap((each) => [
+      "SET",
+      bytesOf(each.field, each.fieldBase64),
+      bytesOf(each.value, each.valueBase64),
+    ]),
+    ...deleted.flatMap((each) => ["DEL", bytesOf(each.field, each.fieldBase64)]),
+  ];
+  return schemas.HASH_CHANGED.parse(await change(target, "KV.FIELDS", words, body));
+}
+
+function change(
+  { client, namespace, key }: Target,
+  name: string,
+  words: readonly (Bytes | string)[],
+  { ttlMs, timeoutMs }: Pick<schemas.WriteOptions, "ttlMs" | "timeoutMs">,
+): Promise<unknown> {
+  const options = wordsOf({ ttl: ttlMs, timeout: client.timeLeftMs(timeoutMs) });
+  return client.call(namespace, [name, key, ...words, ...options]);
+}
+
+/** Reads the newest of a key's siblings, because that is the one from which a change goes on. */
+async function newest(
+  target: Target,
+  options: schemas.ReadOptions,
+  wanted: ValueType,
+): Promise<Found["versions"][number]> {
+  const [version] = (await read(target, options)).versions;
+  if (version === undefined) throw NO_VALUE;
+  const type = version.type?.toString() ?? "string";
+  if (type !== wanted) throw Problem.of(`WRONGTYPE the key holds a ${type}`);
+  return version;
+}
