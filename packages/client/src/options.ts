@@ -65,6 +65,20 @@ export type Condition<T> = "absent" | "present" | { readonly value: T } | { read
 /** `applied` is false if the condition did not hold. Nothing was written then. */
 export type Conditional<Result> = ({ readonly applied: true } & Result) | { readonly applied: false };
 
+export interface IncrementOptions extends CallOptions {
+  /** A whole number, which may be negative. Default: 1. */
+  readonly by?: number | bigint;
+  /** Counts in this field of a hash. */
+  readonly field?: Key;
+  /** The key's time to live, set only if the key has no expiry. */
+  readonly ttlMs?: number;
+}
+
+export interface ChangeHashOptions extends CallOptions {
+  /** The key's new time to live. By default, its expiry stays. */
+  readonly ttlMs?: number;
+}
+
 export interface UpdateOptions extends CallOptions {
   /** The new time to live. `keep`, the default, keeps the expiry that was read: of siblings, the latest. */
   readonly ttlMs?: number | "keep" | "none";

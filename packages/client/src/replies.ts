@@ -80,9 +80,16 @@ export function stateOf<T>(versions: readonly VersionReply[], codec: Codec<T>): 
 
 function versionOf<T>({ value, dot, type, expires_ms }: VersionReply, codec: Codec<T>): Version<T> {
   if (type !== undefined)
-    throw refusal("WRONGTYPE", `the key holds a ${String(type)}; read it with a Redis client`);
+    throw refusal(
+      "WRONGTYPE",
+      `the key holds a ${String(type)}; read it with ${String(type) === "hash" ? "getHash" : "a Redis client"}`,
+    );
+  return { value: decoded(value, codec), dot: String(dot), expiresMs: expires_ms };
+}
+
+export function decoded<T>(value: Buffer, codec: Codec<T>): T {
   try {
-    return { value: codec.decode(value), dot: String(dot), expiresMs: expires_ms };
+    return codec.decode(value);
   } catch (cause) {
     throw refusal("DECODE", `the codec refuses the value (${String(cause)}); read it as bytes`, { cause });
   }

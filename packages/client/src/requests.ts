@@ -75,8 +75,8 @@ export class Requests {
   readonly members: Members;
   isClosed = false;
   readonly #running = new Set<Promise<unknown>>();
-  /** The deadlines of updates, by which their requests are recognised; and for each key, the end of its latest update. */
-  readonly #updating = new WeakSet<Deadline>();
+  /** The deadlines of updates and batches, by which their requests are recognised; and for each key, the end of its latest update. */
+  readonly #compound = new WeakSet<Deadline>();
   readonly #lastUpdates = new Map<string, Promise<void>>();
 
   constructor(members: Members) {
@@ -92,7 +92,7 @@ export class Requests {
   /** Resolves to the first reply. Rejects with a `KvorumError`. */
   run(request: Request, deadline: Deadline): Promise<unknown> {
     const attempts = (): Promise<unknown> => new Attempts(this.members, request, deadline).run();
-    return this.#updating.has(deadline) ? attempts() : this.#call(attempts);
+    return this.#compound.has(deadline) ? attempts() : this.#call(attempts);
   }
 
   /**
@@ -103,7 +103,7 @@ export class Requests {
     const name = Buffer.from(typeof key === "number" ? String(key) : key).toString("latin1");
     return this.#call(() => {
       const before = this.#lastUpdates.get(name);
-      this.#updating.add(deadline);
+      this.#compound.add(deadline);
       const result =
         before === undefined ? work() : within(deadline, "earlier updates of the key", before).then(work);
       const ended = Promise.allSettled([before, result]).then(() => {
@@ -112,6 +112,12 @@ export class Requests {
       this.#lastUpdates.set(name, ended);
       return result;
     });
+  }
+
+  /** Runs the requests of a batch as one call, which `close` waits for. */
+  batch<T>(deadline: Deadline, work: () => Promise<T>): Promise<T> {
+    this.#compound.add(deadline);
+    return this.#call(work);
   }
 
   async #call<T>(work: () => Promise<T>): Promise<T> {

@@ -1,9 +1,11 @@
+import { type Operation, type Results, runBatch } from "./batch.ts";
 import { type Codec, type Key, type Word, keyOf, optionWords, text, wordOf } from "./codecs.ts";
 import { refusal, unless } from "./errors.ts";
 import { type FeedEvent, type FeedOptions, FeedReader } from "./feed.ts";
 import { Members } from "./members.ts";
 import type {
   CallOptions,
+  ChangeHashOptions,
   Condition,
   Conditional,
   ConnectOptions,
@@ -11,6 +13,7 @@ import type {
   DeleteOptions,
   Expiry,
   GetOptions,
+  IncrementOptions,
   PutOptions,
   ReadQuorum,
   ScanOptions,
@@ -30,6 +33,7 @@ import {
   valueOf,
 } from "./replies.ts";
 import { type Deadline, Requests, backoffMs, sleep, within } from "./requests.ts";
+import * as typed from "./typed-values.ts";
 
 const TIMEOUT_MS_DEFAULT = 5_000;
 /** The first wait after an update has lost a race: about the time of a conditional write. */
@@ -69,8 +73,11 @@ export async function connect(options: ConnectOptions): Promise<Store<string>> {
 export class Store<T> {
   readonly #requests: Requests;
   readonly #codec: Codec<T>;
+  readonly #deadline: (options: CallOptions) => Deadline;
 
-  constructor(requests: Requests, codec: Codec<T>) {
+  /** With `shared`, all calls have that deadline, as in a batch. */
+  constructor(requests: Requests, codec: Codec<T>, shared?: Deadline) {
+    this.#deadline = (options) => shared ?? requests.deadline(options);
     this.#requests = requests;
     this.#codec = codec;
   }
@@ -90,7 +97,7 @@ export class Store<T> {
     key: Key,
     options: GetOptions & { readonly resolve?: Resolver<T> } = {},
   ): Promise<Read<T> | Resolved<T>> {
-    const read = await this.#read(wordOf(key), options, this.#requests.deadline(options));
+    const read = await this.#read(wordOf(key), options, this.#deadline(options));
     if (options.resolve === undefined) return read;
     const { context, tombstones, receipt } = read;
     return { value: valueOf(read, options.resolve), context, tombstones, receipt };
@@ -99,15 +106,13 @@ export class Store<T> {
   /** Writes a value. Pass the `context` of a read, so that versions which it did not see stay as siblings. */
   async put(key: Key, value: T, options: PutOptions = {}): Promise<Receipt> {
     const words = ["KV.PUT", wordOf(key), this.#encode(value), ...writeWords(options)];
-    return receiptOf(
-      await this.#write([...words, ...expiryWords(options)], this.#requests.deadline(options)),
-    );
+    return receiptOf(await this.#write([...words, ...expiryWords(options)], this.#deadline(options)));
   }
 
   /** Deletes a key. A concurrent write survives. */
   async delete(key: Key, options: DeleteOptions = {}): Promise<Deleted> {
     const words = ["KV.DEL", wordOf(key), ...writeWords(options)];
-    return deletedOf(await this.#write(words, this.#requests.deadline(options)));
+    return deletedOf(await this.#write(words, this.#deadline(options)));
   }
 
   /** Writes a value if the condition holds; linearizable. `{ value }` rejects with `CONFLICT` if there are siblings. */
@@ -118,10 +123,7 @@ export class Store<T> {
     options: CallOptions & Expiry = {},
   ): Promise<Conditional<{ readonly receipt: Receipt }>> {
     const words = ["KV.PUT", wordOf(key), this.#encode(value), ...expiryWords(options)];
-    const writing = this.#write(
-      [...words, ...this.#conditionWords(condition)],
-      this.#requests.deadline(options),
-    );
+    const writing = this.#write([...words, ...this.#conditionWords(condition)], this.#deadline(options));
     const reply = await unless("CONDITION", null, writing);
     return reply === null ? { applied: false } : { applied: true, receipt: receiptOf(reply) };
   }
@@ -133,7 +135,7 @@ export class Store<T> {
     options: CallOptions = {},
   ): Promise<Conditional<Deleted>> {
     const words = ["KV.DEL", wordOf(key), ...this.#conditionWords(condition)];
-    const reply = await unless("CONDITION", null, this.#write(words, this.#requests.deadline(options)));
+    const reply = await unless("CONDITION", null, this.#write(words, this.#deadline(options)));
     return reply === null ? { applied: false } : { applied: true, ...deletedOf(reply) };
   }
 
@@ -149,7 +151,7 @@ export class Store<T> {
     options: UpdateOptions & { readonly resolve?: Resolver<T> } = {},
   ): Promise<Updated<T>> {
     const name = wordOf(key);
-    const deadline = this.#requests.deadline(options);
+    const deadline = this.#deadline(options);
     return this.#requests.update(name, deadline, () => this.#update(name, change, options, deadline));
   }
 
@@ -193,7 +195,7 @@ export class Store<T> {
     options: UpdateOptions & ReadQuorum & WriteQuorum & { readonly resolve: Resolver<T> },
   ): Promise<Updated<T>> {
     const name = wordOf(key);
-    const deadline = this.#requests.deadline(options);
+    const deadline = this.#deadline(options);
     return this.#requests.update(name, deadline, async () => {
       const read = await this.#read(name, options, deadline);
       const current = valueOf(read, options.resolve);
@@ -210,13 +212,58 @@ export class Store<T> {
     });
   }
 
+  /** Reads a counter; undefined if the key is absent. Of several siblings, it reads the newest. */
+  async getCounter(key: Key, options: GetOptions = {}): Promise<bigint | undefined> {
+    return typed.counterOf(await this.#fetch(wordOf(key), options, this.#deadline(options)));
+  }
+
+  /** Adds to a 64-bit counter atomically, and returns the sum. After an `unknown` outcome, it has counted once or not at all. */
+  async increment(key: Key, options: IncrementOptions = {}): Promise<bigint> {
+    const { by = 1, field, ttlMs } = options;
+    const words = [
+      "KV.INCR",
+      wordOf(key),
+      typed.amountWord(by),
+      ...optionWords({ FIELD: field, TTL: ttlMs }),
+    ];
+    return BigInt(String(await this.#write(words, this.#deadline(options))));
+  }
+
+  /** Reads all fields of a hash; none if the key is absent. Of several siblings, it reads the newest. */
+  async getHash(key: Key, options: GetOptions = {}): Promise<typed.Hash<T>> {
+    return typed.hashOf(await this.#fetch(wordOf(key), options, this.#deadline(options)), this.#codec);
+  }
+
+  /** Sets and deletes fields of a hash atomically. Other fields stay. */
+  async changeHash(key: Key, change: typed.HashChange<T> & ChangeHashOptions): Promise<typed.HashChanged> {
+    const words = [
+      "KV.FIELDS",
+      wordOf(key),
+      ...typed.changeWords(change, this.#codec),
+      ...optionWords({ TTL: change.ttlMs }),
+    ];
+    return { ...((await this.#write(words, this.#deadline(change))) as typed.HashChanged) };
+  }
+
+  /** Runs up to 256 operations, those of one key in order. It is not atomic, and resolves even if some fail: check each `ok`. */
+  async batch<const All extends readonly Operation<T>[]>(
+    operations: All,
+    options: CallOptions = {},
+  ): Promise<Results<T, All>> {
+    const deadline = this.#deadline(options);
+    const store = new Store(this.#requests, this.#codec, deadline);
+    return (await this.#requests.batch(deadline, () =>
+      runBatch<T>(operations, (each) => call(store, each)),
+    )) as Results<T, All>;
+  }
+
   /** Yields each key that exists during the whole scan exactly once, also if members fail meanwhile. */
   async *scan(options: ScanOptions = {}): AsyncGenerator<Key, void> {
     const filter = optionWords({ MATCH: options.match, TYPE: options.type, COUNT: options.count });
     let cursor = "0";
     do {
       const request = { words: ["SCAN", cursor, ...filter], effect: "read", isTimed: false } as const;
-      const reply = await this.#requests.run(request, this.#requests.deadline(options));
+      const reply = await this.#requests.run(request, this.#deadline(options));
       const [next, keys] = reply as [Buffer, Buffer[]];
       yield* keys.map(keyOf);
       cursor = next.toString();
@@ -228,13 +275,13 @@ export class Store<T> {
     const words = ["KV.FEED", "CREATE", name, ...optionWords({ MATCH: options.match })];
     if (options.slots !== undefined) words.push("SLOTS", ...options.slots);
     if (options.snapshot === true) words.push("SNAPSHOT");
-    const creating = this.#write(words, this.#requests.deadline(options), false);
+    const creating = this.#write(words, this.#deadline(options), false);
     return (await unless("CONFLICT", null, creating)) !== null;
   }
 
   /** Removes a feed, so that members keep no journals for it. Resolves to false if there was none. */
   async dropFeed(name: string, options: CallOptions = {}): Promise<boolean> {
-    return (await this.#write(["KV.FEED", "DROP", name], this.#requests.deadline(options), false)) === 1;
+    return (await this.#write(["KV.FEED", "DROP", name], this.#deadline(options), false)) === 1;
   }
 
   /**
@@ -252,9 +299,13 @@ export class Store<T> {
   }
 
   async #read(key: Word, how: ReadQuorum & { serial?: boolean }, deadline: Deadline): Promise<Read<T>> {
+    return readOf(await this.#fetch(key, how, deadline), this.#codec);
+  }
+
+  #fetch(key: Word, how: ReadQuorum & { serial?: boolean }, deadline: Deadline): Promise<unknown> {
     const words = ["KV.GET", key, ...optionWords({ R: how.r, REPAIR: how.repair })];
     if (how.serial === true) words.push("SERIAL");
-    return readOf(await this.#requests.run({ words, effect: "read", isTimed: true }, deadline), this.#codec);
+    return this.#requests.run({ words, effect: "read", isTimed: true }, deadline);
   }
 
   #write(words: readonly Word[], deadline: Deadline, isTimed = true): Promise<unknown> {
@@ -293,6 +344,17 @@ export class Store<T> {
     if ("context" in condition) return ["IFCONTEXT", condition.context];
     return ["IFVALUE", this.#encode(condition.value)];
   }
+}
+
+function call<T>(store: Store<T>, operation: Operation<T>): Promise<unknown> {
+  const { op, key } = operation;
+  if (op === "get") return store.get(key, operation);
+  if (op === "getCounter" || op === "getHash") return store[op](key, operation);
+  if (op === "put") return store.put(key, operation.value, operation);
+  if (op === "delete") return store.delete(key, operation);
+  if (op === "increment") return store.increment(key, operation);
+  if (op === "changeHash") return store.changeHash(key, operation);
+  throw refusal("ERR", `a batch has no operation ${String(op)}`);
 }
 
 function writeWords({ context, w, durability, fallbacks }: DeleteOptions): Word[] {

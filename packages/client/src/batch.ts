@@ -1,0 +1,76 @@
+/** The operations of a batch, their results, and the order in which they run. */
+import { type Key, wordOf } from "./codecs.ts";
+import { KvorumError, refusal } from "./errors.ts";
+import type {
+  ChangeHashOptions,
+  DeleteOptions,
+  GetOptions,
+  IncrementOptions,
+  PutOptions,
+} from "./options.ts";
+import type { Deleted, Read, Receipt } from "./replies.ts";
+import type { Hash, HashChange, HashChanged } from "./typed-values.ts";
+
+/** As over HTTP. All keys of a batch are in flight at once. */
+const OPERATIONS_MAX = 256;
+
+/** A call of the method `op`, with its arguments and options. The time and the signal are those of the batch. */
+export type Operation<T> = { readonly key: Key; readonly timeoutMs?: never; readonly signal?: never } & (
+  | ({ readonly op: "get" | "getCounter" | "getHash" } & GetOptions)
+  | ({ readonly op: "put"; readonly value: T } & PutOptions)
+  | ({ readonly op: "delete" } & DeleteOptions)
+  | ({ readonly op: "increment" } & IncrementOptions)
+  | ({ readonly op: "changeHash" } & HashChange<T> & ChangeHashOptions)
+);
+
+interface Values<T> {
+  readonly get: Read<T>;
+  readonly getCounter: bigint | undefined;
+  readonly getHash: Hash<T>;
+  readonly put: Receipt;
+  readonly delete: Deleted;
+  readonly increment: bigint;
+  readonly changeHash: HashChanged;
+}
+
+export type Result<Value> =
+  | { readonly ok: true; readonly value: Value }
+  | { readonly ok: false; readonly error: KvorumError };
+
+export type Results<T, Operations extends readonly Operation<T>[]> = {
+  -readonly [At in keyof Operations]: Result<Values<T>[Operations[At]["op"]]>;
+};
+
+/** Runs the operations of each key in order, and different keys concurrently. Rejects only before any has begun. */
+export async function runBatch<T>(
+  operations: readonly Operation<T>[],
+  run: (operation: Operation<T>) => Promise<unknown>,
+): Promise<Result<unknown>[]> {
+  if (operations.length > OPERATIONS_MAX)
+    throw refusal("TOOLARGE", `a batch may have ${OPERATIONS_MAX} operations; nothing was written`);
+  for (const { key } of operations) wordOf(key);
+  const latest = new Map<string, Promise<unknown>>();
+  const uncertain = new Set<string>();
+  const resultOf = async (operation: Operation<T>, name: string): Promise<Result<unknown>> => {
+    await latest.get(name);
+    try {
+      // A write with an unknown outcome may still happen, so it could overtake this operation.
+      if (uncertain.has(name))
+        throw refusal("ABORTED", "an earlier write of the key has an unknown outcome; this was not sent");
+      return { ok: true, value: await run(operation) };
+    } catch (cause) {
+      // Any other error comes from encoding the arguments, before anything is sent.
+      const error = cause instanceof KvorumError ? cause : refusal("ERR", String(cause), { cause });
+      if (error.outcome === "unknown") uncertain.add(name);
+      return { ok: false, error };
+    }
+  };
+  return Promise.all(
+    operations.map((operation) => {
+      const name = Buffer.from(operation.key).toString("latin1");
+      const result = resultOf(operation, name);
+      latest.set(name, result);
+      return result;
+    }),
+  );
+}

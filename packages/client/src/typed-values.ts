@@ -1,0 +1,61 @@
+/** The arguments and replies of requests for counters and hashes. */
+import { type Codec, type Key, type Word, keyOf, wordOf } from "./codecs.ts";
+import { refusal } from "./errors.ts";
+import { type VersionReply, decoded } from "./replies.ts";
+
+/** The fields of a hash, in no particular order. A name that is not UTF-8 is bytes, so only iterating finds it. */
+export type Hash<T> = Map<Key, T>;
+
+export interface HashChange<T> {
+  /** An object, or pairs such as those of a `Map`. */
+  readonly set?: Readonly<Record<string, T>> | Iterable<readonly [field: Key, value: T]>;
+  /** Applied after `set`. Deleting the last field deletes the key. */
+  readonly delete?: readonly Key[];
+}
+
+export interface HashChanged {
+  /** How many fields are new. Those that only got another value do not count. */
+  readonly added: number;
+  readonly deleted: number;
+}
+
+export function amountWord(by: number | bigint): Word {
+  if (typeof by === "bigint" || Number.isSafeInteger(by)) return String(by);
+  throw refusal("ERR", "by must be a whole number, and a bigint from 2^53 on; nothing was written");
+}
+
+export function changeWords<T>({ set = [], delete: deleted = [] }: HashChange<T>, codec: Codec<T>): Word[] {
+  const pairs = Symbol.iterator in set ? [...set] : Object.entries(set);
+  if (pairs.length + deleted.length === 0)
+    throw refusal("ERR", "a change of a hash needs at least one field in set or delete");
+  return [
+    ...pairs.flatMap(([field, value]) => ["SET", wordOf(field), wordOf(codec.encode(value))]),
+    ...deleted.flatMap((field) => ["DEL", wordOf(field)]),
+  ];
+}
+
+export function counterOf(reply: unknown): bigint | undefined {
+  const digits = newestOf(reply, "string")?.toString();
+  if (digits === undefined) return undefined;
+  const count = /^(0|-?[1-9]\d{0,18})$/.test(digits) ? BigInt(digits) : null;
+  if (count !== null && BigInt.asIntN(64, count) === count) return count;
+  throw refusal("ERR", "value is not an integer or out of range");
+}
+
+/** Decodes the stored form of a hash: fields and values in turns, each after its length in 4 bytes. */
+export function hashOf<T>(reply: unknown, codec: Codec<T>): Hash<T> {
+  const stored = newestOf(reply, "hash") ?? Buffer.alloc(0);
+  const hash: Hash<T> = new Map();
+  let at = 0;
+  const next = (): Buffer => stored.subarray(at + 4, (at += 4 + stored.readUInt32BE(at)));
+  while (at < stored.length) hash.set(keyOf(next()), decoded(next(), codec));
+  return hash;
+}
+
+/** The newest sibling in a reply of `KV.GET`, which is the one from which a change goes on. */
+function newestOf(reply: unknown, wanted: string): Buffer | undefined {
+  const [version] = (reply as { versions: VersionReply[] }).versions;
+  const type = version?.type?.toString() ?? "string";
+  if (version !== undefined && type !== wanted) throw refusal("WRONGTYPE", `the key holds a ${type}`);
+  return version?.value;
+}
