@@ -1,50 +1,16 @@
 /** Runs the commands of docs/backup.md as they are written, on a cluster with TLS and a password. */
-import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { installedPackage, needs, RedisServer } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
-import { Running } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { Reader } from "./page-reader.fixture.ts";
 import { startS3Server } from "./s3-server.fixture.ts";
 import { Site, clientAt, complaintOf, contentsOf, quietInstant } from "./site.fixture.ts";
 
-const { launcher, folder } = await installedPackage();
+const { folder } = await installedPackage();
 const page = readFileSync(join(folder, "docs", "backup.md"), "utf8");
 const blocks = [...page.matchAll(/^```sh\n(.*?)\n```$/gms)].map(([, block = ""]) => block);
 const isOfS3 = (block: string): boolean => block.includes("s3://");
-
-/** Runs lines of the page in their order. `places` has what stands for the page's paths, hosts and times. */
-class Reader {
-  readonly places = new Map<string, string>();
-  readonly left: string[];
-  readonly #site: Site;
-  readonly #env: Record<string, string>;
-
-  constructor(site: Site, own: readonly string[], env: Record<string, string> = {}) {
-    [this.#site, this.left, this.#env] = [site, own.flatMap((block) => block.split("\n")), env];
-  }
-
-  /** Starts the next line, which must contain `part`. */
-  begin(part: string): Running {
-    const written = this.left.shift() ?? "";
-    assert(written.includes(part), `the page has "${written}" where "${part}" is expected`);
-    const line = [...this.places].reduce((text, [from, to]) => text.replaceAll(from, to), written);
-    const script = `set -o pipefail; kvorum() { exec "${process.execPath}" "${launcher}" "$@"; }; ${line}`;
-    const child = spawn("bash", ["-c", script], {
-      cwd: this.#site.shop.root,
-      env: { ...process.env, KVORUM_SERVER: "", ...this.#env },
-    });
-    onTestFinished(() => void child.kill("SIGKILL"));
-    return new Running(child);
-  }
-
-  async run(part: string): Promise<string> {
-    const { code, out, err } = await this.begin(part).ended;
-    assert.equal(code, 0, `${part}\n${out}${err}`);
-    return out;
-  }
-}
 
 test("backup, restore, undo, import, export and feed", needs("redis-server", "redis-tools"), async () => {
   const [site, redis] = [await Site.start("--secure", "--allow-flush"), await RedisServer.start()];

@@ -5,6 +5,7 @@ import { addCompact } from "./commands/compact.ts";
 import { addBackup } from "./commands/backup.ts";
 import { addBudget } from "./commands/budget.ts";
 import { addCerts } from "./commands/certs.ts";
+import { addCheck } from "./commands/check.ts";
 import { addCompletion } from "./commands/completion.ts";
 import { addConfig } from "./commands/config.ts";
 import { addConflicts } from "./commands/conflicts.ts";
@@ -136,6 +137,7 @@ function build(terminal: Terminal, done: (code: ExitCode) => void): Command {
   addRestartSafe(program, terminal, done);
   program.commandsGroup("Backups, and data in and out:");
   addBackup(program, terminal, done);
+  addCheck(program, terminal, done);
   addTransfers(program, terminal, done);
   program.commandsGroup("This command:");
   addCompletion(program, terminal);

@@ -1,4 +1,5 @@
 /** Reads keys from a Redis server, or from all masters of a Redis Cluster. */
+import type { Duplex } from "node:stream";
 import {
   ITEM_EXTRA_BYTES,
   SLOTS,
@@ -29,6 +30,7 @@ export function redisPlaceOf(text: string, env: Terminal["env"]): RedisPlace {
   const url = URL.canParse(text) ? new URL(text) : null;
   if (
     url === null ||
+    !/^rediss?:$/.test(url.protocol) ||
     url.hostname === "" ||
     !/^(\/\d{0,5})?$/.test(url.pathname) ||
     /%(?![0-9a-f]{2})/i.test(text)
@@ -128,6 +130,28 @@ export class RedisNode {
 
   info(section: string): Promise<string> {
     return this.#guarded(this.#redis.info(section));
+  }
+
+  async select(database: number): Promise<void> {
+    await this.#guarded(this.#redis.select(database));
+  }
+
+  /** Sends a command that the caller can do without. Resolves to null if Redis lacks or forbids it. */
+  ask(name: string, ...words: (string | Buffer)[]): Promise<unknown> {
+    return this.#redis.call(name, ...words).catch((error: unknown) => {
+      const failure = this.#failure(error);
+      if (failure.code === "SOURCE") throw failure;
+      return null;
+    });
+  }
+
+  /** Opens a second connection and logs in. From then on, only the caller reads it. `close` closes it too. */
+  async openSocket(): Promise<Duplex> {
+    const listener = (this.#listener = this.#newConnection());
+    await this.#guarded(listener.connect());
+    // Any reply to the login has been read once a later command is answered.
+    await this.#guarded(listener.info("cluster"));
+    return listener.stream.removeAllListeners("data").pause();
   }
 
   async *keys(): AsyncGenerator<Buffer[]> {
@@ -282,7 +306,11 @@ export class RedisNode {
 
   #failure(error: unknown): Failure {
     const isReply = error instanceof Error && error.name === "ReplyError";
-    const text = isReply || this.#reason === "" ? wordsOf(error) : this.#reason;
+    // The error for an unknown command quotes its arguments, which for AUTH are the password.
+    const text = (isReply || this.#reason === "" ? wordsOf(error) : this.#reason).replace(
+      /, with args .*/s,
+      "",
+    );
     if (/^(NOAUTH|WRONGPASS)/.test(text))
       return new Failure(
         EXIT.refused,
@@ -296,7 +324,7 @@ export class RedisNode {
       EXIT.unreachable,
       "SOURCE",
       `Redis at ${this.title} cannot be read: ${text}`,
-      "import again when it is stable",
+      "try again when it is stable",
     );
   }
 }

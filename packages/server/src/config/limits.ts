@@ -113,6 +113,9 @@ export type ClientLimits = Pick<
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
+/** The highest `collectionBytesMax` that a configuration may have. */
+export const COLLECTION_BYTES_CEILING = MIB;
+
 /**
  * Defaults of the configurable limits. They do not depend on core's limits, but `outputBytesMax` must be at least four
  * times `valueBytesMax`.

@@ -10,7 +10,7 @@ import {
   entryOf,
   type Limits,
 } from "@kvorum/core";
-import { DEFAULT_CLIENT_LIMITS, type ClientLimits } from "./limits.ts";
+import { COLLECTION_BYTES_CEILING, DEFAULT_CLIENT_LIMITS, type ClientLimits } from "./limits.ts";
 import { MEMORY_BYTES } from "./memory.ts";
 import { parseAddress } from "./address.ts";
 
@@ -60,7 +60,7 @@ const namespace = z.strictObject({
 const limits = z.strictObject({
   // `valueBytesMax` bounds every command argument, so its minimum must leave room for the names and addresses in `KV.ADMIN`.
   valueBytesMax: limit("valueBytesMax", 1024, VALUE_BYTES_CEILING),
-  collectionBytesMax: limit("collectionBytesMax", 1024, 1024 * 1024),
+  collectionBytesMax: limit("collectionBytesMax", 1024, COLLECTION_BYTES_CEILING),
   timeoutMsDefault: limit("timeoutMsDefault", 1, DEFAULT_LIMITS.timeoutMsMax),
   maxClockDriftMs: limit("maxClockDriftMs", DEFAULT_LIMITS.clockReserveMs + 1, 3_600_000),
   diskStallMs: limit("diskStallMs", 500, 3_600_000),

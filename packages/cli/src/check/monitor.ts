@@ -1,0 +1,115 @@
+/**
+ * Reads the output of Redis's `MONITOR`. The reader of ioredis splits arguments at quotes within values, does not decode bytes, and
+ * fails if a command arrives together with the `OK`.
+ */
+import type { Duplex } from "node:stream";
+import type { ObservedCommand } from "@kvorum/server/compatibility";
+
+const MIB = 1024 * 1024;
+/** Room for the largest command that kvorum takes, with each byte escaped as four. */
+const LINE_BYTES_MAX = 40 * MIB;
+/** Redis keeps unread output in its memory, by default without a limit. So reading ends after this much has come late in a row. */
+const LATE_BYTES_MAX = 32 * MIB;
+const LATE_MS = 1_000;
+const REPLY_MS = 30_000;
+
+const [QUOTE, BACKSLASH, X] = Buffer.from('"\\x');
+const ESCAPES: Readonly<Record<string, number>> = { n: 10, r: 13, t: 9, a: 7, b: 8 };
+
+export class Monitor {
+  /** Resolves when commands are being reported, or when that has failed. */
+  readonly started: Promise<unknown>;
+  /** Resolves to null after `stop` if every command was reported, and otherwise to the reason why not. */
+  readonly ended: Promise<string | null>;
+  isAccepted = false;
+  readonly #socket: Duplex;
+  #timer: NodeJS.Timeout;
+
+  constructor(socket: Duplex, onCommand: (command: ObservedCommand) => void) {
+    this.#socket = socket;
+    this.#timer = setTimeout(() => socket.destroy(), REPLY_MS);
+    let onAccepted: (() => void) | undefined;
+    const accepted = new Promise<void>((resolve) => (onAccepted = resolve));
+    this.ended = this.#read(onCommand, () => onAccepted?.()).finally(() => clearTimeout(this.#timer));
+    this.started = Promise.race([accepted, this.ended]);
+    socket.write("*1\r\n$7\r\nMONITOR\r\n");
+  }
+
+  /** Ends after all commands so far, which come before the reply to `QUIT`. */
+  stop(): void {
+    if (this.#socket.destroyed) return;
+    this.#timer = setTimeout(() => this.#socket.destroy(), REPLY_MS);
+    this.#socket.write("*1\r\n$4\r\nQUIT\r\n");
+  }
+
+  async #read(onCommand: (command: ObservedCommand) => void, onAccepted: () => void): Promise<string | null> {
+    // The clocks may differ, so the smallest difference so far counts as no delay.
+    let [leastMs, lateBytes] = [Infinity, 0];
+    for await (const line of linesOf(this.#socket)) {
+      if (line === null) return "a command was too large to be read, and kvorum would refuse it too";
+      const head = line.toString("latin1", 0, 256);
+      const [prefix, seconds, database, client = ""] = /^\+([\d.]+) \[(\d+) (.*?)\] (?=")/.exec(head) ?? [];
+      if (prefix !== undefined) {
+        const differenceMs = performance.now() - 1_000 * Number(seconds);
+        leastMs = Math.min(leastMs, differenceMs);
+        lateBytes = differenceMs - leastMs > LATE_MS ? lateBytes + line.length : 0;
+        if (lateBytes > LATE_BYTES_MAX)
+          return "commands came faster than they could be read, which takes memory of Redis; check at a quieter time";
+        onCommand({ client, database: Number(database), args: argumentsOf(line.subarray(prefix.length)) });
+      } else if (this.isAccepted)
+        return head.startsWith("+OK") ? null : "the output of MONITOR has an unknown format";
+      else if (head.startsWith("-NOPERM")) return "this user may not run MONITOR; give it the right +monitor";
+      else if (!head.startsWith("+OK"))
+        return "MONITOR is disabled or renamed; check a test server that has it";
+      else {
+        this.isAccepted = true;
+        clearTimeout(this.#timer);
+        onAccepted();
+      }
+    }
+    return "the connection was lost; check again";
+  }
+}
+
+/** Yields lines until the connection ends, and null for one that is too long. */
+async function* linesOf(socket: Duplex): AsyncGenerator<Buffer | null> {
+  let [parts, bytes] = [new Array<Buffer>(), 0];
+  try {
+    for await (const chunk of socket as AsyncIterable<Buffer>) {
+      let from = 0;
+      for (let end = chunk.indexOf(10); end >= 0; end = chunk.indexOf(10, (from = end + 1))) {
+        yield Buffer.concat([...parts, chunk.subarray(from, end)]);
+        [parts, bytes] = [[], 0];
+      }
+      parts.push(chunk.subarray(from));
+      bytes += chunk.length - from;
+      if (bytes > LINE_BYTES_MAX) yield null;
+    }
+  } catch {
+    // An error of the socket ends the lines as a close does.
+  }
+}
+
+/** Decodes quoted words such as `"set" "a\"b" "\xff"`, in place. */
+function argumentsOf(text: Buffer): Buffer[] {
+  const args: Buffer[] = [];
+  for (let at = 1; at < text.length; at += '" "'.length) {
+    const from = at;
+    let end = at;
+    while (at < text.length && text[at] !== QUOTE) {
+      let byte = text[at++] ?? 0;
+      if (byte === BACKSLASH) {
+        byte = text[at++] ?? 0;
+        if (byte === X) byte = 16 * digitOf(text[at++]) + digitOf(text[at++]);
+        else byte = ESCAPES[String.fromCodePoint(byte)] ?? byte;
+      }
+      text[end++] = byte;
+    }
+    args.push(text.subarray(from, end));
+  }
+  return args;
+}
+
+function digitOf(hex = 0): number {
+  return (hex & 0xf) + (hex > 0x39 ? 9 : 0);
+}

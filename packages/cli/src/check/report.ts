@@ -1,0 +1,106 @@
+/** Collects what `kvorum check` finds, and derives the settings, the verdict and the exit code. */
+import { CEILINGS, type Finding, type SizeLimit } from "@kvorum/server/compatibility";
+import { wrapped } from "../output/wrap.ts";
+import { EXIT, type ExitCode } from "../shell/failure.ts";
+import { type Terminal, printJson } from "../shell/terminal.ts";
+
+const EXAMPLES_MAX = 3;
+
+const HEADINGS = {
+  problem: "Does not work in kvorum",
+  setting: "Needs a setting",
+  warning: "Works, but review it",
+};
+const VERDICTS = {
+  fits: { code: EXIT.yes, text: "All that was seen fits. Code that did not run meanwhile was not checked." },
+  "does-not-fit": { code: EXIT.no, text: "The application does not fit as it is." },
+  incomplete: {
+    code: EXIT.incomplete,
+    text: "The check is incomplete, so it cannot tell whether the application fits.",
+  },
+};
+
+interface Entry extends Pick<Finding, "level" | "text"> {
+  count: number;
+  readonly examples: string[];
+}
+
+export class Report {
+  keys = 0;
+  commands = 0;
+  watchedMs = 0;
+  /** The numbers of the databases that are in use. */
+  readonly databases = new Set<number>();
+  /** What the check could not see, each with its remedy. */
+  readonly gaps = new Set<string>();
+  readonly #entries = new Map<string, Entry>();
+  readonly #batches = new Set<number>();
+  readonly #limits = new Map<SizeLimit, number>();
+  #allowsFlush = false;
+
+  /** `example` names a key, a script, a client or a server. */
+  add({ level, text, needs }: Finding, example: string, database = 0, count = 1): void {
+    const entry = this.#entries.get(text) ?? { level, text, count: 0, examples: [] };
+    this.#entries.set(text, entry);
+    entry.count += count;
+    if (entry.examples.length < EXAMPLES_MAX && !entry.examples.includes(example))
+      entry.examples.push(example);
+    if (needs === "batch") this.#batches.add(database);
+    else if (needs === "allowFlush") this.#allowsFlush = true;
+    else if (needs !== undefined) {
+      // Leave room for the largest value to double.
+      const bytes = Math.min(2 ** Math.ceil(Math.log2(2 * needs.bytes)), CEILINGS[needs.limit]);
+      this.#limits.set(needs.limit, Math.max(bytes, this.#limits.get(needs.limit) ?? 0));
+    }
+  }
+
+  print(terminal: Terminal, isJson: boolean): ExitCode {
+    const { keys, commands, watchedMs } = this;
+    const findings = [...this.#entries.values()].toSorted((one, other) => other.count - one.count);
+    const [gaps, settings] = [[...this.gaps], this.#settings()];
+    const isComplete = gaps.length === 0;
+    const hasProblem = findings.some(({ level }) => level === "problem");
+    const verdict = hasProblem ? "does-not-fit" : isComplete ? "fits" : "incomplete";
+    const parts = [
+      `Examined ${keys} keys, and ${commands} commands in ${Math.round(watchedMs / 1_000)} s.`,
+      ...Object.entries(HEADINGS).flatMap(([level, heading]) =>
+        section(heading, findings.filter((each) => each.level === level).flatMap(linesOf)),
+      ),
+      ...section("Add to kvorum.yaml at every member", settings.configuration),
+      ...section("Run before the import", settings.commands),
+      ...section(
+        "Not checked",
+        gaps.flatMap((gap) => wrapped("- ", gap).split("\n")),
+      ),
+      VERDICTS[verdict].text,
+    ];
+    if (isJson)
+      printJson(terminal, { verdict, isComplete, keys, commands, watchedMs, findings, settings, gaps });
+    else terminal.out(`${parts.join("\n\n")}\n`);
+    return VERDICTS[verdict].code;
+  }
+
+  #settings(): { configuration: string[]; commands: string[] } {
+    const limits = [...this.#limits].map(([limit, bytes]) => `  ${limit}: ${bytes}`);
+    const commands = [...this.databases]
+      .toSorted((one, other) => one - other)
+      .flatMap((number) => {
+        const name = number === 0 ? "default" : `db${number}`;
+        return [
+          ...(number === 0 ? [] : [`kvorum namespace create ${name} --database ${number}`]),
+          ...(this.#batches.has(number) ? [`kvorum namespace set ${name} --several-keys batch`] : []),
+        ];
+      });
+    const flush = this.#allowsFlush ? ["allowFlush: true"] : [];
+    return { configuration: limits.length === 0 ? flush : [...flush, "limits:", ...limits], commands };
+  }
+}
+
+function linesOf({ text, count, examples }: Entry): string[] {
+  const lines = wrapped("- ", count === 1 ? text : `${text} (${count} times)`).split("\n");
+  return [...lines, ...examples.map((example) => `    ${example}`)];
+}
+
+function section(heading: string, lines: readonly string[]): string[] {
+  return lines.length === 0 ? [] : [[`${heading}:`, ...lines].join("\n  ")];
+}

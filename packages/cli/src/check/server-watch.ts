@@ -1,0 +1,165 @@
+/**
+ * Watches the commands of one Redis server. `INFO` adds what `MONITOR` does not show: administrative commands, commands from before the
+ * check, and clients that have subscribed earlier and now only wait.
+ */
+import { CommandJudge, type Finding, type ObservedCommand, isMissing } from "@kvorum/server/compatibility";
+import type { RedisNode } from "../transfer/redis-source.ts";
+import { Monitor } from "./monitor.ts";
+import type { Report } from "./report.ts";
+
+/** Commands that the check sends itself, and that a later check must not take for the application's. */
+const OWN = /^(monitor|pubsub|pubsub\|channels)$/;
+/** Commands whose names do not tell whether they fit. */
+const COMPOUND = /^(eval|exec$|watch$)/;
+/** Up to this many channels are listed, to see whether all belong to tools such as Sentinel. */
+const CHANNELS_MAX = 10;
+
+const SIGNS: readonly (readonly [inInfo: RegExp, level: Finding["level"], text: string])[] = [
+  [/^blocked_clients:[1-9]/m, "problem", "clients wait in blocking commands, which are not supported"],
+  [/^tracking_clients:[1-9]/m, "problem", "clients use CLIENT TRACKING, which is not supported"],
+  [/subexpiry=[1-9]/, "problem", "hashes have fields that expire, which is not supported"],
+  [
+    /^maxmemory:[1-9][^]*^maxmemory_policy:(allkeys|volatile)/m,
+    "warning",
+    "Redis evicts keys when it is full; kvorum never does, so give cached keys an expiry",
+  ],
+  [/^connected_slaves:[1-9]/m, "warning", "the server has replicas, and reads at those were not watched"],
+  [
+    /^cmdstat_config\|set:calls=[1-9]/m,
+    "warning",
+    "CONFIG SET has been used, and is not supported; that matters if the application sends it",
+  ],
+];
+
+export class ServerWatch {
+  readonly #node: RedisNode;
+  readonly #report: Report;
+  readonly #judge = new CommandJudge();
+  /** Commands that `MONITOR` has shown, named as in `INFO commandstats`. */
+  readonly #seen = new Set<string>();
+  #monitor: Monitor | null = null;
+  #before = new Map<string, number>();
+
+  constructor(node: RedisNode, report: Report) {
+    this.#node = node;
+    this.#report = report;
+  }
+
+  get isIdle(): boolean {
+    return this.#monitor?.isAccepted === true && this.#judge.commandsOnKeys === 0;
+  }
+
+  /** Begins to judge the commands in `database`, or in all if that is null. `onEnd` is called when an accepted `MONITOR` ends. */
+  async start(database: number | null, onCommand: () => void, onEnd: () => void): Promise<void> {
+    const monitor = new Monitor(await this.#node.openSocket(), (command) => {
+      const [name = "", second] = command.args
+        .slice(0, 2)
+        .map((word) => String.fromCodePoint(...word.subarray(0, 32)).toLowerCase());
+      // For a command that kvorum has in part, only the subcommand counts as seen.
+      this.#seen.add(
+        isMissing(command.args) && !isMissing(command.args.slice(0, 1)) ? `${name}|${second}` : name,
+      );
+      if (database !== null && command.database !== database) return;
+      this.#add(name, command);
+      onCommand();
+    });
+    this.#monitor = monitor;
+    await monitor.started;
+    if (monitor.isAccepted) void monitor.ended.then(onEnd);
+    this.#before = callsIn(await this.#node.info("commandstats"));
+  }
+
+  async finish(): Promise<void> {
+    const [node, report] = [this.#node, this.#report];
+    const info = await node.info("all");
+    this.#monitor?.stop();
+    const reason = await this.#monitor?.ended;
+    if (typeof reason === "string")
+      report.gaps.add(`not all commands at ${node.title} were watched: ${reason}`);
+    if (/^role:slave/m.test(info))
+      report.gaps.add(`${node.title} is a replica, which sees only the effects of writes; check its master`);
+    for (const [sign, level, text] of SIGNS)
+      if (sign.test(info)) report.add({ level, text }, `server ${node.title}`);
+    await this.#inspectChannels(info);
+    await this.#inspectCalls(callsIn(info));
+  }
+
+  #add(name: string, command: ObservedCommand): void {
+    const [judge, report, { client, database }] = [this.#judge, this.#report, command];
+    // The check sends INFO itself, which must not count towards `--commands`.
+    if (name !== "info") report.commands++;
+    // MONITOR gives all clients of a Unix socket the same address, so their transactions cannot be told apart.
+    if (client.startsWith("unix:") && (name === "multi" || name === "watch")) {
+      report.gaps.add("transactions over a Unix socket cannot be judged; let the application connect by TCP");
+      return;
+    }
+    const { commandsOnKeys } = judge;
+    for (const finding of judge.judge(command))
+      report.add(
+        finding,
+        judge.script === undefined ? `client ${client}` : `script ${judge.script}`,
+        database,
+      );
+    if (judge.commandsOnKeys > commandsOnKeys) report.databases.add(database);
+  }
+
+  async #inspectChannels(info: string): Promise<void> {
+    const counts = [...info.matchAll(/^pubsub(?:shard)?_(?:channels|patterns):(\d+)/gm)];
+    const count = counts.reduce((sum, [, each]) => sum + Number(each), 0);
+    if (count === 0) return;
+    const channels = (count > CHANNELS_MAX ? null : await this.#node.ask("PUBSUB", "CHANNELS")) as
+      | string[]
+      | null;
+    const ofTools = channels?.filter((channel) => !lacks(["subscribe", channel])) ?? [];
+    this.#seen.add("subscribe");
+    if (ofTools.length < count)
+      this.#report.add(
+        { level: "problem", text: "clients have subscribed to channels, which is not supported" },
+        `server ${this.#node.title}`,
+      );
+  }
+
+  async #inspectCalls(calls: ReadonlyMap<string, number>): Promise<void> {
+    const earlier: string[] = [];
+    // Clients send a script once with EVAL, and from then on with EVALSHA.
+    const hasScripts = [...this.#seen].some((name) => name.startsWith("eval"));
+    for (const [name, count] of calls) {
+      const words = name.split("|");
+      const [first = ""] = words;
+      const isSeen = this.#seen.has(lacks([first]) ? first : name) || (hasScripts && name.startsWith("eval"));
+      if (count === 0 || isSeen || OWN.test(name)) continue;
+      const [title, recent] = [words.join(" ").toUpperCase(), count - (this.#before.get(name) ?? 0)];
+      if (COMPOUND.test(name)) earlier.push(title);
+      else if (!lacks(words) || (await this.#isAdministrative(name))) continue;
+      else if (recent <= 0) earlier.push(`${title} (not supported)`);
+      else
+        this.#report.add(
+          { level: "problem", text: `${title} is not supported` },
+          `server ${this.#node.title}`,
+          0,
+          recent,
+        );
+    }
+    if (earlier.length > 0)
+      this.#report.gaps.add(
+        `${this.#node.title} has run commands that the check did not see: ${earlier.toSorted().join(", ")}; watch while they run, or if they are no longer in use, clear the counts with CONFIG RESETSTAT`,
+      );
+  }
+
+  /** Whether Redis counts a command as one for operators and replicas, such as `BGSAVE` or `PSYNC`. */
+  async #isAdministrative(name: string): Promise<boolean> {
+    const reply = (await this.#node.ask("COMMAND", "INFO", name)) as
+      | ([string, number, string[]] | null)[]
+      | null;
+    return reply?.[0]?.[2].includes("admin") === true;
+  }
+}
+
+function lacks(words: readonly string[]): boolean {
+  return isMissing(words.map((word) => Buffer.from(word)));
+}
+
+function callsIn(info: string): Map<string, number> {
+  const lines = [...info.matchAll(/^cmdstat_([\w.|-]+):calls=(\d+)/gm)];
+  return new Map(lines.map(([, name = "", calls]) => [name.toLowerCase(), Number(calls)]));
+}

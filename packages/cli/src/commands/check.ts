@@ -1,0 +1,41 @@
+/** `kvorum check`. See docs/migrating.md. */
+import { type Command, Option } from "commander";
+import type { CheckOptions } from "../check/check-redis.ts";
+import { StopWish } from "../dev/stop-wish.ts";
+import { EXIT, type ExitCode } from "../shell/failure.ts";
+import { duration, wholeNumber } from "../shell/options.ts";
+import type { Terminal } from "../shell/terminal.ts";
+
+export function addCheck(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
+  const count = wholeNumber(1, 1_000_000_000);
+  program
+    .command("check")
+    .summary("tell whether an application on Redis fits")
+    .description(
+      "examine the keys of a Redis server or cluster and watch its commands, without changing anything; exits 1 if something does not work in kvorum, and 6 if the check is incomplete",
+    )
+    .argument("<source>", "redis://[USER:PASSWORD@]HOST[:PORT][/DB], or rediss://…")
+    .addOption(
+      new Option("--watch <time>", "how long to watch commands")
+        .argParser(duration("1s", "1d"))
+        .default(60_000, "1m"),
+    )
+    .option("--commands <n>", "stop watching after this many commands", count)
+    .option(
+      "--keys <n|all>",
+      "keys to examine in each database of each master",
+      (text) => (text === "all" ? Infinity : count(text)),
+      100_000,
+    )
+    .option("--json", "print JSON")
+    .action(async (source: string, options: CheckOptions) => {
+      const [{ checkRedis }, { redisPlaceOf }] = await Promise.all([
+        import("../check/check-redis.ts"),
+        import("../transfer/redis-source.ts"),
+      ]);
+      const place = redisPlaceOf(source, terminal.env);
+      const interruption = new AbortController();
+      new StopWish().tell((signals) => (signals > 1 ? process.exit(EXIT.incomplete) : interruption.abort()));
+      done(await checkRedis(place, options, terminal, interruption.signal));
+    });
+}
