@@ -51,7 +51,7 @@ test("the verdict on commands agrees with what kvorum's frontend does", REDIS, a
   const cases: [lines: string, finding: string | null][] = [
     ["SET a secret EX 9; HSET h secret secret; MGET a b; DEL a b; CLIENT SETNAME secret", null],
     ["WATCH b; UNWATCH; WATCH a; MULTI; INCR a; EXPIRE a 9; EXEC; MULTI; GET b; EXEC", null],
-    ["MULTI; GET a; GET b; DISCARD; EVAL redis.call('set',KEYS[1],'secret') 1 a", null],
+    ["MULTI; GET b; DISCARD; DBSIZE; EVAL redis.call('set',KEYS[1],'secret') 1 a", null],
     ["XADD s * secret secret", "XADD is not supported"],
     ["PUBLISH secret secret", "PUBLISH is not supported"],
     ["BLPOP q 0.01", "BLPOP is not supported"],
@@ -75,12 +75,10 @@ test("the verdict on commands agrees with what kvorum's frontend does", REDIS, a
   for (const [lines, finding] of cases) {
     await send(admin, "FLUSHALL; CONFIG RESETSTAT");
     const { code, text } = await check(port, lines);
-    const [{ status }] = await Promise.allSettled([send(clientAt(kvorum.port), lines)]);
+    const answer = await send(clientAt(kvorum.port), lines).then(() => "accepted", String);
     expect(text).toContain(finding ?? "All that was seen fits");
-    expect([text, status]).toEqual([
-      text,
-      code === 0 && !text.includes("Needs a setting") ? "fulfilled" : "rejected",
-    ]);
+    const fits = code === 0 && !text.includes("Needs a setting");
+    expect([lines, answer]).toEqual([lines, fits ? "accepted" : expect.stringContaining("ReplyError")]);
   }
 });
 

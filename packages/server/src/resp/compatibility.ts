@@ -167,11 +167,12 @@ function keyFindings(found: Command, args: readonly Bytes[], keys: readonly Byte
         needs: "allowFlush",
       },
     ];
-  if (found.effect !== "write" || !areSeveral(keys)) return [];
+  if (found.effect !== "write" || keys.length < 2) return [];
   const single = KEY_COMMANDS.find(argument(args, 0));
   if (name === "COPY" && args.slice(3).some((word) => latin1(word).toUpperCase() === "DB"))
     return problem("COPY to another database is not supported");
   if (single === null) return batch(name);
+  if (!areSeveral(keys)) return [];
   return single.eachKey === undefined
     ? problem(`${name} on several keys is not supported`)
     : warning(`${name} on several keys is not atomic`);
