@@ -278,7 +278,7 @@ describe.each<2 | 3>(IS_NIGHTLY ? [2, 3] : [3])("node-redis, RESP%d", (RESP) => 
     await client.set(key, "1");
     expect(await client.multi().incr(key).exec()).toEqual([2]);
     await expect(client.multi().incr(key).incr("other").exec()).rejects.toThrow(
-      /^EXECABORT .*nothing was written/,
+      /^UNSUPPORTED .*nothing was written/,
     );
     expect(await client.get(key)).toBe("2");
   });

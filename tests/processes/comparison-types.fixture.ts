@@ -231,6 +231,19 @@ const lua: readonly Step[] = [
       "error({err = 'MY error'})",
       "return 1 + {}",
       "return {err = 'MY error'}",
+      ...[
+        "'NO_FUNDS need 5'",
+        "'-E42 x'",
+        "'lower case'",
+        "'WORD'",
+        "''",
+        "'A b\\r\\n'",
+        "7",
+        "'a b', 2",
+      ].map((text) => `return redis.error_reply(${text})`),
+      "error(redis.error_reply('NO_FUNDS need 5'))",
+      "return {{err = 'NO_FUNDS need 5'}, {err = 'word'}, redis.status_reply('so_so 1')}",
+      "return {err = 'no_funds'}",
       "return redis.call()",
       "return redis.call('nosuch')",
       "return redis.call('get')",
@@ -261,6 +274,7 @@ const lua: readonly Step[] = [
     ["eval", "#!lua flags=no-writes\nredis.call('del', KEYS[1])", "1", "k"],
     ["script", "load", "return ("],
     ["eval", "return #KEYS", "2", "k", "k"],
+    ["eval", "return {KEYS, ARGV, redis.call('type', KEYS[1])}", "3", "k", "l", "", "a"],
   ),
   ...equal(
     ["script", "load", "return 1"],
@@ -270,7 +284,7 @@ const lua: readonly Step[] = [
   ),
   ...differs(
     "a script has one key, which it declares",
-    ["eval", "return 1", "2", "k", "l"],
+    ["eval", "return redis.call('get', KEYS[2])", "2", "k", "l"],
     ...evals("return redis.pcall('get', 'l')"),
   ),
   ...differs(

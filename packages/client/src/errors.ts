@@ -22,6 +22,7 @@ const CODES = {
   CONFLICT: "final",
   CONDITION: "final",
   WRONGTYPE: "final",
+  UNSUPPORTED: "final",
   GAP: "final",
   ERR: "final",
   NOAUTH: "final",

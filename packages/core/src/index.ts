@@ -83,6 +83,7 @@ export {
   namesOfRegions,
   holdsForMost,
   elsewhereText,
+  isElsewhereText,
   fromAll,
   isIn,
   localMembers,

@@ -29,7 +29,7 @@ const LANES = 6;
 const BATCH_KEYS = 256;
 const BATCH_BYTES = 2 * 1024 * 1024;
 /** Errors that concern one key, and do not stop the others. */
-const OF_ONE_KEY = new Set(["TOOLARGE", "LIMIT", "ERR"]);
+const OF_ONE_KEY = new Set(["TOOLARGE", "LIMIT", "UNSUPPORTED", "ERR"]);
 
 class Lane {
   /** By key, as Latin-1. */

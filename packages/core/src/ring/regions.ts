@@ -156,6 +156,11 @@ export function elsewhereText(topology: Topology, info: NamespaceInfo, member: M
   return `namespace ${info.name} is in ${names.join(" and ")} only, not in ${here}; nothing was done; ask a member there`;
 }
 
+/** Recognizes an `elsewhereText`, so that a frontend can tell such a refusal from that of a malformed request. */
+export function isElsewhereText(text: string): boolean {
+  return /; nothing was done; (ask a member|create it anew)/.test(text);
+}
+
 /**
  * Returns which regions decide the conditional writes of `namespace`. The default is
  * the first region. Under `merge` every region decides for itself, so it is the one that the topology is seen from.

@@ -4,6 +4,8 @@ const SAME_MS = 60_000;
 
 export interface RefusedAccess {
   readonly reason: "auth" | "command" | "key" | "namespace";
+  /** Where the command was called; `toplevel` if absent. */
+  readonly context?: "toplevel" | "multi" | "lua";
   /** The refused command or key, or `AUTH` for a failed login. */
   readonly object: string;
   readonly username: string;
@@ -31,8 +33,9 @@ export class AccessLog {
   add(refused: RefusedAccess): void {
     const nowMs = Date.now();
     const same = this.#entries.find(
-      ({ reason, object, username, updatedMs }) =>
+      ({ reason, context, object, username, updatedMs }) =>
         reason === refused.reason &&
+        context === refused.context &&
         object === refused.object &&
         username === refused.username &&
         nowMs - updatedMs < SAME_MS,
@@ -44,6 +47,7 @@ export class AccessLog {
     }
     same.count++;
     same.updatedMs = nowMs;
+    this.#entries = [same, ...this.#entries.filter((entry) => entry !== same)];
   }
 
   clear(): void {

@@ -24,6 +24,15 @@ export function keyCount({ firstKey, lastKey, step, keyCountAt }: KeyPlaces, arg
   return count > 0 && firstKey + count <= args.length ? count : 0;
 }
 
+/** Like `keyCount`, but a script counts only its first key, because it can use no other. */
+export function usedKeyCount(
+  command: KeyPlaces & { readonly group: string },
+  args: readonly Bytes[],
+): number {
+  const count = keyCount(command, args);
+  return command.group === "scripting" ? Math.min(count, 1) : count;
+}
+
 export function keysAmong(places: KeyPlaces, args: readonly Bytes[]): Bytes[] {
   const { firstKey, step } = places;
   const end = firstKey + keyCount(places, args) * step;

@@ -28,8 +28,13 @@ const COMMANDS = `
   zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore
   zunion zunionstore`;
 
+/** Commands of Redis 8 and Valkey. */
+const NEWER_COMMANDS = `
+  commandlog delifeq hotkeys msetex vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem
+  vsetattr vsim xackdel xdelex`;
+
 const NAMES: ReadonlySet<string> = new Set([
-  ...COMMANDS.trim().split(/\s+/),
+  ...(COMMANDS + NEWER_COMMANDS).trim().split(/\s+/),
   ...CATEGORIES.trim()
     .split(/\s+/)
     .map((category) => `@${category}`),

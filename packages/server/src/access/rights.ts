@@ -82,19 +82,25 @@ export class Rights {
     topology: Topology,
   ): Denial | null {
     if (!this.mayRun(command.row)) return this.isKnown ? "command" : "auth";
-    const { firstKey, step, effect, name } = command;
+    const { firstKey, effect, name } = command;
     if (effect === "none") return null;
     if (!this.mayUse(namespace, topology)) return "namespace";
     if (this.#keys === null) return null;
     // A user limited to some keys may not run keyless commands that delete all keys or reveal data of arbitrary keys.
     if (firstKey === 0)
       return effect === "write" || SHOWING_ALL.has(name) || name.startsWith("kv.feed|") ? "key" : null;
+    return this.deniedKey(command, args) === null ? null : "key";
+  }
+
+  /** The first key of the call that the user may not use in this way, or null. */
+  deniedKey(command: CheckedCommand, args: readonly Bytes[]): Bytes | null {
+    const { firstKey, step } = command;
     const end = firstKey + keyCount(command, args) * step;
     for (let at = firstKey; at < end; at += step) {
       const key = args[at];
       const flags = keyFlags(command, args, (at - firstKey) / step);
       if (key !== undefined && !this.#mayTouch(key, flags.includes("access"), !flags.includes("RO")))
-        return "key";
+        return key;
     }
     return null;
   }

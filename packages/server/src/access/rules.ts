@@ -23,7 +23,7 @@ export async function edit(
   catalogue: Catalogue,
 ): Promise<Account> {
   if (words.filter((word) => PASSWORD_WORD.test(word)).length > PASSWORD_WORDS_MAX)
-    throw new RuleError(`ERR one ACL SETUSER adds or removes at most ${PASSWORD_WORDS_MAX} passwords`);
+    throw new RuleError(`LIMIT one ACL SETUSER adds or removes at most ${PASSWORD_WORDS_MAX} passwords`);
   const recipe = before.passwords[0] ?? newRecipe();
   let account = before;
   for (const word of words) {
@@ -34,9 +34,9 @@ export async function edit(
   }
   const { commands, keys, namespaces, passwords } = account;
   if (commands.length + keys.length + namespaces.length > RULES_MAX)
-    throw new RuleError(`ERR a user has at most ${RULES_MAX} rules; use categories and shorter patterns`);
+    throw new RuleError(`LIMIT a user has at most ${RULES_MAX} rules; use categories and shorter patterns`);
   if (passwords.length > PASSWORDS_MAX)
-    throw new RuleError(`ERR a user has at most ${PASSWORDS_MAX} passwords; remove one with <password`);
+    throw new RuleError(`LIMIT a user has at most ${PASSWORDS_MAX} passwords; remove one with <password`);
   return account;
 }
 
@@ -111,7 +111,7 @@ function changeOf(account: Account, word: string, catalogue: Catalogue): Partial
     throw wrong(word, "give workload:interactive, workload:batch or workload:auto");
   if (/^[+-]/.test(word)) return { commands: withCommand(account.commands, word.toLowerCase(), catalogue) };
   if (word.startsWith("("))
-    throw wrong(word, "selectors are not supported; make a user for each set of rules");
+    throw new RuleError("UNSUPPORTED selectors are not supported; make a user for each set of rules");
   throw wrong(word, "Syntax error; a password is given as >password");
 }
 
@@ -121,7 +121,7 @@ function withPattern(keys: readonly string[], word: string): string[] {
   if (pattern === undefined)
     throw wrong(word, "Syntax error; give ~pattern, %R~pattern or %W~pattern, without spaces");
   if (pattern === "" || pattern.length > PATTERN_CHARS_MAX)
-    throw wrong(word, `a pattern has 1 to ${PATTERN_CHARS_MAX} characters`);
+    throw wrong(word, `a pattern has 1 to ${PATTERN_CHARS_MAX} characters`, "LIMIT");
   if (keys.includes(ALL_KEYS) && word !== ALL_KEYS)
     throw wrong(
       word,
@@ -155,10 +155,10 @@ function without(list: readonly string[], ...words: readonly string[]): string[]
   return list.filter((each) => !words.includes(each));
 }
 
-function wrong(word: string, text: string): RuleError {
+function wrong(word: string, text: string, code = "ERR"): RuleError {
   // Echo only words that are clearly rules. Any other may be a password without its `>`, and errors end up in logs.
   const shown = /^([+~&%-]|namespace:|workload:)/.test(word) ? word.slice(0, 64) : "...";
-  return new RuleError(`ERR Error in ACL SETUSER modifier '${shown}': ${text}`);
+  return new RuleError(`${code} Error in ACL SETUSER modifier '${shown}': ${text}`);
 }
 
 /** Renders an account as rule words, in the order that `ACL LIST` shows them. */

@@ -124,7 +124,7 @@ export class Users {
       const known = before === null ? this.#accounts : readAccounts(Buffer.from(before).toString());
       if (known === null)
         throw new StoreError(
-          "ERR another release has written the users; change them at a member of that release",
+          "UNSUPPORTED another release has written the users; change them at a member of that release",
         );
       const old =
         known.users.find((account) => account.name === name) ??

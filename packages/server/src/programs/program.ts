@@ -44,12 +44,24 @@ export function decodeProgram(bytes: Bytes): Program {
   return { protocol, caller, abortsOnError, commands: commands.map((command) => decodeItems(command) ?? []) };
 }
 
+/**
+ * An event during a program that its replies need not show, for the member at which the client is connected: a script has called a
+ * command that its user may not run (`denied`), or that is not offered (`refused`).
+ */
+export type Note = `${"denied" | "refused"} ${string}`;
+
+export function encodeAnswer(replies: readonly Bytes[], notes: ReadonlySet<Note>): Bytes {
+  return encodeItems(
+    notes.size === 0 ? replies : [...replies, ...[...notes].map((note) => Buffer.from(note))],
+  );
+}
+
 /** The answer of a program that was aborted. A list of replies cannot begin like it: its first would have 700 MB. */
 export function encodeAbort(text: string): Bytes {
   return Buffer.from(`-${text}`, "latin1");
 }
 
-/** Decodes a program's answer: the reply of each command in RESP, or the error text with which the whole was aborted. */
+/** Decodes a program's answer: the reply of each command in RESP and then the notes, or the error with which it was aborted. */
 export function decodeAnswer(answer: Bytes): Bytes[] | string {
   return answer[0] === MINUS ? latin1(answer.subarray(1)) : (decodeItems(answer) ?? []);
 }

@@ -50,11 +50,11 @@ describe("a script that is stopped", () => {
     ["a bomb of tables", "local t = {} for i = 1, 1e9 do t[i] = {1, 2, 3, 4, 5, 6, 7, 8} end", /^LIMIT/],
     ["a reply that doubles with each level", "local t = {} for i = 1, 23 do t = {t, t} end return t", STEPS],
     ["a deep recursion in C", "return cjson.decode(string.rep('[', 999))", /^LIMIT the script nested deeper/],
-    ["another key", "pcall(redis.pcall, 'get', 'other')", /^ERR a script can use only one key/],
+    ["another key", "pcall(redis.pcall, 'get', 'other')", /^UNSUPPORTED a script can use only one key/],
     [
       "a command that is not offered",
-      "pcall(redis.pcall, 'zadd', KEYS[1], 1, 1)",
-      /^ERR a script cannot call 'zadd'/,
+      "redis.call('xadd', KEYS[1], 1, 1)",
+      /^UNSUPPORTED a script cannot call 'xadd'/,
     ],
   ])("for %s writes nothing, costs little, and leaves Lua intact", (_, text, error) => {
     const { said, after, costUs } = script(`${WRITE} ${text}`);

@@ -6,7 +6,6 @@ import {
   type Limits,
   type Programs,
   copyBytes,
-  encodeItems,
   programBytesMax,
 } from "@kvorum/core";
 import { argument } from "../resp/protocol/arguments.ts";
@@ -15,7 +14,7 @@ import { type Reply, isError, writeReply } from "../resp/protocol/reply.ts";
 import { type Protocol, ReplyWriter } from "../resp/protocol/reply-writer.ts";
 import { Abort, ENTRY_US, KeyState } from "./commands/key-state.ts";
 import { KEY_COMMANDS } from "./commands/table.ts";
-import { type Program, decodeProgram, encodeAbort } from "./program.ts";
+import { type Note, type Program, decodeProgram, encodeAbort, encodeAnswer } from "./program.ts";
 import { ScriptRunner, applyCommand } from "./script-runner.ts";
 
 export class RedisPrograms implements Programs {
@@ -38,14 +37,17 @@ export class RedisPrograms implements Programs {
     const most = programBytesMax(this.#limits);
     try {
       let bytes = 0;
+      const notes = new Set<Note>();
       const replies = commands.map((args) => {
         key.charge(args.length * ENTRY_US);
         const word = argument(args, 0);
         const command = KEY_COMMANDS.find(word);
-        let reply: Reply = { error: "ERR unknown command" };
+        let reply: Reply = {
+          error: "UNSUPPORTED the member that decides this key lacks the command; upgrade it",
+        };
         if (command !== null) reply = applyCommand(command, key, args);
         else if (caller !== null && (isWord(word, "eval") || isWord(word, "eval_ro")))
-          reply = this.scripts.run(key, name, args, caller);
+          reply = this.scripts.run(key, name, args, caller, notes);
         const encoded = this.#encoded(reply, protocol);
         if (abortsOnError === true && isError(reply)) throw new Abort(reply.error);
         bytes += encoded.length;
@@ -54,7 +56,7 @@ export class RedisPrograms implements Programs {
           `TOOLARGE the replies take more than ${most} bytes, the limit (twice valueBytesMax, and 128 KiB); nothing was written`,
         );
       });
-      return key.result(encodeItems(replies));
+      return key.result(encodeAnswer(replies, notes));
     } catch (error) {
       if (!(error instanceof Abort)) throw error;
       return {

@@ -5,19 +5,24 @@ import { isRedisOnly } from "../access/redis-only.ts";
 import { argument, latin1 } from "../resp/protocol/arguments.ts";
 import { isWord } from "../resp/protocol/command-table.ts";
 import { decimalOf } from "../resp/protocol/decimal.ts";
-import { OK, type Reply } from "../resp/protocol/reply.ts";
+import { OK, type Reply, isError } from "../resp/protocol/reply.ts";
 import { type KeyCommand, callsOf, fitsArity, wrongArity } from "./commands/key-command.ts";
 import { Abort, CommandError, type KeyState } from "./commands/key-state.ts";
 import { KEY_COMMANDS } from "./commands/table.ts";
 import { Allowance, SCRIPT_FUEL_MAX } from "./lua/allowance.ts";
 import { FUEL_PER_US, LuaEngine, MEMORY_BYTES, type ScriptCall, ScriptStopped } from "./lua/engine.ts";
-import type { Caller } from "./program.ts";
+import { SCRIPT_CANNOT } from "./lua/prelude.ts";
+import type { Caller, Note } from "./program.ts";
 
 export const SCRIPT_BYTES_MAX = 64 * 1024;
 
 /** The beginnings of two errors that the frontend counts for `kvorum status`. The first is followed by a name in quotes. */
-export const NOT_IN_SCRIPTS = "ERR a script cannot call";
-export const ONE_KEY_IN_SCRIPTS = "ERR a script can use only one key, which it must be given in KEYS";
+export const NOT_IN_SCRIPTS = `${SCRIPT_CANNOT} call`;
+export const ONE_KEY_IN_SCRIPTS =
+  "UNSUPPORTED a script can use only one key, which must be the first in KEYS";
+
+/** A script can make up any number of names for commands of modules, and each would lengthen the answer. */
+const NOTES_MAX = 16;
 
 const BUSY =
   "BUSY long scripts of this user have used up their share of the member's time; nothing was written; retry in 100 ms";
@@ -51,22 +56,26 @@ export class ScriptRunner {
     return this.#engine;
   }
 
-  /** Runs `EVAL` or `EVAL_RO`, whose number of keys has been validated. `name` is the key. Throws `Abort`. */
-  run(key: KeyState, name: Bytes, args: readonly Bytes[], caller: Caller): Reply {
+  /** Runs `EVAL` or `EVAL_RO`, whose number of keys has been validated. `name` is the first key. Throws `Abort`. */
+  run(key: KeyState, name: Bytes, args: readonly Bytes[], caller: Caller, notes: Set<Note>): Reply {
     const count = decimalOf(argument(args, 2));
     const text = argument(args, 1);
     const mayWrite = !saysNoWrites(text) && isWord(argument(args, 0), "eval");
     const command = (called: readonly Bytes[]): Reply => {
       const before = key.costUs;
-      const reply = call(key, count === 0 ? null : name, called, caller, mayWrite);
+      const reply = call(key, count === 0 ? null : name, called, { ...caller, mayWrite, notes });
       // The cost moves to the script's fuel, and comes back with it.
       const costUs = key.costUs - before;
       key.costUs = before;
       this.#engine?.charge(costUs);
       return reply;
     };
-    const keys = Array.from({ length: count }, () => name);
-    return this.#metered(key, caller.user, { text, keys, args: args.slice(3 + count), command });
+    const keys = args.slice(3, 3 + count);
+    const reply = this.#metered(key, caller.user, { text, keys, args: args.slice(3 + count), command });
+    // A script that does not handle a refusal was not written to stop at that point, so its earlier writes must not stay.
+    if (isError(reply) && reply.error.startsWith(SCRIPT_CANNOT))
+      throw new Abort(`${reply.error.replace(/ script: .*/, "")}; nothing was written`);
+    return reply;
   }
 
   /** Compiles a script without running it. Returns an error reply, or null. `key` only takes the cost. Throws `Abort`. */
@@ -105,8 +114,7 @@ function call(
   key: KeyState,
   name: Bytes | null,
   args: readonly Bytes[],
-  { denied }: Caller,
-  mayWrite: boolean,
+  { denied, mayWrite, notes }: Caller & { readonly mayWrite: boolean; readonly notes: Set<Note> },
 ): Reply {
   const [word] = args;
   if (word === undefined)
@@ -114,14 +122,18 @@ function call(
   const command = KEY_COMMANDS.find(word);
   if (command === null) {
     const shown = latin1(word.subarray(0, 32)).toLowerCase();
-    if (isRedisOnly(shown) || FOR_CLIENTS.has(shown))
-      throw new Abort(`${NOT_IN_SCRIPTS} '${shown}' here; nothing was written`);
-    return { error: "ERR Unknown Redis command called from script" };
+    const unknown = "ERR Unknown Redis command called from script";
+    if (!/^[\w.-]+$/.test(shown) || !(isRedisOnly(shown) || FOR_CLIENTS.has(shown)))
+      return { error: unknown };
+    if (notes.size < NOTES_MAX) notes.add(`refused ${shown}`);
+    return { error: `${NOT_IN_SCRIPTS} '${shown}' here (${unknown})` };
   }
   if (!fitsArity(command, args.length))
     return { error: "ERR Wrong number of args calling Redis command from script" };
-  if (denied.includes(command.name))
+  if (denied.includes(command.name)) {
+    notes.add(`denied ${command.name}`);
     return { error: "ERR The user executing the script can't run this command or subcommand" };
+  }
   if (command.effect === "write" && !mayWrite)
     return { error: "ERR Write commands are not allowed from read-only scripts." };
   if (keysAmong(command, args).some((each) => name === null || !bytesEqual(each, name)))
@@ -137,5 +149,7 @@ function call(
 
 /** Commands that Redis allows in scripts and kvorum offers only to clients, because they are not about one key. */
 const FOR_CLIENTS: ReadonlySet<string> = new Set(
-  "copy dbsize flushall flushdb info keys randomkey rename renamenx scan select".split(" "),
+  "cluster command copy dbsize flushall flushdb info keys memory randomkey rename renamenx scan select slowlog".split(
+    " ",
+  ),
 );

@@ -114,7 +114,7 @@ class ValueReader {
     else if (code === RDB_TYPES.hashListpack || code === RDB_TYPES.setListpack) this.#listpack(packed());
     else
       throw new Abort(
-        `ERR the payload has the RDB type ${code}; only strings, sets and hashes are taken, and no hashes with expiring fields or from before Redis 7; nothing was written`,
+        `UNSUPPORTED the payload has the RDB type ${code}; only strings, sets and hashes are taken, and no hashes with expiring fields or from before Redis 7; nothing was written`,
       );
     return isWellFormed(type, this.#items) ? { type, value: encodeItems(this.#items) } : fail(BAD_FORMAT);
   }

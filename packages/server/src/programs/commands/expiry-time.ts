@@ -46,7 +46,9 @@ export function expiryTime(
   const expiryMs = fromMs + amount * unitMs;
   const { ttlMsMax } = limits;
   if (expiryMs - nowMs > ttlMsMax)
-    return refused(`${invalid}: the limit is ${ttlMsMax} ms from now (ttlMsMax)`);
+    return refused(
+      `LIMIT invalid expire time in '${name}' command: the limit is ${ttlMsMax} ms from now (ttlMsMax)`,
+    );
   return { error: "", expiryMs };
 }
 

@@ -5,7 +5,7 @@ import { argument } from "../../resp/protocol/arguments.ts";
 import { decimalOf } from "../../resp/protocol/decimal.ts";
 import type { Reply } from "../../resp/protocol/reply.ts";
 import { NOT_AN_INTEGER } from "./expiry-time.ts";
-import { CommandError, type Entries, type KeyState } from "./key-state.ts";
+import { Abort, CommandError, type Entries, type KeyState } from "./key-state.ts";
 
 export interface KeyCommand extends KeyPlaces {
   /** These are as in Redis's `COMMAND`, and described in `CommandInfo`. */
@@ -70,8 +70,14 @@ export function fitsArity({ arity }: Pick<KeyCommand, "arity">, count: number): 
   return arity >= 0 ? count === arity : count >= -arity;
 }
 
+/** Whether an error reply refuses something that Redis would have run. Such a reply never has the code `ERR` (ADR 96). */
+export function isOwnRefusal(text: string): boolean {
+  return /^(UNSUPPORTED|LIMIT|TOOLARGE|BUSY) /.test(text);
+}
+
+/** Ends a command with an error reply. One that Redis would not have given also ends the transaction or script. */
 export function fail(text: string): never {
-  throw new CommandError(text);
+  throw isOwnRefusal(text) ? new Abort(text) : new CommandError(text);
 }
 
 /** Parses a 64-bit argument. Beyond 2^53 the result is approximate. */

@@ -293,7 +293,7 @@ function setRange(key: KeyState, args: readonly Bytes[]): Reply {
   const length = key.string()?.length ?? 0;
   if (value.length === 0) return length;
   if (offset + value.length <= valueBytesMax) return overwrite(key, offset, value);
-  throw new Abort(`ERR string exceeds maximum allowed size (valueBytesMax, ${valueBytesMax} bytes)`);
+  throw new Abort(`TOOLARGE string exceeds maximum allowed size (valueBytesMax, ${valueBytesMax} bytes)`);
 }
 
 /** Writes `value` over the string at `offset`, padding any gap with zeros. Returns the new length. */

@@ -10,8 +10,12 @@ export const TAGS = { list: 0, map: 1, set: 2, double: 3, raised: 4, syntax: 5 }
 /** Runs the script that is the last but one of `ARGV`. The last is a seed for `math.random`, or empty to only compile it. */
 export const RUN = "return redis.__run()";
 
+/** The beginning of every error by which a script is refused something that Redis offers. The script can catch it. */
+export const SCRIPT_CANNOT = "UNSUPPORTED a script cannot";
+
 export const PRELUDE = String.raw`
 local format, try = string.format, redis.pcall
+local CANNOT = '${SCRIPT_CANNOT} '
 
 -- Negative numbers count too: the engine turns them into 0 for the unsigned formats.
 local function isLong(value)
@@ -30,7 +34,7 @@ function string.format(pattern, ...)
     if not (kind:find('[diouxX]') and isLong(values[index])) then return end
     local whole = math.modf(values[index])
     if kind:find('[di]') and whole >= -2147483648 and whole <= 2147483647 then return end
-    if kind == 'o' or (kind == 'u' and whole < 0) then error('%' .. kind .. ' takes only numbers from 0 to 2^31 here', 0) end
+    if kind == 'o' or (kind == 'u' and whole < 0) then error(CANNOT .. 'format a number below 0 or above 2^31 with %' .. kind, 0) end
     if kind ~= 'x' and kind ~= 'X' then
       values[index] = whole
       return '%' .. flags:gsub('#', '') .. width .. '.0f'
@@ -53,12 +57,13 @@ function tonumber(text, base)
   for digit in tostring(text):gsub('^%s*0[xX]', ''):gmatch('%w') do number = number * base + parse(digit, base) end
   return number
 end
+local LONG_STRUCT = CANNOT .. 'use struct with integers of more than 4 bytes'
 for _, name in ipairs({'pack', 'unpack', 'size'}) do
   local original = struct[name]
   struct[name] = function(pattern, ...)
-    if tostring(pattern):find('[lLT]') or tostring(pattern):find('[iI][5-9]') then error('struct has integers of at most 4 bytes here', 2) end
+    if tostring(pattern):find('[lLT]') or tostring(pattern):find('[iI][5-9]') then error(LONG_STRUCT, 0) end
     for _, value in ipairs(name == 'pack' and not tostring(pattern):find('[dfcs]') and {...} or {}) do
-      if math.abs(parse(value) or 0) >= 2^32 then error('struct has integers of at most 4 bytes here', 2) end
+      if math.abs(parse(value) or 0) >= 2^32 then error(LONG_STRUCT, 0) end
     end
     return original(pattern, ...)
   end
@@ -92,6 +97,18 @@ function redis.call(...)
   error(failure, 0)
 end
 
+-- The engine takes only capital letters as the code of an error. Redis takes any first word.
+function redis.error_reply(...)
+  local text = ...
+  if select('#', ...) ~= 1 or type(text) ~= 'string' then return {err = 'ERR wrong number or type of arguments'} end
+  text = text:gsub('^%-', '')
+  local code, message = text:match('^([^ ]*) (.*)$')
+  return {err = (code or 'ERR') .. ' ' .. (message or text):match('^[\r\n]*(.-)[\r\n]*$')}
+end
+
+-- Valkey's name for the same library.
+rawset(_G, 'server', redis)
+
 function redis.replicate_commands() return true end
 function redis.set_repl() end
 redis.REPL_NONE, redis.REPL_AOF, redis.REPL_SLAVE, redis.REPL_REPLICA, redis.REPL_ALL = 0, 1, 2, 2, 3
@@ -100,11 +117,12 @@ redis.REDIS_VERSION_NUM = ${REDIS_VERSION.split(".").reduce((sum, part) => sum *
 
 -- Copies a reply into plain, tagged tables. The engine reads a reply outside any pcall and without checking its stack, so it must
 -- meet neither a metatable nor a deep nesting.
+local isTooDeep = false
 local function plain(value, depth)
   local kind = type(value)
   if kind == 'string' or kind == 'number' or kind == 'boolean' then return value end
   if kind ~= 'table' then return false end
-  if depth > 24 then return {err = 'ERR reached lua stack limit'} end
+  if depth > 24 then isTooDeep = true return false end
   local err, ok, double = rawget(value, 'err'), rawget(value, 'ok'), rawget(value, 'double')
   if type(err) == 'string' then return {err = err} end
   if type(ok) == 'string' then return {ok = ok} end
@@ -142,7 +160,16 @@ function redis.__run()
   math.randomseed(seed)
   local isDone, result = pcall(script)
   if isDone and result == nil then return nil end
-  if isDone then return plain(result, 1) end
+  if isDone then
+    local reply = plain(result, 1)
+    return isTooDeep and {err = CANNOT .. 'nest its reply more than 24 levels deep'} or reply
+  end
+  if type(result) == 'string' then
+    if result:find("attempt to call field 'acl_check_cmd'") then result = CANNOT .. 'use redis.acl_check_cmd' end
+    -- A script that raises a caught refusal again puts its own position before the text.
+    local at = result:find(CANNOT, 1, true)
+    if at then return {err = result:sub(at)} end
+  end
   -- The line of a tail call, such as return redis.call(...), is not known.
   local line = source:find('\n', 1, true) and '?' or '1'
   if result ~= nil and result == failure then return {${TAGS.raised}, failure, failureLine or line} end

@@ -1,4 +1,4 @@
-/** The table of all supported commands. Any other command is refused with Redis's "unknown command" error. */
+/** The table of all supported commands. Any other command is refused by `session/dispatch.ts`. */
 import { CommandTable } from "../protocol/command-table.ts";
 import { ACL_COMMAND } from "./server/acl.ts";
 import { ADMIN_COMMAND } from "./admin/admin.ts";

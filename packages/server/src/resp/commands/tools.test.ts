@@ -24,11 +24,11 @@ test("config get", async () => {
     ["config get port", array(bulk("port"), bulk(String(frontend.port)))],
     [
       "config set maxmemory 1",
-      "-ERR CONFIG SET failed (possibly related to argument 'maxmemory') - can't set immutable config\r\n",
+      "-UNSUPPORTED CONFIG SET is not offered: change the configuration file and restart the member\r\n",
     ],
     [
       "config rewrite",
-      "-ERR CONFIG REWRITE is not offered: what runs is what the configuration file says\r\n",
+      "-UNSUPPORTED CONFIG REWRITE is not offered: what runs is what the configuration file says\r\n",
     ],
     [["config", "get", "*".repeat(1025)], "*0\r\n"],
   ]);

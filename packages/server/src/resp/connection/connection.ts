@@ -19,6 +19,7 @@ import {
   findCommand,
   keysIn,
   overload,
+  queue,
   refusal,
   unread,
   valuesOf,
@@ -573,12 +574,9 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
       return true;
     }
     if (this.transaction.isOpen && !found.duringMulti) {
-      const error = this.transaction.add(found, args, this.#limits);
+      const error = queue(this, found, args, this.#limits);
       if (error === "") this.#slotFor(found).reply(QUEUED);
-      else {
-        if (!error.startsWith("TOOLARGE")) this.frontend.refused.add("transaction", found.name);
-        this.#refuse(error, found);
-      }
+      else this.#refuse(error, found);
       return true;
     }
     const keys = keyCount(found, args);
@@ -752,7 +750,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
 
   /** Answers the command just parsed with an error, without running it. */
   #refuse(text: string, found: Command | null): void {
-    this.transaction.onRefused(found?.name ?? "", this.namespace, this.#parser.args);
+    this.transaction.onRefused(found?.name ?? "", this.namespace, this.#parser.args, text);
     this.#slotFor(found).error(text);
   }
 

@@ -95,10 +95,8 @@ export function runBatch(
     }
     slot.end();
   };
-  if (typeof keyless?.replies === "string") {
-    scope.frontend.refused.addScriptError(keyless.replies);
-    slot.error(keyless.replies);
-  } else if (keyed.length === 0) reply();
+  if (typeof keyless?.replies === "string") slot.error(keyless.replies);
+  else if (keyed.length === 0) reply();
   else new Batch(scope, slot, keyed, watch?.fingerprint ?? null, reply).start();
 }
 
@@ -175,10 +173,8 @@ class Batch extends KeyGather implements ConditionalHandler {
     this.#isChanged = code === "CONDITION";
     part.replies =
       code === "OK" ? repliesOf(this.#scope, part.key ?? EMPTY_BYTES, part, result) : failureText(code, text);
-    if (typeof part.replies === "string") {
-      this.frontend.refused.addScriptError(part.replies);
-      this.#hasEffect ||= part.isWrite && !OUTCOMES[code].definite;
-    } else {
+    if (typeof part.replies === "string") this.#hasEffect ||= part.isWrite && !OUTCOMES[code].definite;
+    else {
       this.#hasEffect ||= part.isWrite;
       const most = this.frontend.limits.outputBytesMax / 2;
       this.#bytes += part.replies.reduce((sum, { length }) => sum + length, 0);

@@ -17,7 +17,7 @@ function left({ member }: TestFrontend, count: number): number {
 test("is refused unless the configuration allows it, and the refusal names the key", async () => {
   const frontend = await startFrontend();
   const words = (name: string): string =>
-    `-ERR ${name} is not allowed: it deletes every key, and this member's configuration does not say allowFlush: true\r\n`;
+    `-UNSUPPORTED ${name} is not allowed: it deletes every key, and this member's configuration does not say allowFlush: true\r\n`;
   await expectConversation(frontend, [
     ["flushall", words("FLUSHALL")],
     ["flushdb async", words("FLUSHDB")],

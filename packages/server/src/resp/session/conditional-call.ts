@@ -3,6 +3,7 @@ import { EMPTY_BYTES, type Bytes, type ConditionalResult, heldOf } from "@kvorum
 import type { Rights } from "../../access/rights.ts";
 import { KEY_COMMANDS } from "../../programs/commands/table.ts";
 import { type Caller, type Program, decodeAnswer, encodeProgram } from "../../programs/program.ts";
+import { latin1 } from "../protocol/arguments.ts";
 import type { ConditionalCall, ReplySlot } from "./reply-slot.ts";
 import type { Scope, Session } from "./session.ts";
 
@@ -43,14 +44,33 @@ export function fillProgram(
 
 /** The encoded replies of a program whose request has succeeded, or the error text with which it was aborted. */
 export function repliesOf(
-  { frontend }: Scope,
+  scope: Scope,
   key: Bytes,
   program: Program,
   { bytes, read }: Pick<ConditionalResult, "bytes" | "read">,
 ): Bytes[] | string {
-  if (bytes !== null) return decodeAnswer(bytes);
-  const nowMs = read?.nowMs ?? frontend.member.nowMs();
-  return decodeAnswer(frontend.programs.apply(program, key, heldOf(read?.newestLive() ?? null), nowMs).reply);
+  const { programs, member, refused } = scope.frontend;
+  const answer = decodeAnswer(
+    bytes ??
+      programs.apply(program, key, heldOf(read?.newestLive() ?? null), read?.nowMs ?? member.nowMs()).reply,
+  );
+  if (typeof answer === "string") refused.addScriptError(answer);
+  else for (const note of answer.splice(program.commands.length)) record(scope, program, latin1(note));
+  return answer;
+}
+
+/** Records a `Note` of a program. */
+function record({ frontend, address }: Scope, { caller }: Program, note: string): void {
+  const [kind, object = ""] = note.split(" ");
+  if (kind === "refused") frontend.refused.add("script-command", object);
+  else if (kind === "denied")
+    frontend.accessLog.add({
+      reason: "command",
+      context: "lua",
+      object,
+      username: caller?.user ?? "",
+      address,
+    });
 }
 
 /** Stands in for the result of a program that has no key, and so needs no request. */
@@ -66,10 +86,8 @@ export function runProgram(
 ): void {
   const reply = (asked: ReplySlot, result: Pick<ConditionalResult, "bytes" | "read">): void => {
     const replies = repliesOf(session, key ?? EMPTY_BYTES, program, result);
-    if (typeof replies === "string") {
-      session.frontend.refused.addScriptError(replies);
-      asked.error(replies);
-    } else asked.encoded(replies[0] ?? EMPTY_BYTES);
+    if (typeof replies === "string") asked.error(replies);
+    else asked.encoded(replies[0] ?? EMPTY_BYTES);
   };
   if (key === null) reply(slot, NO_RESULT);
   else {

@@ -1,7 +1,8 @@
 /** Finds the command of a request, or the error text that refuses it. */
-import type { Bytes } from "@kvorum/core";
-import { keyCount, keysAmong } from "../../access/key-flags.ts";
+import { type Bytes, bytesEqual } from "@kvorum/core";
+import { keyCount, keysAmong, usedKeyCount } from "../../access/key-flags.ts";
 import { fitsArity, wrongArity } from "../../programs/commands/key-command.ts";
+import { isRedisOnly } from "../../access/redis-only.ts";
 import type { Denial, Rights } from "../../access/rights.ts";
 import { latin1 } from "../protocol/arguments.ts";
 import type { Budget } from "../../admission/budget.ts";
@@ -12,6 +13,7 @@ import type { RespLimits } from "../../config/limits.ts";
 import type { RequestParser } from "../protocol/parser.ts";
 import { LIST } from "../../admission/read-window.ts";
 import type { ServerContext, Session } from "./session.ts";
+import { ONE_WATCH } from "./transaction.ts";
 
 /** Maximum length of a client's input that an error reply echoes. */
 const ECHO_CHARS_MAX = 128;
@@ -58,11 +60,11 @@ function countRejected({ frontend, user }: Asking, found: CommandInfo | null, ar
   if (isUnknown && user.rights?.isKnown !== false) frontend.refused.addUnknown(found?.name ?? null, args);
 }
 
-type Asking = Pick<Session, "frontend" | "user" | "namespace" | "address" | "choice">;
+type Asking = Pick<Session, "frontend" | "user" | "namespace" | "address" | "choice" | "transaction">;
 
 /** Checks the user's rights. Returns the `NOAUTH` or `NOPERM` error reply, or "" if the command is allowed. */
 export function denial(
-  { frontend, user, namespace, address }: Asking,
+  { frontend, user, namespace, address, transaction }: Asking,
   rights: Rights,
   found: CommandInfo,
   args: readonly Bytes[],
@@ -70,13 +72,16 @@ export function denial(
   const reason = rights.denial(found, args, namespace, frontend.member.topology);
   if (reason === null) return "";
   if (reason === "auth") return "NOAUTH Authentication required.";
-  frontend.accessLog.add({ reason, object: found.name, username: user.name, address });
+  const key = reason === "key" ? rights.deniedKey(found, args) : null;
+  const object = key === null ? found.name : latin1(key);
+  const context = transaction.isOpen ? "multi" : "toplevel";
+  frontend.accessLog.add({ reason, context, object, username: user.name, address });
   return `NOPERM ${denialText(reason, user.name, found.name)}`;
 }
 
 /**
  * Returns "" if the connection's namespace allows commands that would be atomic over several keys in Redis to run as a batch.
- * Otherwise counts a refusal and returns the error reply, which begins with `subject`.
+ * Otherwise counts a refusal and returns the error reply about `subject`.
  */
 export function severalKeysRefusal(
   { frontend, namespace }: Pick<Session, "frontend" | "namespace">,
@@ -86,7 +91,28 @@ export function severalKeysRefusal(
     frontend.member.topology.namespaces.find(({ id }) => id === namespace) ?? {};
   if (severalKeys === "batch") return "";
   frontend.refused.add("several-keys", name);
-  return `${subject} has several keys, and only one key at a time is atomic here; nothing was written; if a batch is enough, allow it: kvorum namespace set ${name} --several-keys batch`;
+  return `UNSUPPORTED ${subject} has several keys, and only one key at a time is atomic here; nothing was written; if a batch is enough, allow it: kvorum namespace set ${name} --several-keys batch`;
+}
+
+/**
+ * Queues a command after MULTI. Returns "", or the error reply that dooms the transaction. A second key is refused here and not only
+ * by EXEC, because phpredis turns every error of EXEC into `false`.
+ */
+export function queue(
+  session: Asking,
+  found: CommandInfo,
+  args: readonly Bytes[],
+  limits: RespLimits,
+): string {
+  const { transaction, frontend } = session;
+  const error = transaction.add(found, args, limits);
+  if (error.startsWith("UNSUPPORTED")) frontend.refused.add("transaction", found.name);
+  if (error !== "") return error;
+  const { keys, watched } = transaction;
+  if (watched === null) return keys.size > 1 ? severalKeysRefusal(session, "the transaction") : "";
+  if ([...keys.values()].every((key) => bytesEqual(key, watched.key))) return "";
+  if (!watched.hasOthers) frontend.refused.add("watch");
+  return ONE_WATCH;
 }
 
 /** Text of a `NOPERM` error, worded as in Redis. */
@@ -98,12 +124,13 @@ export function denialText(reason: Denial, user: string, command: string): strin
 
 function refusalText(frontend: ServerContext, found: CommandInfo | null, request: RequestParser): string {
   const { args } = request;
-  if (found === null && args.length > 0) return unknownCommand(args);
+  if (found === null && args.length > 0) return missing(echo(args[0], ECHO_CHARS_MAX), unknownCommand(args));
   if (request.oversize !== "none") return oversized(frontend, found, request);
   if (found === null) return "ERR unknown command";
   if (found.subcommands !== null && args.length > 1) {
     const container = found.name.toUpperCase();
-    return `ERR unknown subcommand '${echo(args[1], ECHO_CHARS_MAX)}'. Try ${container} HELP.`;
+    const word = echo(args[1], ECHO_CHARS_MAX);
+    return missing(`${found.name}|${word}`, `ERR unknown subcommand '${word}'. Try ${container} HELP.`);
   }
   if (!fitsArity(found, args.length)) return wrongArity(found.name);
   const { keysMax, wordsMax } = frontend.limits;
@@ -125,6 +152,19 @@ function refusalText(frontend: ServerContext, found: CommandInfo | null, request
 export function valuesOf({ carriesValues }: CommandInfo, keys: number): number {
   if (!carriesValues) return 0;
   return keys === 0 ? LIST : keys;
+}
+
+/** Commands that touch no key, and that clients try in order to learn whether the error begins with `ERR unknown command`. */
+const PROBES: ReadonlySet<string> = new Set(["debug", "ft._list", "module", "role", "wait", "waitaof"]);
+
+/**
+ * The error for a command or `command|subcommand` that is not in the table. If Redis has it, the code must not be `ERR`, which
+ * phpredis turns into `false`. Redis's wording (`unknown`) follows, because clients search for it before they use a fallback.
+ */
+function missing(name: string, unknown: string): string {
+  const lower = name.toLowerCase();
+  if (!isRedisOnly(lower) || lower.startsWith("@") || PROBES.has(lower)) return unknown;
+  return `UNSUPPORTED kvorum does not offer this command of Redis; nothing was done: ${unknown}`;
 }
 
 function unknownCommand(args: readonly Bytes[]): string {
@@ -182,7 +222,7 @@ export function accessOf(found: CommandInfo, args: readonly Bytes[], bulkyBytes:
  * returned without an array, so that most commands allocate nothing.
  */
 export function keysIn(found: CommandInfo, args: readonly Bytes[]): Claim["keys"] {
-  const count = keyCount(found, args);
+  const count = usedKeyCount(found, args);
   if (count === 0 && found.keyCountAt > 0) return [];
   if (count === 0 || count > CLAIMED_KEYS_MAX || found.effect === "none") return null;
   if (count === 1) return args[found.firstKey] ?? null;

@@ -12,8 +12,8 @@ import type { CommandInfo } from "./command-info.ts";
 
 const REFUSALS = {
   select:
-    "ERR this connection has asked for a database that it did not get, so nothing was done; choose one that exists (SELECT), or a namespace (KV.USE)",
-  use: "ERR this connection has asked for a namespace that it did not get, so nothing was done; choose one with KV.USE",
+    "UNSUPPORTED this connection has asked for a database that it did not get, so nothing was done; choose one that exists (SELECT), or a namespace (KV.USE)",
+  use: "UNSUPPORTED this connection has asked for a namespace that it did not get, so nothing was done; choose one with KV.USE",
 };
 
 export class KeyspaceChoice {

@@ -18,7 +18,7 @@ test("each kind of refusal is counted once, by a name and never by an argument",
     ["multi", "dbsize", "exec"],
     ["watch a b", "multi", "exec", "watch a", "multi", "set b 1", "exec"],
     [
-      ["eval", "return 1", "2", "a", "b"],
+      ["eval", "return redis.call('get', KEYS[2])", "2", "a", "b"],
       ["eval", "return redis.call('get', 'b')", "1", "a"],
     ],
     [zadd, "multi", zadd, "exec"],

@@ -89,12 +89,19 @@ export interface Session {
  * The connection settings that a command's requests use. A command that sends further requests later takes a snapshot
  * (`scopeOf`) when it starts, so that a later `KV.USE` or `KV.DEFAULTS` does not affect it.
  */
-export type Scope = Readonly<Pick<Session, "id" | "frontend" | "namespace" | "defaults">> & {
+export type Scope = Readonly<Pick<Session, "id" | "address" | "frontend" | "namespace" | "defaults">> & {
   readonly transaction: Readonly<Pick<Transaction, "watched">>;
 };
 
-export function scopeOf({ id, frontend, namespace, defaults, transaction: { watched } }: Scope): Scope {
-  return { id, frontend, namespace, defaults, transaction: { watched } };
+export function scopeOf({
+  id,
+  address,
+  frontend,
+  namespace,
+  defaults,
+  transaction: { watched },
+}: Scope): Scope {
+  return { id, address, frontend, namespace, defaults, transaction: { watched } };
 }
 
 /** Queues that limit how many scans and key counts run at a time. */

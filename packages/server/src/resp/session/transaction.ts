@@ -1,11 +1,15 @@
 /** What a connection has queued since MULTI, and the key that it watches. `commands/server/transactions.ts` runs them. */
 import { type Bytes, DEFAULT_LIMITS, type NamespaceId, bytesEqual, copyBytes } from "@kvorum/core";
-import { keysAmong } from "../../access/key-flags.ts";
+import { keysAmong, usedKeyCount } from "../../access/key-flags.ts";
 import { KEY_COMMANDS } from "../../programs/commands/table.ts";
 import type { RespLimits } from "../../config/limits.ts";
 import { argument, latin1 } from "../protocol/arguments.ts";
 import { ARGUMENT_COST_BYTES } from "../protocol/parser.ts";
 import type { CommandInfo } from "./command-info.ts";
+
+/** Why WATCH is limited: if two clients watched a and b, and each wrote the other one, both would succeed. */
+export const ONE_WATCH =
+  "UNSUPPORTED only one key can be watched, and it must be the transaction's only key, because keys are decided one by one; nothing was written";
 
 export interface QueuedCommand {
   readonly command: CommandInfo;
@@ -30,8 +34,8 @@ export class Transaction {
   readonly keys = new Map<string, Bytes>();
   /** Memory that `commands` hold. */
   bytes = 0;
-  /** Whether a command was refused since MULTI, after which EXEC runs nothing. */
-  hasFailed = false;
+  /** The error of the first command that was refused since MULTI, after which EXEC runs nothing. */
+  failure: string | null = null;
   watched: Watch | null = null;
 
   get isOpen(): boolean {
@@ -43,11 +47,12 @@ export class Transaction {
     const { name, group, keyCountAt } = command;
     const known = KEY_COMMANDS.find(argument(args, 0));
     if (known === null && name !== "unwatch" && !(group === "scripting" && keyCountAt > 0))
-      return `ERR '${name}' cannot be part of a transaction here; send it outside MULTI`;
+      return `UNSUPPORTED '${name}' cannot be part of a transaction here; send it outside MULTI`;
     const copies = args.map((arg) => copyBytes(arg));
-    const keys = new Map(keysAmong(command, copies).map((key) => [latin1(key), key]));
+    const used = keysAmong(command, copies).slice(0, usedKeyCount(command, args));
+    const keys = new Map(used.map((key) => [latin1(key), key]));
     if (keys.size > 1 && known?.eachKey === undefined)
-      return `ERR '${name}' can have only one key in a transaction, because keys are decided one by one`;
+      return `UNSUPPORTED '${name}' can have only one key in a transaction, because keys are decided one by one`;
     for (const [text, key] of keys) this.keys.set(text, key);
     if (this.keys.size > keysMax)
       return `TOOLARGE the transaction has more than ${keysMax} keys, the limit (keysMax)`;
@@ -56,7 +61,7 @@ export class Transaction {
       return `TOOLARGE the transaction takes more than ${commandBytesMax} bytes, the limit (commandBytesMax)`;
     this.commands?.push({ command, args: copies });
     // Keep nothing of a transaction that has failed: the client may go on sending for ever.
-    if (this.hasFailed) this.#drop();
+    if (this.failure !== null) this.#drop();
     return "";
   }
 
@@ -80,10 +85,10 @@ export class Transaction {
    * Called for every command that is refused without running. A client may send a whole transaction before it reads a reply, so
    * EXEC must not succeed after a part of it, or its WATCH, was refused.
    */
-  onRefused(name: string, namespace: NamespaceId, args: readonly Bytes[]): void {
+  onRefused(name: string, namespace: NamespaceId, args: readonly Bytes[], error = ""): void {
     if (name === "exec") this.end();
     else if (this.isOpen) {
-      this.hasFailed = true;
+      this.failure ??= error;
       this.#drop();
     } else if (name === "watch") this.watch(namespace, args.slice(1));
   }
@@ -91,7 +96,7 @@ export class Transaction {
   end(): void {
     this.#drop();
     this.commands = null;
-    this.hasFailed = false;
+    this.failure = null;
     this.watched = null;
   }
 

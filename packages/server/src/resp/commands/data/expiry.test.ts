@@ -72,7 +72,7 @@ test.each([
   ["set k v pxat", NOW_MS, OK],
 ])("%s takes times up to the limit", (words, fromMs, reply) => {
   const { ttlMsMax } = DEFAULT_LIMITS;
-  const refusal = `-ERR invalid expire time in '${words.split(" ")[0]}' command: the limit is ${ttlMsMax} ms from now (ttlMsMax)\r\n`;
+  const refusal = `-LIMIT invalid expire time in '${words.split(" ")[0]}' command: the limit is ${ttlMsMax} ms from now (ttlMsMax)\r\n`;
   return expectReplies([
     ["set k v", OK],
     [`${words} ${fromMs + ttlMsMax}`, reply],

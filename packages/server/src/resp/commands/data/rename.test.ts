@@ -31,7 +31,7 @@ async function halfWay({ member, port }: TestFrontend): Promise<TestClient> {
 
 test("two keys are refused by default, and the same key twice is not", () => {
   const refused = (name: string): string =>
-    `-ERR ${name} has several keys, and only one key at a time is atomic here; nothing was written; if a batch is enough, allow it: kvorum namespace set default --several-keys batch\r\n`;
+    `-UNSUPPORTED ${name} has several keys, and only one key at a time is atomic here; nothing was written; if a batch is enough, allow it: kvorum namespace set default --several-keys batch\r\n`;
   return expectReplies([
     ["rename a a", NO_KEY],
     ["renamenx a a", NO_KEY],
@@ -69,7 +69,7 @@ test("the type and the expiry go with the value", async () => {
     ["copy a z db x", "-ERR value is not an integer or out of range\r\n"],
     [
       "copy a z db 1",
-      "-ERR COPY stays in the connection's database here; nothing was written; use DUMP and RESTORE\r\n",
+      "-UNSUPPORTED COPY stays in the connection's database here; nothing was written; use DUMP and RESTORE\r\n",
     ],
   ]);
 });

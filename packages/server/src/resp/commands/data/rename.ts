@@ -70,7 +70,7 @@ function copy(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
       if (Number.isNaN(database)) return slot.error(NOT_AN_INTEGER);
       if (database !== session.choice.database)
         return slot.error(
-          "ERR COPY stays in the connection's database here; nothing was written; use DUMP and RESTORE",
+          "UNSUPPORTED COPY stays in the connection's database here; nothing was written; use DUMP and RESTORE",
         );
     }
   }
@@ -87,7 +87,7 @@ function start(
   replaces: boolean,
 ): void {
   const [from, to] = [argument(args, 1), argument(args, 2)];
-  const refusal = bytesEqual(from, to) ? "" : severalKeysRefusal(session, `ERR ${name}`);
+  const refusal = bytesEqual(from, to) ? "" : severalKeysRefusal(session, name);
   if (refusal !== "") slot.error(refusal);
   // The task goes on if the client disconnects, so that no rename stops half-way for that reason.
   else slot.task(steps(askerOf(session), name, from, to, replaces), (reply) => slot.reply(reply));

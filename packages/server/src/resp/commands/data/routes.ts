@@ -68,7 +68,7 @@ function deciding(found: KeyCommand): Command["run"] {
       keysAmong(found, args).some((other) => !bytesEqual(other, key))
     )
       slot.error(
-        `ERR ${name} takes one key here: keys are decided one by one, so several could not be set all or none; use SETNX for each`,
+        `UNSUPPORTED ${name} takes one key here: keys are decided one by one, so several could not be set all or none; use SETNX for each`,
       );
     else runProgram(session, slot, key, { protocol: slot.protocol, caller: null, commands: [args] }, true);
   };

@@ -46,7 +46,7 @@ test("options and numbers that the comparison with Redis leaves out", () =>
     ["getex k persist PERSIST", NULL],
     [
       "setrange k 9223372036854775807 x",
-      `-ERR string exceeds maximum allowed size (valueBytesMax, ${DEFAULT_LIMITS.valueBytesMax} bytes)\r\n`,
+      `-TOOLARGE string exceeds maximum allowed size (valueBytesMax, ${DEFAULT_LIMITS.valueBytesMax} bytes)\r\n`,
     ],
   ]));
 

@@ -53,7 +53,7 @@ export function obstacle({ frontend: { member }, defaults }: Session, { id, name
 export function absence({ id, topology }: MemberApi, namespace: NamespaceId): string {
   const info = topology.namespaces.find((each) => each.id === namespace);
   if (info === undefined || isIn(info, regionOf(topology, id))) return "";
-  return `ERR ${elsewhereText(topology, info, id)}`;
+  return `UNSUPPORTED ${elsewhereText(topology, info, id)}`;
 }
 
 /** Number of replicas that a key of the namespace has. Less than the namespace's `n` if the cluster has too few members. */

@@ -1,8 +1,7 @@
 /** EVAL, EVALSHA, their read-only variants, and SCRIPT. A script runs on one key, as a program at the key's proposer. */
-import { type Bytes, bytesEqual } from "@kvorum/core";
+import type { Bytes } from "@kvorum/core";
 import { keysAmong } from "../../../access/key-flags.ts";
 import { digestOf } from "../../../programs/lua/engine.ts";
-import { ONE_KEY_IN_SCRIPTS } from "../../../programs/script-runner.ts";
 import { withScripts } from "../../keyspace/with-scripts.ts";
 import { argument, latin1 } from "../../protocol/arguments.ts";
 import { isWord } from "../../protocol/command-table.ts";
@@ -81,14 +80,7 @@ function running(name: string, summary: string): Command {
       ? null
       : ({ frontend }, args) => void frontend.scripts.remember(argument(args, 1)),
     run(session, slot, args) {
-      const [key = null, ...others] = keysAmong(found, args);
-      if (key !== null && others.some((other) => !bytesEqual(other, key))) {
-        session.frontend.refused.add("script-keys");
-        slot.error(
-          `${ONE_KEY_IN_SCRIPTS}, because keys are decided one by one; this one was given ${others.length + 1}; nothing was written`,
-        );
-        return;
-      }
+      const [key = null] = keysAmong(found, args);
       const caller = callerOf(session);
       withScripts(session, slot, [{ command: found, args }], (scope, [resolved = ""]) => {
         if (typeof resolved === "string") slot.error(resolved);

@@ -138,7 +138,7 @@ test("words that are wrong are told, change nothing, and no password is said bac
     ],
     [
       "acl setuser joe on nopass",
-      "-ERR every user needs a password here (passwordFile); give >password in place of nopass\r\n",
+      "-UNSUPPORTED every user needs a password here (passwordFile); give >password in place of nopass\r\n",
     ],
     ["acl getuser joe", NULL],
   ]);
@@ -147,7 +147,7 @@ test("words that are wrong are told, change nothing, and no password is said bac
 test("a SELECT that is refused for want of a login or a right does not leave the connection in database 0", async () => {
   const frontend = await closed();
   expect(await repliesTo(frontend, "select 1", login, "set a 1")).toContain(
-    `${NO_AUTH}${OK}-ERR this connection has asked`,
+    `${NO_AUTH}${OK}-UNSUPPORTED this connection has asked`,
   );
   await expectConversation(frontend, [
     ["select 0", NO_AUTH],
@@ -296,7 +296,7 @@ test("COPY only reads its source, RENAME also writes it, and neither reads its d
     ["renamenx write both", denied],
     [
       "rename both write",
-      "-ERR RENAME has several keys, and only one key at a time is atomic here; nothing was written; if a batch is enough, allow it: kvorum namespace set default --several-keys batch\r\n",
+      "-UNSUPPORTED RENAME has several keys, and only one key at a time is atomic here; nothing was written; if a batch is enough, allow it: kvorum namespace set default --several-keys batch\r\n",
     ],
     ["dump write", denied],
     ["restore write 0 x", "-ERR DUMP payload version or checksum are wrong\r\n"],

@@ -24,7 +24,7 @@ import { container } from "../../session/subcommands.ts";
 
 const USER_NAME = /^[!-~]{1,128}$/;
 const BAD_NAME =
-  "ERR a user's name has 1 to 128 printable ASCII characters, without spaces; nothing was written";
+  "UNSUPPORTED a user's name has 1 to 128 printable ASCII characters, without spaces; nothing was written";
 const GENPASS_BITS = 256;
 const LOG_SHOWN = 10;
 const flags: readonly string[] = ["admin", "noscript", "loading", "stale"];
@@ -122,7 +122,7 @@ export const ACL_COMMAND: Command = container({
       since,
       summary: "Refused: the cluster keeps its users itself",
       run: (_session: Session, slot: ReplySlot) =>
-        slot.error("ERR the cluster keeps its users itself; ACL SETUSER changes them at all members"),
+        slot.error("UNSUPPORTED the cluster keeps its users itself; ACL SETUSER changes them at all members"),
     })),
   ],
 });
@@ -139,7 +139,7 @@ function setUser(session: Session, slot: ReplySlot, args: readonly Bytes[]): voi
     const account = await edit(before ?? newAccount(name), words, users.catalogue);
     if (users.needsPasswords && account.isOn && account.needsNoPassword)
       throw new RuleError(
-        "ERR every user needs a password here (passwordFile); give >password in place of nopass",
+        "UNSUPPORTED every user needs a password here (passwordFile); give >password in place of nopass",
       );
     return account;
   });
@@ -267,12 +267,12 @@ function log({ frontend }: Session, slot: ReplySlot, args: readonly Bytes[]): vo
 }
 
 /** Formats an entry of ACL LOG with Redis's fields, in Redis's order. */
-function entryOf(entry: LogEntry): Record<string, string | number> {
+function entryOf(entry: LogEntry): Record<string, string | number | Bytes> {
   return {
     count: entry.count,
     reason: entry.reason,
-    context: "toplevel",
-    object: entry.object,
+    context: entry.context ?? "toplevel",
+    object: Buffer.from(entry.object, "latin1"),
     username: entry.username,
     "age-seconds": ((Date.now() - entry.createdMs) / 1_000).toFixed(3),
     "client-info": `addr=${entry.address}`,

@@ -1,14 +1,12 @@
 /** The CONFIG command. CONFIG GET returns the values in effect; no parameter can be set at run time. */
 import type { Bytes } from "@kvorum/core";
-import { argument, latin1 } from "../../protocol/arguments.ts";
+import { latin1 } from "../../protocol/arguments.ts";
 import type { Command } from "../../session/command.ts";
 import { globMatches } from "../../../access/glob.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { ServerContext, Session } from "../../session/session.ts";
 import { SLOW_ENTRIES_MAX } from "../../session/slow-log.ts";
 import { container } from "../../session/subcommands.ts";
-
-const ECHO_BYTES_MAX = 128;
 
 export const CONFIG_COMMAND: Command = container({
   name: "config",
@@ -41,7 +39,9 @@ export const CONFIG_COMMAND: Command = container({
       since: "2.8.0",
       summary: "Refused: the configuration file is what runs",
       run: (_session, slot) =>
-        slot.error("ERR CONFIG REWRITE is not offered: what runs is what the configuration file says"),
+        slot.error(
+          "UNSUPPORTED CONFIG REWRITE is not offered: what runs is what the configuration file says",
+        ),
     },
     {
       name: "set",
@@ -89,17 +89,10 @@ function get(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   slot.value(Object.fromEntries([...found].map(([name, shown]) => [shown, known.get(name)])));
 }
 
-/** CONFIG SET always fails, with Redis's error text for an immutable or an unknown parameter. */
-function set({ frontend }: Session, slot: ReplySlot, args: readonly Bytes[]): void {
-  const known = parameters(frontend);
-  const name = latin1(argument(args, 2).subarray(0, ECHO_BYTES_MAX));
-  if (args.length % 2 !== 0) {
-    slot.error("ERR syntax error");
-    return;
-  }
-  if (!known.has(name.toLowerCase())) {
-    slot.error(`ERR Unknown option or number of arguments for CONFIG SET - '${name}'`);
-    return;
-  }
-  slot.error(`ERR CONFIG SET failed (possibly related to argument '${name}') - can't set immutable config`);
+function set(_session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
+  slot.error(
+    args.length % 2 === 0
+      ? "UNSUPPORTED CONFIG SET is not offered: change the configuration file and restart the member"
+      : "ERR syntax error",
+  );
 }

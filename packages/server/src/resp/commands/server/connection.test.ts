@@ -4,16 +4,16 @@ import { NULL, OK, array, expectConversation, expectReplies } from "../../conver
 import { TestClient, bulk, request, startFrontend, type TestFrontend } from "../../resp-server.fixture.ts";
 
 const NO_NUMBER =
-  "-ERR DB index is out of range: no namespace has this number; create one: kvorum namespace create db1 --database 1; or number one: kvorum namespace set NAME --database 1\r\n";
+  "-UNSUPPORTED DB index is out of range: no namespace has this number; create one: kvorum namespace create db1 --database 1; or number one: kvorum namespace set NAME --database 1\r\n";
 
 test.each(["asking", "readonly", "readwrite", "client no-touch off"])("%s is accepted", (words) =>
   expectReplies([[words, OK]]),
 );
 
 const NO_DATABASE =
-  "-ERR this connection has asked for a database that it did not get, so nothing was done; choose one that exists (SELECT), or a namespace (KV.USE)\r\n";
+  "-UNSUPPORTED this connection has asked for a database that it did not get, so nothing was done; choose one that exists (SELECT), or a namespace (KV.USE)\r\n";
 const NO_NAMESPACE =
-  "-ERR this connection has asked for a namespace that it did not get, so nothing was done; choose one with KV.USE\r\n";
+  "-UNSUPPORTED this connection has asked for a namespace that it did not get, so nothing was done; choose one with KV.USE\r\n";
 
 test("after a refused SELECT or KV.USE no command reaches a key, until a choice succeeds", () =>
   expectReplies([
@@ -94,7 +94,7 @@ test("INFO and CLIENT LIST name the databases, and the commands in MULTI", async
   other.send(request("client", "list"));
   expect(await other.until((text) => text.endsWith("\n\r\n"))).toMatch(/flags=x db=1 .* multi=1 /);
   other.send(request("select", "7"));
-  expect(await other.until((text) => text.includes("-ERR"))).toContain("lost");
+  expect(await other.until((text) => text.includes("-UNSUPPORTED"))).toContain("lost");
 });
 
 test("hello", async () => {

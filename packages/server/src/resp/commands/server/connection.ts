@@ -120,7 +120,7 @@ function namespaceNumbered(session: Session, database: number): NamespaceId | st
   const found = topology.namespaces.find((each) => each.database === database);
   if (found === undefined) {
     frontend.refused.add("database", String(database));
-    return `ERR DB index is out of range: no namespace has this number; create one: kvorum namespace create db${database} --database ${database}; or number one: kvorum namespace set NAME --database ${database}`;
+    return `UNSUPPORTED DB index is out of range: no namespace has this number; create one: kvorum namespace create db${database} --database ${database}; or number one: kvorum namespace set NAME --database ${database}`;
   }
   if (user.rights?.mayUse(found.id, topology) === false)
     return `NOPERM User ${user.name} has no permissions to access database ${database}`;

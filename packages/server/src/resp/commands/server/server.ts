@@ -26,7 +26,7 @@ function flush(session: Session, slot: ReplySlot, args: readonly Bytes[], name: 
   const { frontend, namespace, address } = session;
   if (!frontend.allowFlush) {
     slot.error(
-      `ERR ${name} is not allowed: it deletes every key, and this member's configuration does not say allowFlush: true`,
+      `UNSUPPORTED ${name} is not allowed: it deletes every key, and this member's configuration does not say allowFlush: true`,
     );
     return;
   }

@@ -20,7 +20,7 @@ async function execOf(frontend: TestFrontend, commands: string): Promise<string>
 test("a transaction on several keys is refused, and the error names the setting", async () => {
   const frontend = await startFrontend();
   expect(await execOf(frontend, "MULTI; SET a 1; SET b 2; EXEC")).toMatch(
-    /^-EXECABORT .* nothing was written; .* default --several-keys batch\r\n$/,
+    /^-(UNSUPPORTED .* nothing was written; .* default --several-keys batch\r\n)-EXECABORT .*: \1$/,
   );
   expect(frontend.member.asked).toEqual([]);
 });
@@ -55,7 +55,7 @@ test.each([
   "WATCH a; MULTI; SET a 1; SET b 1",
 ])("%s is refused even where batches are allowed", async (commands) => {
   const frontend = await withBatches();
-  expect(await execOf(frontend, `${commands}; EXEC`)).toMatch(/^-EXECABORT .* only one key can be watched/);
+  expect(await execOf(frontend, `${commands}; EXEC`)).toMatch(/^-EXECABORT .* only one key can be watched/m);
   expect(frontend.member.asked.filter((asked) => asked.includes("apply"))).toEqual([]);
 });
 
@@ -77,12 +77,16 @@ test("EXEC fails after a WATCH that has failed, and after one of an absent key t
 
 test("a transaction is bounded, and nothing of one that went beyond a limit is run", async () => {
   const frontend = await startFrontend({ resp: { keysMax: 2 } });
+  frontend.member.changeNamespaces({ severalKeys: "batch" });
   await expectConversation(frontend, [
     ["multi", OK],
     ["mset a 1 b 1", QUEUED],
     ["set c 1", "-TOOLARGE the transaction has more than 2 keys, the limit (keysMax)\r\n"],
     ["set a 1", QUEUED],
-    ["exec", "-EXECABORT Transaction discarded because of previous errors.\r\n"],
+    [
+      "exec",
+      "-EXECABORT Transaction discarded because of: TOOLARGE the transaction has more than 2 keys, the limit (keysMax)\r\n",
+    ],
     ["get a", "$-1\r\n"],
   ]);
 });

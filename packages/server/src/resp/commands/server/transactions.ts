@@ -2,15 +2,17 @@
  * MULTI, EXEC, DISCARD, WATCH and UNWATCH. A transaction on one key is atomic and linearizable. One on several keys is refused,
  * unless the namespace allows it to run as a batch (ADR 73).
  */
-import { type Bytes, bytesEqual, fingerprintOf } from "@kvorum/core";
+import { type Bytes, fingerprintOf } from "@kvorum/core";
+import { isOwnRefusal } from "../../../programs/commands/key-command.ts";
 import { runBatch } from "../../keyspace/batch.ts";
 import { withScripts } from "../../keyspace/with-scripts.ts";
 import { type Command, command } from "../../session/command.ts";
 import type { Claim } from "../../session/command-info.ts";
 import { callerOf, fillConditional } from "../../session/conditional-call.ts";
-import { CLAIMED_KEYS_MAX, denial, severalKeysRefusal } from "../../session/dispatch.ts";
+import { CLAIMED_KEYS_MAX, denial } from "../../session/dispatch.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";
+import { ONE_WATCH } from "../../session/transaction.ts";
 
 const shared = {
   group: "transactions",
@@ -18,9 +20,7 @@ const shared = {
   duringMulti: true,
 } as const;
 
-/** Why WATCH is limited: if two clients watched a and b, and each wrote the other one, both would succeed. */
-const ONE_WATCH =
-  "only one key can be watched, and it must be the transaction's only key, because keys are decided one by one";
+const DISCARDED = "EXECABORT Transaction discarded because of";
 
 export const TRANSACTION_COMMANDS: readonly Command[] = [
   command({
@@ -103,7 +103,7 @@ function watch(session: Session, slot: ReplySlot, args: readonly Bytes[]): void 
   if (watched === null) slot.error("ERR WATCH inside MULTI is not allowed");
   else if (watched.hasOthers) {
     frontend.refused.add("watch");
-    slot.error(`ERR ${ONE_WATCH}`);
+    slot.error(ONE_WATCH);
   } else if (watched.fingerprint !== null) slot.ok();
   else {
     fillConditional(slot.conditionalCall, session, watched.key).want = "record";
@@ -147,29 +147,27 @@ function exec(session: Session, slot: ReplySlot): void {
     slot.end();
   } else {
     const caller = commands.some((each) => each.command.group === "scripting") ? callerOf(session) : null;
-    withScripts(session, slot, commands, (scope, resolved) =>
-      runBatch(scope, slot, { commands, resolved, caller, watch: watched }),
-    );
+    withScripts(session, slot, commands, (scope, resolved) => {
+      const refusal = resolved.filter((each) => typeof each === "string").find(isOwnRefusal);
+      if (refusal === undefined) runBatch(scope, slot, { commands, resolved, caller, watch: watched });
+      else slot.error(refusal);
+    });
   }
 }
 
 /** The error with which EXEC refuses the whole transaction, or "". */
 function abortText(session: Session): string {
-  const { hasFailed, commands, keys, watched } = session.transaction;
-  if (hasFailed) return "EXECABORT Transaction discarded because of previous errors.";
+  const { failure, commands, watched } = session.transaction;
+  // Some clients show only the error of EXEC, so it repeats a reason that Redis would not have had.
+  if (failure !== null)
+    return isOwnRefusal(failure) ? `${DISCARDED}: ${failure}` : `${DISCARDED} previous errors.`;
   // The user's rights may have changed since the commands were queued.
   const { rights } = session.user;
   for (const each of commands ?? []) {
     const denied = rights === null ? "" : denial(session, rights, each.command, each.args);
     if (denied !== "") return denied;
   }
-  const isOther = (key: Bytes): boolean => watched !== null && !bytesEqual(key, watched.key);
-  if (
-    watched !== null &&
-    (watched.hasOthers || watched.namespace !== session.namespace || [...keys.values()].some(isOther))
-  ) {
-    if (!watched.hasOthers) session.frontend.refused.add("watch");
-    return `EXECABORT Transaction discarded because ${ONE_WATCH}; nothing was written`;
-  }
-  return keys.size > 1 ? severalKeysRefusal(session, "EXECABORT the transaction") : "";
+  if (watched === null || (!watched.hasOthers && watched.namespace === session.namespace)) return "";
+  if (!watched.hasOthers) session.frontend.refused.add("watch");
+  return `${DISCARDED}: ${ONE_WATCH}`;
 }
