@@ -16,9 +16,23 @@ export class Cluster {
 
   /** Sends commands, which `;` separates, and returns the last reply. An error is returned as its text. */
   ask(member: number, text: string): Reply {
-    const commands = text.split(" ; ").map((command) => command.split(" "));
-    const reply = this.site.ask(this.#lines[member - 1] ?? this.site.connect(member), commands).at(-1) ?? "";
-    return reply.startsWith("-") ? reply.trim() : readReply(reply);
+    const line = this.#lines[member - 1] ?? this.site.connect(member);
+    return decoded(this.site.ask(line, commandsOf(text)).at(-1) ?? "");
+  }
+
+  /** Like `ask` for several new connections, each of which sends its commands after its delay. */
+  askAtOnce(pipelines: readonly (readonly [member: number, text: string, delayUs?: number])[]): Reply[] {
+    const replies: Reply[] = [];
+    let open = pipelines.flatMap(([, text]) => commandsOf(text)).length;
+    return this.site.run((done) => {
+      for (const [at, [member, text, delayUs = 0]] of pipelines.entries())
+        this.site.after(delayUs, () =>
+          this.site.connect(member).send(commandsOf(text), (reply) => {
+            replies[at] = decoded(reply);
+            if (--open === 0) done(replies);
+          }),
+        );
+    });
   }
 
   /** Cuts all links between `members` and the others. */
@@ -66,6 +80,14 @@ export class Cluster {
   ledger(member: number, key: string): string[] {
     return [...new Set(valuesIn(this.ask(member, `KV.CONFLICTS KEY ${key}`), "conflicts"))];
   }
+}
+
+function commandsOf(text: string): string[][] {
+  return text.split(" ; ").map((command) => command.split(" "));
+}
+
+function decoded(reply: string): Reply {
+  return reply.startsWith("-") ? reply.trim() : readReply(reply);
 }
 
 function valuesIn(reply: Reply, list: string): string[] {

@@ -149,11 +149,11 @@ describe("beside a real redis-server", needs("redis-server"), () => {
   });
 });
 
-test("ioredis with db: 1 gets errors, and database 0 keeps its value", async () => {
+test("ioredis with db: 16 gets errors, and database 0 keeps its value", async () => {
   const first = connect(cluster.port(1));
   await first.set("shared", "of 0");
-  const second = connect(cluster.port(1), 1).on("error", () => undefined);
-  await expect(second.set("shared", "of 1")).rejects.toThrow("asked for a database that it did not get");
+  const second = connect(cluster.port(1), 16).on("error", () => undefined);
+  await expect(second.set("shared", "of 16")).rejects.toThrow("asked for a database that it did not get");
   await expect(second.get("shared")).rejects.toThrow("choose one that exists");
   expect(await first.get("shared")).toBe("of 0");
 });

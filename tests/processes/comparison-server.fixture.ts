@@ -14,7 +14,7 @@ const NEWER = "this is of Redis 7.2, whose commands are offered; the Redis besid
 const NOT_OFFERED = "it is not offered, and the error says so";
 const OWN = "our own commands are among them, and others are missing";
 const SHORT = "documentation is short: summary, since, group";
-const ONE_DATABASE = "a database is a namespace that was given a number, and the error says how";
+const ONE_DATABASE = "a database above 15 is a namespace that was given its number, and the error says how";
 const CLUSTER = "every kvorum is a cluster, this Redis is none";
 const STRINGS = "values are strings, hashes or sets: commands of other types are unknown";
 const VALUES = "the values are this server's own";
@@ -31,7 +31,8 @@ const connection: readonly Step[] = [
     "echo a b",
   ),
   ...equal("select", "select 0", "select x", "select 99999999999999999999", "select 0 1", "select -1"),
-  ...differs(ONE_DATABASE, "select 1", "select 99"),
+  ...equal("select 15", "set k 1", "select 1", "get k", "select 15", "del k", "select 0"),
+  ...differs(ONE_DATABASE, "select 99"),
   ...equal("auth", "auth secret", "auth a b c", "auth default secret", "auth someone secret"),
   ...differs(SELF, "hello"),
   ...equal("hello 1", "hello 4", "hello x", "hello 3 foo", "hello 3 setname", "hello 2 auth a"),
@@ -152,13 +153,7 @@ const config: readonly Step[] = [
   ...equal("config get timeout", "config get requirepass", "config get SAVE", "config get tcp-keepalive"),
   ...like("each lowers it to fit the limit of open files", "config get maxclients"),
   ...equal("config get sav?", "config get [s]ave", "config get timeou* nosuch", 'config get ""'),
-  ...differs(
-    VALUES,
-    "config get appendonly",
-    "config get databases",
-    "config get proto-max-bulk-len",
-    "config get port",
-  ),
+  ...differs(VALUES, "config get appendonly", "config get proto-max-bulk-len", "config get port"),
   ...differs(OWN, "config get *"),
   ...equal("config set", "config set save", "config set port", "config set port 1 save"),
   ...differs(NOT_OFFERED, "config set databases 2", "config set nosuch 1"),

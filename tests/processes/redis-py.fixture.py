@@ -96,7 +96,7 @@ def errors(client):
         (lambda: client.lpush("py:l", "v"), "unknown command"),
         (lambda: client.set("k" * 4097, "v"), "TOOLARGE key is 4097 bytes"),
         (lambda: client.set("py:large", b"v" * 1048577), "TOOLARGE value is 1048577 bytes"),
-        (lambda: redis.Redis(port=PORTS[0], db=1).ping(), "--database 1"),
+        (lambda: redis.Redis(port=PORTS[0], db=16).ping(), "--database 16"),
     ]:
         refused(attempt, words)
     same(client.ping(), True)
@@ -109,7 +109,7 @@ def tools(client):
     same(client.client_setname("py"), True)
     same(client.client_info()["name"], "py")
     same("py" in [each["name"] for each in client.client_list()], True)
-    same([client.config_get("databases"), client.dbsize() > 0], [{"databases": "1"}, True])
+    same([client.config_get("databases"), client.dbsize() > 0], [{"databases": "16"}, True])
     same("kv.put" in client.command(), True)
 
 

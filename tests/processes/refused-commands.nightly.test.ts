@@ -1,4 +1,4 @@
-/** Follows the advice of `kvorum status` for a cache that wants database 1 and batches, and takes the settings through a restart. */
+/** Follows the advice of `kvorum status` for a cache that wants database 16 and batches, and takes the settings through a restart. */
 import { writeFileSync } from "node:fs";
 import { claimPorts, installedPackage } from "@kvorum/testkit";
 import { Redis } from "ioredis";
@@ -48,14 +48,14 @@ test("the advice of status makes a cache work", async () => {
   const member = shop.begin(start);
   await shop.init(server);
   expect(await isStored(2)).toBe(true);
-  for (const advice of ["namespace create db1 --database 1", "namespace set db1 --several-keys batch"]) {
-    expect(await isStored(1)).toBe(false);
+  for (const advice of ["namespace create db16 --database 16", "namespace set db16 --several-keys batch"]) {
+    expect(await isStored(16)).toBe(false);
     expect(await advised()).toBe(advice);
     expect(await shop.run(...advice.split(" "), ...server)).toMatchObject({ code: 0 });
   }
   expect(await advised()).toBe("");
   await member.stop("SIGTERM");
   shop.begin(start);
-  expect(await isStored(1)).toBe(true);
-  expect((await shop.run("namespace", "list", ...server)).out).toMatch(/db1 .* batch +1\n/);
+  expect(await isStored(16)).toBe(true);
+  expect((await shop.run("namespace", "list", ...server)).out).toMatch(/db16 .* batch +16\n/);
 });

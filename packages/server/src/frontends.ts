@@ -63,14 +63,14 @@ export class Frontends {
     const { certificates, firstPassword } = credentials;
     const data = new DataSize(config.dir);
     const loop = new LoopWatch(log);
-    const { slowRequestMs, allowFlush, clients: limits, insecure } = config;
+    const { slowRequestMs, allowFlush, redisMode, clients: limits, insecure } = config;
     const host = (): HostStatus =>
       hostStatus({ release: RELEASE, disk, data, engine, loop, insecure, certificates });
     const doorOf = (listener: "redis" | "http"): DoorMaker | null =>
       certificates === null || config.tls === null
         ? null
         : clientDoor(certificates, config.tls, refusals(log, listener), connections.handshakes);
-    const common = { member, programs, turn, events: log, host, space, slowRequestMs, allowFlush };
+    const common = { member, programs, turn, events: log, host, space, slowRequestMs, allowFlush, redisMode };
     const resp = new RespServer({
       ...common,
       limits: { ...limits, connectionsMax: connections.clients, turnedAwayMax: connections.turnedAway },

@@ -209,7 +209,7 @@ test.each<[Parameters<typeof archiveOf>[1], object, RestoreOptions, object]>([
   [{ database: 4, n: 1 }, {}, {}, { database: 4, severalKeys: "refuse" }],
   [{ allowsBatches: true }, {}, {}, { database: null, ...BATCH }],
   [{ allowsBatches: true, database: 4 }, {}, { into: "copy" }, { database: null, ...BATCH }],
-  [{ allowsBatches: true, database: 4 }, { database: 4 }, {}, { database: null, ...BATCH }],
+  [{ allowsBatches: true, database: 4 }, { name: "second", database: 4 }, {}, { database: 4, ...BATCH }],
   [{ database: 4 }, { name: "second", ...BATCH }, {}, { database: null, ...BATCH }],
   [{ database: 4 }, { name: "second", database: 5 }, {}, { database: 5 }],
 ])("settings %j are restored beside %j with %j", async (source, existing, options, settings) => {
@@ -217,6 +217,14 @@ test.each<[Parameters<typeof archiveOf>[1], object, RestoreOptions, object]>([
   cluster.namespaces = [{ id: 1, name: "default", ...PLAIN, ...existing }];
   const output = await cluster.run(archiveOf([], source), 5_000, { namespace: "second", ...options });
   expect([output[0], cluster.namespaces.at(-1)]).toMatchObject(["0", settings]);
+});
+
+test("a restore is not complete if a client's SELECT has taken the database number", async () => {
+  const cluster = new Cluster();
+  cluster.namespaces = [{ id: 1, name: "db4", ...PLAIN, database: 4 }];
+  const output = await cluster.run(archiveOf([], { database: 4 }), 5_000, { namespace: "second" });
+  expect(output[0]).not.toBe("0");
+  expect(String(output)).toContain("set db4 --database none && kvorum namespace set second --database 4");
 });
 
 /** A key that had the first of `states` before the period from 2,000 to 4,000 ms, the second in it, and the third after it. */

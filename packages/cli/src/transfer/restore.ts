@@ -65,7 +65,7 @@ export async function restore(
   );
   const writers = new Map<number, KeyWriter>();
   const written = (): number => [...writers.values()].reduce((sum, writer) => sum + writer.written, 0);
-  const target = targetOf(link, writers, omissions, terminal);
+  const target = targetOf(link, writers, omissions);
   const { present, expired } = await withProgress(terminal, (show) =>
     withSpill(async (spill) => {
       const job = new Restore({
@@ -115,12 +115,7 @@ function advise(error: unknown, written: number): never {
   throw new Failure(exitCode, code, message, advice);
 }
 
-function targetOf(
-  link: RegionLink,
-  writers: Map<number, KeyWriter>,
-  omissions: Omissions,
-  terminal: Terminal,
-): RestoreTarget {
+function targetOf(link: RegionLink, writers: Map<number, KeyWriter>, omissions: Omissions): RestoreTarget {
   const names = new Map<number, string>();
   const known = ({ id, name, policy }: Namespace): TargetNamespace => {
     names.set(id, name);
@@ -128,7 +123,7 @@ function targetOf(
   };
   const prepare = async (target: Target): Promise<TargetNamespace> => {
     const namespace = known(await namespaceFor(link, target));
-    await restoreSettings(link, target, terminal);
+    await restoreSettings(link, target, omissions);
     writers.set(namespace.id, new KeyWriter(link, namespace, omissions));
     return namespace;
   };
@@ -196,18 +191,19 @@ async function namespaceFor(link: RegionLink, { source, name }: Target): Promise
 async function restoreSettings(
   link: RegionLink,
   { source, name }: Target,
-  terminal: Terminal,
+  omissions: Omissions,
 ): Promise<void> {
   const { allowsBatches } = source;
   const database = name === source.name ? source.database : 0;
   if (!allowsBatches && database === 0) return;
   const existing = await link.admin("NAMESPACES");
   const target = existing.find((namespace) => namespace.name === name);
-  if (target?.severalKeys !== "refuse" || target.database !== null) return;
-  const holder = existing.find((namespace) => namespace.database === database);
+  if (target?.severalKeys !== "refuse" || (target.database ?? database) !== database) return;
+  // A client that has connected before the restore may have created a namespace with this number, by SELECT.
+  const holder = existing.find((namespace) => namespace !== target && namespace.database === database);
   if (holder !== undefined)
-    terminal.err(
-      `${name} was database ${database}, which is ${holder.name} here; give it a number with: kvorum namespace set ${name} --database NUMBER\n`,
+    omissions.addWarning(
+      `${name} was database ${database}, which is ${holder.name} here, so its clients do not see the restored keys; move the number, then reconnect them: kvorum namespace set ${holder.name} --database none && kvorum namespace set ${name} --database ${database}`,
     );
   const number = database === 0 || holder !== undefined ? "none" : String(database);
   const severalKeys = allowsBatches ? "batch" : "refuse";

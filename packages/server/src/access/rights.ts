@@ -109,11 +109,15 @@ export class Rights {
     return this.#namespaces.includes("*");
   }
 
+  mayUseNamed(name: string): boolean {
+    return this.mayUseAll || this.#namespaces.includes(name);
+  }
+
   mayUse(namespace: NamespaceId, { namespaces }: Topology): boolean {
     const known = this.#namespaceIds.get(namespace);
     if (known !== undefined) return known;
     const name = namespaces.find(({ id }) => id === namespace)?.name;
-    const may = this.#namespaces.some((each) => each === "*" || each === name);
+    const may = this.mayUseNamed(name ?? "");
     if (name !== undefined) this.#namespaceIds.set(namespace, may);
     return may;
   }

@@ -17,6 +17,7 @@ export interface MemberConfig {
   readonly clients: ClientLimits;
   /** Whether `FLUSHALL` and `FLUSHDB`, which delete every key, are allowed. */
   readonly allowFlush: boolean;
+  readonly redisMode: RedisMode;
   /** Whether this member compresses the bulk links that it dials to other regions. */
   readonly compressRegions: boolean;
   /**
@@ -73,3 +74,6 @@ function problemText(source: string, { path, line, text }: ConfigProblem): strin
   const place = line === null ? source : `${source}:${line}`;
   return path === "" ? `${place}: ${text}` : `${place}: ${path}: ${text}`;
 }
+
+/** What `INFO`, `HELLO` and `CONFIG GET` call this server. All commands work in both modes. */
+export type RedisMode = "cluster" | "standalone";

@@ -194,7 +194,7 @@ function compose(
     fallbacksMax: shape.fallbacksMax,
     ...shape.limits,
   });
-  const { clients, allowFlush, compressRegions } = shape;
+  const { clients, allowFlush, redisMode, compressRegions } = shape;
   if (shape.join !== undefined && shape.members.length > 1)
     problems.push(problemAt(["join"], LISTS_ITSELF_ALONE, lineOf));
   for (const { limit, text } of limitProblems(limits, { ...respLimits(limits), ...clients }))
@@ -214,6 +214,7 @@ function compose(
     processesWanted: 1,
     clients,
     allowFlush,
+    redisMode,
     compressRegions,
     join: shape.join ?? [],
     dir,

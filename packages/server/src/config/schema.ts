@@ -130,6 +130,7 @@ export const configSchema = z.strictObject({
   memoryBytes: z.int().min(MEMORY_BYTES.min).max(MEMORY_BYTES.max).optional(),
   limits: limits.prefault({}),
   clients: clients.prefault({}),
+  redisMode: z.enum(["cluster", "standalone"]).default("cluster"),
   allowFlush: z.boolean().default(false),
   compressRegions: z.boolean().default(true),
   insecure: z.boolean().default(false),

@@ -30,6 +30,7 @@ export interface FrontendParts {
   readonly resp?: Partial<RespLimits>;
   readonly slowRequestMs?: number;
   readonly allowFlush?: boolean;
+  readonly redisMode?: "standalone";
   readonly nowMs?: () => number;
   readonly idleMs?: () => number;
   readonly door?: DoorMaker;
@@ -56,6 +57,7 @@ export function makeFrontend(parts: FrontendParts = {}): Omit<TestFrontend, "por
       status: { state: "none", bytesBefore: 0, bytesAfter: 0, error: "" },
     },
     slowRequestMs: parts.slowRequestMs ?? 0,
+    redisMode: parts.redisMode ?? "cluster",
     allowFlush: parts.allowFlush ?? false,
     limits: parts.resp ?? {},
     door: parts.door ?? null,

@@ -36,6 +36,8 @@ import type { FrontendStats } from "./session/frontend-stats.ts";
 import { KnownScripts } from "./session/known-scripts.ts";
 import { RedisPrograms } from "../programs/programs.ts";
 import { RestartLease } from "./session/restart-lease.ts";
+import type { RedisMode } from "../config/member-config.ts";
+import { NewDatabases } from "./session/new-databases.ts";
 import { RefusedCommands } from "./session/refused-commands.ts";
 import { SharedCounts } from "./session/shared-counts.ts";
 import { Statistics } from "./session/statistics.ts";
@@ -62,6 +64,7 @@ export interface RespServerOptions {
   readonly slowRequestMs: number;
   /** Whether FLUSHALL and FLUSHDB are enabled. */
   readonly allowFlush: boolean;
+  readonly redisMode?: RedisMode;
   /** Password of the user `default` until the cluster has stored that user. Null if no password is needed until then. */
   readonly firstPassword?: string | null;
   /** Path of this member's local copy of the users. Null to keep no copy. */
@@ -95,6 +98,8 @@ export class RespServer implements CommandContext {
   readonly host: () => HostStatus;
   readonly space: Compactor;
   readonly allowFlush: boolean;
+  readonly redisMode: RedisMode;
+  readonly newDatabases = new NewDatabases();
   readonly writer = new ReplyWriter();
   readonly slots = new SlotPool();
   readonly blocks = new BlockPool();
@@ -181,6 +186,7 @@ export class RespServer implements CommandContext {
     this.events = options.events;
     this.host = options.host;
     this.allowFlush = options.allowFlush;
+    this.redisMode = options.redisMode ?? "cluster";
     this.release = options.host().release;
     this.disconnects = new Disconnects(options.events, this.nowMs);
     this.meter = new CommandMeter(COMMANDS, options.events, options.slowRequestMs, this.nowMs);

@@ -68,7 +68,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   heardMs = this.connectedMs;
   user: User;
   readonly guest: User;
-  isLoggingIn = false;
+  isSuspended = false;
   namespace: NamespaceId;
   readonly choice = new KeyspaceChoice();
   defaults: RequestDefaults;
@@ -565,7 +565,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
 
   /** Starts, queues or refuses the command just parsed. Returns false if the command is held, which blocks all later commands. */
   #run(): boolean {
-    if (this.isLoggingIn) return false;
+    if (this.isSuspended) return false;
     const { args } = this.#parser;
     const found = findCommand(this.frontend.commands, args);
     const text = refusal(this, found, this.#parser);

@@ -45,6 +45,7 @@ export function findCommand<Command extends Described<Command>>(
 export function refusal(session: Asking, found: CommandInfo | null, request: RequestParser): string {
   const { frontend, user, choice } = session;
   if (found?.effect === "none") choice.note(found, request.args);
+  else choice.retry?.();
   let text = refusalText(frontend, found, request);
   if (text === "" && user.rights !== null && found !== null)
     text = denial(session, user.rights, found, request.args);

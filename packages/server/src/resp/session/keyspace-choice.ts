@@ -21,6 +21,8 @@ export class KeyspaceChoice {
   database = 0;
   /** The namespace of database 0 while another database is selected; otherwise null. */
   home: NamespaceId | null = null;
+  /** Set after a `SELECT` whose database could not be created. It is called before each command on keys, and may complete the choice. */
+  retry: (() => void) | null = null;
   #unmet: keyof typeof REFUSALS | null = null;
 
   /**
@@ -30,6 +32,7 @@ export class KeyspaceChoice {
   note({ name }: CommandInfo, args: readonly Bytes[]): void {
     const wanted = args[1];
     if (wanted === undefined) return;
+    if (name === "kv.use" || name === "select") this.retry = null;
     if (name === "kv.use") this.#unmet = "use";
     // A refused SELECT of the current database leaves the connection where its client believes it to be.
     else if (name === "select" && decimalOf(wanted) !== this.database) this.#unmet ??= "select";
@@ -37,6 +40,7 @@ export class KeyspaceChoice {
 
   /** `SELECT` has succeeded in the namespace `before`. Database 0 names no namespace, so it does not make up for a refused `KV.USE`. */
   onSelected(database: number, before: NamespaceId): void {
+    this.retry = null;
     this.database = database;
     this.home = database === 0 ? null : (this.home ?? before);
     if (database !== 0 || this.#unmet === "select") this.#unmet = null;
@@ -44,6 +48,7 @@ export class KeyspaceChoice {
 
   /** `KV.USE` or `RESET` has succeeded. */
   onChosen(): void {
+    this.retry = null;
     this.database = 0;
     this.home = null;
     this.#unmet = null;

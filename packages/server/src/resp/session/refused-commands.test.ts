@@ -22,11 +22,11 @@ test("each kind of refusal is counted once, by a name and never by an argument",
       ["eval", "return redis.call('get', 'b')", "1", "a"],
     ],
     [zadd, "multi", zadd, "exec"],
-    ["select 3", "get a"],
+    ["select 30", "get a"],
   ];
   expect(await refusedAfter(await startFrontend(), ...said.flat())).toEqual([
     "several-keys default 1",
-    "database 3 1",
+    "database 30 1",
     "unknown lpush 2",
     "unknown client|tracking 1",
     "unknown  1",
@@ -42,7 +42,7 @@ test("probes, ordinary errors and clients that have not logged in are not counte
   const others = ["subscribe __Booksleeve_MasterChanged", "config set save 1", "get", "select x"];
   expect(await refusedAfter(await startFrontend(), ...probes, ...others)).toEqual([]);
   expect(
-    await refusedAfter(await startFrontend({ firstPassword: "secret" }), "lpush l v", "select 1"),
+    await refusedAfter(await startFrontend({ firstPassword: "secret" }), "lpush l v", "select 16"),
   ).toEqual([]);
 });
 
@@ -58,7 +58,7 @@ test("names are bounded, and make room after ten minutes; the total stays", asyn
 
 test("advice that has been followed is not repeated", async () => {
   const frontend = await startFrontend();
-  expect(await refusedAfter(frontend, "multi", "del a b", "exec", "select 1")).toHaveLength(2);
-  frontend.member.changeNamespaces({ severalKeys: "batch", database: 1 });
-  expect(await refusedAfter(frontend, "select 1", "multi", "del a b", "exec")).toEqual([]);
+  expect(await refusedAfter(frontend, "multi", "del a b", "exec", "select 16")).toHaveLength(2);
+  frontend.member.changeNamespaces({ severalKeys: "batch", database: 16 });
+  expect(await refusedAfter(frontend, "select 16", "multi", "del a b", "exec")).toEqual([]);
 });

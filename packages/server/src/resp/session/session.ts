@@ -15,6 +15,8 @@ import type { CommandInfo } from "./command-info.ts";
 import type { CommandTable } from "../protocol/command-table.ts";
 import type { FrontendStats } from "./frontend-stats.ts";
 import type { KeyspaceChoice } from "./keyspace-choice.ts";
+import type { NewDatabases } from "./new-databases.ts";
+import type { RedisMode } from "../../config/member-config.ts";
 import type { FairShare } from "../../admission/fair-share.ts";
 import type { RespLimits } from "../../config/limits.ts";
 import type { ReadAhead } from "../../admission/read-ahead.ts";
@@ -41,8 +43,8 @@ export interface Session {
   readonly user: User;
   /** The user of the connection before a login. */
   readonly guest: User;
-  /** Whether a password check is in progress. No further command starts until it ends. */
-  isLoggingIn: boolean;
+  /** Whether a password check or the creation of a database is in progress. No further command starts until it ends. */
+  isSuspended: boolean;
   /** Switches the connection to `user`, and applies that user's limits. */
   become(user: User): void;
   /** The namespace that the connection's keys belong to. */
@@ -104,6 +106,14 @@ export function scopeOf({
   return { id, address, frontend, namespace, defaults, transaction: { watched } };
 }
 
+/**
+ * The kind of Redis that a connection is told it has reached. Some libraries switch to a cluster client when they see `cluster`, and
+ * such clients know only database 0.
+ */
+export function redisModeOf({ frontend, choice }: Session): RedisMode {
+  return choice.database === 0 ? frontend.redisMode : "standalone";
+}
+
 /** Queues that limit how many scans and key counts run at a time. */
 export interface WalkQueues {
   /** Queue for the individual pages of scans. */
@@ -149,6 +159,8 @@ export interface ServerContext extends TurnEnd {
   readonly host: () => HostStatus;
   /** Whether FLUSHALL and FLUSHDB are enabled. */
   readonly allowFlush: boolean;
+  readonly redisMode: RedisMode;
+  readonly newDatabases: NewDatabases;
   /** When the frontend began to listen, as Unix time in ms. */
   readonly startedMs: number;
   /** The listening port; 0 until the server listens. */

@@ -4,7 +4,8 @@ import { latin1 } from "../../protocol/arguments.ts";
 import type { Command } from "../../session/command.ts";
 import { globMatches } from "../../../access/glob.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
-import type { ServerContext, Session } from "../../session/session.ts";
+import { type Session, redisModeOf } from "../../session/session.ts";
+import { AUTOMATIC_DATABASE_MAX } from "../../session/new-databases.ts";
 import { SLOW_ENTRIES_MAX } from "../../session/slow-log.ts";
 import { container } from "../../session/subcommands.ts";
 
@@ -53,14 +54,21 @@ export const CONFIG_COMMAND: Command = container({
   ],
 });
 
-function parameters({ member, limits, port, meter }: ServerContext): ReadonlyMap<string, string> {
+function parameters(session: Session): ReadonlyMap<string, string> {
+  const { member, limits, port, meter } = session.frontend;
   const clientLimit = `normal ${limits.outputBytesMax} 0 0`;
   return new Map([
     ["appendfsync", "always"],
     ["appendonly", "yes"],
     ["client-output-buffer-limit", clientLimit],
-    ["cluster-enabled", "yes"],
-    ["databases", String(1 + Math.max(...member.topology.namespaces.map(({ database = 0 }) => database)))],
+    ["cluster-enabled", redisModeOf(session) === "cluster" ? "yes" : "no"],
+    [
+      "databases",
+      String(
+        1 +
+          Math.max(AUTOMATIC_DATABASE_MAX, ...member.topology.namespaces.map(({ database = 0 }) => database)),
+      ),
+    ],
     ["latency-monitor-threshold", String(meter.slowMs)],
     ["maxclients", String(limits.connectionsMax)],
     ["maxmemory", "0"],
@@ -77,7 +85,7 @@ function parameters({ member, limits, port, meter }: ServerContext): ReadonlyMap
 }
 
 function get(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
-  const known = parameters(session.frontend);
+  const known = parameters(session);
   const found = new Map<string, string>();
   for (const pattern of args.slice(2).map(latin1)) {
     for (const name of known.keys()) {

@@ -1,10 +1,10 @@
 /** Tests what Redis 7.0 lacks or does differently. The rest is in tests/processes/redis-comparison.process.test.ts. */
 import { expect, test } from "vitest";
-import { NULL, OK, array, expectConversation, expectReplies } from "../../conversation.fixture.ts";
+import { NULL, OK, array, expectConversation, expectReplies, repliesTo } from "../../conversation.fixture.ts";
 import { TestClient, bulk, request, startFrontend, type TestFrontend } from "../../resp-server.fixture.ts";
 
 const NO_NUMBER =
-  "-UNSUPPORTED DB index is out of range: no namespace has this number; create one: kvorum namespace create db1 --database 1; or number one: kvorum namespace set NAME --database 1\r\n";
+  "-UNSUPPORTED DB index is out of range: no namespace has this number; to use it: kvorum namespace create db16 --database 16\r\n";
 
 test.each(["asking", "readonly", "readwrite", "client no-touch off"])("%s is accepted", (words) =>
   expectReplies([[words, OK]]),
@@ -18,7 +18,7 @@ const NO_NAMESPACE =
 test("after a refused SELECT or KV.USE no command reaches a key, until a choice succeeds", () =>
   expectReplies([
     ["set k first", OK],
-    ["select 1", NO_NUMBER],
+    ["select 16", NO_NUMBER],
     ...["set k second", "get k", "del k", "kv.put k v", "scan 0", "dbsize", "flushdb"].map(
       (command) => [command, NO_DATABASE] as const,
     ),
@@ -60,7 +60,7 @@ test("SELECT chooses a namespace by its number, and 0 returns to the connection'
     ["select 0", OK],
     ["kv.use", bulk("default")],
     ["select -1", "-ERR DB index is out of range\r\n"],
-    ["config get databases", array(bulk("databases"), bulk("8"))],
+    ["config get databases", array(bulk("databases"), bulk("16"))],
   ]));
 
 test("a refused SELECT 0 does not let commands reach the database before it", async () =>
@@ -80,7 +80,10 @@ test("a user without rights for a database neither gets it nor is moved out of i
     ["get k", "-NOPERM No permissions to access this namespace; KV.USE chooses another\r\n"],
     ["select 0", OK],
     ["kv.use", bulk("carts")],
-    ["select 1", "-NOPERM User joe has no permissions to access database 1\r\n"],
+    [
+      "select 1",
+      "-NOPERM User joe has no permissions to access database 1; allow it: ACL SETUSER joe namespace:NAME\r\n",
+    ],
     ["get k", NO_DATABASE],
   ]));
 
@@ -95,6 +98,33 @@ test("INFO and CLIENT LIST name the databases, and the commands in MULTI", async
   expect(await other.until((text) => text.endsWith("\n\r\n"))).toMatch(/flags=x db=1 .* multi=1 /);
   other.send(request("select", "7"));
   expect(await other.until((text) => text.includes("-UNSUPPORTED"))).toContain("lost");
+});
+
+test("only a user who may use a database creates it", async () => {
+  const frontend = await startFrontend();
+  await repliesTo(frontend, "acl setuser joe on nopass ~* +@all");
+  const refusal = await repliesTo(frontend, "auth joe any", "select 3");
+  expect([refusal, frontend.member.asked]).toEqual([expect.stringContaining("-NOPERM"), []]);
+  await repliesTo(frontend, refusal.trim().split("allow it: ")[1] ?? "");
+  await repliesTo(frontend, "auth joe any", "select 3", "select 4");
+  expect(frontend.member.asked).toEqual(["create db3 siblings 3 5000"]);
+});
+
+test.each([
+  [{}, 0, "cluster 1 cluster yes"],
+  [{}, 1, "standalone 0 standalone no"],
+  [{ redisMode: "standalone" }, 0, "standalone 0 standalone no"],
+] as const)("with %j, INFO, HELLO and CONFIG in database %d say %s", async (parts, database, said) => {
+  const frontend = await startFrontend(parts);
+  frontend.member.addNamespace("cache", { database: 1 });
+  const text = await repliesTo(
+    frontend,
+    `select ${database}`,
+    "info server cluster",
+    "hello",
+    "config get cluster-enabled",
+  );
+  expect(text.match(/(?<=(mode|cluster.enabled)(:|\r\n.*\r\n))\w+/g)?.join(" ")).toBe(said);
 });
 
 test("hello", async () => {

@@ -1,5 +1,5 @@
 /** HELLO, AUTH, SELECT, QUIT, RESET, READONLY, READWRITE and ASKING, and the guard against HTTP requests. */
-import { type Bytes, DATABASE_MAX, type NamespaceId } from "@kvorum/core";
+import type { Bytes } from "@kvorum/core";
 import { argument, isNameText, latin1 } from "../../protocol/arguments.ts";
 import { defaultNamespace } from "../../session/cluster-view.ts";
 import { command, type Command } from "../../session/command.ts";
@@ -7,9 +7,9 @@ import { isWord } from "../../protocol/command-table.ts";
 import { decimalOf } from "../../protocol/decimal.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { firstDefaults } from "../../session/request-defaults.ts";
-import type { Session } from "../../session/session.ts";
-import { obstacle } from "../kv/namespaces.ts";
+import { type Session, redisModeOf } from "../../session/session.ts";
 import { auth, logIn } from "./login.ts";
+import { select } from "./select.ts";
 import { REDIS_VERSION } from "../../protocol/redis-version.ts";
 
 /** Limit on a connection's name, and on the name and the version of its library. No budget counts their memory. */
@@ -99,34 +99,6 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
   ),
 ];
 
-function select(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
-  const { choice, namespace } = session;
-  const database = decimalOf(argument(args, 1));
-  const found = database === 0 ? (choice.home ?? namespace) : namespaceNumbered(session, database);
-  if (typeof found === "string") return slot.error(found);
-  session.namespace = found;
-  choice.onSelected(database, namespace);
-  // The user may have changed since the connection left database 0, and may have another default namespace.
-  session.become(session.user);
-  slot.ok();
-}
-
-/** Returns the namespace that has the number `database`, or an error reply if there is none or the connection cannot use it. */
-function namespaceNumbered(session: Session, database: number): NamespaceId | string {
-  const { frontend, user } = session;
-  const { topology } = frontend.member;
-  if (Number.isNaN(database)) return "ERR value is not an integer or out of range";
-  if (database < 0 || database > DATABASE_MAX) return "ERR DB index is out of range";
-  const found = topology.namespaces.find((each) => each.database === database);
-  if (found === undefined) {
-    frontend.refused.add("database", String(database));
-    return `UNSUPPORTED DB index is out of range: no namespace has this number; create one: kvorum namespace create db${database} --database ${database}; or number one: kvorum namespace set NAME --database ${database}`;
-  }
-  if (user.rights?.mayUse(found.id, topology) === false)
-    return `NOPERM User ${user.name} has no permissions to access database ${database}`;
-  return obstacle(session, found) || found.id;
-}
-
 function reset(session: Session, slot: ReplySlot): void {
   const { member } = session.frontend;
   session.transaction.end();
@@ -160,7 +132,7 @@ function hello(session: Session, slot: ReplySlot, args: readonly Bytes[]): void 
       version: REDIS_VERSION,
       proto: protocol,
       id: session.id,
-      mode: "cluster",
+      mode: redisModeOf(session),
       role: "master",
       modules: [],
     });

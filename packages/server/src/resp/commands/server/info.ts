@@ -5,7 +5,7 @@ import type { Bytes, NamespaceId } from "@kvorum/core";
 import { latin1 } from "../../protocol/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
-import type { ServerContext, Session } from "../../session/session.ts";
+import { type ServerContext, type Session, redisModeOf } from "../../session/session.ts";
 import { absence } from "../kv/namespaces.ts";
 import { commandStats, errorReplies, errorStats, latencyStats, type InfoLine } from "./info-statistics.ts";
 import { REDIS_VERSION } from "../../protocol/redis-version.ts";
@@ -32,7 +32,7 @@ const SECTIONS: ReadonlyMap<string, Section> = new Map<string, Section>([
   ["Commandstats", ({ statistics }) => commandStats(statistics.commands())],
   ["Errorstats", ({ statistics }) => errorStats(statistics.commands())],
   ["Latencystats", ({ statistics }) => latencyStats(statistics.commands())],
-  ["Cluster", () => [["cluster_enabled", 1]]],
+  ["Cluster", (_, session) => [["cluster_enabled", Number(redisModeOf(session) === "cluster")]]],
   ["Kvorum", kvorum],
 ]);
 
@@ -111,11 +111,11 @@ function replyTexts(slot: ReplySlot, texts: readonly string[]): void {
   slot.verbatim(texts.join("\r\n"));
 }
 
-function server(frontend: ServerContext): readonly InfoLine[] {
+function server(frontend: ServerContext, session: Session): readonly InfoLine[] {
   const uptimeSeconds = Math.floor((Date.now() - frontend.startedMs) / 1000);
   return [
     ["redis_version", REDIS_VERSION],
-    ["redis_mode", "cluster"],
+    ["redis_mode", redisModeOf(session)],
     ["server_name", "kvorum"],
     ["kvorum_version", frontend.release],
     ["node_version", version],

@@ -35,9 +35,9 @@ export function logIn(
   password: string,
   reply: () => void,
 ): void {
-  session.isLoggingIn = true;
+  session.isSuspended = true;
   const end = (answer: () => void): void => {
-    session.isLoggingIn = false;
+    session.isSuspended = false;
     if (slot.wanted()) answer();
   };
   session.frontend.logins.check(name, password, session.address).then(

@@ -1,0 +1,37 @@
+/** Creates the namespaces of Redis's databases 1 to 15 when a client first selects them (ADR 96). */
+import { type MemberApi, type OutcomeCode, regionsWith } from "@kvorum/core";
+import { defaultNamespace } from "./cluster-view.ts";
+
+export const AUTOMATIC_DATABASE_MAX = 15;
+
+type Ended = (code: OutcomeCode, text: string) => void;
+
+export class NewDatabases {
+  readonly #waiting = new Map<number, Ended[]>();
+
+  isCreating(database: number): boolean {
+    return this.#waiting.has(database);
+  }
+
+  /**
+   * Creates `db1` or its like, with the policy, replicas, regions and settings of `default`. All connections of a pool arrive at
+   * once, so they share one proposal. Other members propose the same namespace, and finding it created counts as success.
+   */
+  create(member: MemberApi, database: number, timeoutMs: number, ended: Ended): void {
+    const waiting = this.#waiting.get(database) ?? [];
+    if (waiting.push(ended) > 1) return;
+    this.#waiting.set(database, waiting);
+    const model = defaultNamespace(member.topology);
+    const { policy, n, severalKeys } = model;
+    const regions = model.regions === undefined ? {} : { regions: regionsWith(member.topology, model) };
+    const onNamespaceCreated = (_tag: number, code: OutcomeCode, text: string): void => {
+      this.#waiting.delete(database);
+      for (const each of waiting) each(code, text);
+    };
+    member.createNamespace(
+      { name: `db${database}`, policy, n, severalKeys, database, ...regions, timeoutMs },
+      { onNamespaceCreated },
+      0,
+    );
+  }
+}

@@ -1,0 +1,59 @@
+/** Checks that databases 1 to 15 come into being when they are selected, also in races and during failures. */
+import { expect, test } from "vitest";
+import { Cluster } from "./cluster.fixture.ts";
+
+function namespacesAt(cluster: Cluster, member: number): unknown {
+  return cluster.site.world.member(member).process?.api?.topology.namespaces.slice(1);
+}
+
+test("clients that select a new database at once, at all members, get the same one", () => {
+  const cluster = new Cluster({ members: 3, policy: "lww" });
+  cluster.ask(1, "KV.ADMIN SET-NAMESPACE default SEVERAL-KEYS batch");
+  const databases = [1, 2, 15];
+  const pipelines = databases.flatMap((database) =>
+    [1, 1, 2, 3].map((member) => [member, `SELECT ${database} ; INCR n`] as const),
+  );
+  expect(cluster.askAtOnce(pipelines).map(String).toSorted().join("")).toBe("111222333444");
+  expect(cluster.ask(1, "EXISTS n")).toBe(0);
+  for (const database of databases)
+    expect(namespacesAt(cluster, 2)).toContainEqual(
+      expect.objectContaining({ name: `db${database}`, database, policy: "lww", severalKeys: "batch" }),
+    );
+});
+
+test("a number that an operator gives or takes away is respected", () => {
+  const cluster = new Cluster({ members: 3 });
+  const [, name] = cluster.askAtOnce([
+    [1, "KV.ADMIN CREATE-NAMESPACE cache DATABASE 1"],
+    [2, "SELECT 1 ; KV.USE"],
+  ]);
+  expect([name, namespacesAt(cluster, 3)]).toMatchObject(["cache", [{ name, database: 1 }]]);
+  cluster.ask(1, "SELECT 2 ; SET k v ; KV.ADMIN SET-NAMESPACE db2 DATABASE none");
+  expect(cluster.ask(2, "SELECT 2")).toMatch(/^-UNSUPPORTED .* namespace set db2 --database 2$/);
+  cluster.ask(1, "KV.ADMIN SET-NAMESPACE db2 DATABASE 2");
+  expect(cluster.ask(2, "SELECT 2 ; GET k")).toBe("v");
+});
+
+test("a cut-off region cannot create a database, and a client that ignores the error gets it afterwards", () => {
+  const cluster = new Cluster({ members: 2, regions: 2, policy: "merge" });
+  cluster.ask(2, "SELECT 1");
+  cluster.cutOff([2]);
+  cluster.site.world.pass(10_000);
+  expect(cluster.ask(2, "SELECT 1 ; INCR n")).toBe(1);
+  expect(cluster.ask(2, "SELECT 2")).toMatch(/^-QUORUM database 2 could not be created/);
+  expect(cluster.ask(2, "INCR n")).toMatch(/^-UNSUPPORTED/);
+  cluster.heal();
+  cluster.ask(2, "GET n");
+  cluster.site.world.pass(1_000);
+  expect([cluster.ask(2, "INCR n"), cluster.ask(2, "KV.USE")]).toEqual([1, "db2"]);
+});
+
+test("a new database stays within the regions of the default namespace", () => {
+  const cluster = new Cluster({ members: 2, regions: 2 });
+  cluster.ask(1, "KV.ADMIN PLACE-NAMESPACE default region-1");
+  cluster.site.world.pass(30_000);
+  for (const command of ["GET k", "INCR k", "SELECT 1"])
+    expect(cluster.ask(2, command)).toMatch(/^-UNSUPPORTED namespace default is in region-1 only/);
+  expect(cluster.ask(1, "SELECT 1 ; INCR k")).toBe(1);
+  expect(cluster.ask(2, "SELECT 1")).toMatch(/^-UNSUPPORTED namespace db1 is in region-1 only/);
+});
