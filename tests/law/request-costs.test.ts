@@ -17,19 +17,24 @@ function messagesIn(chunk: Buffer): number {
   return messages;
 }
 
+function syncsOf({ site }: Cluster): number {
+  return site.world.members.reduce(
+    (sum, { process }) => sum + (process?.api?.status().storage.syncs ?? NaN),
+    0,
+  );
+}
+
 /** The most frequent cost of 40 requests, which leaves out heartbeats and other background work. The reply to the client is not counted. */
 function costOf(cluster: Cluster, member: number, command: string): number[] {
   const { world } = cluster.site;
-  const syncs = (): number =>
-    world.members.reduce((sum, { process }) => sum + (process?.api?.status().storage.syncs ?? NaN), 0);
   const samples = Array.from({ length: 40 }, (_, round) => {
-    const [chunks, before] = [[] as Buffer[], syncs()];
+    const [chunks, before] = [[] as Buffer[], syncsOf(cluster)];
     world.network.onChunk = (_from, _to, chunk) => chunks.push(Buffer.from(chunk));
     expect(cluster.ask(member, command.replace("VALUE", String(round)))).not.toEqual(
       expect.stringMatching(/^-/),
     );
     world.pass(10);
-    return [syncs() - before, messagesIn(Buffer.concat(chunks)), chunks.length];
+    return [syncsOf(cluster) - before, messagesIn(Buffer.concat(chunks)), chunks.length];
   });
   const countOf = (cost: number[]): number => samples.filter((each) => each.join() === cost.join()).length;
   return samples.toSorted((a, b) => countOf(b) - countOf(a))[0] ?? [];
@@ -48,4 +53,16 @@ test.each([
   cluster.site.world.pass(5_000);
   const costs = [1, 2, 3].map((member) => costOf(cluster, member, command));
   expect(costs.toSorted(([, a = 0], [, b = 0]) => a - b)).toEqual([cheapest, dearest, dearest]);
+});
+
+test.each([
+  ["siblings", "INCR k ; EXPIRE k 60", 1],
+  ["lww", "PEXPIRE k 60000 ; HINCRBY k f 1", 200],
+  ["strong", "SET k 0 EX 60 NX ; INCR k ; PERSIST k ; TTL k", -1],
+  ["merge", "APPEND k x ; EXPIRE k 60 ; STRLEN k", 200],
+] as const)("under %s, a pipeline that repeats %s shares its fsyncs", (policy, commands, last) => {
+  const cluster = new Cluster({ members: 3, policy });
+  const before = syncsOf(cluster);
+  expect(cluster.ask(1, Array.from({ length: 200 }, () => commands).join(" ; "))).toBe(last);
+  expect((syncsOf(cluster) - before) / 3 / 200).toBeLessThan(0.3);
 });

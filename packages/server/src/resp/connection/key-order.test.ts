@@ -50,8 +50,8 @@ describe("order", () => {
     ["overwrites share a key", "SET a 1; SET a 2 EX 9", "a a"],
     ["conditional writes share a key", "INCR a; EXPIRE a 9 NX; SET a 1 PX 9 XX; GETDEL a", "a a a a"],
     [
-      "a SET or EXPIRE without a condition is none of them",
-      "INCR a; EXPIRE a 9; INCR a; SET a 1 EXAT 9",
+      "a plain SET is none of them, nor is an EXPIRE or TTL that follows none",
+      "EXPIRE a 9; INCR a; SET a 1 EXAT 9; TTL a",
       "a | a | a | a",
     ],
     ["deletes do not", "DEL a; DEL a", "a | a"],

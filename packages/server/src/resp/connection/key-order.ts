@@ -109,6 +109,12 @@ export class KeyOrder {
     return "none";
   }
 
+  /** Whether the claim has one key, whose latest command is a conditional write. `waitOf` must have returned `queue` for it. */
+  isBehindConditional(claim: Claim): boolean {
+    const queue = claim.keys instanceof Uint8Array ? this.#queues.get(namesOf(claim)[0] ?? "") : undefined;
+    return (queue?.waiting.at(-1)?.slot ?? queue)?.access === "conditional";
+  }
+
   /** Counts a command that has just been appended to the reply ring. */
   add(slot: ReplySlot): void {
     this.#count(slot, 1);

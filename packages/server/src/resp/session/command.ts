@@ -23,6 +23,8 @@ export interface Command extends CommandInfo {
    * that the reply may carry.
    */
   readonly claim: ((session: Session, claim: Claim) => number) | null;
+  /** Whether the command can also run as a program now, and so share the round of the conditional write before it in a pipeline. */
+  readonly mayFollow: ((session: Session) => boolean) | null;
 }
 
 /** The `ServerContext` as connections see it, with the handlers of the commands. */
@@ -39,6 +41,7 @@ type Optional =
   | "keyCountAt"
   | "access"
   | "claim"
+  | "mayFollow"
   | "isStateless"
   | "onQueued"
   | "duringMulti"
@@ -62,6 +65,7 @@ export function command(parts: CommandParts): Command {
     keyCountAt: 0,
     access: null,
     claim: null,
+    mayFollow: null,
     isStateless: false,
     onQueued: null,
     duringMulti: false,

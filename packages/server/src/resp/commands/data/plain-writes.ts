@@ -137,7 +137,7 @@ function expire(session: Session, slot: ReplySlot, args: readonly Bytes[], time:
 }
 
 /** Whether the proposer decides this connection's changes of an expiry. Their replies are then exact, unlike that of DEL. */
-function usesPaxos({ frontend: { member }, namespace, defaults }: Session): boolean {
+export function usesPaxos({ frontend: { member }, namespace, defaults }: Session): boolean {
   const { topology } = member;
   const { regions, from } = decisionOf(
     topology,

@@ -3,10 +3,11 @@
  * a write sends it to the key's proposer as a program. Writes that need not know the old value take a cheaper route
  * (`plain-writes.ts`), and reads of several keys gather them first (`several-reads.ts`).
  */
-import { type Bytes, type Held, bytesEqual, heldOf } from "@kvorum/core";
+import { type Bytes, type Held, QUORUM, bytesEqual, heldOf } from "@kvorum/core";
 import { keysAmong } from "../../../access/key-flags.ts";
 import type { KeyCommand } from "../../../programs/commands/key-command.ts";
 import { KeyState } from "../../../programs/commands/key-state.ts";
+import { EXPIRE_UNITS } from "../../../programs/commands/keys.ts";
 import { KEY_COMMANDS } from "../../../programs/commands/table.ts";
 import { applyCommand } from "../../../programs/script-runner.ts";
 import { argument } from "../../protocol/arguments.ts";
@@ -14,14 +15,33 @@ import { fillRead } from "../../session/calls.ts";
 import { type Command, command } from "../../session/command.ts";
 import { runProgram } from "../../session/conditional-call.ts";
 import type { GetReply } from "../../session/reply-slot.ts";
-import { PLAIN_WRITES } from "./plain-writes.ts";
+import { PLAIN_WRITES, usesPaxos } from "./plain-writes.ts";
 import { readSeveral, replyWith } from "./several-reads.ts";
 
 export const DATA_COMMANDS: readonly Command[] = KEY_COMMANDS.commands.map((each) =>
-  command({ ...each, ...routeOf(each) }),
+  command({ ...each, ...withFollowing(each, routeOf(each)) }),
 );
 
-function routeOf(found: KeyCommand): Pick<Command, "run"> & Partial<Command> {
+type Route = Pick<Command, "run"> & Partial<Command>;
+
+/**
+ * Lets changes of the expiry, and reads with a short reply, run as programs behind a conditional write. Rate limiters pipeline INCR,
+ * EXPIRE and TTL, and each would otherwise wait for the fsyncs of the one before.
+ */
+function withFollowing(found: KeyCommand, route: Route): Route {
+  const isShortRead = found.effect === "read" && !found.carriesValues && found.firstKey === 1;
+  if (!isShortRead && found.name !== "persist" && !(found.name in EXPIRE_UNITS)) return route;
+  const conditional = deciding(found);
+  return {
+    ...route,
+    mayFollow: (session) =>
+      session.defaults.r === QUORUM && session.transaction.watched === null && usesPaxos(session),
+    run: (session, slot, args) =>
+      (slot.access === "conditional" ? conditional : route.run)(session, slot, args),
+  };
+}
+
+function routeOf(found: KeyCommand): Route {
   if (found.effect === "read") return { run: reading(found) };
   if (found.effect === "none")
     return {
