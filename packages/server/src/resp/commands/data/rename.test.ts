@@ -84,17 +84,6 @@ test("of a source with siblings, the newest is renamed", async () => {
   ]);
 });
 
-test("a source that changes meanwhile is kept", async () => {
-  const frontend = await batching();
-  const [{ member }, client] = [frontend, await halfWay(frontend)];
-  member.overwriteBeside("a", "2");
-  member.release();
-  expect(await client.until((text) => text.endsWith("\n"))).toMatch(
-    /^-UNKNOWN the destination was written, but the source was left alone/,
-  );
-  expect([member.valueOf("a"), member.valueOf("b")]).toEqual(["2", "1"]);
-});
-
 test.each([
   ["b", "OVERLOADED", /^-OVERLOADED the destination was not written, and the source was kept/, null],
   ["b", "TIMEOUT", /^-TIMEOUT the destination may have been written, and the source was kept/, null],

@@ -1,12 +1,14 @@
 /**
  * RENAME, RENAMENX and COPY. Two keys cannot be decided together, so these are steps that are each atomic for one key: read the source,
- * write the destination, and delete the source if it has not changed. A failure may leave the value under both keys, never under none.
+ * write the destination, and delete the source if it has not changed; otherwise copy it again (ADR 96).
+ * A failure may leave the value under both keys, never under none.
  */
 import {
   BLANK_CONDITIONAL,
   type Bytes,
   type ConditionalRequest,
   type ConditionalResult,
+  EMPTY_BYTES,
   type Held,
   OUTCOMES,
   type OutcomeCode,
@@ -19,7 +21,9 @@ import {
 } from "@kvorum/core";
 import { NOT_AN_INTEGER } from "../../../programs/commands/expiry-time.ts";
 import { SYNTAX_ERROR } from "../../../programs/commands/key-command.ts";
-import { argument } from "../../protocol/arguments.ts";
+import { decodePayload } from "../../../programs/commands/dump-payload.ts";
+import { decodeAnswer, encodeProgram } from "../../../programs/program.ts";
+import { argument, latin1 } from "../../protocol/arguments.ts";
 import { isWord } from "../../protocol/command-table.ts";
 import { decimalOf } from "../../protocol/decimal.ts";
 import { OK, type Reply } from "../../protocol/reply.ts";
@@ -27,6 +31,10 @@ import { type Command, command } from "../../session/command.ts";
 import { severalKeysRefusal } from "../../session/dispatch.ts";
 import { type ReplySlot, failureText } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";
+
+const NO_SUCH_KEY = { error: "ERR no such key" };
+const LINE_FEED = 0x0a;
+const ANY_SIZE = { valueBytesMax: Infinity, collectionBytesMax: Infinity };
 
 const twoKeys = { group: "generic", firstKey: 1, lastKey: 2, step: 1, effect: "write" } as const;
 
@@ -36,7 +44,7 @@ export const RENAME_COMMANDS: readonly Command[] = [
     name: "rename",
     arity: 3,
     flags: ["write"],
-    summary: "Copy a key, then delete it unless it has changed; not atomic",
+    summary: "Copy a key, then delete it; not atomic",
     run: (session, slot, args) => start(session, slot, args, "RENAME", true),
   }),
   command({
@@ -93,19 +101,17 @@ function start(
   else slot.task(steps(askerOf(session), name, from, to, replaces), (reply) => slot.reply(reply));
 }
 
+/** How often a rename copies a source that keeps changing, before it stops the changes by deleting the source first. */
+const COPIES_MAX = 3;
+
 function* steps(ask: Ask, name: Name, from: Bytes, to: Bytes, replaces: boolean): Task<Reply> {
   const source = yield* ask({ key: from, want: "record" });
   if (source.code !== "OK") return failure(source, "the source could not be read, and nothing was written");
-  if (source.held === null) return name === "COPY" ? 0 : { error: "ERR no such key" };
+  if (source.held === null) return name === "COPY" ? 0 : NO_SUCH_KEY;
   const done = name === "RENAME" ? OK : 1;
   if (bytesEqual(from, to)) return replaces ? done : 0;
 
-  const written = yield* ask({
-    ...source.held,
-    key: to,
-    change: "put",
-    condition: replaces ? "none" : "absent",
-  });
+  const written = yield* ask({ ...putOf(to, source.held), condition: replaces ? "none" : "absent" });
   if (written.code === "CONDITION") return 0;
   if (written.code !== "OK")
     return failure(
@@ -113,20 +119,97 @@ function* steps(ask: Ask, name: Name, from: Bytes, to: Bytes, replaces: boolean)
       `the destination ${OUTCOMES[written.code].definite ? "was not" : "may have been"} written, and the source was kept`,
     );
   if (name === "COPY") return done;
+  const rename = { ask, from, to, replaces, context: written.context, isNew: !written.existed };
+  return (yield* finish(rename, source.fingerprint)) ?? done;
+}
 
-  const deleted = yield* ask({
+/** A rename that has written its destination. */
+interface Rename {
+  readonly ask: Ask;
+  readonly from: Bytes;
+  readonly to: Bytes;
+  readonly replaces: boolean;
+  /** The context of the latest copy, which shows whether another client has written the destination since. */
+  context: Bytes;
+  /** Whether the copies have overwritten nothing but each other, so that deleting the destination undoes them. */
+  isNew: boolean;
+}
+
+/** Deletes the source, and copies it again whenever it has changed. Returns an error reply, or null. */
+function* finish(rename: Rename, fingerprint: Bytes): Task<Reply> {
+  const { ask, from, to } = rename;
+  for (let copies = 1, operand = fingerprint; ; copies++) {
+    const source = yield* ask({
+      key: from,
+      change: "delete",
+      condition: "fingerprint",
+      operand,
+      want: "record",
+    });
+    if (source.code === "OK") return null;
+    if (source.code !== "CONDITION") return notDeleted(source);
+    if (source.held === null) return yield* undo(rename);
+    if (copies === COPIES_MAX) return yield* deleteFirst(rename);
+    const put = putOf(to, source.held);
+    let written = yield* ask({ ...put, condition: "context", operand: rename.context });
+    if (written.code === "CONDITION") {
+      if (!rename.replaces) return halfDone("was kept, because both keys have changed meanwhile; read them");
+      rename.isNew = false;
+      written = yield* ask(put);
+    }
+    if (written.code !== "OK") return halfDone("has changed since, and was kept", written);
+    rename.context = written.context;
+    operand = source.fingerprint;
+  }
+}
+
+/** Reads and deletes the source in one step, which no writer can make fail, and then brings the destination up to date. */
+function* deleteFirst(rename: Rename): Task<Reply> {
+  const { ask, from, to } = rename;
+  const commands = ["dump", "pexpiretime", "del"].map((name) => [Buffer.from(name), from]);
+  const taken = yield* ask({
     key: from,
-    change: "delete",
-    condition: "fingerprint",
-    operand: source.fingerprint,
+    change: "apply",
+    value: encodeProgram({ protocol: 2, caller: null, commands }),
   });
-  if (deleted.code === "OK") return done;
-  // The code must not be a definite one, after which clients take it that nothing was written.
-  const rest =
-    deleted.code === "CONDITION"
-      ? "was left alone, because it has changed meanwhile; read both keys"
-      : `${OUTCOMES[deleted.code].definite ? "was not" : "may not have been"} deleted; the failure was: ${failureText(deleted.code, deleted.text)}`;
-  return { error: failureText("UNKNOWN", `the destination was written, but the source ${rest}`) };
+  if (taken.code !== "OK") return notDeleted(taken);
+  const replies = decodeAnswer(taken.bytes);
+  if (typeof replies === "string") return halfDone(`was not deleted; the failure was: ${replies}`);
+  const integerAt = (index: number): number => Number(latin1(argument(replies, index)).slice(1));
+  if (integerAt(2) === 0) return yield* undo(rename);
+  const bulk = argument(replies, 0);
+  const value = decodePayload(bulk.subarray(bulk.indexOf(LINE_FEED) + 1, -2), ANY_SIZE);
+  // Only this member has the last changes now, so their write must not fail because the earlier steps have used up the time.
+  const written = yield* ask(putOf(to, { ...value, expiryMs: Math.max(0, integerAt(1)) }), "own deadline");
+  return written.code === "OK" ? null : halfDone("was deleted, and its last changes may be lost", written);
+}
+
+/** Another client has deleted or renamed the source first, as by a logout, so the copy must not live on. */
+function* undo({ ask, to, context, isNew }: Rename): Task<Reply> {
+  if (isNew) {
+    const { code, existed } = yield* ask({
+      key: to,
+      change: "delete",
+      condition: "context",
+      operand: context,
+    });
+    if (code === "OK" || (code === "CONDITION" && !existed)) return NO_SUCH_KEY;
+  }
+  return halfDone("was deleted by another client meanwhile, or has expired; read the destination");
+}
+
+function putOf(key: Bytes, held: Held): Step {
+  return { ...held, key, change: "put", wantReceipt: true };
+}
+
+function notDeleted(cause: Outcome): Reply {
+  return halfDone(`${OUTCOMES[cause.code].definite ? "was not" : "may not have been"} deleted`, cause);
+}
+
+/** The code must not be a definite one, after which clients take it that nothing was written. */
+function halfDone(state: string, cause?: Outcome): Reply {
+  const reason = cause === undefined ? "" : `; the failure was: ${failureText(cause.code, cause.text)}`;
+  return { error: failureText("UNKNOWN", `the destination was written, but the source ${state}${reason}`) };
 }
 
 function failure({ code, text }: Outcome, state: string): Reply {
@@ -140,29 +223,42 @@ interface Outcome {
   /** For a read: the newest live value, and the fingerprint of the key. */
   readonly held: Held | null;
   readonly fingerprint: Bytes;
+  readonly existed: boolean;
+  /** For a write: its context. */
+  readonly context: Bytes;
+  /** For a program: its answer. */
+  readonly bytes: Bytes;
 }
 
-type Ask = (request: Partial<ConditionalRequest> & { readonly key: Bytes }) => Task<Outcome>;
+type Step = Partial<ConditionalRequest> & { readonly key: Bytes };
+type Ask = (request: Step, time?: "own deadline") => Task<Outcome>;
 
-/** Returns a function that sends conditional requests, which all share the deadline of one command. */
+/** Returns a function that sends conditional requests, which by default share the deadline of one command. */
 function askerOf({ frontend, namespace, defaults }: Session): Ask {
   const endMs = frontend.nowMs() + defaults.timeoutMs;
-  return (request) =>
+  return (request, time) =>
     wait((resume) => {
-      const timeoutMs = Math.ceil(endMs - frontend.nowMs());
-      const onConditional = (_tag: number, result: Pick<ConditionalResult, "code" | "text" | "read">): void =>
-        resume(outcomeOf(result));
+      const timeoutMs = time === undefined ? Math.ceil(endMs - frontend.nowMs()) : defaults.timeoutMs;
+      const onConditional = (_tag: number, result: ConditionalResult): void => resume(outcomeOf(result));
       if (timeoutMs > 0)
         frontend.member.conditional(
           { ...BLANK_CONDITIONAL, namespace, timeoutMs, ...request },
           { onConditional },
           0,
         );
-      else onConditional(0, { code: "OVERLOADED", text: "the step did not begin in time", read: null });
+      else
+        onConditional(0, {
+          code: "OVERLOADED",
+          text: "the step did not begin in time",
+          read: null,
+          existed: false,
+          bytes: null,
+          receipt: null,
+        });
     });
 }
 
-function outcomeOf({ code, text, read }: Pick<ConditionalResult, "code" | "text" | "read">): Outcome {
+function outcomeOf({ code, text, read, existed, bytes, receipt }: ConditionalResult): Outcome {
   const [versions, nowMs, held] = [
     read?.versions() ?? [],
     read?.nowMs ?? 0,
@@ -173,5 +269,8 @@ function outcomeOf({ code, text, read }: Pick<ConditionalResult, "code" | "text"
     text,
     held: held === null ? null : { ...held, value: copyBytes(held.value) },
     fingerprint: fingerprintOf(versions, nowMs),
+    existed,
+    context: Buffer.from(receipt?.token ?? ""),
+    bytes: copyBytes(bytes ?? EMPTY_BYTES),
   };
 }

@@ -1,0 +1,56 @@
+/** Races RENAME against other commands on its keys, at each of its steps. */
+import { beforeAll, describe, expect, test } from "vitest";
+import { Cluster } from "./cluster.fixture.ts";
+
+const DELAYS_US = [0, 1_000, 2_000, 4_000, 8_000];
+const NO_KEY = "-ERR no such key";
+
+describe.each(["siblings", "merge"] as const)("under %s", (policy) => {
+  let cluster: Cluster;
+  beforeAll(() => {
+    cluster = new Cluster({ members: 3, policy });
+    cluster.ask(1, "KV.ADMIN SET-NAMESPACE default SEVERAL-KEYS batch");
+  });
+
+  /** Returns the replies to `rename` and to `other`, which is sent once after each delay. */
+  function race(rename: string, other: string, ...delaysUs: number[]): unknown[] {
+    cluster.ask(1, "DEL a b c ; HSET a user ann ; EXPIRE a 1000");
+    return cluster.askAtOnce([[1, rename], ...delaysUs.map((us) => [2, other, us] as const)]);
+  }
+
+  const read = (key: string, field: string): unknown => cluster.ask(3, `HGET ${key} ${field}`);
+
+  test.each([
+    ["RENAME", "OK"],
+    ["RENAMENX", 1],
+  ])("%s succeeds and loses no write, beside one writer or a stream of them", (name, done) => {
+    const stream = Array.from({ length: 60 }, (_, at) => 800 * at);
+    for (const delays of [...DELAYS_US.map((us) => [us]), stream]) {
+      const [reply] = race(`${name} a b`, "HINCRBY a n 1", ...delays);
+      expect([reply, read("a", "user"), read("b", "user")]).toEqual([done, null, "ann"]);
+      expect(Number(read("a", "n")) + Number(read("b", "n"))).toBe(delays.length);
+      expect(cluster.ask(3, "TTL b")).toBeGreaterThan(900);
+    }
+    expect(read("a", "n"), "the rename has ended before the stream").not.toBeNull();
+  });
+
+  test.each(DELAYS_US)("other commands that begin %d µs later come before or after a rename", (us) => {
+    const [reply, persisted] = race("RENAME a b", "PERSIST a", us);
+    expect([reply, cluster.ask(3, "TTL b") === -1]).toEqual(["OK", persisted === 1]);
+    expect([...race("RENAME a b", "HDEL a user", us), read("b", "user")]).toBeOneOf([
+      ["OK", 0, "ann"],
+      [NO_KEY, 1, null],
+    ]);
+    expect([...race("RENAME a b", "RENAME a c", us), read("b", "user"), read("c", "user")]).toBeOneOf([
+      ["OK", NO_KEY, "ann", null],
+      [NO_KEY, "OK", null, "ann"],
+    ]);
+  });
+
+  test.each(["RENAME a b", "RENAME b a", "RENAME b c"])("the value survives a concurrent %s", (other) => {
+    for (const us of DELAYS_US) {
+      race("RENAME a b", other, us);
+      expect(["a", "b", "c"].map((key) => read(key, "user"))).toContain("ann");
+    }
+  });
+});
