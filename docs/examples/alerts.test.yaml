@@ -223,3 +223,15 @@ tests:
         exp_samples:
           - { labels: '{alertname="KvorumBackupBehind"}', value: 1 }
           - { labels: '{alertname="KvorumBackupNotDrilled"}', value: 1 }
+  - name: "a set grows to four fifths of its limit"
+    interval: 1m
+    input_series:
+      - { series: 'kvorum_resp_collection_fill_ratio{namespace_name="default"}', values: "0x10 0.8x10" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="KvorumCollectionNearLimit"}', value: 1 }

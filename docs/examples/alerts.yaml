@@ -140,6 +140,11 @@ groups:
         for: 1d
         annotations:
           summary: "{{ $labels.backup }} has not been drilled for a week: run kvorum backup verify --drill"
+      - alert: KvorumCollectionNearLimit
+        expr: max by (namespace_name) (kvorum_resp_collection_fill_ratio) >= 0.75
+        for: 5m
+        annotations:
+          summary: "a collection in {{ $labels.namespace_name }} is near collectionBytesMax: kvorum status names its key"
       - alert: KvorumPauses
         expr: rate(kvorum_process_loop_stalls_total[10m]) > 0.01
         for: 10m

@@ -2,6 +2,7 @@
 import { type Advice, adviceText, missedIn } from "./advice.ts";
 import { type Placement, fragileDecisions } from "./deciders.ts";
 import { type Health, type Seen, healthOf } from "./health.ts";
+import { largeCollectionTexts } from "./large-collections.ts";
 import { withoutBackup } from "./readers.ts";
 import { refusedTexts } from "./refused.ts";
 import { effectsOfCuts } from "./region-cuts.ts";
@@ -34,6 +35,7 @@ export function findingsOf(
     look: [
       ...look,
       ...shared,
+      ...largeCollectionTexts(seen.flatMap(({ status }) => status?.largeCollections ?? [])),
       ...waits.look,
       ...fragileDecisions(placement),
       ...withoutBackup(namespaces, backedUp),

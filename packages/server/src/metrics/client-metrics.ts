@@ -1,4 +1,6 @@
 /** Metrics of client connections: memory held, waiting, refused and closed. */
+import type { MemberApi } from "@kvorum/core";
+import type { LargeCollections } from "../observability/large-collections.ts";
 import type { Budgets } from "../admission/budget.ts";
 import { CLOSE_REASONS, REFUSE_REASONS, type Disconnects } from "../admission/disconnects.ts";
 import type { RespLimits } from "../config/limits.ts";
@@ -13,6 +15,7 @@ export interface ClientMetricsSources {
   readonly walks: WalkQueues;
   readonly disconnects: Disconnects;
   readonly refused: RefusedCommands;
+  readonly largeCollections: LargeCollections;
 }
 
 export function clientMetrics({
@@ -76,6 +79,24 @@ export function clientMetrics({
       samples("of", queues, ({ waiting }) => waiting),
     ),
   ];
+}
+
+export function largeCollectionFamily(
+  { topology }: MemberApi,
+  { largeCollections: { recent } }: ClientMetricsSources,
+): Family {
+  return family(
+    ["resp", "collectionFillRatio"],
+    "gauge",
+    "Share of collectionBytesMax that the fullest collection written in the last hour takes; 0 or absent below 0.75",
+    topology.namespaces
+      .map(({ id, name }) => ({
+        labels: { namespace_name: name },
+        value: (recent.find(({ namespace }) => namespace === id)?.percent ?? 0) / 100,
+      }))
+      // The first namespace is always listed, so that the metric exists.
+      .filter(({ value }, at) => value > 0 || at === 0),
+  );
 }
 
 function samples<T>(label: string, things: Readonly<Record<string, T>>, of: (thing: T) => number): Sample[] {

@@ -3,7 +3,7 @@ import type { MemberApi, MemberId } from "@kvorum/core";
 import { readiness } from "../http/readiness.ts";
 import type { CommandMeter } from "../resp/session/command-meter.ts";
 import type { FrontendStats } from "../resp/session/frontend-stats.ts";
-import { clientMetrics, type ClientMetricsSources } from "./client-metrics.ts";
+import { clientMetrics, largeCollectionFamily, type ClientMetricsSources } from "./client-metrics.ts";
 import { exposition } from "../observability/exposition.ts";
 import { family, single, type Family } from "../observability/family.ts";
 import type { HostStatus } from "../observability/host-status.ts";
@@ -38,6 +38,7 @@ export function metricsText({ member, resp, http, loop, host, carried }: MetricS
     ),
     ...respFamilies(resp.stats),
     ...clientMetrics(resp),
+    largeCollectionFamily(member, resp),
     single(
       ["http", "connectionsRefused"],
       "counter",

@@ -46,9 +46,10 @@ export function decodeProgram(bytes: Bytes): Program {
 
 /**
  * An event during a program that its replies need not show, for the member at which the client is connected: a script has called a
- * command that its user may not run (`denied`), or that is not offered (`refused`).
+ * command that its user may not run (`denied`), or that is not offered (`refused`); or a write has left a collection near its limit
+ * (`full`, with the percentage), or has made such a collection smaller.
  */
-export type Note = `${"denied" | "refused"} ${string}`;
+export type Note = `${"denied" | "refused"} ${string}` | `full ${number}`;
 
 export function encodeAnswer(replies: readonly Bytes[], notes: ReadonlySet<Note>): Bytes {
   return encodeItems(

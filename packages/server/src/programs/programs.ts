@@ -8,6 +8,7 @@ import {
   copyBytes,
   programBytesMax,
 } from "@kvorum/core";
+import { LARGE_PERCENT } from "../observability/large-collections.ts";
 import { argument } from "../resp/protocol/arguments.ts";
 import { isWord } from "../resp/protocol/command-table.ts";
 import { type Reply, isError, writeReply } from "../resp/protocol/reply.ts";
@@ -56,7 +57,11 @@ export class RedisPrograms implements Programs {
           `TOOLARGE the replies take more than ${most} bytes, the limit (twice valueBytesMax, and 128 KiB); nothing was written`,
         );
       });
-      return key.result(encodeAnswer(replies, notes));
+      const applied = key.result(encodeAnswer(replies, notes));
+      if (applied.after === "same") return applied;
+      const percent = this.#percentFull(applied.after);
+      if (Math.max(percent, this.#percentFull(before)) < LARGE_PERCENT) return applied;
+      return { ...applied, reply: encodeAnswer(replies, notes.add(`full ${percent}`)) };
     } catch (error) {
       if (!(error instanceof Abort)) throw error;
       return {
@@ -66,6 +71,12 @@ export class RedisPrograms implements Programs {
         costUs: key.costUs,
       };
     }
+  }
+
+  #percentFull(held: Held | null): number {
+    if (held === null || held.type === "string") return 0;
+    const { collectionBytesMax, valueBytesMax } = this.#limits;
+    return Math.floor((100 * held.value.length) / Math.min(collectionBytesMax, valueBytesMax));
   }
 
   #encoded(reply: Reply, protocol: Protocol): Bytes {

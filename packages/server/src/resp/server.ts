@@ -37,6 +37,7 @@ import { KnownScripts } from "./session/known-scripts.ts";
 import { RedisPrograms } from "../programs/programs.ts";
 import { RestartLease } from "./session/restart-lease.ts";
 import type { RedisMode } from "../config/member-config.ts";
+import { LargeCollections } from "../observability/large-collections.ts";
 import { NewDatabases } from "./session/new-databases.ts";
 import { RefusedCommands } from "./session/refused-commands.ts";
 import { SharedCounts } from "./session/shared-counts.ts";
@@ -127,6 +128,7 @@ export class RespServer implements CommandContext {
   };
   readonly meter: CommandMeter;
   readonly restartLease = new RestartLease(() => this.nowMs());
+  readonly largeCollections = new LargeCollections(() => this.nowMs());
   readonly refused = new RefusedCommands(() => this.nowMs());
   readonly statistics: Statistics;
   readonly overviews: Overviews;

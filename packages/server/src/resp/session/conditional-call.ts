@@ -42,9 +42,11 @@ export function fillProgram(
   return call;
 }
 
+type Origin = Pick<Scope, "frontend" | "address" | "namespace">;
+
 /** The encoded replies of a program whose request has succeeded, or the error text with which it was aborted. */
 export function repliesOf(
-  scope: Scope,
+  scope: Origin,
   key: Bytes,
   program: Program,
   { bytes, read }: Pick<ConditionalResult, "bytes" | "read">,
@@ -55,14 +57,20 @@ export function repliesOf(
       programs.apply(program, key, heldOf(read?.newestLive() ?? null), read?.nowMs ?? member.nowMs()).reply,
   );
   if (typeof answer === "string") refused.addScriptError(answer);
-  else for (const note of answer.splice(program.commands.length)) record(scope, program, latin1(note));
+  else for (const note of answer.splice(program.commands.length)) record(scope, key, program, latin1(note));
   return answer;
 }
 
 /** Records a `Note` of a program. */
-function record({ frontend, address }: Scope, { caller }: Program, note: string): void {
+function record(
+  { frontend, address, namespace }: Origin,
+  key: Bytes,
+  { caller }: Program,
+  note: string,
+): void {
   const [kind, object = ""] = note.split(" ");
-  if (kind === "refused") frontend.refused.add("script-command", object);
+  if (kind === "full") frontend.largeCollections.onWritten(namespace, key, Number(object));
+  else if (kind === "refused") frontend.refused.add("script-command", object);
   else if (kind === "denied")
     frontend.accessLog.add({
       reason: "command",
@@ -84,8 +92,10 @@ export function runProgram(
   program: Program,
   isWrite: boolean,
 ): void {
+  // The connection may have selected another namespace by the time of the result.
+  const { frontend, address, namespace } = session;
   const reply = (asked: ReplySlot, result: Pick<ConditionalResult, "bytes" | "read">): void => {
-    const replies = repliesOf(session, key ?? EMPTY_BYTES, program, result);
+    const replies = repliesOf({ frontend, address, namespace }, key ?? EMPTY_BYTES, program, result);
     if (typeof replies === "string") asked.error(replies);
     else asked.encoded(replies[0] ?? EMPTY_BYTES);
   };

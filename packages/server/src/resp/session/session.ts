@@ -1,6 +1,7 @@
 /** State of a connection as commands see it, and the context that all connections share. */
 import type { Events, MemberApi, NamespaceId } from "@kvorum/core";
 import type { HostStatus } from "../../observability/host-status.ts";
+import type { LargeCollections } from "../../observability/large-collections.ts";
 import type { AccessLog } from "../../access/access-log.ts";
 import type { Logins } from "../../access/logins.ts";
 import type { User, Users } from "../../access/users.ts";
@@ -133,6 +134,7 @@ export interface ServerContext extends TurnEnd {
   readonly stats: FrontendStats;
   readonly meter: CommandMeter;
   readonly refused: RefusedCommands;
+  readonly largeCollections: LargeCollections;
   readonly restartLease: RestartLease;
   readonly statistics: Statistics;
   /** Gathers the replies of `KV.ADMIN OVERVIEW` and `HISTORY`, whose types belong to a higher layer. */

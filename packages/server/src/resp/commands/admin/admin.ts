@@ -37,6 +37,7 @@ import { changeNamespace, decidersOf, namespacesOf } from "./namespaces-of.ts";
 import { replyHistory, replyOverview } from "./overview.ts";
 import { changeRegions, regionsOf } from "./regions-of.ts";
 import { leaseRestart, restartSafe } from "./restart.ts";
+import { largeCollectionsOf } from "./large-collections-of.ts";
 import { exchangesOf, hintsOf, replyAnswer, replyPartitions, replyVerified } from "./admin-copies.ts";
 
 /** The reply of `KV.ADMIN STATUS`. */
@@ -44,6 +45,7 @@ type AdminStatus = MemberStatus & {
   readonly release: string;
   readonly process: HostStatus;
   readonly clients: FrontendStats;
+  readonly largeCollections: AdminAnswers["STATUS"]["largeCollections"];
   readonly refused: readonly Refusal[];
 };
 
@@ -77,7 +79,13 @@ interface Verb {
 }
 
 const VERBS: ReadonlyMap<string, Verb> = new Map<string, Verb>([
-  ["STATUS", { word: "never", run: ({ frontend }, slot) => replyAnswer(slot, "STATUS", statusOf(frontend)) }],
+  [
+    "STATUS",
+    {
+      word: "never",
+      run: ({ frontend, user }, slot) => replyAnswer(slot, "STATUS", statusOf(frontend, user)),
+    },
+  ],
   ["INIT", { word: "never", run: init }],
   ["KEEP-COPY", { word: "never", run: keepCopy }],
   [
@@ -260,12 +268,14 @@ function compact(session: Session, slot: ReplySlot): void {
   replyAnswer(slot, "COMPACT", session.frontend.space.status);
 }
 
-export function statusOf({ member, release, host, stats, refused }: ServerContext): AdminStatus {
+export function statusOf(frontend: ServerContext, user: Session["user"] | null = null): AdminStatus {
+  const { member, release, host, stats, refused } = frontend;
   return {
     ...member.status(),
     release,
     process: host(),
     clients: stats,
+    largeCollections: largeCollectionsOf(frontend, user),
     refused: refused.recent(member.topology),
   };
 }

@@ -234,6 +234,8 @@ const status = z.object({
   /** The backups and feeds of the member's region, as they have reported since it started. Times are since 1970; 0 means never. */
   backups: list(z.object({ name: text, completeMs: number, drilledMs: number })),
   feeds: list(z.object({ name: text, completeMs: number })),
+  /** Collections near their limit. `key` is null for a user who may not read it. */
+  largeCollections: list(z.object({ namespace: text, key: text.nullable(), percent: number })).optional(),
   /** The commands that the member has refused lately. `observability/refused.ts` explains the fields. */
   refused: list(z.object({ reason: z.enum(REFUSAL_REASONS), subject: text, count: number })),
   release: text,
