@@ -224,7 +224,7 @@ test("a restore is not complete if a client's SELECT has taken the database numb
   cluster.namespaces = [{ id: 1, name: "db4", ...PLAIN, database: 4 }];
   const output = await cluster.run(archiveOf([], { database: 4 }), 5_000, { namespace: "second" });
   expect(output[0]).not.toBe("0");
-  expect(String(output)).toContain("set db4 --database none && kvorum namespace set second --database 4");
+  expect(output).toContain("set db4 --database none && kvorum namespace set second --database 4");
 });
 
 /** A key that had the first of `states` before the period from 2,000 to 4,000 ms, the second in it, and the third after it. */

@@ -45,7 +45,7 @@ const WORDINGS: Readonly<Record<Refusal["reason"], Wording>> = {
     advice: () => "keep what must change together in one key, such as a hash",
   },
   "script-keys": {
-    what: "scripts on several keys, or on one that is not in KEYS",
+    what: "scripts on several keys, or on one that is not the first in KEYS",
     advice: () => "give each script one key, or give these clients a Redis",
   },
   "script-command": {

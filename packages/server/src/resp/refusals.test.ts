@@ -7,21 +7,23 @@ const TOO_LATE = "4000000000";
 const script = (text: string, ...keys: string[]): string[] => ["eval", text, String(keys.length), ...keys];
 const WRITE = "redis.call('set', KEYS[1], 'v')";
 
-test.each([
-  ...["SETBIT a 1 1", "json.get a", "msetex 1 a 1", "client tracking on", "publish c m", "swapdb 0 1"],
-  ...[
-    "msetnx a 1 b 2",
-    "rename a b",
-    "copy a b db 1",
-    "watch a b",
-    "flushdb",
-    "select 16",
-    "select 16; get a",
-  ],
-  ...["config set maxmemory 1", "config set hz 1", "acl save", "acl setuser joe (+get)"],
-  ...["multi; select 1", "multi; sunion a b", "multi; get a; get b", "watch a; multi; get b"],
-  ...[`setex a ${TOO_LATE} v`, `expire a ${TOO_LATE}`, "setrange a 9999999 v"],
-])("%s has a code for which phpredis throws", async (commands) => {
+test.each(
+  [
+    ["SETBIT a 1 1", "json.get a", "msetex 1 a 1", "client tracking on", "publish c m", "swapdb 0 1"],
+    [
+      "msetnx a 1 b 2",
+      "rename a b",
+      "copy a b db 1",
+      "watch a b",
+      "flushdb",
+      "select 16",
+      "select 16; get a",
+    ],
+    ["config set maxmemory 1", "config set hz 1", "acl save", "acl setuser joe (+get)"],
+    ["multi; select 1", "multi; sunion a b", "multi; get a; get b", "watch a; multi; get b"],
+    [`setex a ${TOO_LATE} v`, `expire a ${TOO_LATE}`, "setrange a 9999999 v"],
+  ].flat(),
+)("%s has a code for which phpredis throws", async (commands) => {
   expect(await repliesTo(await startFrontend(), ...commands.split("; "))).toMatch(
     /(^|\n)-(UNSUPPORTED|LIMIT|TOOLARGE) .*\r\n$/,
   );

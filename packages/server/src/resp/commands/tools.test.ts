@@ -15,7 +15,7 @@ test("config get", async () => {
   const frontend = await startFrontend({ limits: { valueBytesMax: 12_345 } });
   await expectConversation(frontend, [
     ["config get appendonly", array(bulk("appendonly"), bulk("yes"))],
-    ["config get DATABASES", array(bulk("DATABASES"), bulk("1"))],
+    ["config get DATABASES", array(bulk("DATABASES"), bulk("16"))],
     ["config get proto-max-*", array(bulk("proto-max-bulk-len"), bulk("12345"))],
     [
       "config get save maxmemory*",

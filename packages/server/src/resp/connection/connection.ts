@@ -619,15 +619,8 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     return true;
   }
 
-  /** Decides how a command must wait. Changes the access in `claim` if the command can instead join the conditional write before it. */
   #waitOf(found: Command, claim: Claim): Wait {
-    if (claim.access !== "none") {
-      const wait = this.#order.waitOf(claim);
-      if (wait !== "queue" || !this.#order.isBehindConditional(claim) || found.mayFollow?.(this) !== true)
-        return wait;
-      claim.access = "conditional";
-      return this.#order.waitOf(claim);
-    }
+    if (claim.access !== "none") return this.#order.waitOf(claim, found, this);
     // Hold a keyless command while others are queued: KV.USE, AUTH or KV.DEFAULTS would change the meaning of the queued commands.
     return found.isStateless || this.#order.queued.size === 0 ? "none" : "hold";
   }

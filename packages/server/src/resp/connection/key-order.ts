@@ -14,6 +14,7 @@ import { latin1 } from "../protocol/arguments.ts";
 import type { Command } from "../session/command.ts";
 import type { Access, Claim } from "../session/command-info.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
+import type { Session } from "../session/session.ts";
 import type { ReplyRing } from "./reply-ring.ts";
 
 /**
@@ -94,8 +95,20 @@ export class KeyOrder {
     return this.#ready[0] ?? null;
   }
 
-  /** Decides how a new command that reads or writes must wait, given all earlier commands of the connection. */
-  waitOf(claim: Claim): Wait {
+  /**
+   * Decides how a new command that reads or writes must wait, given all earlier commands of the connection. If it can join the
+   * conditional write before it instead of waiting for that, its access in `claim` becomes `conditional`.
+   */
+  waitOf(claim: Claim, { mayFollow }: Command, session: Session): Wait {
+    const wait = this.#waitOf(claim);
+    if (wait !== "queue" || mayFollow === null || !(claim.keys instanceof Uint8Array)) return wait;
+    const queue = this.#queues.get(namesOf(claim)[0] ?? "");
+    if ((queue?.waiting.at(-1)?.slot ?? queue)?.access !== "conditional" || !mayFollow(session)) return wait;
+    claim.access = "conditional";
+    return this.#waitOf(claim);
+  }
+
+  #waitOf(claim: Claim): Wait {
     const { access } = claim;
     const alike = access === "read" ? this.#reads : access === "overwrite" ? this.#overwrites : 0;
     if (alike === this.#open && (access === "read" || this.#queued.size === 0)) return "none";
@@ -107,12 +120,6 @@ export class KeyOrder {
       if (queue !== undefined && (queue.waiting.length > 0 || !queue.admits(access))) return "queue";
     }
     return "none";
-  }
-
-  /** Whether the claim has one key, whose latest command is a conditional write. `waitOf` must have returned `queue` for it. */
-  isBehindConditional(claim: Claim): boolean {
-    const queue = claim.keys instanceof Uint8Array ? this.#queues.get(namesOf(claim)[0] ?? "") : undefined;
-    return (queue?.waiting.at(-1)?.slot ?? queue)?.access === "conditional";
   }
 
   /** Counts a command that has just been appended to the reply ring. */

@@ -97,7 +97,7 @@ export function severalKeysRefusal(
 
 /**
  * Queues a command after MULTI. Returns "", or the error reply that dooms the transaction. A second key is refused here and not only
- * by EXEC, because phpredis turns every error of EXEC into `false`.
+ * by EXEC, because phpredis does not report the errors of EXEC.
  */
 export function queue(
   session: Asking,
