@@ -1,8 +1,9 @@
 /** Checks that the page on libraries names the versions that `tests/processes/libraries.nightly.test.ts` runs. */
 import { expect, test } from "vitest";
-import { LIBRARIES } from "../processes/libraries.fixture.ts";
+import { LIBRARIES, pinnedVersionOf } from "../processes/libraries.fixture.ts";
 
 test("the page on libraries has the pinned versions", () => {
-  expect(LIBRARIES).toHaveLength(13);
-  expect(LIBRARIES.filter(({ documented, pinned }) => documented !== pinned)).toEqual([]);
+  expect(LIBRARIES).toHaveLength(22);
+  const pinned = LIBRARIES.filter(({ language }) => language.pins !== undefined);
+  expect(pinned.filter((library) => library.documented !== pinnedVersionOf(library))).toEqual([]);
 });

@@ -3,44 +3,101 @@ import { execFile } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { PYTHON } from "@kvorum/testkit";
+import { PYTHON, needs } from "@kvorum/testkit";
 import { read, root } from "../house/sources.ts";
 
 const FOLDER = "tests/processes/libraries";
 const folder = join(root, FOLDER);
-/** Python's packages are inside `node_modules` too, because git and every tool skip that name. */
-const venv = join(folder, "node_modules", ".venv");
-const python = join(venv, "bin", "python");
+/** What other languages install is inside `node_modules` too, because git and every tool skip that name. */
+const installed = (path: string): string => join(folder, "node_modules", path);
+const python = installed(".venv/bin/python");
 
-const requirements = read(`${FOLDER}/requirements.txt`);
-const { dependencies } = JSON.parse(read(`${FOLDER}/package.json`)) as {
-  dependencies: Record<string, string>;
+type Words = readonly [program: string, ...words: string[]];
+
+interface Language {
+  readonly needs: Parameters<typeof needs>;
+  /** The file that pins the versions. Absent if the libraries are packages of Debian. */
+  readonly pins?: string;
+  /** Matches the text in `pins` before the version of a package. */
+  readonly beforeVersion?: (name: string) => string;
+  readonly install: readonly Words[];
+  readonly check: Words;
+}
+
+/** Node.js comes first, because `npm ci` empties `node_modules`. */
+const LANGUAGES: Readonly<Record<string, Language>> = {
+  "Node.js": {
+    needs: [],
+    pins: "package-lock.json",
+    beforeVersion: (name) => `"${name}": "`,
+    install: [["npm", "ci", "--prefix", folder, "--ignore-scripts", "--no-audit", "--no-fund"]],
+    check: [process.execPath, join(folder, "checks.mjs")],
+  },
+  Python: {
+    needs: ["python-venv"],
+    pins: "requirements.txt",
+    beforeVersion: (name) => `^${name}==`,
+    install: [
+      [PYTHON, "-m", "venv", installed(".venv")],
+      [python, "-m", "pip", "install", "--quiet", "--no-compile", "-r", "requirements.txt"],
+    ],
+    check: [python, join(folder, "checks.py")],
+  },
+  PHP: { needs: ["php"], install: [], check: ["php", join(folder, "checks.php")] },
+  Ruby: { needs: ["ruby"], install: [], check: ["ruby", join(folder, "checks.rb")] },
+  Java: {
+    needs: ["java"],
+    pins: "pom.xml",
+    beforeVersion: (name) => `${name}</artifactId>\\s*<version>`,
+    install: [
+      ["rm", "-rf", installed(".java")],
+      ["mvn", "--batch-mode", "--quiet", "dependency:copy-dependencies"],
+    ],
+    check: [
+      "java",
+      "-XX:TieredStopAtLevel=1",
+      "-cp",
+      installed(".java/dependency/*"),
+      join(folder, "Checks.java"),
+    ],
+  },
+  Go: {
+    needs: ["go"],
+    pins: "go.mod",
+    beforeVersion: (name) => `/${name}/v\\d+ v`,
+    install: [["go", "build", "-o", "/dev/null", "checks.go"]],
+    check: ["go", "run", "-C", folder, "checks.go"],
+  },
+};
+
+/** The packages that the page calls by another name. */
+const PACKAGES: Readonly<Record<string, string>> = {
+  "redis-py": "redis",
+  LangChain: "langchain-community",
+  "Spring Session": "spring-session-data-redis",
 };
 
 export interface Library {
   /** The first cell of its row, which is also the name of its check: a package, and perhaps a part of it after a colon. */
   readonly name: string;
+  readonly language: Language;
   readonly documented: string;
-  readonly pinned: string | undefined;
   readonly needsBatch: boolean;
-  readonly isPython: boolean;
 }
 
 export const LIBRARIES: readonly Library[] = [
-  ...read("docs/libraries.md").matchAll(/^\| (.+?) +\| (\d[\d.]+) +\|(.+?)\|/gm),
-].map(([, name = "", documented = "", settings = ""]) => {
-  const [packageName = ""] = name.split(":");
-  const pin = new RegExp(`^${packageName.replace("redis-py", "redis")}==(.+)$`, "im");
-  const pinned = dependencies[packageName] ?? pin.exec(requirements)?.[1];
-  const isPython = !(packageName in dependencies);
-  return { name, documented, pinned, needsBatch: settings.includes("batch"), isPython };
+  ...read("docs/libraries.md").matchAll(/^\| (.+?) +\| (\S+) +\| (\d[\d.]+) +\|(.+?)\|/gm),
+].map(([, name = "", languageName = "", documented = "", settings = ""]) => {
+  const language = LANGUAGES[languageName];
+  if (language === undefined) throw new Error(`${name} has the unknown language ${languageName}`);
+  return { name, language, documented, needsBatch: settings.includes("batch") };
 });
 
-/** The program and the arguments that run a library's check. */
-export function checkOf({ name, isPython }: Library): [string, ...string[]] {
-  return isPython
-    ? [python, join(folder, "checks.py"), name]
-    : [process.execPath, join(folder, "checks.mjs"), name];
+export function pinnedVersionOf({ name, language: { pins, beforeVersion } }: Library): string | undefined {
+  const [title = ""] = name.split(":");
+  return new RegExp(`${beforeVersion?.(PACKAGES[title] ?? title)}([\\d.]+)`, "im").exec(
+    read(`${FOLDER}/${pins}`),
+  )?.[1];
 }
 
 /** Runs a step of `regions.mjs`, and returns what it saw at each of `urls`. */
@@ -57,16 +114,12 @@ export async function stepInRegions(
 }
 
 /** Installs the libraries, unless the same versions are there already. */
-export async function installLibraries(withPython: boolean): Promise<void> {
-  const stamp = join(folder, "node_modules", ".installed");
-  const wanted = read(`${FOLDER}/package-lock.json`) + (withPython ? requirements : "");
-  if (existsSync(stamp) && readFileSync(stamp, "utf8") === wanted) return;
-  const run = (program: string, ...words: string[]): Promise<unknown> =>
-    promisify(execFile)(program, words, { cwd: folder });
-  await run("npm", "ci", "--prefix", folder, "--ignore-scripts", "--no-audit", "--no-fund");
-  if (withPython) {
-    await run(PYTHON, "-m", "venv", venv);
-    await run(python, "-m", "pip", "install", "--quiet", "--no-compile", "-r", "requirements.txt");
+export async function installLibraries(): Promise<void> {
+  for (const { pins, install, needs: programs } of Object.values(LANGUAGES)) {
+    if (pins === undefined || needs(...programs).skip) continue;
+    const [stamp, wanted] = [installed(`.installed-${pins}`), read(`${FOLDER}/${pins}`)];
+    if (existsSync(stamp) && readFileSync(stamp, "utf8") === wanted) continue;
+    for (const [program, ...words] of install) await promisify(execFile)(program, words, { cwd: folder });
+    writeFileSync(stamp, wanted);
   }
-  writeFileSync(stamp, wanted);
 }

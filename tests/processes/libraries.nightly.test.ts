@@ -2,7 +2,7 @@
  * Runs each library of docs/libraries.md, unmodified and with the settings of its row: while one of three members hangs, and
  * in each of three regions that are cut off from each other.
  *
- * A check (`libraries/checks.mjs`, `libraries/checks.py`) is a process that repeats one round, with new keys each time. It prints
+ * A check (`libraries/checks.mjs` and its like) is a process that repeats one round, with new keys each time. It prints
  * a line after its first round, and the member is paused in the midst of the next ones. Its standard input is then closed, after
  * which it runs one more whole round.
  */
@@ -11,12 +11,12 @@ import { once } from "node:events";
 import { text } from "node:stream/consumers";
 import { eventually, LocalCluster, needs, orHang } from "@kvorum/testkit";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { LIBRARIES, type Library, checkOf, installLibraries, stepInRegions } from "./libraries.fixture.ts";
+import { LIBRARIES, type Library, installLibraries, stepInRegions } from "./libraries.fixture.ts";
 import { field } from "./requests.fixture.ts";
 
 let cluster: LocalCluster;
 
-beforeAll(() => installLibraries(!needs("python-venv").skip));
+beforeAll(() => installLibraries());
 
 async function start(regions: number, ...namespaces: string[]): Promise<void> {
   const options = ["--allow-flush", ...namespaces.flatMap((namespace) => ["--namespace", namespace])];
@@ -52,9 +52,11 @@ async function tagsAt(member: number): Promise<string[]> {
 
 /** Runs a library's check at the member `first` and the next one. `disturb` is called after the first round. */
 async function runCheck(library: Library, first: number, disturb?: () => Promise<void>): Promise<unknown> {
-  const urls = [first, first + 1].map((member) => `${urlOf(member)}/${library.needsBatch ? 1 : 0}`);
-  const [program, ...words] = checkOf(library);
-  const check = spawn(program, [...words, ...urls, ...(await tagsAt(first))]);
+  // Laravel keeps its cache in a database other than 0 by default. Nothing but SELECT creates database 2.
+  const database = library.needsBatch ? 1 : library.name.startsWith("Laravel") ? 2 : 0;
+  const urls = [first, first + 1].map((member) => `${urlOf(member)}/${database}`);
+  const [program, ...words] = library.language.check;
+  const check = spawn(program, [...words, library.name, ...urls, ...(await tagsAt(first))]);
   onTestFinished(() => void check.kill("SIGKILL"));
   const ended = Promise.all([once(check, "exit"), text(check.stderr)]);
   await orHang("the first round has ended", Promise.race([once(check.stdout, "data"), ended]));
@@ -71,7 +73,7 @@ describe("while a member hangs", () => {
   afterAll(() => cluster.dispose());
 
   for (const library of LIBRARIES)
-    test(`${library.name} works`, library.isPython ? needs("python-venv") : {}, async () => {
+    test(`${library.name} works`, needs(...library.language.needs), async () => {
       await cluster.mend();
       expect(await runCheck(library, 1, () => cluster.do("pause", 3))).toEqual(PASSED);
     });
@@ -111,6 +113,10 @@ describe("in merge namespaces of three regions", () => {
       const [here, there] = [await cluster.connected(1), await cluster.connected(4)];
       await eventually(() => here.call("ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all"));
       await eventually(() => there.auth("app", "secret"));
+      for (const member of cluster.members) {
+        const client = await cluster.connected(member);
+        await eventually(() => client.select(2));
+      }
       await cutRegions();
     });
 
@@ -128,12 +134,8 @@ describe("in merge namespaces of three regions", () => {
 
     for (const library of LIBRARIES)
       for (const [region, first] of FIRSTS.entries())
-        test(
-          `${library.name} works in region ${region + 1}`,
-          library.isPython ? needs("python-venv") : {},
-          async () => {
-            expect(await runCheck(library, first)).toEqual(PASSED);
-          },
-        );
+        test(`${library.name} works in region ${region + 1}`, needs(...library.language.needs), async () => {
+          expect(await runCheck(library, first)).toEqual(PASSED);
+        });
   });
 });

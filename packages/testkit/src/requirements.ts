@@ -45,6 +45,7 @@ const REQUIREMENTS = {
   garage: programs(condaForge("garage"), "garage"),
   go: programs(debian("golang-go ca-certificates"), "go"),
   helm: programs(condaForge("kubernetes-helm"), "helm"),
+  java: programs(debian("default-jdk-headless maven"), "javac", "mvn"),
   kubernetes: programs(condaForge("kubernetes-server and kubernetes-client"), "kube-apiserver", "kubectl"),
   mounts: {
     probe: "unshare --mount mount -t tmpfs none /mnt",
@@ -59,6 +60,10 @@ const REQUIREMENTS = {
   },
   "open-files": { probe: '[ "$(ulimit -n)" -ge 4096 ]', advice: "raise the hard limit: ulimit -n 4096" },
   openssl: programs(debian("openssl"), "openssl"),
+  php: {
+    probe: `php -r 'new Redis; foreach (["Illuminate/Cache", "Illuminate/Redis", "Symfony/Component/Lock"] as $name) require "$name/autoload.php";'`,
+    advice: debian("php-cli php-redis php-illuminate-cache php-illuminate-redis php-symfony-lock"),
+  },
   promtool: programs(debian("prometheus"), "promtool"),
   "python-venv": {
     probe: `${PYTHON} -c 'import ensurepip, sys; assert sys.version_info >= (3, 11)'`,
@@ -70,6 +75,10 @@ const REQUIREMENTS = {
     advice: `${debian("redis-server")}, or install redis-server=7 from conda-forge; replies are compared with Redis 7`,
   },
   "redis-tools": programs(debian("redis-tools"), "redis-cli", "redis-benchmark"),
+  ruby: {
+    probe: "ruby -r active_support -r redis -e 0",
+    advice: debian("ruby ruby-activesupport ruby-redis"),
+  },
   strace: { probe: "strace -o /dev/null true", advice: `${debian("strace")}, and allow ptrace` },
   systemd: programs(debian("systemd"), "systemd-analyze"),
   "tap-devices": {

@@ -238,7 +238,7 @@ const CHECKS = {
   },
 
   async "redis-semaphore: Mutex"() {
-    const { Mutex, Semaphore } = await import("redis-semaphore");
+    const { Mutex } = await import("redis-semaphore");
     const options = { lockTimeout: HOUR_MS, acquireTimeout: HOUR_MS, retryInterval: 50 };
     return async (keys) => {
       await each(keys, (key) =>
@@ -255,8 +255,29 @@ const CHECKS = {
           };
         }),
       );
-      await rejects(new Semaphore(witness, keys[0], 2).acquire(), /cannot call 'zremrangebyscore'/);
     };
+  },
+
+  async "redis-semaphore: Semaphore"() {
+    const { MultiSemaphore, Semaphore } = await import("redis-semaphore");
+    const options = { lockTimeout: HOUR_MS, acquireTimeout: HOUR_MS, retryInterval: 50 };
+    const hasty = { ...options, acquireAttemptsLimit: 1 };
+    return (keys) =>
+      each(keys, async (key) => {
+        await excludes(`semaphore:${key}`, async (member) => {
+          const twoOfThree = new MultiSemaphore(clients[member], key, 3, 2, options);
+          await twoOfThree.acquire();
+          return () => twoOfThree.release();
+        });
+        const holders = [];
+        await limitsExactly(clients, async (client) => {
+          const semaphore = new Semaphore(client, key, LIMIT, hasty);
+          return (await semaphore.tryAcquire()) && holders.push(semaphore);
+        });
+        await expiresIn(`semaphore:${key}`, 1);
+        await each(holders, (semaphore) => semaphore.release());
+        same(await witness.exists(`semaphore:${key}`), 0);
+      });
   },
 };
 

@@ -107,6 +107,7 @@ def check_django_redis():
         same([here.persist(a), there.ttl(a), here.expire(a, 2 * HOUR), there.ttl(a) > HOUR], [True, None, True, True])
         same([here.set(b, 1, nx=True), there.set(b, 2, nx=True)], [True, False])
         same([here.sadd(c, "x", "y"), here.srem(c, "x"), there.smembers(c)], [2, 1, {"y"}])
+        same([here.zadd(f"{c}:ranks", {"x": 2, "y": 1}), there.zrange(f"{c}:ranks", 0, -1)], [2, ["y", "x"]])
         use_django_cache(here, there, keys)
         excludes(keys, lambda member, key: caches[member].lock(key, timeout=HOUR))
 
@@ -129,11 +130,55 @@ def check_limits():
 
     def run(keys):
         concurrently(limit, keys)
-        for window in [strategies.MovingWindowRateLimiter, strategies.SlidingWindowCounterRateLimiter]:
-            with raises(redis.ResponseError, "nothing was written"):
-                window(stores[0]).hit(rate, "other")
+        with raises(redis.ResponseError, "nothing was written"):
+            strategies.SlidingWindowCounterRateLimiter(stores[0]).hit(rate, "other")
         with raises(redis.ResponseError, "nothing was written"):
             stores[0].reset()
+
+    return run
+
+
+def check_moving_window():
+    from limits import parse, storage, strategies
+
+    here, there = limiters = [strategies.MovingWindowRateLimiter(storage.storage_from_string(url)) for url in URLS]
+    rate = parse(f"{LIMIT}/hour")
+
+    def limit(key):
+        hits = concurrently(lambda limiter: sum(limiter.hit(rate, key) for _ in range(LIMIT // 2)), limiters * 3)
+        same([sum(hits), there.test(rate, key)], [LIMIT, False])
+        expires_in(f"LIMITS:{rate.key_for(key)}", 1)
+        here.clear(rate, key)
+        same([here.hit(rate, key, cost=3), there.get_window_stats(rate, key).remaining], [True, LIMIT - 3])
+
+    return lambda keys: concurrently(limit, keys)
+
+
+def check_langchain():
+    import warnings
+
+    with warnings.catch_warnings(record=True):
+        from langchain_community.chat_message_histories import RedisChatMessageHistory
+        from langchain_community.storage import RedisStore
+
+    stores = [RedisStore(redis_url=url, ttl=HOUR) for url in URLS]
+
+    def chat(key):
+        here, there = histories = [RedisChatMessageHistory(key, url, ttl=HOUR) for url in URLS]
+        here.add_user_message("question")
+        there.add_ai_message("answer")
+        concurrently(lambda history, text: history.add_user_message(text), histories, "abc")
+        texts = [message.content for message in there.messages]
+        same(texts[:2] + sorted(texts[2:]), ["question", "answer", *"aabbcc"])
+        expires_in(here.key, 1)
+        here.clear()
+        same(there.messages, [])
+
+    def run(keys):
+        concurrently(chat, keys)
+        stores[0].mset([(key, b"v") for key in keys])
+        stores[0].mdelete(keys[:1])
+        same(stores[1].mget(keys), [None, b"v", b"v"])
 
     return run
 
@@ -239,6 +284,8 @@ CHECKS = {
     "Django: RedisCache": check_django,
     "django-redis": check_django_redis,
     "limits: fixed window": check_limits,
+    "limits: moving window": check_moving_window,
+    "LangChain: history, store": check_langchain,
     "redis-py: pipeline()": check_pipeline,
     "redis-py: Lock, WATCH": check_lock_and_watch,
     "Feast: online store": check_feast,
