@@ -24,7 +24,7 @@ describe.each(["siblings", "merge"] as const)("under %s", (policy) => {
     ["RENAME", "OK"],
     ["RENAMENX", 1],
   ])("%s succeeds and loses no write, beside one writer or a stream of them", (name, done) => {
-    const stream = Array.from({ length: 60 }, (_, at) => 800 * at);
+    const stream = Array.from({ length: 200 }, (_, at) => 800 * at);
     for (const delays of [...DELAYS_US.map((us) => [us]), stream]) {
       const [reply] = race(`${name} a b`, "HINCRBY a n 1", ...delays);
       expect([reply, read("a", "user"), read("b", "user")]).toEqual([done, null, "ann"]);
@@ -32,6 +32,24 @@ describe.each(["siblings", "merge"] as const)("under %s", (policy) => {
       expect(cluster.ask(3, "TTL b")).toBeGreaterThan(900);
     }
     expect(read("a", "n"), "the rename has ended before the stream").not.toBeNull();
+  });
+
+  test("RENAME succeeds beside a stream of SET, whose last value stays", () => {
+    cluster.ask(1, "DEL b ; SET a 0");
+    const sets = Array.from({ length: 60 }, (_, at) => [2, `SET a ${at + 1}`, 800 * at] as const);
+    const [reply] = cluster.askAtOnce([[1, "RENAME a b"], ...sets]);
+    expect([reply, cluster.ask(3, "GET a"), cluster.ask(3, "EXISTS b")]).toEqual(["OK", "60", 1]);
+  });
+
+  test("a rename that runs out of time at any step loses no write, and fails none", () => {
+    const stream = Array.from({ length: 20 }, (_, at) => 800 * at);
+    const replies = [4, 8, 12, 16, 20, 24, 28, 32].map((ms) => {
+      const [reply] = race(`KV.DEFAULTS TIMEOUT ${ms} ; RENAME a b`, "HINCRBY a n 1", ...stream);
+      const moved = read("a", "user") === null ? Number(read("b", "n")) : 0;
+      expect(Number(read("a", "n")) + moved).toBe(stream.length);
+      return reply;
+    });
+    expect(JSON.stringify(replies)).toContain("has changed since, and was kept");
   });
 
   test.each(DELAYS_US)("other commands that begin %d µs later come before or after a rename", (us) => {

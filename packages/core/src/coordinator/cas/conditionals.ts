@@ -26,6 +26,7 @@ import { takeoverText, unreachableText } from "./deciding-regions.ts";
 import { FastSerialRead } from "./fast-serial-read.ts";
 import { ProposerHedges } from "./proposer-hedges.ts";
 import { Proposers } from "./proposers.ts";
+import { Reservations } from "./reservations.ts";
 
 const READ: Asking = { id: 0, floor: 0, after: 0, mustRecord: false, run: 0, carried: null };
 
@@ -48,11 +49,13 @@ export class Conditionals implements AskHost {
   readonly #parts: CoordinatorParts;
   readonly #checks: RequestChecks;
   readonly #proposers: Proposers;
+  readonly #reservations: Reservations;
 
   constructor(parts: CoordinatorParts, checks: RequestChecks) {
     this.#parts = parts;
     this.#checks = checks;
     this.#proposers = new Proposers(parts);
+    this.#reservations = new Reservations(parts, (asked) => this.#propose(asked));
   }
 
   begin(request: ConditionalRequest, handler: ConditionalHandler, tag: number): void {
@@ -113,7 +116,9 @@ export class Conditionals implements AskHost {
     }
     const deadlineMs = timers.nowMs() + timeoutMs;
     const asked = { request, storageKey, asker: peer, asking: { ...given, carried }, deadlineMs, handler };
-    this.#readOr(asked, () => (this.#isNearestRead(asked) ? this.#send(asked) : this.#propose(asked)));
+    this.#readOr(asked, () =>
+      this.#isNearestRead(asked) ? this.#send(asked) : this.#reservations.submit(asked),
+    );
   }
 
   /** Whether a serial read came here only because this acceptor is near. Proposing it here would compete with the usual proposer. */
@@ -127,7 +132,14 @@ export class Conditionals implements AskHost {
 
   proposeHere(ask: Ask, asking: Asking): void {
     const { request, storageKey, deadlineMs } = ask;
-    this.#propose({ request, storageKey, asker: this.#parts.self, asking, deadlineMs, handler: ask });
+    this.#reservations.submit({
+      request,
+      storageKey,
+      asker: this.#parts.self,
+      asking,
+      deadlineMs,
+      handler: ask,
+    });
   }
 
   onClosed({ key, hash }: AskLine): void {

@@ -8,7 +8,6 @@ import {
   type Bytes,
   type ConditionalRequest,
   type ConditionalResult,
-  EMPTY_BYTES,
   type Held,
   OUTCOMES,
   type OutcomeCode,
@@ -21,9 +20,7 @@ import {
 } from "@kvorum/core";
 import { NOT_AN_INTEGER } from "../../../programs/commands/expiry-time.ts";
 import { SYNTAX_ERROR } from "../../../programs/commands/key-command.ts";
-import { decodePayload } from "../../../programs/commands/dump-payload.ts";
-import { decodeAnswer, encodeProgram } from "../../../programs/program.ts";
-import { argument, latin1 } from "../../protocol/arguments.ts";
+import { argument } from "../../protocol/arguments.ts";
 import { isWord } from "../../protocol/command-table.ts";
 import { decimalOf } from "../../protocol/decimal.ts";
 import { OK, type Reply } from "../../protocol/reply.ts";
@@ -33,8 +30,6 @@ import { type ReplySlot, failureText } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";
 
 const NO_SUCH_KEY = { error: "ERR no such key" };
-const LINE_FEED = 0x0a;
-const ANY_SIZE = { valueBytesMax: Infinity, collectionBytesMax: Infinity };
 
 const twoKeys = { group: "generic", firstKey: 1, lastKey: 2, step: 1, effect: "write" } as const;
 
@@ -101,9 +96,6 @@ function start(
   else slot.task(steps(askerOf(session), name, from, to, replaces), (reply) => slot.reply(reply));
 }
 
-/** How often a rename copies a source that keeps changing, before it stops the changes by deleting the source first. */
-const COPIES_MAX = 3;
-
 function* steps(ask: Ask, name: Name, from: Bytes, to: Bytes, replaces: boolean): Task<Reply> {
   const source = yield* ask({ key: from, want: "record" });
   if (source.code !== "OK") return failure(source, "the source could not be read, and nothing was written");
@@ -120,7 +112,7 @@ function* steps(ask: Ask, name: Name, from: Bytes, to: Bytes, replaces: boolean)
     );
   if (name === "COPY") return done;
   const rename = { ask, from, to, replaces, context: written.context, isNew: !written.existed };
-  return (yield* finish(rename, source.fingerprint)) ?? done;
+  return (yield* finish(rename, source)) ?? done;
 }
 
 /** A rename that has written its destination. */
@@ -135,21 +127,22 @@ interface Rename {
   isNew: boolean;
 }
 
-/** Deletes the source, and copies it again whenever it has changed. Returns an error reply, or null. */
-function* finish(rename: Rename, fingerprint: Bytes): Task<Reply> {
+/** Deletes the source, and copies it again whenever it has changed, until the deadline. Returns an error reply, or null. */
+function* finish(rename: Rename, first: Outcome): Task<Reply> {
   const { ask, from, to } = rename;
-  for (let copies = 1, operand = fingerprint; ; copies++) {
+  for (let copies = 1, copied = first; ; copies++) {
     const source = yield* ask({
       key: from,
       change: "delete",
       condition: "fingerprint",
-      operand,
+      operand: copied.fingerprint,
       want: "record",
     });
     if (source.code === "OK") return null;
     if (source.code !== "CONDITION") return notDeleted(source);
     if (source.held === null) return yield* undo(rename);
-    if (copies === COPIES_MAX) return yield* deleteFirst(rename);
+    // After an odd attempt the source is reserved, and only the next one releases it at once.
+    if (copies % 2 === 0 && isOverwritten(copied, source)) return null;
     const put = putOf(to, source.held);
     let written = yield* ask({ ...put, condition: "context", operand: rename.context });
     if (written.code === "CONDITION") {
@@ -159,29 +152,16 @@ function* finish(rename: Rename, fingerprint: Bytes): Task<Reply> {
     }
     if (written.code !== "OK") return halfDone("has changed since, and was kept", written);
     rename.context = written.context;
-    operand = source.fingerprint;
+    copied = source;
   }
 }
 
-/** Reads and deletes the source in one step, which no writer can make fail, and then brings the destination up to date. */
-function* deleteFirst(rename: Rename): Task<Reply> {
-  const { ask, from, to } = rename;
-  const commands = ["dump", "pexpiretime", "del"].map((name) => [Buffer.from(name), from]);
-  const taken = yield* ask({
-    key: from,
-    change: "apply",
-    value: encodeProgram({ protocol: 2, caller: null, commands }),
-  });
-  if (taken.code !== "OK") return notDeleted(taken);
-  const replies = decodeAnswer(taken.bytes);
-  if (typeof replies === "string") return halfDone(`was not deleted; the failure was: ${replies}`);
-  const integerAt = (index: number): number => Number(latin1(argument(replies, index)).slice(1));
-  if (integerAt(2) === 0) return yield* undo(rename);
-  const bulk = argument(replies, 0);
-  const value = decodePayload(bulk.subarray(bulk.indexOf(LINE_FEED) + 1, -2), ANY_SIZE);
-  // Only this member has the last changes now, so their write must not fail because the earlier steps have used up the time.
-  const written = yield* ask(putOf(to, { ...value, expiryMs: Math.max(0, integerAt(1)) }), "own deadline");
-  return written.code === "OK" ? null : halfDone("was deleted, and its last changes may be lost", written);
+/**
+ * Whether plain writes have replaced the value that was copied. They cannot be delayed, but they do not depend on the old value either.
+ * So the rename counts as done just before them, and they have created the source anew.
+ */
+function isOverwritten(copied: Outcome, source: Outcome): boolean {
+  return source.isPlain && !source.dots.some((dot) => copied.dots.includes(dot));
 }
 
 /** Another client has deleted or renamed the source first, as by a logout, so the copy must not live on. */
@@ -223,22 +203,23 @@ interface Outcome {
   /** For a read: the newest live value, and the fingerprint of the key. */
   readonly held: Held | null;
   readonly fingerprint: Bytes;
+  /** The dots of all versions, as text, and whether plain writes have made them all. */
+  readonly dots: readonly string[];
+  readonly isPlain: boolean;
   readonly existed: boolean;
   /** For a write: its context. */
   readonly context: Bytes;
-  /** For a program: its answer. */
-  readonly bytes: Bytes;
 }
 
 type Step = Partial<ConditionalRequest> & { readonly key: Bytes };
-type Ask = (request: Step, time?: "own deadline") => Task<Outcome>;
+type Ask = (request: Step) => Task<Outcome>;
 
-/** Returns a function that sends conditional requests, which by default share the deadline of one command. */
+/** Returns a function that sends conditional requests, which share the deadline of one command. */
 function askerOf({ frontend, namespace, defaults }: Session): Ask {
   const endMs = frontend.nowMs() + defaults.timeoutMs;
-  return (request, time) =>
+  return (request) =>
     wait((resume) => {
-      const timeoutMs = time === undefined ? Math.ceil(endMs - frontend.nowMs()) : defaults.timeoutMs;
+      const timeoutMs = Math.ceil(endMs - frontend.nowMs());
       const onConditional = (_tag: number, result: ConditionalResult): void => resume(outcomeOf(result));
       if (timeoutMs > 0)
         frontend.member.conditional(
@@ -258,7 +239,7 @@ function askerOf({ frontend, namespace, defaults }: Session): Ask {
     });
 }
 
-function outcomeOf({ code, text, read, existed, bytes, receipt }: ConditionalResult): Outcome {
+function outcomeOf({ code, text, read, existed, receipt }: ConditionalResult): Outcome {
   const [versions, nowMs, held] = [
     read?.versions() ?? [],
     read?.nowMs ?? 0,
@@ -269,8 +250,9 @@ function outcomeOf({ code, text, read, existed, bytes, receipt }: ConditionalRes
     text,
     held: held === null ? null : { ...held, value: copyBytes(held.value) },
     fingerprint: fingerprintOf(versions, nowMs),
+    dots: versions.map(({ dot }) => `${dot.member} ${dot.start} ${dot.clock}`),
+    isPlain: versions.every(({ base, merge }) => base === undefined && merge === undefined),
     existed,
     context: Buffer.from(receipt?.token ?? ""),
-    bytes: copyBytes(bytes ?? EMPTY_BYTES),
   };
 }

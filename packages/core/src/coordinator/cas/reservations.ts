@@ -1,0 +1,85 @@
+/**
+ * Lets a rename finish although its source is written all the time (ADR 96). A rename deletes its source only if that still equals the
+ * copy. When such a delete fails, the proposer delays other writes of the key until the rename has copied it again and repeats the delete.
+ * To Paxos this is only a slow message, so nothing but progress depends on it.
+ */
+import { ByteMap, keyHash } from "../../base/byte-map.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import { Timer } from "../../base/timer-wheel.ts";
+import type { CoordinatorParts } from "../operation/coordination.ts";
+import type { ConditionalEndHandler, Proposable } from "./conditional-job.ts";
+
+/** Other writes wait at most this long for a rename that does not come back. It covers two writes that several regions decide. */
+const RESERVED_MS_MAX = 1_000;
+
+class Reservation extends Timer {
+  readonly key: Bytes;
+  readonly hash: number;
+  readonly delayed: Proposable[] = [];
+  readonly #release: () => void;
+
+  constructor(key: Bytes, release: () => void) {
+    super();
+    this.key = key;
+    this.hash = keyHash(key);
+    this.#release = release;
+  }
+
+  override onTimer(): void {
+    this.#release();
+  }
+}
+
+export class Reservations {
+  readonly #parts: CoordinatorParts;
+  readonly #propose: (asked: Proposable) => void;
+  readonly #keys = new ByteMap<Reservation>();
+
+  constructor(parts: CoordinatorParts, propose: (asked: Proposable) => void) {
+    this.#parts = parts;
+    this.#propose = propose;
+  }
+
+  /** Proposes the request now, or when its key is no longer reserved. */
+  submit(asked: Proposable): void {
+    const { request, storageKey } = asked;
+    const isRename = request.change === "delete" && request.condition === "fingerprint";
+    const reservation = this.#keys.size === 0 ? null : this.#keys.get(storageKey, keyHash(storageKey));
+    if (reservation === null || request.change === "none")
+      this.#propose(isRename ? this.#reserve(asked) : asked);
+    else if (!isRename) this.#delay(reservation, asked);
+    else {
+      reservation.delayed.unshift(asked);
+      this.#release(reservation);
+    }
+  }
+
+  /** Reserves the key before the delete is decided, so that no write follows it in the same round. */
+  #reserve(asked: Proposable): Proposable {
+    const reservation: Reservation = new Reservation(asked.storageKey, () => this.#release(reservation));
+    this.#keys.set(reservation);
+    this.#parts.timers.after(reservation, RESERVED_MS_MAX);
+    const handler: ConditionalEndHandler = {
+      onConditionalEnd: (outcome, coordinator) => {
+        if (outcome.code !== "CONDITION" || !outcome.existed) this.#release(reservation);
+        asked.handler.onConditionalEnd(outcome, coordinator);
+      },
+    };
+    return { ...asked, handler };
+  }
+
+  /** A delayed write keeps half of its time, and its place in the proposer's queue. */
+  #delay(reservation: Reservation, asked: Proposable): void {
+    const { timers, limits } = this.#parts;
+    timers.at(reservation, Math.min(reservation.dueMs, (timers.nowMs() + asked.deadlineMs) / 2));
+    if (2 * reservation.delayed.push(asked) >= limits.conditionalQueueMax) this.#release(reservation);
+  }
+
+  #release(reservation: Reservation): void {
+    const { key, hash, delayed } = reservation;
+    if (this.#keys.get(key, hash) !== reservation) return;
+    this.#keys.delete(key, hash);
+    this.#parts.timers.cancel(reservation);
+    for (const asked of delayed) this.#propose(asked);
+  }
+}
