@@ -52,6 +52,10 @@ test("the verdict on commands agrees with what kvorum's frontend does", REDIS, a
     ["SET a secret EX 9; HSET h secret secret; MGET a b; DEL a b; CLIENT SETNAME secret", null],
     ["WATCH b; UNWATCH; WATCH a; MULTI; INCR a; EXPIRE a 9; EXEC; MULTI; GET b; EXEC", null],
     ["MULTI; GET b; DISCARD; DBSIZE; EVAL redis.call('set',KEYS[1],'secret') 1 a", null],
+    ["ZADD z 1 secret; ZRANGE z 0 -1; RPUSH l secret; LSET l 0 x; LMOVE l l LEFT RIGHT", null],
+    ["MULTI; EVAL redis.call('get',KEYS[1]) 2 a b; EXEC", null],
+    ["LMOVE l m LEFT RIGHT", "LMOVE on several keys is not supported"],
+    ["SET a secret EX 9999999999", "exceed a limit"],
     ["XADD s * secret secret", "XADD is not supported"],
     ["PUBLISH secret secret", "PUBLISH is not supported"],
     ["BLPOP q 0.01", "BLPOP is not supported"],
@@ -120,6 +124,8 @@ test(
     await admin.hset("full", "f", Buffer.alloc(collectionBytesMax - 9, "secret"));
     await admin.sadd("over", Buffer.alloc(collectionBytesMax - 3, "secret"));
     await third.hset("huge", "f", Buffer.alloc(MIB, "secret"));
+    await third.zadd("scores", 1, Buffer.alloc(MIB, "secret"));
+    await third.rpush("queue", Buffer.alloc(MIB, "secret"));
     await send(third, "XADD events * secret secret; CONFIG RESETSTAT");
     const state = async () => [
       await admin.call("DEBUG", "DIGEST"),
@@ -132,7 +138,8 @@ test(
     expect(await state()).toEqual(before);
     expect(code).toBe(1);
     expect(text).toContain("the type stream is not supported key events in database 3");
-    expect(text).toContain("the highest possible collectionBytesMax key huge in database 3");
+    for (const key of ["huge", "scores", "queue"])
+      expect(text).toContain(`the highest possible collectionBytesMax key ${key} in database 3`);
     expect(text).toMatch(/Needs a setting.* key over .*review it: - a hash has more than half .* key full /);
     expect(text).toContain("kvorum namespace create db3 --database 3");
 
