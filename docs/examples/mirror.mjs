@@ -20,6 +20,12 @@ function itemsOf(value) {
   return items;
 }
 
+/** The command that creates a collection. A sorted set has each member before its score, and ZADD wants them the other way round. */
+function creation(type, key, items) {
+  const name = { hash: "HSET", set: "SADD", zset: "ZADD", list: "RPUSH" }[type];
+  return [name, key, ...(type === "zset" ? items.toReversed() : items)];
+}
+
 async function follow(store) {
   // A read without a cursor continues after the last ACK.
   for (let from = []; ;) {
@@ -30,7 +36,7 @@ async function follow(store) {
       writes.del(key);
       if (newest === undefined) continue;
       if (newest.type === undefined) writes.set(key, newest.value);
-      else writes.call(String(newest.type) === "hash" ? "HSET" : "SADD", key, ...itemsOf(newest.value));
+      else writes.call(...creation(String(newest.type), key, itemsOf(newest.value)));
       if (newest.expires_ms) writes.pexpireat(key, newest.expires_ms);
     }
     for (const [error] of await writes.exec()) if (error) throw error;

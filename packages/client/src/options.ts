@@ -87,7 +87,7 @@ export interface UpdateOptions extends CallOptions {
 export interface ScanOptions extends CallOptions {
   /** A pattern as in Redis, such as `user:*`. */
   readonly match?: Key;
-  readonly type?: "string" | "hash" | "set";
+  readonly type?: "string" | "hash" | "set" | "zset" | "list";
   /** About how many keys a page examines. Default: 100. */
   readonly count?: number;
 }

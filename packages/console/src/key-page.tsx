@@ -59,7 +59,7 @@ export function KeyPage({
 function Value({ value: { bytes, type, parts, isCut } }: { value: ShownValue }): JSX.Element {
   const texts = parts.map(printable);
   const lines =
-    type === "hash"
+    type === "hash" || type === "zset"
       ? texts.flatMap((text, at) => (at % 2 === 0 ? [`${text}: ${texts[at + 1] ?? ""}`] : []))
       : texts;
   return (

@@ -200,7 +200,7 @@ export { addDecimals, isInt64, parseInt64, sumDecimals } from "./base/decimal.ts
 export { ITEM_EXTRA_BYTES, decodeItems, encodeItems } from "./base/items.ts";
 export { programBytesMax } from "./config/limits.ts";
 export { heldOf } from "./coordinator/cas/conditional-change.ts";
-export { VALUE_TYPES, type ValueType } from "./model/value-type.ts";
+export { ITEMS_PER_FIELD, VALUE_TYPES, type ValueType } from "./model/value-type.ts";
 export type { Applied, Edit, Held, Programs } from "./ports/programs.ts";
 export { putsOf } from "./merge/effects.ts";
 export { TOY_PROGRAMS, toyChange } from "./ports/toy-programs.ts";

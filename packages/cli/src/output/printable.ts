@@ -1,5 +1,5 @@
 /** Makes stored bytes safe for a terminal. */
-import { type ValueType, decodeItems } from "@kvorum/core/terms";
+import { ITEMS_PER_FIELD, type ValueType, decodeItems } from "@kvorum/core/terms";
 
 /** Decodes UTF-8. Null if the bytes are not valid UTF-8. */
 function utf8Of(bytes: Uint8Array): string | null {
@@ -22,7 +22,8 @@ export function shownBytes(bytes: Uint8Array, charsMax: number): string {
 export function shownValue(bytes: Uint8Array, type: ValueType, charsMax: number): string {
   const items = type === "string" ? null : decodeItems(bytes);
   if (items === null) return shownBytes(bytes, charsMax);
-  const separator = (at: number): string => (at === 0 ? "" : type === "hash" && at % 2 === 1 ? ": " : ", ");
+  const separator = (at: number): string =>
+    at === 0 ? "" : ITEMS_PER_FIELD[type] === 2 && at % 2 === 1 ? ": " : ", ";
   const shown = items.map((item, at) => separator(at) + quoted(item)).join("");
   return shown.length <= charsMax
     ? `${type} {${shown}}`
@@ -42,7 +43,7 @@ function escaped(char: string): string {
 
 /**
  * JSON fields for a value: `{ "value": text }`, or `{ "valueBase64": … }` if it is not valid UTF-8. A hash or set has its `type`, and
- * a list instead of the text: fields and values in turns, or members.
+ * a list of its items instead of the text.
  */
 export function jsonValue(bytes: Buffer, type: ValueType = "string"): object {
   const items = type === "string" ? null : decodeItems(bytes);

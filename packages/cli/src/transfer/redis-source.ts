@@ -54,11 +54,13 @@ const PASSING = /^(MOVED|ASK|TRYAGAIN|CLUSTERDOWN|LOADING|MASTERDOWN|BUSY) /;
 const COMMAND_MS = 30_000;
 const SCAN_KEYS = 500;
 
-/** The commands that measure and that read a value of each type. */
+/** The commands that measure and that read a value of each type. The reply of the latter has the items of the stored form. */
 const COMMANDS = {
-  string: { length: "STRLEN", value: "GET" },
-  hash: { length: "HLEN", value: "HGETALL" },
-  set: { length: "SCARD", value: "SMEMBERS" },
+  string: { length: "STRLEN", value: "GET", after: [] },
+  hash: { length: "HLEN", value: "HGETALL", after: [] },
+  set: { length: "SCARD", value: "SMEMBERS", after: [] },
+  zset: { length: "ZCARD", value: "ZRANGE", after: ["0", "-1", "WITHSCORES"] },
+  list: { length: "LLEN", value: "LRANGE", after: ["0", "-1"] },
 } as const;
 
 /** The type that Redis calls `name`, if kvorum has it. */
@@ -164,7 +166,7 @@ export class RedisNode {
     }
   }
 
-  /** The type of each key, `none` if it has gone, and its length: the bytes of a string, the fields of a hash, the members of a set. */
+  /** The type of each key, `none` if it has gone, and its length: the bytes of a string, or the entries of a collection. */
   async describe(keys: readonly Buffer[]): Promise<{ type: string; length: number }[]> {
     const types = (await this.#pipeline(keys.map((key) => ["TYPE", key]))).map(String);
     const lengths = await this.#pipeline(
@@ -242,7 +244,7 @@ export class RedisNode {
       keys.flatMap(
         ([key, type]) =>
           [
-            [COMMANDS[type].value, key],
+            [COMMANDS[type].value, key, ...COMMANDS[type].after],
             [this.#hasExpireTime ? "PEXPIRETIME" : "PTTL", key],
           ] as const,
       ),
@@ -291,9 +293,9 @@ export class RedisNode {
   }
 
   /** The reply to a command on a key of the wrong type is undefined. */
-  async #pipeline(commands: readonly (readonly [string, Buffer])[]): Promise<unknown[]> {
+  async #pipeline(commands: readonly (readonly [string, Buffer, ...string[]])[]): Promise<unknown[]> {
     const pipeline = this.#redis.pipeline();
-    for (const [name, key] of commands) pipeline.callBuffer(name, key);
+    for (const [name, ...args] of commands) pipeline.callBuffer(name, ...args);
     return ((await this.#guarded(pipeline.exec())) ?? []).map(([error, reply]) => {
       if (error !== null && !error.message.startsWith("WRONGTYPE")) throw this.#failure(error);
       return error === null ? reply : undefined;

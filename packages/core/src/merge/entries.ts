@@ -1,6 +1,6 @@
 /**
  * The *entry table* of a version in a `merge` namespace says which writes each field of its value consists of. A member of a set
- * counts as a field without a value, and a string as one field without a name. The value itself is stored as under any other
+ * counts as a field without a value, and a string or a list as one field without a name. The value itself is stored as under any other
  * policy, so a read of a single version never looks at the table.
  *
  * The table has the entries of each field, in the order of the value's fields:
@@ -14,7 +14,7 @@ import type { ByteWriter } from "../base/byte-writer.ts";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { hash32 } from "../base/hash.ts";
 import { ITEM_EXTRA_BYTES } from "../base/items.ts";
-import type { ValueType } from "../model/value-type.ts";
+import { ITEMS_PER_FIELD, type ValueType } from "../model/value-type.ts";
 import { type Dot, type Version, sameRun, typeOf } from "../version/dot.ts";
 import { readU16, readU32, readU64 } from "../version/record-layout.ts";
 
@@ -35,9 +35,6 @@ const HAS_NEXT = 0x8000;
 const IS_SHARE = 0x4000;
 const HAS_NUMBER = 0x2000;
 const RUN_MASK = 0x1fff;
-
-/** The items (`base/items.ts`) that one field takes in a value. A string is not made of items. */
-export const ITEMS_PER_FIELD: Readonly<Record<ValueType, number>> = { string: 0, set: 1, hash: 2 };
 
 /** Iterates over the fields of a value. Allocates nothing for a field that is skipped, because each write visits all of them. */
 export class FieldCursor {

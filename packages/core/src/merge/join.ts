@@ -13,7 +13,7 @@ import { type Bytes, EMPTY_BYTES, bytesEqual } from "../base/bytes.ts";
 import { sumDecimals } from "../base/decimal.ts";
 import { encodeItems } from "../base/items.ts";
 import { latin1Decode } from "../base/utf8.ts";
-import type { ValueType } from "../model/value-type.ts";
+import { ITEMS_PER_FIELD, type ValueType } from "../model/value-type.ts";
 import {
   type Dot,
   type MergeState,
@@ -26,7 +26,7 @@ import {
 } from "../version/dot.ts";
 import { isLiveVersion, isMergeRecord, versionsOf } from "../version/record.ts";
 import { versionCount } from "../version/record-layout.ts";
-import { type Entry, EntryCursor, ITEMS_PER_FIELD, withSeen, writeEntries } from "./entries.ts";
+import { type Entry, EntryCursor, withSeen, writeEntries } from "./entries.ts";
 
 export interface MergeVersion extends Version {
   readonly merge: MergeState;
@@ -199,7 +199,7 @@ function sumOf(entries: readonly Entry[]): Bytes | null {
 function valueOf(type: ValueType, fields: readonly Pick<Field, "name" | "kept">[]): Bytes {
   const items: Bytes[] = [];
   for (const { name, kept } of fields) {
-    if (type === "string") return sumOf(kept) ?? EMPTY_BYTES;
+    if (ITEMS_PER_FIELD[type] === 0) return sumOf(kept) ?? EMPTY_BYTES;
     items.push(name);
     if (ITEMS_PER_FIELD[type] === 2) items.push(sumOf(kept) ?? EMPTY_BYTES);
   }

@@ -13,7 +13,7 @@ export interface Held {
   readonly expiryMs: number;
 }
 
-/** A change of one field. A member of a set counts as a field with an empty value, and a string as one field with an empty name. */
+/** A change of one field. A member of a set counts as a field with an empty value, and a string or list as one without a name. */
 export interface Edit {
   readonly kind: "put" | "remove" | "add";
   readonly field: Bytes;

@@ -34,7 +34,7 @@ const contents = fc.record({
   kind: fc.constantFrom("value" as const, "value" as const, "tombstone" as const),
   expiryMs: fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 9 }), fc.constant(Number.MAX_SAFE_INTEGER)),
   value: fc.uint8Array({ maxLength: 6 }),
-  type: fc.constantFrom(undefined, undefined, "hash" as const, "set" as const),
+  type: fc.constantFrom(undefined, undefined, ...(["hash", "set", "zset", "list"] as const)),
 });
 
 const version: fc.Arbitrary<Version> = fc

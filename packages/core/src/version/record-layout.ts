@@ -4,8 +4,8 @@
  *
  *      0 u8   format, 2            16 + 20 i   context entry i: member u32, start u64, clock u64
  *      1 u8   reserved, 0                      in order of (member, start)
- *      2 u16  context entries C    then 24 j   version j: index of its run in the context u16, kind u8 (0 string,
- *      4 u16  versions V                       1 tombstone, 2 hash, 3 set), flags u8 (1 term, 2 base), clock u64, expiry
+ *      2 u16  context entries C    then 24 j   version j: index of its run in the context u16, kind u8 (index into
+ *      4 u16  versions V                       `STORED_KINDS`), flags u8 (1 term, 2 base), clock u64, expiry
  *      6 u16  annex bytes / 8                  u64 (ms, 0 none), value length u32; in order of (clock, run index)
  *      8 u32  length of the whole  then        the annex. For each version, as its flags say: its term (life and
  *     12 u32  CRC-32C of everything            amendment, each clock u64, member u32), then its base (clock u64, member
@@ -37,7 +37,7 @@ export const HAS_BASE = 2;
 export const HAS_MERGE = 4;
 
 /** The meaning of a version's kind byte. */
-export const STORED_KINDS = ["string", "tombstone", "hash", "set"] as const;
+export const STORED_KINDS = ["string", "tombstone", "hash", "set", "zset", "list"] as const;
 export type StoredKind = (typeof STORED_KINDS)[number];
 
 const TWO_32 = 4_294_967_296;

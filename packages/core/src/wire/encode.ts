@@ -5,6 +5,7 @@
 import type { Bytes } from "../base/bytes.ts";
 import { utf8Encode } from "../base/utf8.ts";
 import type { NamespaceId } from "../model/namespace.ts";
+import { VALUE_TYPES } from "../model/value-type.ts";
 import type { LinkWriter } from "../ports/transport.ts";
 import {
   beginMessage,
@@ -45,8 +46,7 @@ import {
   WRITE_DELETE,
   WRITE_FALLBACKS,
   WRITE_FSYNC,
-  WRITE_HASH,
-  WRITE_SET,
+  WRITE_TYPE_SHIFT,
   WRITE_WANT_RECEIPT,
   WRITTEN,
 } from "./messages.ts";
@@ -157,9 +157,7 @@ function flagsOf(write: ForwardedWrite): number {
   if (write.wantReceipt) flags |= WRITE_WANT_RECEIPT;
   if (write.context !== null) flags |= WRITE_HAS_CONTEXT;
   if (write.fallbacks === "allow") flags |= WRITE_FALLBACKS;
-  if (write.type === "hash") flags |= WRITE_HASH;
-  if (write.type === "set") flags |= WRITE_SET;
-  return flags;
+  return flags | (VALUE_TYPES.indexOf(write.type ?? "string") << WRITE_TYPE_SHIFT);
 }
 
 /**

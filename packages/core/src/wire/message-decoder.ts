@@ -41,21 +41,12 @@ import {
   CALL,
   CALL_REPLY,
   WRITE,
-  WRITE_DELETE,
-  WRITE_FALLBACKS,
-  WRITE_FSYNC,
-  WRITE_HASH,
-  WRITE_SET,
-  WRITE_WANT_RECEIPT,
   WRITTEN,
+  typeOfWrite,
 } from "./messages.ts";
 import { HANDOFF_DECODERS } from "./handoff-messages.ts";
 import { decodePaxosMessage } from "./paxos-messages.ts";
 import { readNumbers, readReceipt } from "./receipt.ts";
-
-const WRITE_TYPES = WRITE_HASH | WRITE_SET;
-const WRITE_FLAGS =
-  WRITE_TYPES | WRITE_DELETE | WRITE_FSYNC | WRITE_WANT_RECEIPT | WRITE_HAS_CONTEXT | WRITE_FALLBACKS;
 
 export class MessageDecoder {
   readonly #handler: MessageHandler;
@@ -235,8 +226,7 @@ export class MessageDecoder {
     const key = reader.bytes(reader.u16());
     const value = reader.bytes(reader.u32());
     const token = (flags & WRITE_HAS_CONTEXT) === 0 ? null : latin1Decode(reader.bytes(reader.u16()));
-    if (!reader.complete || (flags & ~WRITE_FLAGS) !== 0 || w < EACH_QUORUM) return false;
-    if ((flags & WRITE_TYPES) === WRITE_TYPES) return false;
+    if (!reader.complete || typeOfWrite(flags) === undefined || w < EACH_QUORUM) return false;
     const plain = flags & ~WRITE_HAS_CONTEXT;
     this.#handler.onWrite(peer, id, deadline, plain, namespace, w, expiryMs, key, value, token);
     return true;

@@ -10,7 +10,7 @@ import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { MemberId } from "../model/member.ts";
 import type { NamespaceId } from "../model/namespace.ts";
-import type { ValueType } from "../model/value-type.ts";
+import { VALUE_TYPES, type ValueType } from "../model/value-type.ts";
 import type { Durability } from "../ports/storage.ts";
 import type { Ballot } from "../paxos/ballot.ts";
 import type { Proposal } from "../paxos/acceptor.ts";
@@ -69,12 +69,12 @@ export const DIGEST_BYTES = 16;
 export const WRITE_DELETE = 1;
 export const WRITE_FSYNC = 2;
 export const WRITE_WANT_RECEIPT = 4;
-export const WRITE_FALLBACKS = 32;
-export const WRITE_HASH = 64;
-export const WRITE_SET = 128;
+export const WRITE_FALLBACKS = 16;
+/** The three highest bits are the index of the value's type. */
+export const WRITE_TYPE_SHIFT = 5;
 
-export function typeOfWrite(flags: number): ValueType {
-  return (flags & WRITE_HASH) !== 0 ? "hash" : (flags & WRITE_SET) !== 0 ? "set" : "string";
+export function typeOfWrite(flags: number): ValueType | undefined {
+  return VALUE_TYPES[flags >> WRITE_TYPE_SHIFT];
 }
 
 /** Flag of ACCEPT: all other acceptors have promised this ballot, so an acceptor with corrupt state may accept it. */

@@ -23,6 +23,7 @@ const DANGEROUS = new Set([
 
 const GROUPS: ReadonlyMap<string, string> = new Map([
   ["generic", "keyspace"],
+  ["sorted-set", "sortedset"],
   ["transactions", "transaction"],
 ]);
 

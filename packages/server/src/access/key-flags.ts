@@ -43,10 +43,12 @@ export function keysAmong(places: KeyPlaces, args: readonly Bytes[]): Bytes[] {
 const KEY_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ...each("del unlink", ["RM", "delete"]),
   ...each("exists hexists hlen hstrlen memory|usage scard sismember strlen touch type watch", ["RO"]),
-  ...each("hdel srem", ["RW", "delete"]),
-  ...each("append hsetnx sadd", ["RW", "insert"]),
-  ...each("hmset hset", ["RW", "update"]),
+  ...each("llen zcard", ["RO"]),
+  ...each("hdel lrem ltrim srem zrem zremrangebylex zremrangebyrank zremrangebyscore", ["RW", "delete"]),
+  ...each("append hsetnx linsert lpush lpushx rpush rpushx sadd", ["RW", "insert"]),
+  ...each("hmset hset lset zadd", ["RW", "update"]),
   ...each("getdel rename renamenx spop", ["RW", "access", "delete"]),
+  ...each("lmove lmpop lpop rpop rpoplpush zmpop zpopmax zpopmin", ["RW", "access", "delete"]),
   ...each("expire expireat persist pexpire pexpireat setrange", ["RW", "update"]),
   ...each("msetnx setnx", ["OW", "insert"]),
   ...each("mset psetex restore set setex", ["OW", "update"]),
@@ -56,6 +58,7 @@ const KEY_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
 /** Flags of the second key, for commands that use it differently from the first. */
 const DESTINATION_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ...each("copy rename", ["OW", "update"]),
+  ...each("lmove rpoplpush", ["RW", "insert"]),
   ...each("renamenx", ["OW", "insert"]),
 ]);
 

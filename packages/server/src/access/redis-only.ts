@@ -1,11 +1,10 @@
 /**
- * Commands and categories that Redis has and kvorum lacks. ACL rules written for Redis name them (`-debug`, `+@list`), so such
+ * Commands and categories that Redis has and kvorum lacks. ACL rules written for Redis name them (`-debug`, `+@stream`), so such
  * rules are accepted and have no effect. A name unknown to Redis too remains an error: the typo `-flushal` must not return OK.
  */
 
 const CATEGORIES = `
-  bitmap blocking bloom cms cuckoo geo hyperloglog json list pubsub search sortedset stream tdigest timeseries
-  topk`;
+  bitmap blocking bloom cms cuckoo geo hyperloglog json pubsub search stream tdigest timeseries topk`;
 
 /** Redis-only commands. A subcommand is listed only if kvorum implements its parent command. */
 const COMMANDS = `
@@ -17,16 +16,13 @@ const COMMANDS = `
   cluster|saveconfig cluster|set-config-epoch cluster|setslot cluster|slaves debug failover fcall fcall_ro
   function geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch
   geosearchstore getbit hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime
-  hpttl hsetex httl lastsave latency|doctor latency|graph lcs lindex linsert llen lmove lmpop lolwut lpop lpos
-  lpush lpushx lrange lrem lset ltrim memory|doctor memory|malloc-stats memory|purge memory|stats migrate module
-  monitor move object pfadd pfcount pfdebug pfmerge pfselftest psubscribe psync publish pubsub punsubscribe
-  replconf replicaof restore-asking role rpop rpoplpush rpush rpushx save script|debug script|kill sdiffstore
-  setbit shutdown sinterstore slaveof smove sort sort_ro spublish ssubscribe subscribe sunionstore sunsubscribe
-  swapdb sync unsubscribe wait waitaof xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread
-  xreadgroup xrevrange xsetid xtrim zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore
-  zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem
-  zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore
-  zunion zunionstore`;
+  hpttl hsetex httl lastsave latency|doctor latency|graph lcs lolwut memory|doctor memory|malloc-stats
+  memory|purge memory|stats migrate module monitor move object pfadd pfcount pfdebug pfmerge pfselftest psubscribe
+  psync publish pubsub punsubscribe replconf replicaof restore-asking role save script|debug script|kill
+  sdiffstore setbit shutdown sinterstore slaveof smove sort sort_ro spublish ssubscribe subscribe sunionstore
+  sunsubscribe swapdb sync unsubscribe wait waitaof xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending
+  xrange xread xreadgroup xrevrange xsetid xtrim zdiff zdiffstore zinter zintercard zinterstore zrangestore zunion
+  zunionstore`;
 
 /** Commands of Redis 8 and Valkey. */
 const NEWER_COMMANDS = `

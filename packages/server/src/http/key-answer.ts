@@ -26,7 +26,7 @@ export interface KeyAnswer {
       };
 }
 
-/** The beginning of a value. `parts` are base64: a string, the members of a set, or the fields and values of a hash in turn. */
+/** The beginning of a value. `parts` are base64: a string, or the items of a collection in its stored form. */
 export interface ShownValue {
   readonly type: string;
   readonly bytes: number;

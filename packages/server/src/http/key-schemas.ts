@@ -178,7 +178,7 @@ export const BATCH = z.strictObject({ operations: z.array(OPERATION).min(1).max(
 const version = z
   .object({
     ...z.object(value).partial().shape,
-    type: z.enum(["hash", "set"]).optional(),
+    type: z.enum(VALUE_TYPES).exclude(["string"]).optional(),
     dot: z.string().describe("Identifies the write. Under the policy `merge`, compare entity tags instead."),
     expiresMs: z.int().optional().describe("Milliseconds since 1970."),
   })

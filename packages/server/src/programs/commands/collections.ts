@@ -1,19 +1,17 @@
-/** What hashes and sets have in common: removing, sampling and scanning entries. */
+/** What the commands on collections have in common: removing, sampling and scanning entries, and arguments of the same form. */
 import { type Bytes, programBytesMax } from "@kvorum/core";
 import { globMatchesKey, patternError } from "../../access/glob.ts";
-import { argument, latin1 } from "../../resp/protocol/arguments.ts";
+import { argument, latin1, wholeNumber } from "../../resp/protocol/arguments.ts";
 import { isWord } from "../../resp/protocol/command-table.ts";
-import type { Reply } from "../../resp/protocol/reply.ts";
-import { SYNTAX_ERROR, fail, integerAt } from "./key-command.ts";
-import { Abort, ENTRY_US, type Entries, type KeyState } from "./key-state.ts";
-
-type Entry = readonly Bytes[];
+import { NULL_ARRAY, type Reply } from "../../resp/protocol/reply.ts";
+import { type KeyCommand, SYNTAX_ERROR, bigIntegerAt, fail, integerAt } from "./key-command.ts";
+import { Abort, ENTRY_US, type Entries, type Entry, type KeyState, type NamedType } from "./key-state.ts";
 
 /** Steps of a glob match in a microsecond, at a low estimate. */
 const GLOB_STEPS_PER_US = 200;
 
 /** All entries, for a reply. */
-export function listed(key: KeyState, type: "hash" | "set"): Entry[] {
+export function listed(key: KeyState, type: NamedType): Entry[] {
   const entries = key.entries(type);
   key.charge(entries.size * ENTRY_US);
   return [...entries.values()];
@@ -29,7 +27,7 @@ export function lookUp(entries: Entries, name: Bytes): Entry | undefined {
 }
 
 /** Removes the fields or members `names`, and returns how many there were. */
-export function removeAll(key: KeyState, type: "hash" | "set", names: readonly Bytes[]): number {
+export function removeAll(key: KeyState, type: NamedType, names: readonly Bytes[]): number {
   return names.filter((name) => key.remove(type, name)).length;
 }
 
@@ -38,7 +36,7 @@ function below(bound: number): number {
 }
 
 /** Draws `count` different entries, or all if there are fewer. With a negative count, it draws that many with replacement. */
-export function sample(key: KeyState, type: "hash" | "set", count: number): Entry[] {
+export function sample(key: KeyState, type: NamedType, count: number): Entry[] {
   const all = listed(key, type);
   if (count >= all.length || all.length === 0) return all;
   if (count >= 0) return Array.from({ length: count }, () => all.splice(below(all.length), 1).flat());
@@ -50,11 +48,27 @@ export function sample(key: KeyState, type: "hash" | "set", count: number): Entr
   return drawn;
 }
 
-/** HSCAN and SSCAN. The whole value is read in any case, so one page has all entries, as Redis does for a small one. */
-export function scan(key: KeyState, type: "hash" | "set", args: readonly Bytes[]): Reply {
+/** HRANDFIELD and ZRANDMEMBER. With `option`, the reply has what `pairOf` makes of each entry. */
+export function randomEntries(
+  key: KeyState,
+  type: NamedType,
+  args: readonly Bytes[],
+  option: string,
+  pairOf: (entry: Entry) => readonly Reply[],
+): Reply {
+  if (args.length === 2) return namesOf(sample(key, type, 1))[0] ?? null;
+  const count = signedCountAt(args, 2);
+  if (args.length === 3) return namesOf(sample(key, type, count));
+  if (args.length > 4 || !isWord(argument(args, 3), option)) fail(SYNTAX_ERROR);
+  if (Math.abs(count) >= 2 ** 62) fail("ERR value is out of range");
+  return { pairs: sample(key, type, count).map(pairOf) };
+}
+
+/** HSCAN, SSCAN and ZSCAN. The whole value is read in any case, so one page has all entries, as Redis does for a small one. */
+export function scan(key: KeyState, type: NamedType, args: readonly Bytes[], list = listed): Reply {
   const cursor = latin1(argument(args, 2));
   if (!/^([+-]?\d{1,20})?$/.test(cursor) || BigInt(cursor) >= 1n << 64n) fail("ERR invalid cursor");
-  let found = listed(key, type);
+  let found = list(key, type);
   if (found.length === 0) return ["0", []];
   let pattern = "*";
   for (let i = 3; i < args.length; i++) {
@@ -74,4 +88,61 @@ export function scan(key: KeyState, type: "hash" | "set", args: readonly Bytes[]
       GLOB_STEPS_PER_US,
   );
   return ["0", found.filter((entry) => globMatchesKey(pattern, latin1(argument(entry, 0)))).flat()];
+}
+
+/** Parses an integer of at least `min`. */
+export function countAt(
+  args: readonly Bytes[],
+  index: number,
+  error = "ERR value is out of range, must be positive",
+  min = 0,
+): number {
+  const count = wholeNumber(argument(args, index), min, Infinity);
+  return Number.isNaN(count) ? fail(error) : count;
+}
+
+/** Parses a count whose sign chooses a variant of the command. Redis refuses the one integer that it cannot negate. */
+export function signedCountAt(args: readonly Bytes[], index: number): number {
+  const most = (1n << 63n) - 1n;
+  const count = bigIntegerAt(args, index);
+  return count < -most
+    ? fail(`ERR value is out of range, value must between ${-most} and ${most}`)
+    : Number(count);
+}
+
+/** The one of the lower-case `words` that the argument is, if any. */
+export function wordAt<const Word extends string>(
+  args: readonly Bytes[],
+  index: number,
+  words: readonly Word[],
+): Word | undefined {
+  const given = args[index];
+  return words.find((word) => given !== undefined && isWord(given, word));
+}
+
+/** The elements from index `first` to `last`, inclusive. A negative index counts from the end. */
+export function between<Item>(all: readonly Item[], first: number, last: number): Item[] {
+  return all.slice(first, last === -1 ? all.length : last + 1);
+}
+
+/** Parses the number of keys of a command that begins with it. */
+export function keyCountOf(args: readonly Bytes[]): number {
+  return countAt(args, 1, "ERR numkeys should be greater than 0", 1);
+}
+
+/** Defines LMPOP or ZMPOP, for one key. `pop` removes up to `count` entries at one of the `ends`. */
+export function multiPop<const End extends string>(
+  ends: readonly End[],
+  pop: (key: KeyState, end: End, count: number) => readonly Reply[],
+): Pick<KeyCommand, "apply"> & Partial<KeyCommand> {
+  const apply: KeyCommand["apply"] = (key, args) => {
+    const at = 2 + keyCountOf(args);
+    const end = wordAt(args, at, ends) ?? fail(SYNTAX_ERROR);
+    const hasCount = args.length > at + 2 && isWord(argument(args, at + 1), "count");
+    const count = hasCount ? countAt(args, at + 2, "ERR count should be greater than 0", 1) : 1;
+    if (args.length > at + (hasCount ? 3 : 1)) fail(SYNTAX_ERROR);
+    const popped = pop(key, end, count);
+    return popped.length === 0 ? NULL_ARRAY : [argument(args, 2), popped];
+  };
+  return { firstKey: 2, lastKey: -1, keyCountAt: 1, carriesValues: true, apply };
 }

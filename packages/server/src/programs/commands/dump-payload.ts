@@ -2,10 +2,18 @@
  * The payload of DUMP and RESTORE: a type byte, the value as in an RDB file, the RDB version (u16) and a CRC-64 of all that, both
  * little-endian. Payloads come from clients, so every length is checked against the limits before anything is allocated.
  */
-import { type Bytes, type Held, ITEM_EXTRA_BYTES, decodeItems, encodeItems } from "@kvorum/core";
+import {
+  type Bytes,
+  type Held,
+  ITEMS_PER_FIELD,
+  ITEM_EXTRA_BYTES,
+  decodeItems,
+  encodeItems,
+} from "@kvorum/core";
 import { fail } from "./key-command.ts";
 import { Abort, ENTRY_US } from "./key-state.ts";
-import { type SizeLimits, collectionBytesMax, isWellFormed } from "./stored-form.ts";
+import { decodeScore, encodeScore } from "./scores.ts";
+import { type CollectionType, type SizeLimits, collectionBytesMax, isWellFormed } from "./stored-form.ts";
 
 type Typed = Pick<Held, "type" | "value">;
 /** Is told the estimated CPU time of work before it is done, and may throw. */
@@ -13,7 +21,22 @@ type Charge = (us: number) => void;
 
 /** Redis refuses newer versions than its own, so this is the one of Redis 5 and 6. On reading, the type byte alone decides. */
 const RDB_VERSION = 9;
-const RDB_TYPES = { string: 0, set: 2, hash: 4, intset: 11, hashListpack: 16, setListpack: 20 } as const;
+/** The type bytes of the plain encodings. */
+const RDB_TYPES = { string: 0, list: 1, set: 2, hash: 4, zset: 5 } as const;
+/** The meaning of each type byte of a collection that can be read. */
+const ENCODINGS: Readonly<
+  Record<number, readonly [CollectionType, "plain" | "intset" | "listpack" | "quicklist"]>
+> = {
+  [RDB_TYPES.list]: ["list", "plain"],
+  [RDB_TYPES.set]: ["set", "plain"],
+  [RDB_TYPES.hash]: ["hash", "plain"],
+  [RDB_TYPES.zset]: ["zset", "plain"],
+  11: ["set", "intset"],
+  16: ["hash", "listpack"],
+  17: ["zset", "listpack"],
+  18: ["list", "quicklist"],
+  20: ["set", "listpack"],
+};
 const VERSION_BYTES = 2;
 const SUM_BYTES = 8;
 /** Bytes that are checksummed or decompressed in a microsecond. */
@@ -24,16 +47,24 @@ const BAD_FORMAT = "ERR Bad data format";
 export function encodePayload({ type, value }: Typed, charge: Charge = () => undefined): Buffer {
   const items = (type === "string" ? [value] : decodeItems(value)) ?? [];
   charge(value.length / BYTES_PER_US + items.length * ENTRY_US);
-  const count = type === "string" ? [] : [lengthBytes(type === "hash" ? items.length / 2 : items.length)];
+  const count = type === "string" ? [] : [lengthBytes(items.length / Math.max(1, ITEMS_PER_FIELD[type]))];
   const payload = Buffer.concat([
     Buffer.of(RDB_TYPES[type]),
     ...count,
-    ...items.flatMap((item) => [lengthBytes(item.length), item]),
+    ...items.flatMap((item, at) =>
+      type === "zset" && at % 2 === 1 ? [doubleBytes(decodeScore(item))] : [lengthBytes(item.length), item],
+    ),
     Buffer.of(RDB_VERSION, 0),
     Buffer.alloc(SUM_BYTES),
   ]);
   payload.set(crc64(payload.subarray(0, -SUM_BYTES)), payload.length - SUM_BYTES);
   return payload;
+}
+
+function doubleBytes(score: number): Buffer {
+  const bytes = Buffer.allocUnsafe(8);
+  bytes.writeDoubleLE(score);
+  return bytes;
 }
 
 function lengthBytes(length: number): Buffer {
@@ -104,19 +135,28 @@ class ValueReader {
   read(): Typed {
     const code = this.#code;
     if (code === RDB_TYPES.string) return { type: "string", value: this.#string(this.#most) };
-    const type = code === RDB_TYPES.hash || code === RDB_TYPES.hashListpack ? "hash" : "set";
-    // An intset or a listpack never takes twice as much as its items do here, apart from its header.
-    const packed = (): Input => new Input(this.#string(2 * this.#most + 8));
-    if (code === RDB_TYPES.hash || code === RDB_TYPES.set)
-      for (let left = this.#length() * (type === "hash" ? 2 : 1); left > 0; left--)
-        this.#add(this.#string(this.#most));
-    else if (code === RDB_TYPES.intset) this.#intset(packed());
-    else if (code === RDB_TYPES.hashListpack || code === RDB_TYPES.setListpack) this.#listpack(packed());
-    else
+    const [type, encoding] = ENCODINGS[code] ?? [];
+    if (type === undefined)
       throw new Abort(
-        `UNSUPPORTED the payload has the RDB type ${code}; only strings, sets and hashes are taken, and no hashes with expiring fields or from before Redis 7; nothing was written`,
+        `UNSUPPORTED the payload has the RDB type ${code}; streams, types of modules, hashes with expiring fields and the ziplists of Redis 6 are not taken; nothing was written`,
       );
+    if (encoding === "intset") this.#intset(this.#packed());
+    else if (encoding === "listpack") this.#listpack(this.#packed());
+    else if (encoding === "quicklist") this.#quicklist();
+    else
+      for (let left = this.#length() * Math.max(1, ITEMS_PER_FIELD[type]); left > 0; left--) {
+        if (this.#isAtScore) this.#addScore(this.#input.take(8).readDoubleLE());
+        else this.#add(this.#string(this.#most));
+      }
     return isWellFormed(type, this.#items) ? { type, value: encodeItems(this.#items) } : fail(BAD_FORMAT);
+  }
+
+  get #isAtScore(): boolean {
+    return ENCODINGS[this.#code]?.[0] === "zset" && this.#items.length % 2 === 1;
+  }
+
+  #addScore(score: number): void {
+    this.#add(Number.isNaN(score) ? fail(BAD_FORMAT) : encodeScore(score));
   }
 
   #add(item: Bytes): void {
@@ -154,6 +194,21 @@ class ValueReader {
     return decompressLzf(stored, length);
   }
 
+  /** Reads the bytes of an intset or a listpack, which never take three times as much as its items do here. */
+  #packed(): Input {
+    return new Input(this.#string(3 * this.#most));
+  }
+
+  /** A quicklist is the number of its nodes, and for each its kind and its bytes: one large element (1), or a listpack (2). */
+  #quicklist(): void {
+    for (let left = this.#length(); left > 0; left--) {
+      this.#charge(ENTRY_US);
+      const kind = this.#length();
+      if (kind === 1) this.#add(this.#string(this.#most));
+      else this.#listpack(kind === 2 ? this.#packed() : fail(BAD_FORMAT));
+    }
+  }
+
   /** An intset is the width of its integers (u32), their number (u32), and the integers. */
   #intset(input: Input): void {
     const [width, count] = [input.take(4).readUInt32LE(), input.take(4).readUInt32LE()];
@@ -165,13 +220,16 @@ class ValueReader {
   /** A listpack is its size (u32), its number of entries (u16; 65,535 if unknown), the entries, and 0xff. */
   #listpack(input: Input): void {
     const [size, count] = [input.take(4).readUInt32LE(), input.take(2).readUInt16LE()];
+    const before = this.#items.length;
     for (let first = input.byte(); first !== 0xff; first = input.byte()) {
       const from = input.at - 1;
-      this.#add(listpackEntry(input, first));
+      const item = listpackEntry(input, first);
+      if (this.#isAtScore) this.#addScore(decodeScore(item));
+      else this.#add(item);
       // Each entry ends with its own length, for reading backwards. These are Redis's bounds for the size of that.
       input.take(1 + [128, 16_383, 2_097_151].filter((bound) => input.at - from >= bound).length);
     }
-    if (!input.isAtEnd || input.at !== size || (count !== 0xffff && count !== this.#items.length))
+    if (!input.isAtEnd || input.at !== size || (count !== 0xffff && count !== this.#items.length - before))
       fail(BAD_FORMAT);
   }
 }

@@ -17,7 +17,7 @@ export const DUMP_COMMANDS: readonly KeyCommand[] = keyCommands("generic", {
     },
   },
   "restore -4 2.6.0 write denyoom": {
-    summary: "Create a key from a payload of DUMP: a string, a hash or a set",
+    summary: "Create a key from a payload of DUMP",
     apply(key, args) {
       const { replaces, isAbsolute } = optionsOf(args);
       if (key.exists && !replaces) fail("BUSYKEY Target key name already exists.");

@@ -1,18 +1,9 @@
 /** Commands on hashes, with Redis's rules and error texts. */
 import { type Bytes, addDecimals } from "@kvorum/core";
 import { argument } from "../../resp/protocol/arguments.ts";
-import { isWord } from "../../resp/protocol/command-table.ts";
 import { OK, type Reply } from "../../resp/protocol/reply.ts";
-import { listed, lookUp, namesOf, removeAll, sample, scan } from "./collections.ts";
-import {
-  type KeyCommand,
-  SYNTAX_ERROR,
-  bigIntegerAt,
-  fail,
-  integerAt,
-  keyCommands,
-  wrongArity,
-} from "./key-command.ts";
+import { listed, lookUp, namesOf, randomEntries, removeAll, scan } from "./collections.ts";
+import { type KeyCommand, bigIntegerAt, fail, keyCommands, wrongArity } from "./key-command.ts";
 import type { KeyState } from "./key-state.ts";
 import { decimalSum, integerSum } from "./strings.ts";
 
@@ -51,7 +42,11 @@ export const HASH_COMMANDS: readonly KeyCommand[] = keyCommands("hash", {
     summary: "Get the length of a field's value",
     apply: (key, args) => valueOf(key, argument(args, 2))?.length ?? 0,
   },
-  "hrandfield -2 6.2.0 readonly": { summary: "Get random fields", carriesValues: true, apply: randomFields },
+  "hrandfield -2 6.2.0 readonly": {
+    summary: "Get random fields",
+    carriesValues: true,
+    apply: (key, args) => randomEntries(key, "hash", args, "withvalues", (entry) => entry),
+  },
   "hscan -3 2.8.0 readonly": {
     summary: "Get the fields that match a pattern, in one page",
     carriesValues: true,
@@ -116,12 +111,4 @@ function setAll(key: KeyState, pairs: readonly Bytes[], command = "hset"): numbe
   let added = 0;
   for (let i = 0; i < pairs.length; i += 2) if (key.put("hash", pairs.slice(i, i + 2))) added++;
   return added;
-}
-
-function randomFields(key: KeyState, args: readonly Bytes[]): Reply {
-  if (args.length === 2) return namesOf(sample(key, "hash", 1))[0] ?? null;
-  const count = integerAt(args, 2);
-  if (args.length > 4 || (args.length === 4 && !isWord(argument(args, 3), "withvalues"))) fail(SYNTAX_ERROR);
-  const drawn = sample(key, "hash", count);
-  return args.length === 4 ? { pairs: drawn } : namesOf(drawn);
 }

@@ -33,7 +33,7 @@ export interface KeyCommand extends KeyPlaces {
   apply(key: KeyState, args: readonly Bytes[]): Reply;
 }
 
-type Definition = Pick<KeyCommand, "summary" | "apply"> & Partial<KeyCommand>;
+export type Definition = Pick<KeyCommand, "summary" | "apply"> & Partial<KeyCommand>;
 
 /**
  * Defines the commands of one group. Each is named by `name arity since flags…`, such as `hget 3 2.0.0 readonly fast`. By default,

@@ -5,9 +5,11 @@ import {
   EMPTY_BYTES,
   type Edit,
   type Held,
+  ITEMS_PER_FIELD,
   type Limits,
   OUTCOMES,
   type ValueType,
+  bytesEqual,
   decodeItems,
   encodeItems,
   putsOf,
@@ -25,16 +27,21 @@ export class Abort extends Error {}
 
 export const WRONG_TYPE = `${OUTCOMES.WRONGTYPE.resp} ${OUTCOMES.WRONGTYPE.text}`;
 
-/** A hash or a set, in order of insertion. The key is a field or member as Latin-1, and the entry is `[field, value]` or `[member]`. */
-export type Entries = Map<string, readonly Bytes[]>;
-type CollectionType = Exclude<ValueType, "string">;
+/** The collections whose entries have names. */
+export type NamedType = Exclude<ValueType, "string" | "list">;
+/** `[field, value]` of a hash, `[member]` of a set, or `[member, score]` of a sorted set. */
+export type Entry = readonly Bytes[];
+/** The entries in order of insertion, also those of a sorted set. The key is the field or member as Latin-1. */
+export type Entries = Map<string, Entry>;
 
 /** Most CPU time for all commands of one transaction, in µs. They run without yielding to the event loop. */
 const COST_US_MAX = 50_000;
-/** The limit is raised as needed to allow this many passes over a hash or set: to decode it, to list it, and some more work. */
+/** The limit is raised as needed to allow this many passes over a collection: to decode it, to list it, and some more work. */
 const PASSES_MIN = 2.5;
 /** CPU time for decoding or encoding one field or member, in µs. */
 export const ENTRY_US = 0.5;
+/** CPU time for copying the reference to one element of a list, in µs. */
+export const COPY_US = 0.005;
 
 export class KeyState {
   /** The time by which commands judge expiry, in ms since 1970. */
@@ -45,8 +52,8 @@ export class KeyState {
   #costUsMax = COST_US_MAX;
   readonly #before: Held | null;
   #held: Held | null;
-  /** The decoded hash or set. If not null, it replaces the value in `#held`. */
-  #entries: Entries | null = null;
+  /** The decoded collection. If not null, it replaces the value in `#held`. */
+  #decoded: Entries | readonly Bytes[] | null = null;
   #isChanged = false;
   #isExpirySet = false;
   /** Whether the old value has been deleted or overwritten together with its expiry. */
@@ -91,35 +98,52 @@ export class KeyState {
     return this.#held?.value ?? null;
   }
 
-  /** The hash or set; empty if there is no value. To change it, use `put` and `remove`. Throws `WRONGTYPE`. */
-  entries(type: CollectionType): Entries {
+  /** The entries; none if there is no value. To change it, use `put` and `remove`. Throws `WRONGTYPE`. */
+  entries(type: NamedType): Entries {
     this.#expect(type);
     if (this.#held === null) return new Map();
-    if (this.#entries === null) {
-      this.#entries = entriesOf(this.#held);
-      // The join of several regions' values can be very large, and it must remain possible to list it or to shrink it.
-      this.#costUsMax = Math.max(this.#costUsMax, PASSES_MIN * this.#entries.size * ENTRY_US);
-      this.charge(this.#entries.size * ENTRY_US);
-    }
-    return this.#entries;
+    if (this.#decoded instanceof Map) return this.#decoded;
+    const entries = entriesOf(this.#decode(this.#held), ITEMS_PER_FIELD[type]);
+    this.#decoded = entries;
+    return entries;
+  }
+
+  /** The elements of the list; none if there is no value. Throws `WRONGTYPE`. */
+  list(): readonly Bytes[] {
+    this.#expect("list");
+    if (this.#held === null) return [];
+    if (this.#decoded === null || this.#decoded instanceof Map) this.#decoded = this.#decode(this.#held);
+    return this.#decoded;
+  }
+
+  /** Stores a changed copy of `list()`, and keeps the expiry. An empty one removes the key. */
+  setList(elements: readonly Bytes[]): void {
+    this.charge(elements.length * COPY_US);
+    // The value of an edit matters only if a later one adds to it, which cannot happen to a list.
+    this.#edits = [{ kind: "put", field: EMPTY_BYTES, value: EMPTY_BYTES }];
+    if (elements.length === 0) this.#clear();
+    else this.#store("list", EMPTY_BYTES, elements);
   }
 
   /**
-   * Stores `[field, value]` in a hash or `[member]` in a set, and returns whether it is new. `amount` is given if the value is the
+   * Stores an entry, and returns whether its name is new. `amount` is given if the value is the
    * result of adding that amount, as decimal text. Throws `WRONGTYPE`.
    */
-  put(type: CollectionType, entry: readonly Bytes[], amount?: Bytes): boolean {
+  put(type: NamedType, entry: Entry, amount?: Bytes): boolean {
     const entries = this.entries(type);
     const [field = EMPTY_BYTES, value = EMPTY_BYTES] = entry;
-    const { size } = entries;
-    const isNew = entries.set(latin1(field), entry).size > size;
-    if (isNew || type !== "set") this.#store(type, EMPTY_BYTES, entries);
+    const name = latin1(field);
+    const old = entries.get(name);
+    entries.set(name, entry);
+    // As in Redis, only HSET counts as a change for WATCH even if it stores what is there.
+    if (old === undefined || type === "hash" || !bytesEqual(old[1] ?? EMPTY_BYTES, value))
+      this.#store(type, EMPTY_BYTES, entries);
     this.#edits.push({ kind: amount === undefined ? "put" : "add", field, value: amount ?? value });
-    return isNew;
+    return old === undefined;
   }
 
   /** Removes a field or member, and the key with the last one. Returns whether it was there. Throws `WRONGTYPE`. */
-  remove(type: CollectionType, field: Bytes): boolean {
+  remove(type: NamedType, field: Bytes): boolean {
     const entries = this.entries(type);
     if (!entries.delete(latin1(field))) return false;
     this.#edits.push({ kind: "remove", field, value: EMPTY_BYTES });
@@ -175,7 +199,7 @@ export class KeyState {
       );
   }
 
-  /** What the commands have made of the key. Throws `Abort` if a hash or set has grown beyond the limit. */
+  /** What the commands have made of the key. Throws `Abort` if a collection has grown beyond the limit. */
   result(reply: Bytes): Applied {
     const after = this.#isChanged || this.#isExpirySet ? this.#encoded() : "same";
     const most = Math.min(this.limits.collectionBytesMax, this.limits.valueBytesMax);
@@ -204,26 +228,40 @@ export class KeyState {
     };
   }
 
-  #store(type: ValueType, value: Bytes, entries: Entries | null): void {
+  #decode({ type, value }: Held): Bytes[] {
+    const items = decodeItems(value);
+    const width = Math.max(1, ITEMS_PER_FIELD[type]);
+    if (items === null || items.length % width !== 0)
+      throw new CommandError(`ERR the value of this key is not a well-formed ${type}; delete it`);
+    const passUs = (items.length / width) * ENTRY_US;
+    // The join of several regions' values can be very large, and it must remain possible to list it or to shrink it. A sorted set
+    // must be sorted for that too.
+    this.#costUsMax = Math.max(this.#costUsMax, (type === "zset" ? 2 : 1) * PASSES_MIN * passUs);
+    this.charge(passUs);
+    return items;
+  }
+
+  #store(type: ValueType, value: Bytes, decoded: Entries | readonly Bytes[] | null): void {
     this.#isCreated ||= this.#held === null;
     this.#held = { type, value, expiryMs: this.#held?.expiryMs ?? 0 };
-    this.#entries = entries;
+    this.#decoded = decoded;
     this.#isChanged = true;
   }
 
   #clear(): void {
     this.#isChanged ||= this.#held !== null;
     this.#held = null;
-    this.#entries = null;
+    this.#decoded = null;
     this.#isNewLife = true;
     this.#hasOwnExpiry = false;
     this.#edits = [];
   }
 
   #encoded(): Held | null {
-    if (this.#held === null || this.#entries === null) return this.#held;
-    this.costUs += this.#entries.size * ENTRY_US;
-    return { ...this.#held, value: encodeItems(itemsOf(this.#entries)) };
+    const decoded = this.#decoded;
+    if (this.#held === null || decoded === null) return this.#held;
+    this.costUs += (decoded instanceof Map ? decoded.size : decoded.length) * ENTRY_US;
+    return { ...this.#held, value: encodeItems(decoded instanceof Map ? itemsOf(decoded) : decoded) };
   }
 
   #setExpiry(expiryMs: number): void {
@@ -238,18 +276,13 @@ export class KeyState {
   }
 }
 
-/** All fields and values in turns, or all members. */
 function itemsOf(entries: Entries): Bytes[] {
   const items: Bytes[] = [];
   for (const entry of entries.values()) items.push(...entry);
   return items;
 }
 
-function entriesOf({ type, value }: Pick<Held, "type" | "value">): Entries {
-  const items = decodeItems(value);
-  const width = type === "hash" ? 2 : 1;
-  if (items === null || items.length % width !== 0)
-    throw new CommandError(`ERR the value of this key is not a well-formed ${type}; delete it`);
+function entriesOf(items: readonly Bytes[], width: number): Entries {
   const entries: Entries = new Map();
   for (let i = 0; i < items.length; i += width)
     entries.set(latin1(items[i] ?? EMPTY_BYTES), items.slice(i, i + width));

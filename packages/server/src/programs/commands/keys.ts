@@ -30,7 +30,7 @@ export const GENERIC_COMMANDS: readonly KeyCommand[] = keyCommands("generic", {
     summary: "Count the given keys that exist; nothing here depends on when a key was used",
   },
   "type 2 1.0.0 readonly fast": {
-    summary: "Get the type of the value of a key: string, hash, set, or none",
+    summary: "Get the type of the value of a key: string, hash, set, zset, list, or none",
     isHeadOnly: true,
     apply: (key) => ({ status: key.type ?? "none" }),
   },

@@ -1,10 +1,20 @@
 /** Commands on sets, with Redis's rules and error texts. */
 import type { Bytes } from "@kvorum/core";
-import { argument, wholeNumber } from "../../resp/protocol/arguments.ts";
+import { argument } from "../../resp/protocol/arguments.ts";
 import { isWord } from "../../resp/protocol/command-table.ts";
 import type { Reply } from "../../resp/protocol/reply.ts";
-import { listed, lookUp, namesOf, removeAll, sample, scan } from "./collections.ts";
-import { type KeyCommand, SYNTAX_ERROR, fail, integerAt, keyCommands } from "./key-command.ts";
+import {
+  countAt,
+  keyCountOf,
+  listed,
+  lookUp,
+  namesOf,
+  removeAll,
+  sample,
+  scan,
+  signedCountAt,
+} from "./collections.ts";
+import { type Definition, type KeyCommand, SYNTAX_ERROR, fail, keyCommands } from "./key-command.ts";
 import { ENTRY_US, type Entries, type KeyState } from "./key-state.ts";
 
 export const SET_COMMANDS: readonly KeyCommand[] = keyCommands("set", {
@@ -27,7 +37,7 @@ export const SET_COMMANDS: readonly KeyCommand[] = keyCommands("set", {
     carriesValues: true,
     apply(key, args) {
       if (args.length > 3) fail(SYNTAX_ERROR);
-      const drawn = namesOf(sample(key, "set", args.length === 2 ? 1 : integerAt(args, 2)));
+      const drawn = namesOf(sample(key, "set", args.length === 2 ? 1 : signedCountAt(args, 2)));
       return args.length === 2 ? (drawn[0] ?? null) : drawn;
     },
   },
@@ -73,18 +83,14 @@ function has(key: KeyState, member: Bytes): number {
 
 function pop(key: KeyState, args: readonly Bytes[]): Reply {
   if (args.length > 3) fail(SYNTAX_ERROR);
-  const count = args.length === 2 ? 1 : wholeNumber(argument(args, 2), 0, Infinity);
-  if (Number.isNaN(count)) fail("ERR value is out of range, must be positive");
+  const count = args.length === 2 ? 1 : countAt(args, 2);
   const drawn = namesOf(sample(key, "set", count));
   removeAll(key, "set", drawn);
   return args.length === 2 ? (drawn[0] ?? null) : { set: drawn };
 }
 
 /** Defines a read of several sets. In a transaction or script all its keys are the same, so two of them stand for any number. */
-function combining(
-  summary: string,
-  ofSets: NonNullable<KeyCommand["ofSets"]>,
-): Pick<KeyCommand, "summary" | "apply"> & Partial<KeyCommand> {
+function combining(summary: string, ofSets: NonNullable<KeyCommand["ofSets"]>): Definition {
   const apply = (key: KeyState, args: readonly Bytes[]): Reply => {
     const set = key.entries("set");
     key.charge(2 * set.size * ENTRY_US);
@@ -105,17 +111,12 @@ function filtered([first, ...others]: readonly Entries[], isShared: boolean): By
 
 /** Validates the arguments of SINTERCARD, and returns its `LIMIT`. */
 function limitOf(args: readonly Bytes[]): number {
-  const keys = wholeNumber(argument(args, 1), 1, Infinity);
-  if (Number.isNaN(keys)) fail("ERR numkeys should be greater than 0");
+  const keys = keyCountOf(args);
   if (keys > args.length - 2) fail("ERR Number of keys can't be greater than number of args");
   let limit = 0;
   for (let i = 2 + keys; i < args.length; i += 2) {
-    const value = args[i + 1];
-    limit =
-      value !== undefined && isWord(argument(args, i), "limit")
-        ? wholeNumber(value, 0, Infinity)
-        : fail(SYNTAX_ERROR);
-    if (Number.isNaN(limit)) fail("ERR LIMIT can't be negative");
+    if (i + 1 === args.length || !isWord(argument(args, i), "limit")) fail(SYNTAX_ERROR);
+    limit = countAt(args, i + 1, "ERR LIMIT can't be negative");
   }
   return limit === 0 ? Infinity : limit;
 }

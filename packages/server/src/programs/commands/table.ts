@@ -5,7 +5,9 @@ import { DUMP_COMMANDS } from "./dump.ts";
 import { HASH_COMMANDS } from "./hashes.ts";
 import { type KeyCommand, fail, keyCommands, wrongArity } from "./key-command.ts";
 import { GENERIC_COMMANDS } from "./keys.ts";
+import { LIST_COMMANDS } from "./lists.ts";
 import { SET_COMMANDS } from "./sets.ts";
+import { SORTED_SET_COMMANDS } from "./sorted-sets.ts";
 import { STRING_COMMANDS } from "./strings.ts";
 
 const KEYLESS_COMMANDS: readonly KeyCommand[] = [
@@ -34,4 +36,6 @@ export const KEY_COMMANDS = new CommandTable([
   ...STRING_COMMANDS,
   ...HASH_COMMANDS,
   ...SET_COMMANDS,
+  ...SORTED_SET_COMMANDS,
+  ...LIST_COMMANDS,
 ]);

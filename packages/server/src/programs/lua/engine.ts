@@ -67,8 +67,8 @@ declare const WebAssembly: {
 };
 
 /** Types in the ABI's encoding of a reply: type u8, count or length u32, payload; little-endian. */
-const [NULL, INTEGER, BULK, ARRAY, STATUS, ERROR, SCRIPT_ERROR, BOOLEAN, MAP, SET] = [
-  0, 1, 2, 3, 4, 5, 6, 7, 9, 10,
+const [NULL, INTEGER, BULK, ARRAY, STATUS, ERROR, SCRIPT_ERROR, BOOLEAN, DOUBLE, MAP, SET] = [
+  0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10,
 ];
 const HEADER_BYTES = 5;
 /** Size of the stack for C, and of its largest frame, which is that of `printf`. */
@@ -314,7 +314,12 @@ function flatten(reply: Reply, protocol: number, parts: Part[]): void {
   } else if (isList(reply)) addAll(ARRAY, reply.length, reply);
   else if ("status" in reply) add(STATUS, Buffer.from(reply.status, "latin1"));
   else if ("error" in reply) add(ERROR, Buffer.from(reply.error, "latin1"));
-  else if ("double" in reply) flatten(reply.double, protocol, parts);
+  else if ("nullArray" in reply) parts.push([NULL, 0]);
+  else if ("double" in reply && protocol === 3) {
+    const double = Buffer.allocUnsafe(8);
+    double.writeDoubleLE(Number(reply.double.replace("inf", "Infinity")));
+    add(DOUBLE, double);
+  } else if ("double" in reply) flatten(reply.double, protocol, parts);
   else if ("pairs" in reply) flatten(protocol === 3 ? reply.pairs : reply.pairs.flat(), protocol, parts);
   else if (protocol === 2) flatten("map" in reply ? reply.map : reply.set, protocol, parts);
   else if ("map" in reply) addAll(MAP, reply.map.length / 2, reply.map);

@@ -11,6 +11,7 @@ export type Reply =
   | string
   | Bytes
   | readonly Reply[]
+  | { readonly nullArray: true }
   | { readonly status: string }
   | { readonly error: string }
   | { readonly double: string }
@@ -19,6 +20,8 @@ export type Reply =
   | { readonly pairs: readonly (readonly Reply[])[] };
 
 export const OK: Reply = { status: "OK" };
+/** A missing list, which RESP2 tells from a missing string. */
+export const NULL_ARRAY: Reply = { nullArray: true };
 
 export function isList(reply: Reply): reply is readonly Reply[] {
   return Array.isArray(reply);
@@ -40,6 +43,7 @@ export function writeReply(out: ReplyWriter, reply: Reply): void {
     writeEach(out, reply);
   } else if ("status" in reply) out.simple(reply.status.replaceAll(/[\r\n]/g, " "));
   else if ("error" in reply) out.error(reply.error);
+  else if ("nullArray" in reply) out.nullArray();
   else if ("double" in reply) out.double(reply.double);
   else if ("map" in reply) {
     out.map(reply.map.length / 2);

@@ -3,7 +3,7 @@
  * a write sends it to the key's proposer as a program. Writes that need not know the old value take a cheaper route
  * (`plain-writes.ts`), and reads of several keys gather them first (`several-reads.ts`).
  */
-import { type Bytes, type Held, QUORUM, bytesEqual, heldOf } from "@kvorum/core";
+import { type Held, QUORUM, bytesEqual, heldOf } from "@kvorum/core";
 import { keysAmong } from "../../../access/key-flags.ts";
 import type { KeyCommand } from "../../../programs/commands/key-command.ts";
 import { KeyState } from "../../../programs/commands/key-state.ts";
@@ -81,14 +81,15 @@ function reading(found: KeyCommand): Command["run"] {
 function deciding(found: KeyCommand): Command["run"] {
   const name = found.name.toUpperCase();
   return (session, slot, args) => {
-    const key: Bytes = argument(args, 1);
-    if (
-      found.lastKey < 0 &&
-      args.length % 2 === 1 &&
-      keysAmong(found, args).some((other) => !bytesEqual(other, key))
-    )
+    const keys = found.lastKey === 1 ? null : keysAmong(found, args);
+    const key = argument(args, found.firstKey);
+    const { limits } = session.frontend.member;
+    // A call without keys, or whose last key lacks its value, is malformed. The command itself has Redis's error for that.
+    if (keys?.length === 0 || (args.length - 1) % found.step !== 0)
+      replyWith(slot, () => applyCommand(found, new KeyState(null, 0, limits), args));
+    else if (keys?.some((other) => !bytesEqual(other, key)) === true)
       slot.error(
-        `UNSUPPORTED ${name} takes one key here: keys are decided one by one, so several could not be set all or none; use SETNX for each`,
+        `UNSUPPORTED ${name} takes one key here: keys are decided one by one, so several could not be changed in one step; nothing was written; send a command for each key`,
       );
     else runProgram(session, slot, key, { protocol: slot.protocol, caller: null, commands: [args] }, true);
   };

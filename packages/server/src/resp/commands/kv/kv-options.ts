@@ -199,7 +199,7 @@ function readRepair(options: KvOptions, value: Bytes): string {
 function readType(options: KvOptions, value: Bytes): string {
   const found = VALUE_TYPES.find((type) => isWord(value, type));
   if (found !== undefined) options.type = found;
-  return found === undefined ? "ERR TYPE must be string, hash or set" : "";
+  return found === undefined ? "ERR TYPE must be string, hash, set, zset or list" : "";
 }
 
 function readFallbacks(options: KvOptions, value: Bytes): string {
