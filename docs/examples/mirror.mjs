@@ -13,7 +13,7 @@ const copy = new Redis(copyUrl);
 const fieldsOf = (flat) =>
   Object.fromEntries(flat.flatMap((name, at) => (at % 2 ? [] : [[name, flat[at + 1]]])));
 
-/** A hash or set comes as its items, each after its length in four bytes. */
+/** A collection comes as its items, each after its length in four bytes. */
 function itemsOf(value) {
   const items = [];
   for (let at = 0; at < value.length;) items.push(value.subarray(at + 4, (at += 4 + value.readUInt32BE(at))));

@@ -10,7 +10,7 @@ import type { Plan, Planner } from "./plans.fixture.ts";
 import {
   type Sample,
   EXPIRIES,
-  FAMILIES,
+  PAIRED_FAMILIES,
   HASHES,
   RANDOM_CHOICES,
   SAMPLES,
@@ -56,7 +56,7 @@ const KINDS: readonly (Omit<Trial, "seed"> & { readonly kind: string })[] = [
 ];
 
 const inEachFamily: typeof violationsOf = (trial, plansOf) =>
-  FAMILIES.flatMap((family) => violationsOf({ ...trial, family }, plansOf));
+  PAIRED_FAMILIES.flatMap((family) => violationsOf({ ...trial, family }, plansOf));
 
 const PLAIN_WRITES = stringSamples("SET $key $value", "SET $key $value PX $ms", "DEL $key");
 

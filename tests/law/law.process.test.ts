@@ -11,7 +11,7 @@ import { type Failure, Stalls } from "../../packages/sim/src/processes/stalls.ts
 import { Planner } from "./plans.fixture.ts";
 import { type History, Player } from "./play.fixture.ts";
 import { LIMITER_TTL, type Limited, counted, limit } from "./recipes.fixture.ts";
-import { FAMILIES, SIBLINGS } from "./samples.fixture.ts";
+import { PAIRED_FAMILIES, SIBLINGS } from "./samples.fixture.ts";
 import { Line, type Site } from "./site.fixture.ts";
 import { JUDGE, expectNone } from "./virtual-law.fixture.ts";
 
@@ -63,7 +63,7 @@ function realSite(ports: readonly number[], first: readonly (readonly string[])[
 async function play(site: RealSite, system: "redis" | "kvorum"): Promise<() => void> {
   const members = Array.from({ length: site.members }, (_, index) => index + 1);
   const isRedis = system === "redis";
-  const plans = FAMILIES.flatMap((family) => {
+  const plans = PAIRED_FAMILIES.flatMap((family) => {
     const samples = family.samples.filter(({ isInRedis }) => isInRedis || !isRedis);
     const planner = new Planner(new Prng(1), {
       ...family,

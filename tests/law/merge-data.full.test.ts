@@ -154,7 +154,7 @@ test("a join beyond the size limit can be put back and shrunk, but not grown", (
   expect(ask("HDEL large b ; HKEYS large")).toEqual(["c"]);
 });
 
-test("a malformed hash or set is refused before it reaches a proposer", () => {
+test("a malformed collection is refused before it reaches a proposer", () => {
   const malformed = ["", "\0", "\0\0\0\u0009a", storedForm("a", "1", "a", "1"), `${storedForm("a", "1")}\0`];
   for (const words of [
     ...malformed.flatMap((value) => [`${value} TYPE set`, `${value} TYPE hash`]),

@@ -4,7 +4,7 @@ import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import type { Reply } from "../processes/raw-replies.fixture.ts";
 import { Cluster } from "./cluster.fixture.ts";
-import { HASHES, SETS, STRINGS, commandsOf, meaningOf } from "./samples.fixture.ts";
+import { HASHES, LISTS, SETS, SORTED_SETS, STRINGS, commandsOf, meaningOf } from "./samples.fixture.ts";
 
 const REGIONS = { members: 6, regions: 2, policy: "merge" } as const;
 const [FAR, HERE, NEIGHBOUR] = [1, 4, 5];
@@ -38,6 +38,14 @@ test.each(
     { type: "string", family: STRINGS, far: "INCRBY $key 2", here: "INCRBY $key 3", same: "SET $key 5" },
     { type: "hash", family: HASHES, far: "HSET $key f 5", here: "HSET $key e 1", same: "HSET $key f 5 e 1" },
     { type: "set", family: SETS, far: "SADD $key a", here: "SADD $key c", same: "SADD $key a c" },
+    {
+      type: "sorted set",
+      family: SORTED_SETS,
+      far: "ZADD $key 5 a",
+      here: "ZINCRBY $key 1 c",
+      same: "ZADD $key 5 a 1 c",
+    },
+    { type: "list", family: LISTS, far: "RPUSH $key c", here: "RPUSH $key a b", same: "RPUSH $key a b" },
     { type: "deleted key", family: STRINGS, far: "SET $key 5", here: "DEL $key", same: "DEL $key" },
   ].slice(0, IS_NIGHTLY ? undefined : 3),
 )("every command treats the siblings of a $type like their join", ({ type, family, far, here, same }) => {

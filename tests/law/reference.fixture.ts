@@ -50,7 +50,10 @@ export class Reference {
     if (create !== undefined) ask([create, key, ...contents]);
     if (units >= 0) ask(["PEXPIRE", key, String(units * UNIT_MS)]);
     const reply = replyTo(call);
-    if (reply.startsWith(ERROR) && !/CONDITION|WRONGTYPE|not an integer|not a valid float/.test(reply))
+    if (
+      reply.startsWith(ERROR) &&
+      !/CONDITION|WRONGTYPE|not an integer|not a valid float|no such key/.test(reply)
+    )
       throw new Error(`the sample ${call.sample.words.join(" ")} fails by itself: ${reply}`);
     const after = {
       value: valueOf(key, ask),
@@ -64,6 +67,11 @@ export class Reference {
 /** Reads a value back in the form of `KeyState.value`, with fields and members sorted. */
 function valueOf(key: string, ask: (words: readonly string[]) => string): string | null {
   const type = readReply(ask(["TYPE", key]));
+  if (type === "list") return `RPUSH ${(readReply(ask(["LRANGE", key, "0", "-1"])) as string[]).join(" ")}`;
+  if (type === "zset") {
+    const pairs = readReply(ask(["ZRANGE", key, "0", "-1", "WITHSCORES"])) as string[][];
+    return `ZADD ${pairs.flat().toReversed().join(" ")}`;
+  }
   const contents = readReply(ask([type === "hash" ? "HGETALL" : type === "set" ? "SMEMBERS" : "GET", key]));
   if (contents === null) return null;
   if (typeof contents !== "object") return `SET ${contents}`;

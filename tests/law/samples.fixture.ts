@@ -2,6 +2,7 @@
  * Sample calls of every command that takes keys. Linearizability is checked for all pairs of samples, and `law.test.ts` fails if a
  * command has none. A sample does not specify its command's behaviour: `reference.fixture.ts` finds that by running it.
  */
+import { IS_NIGHTLY } from "@kvorum/testkit";
 import { digestOf } from "../../packages/server/src/programs/lua/engine.ts";
 import { COMMANDS } from "../../packages/server/src/resp/commands/table.ts";
 import type { Command } from "../../packages/server/src/resp/session/command.ts";
@@ -145,7 +146,7 @@ function field(reply: Reply | undefined, name: string): Reply | undefined {
   return typeof reply === "object" && reply !== null && !Array.isArray(reply) ? reply[name] : undefined;
 }
 
-/** The bytes of a hash or set, which begin with a length, depend on the order of insertion. The reference does not keep that. */
+/** The bytes of a collection, which begin with a length, depend on the order of insertion. The reference does not keep that. */
 function inAnyOrder(value: Reply | undefined): Reply | undefined {
   return typeof value === "string" && value.startsWith("\0") ? value.split("").toSorted().join("") : value;
 }
@@ -298,6 +299,7 @@ function sorted(reply: Reply): unknown {
   return typeof reply === "object" && reply !== null ? Object.entries(reply).map(String).toSorted() : reply;
 }
 
+const WITHOUT_KEY: Partial<Sample> = { meaning: (reply) => (Array.isArray(reply) ? reply[1] : reply) };
 const UNORDERED = { meaning: sorted } as const;
 
 /** Builds the family of a type. `fill` creates a value of it. Commands of other types stand for their kind. */
@@ -378,6 +380,60 @@ export const SETS = collection(
   ],
 );
 
+export const SORTED_SETS = collection(
+  "ZADD $key 5 a",
+  sample("ZRANGE $key 0 -1 WITHSCORES"),
+  sample("ZINCRBY $key 1 a"),
+  [
+    sample("ZRANDMEMBER $key 99", UNORDERED),
+    sample("ZMPOP 1 $key MIN", WITHOUT_KEY),
+    ...[
+      "ZCARD $key",
+      "ZSCORE $key a",
+      "ZMSCORE $key a b",
+      "ZRANK $key a",
+      "ZREVRANK $key a",
+      "ZCOUNT $key 0 5",
+      "ZLEXCOUNT $key - +",
+      "ZREVRANGE $key 0 0",
+      "ZRANGEBYSCORE $key (5 inf",
+      "ZREVRANGEBYSCORE $key 5 0",
+      "ZRANGEBYLEX $key - +",
+      "ZREVRANGEBYLEX $key + -",
+      "ZSCAN $key 0",
+      "ZADD $key GT CH $value b",
+      "ZREM $key a",
+      "ZREMRANGEBYRANK $key 0 0",
+      "ZREMRANGEBYLEX $key - +",
+      "ZPOPMIN $key",
+      "ZPOPMAX $key 2",
+      "MULTI ; ZREMRANGEBYSCORE $key 0 5 ; ZADD $key $value $value ; ZCARD $key ; EXEC",
+    ].map((text) => sample(text)),
+  ],
+);
+
+export const LISTS = collection(
+  "RPUSH $key a b",
+  sample("LRANGE $key 0 -1"),
+  sample("RPUSH $key $value"),
+  [
+    "LLEN $key",
+    "LINDEX $key -1",
+    "LPOS $key b",
+    "LPUSHX $key $value",
+    "RPUSHX $key $value",
+    "LPOP $key",
+    "RPOP $key 2",
+    "LSET $key 0 $value",
+    "LINSERT $key AFTER a $value",
+    "LREM $key 0 a",
+    "LTRIM $key 1 -1",
+    "MULTI ; LPUSH $key $value ; RPOPLPUSH $key $key ; EXEC",
+  ]
+    .map((text) => sample(text))
+    .concat(sample("LMPOP 1 $key LEFT", WITHOUT_KEY)),
+);
+
 /** The string samples with these texts. */
 export function stringSamples(...texts: readonly string[]): Sample[] {
   return texts.map((text) => STRING_SAMPLES.find(({ words }) => words.join(" ") === text) ?? sample(text));
@@ -430,5 +486,7 @@ export const WATCHED_TRANSACTIONS = ["SET $key $value", "INCR $key", "DEL $key",
   (text) => sample(`MULTI ; ${text} ; EXEC`, { watch: "ends" }),
 );
 
-export const FAMILIES: readonly Family[] = [STRINGS, HASHES, SETS];
+export const FAMILIES: readonly Family[] = [STRINGS, HASHES, SETS, SORTED_SETS, LISTS];
+/** The families of the longer checks. All collections take the same route through the cluster, so two stand for them in the gate. */
+export const PAIRED_FAMILIES = IS_NIGHTLY ? FAMILIES : [STRINGS, HASHES, SETS];
 export const SAMPLES: readonly Sample[] = FAMILIES.flatMap(({ samples }) => samples);

@@ -67,6 +67,7 @@ const INTEGERS = [7, 12, 15, 23, 31, 63].flatMap((bits) => [
   String((1n << BigInt(bits)) - 1n),
   String(-(1n << BigInt(bits))),
 ]);
+const scored = (scores: readonly string[]): string[] => scores.flatMap((score, at) => [score, `${at}`]);
 const fields = (values: readonly string[]): string[] => values.flatMap((value, at) => [`field ${at}`, value]);
 
 /**
@@ -83,4 +84,7 @@ export const DUMPED_VALUES: readonly (readonly [encoding: string, command: strin
   ["hashtable", "hset", ...fields(numbers(600))],
   ...[6, 10, 12].map((count) => ["intset", "sadd", ...INTEGERS.slice(0, count)] as const),
   ["hashtable", "sadd", ...numbers(600), "", "long ".repeat(100)],
+  ["listpack", "zadd", ...scored([...INTEGERS, "0.1", "-0", "inf", "-inf", "5e-324"])],
+  ["skiplist", "zadd", ...scored([...numbers(200), "0.30000000000000004", "inf", "-1e300"])],
+  ["quicklist", "rpush", ...INTEGERS, "", "", ...numbers(3_000), noise(9_000), "long ".repeat(3_000)],
 ];

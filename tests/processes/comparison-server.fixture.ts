@@ -16,7 +16,7 @@ const OWN = "our own commands are among them, and others are missing";
 const SHORT = "documentation is short: summary, since, group";
 const ONE_DATABASE = "a database above 15 is a namespace that was given its number, and the error says how";
 const CLUSTER = "every kvorum is a cluster, this Redis is none";
-const STRINGS = "values are strings, hashes or sets: commands of other types are unknown";
+const STRINGS = "values are strings or collections: commands of other types are unknown";
 const VALUES = "the values are this server's own";
 
 const connection: readonly Step[] = [
@@ -201,7 +201,7 @@ const unknown: readonly Step[] = [
   ),
   ...equal(["nosuch", "x".repeat(120), "y".repeat(20)], ["no'such", "it's"], ["n\xff", "\xfe"]),
   ...equal("cluster", "cluster foo", "config foo bar", "command foo bar", "get k l", "ge t"),
-  ...differs(STRINGS, "object", "lpush k v", "zadd k 1 v", "xadd k * f v", "setbit k 1 1"),
+  ...differs(STRINGS, "object", "pfadd k v", "xadd k * f v", "setbit k 1 1"),
   ...differs(NOT_OFFERED, "role", "wait 0 0", "lolwut", "latency doctor"),
   // Last, because Redis stays subscribed.
   ...differs(NOT_OFFERED, "publish c m", "subscribe c"),

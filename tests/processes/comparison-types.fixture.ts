@@ -290,7 +290,7 @@ const lua: readonly Step[] = [
   ...differs(
     "it is not offered",
     ...evals(
-      "return redis.pcall('lrange', KEYS[1], 0, 1)",
+      "return redis.pcall('xrange', KEYS[1], 0, 1)",
       "return struct.size('I8')",
       "return struct.pack('I4', 2^32)",
       "return string.format('%o', -1)",

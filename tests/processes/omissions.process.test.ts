@@ -134,14 +134,14 @@ test(
     await fill(redis, "plain", 100);
     await fill(redis, "ancient", 100);
     for (const key of await redis.keys("ancient:*")) await redis.expire(key, 200 * 365 * 86_400);
-    await redis.rpush("a-list", "1");
+    await redis.xadd("a-stream", "*", "f", "1");
     await clientAt(server.port, { db: 3 }).set("elsewhere", "1");
     const command = `import redis://127.0.0.1:${server.port}`;
     const complaint = complaintOf(await site.begin(`${command} --skip-unsupported`).ended, INCOMPLETE);
     expect(complaint).toMatch(/100 keys were refused .*:\n {4}default: ancient:/);
-    expect(complaint).toMatch(/1 keys are of a type .*:\n {4}default: a-list/);
+    expect(complaint).toMatch(/1 keys are of a type .*:\n {4}default: a-stream/);
     expect(complaint).toMatch("database 3 has 1 keys");
-    await redis.del("a-list", ...(await redis.keys("ancient:*")));
+    await redis.del("a-stream", ...(await redis.keys("ancient:*")));
     expect(await site.run(`${command}/0 --skip-unsupported`)).toBe("imported 100 keys\n");
   },
 );

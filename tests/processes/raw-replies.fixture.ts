@@ -98,6 +98,7 @@ export function readReply(text: string): Reply {
     at = lineEnd + CRLF.length;
     switch (type) {
       case "+":
+      case ",":
         return line;
       case "-":
         if (text.startsWith("-")) throw new Error(`is an error: ${line}`);

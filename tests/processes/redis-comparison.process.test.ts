@@ -2,10 +2,12 @@
  * Sends the same commands to a real redis-server and to a cluster of three members. Every reply must match byte for
  * byte, unless it is listed as a difference with a reason. A listed difference that does not occur also fails the test.
  */
+import { Prng } from "@kvorum/core";
 import { IS_NIGHTLY, LocalCluster, needs, RedisServer } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { DUMPED_VALUES, DUMP_SCRIPTS } from "./comparison-dump.fixture.ts";
+import { MIXES, generated, withShortScores } from "./comparison-generated.fixture.ts";
 import { LAST_WORDS, SERVER_SCRIPTS } from "./comparison-server.fixture.ts";
 import type { Step } from "./comparison-step.fixture.ts";
 import { TYPE_SCRIPTS } from "./comparison-types.fixture.ts";
@@ -78,6 +80,8 @@ const UNLIKE: ReadonlyMap<string, string> = new Map([
   ["command", "a container has no flags here"],
   ["command|getkeys", "as in Redis 7.2: commands without arguments may be asked about"],
   ["command|getkeysandflags", "as in Redis 7.2: commands without arguments may be asked about"],
+  ["zrank", "as in Redis 7.2: it takes WITHSCORE"],
+  ["zrevrank", "as in Redis 7.2: it takes WITHSCORE"],
   ["dbsize", "it asks every member, and is not fast"],
 ]);
 
@@ -121,6 +125,21 @@ describe("beside a real redis-server", needs("redis-server"), () => {
         expect(await compare(steps, protocol)).toEqual([]);
       },
     );
+
+    test.each(MIXES)("generated commands on $name", async (mix) => {
+      const both = await Promise.all([redis.port, cluster.port(1)].map((port) => RawConnection.open(port)));
+      const ask = (commands: readonly string[][]): Promise<string[]> =>
+        Promise.all(both.map((each) => each.ask(commands.map(request).join(""), commands.length)));
+      await ask([["hello", String(protocol)]]);
+      for (let seed = 0; seed < (IS_NIGHTLY ? 50 : 8); seed++) {
+        await ask([["del", "k"]]);
+        for (const commands of generated(new Prng(2 * seed + protocol), mix, 25)) {
+          const [theirs, ours] = (await ask(commands)).map(withShortScores);
+          expect(ours, `seed ${seed}: ${JSON.stringify(commands)}`).toBe(theirs);
+        }
+      }
+      for (const each of both) each.close();
+    });
   });
 
   test("every command that both have takes as many arguments, has its keys there, and says so", async () => {
@@ -132,7 +151,7 @@ describe("beside a real redis-server", needs("redis-server"), () => {
     const common = names.filter((name) => theirs.has(name));
     expect(common.length).toBeGreaterThan(50);
     const unlike = common.filter((name) => theirs.get(name) !== ours.get(name));
-    expect(unlike).toEqual([...UNLIKE.keys()]);
+    expect(unlike.toSorted()).toEqual([...UNLIKE.keys()].toSorted());
   });
 
   test("payloads of DUMP go from Redis to kvorum and back, in each of its encodings", async () => {

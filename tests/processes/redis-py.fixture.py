@@ -55,7 +55,7 @@ def pipelines(client):
     for index in range(count):
         pipe.get(f"py:p{index}")
     same(pipe.execute(), [True] * count + [str(index).encode() for index in range(count)])
-    pipe = client.pipeline(transaction=False).set("py:x", 1).lpush("py:l", "v").get("py:x")
+    pipe = client.pipeline(transaction=False).set("py:x", 1).pfadd("py:l", "v").get("py:x")
     done, failed, read = pipe.execute(raise_on_error=False)
     same([done, type(failed), read], [True, redis.ResponseError, b"1"])
     found = list(client.scan_iter(match="py:p*", count=500))
@@ -93,7 +93,7 @@ def errors(client):
     for attempt, words in [
         (lambda: client.incr("py:text"), "not an integer"),
         (lambda: client.msetnx({"py:m1": 1, "py:m2": 2}), "MSETNX"),
-        (lambda: client.lpush("py:l", "v"), "unknown command"),
+        (lambda: client.pfadd("py:l", "v"), "unknown command"),
         (lambda: client.set("k" * 4097, "v"), "TOOLARGE key is 4097 bytes"),
         (lambda: client.set("py:large", b"v" * 1048577), "TOOLARGE value is 1048577 bytes"),
         (lambda: redis.Redis(port=PORTS[0], db=16).ping(), "--database 16"),

@@ -143,9 +143,16 @@ export async function contentsOf(client: Redis): Promise<Contents> {
   return Object.fromEntries(entries);
 }
 
-/** A string as it is, and a hash or set as its type and its sorted entries. Null if the key has gone. */
+/** A string as it is, and a collection as its type and its sorted entries. Null if the key has gone. */
 async function valueText(client: Redis, key: Buffer): Promise<string | null> {
   const type = await client.type(key);
+  if (type === "list")
+    return `list ${(await client.lrangeBuffer(key, 0, -1)).map((each) => each.toString("latin1")).join()}`;
+  if (type === "zset") {
+    // Redis before 7.2 prints scores with more digits.
+    const items = ((await client.call("ZRANGE", key, 0, -1, "WITHSCORES")) as unknown[]).flat().map(String);
+    return `zset ${items.map((item, at) => (at % 2 === 0 ? item : Number(item.replace("inf", "Infinity")))).join()}`;
+  }
   if (type !== "hash" && type !== "set") return (await client.getBuffer(key))?.toString("latin1") ?? null;
   const entries =
     type === "set"
@@ -164,9 +171,9 @@ export async function quietInstant(): Promise<string> {
   return instant;
 }
 
-type Store = Pick<Redis, "set" | "del" | "incr" | "pexpireat" | "hset" | "sadd">;
+type Store = Pick<Redis, "set" | "del" | "incr" | "pexpireat" | "hset" | "sadd" | "zadd" | "rpush" | "ltrim">;
 
-/** Writes strings, hashes and sets, deletes, counts and sets expiries until `work` has ended. Each command is repeated until it succeeds. */
+/** Writes values of all types, deletes, counts and sets expiries until `work` has ended. Each command is repeated until it succeeds. */
 export async function underLoad(store: Store, work: () => Promise<unknown>): Promise<void> {
   const state = { isOver: false, steps: 0 };
   const step = (writer: number): Promise<unknown> => {
@@ -179,6 +186,9 @@ export async function underLoad(store: Store, work: () => Promise<unknown>): Pro
     if (kind === 1) return store.pexpireat(key, laterMs);
     if (kind === 2) return store.incr(`count:${writer}`);
     if (kind === 3) return store.set(key, `brief ${laterMs}`, "PX", 100);
+    if (kind === 6) return store.zadd(`zset:${writer}`, Math.random(), key);
+    if (kind === 7)
+      return store.rpush(`list:${writer}`, key).then(() => store.ltrim(`list:${writer}`, -50, -1));
     if (kind === 8) return store.hset(`hash:${writer}`, key, laterMs);
     if (kind === 9) return store.sadd(`set:${writer}`, key);
     return kind === 4

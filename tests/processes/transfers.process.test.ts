@@ -40,14 +40,16 @@ test(
     await redis.hset("a-hash", "field", "1");
     await redis.sadd("a-set", 1, "two");
     await redis.expire("a-set", 86_400);
-    await redis.rpush("a-list", "1");
+    await redis.xadd("a-stream", "*", "f", "1");
+    await redis.zadd("scores", 0.1, "a", "-inf", "b");
+    await redis.rpush("elements", "b", "a", "b");
     await redis.hset("long", "field", "x".repeat(70_000));
     await redis.sadd("many", ...Array.from({ length: 20_000 }, (_, at) => at));
     const url = `redis://127.0.0.1:${ports[0]}`;
     const complaint = complaintOf(await site.begin(`import ${url}`).ended, 4);
-    expect(complaint).toMatch("3 of 1205 keys cannot be taken");
-    expect(complaint).toMatch("1 of the type list, such as a-list");
-    expect(complaint).toMatch("2 with a hash or set above 65536 bytes (collectionBytesMax)");
+    expect(complaint).toMatch("3 of 1207 keys cannot be taken");
+    expect(complaint).toMatch("1 of the type stream, such as a-stream");
+    expect(complaint).toMatch("2 with a collection above 65536 bytes (collectionBytesMax)");
     expect(await site.contents(1)).toEqual({});
 
     const follow = `import ${url} --follow --skip-unsupported`;
@@ -64,7 +66,7 @@ test(
       await following.says("starting over");
     });
     expect(complaintOf(await following.stop(), 6)).toMatch(/3 keys are of a type/);
-    await Promise.all(["a-list", "long", "many"].map((key) => redis.del(key)));
+    await Promise.all(["a-stream", "long", "many"].map((key) => redis.del(key)));
     await pause(200);
     expect(await site.contents(1)).toEqual(
       Object.fromEntries((await Promise.all(nodes.map(contentsOf))).flatMap(Object.entries)),

@@ -17,7 +17,7 @@ export interface FeedOptions {
   readonly onRetry?: (error: KvorumError) => void;
 }
 
-/** The state of a key after a change. A hash, a set or a value that the codec refuses is `unreadable`. */
+/** The state of a key after a change. A collection or a value that the codec refuses is `unreadable`. */
 export type FeedEvent<T> = { readonly key: Key } & (
   | State<T>
   | { readonly kind: "unreadable"; readonly error: KvorumError }

@@ -89,7 +89,7 @@ export class Store<T> {
 
   /**
    * Reads a key. With `resolve`, siblings are merged for the caller, but stay stored until a write replaces them.
-   * Rejects with `WRONGTYPE` for a hash or set, and with `DECODE` if the codec refuses a value.
+   * Rejects with `WRONGTYPE` for a collection, and with `DECODE` if the codec refuses a value.
    */
   get(key: Key, options: GetOptions & { readonly resolve: Resolver<T> }): Promise<Resolved<T>>;
   get(key: Key, options?: GetOptions & { readonly resolve?: never }): Promise<Read<T>>;

@@ -169,7 +169,7 @@ async function get(key: string, options: GetOptions, terminal: Terminal): Promis
         `${table(["value", "expires"], rows)}\n` +
         `Resolve them with:\n  kvorum put ${key} VALUE --context ${context}${where}\n` +
         (versions.some(({ type }) => type !== "string")
-          ? "That stores a string. KV.PUT with TYPE and CONTEXT stores a hash or set.\n"
+          ? "That stores a string. KV.PUT with TYPE and CONTEXT stores a collection.\n"
           : ""),
     );
   } else {

@@ -22,7 +22,7 @@ test("an expiry is an instant, or never", () => {
   expect(expiryText(1_700_000_000_123)).toBe("2023-11-14T22:13:20Z");
 });
 
-test("a hash or set is shown by its items", () => {
+test("a collection is shown by its items", () => {
   const stored = (...items: string[]): Buffer =>
     Buffer.from(encodeItems(items.map((item) => Buffer.from(item, "latin1"))));
   expect(shownValue(stored("a", 'x"\n', "b", "\x7f"), "hash", 60)).toBe(

@@ -10,7 +10,7 @@ const valueOf = (value: string | Buffer, expiryMs = 0): Value => ({
   value: Buffer.from(value),
   expiryMs,
 });
-const collection = (type: "hash" | "set", items: readonly (string | Buffer)[], expiryMs = 0): Value => ({
+const collection = (type: Value["type"], items: readonly (string | Buffer)[], expiryMs = 0): Value => ({
   type,
   value: Buffer.from(encodeItems(items.map((item) => Buffer.from(item)))),
   expiryMs,
@@ -19,6 +19,8 @@ const PAIRS = [
   [EVERY_BYTE, valueOf(EVERY_BYTE, 1_800_000_000_000)],
   [Buffer.from("\ufeffkä\n\u2028"), valueOf("\r\n$3\r\n\ufffd\0")],
   [Buffer.alloc(0), valueOf("")],
+  [Buffer.from("zset"), collection("zset", ["b", "0.1", "a", "-inf"])],
+  [Buffer.from("list"), collection("list", ["a", "", "a"])],
   [Buffer.from("hash"), collection("hash", ["__proto__", "ä", "", ""], 1_800_000_000_000)],
   [Buffer.from("set"), collection("set", ["1", EVERY_BYTE])],
 ] as const;
@@ -75,7 +77,7 @@ test.each([
   ['{"key":"b","valueBase64":"?"}', "is not as expected: valueBase64"],
   ['{"key":"b","value":"2","expiryMs":-1}', "is not as expected: expiryMs"],
   ['{"key":"b","keyBase64":"Yg==","value":"2"}', "needs either key or keyBase64"],
-  ['{"key":"b","type":"list","value":["a"]}', "is not as expected: type"],
+  ['{"key":"b","type":"stream","value":["a"]}', "is not as expected: type"],
   ['{"key":"b","type":"set","value":"a"}', "needs a list as the value of a set"],
   ['{"key":"b","value":["a"]}', "needs a text as the value of a string"],
   ['{"key":"b"}', "needs either value or valueBase64"],

@@ -1,7 +1,7 @@
 /**
  * The two formats of `kvorum export` and `import`. NDJSON has a key in each line, with its newest value, and older ones under
  * `siblings`. RESP is a series of commands, as `redis-cli --pipe` takes them, and has only the newest values: `SET` for a string, and
- * `RESTORE` for a hash or set, which replaces a key and its expiry in one step.
+ * `RESTORE` for a collection, which replaces a key and its expiry in one step.
  */
 import { VALUE_TYPES, encodeItems } from "@kvorum/core";
 import { VALUE_BYTES_CEILING } from "@kvorum/core/terms";

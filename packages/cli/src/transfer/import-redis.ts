@@ -1,5 +1,5 @@
 /**
- * `kvorum import redis://…`: counts what cannot be taken, then copies all strings, hashes and sets with their times to live. With
+ * `kvorum import redis://…`: counts what cannot be taken, then copies all strings and collections with their times to live. With
  * `--follow` it learns of changes from before the copy on, and copies each changed key again. Whenever it may have missed a change, it
  * starts over.
  */
@@ -37,7 +37,7 @@ const READ_KEYS = 100;
 const CHANGED_MAX = 2_000_000;
 const LOOK_EVERY_MS = 20;
 const PING_EVERY_MS = 1_000;
-const UNSUPPORTED = "are of a type that kvorum does not have, or are too large a hash or set";
+const UNSUPPORTED = "are of a type that kvorum does not have, or are too large a collection";
 
 export async function importRedis(
   link: RegionLink,
@@ -103,10 +103,10 @@ async function survey(
         else if (key.length > keyBytesMax) note(key, `with a key above ${keyBytesMax} bytes (keyBytesMax)`);
         else if (type !== "string") collections.push(key);
       }
-      // Redis does not tell the bytes of a hash or set, so they are read.
+      // Redis does not tell the bytes of a collection, so they are read.
       while (collections.length > 0)
         for (const key of (await node.read(collections.splice(0, READ_KEYS), 0, collectionBytesMax)).others)
-          note(key, `with a hash or set above ${collectionBytesMax} bytes (collectionBytesMax)`);
+          note(key, `with a collection above ${collectionBytesMax} bytes (collectionBytesMax)`);
       total += keys.length;
       show(Math.min(1, total / expected), `${total} keys counted`);
     }

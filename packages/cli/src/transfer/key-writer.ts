@@ -8,7 +8,7 @@ import { Failure } from "../shell/failure.ts";
 
 export interface Value {
   readonly type: ValueType;
-  /** A hash or set is in its stored form (`encodeItems`). */
+  /** A collection is in its stored form (`encodeItems`). */
   readonly value: Buffer;
   /** In ms since 1970; 0 for never. */
   readonly expiryMs: number;

@@ -177,7 +177,7 @@ export class RedisNode {
 
   /**
    * The state of each key, in no order. One that cannot be taken has no value, and is listed in `others` too: it has another type, or
-   * is a hash or set of more than `collectionBytesMax`.
+   * is a collection of more than `collectionBytesMax`.
    */
   async read(
     keys: readonly Buffer[],

@@ -7,7 +7,7 @@ import { assert } from "../base/assert.ts";
 export interface Limits {
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
-  /** Largest hash or set, or `valueBytesMax` if that is less. Each change of one writes all of it. */
+  /** Largest collection, or `valueBytesMax` if that is less. Each change of one writes all of it. */
   readonly collectionBytesMax: number;
   /** Most versions in one record, tombstones included. A write beyond the limit is refused; a merge never is. */
   readonly siblingsMax: number;

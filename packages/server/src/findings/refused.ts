@@ -51,7 +51,7 @@ const WORDINGS: Readonly<Record<Refusal["reason"], Wording>> = {
   "script-command": {
     what: "scripts that call a command that is not offered to them",
     named: commandName,
-    advice: () => "choose an algorithm on strings, hashes or sets, or give these clients a Redis",
+    advice: () => "choose an algorithm on strings or small collections, or give these clients a Redis",
   },
 };
 

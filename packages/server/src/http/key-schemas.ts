@@ -45,7 +45,7 @@ const deleting = {
 const putting = {
   ...deleting,
   ttlMs: digits.describe("Time to live in milliseconds."),
-  type: z.enum(VALUE_TYPES).describe("For a hash or set, the value is its stored form."),
+  type: z.enum(VALUE_TYPES).describe("For a collection, the value is its stored form."),
 };
 const SERIAL = "Makes the read linearizable; under the policy `merge`, within the region.";
 

@@ -9,6 +9,7 @@ import {
   encodeItems,
   isLiveVersion,
   isRecord,
+  sumDecimals,
   typeOf,
   versionsOf,
 } from "@kvorum/core";
@@ -44,12 +45,15 @@ const WORDS: Readonly<Record<string, readonly string[]>> = {
   $integer: INTEGERS,
   $float: FLOATS,
   $value: ["", "x", "inf", ...INTEGERS, ...FLOATS],
+  $score: ["0", "1", "-2", "0.1", "0.2", "inf", "-inf"],
   $ms: ["0", "1", "4", "1000"],
   $dump: [
     dumped("string"),
     dumped("set"),
     dumped("set", "", "f"),
     dumped("set", "f", "f"),
+    dumped("zset", "g", "2", "", "1"),
+    dumped("list", "f", "f"),
     dumped("hash"),
     dumped("hash", "g", "1", "", ""),
     dumped("hash", "f", "1", "f", "2"),
@@ -61,9 +65,27 @@ const STRINGS = [...COUNTERS, "SET k $value", "SET k $value NX", "APPEND k $valu
 const HASH_COUNTERS = ["HINCRBY k $name $integer", "HDEL k $name"];
 const HASHES = [...HASH_COUNTERS, "HINCRBYFLOAT k $name $float", "HSET k $name $value $name $value"];
 const SETS = ["SADD k $name $name", "SADD k $name", "SREM k $name"];
+const SORTED = ["ZADD k $score $name $score $name", "ZINCRBY k $score $name", "ZREM k $name", "ZPOPMIN k"];
+const LISTS = ["RPUSH k $name $name", "LPOP k", "LREM k 0 $name", "LTRIM k 0 1", "RPOPLPUSH k k"];
 const OTHERS = ["DEL k", "PEXPIRE k $ms", "PERSIST k", "RESTORE k $ms $dump REPLACE"];
-const ALL = [...STRINGS, ...HASHES, ...SETS, ...OTHERS, "SET k $value KEEPTTL", "GETDEL k", "SPOP k 9"];
-const MIXES = [ALL, COUNTERS, STRINGS, HASHES, ...[STRINGS, HASHES, SETS].map((mix) => mix.concat(OTHERS))];
+const ALL = [
+  ...STRINGS,
+  ...HASHES,
+  ...SETS,
+  ...SORTED,
+  ...LISTS,
+  ...OTHERS,
+  "SET k $value KEEPTTL",
+  "GETDEL k",
+  "SPOP k 9",
+];
+const MIXES = [
+  ALL,
+  COUNTERS,
+  STRINGS,
+  HASHES,
+  ...[STRINGS, HASHES, SETS, SORTED, LISTS].map((mix) => mix.concat(OTHERS)),
+];
 
 /** A region runs a transaction, or receives the record that was written so many steps ago. */
 type Step = [region: number, action: string[][] | number];
@@ -129,8 +151,11 @@ function joined(...versions: Version[]): Version {
 function contentOf(version: Version): string {
   if (version.kind === "tombstone") return "none";
   const fields: string[] = [];
+  // A join prints the sum of a score's increments without an exponent, and with at most 17 decimal places.
+  const shown = (value: Bytes): string =>
+    version.type === "zset" ? latin1(sumDecimals([value]) ?? value) : latin1(value);
   for (const field = new EntryCursor(version); field.next();)
-    fields.push(`${latin1(field.name)}=${latin1(field.value)}`);
+    fields.push(`${latin1(field.name)}=${shown(field.value)}`);
   return `${typeOf(version)} ${fields.toSorted().join()}`;
 }
 
@@ -176,7 +201,13 @@ test("the join of counters and of sets is associative", () => {
 });
 
 test("the join of values is associative if no field is removed and the type stays", () => {
-  const mixes = [["HSET k $name $value"], ["HSET k $name $integer", "HINCRBY k $name 1"], ["SET k $value"]];
+  const mixes = [
+    ["HSET k $name $value"],
+    ["HSET k $name $integer", "HINCRBY k $name 1"],
+    ["SET k $value"],
+    ["ZADD k $score $name"],
+    ["RPUSH k $name"],
+  ];
   forTriples(mixes, (a, b, c) => {
     expect(contentOf(joined(joined(a, b), c))).toBe(contentOf(joined(a, joined(b, c))));
   });

@@ -29,6 +29,10 @@ const SOUND = [
   ["04 01 0166 00", "hash f "],
   ["0b 0c 02000000 02000000 ffff 0500", "set -1 5"],
   ["10 0d 0d000000 0200 816602 dfff02 ff", "hash f -1"],
+  ["01 02 0161 0161", "list a a"],
+  ["12 02 01 0161 02 0a 0a000000 0100 816602 ff", "list a f"],
+  ["05 01 0161 000000000000f83f", "zset a 1.5"],
+  ["11 0d 0d000000 0200 816602 dfff02 ff", "zset f -1"],
   // Redis 7.2 and newer dump small sets as listpacks.
   ["14 11 11000000 0300 816102 0701 f200008004 ff", "set a 7 -8388608"],
 ] as const;
@@ -64,7 +68,11 @@ test.each([
     "more than 100 bytes, the limit (collectionBytesMax)",
   ],
   ["many small bombs", `02 3f ${"c3 05 3c 0061 e03200".repeat(63)}`, "(collectionBytesMax)"],
-  ["a list", "12 01 02 00", "the payload has the RDB type 18"],
+  ["an empty list", "12 00", "Bad data format"],
+  ["a node of an unknown kind", "12 01 03 0161", "Bad data format"],
+  ["a score that is NaN", "05 01 0161 000000000000f87f", "Bad data format"],
+  ["a score that is no number", "11 0d 0d000000 0200 816602 816602 ff", "Bad data format"],
+  ["a stream", "13 01 02 00", "the payload has the RDB type 19"],
 ])("%s is refused", (_name, body, text) => {
   expect(() => shown(sealed(body))).toThrow(text);
 });

@@ -84,7 +84,9 @@ local function command(...)
     elseif kind ~= 'string' then return {err = 'ERR Lua redis lib command arguments must be strings or integers'} end
   end
   local reply = try(unpack(values, 1, count))
-  if reply == false and protocol == 3 then return nil end
+  if protocol == 2 then return reply end
+  if reply == false then return nil end
+  for i = 1, type(reply) == 'table' and #reply or 0 do reply[i] = reply[i] or nil end
   return reply
 end
 

@@ -11,9 +11,9 @@ async function refusedAfter(frontend: TestFrontend, ...said: (string | string[])
 }
 
 test("each kind of refusal is counted once, by a name and never by an argument", async () => {
-  const zadd = ["eval", "return redis.call('zadd', KEYS[1], 1, 'm')", "1", "a"];
+  const xadd = ["eval", "return redis.call('xadd', KEYS[1], 1, 'm')", "1", "a"];
   const said = [
-    ["lpush l v", "LPUSH l v", "client tracking on", "my-password"],
+    ["pfadd l v", "PFADD l v", "client tracking on", "my-password"],
     ["multi", "set a 1", "set b 1", "exec"],
     ["multi", "dbsize", "exec"],
     ["watch a b", "multi", "exec", "watch a", "multi", "set b 1", "exec"],
@@ -21,19 +21,19 @@ test("each kind of refusal is counted once, by a name and never by an argument",
       ["eval", "return redis.call('get', KEYS[2])", "2", "a", "b"],
       ["eval", "return redis.call('get', 'b')", "1", "a"],
     ],
-    [zadd, "multi", zadd, "exec"],
+    [xadd, "multi", xadd, "exec"],
     ["select 30", "get a"],
   ];
   expect(await refusedAfter(await startFrontend(), ...said.flat())).toEqual([
     "several-keys default 1",
     "database 30 1",
-    "unknown lpush 2",
+    "unknown pfadd 2",
     "unknown client|tracking 1",
     "unknown  1",
     "transaction dbsize 1",
     "watch  2",
     "script-keys  2",
-    "script-command zadd 2",
+    "script-command xadd 2",
   ]);
 });
 
@@ -42,7 +42,7 @@ test("probes, ordinary errors and clients that have not logged in are not counte
   const others = ["subscribe __Booksleeve_MasterChanged", "config set save 1", "get", "select x"];
   expect(await refusedAfter(await startFrontend(), ...probes, ...others)).toEqual([]);
   expect(
-    await refusedAfter(await startFrontend({ firstPassword: "secret" }), "lpush l v", "select 16"),
+    await refusedAfter(await startFrontend({ firstPassword: "secret" }), "pfadd l v", "select 16"),
   ).toEqual([]);
 });
 
@@ -52,7 +52,7 @@ test("names are bounded, and make room after ten minutes; the total stays", asyn
   const refused = await refusedAfter(frontend, ...Array.from({ length: 100 }, (_, at) => `json.x${at}`));
   expect([refused.length, refused.at(-1)]).toEqual([17, "unknown  84"]);
   nowMs = 11 * 60_000;
-  expect(await refusedAfter(frontend, "zadd z 1 m")).toEqual(["unknown zadd 1"]);
+  expect(await refusedAfter(frontend, "xadd z 1 m")).toEqual(["unknown xadd 1"]);
   expect(frontend.server.refused.total("unknown")).toBe(101);
 });
 

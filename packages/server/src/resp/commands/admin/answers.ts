@@ -294,7 +294,7 @@ const ring = z.object({
 
 /**
  * A key's record as one replica holds it. Dots (write ids) are formatted `member.start.clock`; `expiryMs` 0 means no expiry. Only a
- * hash or set has a `type`.
+ * collection has a `type`.
  */
 const view = z.object({
   member: number,

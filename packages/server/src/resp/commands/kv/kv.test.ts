@@ -178,7 +178,11 @@ describe("types", () => {
   );
 
   test.each([
-    ["list", stored("a"), "ERR TYPE must be string, hash or set"],
+    ["stream", stored("a"), "ERR TYPE must be string, hash, set, zset or list"],
+    ["list", "", "ERR the value is not a well-formed list"],
+    ["zset", stored("m", "nan"), "ERR the value is not a well-formed zset"],
+    ["zset", stored("m", ""), "ERR the value is not a well-formed zset"],
+    ["zset", stored("m", "1", "m", "2"), "ERR the value is not a well-formed zset"],
     ["set", "", "ERR the value is not a well-formed set"],
     ["set", "text", "ERR the value is not a well-formed set"],
     ["set", stored("a", "a"), "ERR the value is not a well-formed set"],

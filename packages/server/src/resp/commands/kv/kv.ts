@@ -115,7 +115,7 @@ function replyVersions(slot: ReplySlot, result: GetResult): void {
   });
 }
 
-/** A live version in a reply. A hash or set is in its stored form, which KV.PUT takes back. */
+/** A live version in a reply. A collection is in its stored form, which KV.PUT takes back. */
 export function versionValue({ value, type, dot, expiryMs }: Version): ReplyValue {
   return { value, type, dot: dotText(dot), expires_ms: expiryMs === 0 ? undefined : expiryMs };
 }
