@@ -51,10 +51,10 @@ export interface Call {
   readonly number: number;
 }
 
-/** Every command and subcommand that takes keys, except those that are several steps on two keys, and so claim no atomicity. */
+/** Every command and subcommand that takes keys, except those with a source and a destination, which claim no atomicity. */
 export const KEY_COMMANDS: readonly Command[] = COMMANDS.commands
   .flatMap((command) => command.subcommands?.commands ?? [command])
-  .filter(({ firstKey, lastKey }) => firstKey > 0 && lastKey <= firstKey);
+  .filter(({ name, firstKey, lastKey }) => firstKey > 0 && lastKey <= firstKey && !/^s\w+store$/.test(name));
 
 /** Builds a sample from a space-separated command. A word that is a key of `SCRIPTS` stands for that script. */
 export function sample(text: string, traits: Partial<Sample> = {}): Sample {

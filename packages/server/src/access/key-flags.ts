@@ -47,18 +47,19 @@ const KEY_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ...each("hdel lrem ltrim srem zrem zremrangebylex zremrangebyrank zremrangebyscore", ["RW", "delete"]),
   ...each("append hsetnx linsert lpush lpushx rpush rpushx sadd", ["RW", "insert"]),
   ...each("hmset hset lset zadd", ["RW", "update"]),
-  ...each("getdel rename renamenx spop", ["RW", "access", "delete"]),
+  ...each("getdel rename renamenx smove spop", ["RW", "access", "delete"]),
   ...each("lmove lmpop lpop rpop rpoplpush zmpop zpopmax zpopmin", ["RW", "access", "delete"]),
   ...each("expire expireat persist pexpire pexpireat setrange", ["RW", "update"]),
   ...each("msetnx setnx", ["OW", "insert"]),
-  ...each("mset psetex restore set setex", ["OW", "update"]),
+  ...each("mset psetex restore sdiffstore set setex sinterstore sunionstore", ["OW", "update"]),
   ...each("copy", ["RO", "access"]),
 ]);
 
-/** Flags of the second key, for commands that use it differently from the first. */
-const DESTINATION_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
+/** Flags of the keys after the first, for commands that use them differently. */
+const LATER_KEY_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ...each("copy rename", ["OW", "update"]),
-  ...each("lmove rpoplpush", ["RW", "insert"]),
+  ...each("lmove rpoplpush smove", ["RW", "insert"]),
+  ...each("sdiffstore sinterstore sunionstore", ["RO", "access"]),
   ...each("renamenx", ["OW", "insert"]),
 ]);
 
@@ -79,8 +80,8 @@ export function keyFlags(
   args: readonly Bytes[],
   index: number,
 ): readonly string[] {
-  const ofDestination = index === 1 ? DESTINATION_FLAGS.get(command.name) : undefined;
-  if (ofDestination !== undefined) return ofDestination;
+  const ofLaterKey = index > 0 ? LATER_KEY_FLAGS.get(command.name) : undefined;
+  if (ofLaterKey !== undefined) return ofLaterKey;
   if (command.name === "set" && args.length > 3 && args.slice(3).some(isReadingOption))
     return READS_AND_WRITES;
   return KEY_FLAGS.get(command.name) ?? (command.effect === "write" ? READS_AND_WRITES : READS);

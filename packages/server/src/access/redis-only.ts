@@ -19,7 +19,7 @@ const COMMANDS = `
   hpttl hsetex httl lastsave latency|doctor latency|graph lcs lolwut memory|doctor memory|malloc-stats
   memory|purge memory|stats migrate module monitor move object pfadd pfcount pfdebug pfmerge pfselftest psubscribe
   psync publish pubsub punsubscribe replconf replicaof restore-asking role save script|debug script|kill
-  sdiffstore setbit shutdown sinterstore slaveof smove sort sort_ro spublish ssubscribe subscribe sunionstore
+  setbit shutdown slaveof sort sort_ro spublish ssubscribe subscribe
   sunsubscribe swapdb sync unsubscribe wait waitaof xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending
   xrange xread xreadgroup xrevrange xsetid xtrim zdiff zdiffstore zinter zintercard zinterstore zrangestore zunion
   zunionstore`;

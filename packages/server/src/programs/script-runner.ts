@@ -149,7 +149,6 @@ function call(
 
 /** Commands that Redis allows in scripts and kvorum offers only to clients, because they are not about one key. */
 const FOR_CLIENTS: ReadonlySet<string> = new Set(
-  "cluster command copy dbsize flushall flushdb info keys memory randomkey rename renamenx scan select slowlog".split(
-    " ",
-  ),
+  `cluster command copy dbsize flushall flushdb info keys memory randomkey rename renamenx scan sdiffstore select
+  sinterstore slowlog smove sunionstore`.split(/\s+/),
 );

@@ -17,6 +17,12 @@ import {
 import { type Definition, type KeyCommand, SYNTAX_ERROR, fail, keyCommands } from "./key-command.ts";
 import { ENTRY_US, type Entries, type KeyState } from "./key-state.ts";
 
+export const COMBINATIONS = {
+  sunion: (sets) => [...new Map(sets.flatMap((set) => [...set])).values()].flat(),
+  sinter: (sets) => filtered(sets, true),
+  sdiff: (sets) => filtered(sets, false),
+} satisfies Record<string, (sets: readonly Entries[]) => Bytes[]>;
+
 export const SET_COMMANDS: readonly KeyCommand[] = keyCommands("set", {
   "scard 2 1.0.0 readonly fast": { summary: "Count the members", apply: (key) => key.entries("set").size },
   "sismember 3 1.0.0 readonly fast": {
@@ -60,13 +66,13 @@ export const SET_COMMANDS: readonly KeyCommand[] = keyCommands("set", {
     apply: pop,
   },
   "sunion -2 1.0.0 readonly": combining("Get the members that any of the sets has", (sets) => ({
-    set: [...new Map(sets.flatMap((set) => [...set])).values()].flat(),
+    set: COMBINATIONS.sunion(sets),
   })),
   "sinter -2 1.0.0 readonly": combining("Get the members that all of the sets have", (sets) => ({
-    set: filtered(sets, true),
+    set: COMBINATIONS.sinter(sets),
   })),
   "sdiff -2 1.0.0 readonly": combining("Get the members that only the first of the sets has", (sets) => ({
-    set: filtered(sets, false),
+    set: COMBINATIONS.sdiff(sets),
   })),
   "sintercard -3 7.0.0 readonly movablekeys": {
     ...combining("Count the members that all of the sets have", (sets, args) =>

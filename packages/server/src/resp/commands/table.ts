@@ -20,6 +20,7 @@ import { RENAME_COMMANDS } from "./data/rename.ts";
 import { DATA_COMMANDS } from "./data/routes.ts";
 import { SCRIPT_COMMANDS } from "./scripts/scripts.ts";
 import { SCAN_COMMANDS } from "./data/scan.ts";
+import { SET_MOVE_COMMANDS } from "./data/set-moves.ts";
 import { SERVER_COMMANDS } from "./server/server.ts";
 import { LATENCY_COMMAND, SLOWLOG_COMMAND } from "./server/slowlog.ts";
 import { TRANSACTION_COMMANDS } from "./server/transactions.ts";
@@ -31,6 +32,7 @@ export const COMMANDS = new CommandTable([
   ...KV_CHANGE_COMMANDS,
   ...KV_SESSION_COMMANDS,
   ...RENAME_COMMANDS,
+  ...SET_MOVE_COMMANDS,
   ...SCAN_COMMANDS,
   ...SCRIPT_COMMANDS,
   ...SERVER_COMMANDS,

@@ -8,6 +8,7 @@ import {
   type Bytes,
   type ConditionalRequest,
   type ConditionalResult,
+  EMPTY_BYTES,
   type Held,
   OUTCOMES,
   type OutcomeCode,
@@ -187,12 +188,12 @@ function notDeleted(cause: Outcome): Reply {
 }
 
 /** The code must not be a definite one, after which clients take it that nothing was written. */
-function halfDone(state: string, cause?: Outcome): Reply {
+export function halfDone(state: string, cause?: Outcome): Reply {
   const reason = cause === undefined ? "" : `; the failure was: ${failureText(cause.code, cause.text)}`;
   return { error: failureText("UNKNOWN", `the destination was written, but the source ${state}${reason}`) };
 }
 
-function failure({ code, text }: Outcome, state: string): Reply {
+export function failure({ code, text }: Outcome, state: string): Reply {
   return { error: failureText(code, `${state}: ${text === "" ? OUTCOMES[code].text : text}`) };
 }
 
@@ -209,13 +210,15 @@ interface Outcome {
   readonly existed: boolean;
   /** For a write: its context. */
   readonly context: Bytes;
+  /** For a program: its answer. */
+  readonly bytes: Bytes;
 }
 
 type Step = Partial<ConditionalRequest> & { readonly key: Bytes };
-type Ask = (request: Step) => Task<Outcome>;
+export type Ask = (request: Step) => Task<Outcome>;
 
 /** Returns a function that sends conditional requests, which share the deadline of one command. */
-function askerOf({ frontend, namespace, defaults }: Session): Ask {
+export function askerOf({ frontend, namespace, defaults }: Session): Ask {
   const endMs = frontend.nowMs() + defaults.timeoutMs;
   return (request) =>
     wait((resume) => {
@@ -239,7 +242,7 @@ function askerOf({ frontend, namespace, defaults }: Session): Ask {
     });
 }
 
-function outcomeOf({ code, text, read, existed, receipt }: ConditionalResult): Outcome {
+function outcomeOf({ code, text, read, existed, bytes, receipt }: ConditionalResult): Outcome {
   const [versions, nowMs, held] = [
     read?.versions() ?? [],
     read?.nowMs ?? 0,
@@ -254,5 +257,6 @@ function outcomeOf({ code, text, read, existed, receipt }: ConditionalResult): O
     isPlain: versions.every(({ base, merge }) => base === undefined && merge === undefined),
     existed,
     context: Buffer.from(receipt?.token ?? ""),
+    bytes: copyBytes(bytes ?? EMPTY_BYTES),
   };
 }

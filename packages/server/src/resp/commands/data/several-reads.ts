@@ -11,7 +11,8 @@ import { GetCall, type ReplySlot } from "../../session/reply-slot.ts";
 import { type Session, scopeOf } from "../../session/session.ts";
 
 /** Most bytes of all sets that one command combines. They are decoded without yielding to the event loop. */
-const SETS_BYTES_MAX = 1024 * 1024;
+export const SETS_BYTES_MAX = 1024 * 1024;
+export const SETS_TOO_LARGE = `TOOLARGE the sets take more than ${SETS_BYTES_MAX} bytes, the limit; combine fewer at a time`;
 
 /** Replies with what `compute` returns, or with the error that it throws. */
 export function replyWith(slot: ReplySlot, compute: () => Reply): void {
@@ -82,10 +83,7 @@ function setsPlan(
     },
     fanOut: (most) => Math.min(most, 16),
     done(slot) {
-      if (bytes > SETS_BYTES_MAX)
-        slot.error(
-          `TOOLARGE the sets take more than ${SETS_BYTES_MAX} bytes, the limit; combine fewer at a time`,
-        );
+      if (bytes > SETS_BYTES_MAX) slot.error(SETS_TOO_LARGE);
       else
         replyWith(slot, () =>
           ofSets(

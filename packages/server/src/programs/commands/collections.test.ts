@@ -1,0 +1,45 @@
+import { DEFAULT_LIMITS, type Held, encodeItems } from "@kvorum/core";
+import { expect, test } from "vitest";
+import { latin1 } from "../../resp/protocol/arguments.ts";
+import { RedisPrograms } from "../programs.ts";
+
+const programs = new RedisPrograms(DEFAULT_LIMITS);
+const bytesOf = (text: string): Buffer => Buffer.from(text);
+
+function filled(type: Held["type"], length: number, entry: (at: string) => string[]): Held {
+  const items = Array.from({ length }, (_, at) => entry(String(at))).flat();
+  return { type, expiryMs: 0, value: Buffer.from(encodeItems(items.map(bytesOf))) };
+}
+
+/** The code with which the commands are refused, or whether they have changed the value. */
+function outcome(held: Held, ...said: string[]): string {
+  const commands = said.map((text) => text.split(" ").map(bytesOf));
+  const { reply, after } = programs.apply({ protocol: 2, caller: null, commands }, bytesOf("k"), held, 1);
+  return /^-(\w+)/.exec(latin1(reply))?.[1] ?? (after === "same" ? "same" : "changed");
+}
+
+test("a sorted set holds 1,149 UUIDs with times in milliseconds", () => {
+  const held = filled("zset", 1_148, (at) => [at.padStart(36), "1800000000000"]);
+  const [first = "", second = ""] = ["a", "b"].map((name) => `zadd k 1800000000001 ${name.repeat(36)}`);
+  expect([outcome(held, first), outcome(held, first, second)]).toEqual(["changed", "TOOLARGE"]);
+});
+
+test("a full list takes a push if the same transaction trims it", () => {
+  const held = filled("list", 8_192, () => ["four"]);
+  expect([outcome(held, "lpush k a"), outcome(held, "lpush k a", "ltrim k 0 -2")]).toEqual([
+    "TOOLARGE",
+    "changed",
+  ]);
+});
+
+test("a sorted set that a join has made very large can be listed and shrunk, but not many times at once", () => {
+  const held = filled("zset", 25_000, (at) => [at, at]);
+  for (const read of ["zrange k 0 -1 withscores", "zscan k 0"]) expect(outcome(held, read)).toBe("same");
+  expect(outcome(held, "zpopmin k 20000")).toBe("changed");
+  expect(outcome(held, "zrank k 1", "zrank k 2", "zrank k 3")).toBe("LIMIT");
+});
+
+test("setting a score that is there changes nothing, however that was written", () => {
+  const held = filled("zset", 1, () => ["m", "0.10000000000000001"]);
+  expect(outcome(held, "zadd k 0.1 m", "zincrby k 0 m")).toBe("same");
+});
