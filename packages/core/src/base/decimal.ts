@@ -104,12 +104,12 @@ export function isInRange(sum: Bytes): boolean {
   return sum.length <= EXPONENT_MAX || typeof parseNumber(sum) !== "string";
 }
 
-/** Rounds `digits` to `PLACES` decimal places, with halves rounded away from zero. */
+/** Rounds `digits` to `PLACES` decimal places, with halves rounded toward zero, so that adding x and then -x to 0 gives 0. */
 function rounded(digits: bigint, places: number): bigint {
   if (places <= PLACES) return digits;
   const unit = tenTo(places - PLACES);
-  const half = digits < 0n ? -unit / 2n : unit / 2n;
-  return (digits + half) / unit;
+  const belowHalf = unit / 2n - 1n;
+  return (digits + (digits < 0n ? -belowHalf : belowHalf)) / unit;
 }
 
 function tenTo(power: number): bigint {

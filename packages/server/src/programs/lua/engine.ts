@@ -175,7 +175,7 @@ export class LuaEngine {
   /** The engine makes all libraries read-only, and has no switch for that. So the flag of some tables is cleared in its memory. */
   #runPrelude(): void {
     const evaluate = (text: string, ...args: Bytes[]): Reply => this.#evaluate(Buffer.from(text), [], args);
-    const flags = ["_G", "string", "struct", "redis"].map((name) => {
+    const flags = ["_G", "getmetatable(_G)", "string", "struct", "redis"].map((name) => {
       const address = evaluate(`return tonumber(tostring(${name}):match('0x%x+'))`);
       assert(
         typeof address === "number" && this.#memory[address + READONLY_AT] === 1,
@@ -320,6 +320,7 @@ function flatten(reply: Reply, protocol: number, parts: Part[]): void {
     double.writeDoubleLE(Number(reply.double.replace("inf", "Infinity")));
     add(DOUBLE, double);
   } else if ("double" in reply) flatten(reply.double, protocol, parts);
+  else if ("bigNumber" in reply) flatten(reply.bigNumber, protocol, parts);
   else if ("pairs" in reply) flatten(protocol === 3 ? reply.pairs : reply.pairs.flat(), protocol, parts);
   else if (protocol === 2) flatten("map" in reply ? reply.map : reply.set, protocol, parts);
   else if ("map" in reply) addAll(MAP, reply.map.length / 2, reply.map);
@@ -341,6 +342,8 @@ function untagged(result: Reply, text: Bytes): Reply {
       return { set: rest };
     case TAGS.double:
       return { double: textAt(0) };
+    case TAGS.bigNumber:
+      return { bigNumber: textAt(0) };
     case TAGS.raised:
       return { error: `${textAt(0)} script: ${digestOf(text)}, on @user_script:${textAt(1)}.` };
     case TAGS.syntax:

@@ -5,7 +5,7 @@
 import { REDIS_VERSION } from "../../resp/protocol/redis-version.ts";
 
 /** The first element of each table in a result says what the other elements are. */
-export const TAGS = { list: 0, map: 1, set: 2, double: 3, raised: 4, syntax: 5 } as const;
+export const TAGS = { list: 0, map: 1, set: 2, double: 3, raised: 4, syntax: 5, bigNumber: 6 } as const;
 
 /** Runs the script that is the last but one of `ARGV`. The last is a seed for `math.random`, or empty to only compile it. */
 export const RUN = "return redis.__run()";
@@ -75,6 +75,12 @@ function redis.setresp(version)
   protocol = parse(version)
 end
 
+-- Like unpack, which by itself gives fewer values than a script can pass to a command.
+local function spread(values, first, last)
+  if last - first < 7990 then return unpack(values, first, last) end
+  return values[first], spread(values, first + 1, last)
+end
+
 -- Redis passes numbers to commands with 17 digits, the engine with 14. And in RESP3, its null is nil rather than false.
 local function command(...)
   local values, count = {...}, select('#', ...)
@@ -83,7 +89,7 @@ local function command(...)
     if kind == 'number' then values[i] = format('%.17g', values[i])
     elseif kind ~= 'string' then return {err = 'ERR Lua redis lib command arguments must be strings or integers'} end
   end
-  local reply = try(unpack(values, 1, count))
+  local reply = try(spread(values, 1, count))
   if protocol == 2 then return reply end
   if reply == false then return nil end
   for i = 1, type(reply) == 'table' and #reply or 0 do reply[i] = reply[i] or nil end
@@ -108,6 +114,17 @@ function redis.error_reply(...)
   return {err = (code or 'ERR') .. ' ' .. (message or text):match('^[\r\n]*(.-)[\r\n]*$')}
 end
 
+local sha1hex = redis.sha1hex
+function redis.sha1hex(...)
+  if select('#', ...) ~= 1 then error('wrong number of arguments', 0) end
+  return sha1hex(...)
+end
+
+-- The engine raises a marker instead of this text, which a script with pcall would see.
+getmetatable(_G).__index = function(_, name)
+  error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
+end
+
 -- Valkey's name for the same library.
 rawset(_G, 'server', redis)
 
@@ -129,8 +146,10 @@ local function plain(value, depth)
   if type(err) == 'string' then return {err = err} end
   if type(ok) == 'string' then return {ok = ok} end
   if type(double) == 'number' then return {${TAGS.double}, format('%.17g', double)} end
+  local big = rawget(value, 'big_number')
+  if type(big) == 'string' then return {${TAGS.bigNumber}, (big:gsub('[\r\n]', ' '))} end
   local verbatim = rawget(value, 'verbatim_string')
-  local text = type(verbatim) == 'table' and rawget(verbatim, 'string') or rawget(value, 'big_number')
+  local text = type(verbatim) == 'table' and rawget(verbatim, 'string')
   if type(text) == 'string' then return text end
   local map, set = rawget(value, 'map'), rawget(value, 'set')
   local copy = {type(map) == 'table' and ${TAGS.map} or type(set) == 'table' and ${TAGS.set} or ${TAGS.list}}
@@ -147,15 +166,24 @@ end
 
 local FLAGS = ' no-writes allow-oom allow-stale no-cluster allow-cross-slot-keys '
 
+local function shebangError(line)
+  local engine, options = line:match('^(%S*)(.*)')
+  if engine ~= '#!lua' then return 'ERR Unexpected engine in script shebang: ' .. engine end
+  for option in options:gmatch('%S+') do
+    local flags = option:match('^flags=(.*)')
+    if not flags then return 'ERR Unknown lua shebang option: ' .. option end
+    for flag in flags:gmatch('[^,]+') do
+      if not FLAGS:find(' ' .. flag .. ' ', 1, true) then return 'ERR Unexpected flag in script shebang: ' .. flag end
+    end
+  end
+end
+
 function redis.__run()
   local seed = table.remove(ARGV)
   local source = table.remove(ARGV)
   local shebang = source:match('^#![^\n]*')
-  if shebang then
-    for word in shebang:gsub('^#!lua', ''):gsub('flags=', ''):gmatch('[^%s,]+') do
-      if not FLAGS:find(' ' .. word .. ' ', 1, true) then return {err = 'ERR Unexpected flag in script shebang: ' .. word} end
-    end
-  end
+  local mistake = shebang and shebangError(shebang)
+  if mistake then return {err = mistake} end
   local script, problem = loadstring(shebang and '--' .. source or source, '@user_script')
   if not script then return {${TAGS.syntax}, problem} end
   if seed == '' then return nil end
@@ -177,7 +205,7 @@ function redis.__run()
   if result ~= nil and result == failure then return {${TAGS.raised}, failure, failureLine or line} end
   local text = type(result) == 'table' and rawget(result, 'err')
   if type(text) ~= 'string' then text = 'ERR ' .. ((type(result) == 'string' or type(result) == 'number') and result or 'unknown error') end
-  text = text:gsub('kvorum:%d+: ', ''):gsub('__RLUA_E__:global%-read:(.*)', "Script attempted to access nonexistent global variable '%1'")
+  text = text:gsub('kvorum:%d+: ', '')
   return {${TAGS.raised}, text, text:match('user_script:(%d+):') or line}
 end
 `;

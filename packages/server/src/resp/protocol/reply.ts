@@ -15,6 +15,7 @@ export type Reply =
   | { readonly status: string }
   | { readonly error: string }
   | { readonly double: string }
+  | { readonly bigNumber: string }
   | { readonly map: readonly Reply[] }
   | { readonly set: readonly Reply[] }
   | { readonly pairs: readonly (readonly Reply[])[] };
@@ -45,7 +46,10 @@ export function writeReply(out: ReplyWriter, reply: Reply): void {
   else if ("error" in reply) out.error(reply.error);
   else if ("nullArray" in reply) out.nullArray();
   else if ("double" in reply) out.double(reply.double);
-  else if ("map" in reply) {
+  else if ("bigNumber" in reply) {
+    if (out.protocol === 3) out.raw(Buffer.from(`(${reply.bigNumber}\r\n`, "latin1"));
+    else writeReply(out, reply.bigNumber);
+  } else if ("map" in reply) {
     out.map(reply.map.length / 2);
     writeEach(out, reply.map);
   } else if ("set" in reply) {
