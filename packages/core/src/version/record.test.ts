@@ -74,7 +74,7 @@ describe("a record whose CRC is right but whose form is not the one form", () =>
     ["more versions than there are", (record) => writeU16(record, 4, 65_535)],
     ["a context out of order", (record) => writeU32(record, 16, 9)],
     ["a version of a run that is not there", (record) => writeU16(record, first, 3)],
-    ["a kind that is none", (record) => void (record[first + 2] = 4)],
+    ["a kind that is none", (record) => void (record[first + 2] = 6)],
     ["a version's reserved byte", (record) => void (record[first + 3] = 1)],
     ["a dot that its context does not claim", (record) => writeU64(record, first + 4, 2 ** 52)],
     ["a dot from before its run", (record) => writeU64(record, first + 4, 1)],

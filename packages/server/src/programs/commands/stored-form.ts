@@ -20,11 +20,13 @@ const CONTENTS: Readonly<Record<CollectionType, string>> = {
 /** Room for the exact sum of the largest doubles, which a join may store. */
 const SCORE_BYTES_MAX = 400;
 
+function isScore(item: Bytes): boolean {
+  return item.length <= SCORE_BYTES_MAX && !Number.isNaN(decodeScore(item));
+}
+
 /** Whether there are some `items`, and they are what `CONTENTS` says. */
 export function isWellFormed(type: CollectionType, items: readonly Bytes[]): boolean {
   if (type === "list") return items.length > 0;
-  const isScore = (item: Bytes): boolean =>
-    item.length <= SCORE_BYTES_MAX && !Number.isNaN(decodeScore(item));
   if (type === "zset" && !items.every((item, at) => at % 2 === 0 || isScore(item))) return false;
   const width = ITEMS_PER_FIELD[type];
   const names = new Set(items.filter((_, at) => at % width === 0).map((name) => latin1(name)));
