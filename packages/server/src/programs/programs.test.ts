@@ -125,7 +125,7 @@ test("a hash cannot grow beyond its limit, and one that is too large can shrink"
     null,
     0,
   );
-  expect(run([["hdel", "k", "g"]], { before: after === "same" ? null : after }).said).toBe(":1\r\n");
+  expect(run([["hdel", "k", "g"]], { before: after === "same" ? null : after }).said).toBe(":1\r\nfull 106");
 });
 
 test.each([
