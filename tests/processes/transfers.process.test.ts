@@ -41,7 +41,13 @@ test(
     await redis.sadd("a-set", 1, "two");
     await redis.expire("a-set", 86_400);
     await redis.xadd("a-stream", "*", "f", "1");
-    await redis.zadd("scores", 0.1, "a", "-inf", "b");
+    // These scores fit the size limit only in their shortest form.
+    await redis.zadd(
+      "scores",
+      "-inf",
+      "b",
+      ...Array.from({ length: 3_000 }, (_, at) => [0.1, `m${at}`]).flat(),
+    );
     await redis.rpush("elements", "b", "a", "b");
     await redis.hset("long", "field", "x".repeat(70_000));
     await redis.sadd("many", ...Array.from({ length: 20_000 }, (_, at) => at));

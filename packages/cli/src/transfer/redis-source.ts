@@ -68,6 +68,14 @@ export function takenType(name: string | undefined): ValueType | undefined {
   return VALUE_TYPES.find((type) => type === name);
 }
 
+/** Redis before 7.2 prints 0.1 with 17 digits, which would count against the size limit of the sorted set. */
+function withShortScores(items: readonly Buffer[]): Buffer[] {
+  return items.map((item, at) => {
+    const score = at % 2 === 1 ? Number(item.toString()) : Number.NaN;
+    return Number.isFinite(score) ? Buffer.from(String(score)) : item;
+  });
+}
+
 /** A connection to one Redis master. Every method rejects with a `Failure`, whose code is `SOURCE` if starting over may help. */
 export class RedisNode {
   readonly #place: RedisPlace;
@@ -256,7 +264,9 @@ export class RedisNode {
       ];
       if (reply === undefined) return undefined;
       if (reply === null || time === -2 || (type !== "string" && reply.length === 0)) return null;
-      const value = Buffer.isBuffer(reply) ? reply : Buffer.from(encodeItems(reply));
+      const value = Buffer.isBuffer(reply)
+        ? reply
+        : Buffer.from(encodeItems(type === "zset" ? withShortScores(reply) : reply));
       return { type, value, expiryMs: time < 0 ? 0 : this.#hasExpireTime ? time : nowMs + time };
     });
   }
