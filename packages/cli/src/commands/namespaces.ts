@@ -131,7 +131,8 @@ function addSet(namespace: Command, terminal: Terminal): void {
       const { value, json } = await askAdmin(servers, CREATE_MS, "SET-NAMESPACE", [name, ...words]);
       if (options.json === true) return printJson(terminal, json);
       const keys = value.severalKeys === "batch" ? "runs several keys as a batch" : "refuses several keys";
-      const number = value.database === null ? "has no database number" : `is database ${value.database}`;
+      const database = value.database ?? (name === "default" ? 0 : null);
+      const number = database === null ? "has no database number" : `is database ${database}`;
       terminal.out(`namespace ${name} ${keys}, and ${number}\n`);
     });
 }
