@@ -116,7 +116,7 @@ export class Frontends {
     const beganMs = performance.now();
     const requests = await warmUp(this.#resp, isStopAsked);
     const ms = Math.round(performance.now() - beganMs);
-    log.lifecycle("warmed-up", "the member has warmed up", { requests, ms });
+    if (!isStopAsked()) log.lifecycle("warmed-up", "the member has warmed up", { requests, ms });
   }
 
   async listenResp(begin: Listen): Promise<void> {
