@@ -41,7 +41,7 @@ test("a cut-off region cannot create a database, and a client that ignores the e
   cluster.site.world.pass(10_000);
   expect(cluster.ask(2, "SELECT 1 ; INCR n")).toBe(1);
   expect(cluster.ask(2, "SELECT 2")).toMatch(/^-QUORUM database 2 could not be created/);
-  expect(cluster.ask(2, "INCR n")).toMatch(/^-UNSUPPORTED/);
+  expect(cluster.ask(2, "INCR n")).toMatch(/^-QUORUM/);
   cluster.heal();
   cluster.ask(2, "GET n");
   cluster.site.world.pass(1_000);

@@ -13,6 +13,8 @@ import type { CommandInfo } from "./command-info.ts";
 const REFUSALS = {
   select:
     "UNSUPPORTED this connection has asked for a database that it did not get, so nothing was done; choose one that exists (SELECT), or a namespace (KV.USE)",
+  notCreated:
+    "QUORUM the database that this connection has asked for could not be created yet, so nothing was done; retry, or send SELECT again for the reason",
   use: "UNSUPPORTED this connection has asked for a namespace that it did not get, so nothing was done; choose one with KV.USE",
 };
 
@@ -56,6 +58,7 @@ export class KeyspaceChoice {
 
   /** The error for a command that reads or writes keys; empty when it may run. */
   get refusal(): string {
-    return this.#unmet === null ? "" : REFUSALS[this.#unmet];
+    if (this.#unmet === null) return "";
+    return this.retry === null ? REFUSALS[this.#unmet] : REFUSALS.notCreated;
   }
 }
