@@ -90,7 +90,7 @@ groups:
           summary: "the conflict ledger dropped entries early: see kvorum conflicts, raise conflictBytesMax"
       - alert: KvorumUnknownOutcomes
         expr: >-
-          sum(rate(kvorum_resp_requests_total{command=~"set|p?setex|m?setnx|setrange|append|getset|getdel|delex|(in|de)cr(by)?|incrbyfloat|mset|getex|p?expire(at)?|persist|del|unlink|kv.put|kv.del|kv.incr|kv.fields|eval(sha)?|exec|h(m?set|setnx|del|incrby(float)?)|s(add|rem|pop)|restore|rename(nx)?|copy|flush(all|db)",outcome=~"TIMEOUT|UNKNOWN"}[5m]))
+          sum(rate(kvorum_resp_requests_total{command=~"set|p?setex|m?setnx|setrange|append|getset|getdel|delex|(in|de)cr(by)?|incrbyfloat|mset|getex|p?expire(at)?|persist|del|unlink|kv.put|kv.del|kv.incr|kv.fields|eval(sha)?|exec|h(m?set|setnx|del|incrby(float)?)|s(add|rem|pop|move|(union|inter|diff)store)|[lr](pushx?|pop)|l(insert|move|mpop|rem|set|trim)|rpoplpush|z(add|incrby|mpop|popm(in|ax)|rem(rangeby(lex|rank|score))?)|restore|rename(nx)?|copy|flush(all|db)",outcome=~"TIMEOUT|UNKNOWN"}[5m]))
           > 1
         for: 5m
         annotations:
