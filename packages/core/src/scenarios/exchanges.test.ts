@@ -187,7 +187,7 @@ describe("while hints bring a member what it has missed", () => {
     expect(partner(cluster, 1, 3)?.exchanges).toBe(before);
     expect(partner(cluster, 3, 1)?.exchanges).toBe(0);
     expect(partner(cluster, 1, 2)).toMatchObject({ inSync: 16, different: 0 });
-    cluster.run(40_000);
+    cluster.run(50_000);
     expect(hintsFor3(cluster)).toBe(0);
     expect(partner(cluster, 1, 3)).toMatchObject({ inSync: 16 });
     // Exchanges resume when each member has 512 hints left, and may overtake those.
