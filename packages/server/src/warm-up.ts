@@ -60,7 +60,7 @@ export async function warmUp(resp: RespServer, isStopAsked: () => boolean): Prom
 async function runClients(open: (socket: Socket) => void, isStopAsked: () => boolean): Promise<number> {
   const sockets = new Set<Socket>();
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
-    // These connections need no password, so no other process may make one.
+    // Warm-up connections skip authentication, so those of other processes are refused.
     if ([...sockets].some((own) => isOtherEnd(own, socket))) open(socket);
     else socket.destroy();
   });

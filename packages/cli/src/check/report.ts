@@ -31,7 +31,7 @@ export class Report {
   watchedMs = 0;
   /** The numbers of the databases that are in use. */
   readonly databases = new Set<number>();
-  /** What the check could not see, each with its remedy. */
+  /** The reasons why the check is incomplete, each with its remedy. */
   readonly gaps = new Set<string>();
   readonly #entries = new Map<string, Entry>();
   readonly #batches = new Set<number>();

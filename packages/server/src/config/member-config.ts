@@ -75,5 +75,5 @@ function problemText(source: string, { path, line, text }: ConfigProblem): strin
   return path === "" ? `${place}: ${text}` : `${place}: ${path}: ${text}`;
 }
 
-/** What `INFO`, `HELLO` and `CONFIG GET` call this server. All commands work in both modes. */
+/** The server mode that `INFO`, `HELLO` and `CONFIG GET` report. All commands work in both modes. */
 export type RedisMode = "cluster" | "standalone";

@@ -6,7 +6,7 @@ import * as schemas from "./key-schemas.ts";
 import { type Found, NO_VALUE, type Target, read, wordsOf } from "./keys.ts";
 import { Problem } from "./problem.ts";
 
-/** What a field or value counts in the response to a batch, beside its bytes. It bounds the time that encoding takes. */
+/** The overhead of each field or value, counted against a batch's response limit. It bounds the time that encoding takes. */
 const ITEM_BYTES = 32;
 
 export async function getCounter(target: Target, options: schemas.ReadOptions): Promise<object> {

@@ -1,4 +1,4 @@
-/** What the commands on collections have in common: removing, sampling and scanning entries, and arguments of the same form. */
+/** Shared code of the commands on collections: removing, sampling and scanning entries, and arguments of the same form. */
 import { type Bytes, programBytesMax } from "@kvorum/core";
 import { globMatchesKey, patternError } from "../../access/glob.ts";
 import { argument, latin1, wholeNumber } from "../../resp/protocol/arguments.ts";

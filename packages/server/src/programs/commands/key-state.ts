@@ -199,7 +199,7 @@ export class KeyState {
       );
   }
 
-  /** What the commands have made of the key. Throws `Abort` if a collection has grown beyond the limit. */
+  /** The key's state after all commands. Throws `Abort` if a collection has grown beyond the limit. */
   result(reply: Bytes): Applied {
     const after = this.#isChanged || this.#isExpirySet ? this.#encoded() : "same";
     const most = Math.min(this.limits.collectionBytesMax, this.limits.valueBytesMax);
