@@ -22,7 +22,7 @@ test("undo and history preserve value types, even when the bytes are identical",
   await site.run(`restore --from archive --at ${from} --into before`);
   expect(await site.contents(1, "before")).toEqual(before);
   const undone = await site.begin(`restore --from archive --undo ${from}..${to} --yes`).ended;
-  expect(errorOutputOf(undone, 6)).toContain("1 keys have changed since");
+  expect(errorOutputOf(undone, 6)).toContain("changed again after this period (1 in total)");
   expect(await site.contents(1)).toEqual({ ...before, retyped: "hash a=b until -1" });
 });
 
@@ -80,7 +80,11 @@ test("invalid objects, keys, times, and targets are reported, and no incorrect d
     ],
     [() => rmSync(chunk()), usual, /not complete .* is missing \S+log\//],
     [() => rmSync(snapshot()), usual, /not complete .* is missing \S+snapshots\/010-/],
-    [() => cpSync(namesIn("snapshots")[7] ?? "", snapshot()), usual, /snapshots\/010-\S+ is misplaced/],
+    [
+      () => cpSync(namesIn("snapshots")[7] ?? "", snapshot()),
+      usual,
+      /snapshots\/010-\S+ was moved or renamed/,
+    ],
     [() => writeFileSync(join(bad, "notes.txt"), ""), usual, /not written by a backup: notes\.txt/],
     [() => null, `--at ${instant}`, /is encrypted for age1/],
     [() => null, `--identity wrong.key --at ${instant}`, /wrong\.key is the wrong key/],

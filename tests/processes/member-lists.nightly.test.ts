@@ -46,11 +46,13 @@ test("mismatched member lists, a member that lists only itself, and a duplicate 
   await Promise.all([restart(1, repeated), restart(2, repeated), restart(3, { ...repeated, 3: "c" })]);
   await initSays(
     1,
-    /^4 .* m1 \(here\) and m3 \(there\) reject each other: the topologies differ: member 3: host is b here, c there; /,
+    /^4 .* m1 and m3 reject each other: the topologies differ: member 3: host is b on m1 but c on m3; /,
   );
   await eventually(async () => {
     const problems = (await said(1, "status")).split(" error: ").slice(1);
-    expect(problems).toEqual([expect.stringMatching(/^.* m1, m2 \/ m3; .* host is b here, c there; fix /)]);
+    expect(problems).toEqual([
+      expect.stringMatching(/^.* m1, m2 \/ m3; .* host is b on m1 but c on m3; fix /),
+    ]);
   });
 
   await restart(3, { 3: "b" });
@@ -59,7 +61,7 @@ test("mismatched member lists, a member that lists only itself, and a duplicate 
   );
   await initSays(
     3,
-    /^4 .* m3 \(here\) receives connections from a member that is not in its member list .*\(m1\) is listed only there/,
+    /^4 .* m3 receives connections from a member that is not in its member list: .*\(m1\) is listed only on the connecting member/,
   );
 
   await restart(3, repeated);

@@ -140,8 +140,10 @@ test(
     await clientAt(server.port, { db: 3 }).set("elsewhere", "1");
     const command = `import redis://127.0.0.1:${server.port}`;
     const errorOutput = errorOutputOf(await site.begin(`${command} --skip-unsupported`).ended, INCOMPLETE);
-    expect(errorOutput).toMatch(/100 keys were rejected .*:\n {4}default: ancient:/);
-    expect(errorOutput).toMatch(/1 keys have an unsupported type .*:\n {4}default: a-stream/);
+    expect(errorOutput).toMatch(/keys that were rejected .*\(100 in total\):\n {4}default: ancient:/);
+    expect(errorOutput).toMatch(
+      /keys that have an unsupported type .*\(1 in total\):\n {4}default: a-stream/,
+    );
     expect(errorOutput).toMatch("database 3 has 1 key,");
     await redis.del("a-stream", ...(await redis.keys("ancient:*")));
     expect(await site.run(`${command}/0 --skip-unsupported`)).toBe("imported 100 keys\n");

@@ -160,7 +160,7 @@ test("a member rejoins after losing its disk, even if its password file is outda
   await admin.call("ACL", "SETUSER", "default", ">another", `<${password}`);
   await kiwi.stop();
   rmSync(shop.path("kiwi.data"), { recursive: true });
-  expect(await refusal()).toContain("first start, set KVORUM_USER and KVORUM_PASSWORD");
+  expect(await refusal()).toContain("first start this member, set KVORUM_USER and KVORUM_PASSWORD");
   kiwi = startKiwi({ shell: "export KVORUM_USER=root KVORUM_PASSWORD=of-root" });
   await kiwi.says("is ready");
   await admin.call("ACL", "SETUSER", "default", `>${password}`);

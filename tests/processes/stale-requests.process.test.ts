@@ -41,7 +41,9 @@ test("writes that waited during a pause are refused, and the error says that not
   await cluster.do("resume", 1);
   await until("all requests are answered", () => answers.split("\r\n").length > 7 * KEYS);
   expect(new Set(answers.trimEnd().split("\r\n"))).toEqual(
-    new Set(["-OVERLOADED the request may have expired while this member was paused; nothing was written"]),
+    new Set([
+      "-OVERLOADED this member was paused for so long that the request may already have timed out; nothing was written",
+    ]),
   );
   patient.destroy();
   await cluster.serves();

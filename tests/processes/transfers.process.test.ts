@@ -71,7 +71,9 @@ test(
       await nodes[1]?.call("CLIENT", "KILL", "TYPE", "pubsub");
       await following.says("starting over");
     });
-    expect(errorOutputOf(await following.stop(), 6)).toMatch(/3 keys have an unsupported type/);
+    expect(errorOutputOf(await following.stop(), 6)).toMatch(
+      /keys that have an unsupported type .*\(3 in total\)/,
+    );
     await Promise.all(["a-stream", "long", "many"].map((key) => redis.del(key)));
     await pause(200);
     expect(await site.contents(1)).toEqual(
@@ -114,7 +116,9 @@ test(
     const piping = promisify(execFile)("redis-cli", ["-p", String(port), "--pipe"]);
     exporting.child.stdout?.pipe(piping.child.stdin ?? expect.unreachable());
     await piping;
-    expect(errorOutputOf(await exporting.ended, 6)).toMatch(/1 keys have siblings.*\n +default: cart/);
+    expect(errorOutputOf(await exporting.ended, 6)).toMatch(
+      /keys that have siblings.*\(1 in total\):\n +default: cart/,
+    );
     expect(await contentsOf(clientAt(port))).toEqual(await contentsOf(store));
 
     await store.set("cart", "resolved");

@@ -52,10 +52,12 @@ test("the advised commands set up a majority of regions, and restore it after a 
 
   await say("kill", "1");
   const { err: loss } = await at(2, "region lost region-1");
-  expect(loss).toContain("may lack the latest conditional writes to these namespaces: default.");
+  expect(loss).toContain("may lack the latest ones. The affected namespaces are: default.");
   expect(loss).toContain("would lose no acknowledged write: locks.");
   expect(loss).not.toContain("alone");
-  expect(await done("region lost region-1 --yes")).toContain("requests need each of region-2, region-3");
+  expect(await done("region lost region-1 --yes")).toContain(
+    "requests need a response from all of the remaining regions (region-2, region-3)",
+  );
   expect(JSON.parse((await at(2, "namespace list --json")).out)).toMatchObject([
     { decides: ["region-2"], before: [] },
     { decides: [null, "region-2", "region-3"], before: [] },

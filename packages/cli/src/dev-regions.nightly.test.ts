@@ -92,8 +92,8 @@ test("both regions keep serving during a network partition, and catch up afterwa
   const loss = (await at(3, "region", "lost", "region-1")).err;
   expect(loss).toContain("member-1, member-2 would be permanently barred from rejoining");
   expect(loss).toContain("No other region stores these namespaces, so they would be lost: letters.");
-  expect(loss).toContain("may lack the latest conditional writes to these namespaces: default.");
-  expect(loss).toContain("a single member would apply this change without a vote");
+  expect(loss).toContain("may lack the latest ones. The affected namespaces are: default.");
+  expect(loss).toContain("a single member would apply it without a vote");
   expect((await at(3, "region", "lost", "region-1", "--yes")).code).toBe(0);
   expect((await at(4, "put", "lock", "yours", "--if-value", "mine")).code).toBe(0);
   expect((await at(4, "namespace", "list")).out).toMatch(/letters +siblings +3 +none: lost/);

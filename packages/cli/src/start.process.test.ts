@@ -300,9 +300,7 @@ if (IS_NIGHTLY)
       });
       const init = await shop.run("init", "--wait-seconds", "0", "--server", respOf(1));
       expect(init.code).toBe(4);
-      expect(init.err).toMatch(
-        /nothing was changed: m1 \(here\) and m2 \(there\) reject each other: .*weight/,
-      );
+      expect(init.err).toMatch(/nothing was changed: m1 and m2 reject each other: .*weight/);
       const { code, err } = await shop.run("put", "a", "b", "--w", "all", "--server", respOf(1));
       expect(code).toBe(3);
       expect(err).toMatch(/LOADING: .*nothing was written/);

@@ -84,7 +84,7 @@ export class Requests {
   }
 
   deadline({ timeoutMs = this.members.settings.timeoutMs, signal }: CallOptions): Deadline {
-    if (!(timeoutMs > 0)) throw refusal("ERR", "timeoutMs must be a positive number of ms");
+    if (!(timeoutMs > 0)) throw refusal("ERR", "timeoutMs must be a number greater than 0");
     const untilMs = performance.now() + timeoutMs;
     return { timeoutMs, untilMs, lastStartMs: untilMs - Math.min(timeoutMs / 4, 1_000), signal };
   }
@@ -105,7 +105,9 @@ export class Requests {
       const before = this.#lastUpdates.get(name);
       this.#compound.add(deadline);
       const result =
-        before === undefined ? work() : within(deadline, "earlier updates of the key", before).then(work);
+        before === undefined
+          ? work()
+          : within(deadline, "waiting for this client's earlier updates of the key", before).then(work);
       const ended = Promise.allSettled([before, result]).then(() => {
         if (this.#lastUpdates.get(name) === ended) this.#lastUpdates.delete(name);
       });

@@ -74,7 +74,7 @@ async function hostOf(
   const address = found?.address ?? host;
   const reach = reachOf(address);
   if (reach === "public" && !isClosed) {
-    const text = `${where} is ${address}, a public address, which requires "tls: {}" and "passwordFile: FILE"; alternatively, listen on a private address`;
+    const text = `${where} resolves to the public address ${address}, so it requires "tls: {}" and "passwordFile: FILE"; alternatively, listen on a private address`;
     throw new StartRefusal("PORT", text);
   }
   if (reach === "loopback") {

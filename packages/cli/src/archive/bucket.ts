@@ -23,7 +23,7 @@ export function bucketAt(location: string, env: Terminal["env"]): Blobs {
   const [, bucket, path = ""] = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,62})(?:\/([\w./-]*))?$/.exec(location) ?? [];
   if (bucket === undefined)
     throw usage(
-      `invalid S3 location ${location}: expected s3://BUCKET/PREFIX, where PREFIX contains only letters, digits, and . _ - /`,
+      `invalid S3 location '${location}': expected s3://BUCKET/PREFIX, where PREFIX contains only letters, digits, and . _ - /`,
     );
   const client = clientOf(env);
   const root = path
@@ -67,7 +67,7 @@ export function bucketAt(location: string, env: Terminal["env"]): Blobs {
 function clientOf(env: Terminal["env"]): S3Client {
   const endpoint = env["AWS_ENDPOINT_URL_S3"] ?? env["AWS_ENDPOINT_URL"];
   if (endpoint !== undefined && (!/^https?:\/\/[^/]/.test(endpoint) || !URL.canParse(endpoint)))
-    throw usage(`AWS_ENDPOINT_URL must begin with http:// or https://, but is ${endpoint}`);
+    throw usage(`AWS_ENDPOINT_URL must begin with http:// or https://, but is '${endpoint}'`);
   // The package contains the SDK in a version that supports all of kvorum's versions of Node.js, so its notice does not apply.
   process.env["AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED"] ??= "true";
   return new S3Client({

@@ -86,7 +86,7 @@ export async function verifyArchive(
         (period) =>
           `  complete ${periodText(period)}${objectErrors.length === 0 ? "" : ", once the errors above are fixed"}`,
       ),
-      ...stepped.map((period) => `  inexact ${periodText(period)}, because the cluster's clock was stepped`),
+      ...stepped.map((period) => `  inexact ${periodText(period)}, because the cluster's clock jumped`),
       restoreTest?.different.length === 0
         ? `  ${restoreTestText(restoreTest)}`
         : `  last restore test: ${restoreTestedMs === 0 ? "never" : instantText(restoreTestedMs)}`,

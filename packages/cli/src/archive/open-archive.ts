@@ -252,7 +252,7 @@ class Objects {
       throw refusal("DAMAGED", `is truncated: it ends after ${bytes.length} bytes`);
     if (!hasValidChecksum(bytes)) throw refusal("DAMAGED", "is damaged: checksum mismatch");
     if (label.toString() !== `${this.#manifest.id} ${name}`)
-      throw refusal("FOREIGN", `is misplaced: it was written as ${label.toString()}`);
+      throw refusal("FOREIGN", `was moved or renamed: its original name is ${label.toString()}`);
     try {
       const compressed = wanted === "header" ? header : ((await this.#decrypter?.decrypt(body)) ?? body);
       return plainBytes(await promisify(inflateRaw)(bufferOf(compressed), DEFLATE));

@@ -36,7 +36,7 @@ const SIGNS: readonly (readonly [inInfo: RegExp, level: CompatibilityFinding["le
   [
     /^cmdstat_config\|set:calls=[1-9]/m,
     "warning",
-    "CONFIG SET has been used but is not supported; this matters only if the application sends it",
+    "a client has run CONFIG SET, which kvorum does not support; ignore this unless your application sends that command",
   ],
 ];
 

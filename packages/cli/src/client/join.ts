@@ -71,7 +71,7 @@ async function asMember<T>(choice: ConfigChoice, { env }: JoinOptions, ask: () =
 /** Advice for a failed join. The usual advice does not fit, because it names options such as `--ca` that `kvorum start` lacks. */
 function nextStep(failure: Failure, config: string): string {
   const asAdmin =
-    "for the first start, set KVORUM_USER and KVORUM_PASSWORD to the credentials of a user that is allowed to run KV.ADMIN";
+    "when you first start this member, set KVORUM_USER and KVORUM_PASSWORD to the credentials of a user that is allowed to run KV.ADMIN";
   if (failure.code === "NOAUTH")
     return `copy the password file from another member, and set passwordFile in ${config}`;
   if (failure.code === "WRONGPASS")

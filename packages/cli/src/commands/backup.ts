@@ -68,9 +68,9 @@ export function addBackup(program: Command, terminal: Terminal, done: (code: Exi
     });
   addInspection(backup, terminal, done);
   withConfirmation(withCommonOptions(backup.command("unregister")))
-    .summary("stop retaining journals for a retired backup")
+    .summary("unregister a backup that is no longer in use")
     .description(
-      "Stop retaining journals for a backup that is no longer in use. The archive is not modified.",
+      "Unregister a backup that is no longer in use, so that members stop keeping changes on disk for it. The archive is not modified.",
     )
     .argument("<name>", "backup name, as shown by kvorum status")
     .action((name: string, options: CommonOptions & ConfirmationOptions) =>
@@ -139,7 +139,7 @@ function unregister(
     terminal.out(
       options.json === true
         ? `${JSON.stringify({ unregistered: name })}\n`
-        : `backup ${name} is unregistered; members no longer retain journals for this backup. To register it again, use kvorum backup run.\n`,
+        : `backup ${name} is unregistered; members no longer keep changes on disk for it. To register it again, use kvorum backup run.\n`,
     );
   });
 }

@@ -20,9 +20,9 @@ const SHOWN_CHARS_MAX = 20;
 
 export function addConflicts(program: Command, terminal: Terminal): void {
   withCommonOptions(program.command("conflicts [key]"))
-    .summary("list versions that were dropped before being read")
+    .summary("list values discarded in write conflicts")
     .description(
-      "List versions that were dropped before any client read them: the losers of concurrent writes, and overwritten siblings.",
+      "List values that were discarded before any client read them. This happens when a value loses to a concurrent write, or when a write overwrites a key's siblings (concurrent values).",
     )
     .option("--namespace <name>", 'namespace to list (default: all, or "default" if a key is specified)')
     .option("--count <n>", "maximum number of entries", wholeNumber(1, 100), 20)

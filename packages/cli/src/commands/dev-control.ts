@@ -49,7 +49,7 @@ export function addDevControl(dev: Command, terminal: Terminal, done: (code: Exi
       .description(memberVerbs[verb])
       .action(async (member: string, _: unknown, command: Command) => {
         if (!/^(member-)?[1-9][0-9]?$/.test(member))
-          throw usage(`${member} is not a member; use a number or name, such as 2 or member-2`);
+          throw usage(`'${member}' is not a member; use a number or name, such as 2 or member-2`);
         const options = command.optsWithGlobals<ControlOptions>();
         const { text } = await request(options.dir, { verb, member });
         notify(terminal, options, text, { ok: true, verb, member, text });
@@ -101,7 +101,7 @@ function checkLink(link: string): void {
   const [, first, second] = /^(?:member-)?([1-9][0-9]?):(?:member-)?([1-9][0-9]?)$/.exec(link) ?? [];
   if (first === undefined)
     throw usage(
-      `${link} is not a link; specify two members, such as 1:2, or one member or region, such as region-1`,
+      `'${link}' is not a link; specify two members, such as 1:2, or one member or region, such as region-1`,
     );
   if (first === second)
     throw usage(

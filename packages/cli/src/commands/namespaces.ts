@@ -148,7 +148,7 @@ function addChanges(namespace: Command, terminal: Terminal): void {
   withCommonOptions(namespace.command("deciders"))
     .summary("set the regions that decide conditional writes")
     .description(
-      "Set the regions that decide a namespace's conditional writes. If you list several regions, each write needs a majority of them. The command waits until the new regions have taken over; conditional writes are rejected in the meantime. Namespaces with the 'merge' policy do not use this setting.",
+      "Set which regions must approve a namespace's conditional writes, such as INCR and SET NX. If you list several regions, each write needs a majority of them. The command waits until the new regions have taken over; conditional writes are rejected in the meantime. Namespaces with the 'merge' policy do not use this setting.",
     )
     .argument("<name>")
     .argument("<regions>", "one region, or three or more, such as eu,us,asia")

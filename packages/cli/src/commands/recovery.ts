@@ -15,7 +15,9 @@ export function addRecovery(program: Command, terminal: Terminal): void {
     .description("manage members restored from data directory copies");
   withConfirmation(withCommonOptions(recovery.command("keep")))
     .summary("keep outdated copies of partitions that have no newer replica")
-    .description(`Keep outdated copies of partitions that have no newer replica. ${RISK}`)
+    .description(
+      `Allow members that were restored from old copies of their data directories to keep that data. This applies only to partitions that have no newer replica. ${RISK}`,
+    )
     .action(async (options: CommonOptions & ConfirmationOptions) => {
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
       const isKept = options.yes === true;

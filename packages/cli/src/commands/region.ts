@@ -64,7 +64,7 @@ export function addRegion(program: Command, terminal: Terminal): void {
   withConfirmation(withCommonOptions(region.command("lost")))
     .summary("forcibly remove a permanently lost region")
     .description(
-      "Forcibly remove a permanently lost region. The remaining regions resume tombstone GC and take over conditional writes for namespaces whose only deciding region was lost. A region that is only temporarily partitioned needs no action.",
+      "Forcibly remove a permanently lost region. The remaining regions then resume purging tombstones. If a namespace relied on the lost region alone for conditional writes (such as INCR), another region takes over. A region that is only temporarily partitioned needs no action.",
     )
     .argument("<name>")
     .action(async (name: string, options: CommonOptions & ConfirmationOptions) => {

@@ -33,7 +33,7 @@ export function addRestartSafe(program: Command, terminal: Terminal, done: (code
   withCommonOptions(program.command("restart-safe"))
     .argument("[member]", "member name, ID, or host (default: check each member individually)")
     .option("--wait", "wait until the restart is safe")
-    .option("--dry-run", "check without reserving the restart")
+    .option("--dry-run", "only check; do not make other checks treat the member as down")
     .summary("check whether a member can be restarted safely")
     .description(
       "Check whether every key would stay readable and writable while a member restarts. If you specify a member and the check passes, the restart is reserved for up to one minute. Other checks treat that member as down until it has restarted or the reservation expires.",
@@ -166,7 +166,7 @@ export function reasonsAgainst(
 ): string[] {
   const corrupt = reported.filter(({ hasCorruptBlock }) => hasCorruptBlock).map(({ name }) => name);
   const blocks = (corrupt.some((name) => stopping.includes(name)) ? [] : corrupt).map(
-    (name) => `${name} cannot read a corrupt block; restart ${name} first`,
+    (name) => `${name} has a corrupt block on disk that only a restart can remove; restart ${name} first`,
   );
   return [...new Set([...reported.flatMap(({ missing }) => missing), ...blocks])];
 }

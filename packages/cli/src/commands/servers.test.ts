@@ -38,7 +38,7 @@ describe("server selection", () => {
 
   test("reports an invalid address and where it was specified", () => {
     expect(() => serversToAsk({ server: "7401", dir: nowhere, env: {} })).toThrow(
-      "--server expects HOST:PORT (such as 127.0.0.1:7401) or a comma-separated list, but got 7401",
+      "--server expects HOST:PORT (such as 127.0.0.1:7401) or a comma-separated list, but got '7401'",
     );
     expect(() => serversToAsk({ server: null, dir: nowhere, env: { KVORUM_SERVER: "x" } })).toThrow(
       "KVORUM_SERVER expects",

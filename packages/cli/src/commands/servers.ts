@@ -27,7 +27,7 @@ export function serversToAsk(choice: ServerChoice): string[] {
     const wrong = servers.find((server) => parseAddress(server) === null);
     if (wrong !== undefined)
       throw usage(
-        `${where} expects HOST:PORT (such as 127.0.0.1:7401) or a comma-separated list, but got ${wrong}`,
+        `${where} expects HOST:PORT (such as 127.0.0.1:7401) or a comma-separated list, but got '${wrong}'`,
       );
     return servers;
   }

@@ -196,10 +196,10 @@ describe("errors", () => {
       const recovery = `its data directory is empty, and ${reason}`;
       return seen(id, { state: "recovering", recovery, peers, topologyDigest: hosts });
     };
-    const two = [1, 2].map((id) => refusing(id, [3], "b here, x there"));
-    expect(healthOf([...two, refusing(3, [1, 2], "x here, b there")]).errors).toEqual([
-      "the members do not agree on the topology: m1, m2 / m3; between m1 (here) and m3 (there) the topologies differ: " +
-        "member 2: host is b here, x there; fix the incorrect configuration and restart that member",
+    const two = [1, 2].map((id) => refusing(id, [3], "b on m1 but x on m3"));
+    expect(healthOf([...two, refusing(3, [1, 2], "x on m3 but b on m1")]).errors).toEqual([
+      "the members do not agree on the topology: m1, m2 / m3; m1 rejects m3 because the topologies differ: " +
+        "member 2: host is b on m1 but x on m3; fix the incorrect configuration and restart that member",
     ]);
   });
 
@@ -255,7 +255,7 @@ describe("warnings", () => {
     expect(healthOf([seen(1, { conflicts: { overflowed: 12 } })])).toEqual({
       errors: [],
       warnings: [
-        "the conflict ledger on m1 overflowed: 12 entries have been evicted early since startup; to read the ledger: kvorum conflicts",
+        "the conflict ledger on m1 overflowed: 12 of its entries (values discarded in write conflicts) had to be deleted early since startup; to read the ledger: kvorum conflicts",
       ],
     });
     expect(healthOf([seen(1, { peers: [peer(2, { clockOffsetMs: 3_000 })] })]).warnings).toEqual([
@@ -364,7 +364,7 @@ test("a sync goal shows its progress and the members it is waiting for", () => {
   ]);
   const { member } = seen(2, {});
   expect(healthOf([{ member: { ...member, arriving: 12 }, status: null, error: "" }]).warnings).toEqual([
-    "move on m2: stalled until m2 responds (partitions waiting: 12)",
+    "partition moves to or from m2 are stalled until m2 responds (partitions waiting: 12)",
   ]);
 });
 

@@ -106,7 +106,7 @@ function addRestore(program: Command, terminal: Terminal, done: (code: ExitCode)
   withConfirmation(withCommonOptions(withArchiveOptions(program.command("restore"))))
     .summary("restore to a point in time, or undo changes")
     .description(
-      "Restore empty namespaces to a point in time, or undo the changes from a time range in place. Run the same command again to resume an interrupted restore.",
+      "Restore data from a backup. With --at, load the data as of that time into empty namespaces. With --undo, revert the changes made to live data during a time range. Run the same command again to resume an interrupted restore.",
     )
     .option("--at <time>", "time to restore to, such as 2026-03-01T14:05:00Z, or 'latest'", (text) =>
       text === "latest" ? text : instant(text),

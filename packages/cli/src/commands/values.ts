@@ -60,7 +60,9 @@ export function addValues(program: Command, terminal: Terminal, done: (code: Exi
     .action(async (key: string, options: GetOptions) => done(await get(key, options, terminal)));
   withWriteOptions(program.command("put <key> [value]").alias("set"))
     .summary("set the value of a key")
-    .description("Set the value of a key and print the receipt. Exits with 1 if a condition is not met.")
+    .description(
+      "Set the value of a key and show which replicas acknowledged the write. Exits with 1 if a condition is not met.",
+    )
     .addOption(condition("--if-absent", "apply only if the key does not exist"))
     .option("--ttl-ms <ms>", "time to live in milliseconds", wholeNumber(1, DEFAULT_LIMITS.ttlMsMax))
     .addHelpText("after", afterPut)
@@ -69,7 +71,9 @@ export function addValues(program: Command, terminal: Terminal, done: (code: Exi
     );
   withWriteOptions(program.command("delete <key>").alias("del"))
     .summary("delete a key")
-    .description("Delete a key and print the receipt. Exits with 1 if the key did not exist.")
+    .description(
+      "Delete a key and show which replicas acknowledged the delete. Exits with 1 if the key did not exist.",
+    )
     .action(async (key: string, options: WriteOptions) => done(await remove(key, options, terminal)));
 }
 
@@ -107,7 +111,7 @@ function withWriteOptions(command: Command): Command {
     )
     .option(
       "--context <token>",
-      "causal context from a read; replaces exactly the versions that were read",
+      "context token from get --json; overwrite only the values returned by that read",
       token,
     )
     .addOption(
@@ -129,7 +133,9 @@ function withWriteOptions(command: Command): Command {
 
 function token(text: string): string {
   if (/^[\x21-\x7e]+$/.test(text)) return text;
-  throw new InvalidArgumentError("Expected a context token from get --json or from a receipt.");
+  throw new InvalidArgumentError(
+    "Expected a context token from the output of get --json or of an earlier write.",
+  );
 }
 
 async function get(key: string, options: GetOptions, terminal: Terminal): Promise<ExitCode> {

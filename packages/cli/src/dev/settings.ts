@@ -149,8 +149,8 @@ function readSettings(directory: DevDirectory): Omit<DevSettings, "allowFlush" |
 export function readNamespace(text: string): DevNamespace {
   const [, name, policy] = /^([A-Za-z0-9._-]{1,64}):([a-z]+)$/.exec(text) ?? [];
   if (name === undefined || policy === undefined) {
-    throw usage(`--namespace expects NAME:POLICY, such as carts:siblings, but got ${text}`);
+    throw usage(`--namespace expects NAME:POLICY, such as carts:siblings, but got '${text}'`);
   }
   if (isPolicy(policy)) return { name, policy };
-  throw usage(`unknown policy ${policy}; the supported policies are ${CONFLICT_POLICIES.join(", ")}`);
+  throw usage(`unknown policy '${policy}'; the supported policies are ${CONFLICT_POLICIES.join(", ")}`);
 }

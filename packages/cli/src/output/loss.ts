@@ -82,7 +82,7 @@ export function decisionLines(
   const lines = Object.entries({
     lost: "No other region stores these namespaces, so they would be lost",
     restarted:
-      "A lock could be granted twice, because the new deciding region may lack the latest conditional writes to these namespaces",
+      "A lock could be granted twice, because the region that takes over conditional writes (such as SET NX) may lack the latest ones. The affected namespaces are",
     kept: "These namespaces keep a majority of their deciding regions, so they would lose no acknowledged write",
   }).flatMap(([fate, text]) => {
     const some = namespaces.filter((each) => (isLost(each.regions ?? []) ? "lost" : fateOf(each)) === fate);
@@ -92,7 +92,7 @@ export function decisionLines(
     lines.push("The most recent changes to ACL users could be lost.");
   if (!canVote(deciders, (voter) => others.some(({ name, reachable }) => name === voter && reachable)))
     lines.push(
-      "Too few voters are left, so a single member would apply this change without a vote. All remaining members must be running. If the missing members are only partitioned, they may keep operating as a second cluster, whose changes will be lost.",
+      "Too few members are left to approve this change, so a single member would apply it without a vote. All remaining members must be running. If the missing members are only partitioned, they may keep operating as a second cluster, whose changes will be lost.",
     );
   return lines;
 }

@@ -50,7 +50,7 @@ export function wholeNumber(min: number, max: number): (text: string) => number 
   return (text) => {
     const value = /^[0-9]{1,15}$/.test(text) ? Number(text) : NaN;
     if (value >= min && value <= max) return value;
-    throw new InvalidArgumentError(`It must be a whole number from ${min} to ${max}.`);
+    throw new InvalidArgumentError(`Expected a whole number from ${min} to ${max}.`);
   };
 }
 
@@ -59,7 +59,7 @@ export function replicasWanted(text: string): string {
   const word = text.toLowerCase();
   if (["one", "quorum", "each_quorum", "all"].includes(word) || /^[1-9][0-9]{0,2}$/.test(word)) return word;
   throw new InvalidArgumentError(
-    "It must be a number of replicas, or 'one', 'quorum', 'each_quorum', or 'all'.",
+    "Expected a replica count (such as 2) or a consistency level: 'one', 'quorum', 'each_quorum', or 'all'.",
   );
 }
 
@@ -67,7 +67,9 @@ export function replicasWanted(text: string): string {
 export function slotRange(text: string): { readonly first: number; readonly last: number } {
   const [, first = NaN, last = NaN] = (/^(\d{1,5})-(\d{1,5})$/.exec(text) ?? []).map(Number);
   if (first <= last && last < SLOTS) return { first, last };
-  throw new InvalidArgumentError(`It must be a slot range within 0 to ${SLOTS - 1}, such as 0-8191.`);
+  throw new InvalidArgumentError(
+    `Expected a range of hash slots, such as 0-8191. Slots are numbered 0 to ${SLOTS - 1}.`,
+  );
 }
 
 const UNITS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
@@ -82,7 +84,7 @@ export function duration(least: string, most: string): (text: string) => number 
   return (text) => {
     if (msOf(text) >= msOf(least) && msOf(text) <= msOf(most)) return msOf(text);
     throw new InvalidArgumentError(
-      `It must be a duration with the unit s, m, h, or d, from ${least} to ${most}.`,
+      `Expected a duration from ${least} to ${most}, written as a whole number followed by s, m, h, or d.`,
     );
   };
 }
@@ -96,6 +98,6 @@ export function instant(text: string): number {
   // `Date` interprets February 30 as a day in March.
   if (day !== undefined && ms > 0 && new Date(day).toISOString().startsWith(day)) return ms;
   throw new InvalidArgumentError(
-    "It must be a valid timestamp with a time zone, such as 2026-03-01T14:05:00Z or 2026-03-01T15:05:00+01:00.",
+    "Expected a valid timestamp with a time zone, such as 2026-03-01T14:05:00Z or 2026-03-01T15:05:00+01:00.",
   );
 }

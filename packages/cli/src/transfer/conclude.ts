@@ -34,7 +34,7 @@ export function conclude(
     "kvorum: the result is incomplete:",
     ...warnings.map((warning) => `  ${warning}`),
     ...keys.flatMap(({ reason, count, keys: named }) => [
-      `  ${count} keys ${reason}:`,
+      `  keys that ${reason} (${count} in total):`,
       ...named.slice(0, PRINTED_MAX).map(({ namespace, key }) => `    ${namespace}: ${shownBytes(key, 60)}`),
       ...(count > PRINTED_MAX
         ? [`    and ${count - PRINTED_MAX} more${json === null ? "" : `; --json lists ${named.length}`}`]

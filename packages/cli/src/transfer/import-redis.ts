@@ -177,7 +177,7 @@ class Copier {
         const hashes = Number(/subexpiry=(\d+)/.exec(line)?.[1] ?? 0);
         if (Number(number) === db && hashes > 0)
           this.#warnings.push(
-            `${hashes} hashes at ${node.title} have fields that expire (HEXPIRE), and these fields will not expire in kvorum`,
+            `${node.title} has ${keyCount(hashes)} with hash fields that expire (HEXPIRE); these fields will not expire in kvorum`,
           );
         if (Number(number) !== db && !isDbNamed)
           this.#warnings.push(

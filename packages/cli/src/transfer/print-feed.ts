@@ -64,7 +64,9 @@ export async function runFeed(
       ...(options.snapshot === true ? ["SNAPSHOT"] : []),
     ];
     await callIn(link, namespace, create);
-    return terminal.out(`created feed ${name}; members retain journals until the feed is read or dropped\n`);
+    return terminal.out(
+      `created feed ${name}; members now keep changes on disk until you read them or drop the feed\n`,
+    );
   }
   const { exec } = options;
   const deliver = async (lines: string): Promise<boolean> => {

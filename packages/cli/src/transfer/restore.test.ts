@@ -136,7 +136,7 @@ KEYS.push(written(2_000, "c2", "z"));
 
 test.each<[number | "latest", RestoreOptions, string, RegExp]>([
   [5_000, {}, "default:a=old default:b=x|y second:c2=z", /^0 .*3 keys; .*users alice\n$/s],
-  ["latest", { namespace: "second" }, "second:c2=z", /^0 .*1 key; 0 more have expired since\n$/s],
+  ["latest", { namespace: "second" }, "second:c2=z", /^0 .*1 key; skipped 0 keys that had expired\n$/s],
   [5_000, { into: "copy" }, "copy:a=old copy:b=x|y", /^0 restoring default into copy .*since\n$/s],
   [5_000, { prefix: "a" }, "default:a=old", /^0 .*since\n$/s],
   [5_000, { slots: { first: 15_000, last: 16_000 } }, "default:a=old", /^0 .*since\n$/s],

@@ -94,7 +94,7 @@ export async function restore(
     options.namespace === undefined && into === null && prefix === "" && slots.first === 0;
   const users = isFullRestore ? await restoreUsers(link, archive, catalog, instant, omissions) : [];
   const lines = [
-    `restored ${keyCount(written())}${present === 0 ? "" : `, in addition to ${present} from an earlier run`}; ${expired} more have expired since`,
+    `restored ${keyCount(written())}${present === 0 ? "" : `, in addition to ${present} from an earlier run`}; skipped ${keyCount(expired)} that had expired`,
     ...(users.length === 0 ? [] : [`restored the users ${users.join(", ")}`]),
     ...(0 < completeMs && completeMs < atMs
       ? [`the archive contains every write up to ${exactText(completeMs)}`]

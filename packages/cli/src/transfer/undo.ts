@@ -199,7 +199,7 @@ class Undoer {
       // The archive shows no later write, so a key that still has its earlier value has yet to receive the change.
       if (outcome === "already" && !change.isChangedSince) {
         this.#omissions.addKey(
-          "have changes that have not arrived in this region yet; repeat the command later",
+          "need another --undo later, because their changes have not arrived in this region yet",
           namespace,
           change.key,
         );
@@ -207,7 +207,11 @@ class Undoer {
       }
       this.counts[outcome]++;
       if (outcome === "left")
-        this.#omissions.addKey("have changed since then and were skipped", namespace, change.key);
+        this.#omissions.addKey(
+          "were skipped because they changed again after this period",
+          namespace,
+          change.key,
+        );
     };
     const changes = [...batch];
     const reads = await call(changes.map(({ key }) => ["KV.GET", key]));

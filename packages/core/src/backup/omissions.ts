@@ -11,7 +11,7 @@ export interface OmittedKey {
 }
 
 export interface Omission {
-  /** Completes the sentence "3 keys …". */
+  /** Completes the phrase "keys that …". */
   readonly reason: string;
   readonly count: number;
   /** The first `NAMED_MAX` of the keys. */

@@ -51,9 +51,7 @@ export function choose(
   const namespaces = named.filter(({ name, absentMs }) => {
     if (request.namespace !== null || (instants.at(-1) ?? 0) < absentMs || absentMs === NEVER) return true;
     const since = absentMs === 0 ? "" : ` since ${timeText(absentMs)}`;
-    omissions.addWarning(
-      `namespace ${name} was skipped: it has not been served by any backed-up region${since}`,
-    );
+    omissions.addWarning(`namespace ${name} was skipped: no region in this archive has served it${since}`);
     return false;
   });
   const ids = namespaces.map(({ id }) => id);
@@ -61,7 +59,7 @@ export function choose(
   if (ids.length === 0)
     throw incomplete(
       catalog,
-      "there is nothing to restore: none of the namespaces is served by a backed-up region",
+      "there is nothing to restore: this archive does not cover any region that serves these namespaces",
     );
   const isLatest = instants.at(-1) === LATEST;
   if (!allowsIncomplete && !isLatest) mustBeComplete(catalog, ids, request);
@@ -71,7 +69,7 @@ export function choose(
   for (const { name, absentMs } of namespaces)
     if (isLatest && absentMs !== NEVER)
       omissions.addWarning(
-        `recent writes to namespace ${name} are missing because the namespace is not served by any backed-up region`,
+        `recent writes to namespace ${name} are missing because this archive does not cover any region that serves the namespace`,
       );
   assert(
     assessment.isIntact || !omissions.isEmpty,
@@ -95,7 +93,7 @@ export function warningsOf(
     }),
     ...uncertain.map(
       ({ fromMs, toMs }) =>
-        `the cluster's clock was stepped, so restore points between ${timeText(fromMs)} and ${timeText(toMs)} are imprecise and may include too many or too few writes`,
+        `the cluster's clock jumped, so restore points between ${timeText(fromMs)} and ${timeText(toMs)} are imprecise and may include too many or too few writes`,
     ),
   ];
 }

@@ -338,7 +338,7 @@ export class Restore {
 }
 
 /** The reason for keys whose siblings a target cannot hold. */
-export const LOST_SIBLINGS = "have siblings, but the target keeps only the newest value";
+export const LOST_SIBLINGS = "have siblings (concurrent values), of which only the newest was copied";
 
 /** Whether the key within a storage key begins with `prefix`. */
 export function hasPrefix(storageKey: Bytes, prefix: Bytes = EMPTY_BYTES): boolean {

@@ -40,8 +40,9 @@ const TEXTS: Readonly<Record<OutcomeCode, string>> = {
   OVERLOADED: "this member has too many requests in flight; nothing was done; retry after 50 ms",
   TOOLARGE: "the key or value exceeds the size limit",
   LIMIT:
-    "the record has reached a limit on its siblings or size; to resolve the siblings, read the key, then write it once with the returned context",
-  BADCONTEXT: "the context was not issued for this key in this cluster; read the key again",
+    "the key's siblings (concurrent values) have reached a count or size limit; to resolve the siblings, read the key with KV.GET, then write it once with the returned context",
+  BADCONTEXT:
+    "the context token was not issued for this key in this cluster; read the key again to get a valid token",
   CLOCK: "clocks differ by more than maxClockDriftMs; nothing was written; check time synchronization",
   DISKFULL: "this member's disk is almost full; nothing was written; free up space or add capacity",
   CORRUPT: "the record is corrupt on this member, and too few other replicas could serve it",

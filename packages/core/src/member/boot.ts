@@ -177,7 +177,7 @@ class Boot implements StorageHandler {
     const why = error === null ? "it cannot be decoded" : error.text;
     this.#deps.events.fatal(
       "clock-state-corrupt",
-      `this member's clock ceiling cannot be read (${why}), so the member might issue duplicate timestamps. Move its data directory away and restart the member with an empty directory while all other members are running. The member will recover its data before it counts toward quorums`,
+      `this member cannot read the saved upper bound of its past timestamps (${why}), so it might issue duplicate timestamps. Move its data directory away and restart the member with an empty directory while all other members are running. The member will recover its data before it counts toward quorums`,
     );
   }
 
@@ -210,10 +210,13 @@ class Boot implements StorageHandler {
     this.#isPlaced = true;
     if (placedBy === null) saveTopologyText(storage, configured, this, TOPOLOGY);
     else if (placedBy !== configured) {
-      const differences = describeDifference(configured, placedBy).join("; ");
+      const differences = describeDifference(configured, placedBy, [
+        "in the configuration",
+        "in the data directory",
+      ]).join("; ");
       events.fatal(
         "topology-changed",
-        `the configuration (here) differs from the one that this data directory was created with (there): ${differences}; revert the configuration. To change a running cluster, use 'kvorum member', 'kvorum namespace' or 'kvorum start --join'`,
+        `the configuration has changed since this data directory was created: ${differences}; revert the configuration. To change a running cluster, use 'kvorum member', 'kvorum namespace' or 'kvorum start --join'`,
       );
       return;
     }
@@ -224,7 +227,7 @@ class Boot implements StorageHandler {
       this.#topology = relation.topology;
     } else {
       const fault = relation.kind === "other" ? relation.fault : undefined;
-      const why = fault ?? "it is not a successor of the configured topology";
+      const why = fault ?? "it is not a later version of the topology in the configuration";
       events.fatal(
         "topology-unreadable",
         `the latest topology in this data directory cannot be used: ${why}; move the directory away and restart this member with an empty one while all other members are running`,

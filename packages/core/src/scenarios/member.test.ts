@@ -276,7 +276,7 @@ describe("limits", () => {
       );
       cluster.restart(1);
     }
-    expect(cluster.set(1, key, "v4").text).toContain("4 actors; the limit is 3 (contextEntriesMax)");
+    expect(cluster.set(1, key, "v4").text).toContain("4 writers; the limit is 3 (contextEntriesMax)");
     expect(cluster.values(1, key)).toEqual(["v3"]);
   });
 

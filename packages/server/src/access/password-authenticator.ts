@@ -22,7 +22,8 @@ const ADDRESSES_MAX = 1_000;
 
 const WRONG_PASSWORD = "WRONGPASS invalid username-password pair or user is disabled.";
 const TOO_MANY = "OVERLOADED too many authentication attempts are in progress; try again in a second";
-const TOO_MANY_WRONG = "OVERLOADED too many wrong passwords from this address; try again in a second";
+const TOO_MANY_WRONG =
+  "OVERLOADED too many failed authentication attempts from this IP address; try again in a second";
 
 interface LoginsDeps {
   readonly users: Pick<Users, "find" | "all">;

@@ -41,7 +41,7 @@ export async function edit(
     );
   if (passwords.length > PASSWORDS_MAX)
     throw new RuleError(
-      `LIMIT a user can have at most ${PASSWORDS_MAX} passwords; remove one with <password`,
+      `LIMIT a user can have at most ${PASSWORDS_MAX} passwords; to remove one, use the ACL rule '<password'`,
     );
   return account;
 }

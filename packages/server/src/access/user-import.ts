@@ -17,7 +17,9 @@ export async function importUsers(users: Users, accounts: readonly Account[]): P
   for (const account of accounts) {
     await edit(newAccount(account.name), wordsOf({ ...account, passwords: [] }), users.catalog);
     if (account.passwords.length > PASSWORDS_MAX || !account.passwords.every(isStoredForm))
-      throw new RuleError(`ERR the password hashes of ${account.name} are invalid; nothing was written`);
+      throw new RuleError(
+        `ERR the password hashes of user '${account.name}' are invalid; nothing was written`,
+      );
   }
   for (const account of accounts) {
     const { name, isOn, needsNoPassword } = account;

@@ -21,11 +21,14 @@ export function adminBudget(member: MemberApi, words: readonly Bytes[]): BudgetA
     const value = words[i + 1] ?? null;
     if (isWord(word, "rate")) {
       rate = value === null ? NaN : wholeNumber(value, 1, RATE_MAX);
-      if (Number.isNaN(rate)) return refused(`RATE must be operations per second from 1 to ${RATE_MAX}`);
+      if (Number.isNaN(rate)) return refused(`RATE must be between 1 and ${RATE_MAX} operations per second`);
     } else if (isWord(word, "bytes")) {
       bytes = value === null ? NaN : wholeNumber(value, 1, BYTES_MAX);
-      if (Number.isNaN(bytes)) return refused(`BYTES must be bytes per second from 1 to ${BYTES_MAX}`);
-    } else return refused("KV.ADMIN BUDGET takes RATE operations and BYTES bytes, both per second");
+      if (Number.isNaN(bytes)) return refused(`BYTES must be between 1 and ${BYTES_MAX} bytes per second`);
+    } else
+      return refused(
+        "KV.ADMIN BUDGET takes the options RATE <operations per second> and BYTES <bytes per second>",
+      );
   }
   if (words.length > 0) member.adjustBudget(rate, bytes);
   return { error: "", status: member.status().budget };

@@ -233,12 +233,12 @@ test("the background budget can be shown and set", async () => {
     bytesRateMax: 70_000,
   });
   await expectConversation(frontend, [
-    ["kv.admin budget rate 0", "-ERR RATE must be operations per second from 1 to 1000000\r\n"],
-    ["kv.admin budget rate", "-ERR RATE must be operations per second from 1 to 1000000\r\n"],
-    ["kv.admin budget bytes 1.5", "-ERR BYTES must be bytes per second from 1 to 1099511627776\r\n"],
+    ["kv.admin budget rate 0", "-ERR RATE must be between 1 and 1000000 operations per second\r\n"],
+    ["kv.admin budget rate", "-ERR RATE must be between 1 and 1000000 operations per second\r\n"],
+    ["kv.admin budget bytes 1.5", "-ERR BYTES must be between 1 and 1099511627776 bytes per second\r\n"],
     [
       "kv.admin budget much",
-      "-ERR KV.ADMIN BUDGET takes RATE operations and BYTES bytes, both per second\r\n",
+      "-ERR KV.ADMIN BUDGET takes the options RATE <operations per second> and BYTES <bytes per second>\r\n",
     ],
   ]);
   expect(frontend.member.budgetMax).toEqual({ operations: 9, bytes: 70_000 });

@@ -96,7 +96,9 @@ export function changeReader(
 ): void {
   const [name = "", region = ""] = words.map(utf8);
   if (words.length !== 2 || !name.startsWith(BACKUP_PREFIX))
-    return slot.error(`ERR KV.ADMIN ${verb} takes a name that begins with ${BACKUP_PREFIX} and a region`);
+    return slot.error(
+      `ERR KV.ADMIN ${verb} takes a name and a region; the name must begin with '${BACKUP_PREFIX}'`,
+    );
   slot.change(
     (ended) =>
       member.changeMembers(
@@ -120,7 +122,7 @@ export function replyNote({ changes }: MemberApi, slot: ReplySlot, words: readon
     words.some(({ length }) => length > NOTE_BYTES_MAX)
   )
     return slot.error(
-      `ERR KV.ADMIN NOTE takes a name and, to replace the note, its old and new text, each at most ${NOTE_BYTES_MAX} bytes`,
+      `ERR KV.ADMIN NOTE takes <name> to read a note, or <name> <old text> <new text> to replace it; each argument can be at most ${NOTE_BYTES_MAX} bytes`,
     );
   function* exchange(note: string): Task<Bytes | null> {
     for (;;) {

@@ -52,7 +52,7 @@ test("KV.FEED rejects invalid options before calling the member", async () => {
     ["kv.feed read f count 1000 block 2000 cursor 1.1.1", REACHED],
     ["kv.feed read f COUNT 0", count],
     ["kv.feed read f COUNT 1001", count],
-    ["kv.feed read f BLOCK 2001", error("BLOCK must be a number of ms from 0 to 2000")],
+    ["kv.feed read f BLOCK 2001", error("BLOCK must be between 0 and 2000 milliseconds")],
     ["kv.feed read f a\r\nb", error("unknown option 'a  b'; expected one of CURSOR, COUNT, BLOCK")],
     ["kv.feed ack f", error("wrong number of arguments for 'kv.feed|ack' command")],
   ]);

@@ -97,7 +97,8 @@ function read({ frontend, namespace }: Session, slot: ReplySlot, args: readonly 
     latin1(word.subarray(0, ECHO_BYTES_MAX)),
   );
   if (Number.isNaN(count)) return slot.error(`ERR COUNT must be a number from 1 to ${COUNT_MAX}`);
-  if (Number.isNaN(blockMs)) return slot.error(`ERR BLOCK must be a number of ms from 0 to ${BLOCK_MS_MAX}`);
+  if (Number.isNaN(blockMs))
+    return slot.error(`ERR BLOCK must be between 0 and ${BLOCK_MS_MAX} milliseconds`);
   const request = { name: wordAt(args, 2), namespace, cursor, count, blockMs, matches };
   slot.task(frontend.member.changes.feeds.read(request), (page) => slot.value(pageValue(page)));
 }

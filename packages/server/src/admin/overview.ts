@@ -23,7 +23,7 @@ export function replyOverview(session: Session, slot: ReplySlot): void {
 export function replyHistory({ frontend }: Session, slot: ReplySlot, word: Bytes | null): void {
   const seconds = wholeNumber(word ?? EMPTY_BYTES, 1, SPAN_SECONDS_MAX);
   if (Number.isNaN(seconds))
-    slot.error(`ERR the span must be a number of seconds from 1 to ${SPAN_SECONDS_MAX}`);
+    slot.error(`ERR the time span must be between 1 and ${SPAN_SECONDS_MAX} seconds`);
   else
     slot.task(awaited(frontend.overviews.history(seconds * 1_000)), (history) =>
       slot.text(JSON.stringify(history)),

@@ -67,7 +67,7 @@ export function wildcardProblems({ members }: ConfigShape): SettingProblem[] {
       // `resp` may be a wildcard if `announce` is set, because clients are given that address instead.
       if (address === undefined || (key === "resp" && member.announce !== undefined)) return [];
       if (reachOf(address.host) !== "any") return [];
-      const text = `peers and clients cannot connect to ${addressText(address)}; use the member's host name or IP address here; to listen on all interfaces, set "listen: { host: '${address.host}' }"`;
+      const text = `peers and clients cannot connect to ${addressText(address)}, because it is a wildcard address; use the member's host name or IP address instead. To listen on all interfaces, set "listen: { host: '${address.host}' }"`;
       return [{ path: ["members", index, key], text }];
     }),
   );

@@ -42,5 +42,5 @@ export function engineSizesOf(memoryBytes: number, cores = availableParallelism(
 export function memoryWarning(indexBytes: number, indexBytesMax: number): string | null {
   if (indexBytes <= indexBytesMax) return null;
   const needed = Math.ceil((4 * indexBytes) / GIB) * GIB;
-  return `this member needs more memory: the storage engine's indexes and filters use ${Math.round(indexBytes / MIB)} MiB, more than a third of memoryBytes, and grow with the number of keys; give this member ${needed / GIB} GiB of memory, set memoryBytes to ${needed} and restart it`;
+  return `this member needs more memory: the storage engine's indexes and filters use ${Math.round(indexBytes / MIB)} MiB, which is more than a third of memoryBytes. They grow with the number of keys. Give this member ${needed / GIB} GiB of memory, set memoryBytes to ${needed} and restart it`;
 }

@@ -99,21 +99,24 @@ describe("errors are reported with their location", () => {
       "limits: { maxValueByte: 1 }",
       'limits.maxValueByte: is not a known setting; did you mean "maxValueBytes"?',
     ],
-    ["log: { zebra: 1 }", "log.zebra: is not a known setting; valid settings here are level, slowRequestMs"],
+    [
+      "log: { zebra: 1 }",
+      "log.zebra: is not a known setting; the valid settings in this section are: level, slowRequestMs",
+    ],
     [member(4, ", wieght: 3"), 'members[3].wieght: is not a known setting; did you mean "weight"?'],
     ['listen: { resp: "7401" }', 'listen.resp: must be HOST:PORT such as 127.0.0.1:7401, not "7401"'],
     ['peerOverrides: { member-4: "a:1" }', "peerOverrides.member-4: is not a member; did you mean member-1?"],
     [
       "namespaces: [{ name: a, policy: counter }]",
-      'namespaces[0].policy: must be siblings or lww or strong or merge, not "counter"',
+      'namespaces[0].policy: must be "siblings" or "lww" or "strong" or "merge", not "counter"',
     ],
   ])("%s", (line, error) => {
     expect(errors(`${valid}${line}\n`)).toEqual([`kvorum.yaml:7: ${error}`]);
   });
 
   test.each([
-    ["self: membr-2", "kvorum.yaml:2: self: membr-2 is not a member; did you mean member-2?"],
-    ["self: 9", "kvorum.yaml:2: self: 9 is not a member; the members are member-1, member-2, member-3"],
+    ["self: membr-2", 'kvorum.yaml:2: self: "membr-2" is not a member; did you mean member-2?'],
+    ["self: 9", 'kvorum.yaml:2: self: "9" is not a member; the members are member-1, member-2, member-3'],
     ["", "self: is missing; choose the member to start"],
   ])("%j does not identify a member", (line, error) => {
     expect(errors(`cluster: orchard\n${line}\n${members}`)).toEqual([expect.stringContaining(error)]);
@@ -156,7 +159,9 @@ describe("errors are reported with their location", () => {
     expect(errors("cluster: [a\nself: b: c\n")[0]).toMatch(/^kvorum\.yaml:[12]: /);
     expect(errors("cluster: a\ncluster: b\n")[0]).toMatch(/^kvorum\.yaml:2: .*unique/);
     expect(errors("- a\n")).toEqual(["kvorum.yaml:1: must be a mapping (key: value), not a list"]);
-    expect(errors("# nothing here\n")).toEqual(["kvorum.yaml: must be a mapping (key: value), not empty"]);
+    expect(errors("# nothing here\n")).toEqual([
+      "kvorum.yaml: must be a mapping (key: value), not an empty value",
+    ]);
     expect(errors(`${valid}---\na: 1\n`)[0]).toMatch(/document/);
   });
 
@@ -248,7 +253,7 @@ describe("one file for all members", () => {
       expect(config.topology.members[id]?.resp).toEqual({ host: `db-${id + 1}`, port: 7401 + id });
     }
     expect(() => as("membr-3")).toThrow(
-      "kvorum.yaml: KVORUM_SELF: membr-3 is not a member; did you mean member-3?",
+      'kvorum.yaml: KVORUM_SELF: "membr-3" is not a member; did you mean member-3?',
     );
   });
 
@@ -261,8 +266,8 @@ describe("one file for all members", () => {
 
   test("a wildcard address cannot be advertised", () => {
     expect(errors(`self: 1\n${all.replace('"db-2:7602"', '"0.0.0.0:7602"')}`)).toEqual([
-      "kvorum.yaml:7: members[1].peer: peers and clients cannot connect to 0.0.0.0:7602; use the member's host name or IP address " +
-        "here; to listen on all interfaces, set \"listen: { host: '0.0.0.0' }\"",
+      "kvorum.yaml:7: members[1].peer: peers and clients cannot connect to 0.0.0.0:7602, because it is a wildcard address; use the member's host name or IP address " +
+        "instead. To listen on all interfaces, set \"listen: { host: '0.0.0.0' }\"",
     ]);
   });
 

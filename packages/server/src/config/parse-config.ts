@@ -278,7 +278,7 @@ function selfOf({ input, shape, lineOf }: ReadConfig): MemberShape | ConfigProbl
   const suggestion = nearest(String(requested), names);
   const hint =
     suggestion === null ? `the members are ${names.slice(0, 9).join(", ")}` : `did you mean ${suggestion}?`;
-  const text = `${requested} is not a member; ${hint}`;
+  const text = `"${requested}" is not a member; ${hint}`;
   return input.self === undefined
     ? problemAt(["self"], text, lineOf)
     : { path: input.self.source, line: null, text };

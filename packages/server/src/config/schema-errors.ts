@@ -30,7 +30,7 @@ export function schemaProblems(issues: readonly z.core.$ZodIssue[]): SettingProb
 function unknownKeyText(key: string, known: readonly string[]): string {
   const suggestion = nearest(key, known);
   if (suggestion !== null) return `is not a known setting; did you mean ${JSON.stringify(suggestion)}?`;
-  return `is not a known setting; valid settings here are ${known.join(", ")}`;
+  return `is not a known setting; the valid settings in this section are: ${known.join(", ")}`;
 }
 
 function issueText(issue: z.core.$ZodIssue): string {
@@ -39,7 +39,7 @@ function issueText(issue: z.core.$ZodIssue): string {
       if (issue.input === undefined) return "is missing";
       return `must be ${kinds[issue.expected] ?? issue.expected}, not ${formatValue(issue.input)}`;
     case "invalid_value":
-      return `must be ${issue.values.map(String).join(" or ")}, not ${formatValue(issue.input)}`;
+      return `must be ${issue.values.map(formatValue).join(" or ")}, not ${formatValue(issue.input)}`;
     case "too_small":
       return boundText("at least", issue.origin, Number(issue.minimum), issue.input);
     case "too_big":
@@ -54,7 +54,8 @@ function issueText(issue: z.core.$ZodIssue): string {
 }
 
 function boundText(relation: string, origin: string, bound: number, input: unknown): string {
-  if (origin === "string") return `must have ${relation} ${bound} character`;
+  if (origin === "string")
+    return `must have ${relation} ${bound} ${bound === 1 ? "character" : "characters"}`;
   if (Array.isArray(input))
     return `must have ${relation} ${bound} ${bound === 1 ? "item" : "items"}, but has ${input.length}`;
   return `must be ${relation} ${bound}, not ${formatValue(input)}`;
@@ -62,7 +63,7 @@ function boundText(relation: string, origin: string, bound: number, input: unkno
 
 /** Formats a configuration value for an error message, in at most 80 characters. */
 function formatValue(value: unknown): string {
-  if (value === null) return "empty";
+  if (value === null) return "an empty value";
   if (value === undefined) return "missing";
   if (Array.isArray(value)) return "a list";
   if (typeof value === "object") return "a mapping";

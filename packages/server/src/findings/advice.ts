@@ -12,12 +12,12 @@ export function adviceText(advice: AdviceRow): string {
     case "remove-lost": {
       const members = entriesOf(advice.members);
       const name = members.length === 1 ? members.join() : "NAME";
-      return `${startText(members)} Only if ${members.length === 1 ? "the member" : "a member"} is permanently lost, start a new member with --replace ${name}, or preview the data loss from removing the lost member: kvorum member remove ${name} --lost`;
+      return `${startText(members)} Replace or remove ${members.length === 1 ? "the member" : "a member"} only if it is permanently lost. To replace it, start a new member with --replace ${name}. To preview the data loss from removing it, run: kvorum member remove ${name} --lost`;
     }
     case "abandon":
-      return `Start ${advice.members.join(", ")}: too few members are available to vote on cluster changes. Only if all of them are permanently lost, preview the data loss: kvorum member abandon ${advice.members.join(" ")}`;
+      return `Start ${advice.members.join(", ")}: too few members are available to vote on cluster changes. You can force these members out of the cluster, but do so only if all of them are permanently lost. To preview the data loss, run: kvorum member abandon ${advice.members.join(" ")}`;
     case "region-lost":
-      return `All members in ${advice.region} are unreachable. Start them, or check for a network failure. Only if the region is permanently lost, preview the data loss: kvorum region lost ${advice.region}`;
+      return `All members in ${advice.region} are unreachable. Start them, or check for a network failure. Remove the region only if it is permanently lost. To preview the data loss from removing it, run: kvorum region lost ${advice.region}`;
     case "add-members": {
       const members =
         advice.count === 1 ? "a member on another host" : `members on ${advice.count} other hosts`;
@@ -32,27 +32,27 @@ export function adviceText(advice: AdviceRow): string {
     case "repair-blocked": {
       const cause = {
         voters: `a quorum of the voting members. ${absentText(advice.awaited)}`,
-        handover: "a takeover or another cross-region handover to complete.",
+        handover: "a data transfer between regions, or a change of deciding regions, to complete.",
         replicas: `all remaining replicas of the affected partitions. ${absentText(advice.awaited)}`,
       }[advice.cause];
       return `Some keys are under-replicated after the loss of ${advice.members.join(", ")}. The repair is waiting for ${cause}`;
     }
     case "handover-blocked": {
       const subject = {
-        decision: `The takeover of ${advice.name === "" ? "users and feeds" : `namespace ${advice.name}`}`,
+        decision: `The change of deciding regions (takeover) for ${advice.name === "" ? "users and feeds" : `namespace ${advice.name}`}`,
         namespace: `The cross-region transfer of namespace ${advice.name}`,
         region: `The data transfer to or from region ${advice.name}`,
       }[advice.subject];
-      return `${subject} is stalled and blocks partition moves until more members are available. ${absentText(advice.awaited)}`;
+      return `${subject} is stalled until more members are available. No partitions can move in the meantime. ${absentText(advice.awaited)}`;
     }
     case "resume-moves":
       return `Partition moves are paused, so the data from ${advice.members.join(", ")} is not being re-replicated. To resume: kvorum moves resume`;
     case "keep-copy":
-      return `${advice.member} may have the last copy of ${advice.partitions} partitions. Start any member that has newer data. Only if no such member exists, review the risks of keeping this copy: kvorum recovery keep`;
+      return `${advice.member} may have the last copy of ${advice.partitions} ${advice.partitions === 1 ? "partition" : "partitions"}, but its copy may be out of date. If a stopped member has newer data, start that member. Otherwise, you can keep the copy on ${advice.member} as a last resort. To review the risks, run: kvorum recovery keep`;
     case "free-disk":
-      return `${advice.member} is out of disk space (only diskReserveBytes remains) and is rejecting new values. Free up space, delete keys, or add a member: kvorum start --config FILE --join HOST:PORT`;
+      return `${advice.member} is out of disk space and is rejecting new values. Only the emergency reserve (diskReserveBytes) is left. Free up space, delete keys, or add a member: kvorum start --config FILE --join HOST:PORT`;
     case "step-refused":
-      return `${advice.member} cannot commit the next step of a cluster change and is retrying. ${advice.code}: ${advice.text}`;
+      return `${advice.member} cannot commit the next step of a cluster change and is retrying. The last error was ${advice.code}: ${advice.text}`;
   }
 }
 

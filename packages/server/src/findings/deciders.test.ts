@@ -20,12 +20,17 @@ test.each([
   ["only two store the namespace", THREE, { ...one, regions: TWO }, /^$/],
   ["the policy allows no majority", THREE, { ...one, policy: "lww" }, /^$/],
   ["a majority decides", THREE, { ...one, decides: THREE }, /^$/],
-  ["one of three is lost", TWO, short, /need each of us, eu; .*kvorum region add NAME.*deciders locks us$/],
+  [
+    "one of three is lost",
+    TWO,
+    short,
+    /need a response from all of the remaining regions \(us, eu\); .*kvorum region add NAME.*deciders locks us$/,
+  ],
   [
     "a lost region has a replacement",
     THREE,
     short,
-    /replace the list: kvorum namespace deciders locks us,eu,asia$/,
+    /to remove the lost region from the list, run: kvorum namespace deciders locks us,eu,asia$/,
   ],
   [
     "the successor lacks the namespace",

@@ -41,8 +41,8 @@ export function fragileDecisions({ namespaces, regions }: Placement): string[] {
       return `namespace ${name} will be unavailable in every region if its only deciding region, ${left.join()}, fails; to tolerate a region failure at the cost of higher latency, run: ${command}`;
     if (left.length === decides.length) return [];
     const needed = Math.floor(decides.length / 2) + 1;
-    const state = `a lost region is still listed as a deciding region of namespace ${name}, so requests need ${needed === left.length ? "each" : needed} of ${left.join(", ")}`;
-    if (isEnough) return `${state}; replace the list: ${command}`;
+    const state = `a lost region is still listed as a deciding region of namespace ${name}, so requests need a response from ${needed === left.length ? "all" : needed} of the remaining regions (${left.join(", ")})`;
+    if (isEnough) return `${state}; to remove the lost region from the list, run: ${command}`;
     const spare = serving.find((region) => !all.includes(region));
     const third =
       spare === undefined

@@ -20,7 +20,7 @@ export function findingsOf(
   const members = seen.map(({ member }) => member);
   const shared = sharedHosts(members, namespaces).map(
     (text) =>
-      `${text}; add a member on another host. If the host setting is incorrect, remove that member (kvorum member remove NAME), then rejoin it with the correct host and an empty data directory`,
+      `${text}; add a member on another host. If a member's host setting is incorrect, remove that member (kvorum member remove NAME), then rejoin it with the correct host and an empty data directory`,
   );
   const backedUp = seen.flatMap(({ member, status }) => (status?.backups.length ? [member.region] : []));
   // Advice on unreachable members goes into `next`. Drop it if such a member answers us: it is not lost, whatever its peers see.

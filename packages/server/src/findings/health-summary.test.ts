@@ -94,7 +94,7 @@ test("regions are evaluated separately, and unreachable regions are skipped", ()
       full: new Set(),
     }).detail;
   };
-  expect(detail(1, 2, 3, 4)).toContain("Conditional writes are decided in another region.");
+  expect(detail(1, 2, 3, 4)).toContain("Conditional writes, such as INCR, are handled by another region.");
   expect(detail(1, 4, 5, 6)).toContain(
     "Conditional writes fail in every region because their deciding region has no quorum.",
   );

@@ -89,7 +89,7 @@ export function healthSummaryOf(topology: Topology, known: ClusterObservation): 
     return {
       level: "warning",
       text: "Some commands are rejected during a takeover.",
-      detail: `Until the takeover completes, members reject ${decidedText(paused)}.`,
+      detail: `A takeover changes which regions decide a namespace's writes. Until the takeover completes, members reject ${decidedText(paused)}.`,
     };
   if (spare > 0)
     return {
@@ -114,7 +114,9 @@ function lossText(view: Topology, hasOtherRegions: boolean): string {
   const decided = decidedIn(view);
   const local = `reads of these keys fail in that region.${merged.length === 0 ? "" : ` All writes to ${namesText(merged)} also fail in that region.`}`;
   if (decided.length === 0)
-    return merged.length === 0 ? `${local} Conditional writes are decided in another region.` : local;
+    return merged.length === 0
+      ? `${local} Conditional writes, such as INCR, are handled by another region.`
+      : local;
   const of = decided.length === view.namespaces.length ? "" : ` to ${namesText(decided)}`;
   return `${local} Conditional writes${of} fail in every region because their deciding region has no quorum.`;
 }

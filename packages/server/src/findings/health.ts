@@ -119,8 +119,8 @@ function memberErrors({ member, status, error }: ObservedMember, views: readonly
     );
   if (status.process.hasCorruptBlock)
     found.push(
-      `the storage engine on ${member.name} has a corrupt block, so some of its records cannot be read or compared; restart ` +
-        `${member.name} while all other members are up, to drop the affected records and recover them from other replicas where possible`,
+      `the storage engine on ${member.name} has a corrupt block, so some of its records cannot be read or compared with other replicas; restart ` +
+        `${member.name} while all other members are up. The restart drops the affected records and recovers them from other replicas where possible`,
     );
   const problem = status.process.certificate?.problem ?? "";
   if (problem !== "") found.push(`${member.name} cannot use its certificate files: ${problem}`);
@@ -251,7 +251,7 @@ function disagreement(seen: readonly ObservedMember[]): string[] {
       .filter(({ state, reason }) => state === "refused" && reason.startsWith(`${TOPOLOGIES_DIFFER}:`))
       .map(
         ({ name, reason }) =>
-          `between ${member.name} (here) and ${name} (there) ${reason}; fix the incorrect configuration and restart that member`,
+          `${member.name} rejects ${name} because ${reason}; fix the incorrect configuration and restart that member`,
       ),
   );
   return [`the members do not agree on the topology: ${text}; ${difference}`];
@@ -261,7 +261,9 @@ function memberWarnings({ member: { name, arriving, leaving }, status }: Observe
   const moving = arriving + leaving;
   if (status === null)
     return moving > 0
-      ? [`move on ${name}: stalled until ${name} responds (partitions waiting: ${moving})`]
+      ? [
+          `partition moves to or from ${name} are stalled until ${name} responds (partitions waiting: ${moving})`,
+        ]
       : [];
   const found: string[] = [];
   const { peers } = status;
@@ -276,7 +278,7 @@ function memberWarnings({ member: { name, arriving, leaving }, status }: Observe
     );
   if (overflowed > 0)
     found.push(
-      `the conflict ledger on ${name} overflowed: ${overflowed} entries have been evicted early since ` +
+      `the conflict ledger on ${name} overflowed: ${overflowed} of its entries (values discarded in write conflicts) had to be deleted early since ` +
         "startup; to read the ledger: kvorum conflicts",
     );
   const { waiting, waitingBytes, blockedMs, awaited } = status.tombstoneGc;
@@ -307,7 +309,7 @@ function goalsOf(name: string, { maintenance }: StatusRow): string[] {
   return maintenance.goals.map(({ name: goal, partitions, verified, keys, awaited, absent }) => {
     const working = awaited.length === 0 ? "" : `; syncing with ${awaited.join(", ")}`;
     const waits = absent.length === 0 ? working : `; waiting for ${absent.join(", ")} to respond`;
-    return `${goal} on ${name}: ${keys} keys copied, ${verified} of ${partitions} partitions verified${waits}`;
+    return `${goal} on ${name}: ${keys} ${keys === 1 ? "key" : "keys"} copied, ${verified} of ${partitions} partitions verified${waits}`;
   });
 }
 

@@ -9,7 +9,7 @@ test("rejections from 1,000 members produce one message per reason", () => {
     ...names.map((subject, at) => ({ reason: "unknown", subject, count: 7 - at }) as const),
   ] as const;
   expect(refusedTexts(Array.from({ length: 1_000 }, () => ofOne).flat())).toEqual([
-    "MULTI, RENAME or COPY on several keys, 2000 times in 10 minutes (in cache: 2000); if you do not need atomicity across keys, as in a cache: kvorum namespace set cache --multi-key batch",
+    "MULTI, RENAME or COPY on several keys, 2000 times in 10 minutes (in cache: 2000); if you do not need atomicity across keys, allow non-atomic batches: kvorum namespace set cache --multi-key batch",
     "unsupported commands, 28000 times in 10 minutes (ZADD: 7000, LPUSH: 6000, PUBLISH: 5000, XADD: 4000, CLIENT TRACKING: 3000, others: 3000); disable the feature that sends them, or use Redis for that feature",
     "WATCH on several keys, or on a key that the transaction does not use, 1000 times in 10 minutes; store data that must change atomically in one key, such as a hash",
   ]);

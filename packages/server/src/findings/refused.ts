@@ -22,7 +22,7 @@ const WORDINGS: Readonly<Record<RefusedCommand["reason"], Wording>> = {
     what: "MULTI, RENAME or COPY on several keys",
     named: (name) => `in ${name}`,
     advice: (name) =>
-      `if you do not need atomicity across keys, as in a cache: kvorum namespace set ${name || "NAME"} --multi-key batch`,
+      `if you do not need atomicity across keys, allow non-atomic batches: kvorum namespace set ${name || "NAME"} --multi-key batch`,
   },
   database: {
     what: "SELECT of a database number that is not assigned to a namespace",

@@ -22,7 +22,7 @@ test("takeovers are errors, with a cancel command only if they can be canceled",
   expect(regionWaits({ ...placement, deciders }, []).errors).toEqual([
     `${refused} us has taken over from a majority of eu, us, asia; to cancel the takeover: kvorum namespace deciders carts eu,us,asia`,
     `${refused} us has taken over from a majority of eu, us, a lost region`,
-    `${refused} a majority of eu, us, asia has restored the votes of lost members`,
+    `${refused} a majority of eu, us, asia has rebuilt the consensus state that was stored on the lost members`,
     "user changes and feed reads are rejected until a majority of eu, us, asia has taken over from eu",
   ]);
 });

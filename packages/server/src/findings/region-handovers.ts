@@ -48,7 +48,8 @@ export function takeoversOf({ namespaces, deciders }: Placement): { name: string
 }
 
 function takeoverText(name: string, { decides, before }: Decision): string {
-  if (decides.join() === before.join()) return `${seatsText(decides)} has restored the votes of lost members`;
+  if (decides.join() === before.join())
+    return `${seatsText(decides)} has rebuilt the consensus state that was stored on the lost members`;
   const canCancel = name !== SYSTEM_NAME && !before.includes(null);
   const cancel = canCancel
     ? `; to cancel the takeover: kvorum namespace deciders ${name} ${before.join()}`

@@ -10,8 +10,20 @@ const memberRow = (id: number, place: { host: string; region?: string; state?: s
 const on = (hosts: string) => hosts.split(" ").map((host, at) => memberRow(at + 1, { host }));
 
 test.each([
-  ["a a b", 3, ["m1, m2 have the same host (a), so keys have 2 replicas instead of 3, one on each host"]],
-  ["a a", 3, ["m1, m2 have the same host (a), so keys have 1 replica instead of 3, one on each host"]],
+  [
+    "a a b",
+    3,
+    [
+      "m1, m2 have the same host (a), so keys have 2 replicas instead of 3 (a host stores at most one replica of a key)",
+    ],
+  ],
+  [
+    "a a",
+    3,
+    [
+      "m1, m2 have the same host (a), so keys have 1 replica instead of 3 (a host stores at most one replica of a key)",
+    ],
+  ],
   ["a b a b", 3, [expect.stringMatching(/^m1, m3 have the same host \(a\) and m2, m4 have/)]],
   ["a a b c", 5, [expect.stringContaining("3 replicas instead of 5")]],
   ["a b", 3, []],

@@ -22,7 +22,9 @@ export function sharedHosts(
       .filter((group) => group.length > 1)
       .map((group) => `${group.map(({ name }) => name).join(", ")} have the same host (${group[0]?.host})`);
     const replicas = hosts.length === 1 ? "1 replica" : `${hosts.length} replicas`;
-    return [`${shared.join(" and ")}, so keys have ${replicas} instead of ${wanted}, one on each host`];
+    return [
+      `${shared.join(" and ")}, so keys have ${replicas} instead of ${wanted} (a host stores at most one replica of a key)`,
+    ];
   });
 }
 

@@ -108,7 +108,7 @@ export async function write(
     if (written !== null) return written;
   }
   throw HttpProblem.of(
-    "CONFLICT the key keeps changing; nothing was written; send one entity tag in If-Match, and no other precondition",
+    "CONFLICT other clients kept changing the key while the preconditions were being checked; nothing was written; send one entity tag in If-Match, and no other precondition",
   );
 }
 

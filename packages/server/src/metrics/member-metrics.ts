@@ -77,7 +77,7 @@ export const MEMBER_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   counter(
     "kvorum_conditional_retries_total",
-    "Conditional writes and serial reads that were retried on a second proposer.",
+    "Conditional writes and serial reads that were retried with a different replica as the proposer (the member that runs the consensus round).",
     ({ counters }) => counters.repeatedConditionals,
   ),
   counter("kvorum_request_failures_total", "Failed requests, by error code.", ({ counters }) =>
@@ -115,7 +115,7 @@ export const MEMBER_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   counter(
     "kvorum_coalesced_writes_total",
-    "Writes that were superseded before being stored, and acknowledged together with the later write.",
+    "Writes that were combined with a later write to the same key. Both are acknowledged, but only the later value is stored.",
     ({ counters }) => counters.sharedWrites,
   ),
   gauge(

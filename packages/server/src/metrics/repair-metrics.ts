@@ -221,17 +221,17 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   gauge(
     "kvorum_tombstone_gc_pending_records",
-    "Deleted or expired records waiting to be purged. Each is counted by its first replica.",
+    "Deleted or expired records waiting to be purged. Only one replica counts each key, so you can sum this metric across members.",
     ({ tombstoneGc }) => tombstoneGc.waiting,
   ),
   gauge(
     "kvorum_tombstone_gc_pending_bytes",
-    "Size of the records waiting to be purged. Each is counted by its first replica.",
+    "Size of the records waiting to be purged. Only one replica counts each key, so you can sum this metric across members.",
     ({ tombstoneGc }) => tombstoneGc.waitingBytes,
   ),
   gauge(
     "kvorum_merge_pending_keys",
-    "Keys whose siblings are not yet stored as one value, in namespaces with the 'merge' policy. Each is counted by its first replica.",
+    "Keys whose siblings are not yet stored as one value, in namespaces with the 'merge' policy. Only one replica counts each key, so you can sum this metric across members.",
     ({ joins }) => joins.unjoinedKeys,
   ),
 ];

@@ -127,7 +127,7 @@ function catchUpBlockers(
     if (references + copies === 0 || target === gone || isRefused || !member.reachable(target)) continue;
     const behind = member.topology.members.find(({ id }) => id === target)?.name;
     texts.push(
-      `${behind} has not yet received ${references + copies} missed writes from ${name}; see: kvorum hints --watch`,
+      `${behind} has not yet received ${references + copies} missed ${references + copies === 1 ? "write" : "writes"} from ${name}; see: kvorum hints --watch`,
     );
   }
   return texts;

@@ -166,7 +166,7 @@ function keyFindings(found: Command, args: readonly Bytes[], keys: readonly Byte
     return [
       {
         level: "setting",
-        text: `${name} must be enabled, and deletes only one database`,
+        text: `${name} is disabled by default; when enabled, it deletes only the selected database`,
         needs: "allowFlush",
       },
     ];

@@ -71,7 +71,7 @@ export class DiskReserve {
         Array.from({ length: BALLAST_BYTES / MIB }, () => chunk),
         { mode: 0o600 },
       );
-      const text = `the disk is filling up; ${path} now reserves ${BALLAST_BYTES / MIB} MiB, which is released if the member starts on a full disk`;
+      const text = `the disk is filling up; created ${path} to reserve ${BALLAST_BYTES / MIB} MiB. If the disk is full at the next start, the member deletes this file to make room`;
       events.event("warn", "ballast-created", text, {});
     } catch {
       await rm(path, { force: true });

@@ -74,7 +74,7 @@ function softLimitIn(limits: string): number | null {
 export function openFilesWarning(engineBytes: number, filesMax: number): string | null {
   const files = Math.ceil(engineBytes / FILE_BYTES);
   if (files < WARNING_SHARE * filesMax) return null;
-  return `the open file limit is too low: the storage engine has about ${files} files and may keep ${filesMax} open (half of the process limit). Reads become several times slower once files must be reopened; raise the open file limit (LimitNOFILE, ulimit -n) to at least ${4 * files} and restart the member`;
+  return `the open file limit is too low: the storage engine has about ${files} files and is allowed to keep ${filesMax} open (half of the process limit). Reads become several times slower once files must be reopened; raise the open file limit (LimitNOFILE, ulimit -n) to at least ${4 * files} and restart the member`;
 }
 
 function ownLimits(): string {

@@ -18,7 +18,7 @@ const CIPHERS = [
 
 /** Advice for a missing or wrong file. It says to copy, because `kvorum certs create` without `ca.key` would create a second CA. */
 const COPY =
-  "copy it from the machine where the cluster's certificates were created (by kvorum certs create, next to ca.key)";
+  "copy it from the machine where the cluster's certificates were created (kvorum certs create); look in the directory that contains ca.key";
 export const RENEW =
   "renew it on the machine that has ca.key (kvorum certs create --renew), and copy the new files here";
 

@@ -137,7 +137,7 @@ export class Certificates {
     const days = Math.floor((this.#inUse.expiresMs - nowMs) / DAY_MS);
     if (days >= LAST_DAYS || nowMs - this.#warnedMs < DAY_MS) return;
     this.#warnedMs = nowMs;
-    const text = `the certificate ${this.#files.cert} or its CA expires in ${days} days; ${RENEW}`;
+    const text = `the certificate ${this.#files.cert} or its CA expires in ${days} ${days === 1 ? "day" : "days"}; ${RENEW}`;
     events.event("warn", "certificate-expiring", text, { days });
   }
 }

@@ -10,6 +10,7 @@ function member(id: number, other: Partial<MemberInfo> = {}): MemberInfo {
   return { ...memberAt(id, { host: `host-${id}`, zone: "a", weight: 1 }), ...other };
 }
 
+const SIDES = ["on m1", "on m2"] as const;
 const DEFAULT: NamespaceInfo = { id: 1, name: "default", policy: "siblings", n: 3 };
 
 function text(other: Partial<Topology> = {}): string {
@@ -45,7 +46,7 @@ test("the canonical text format is stable", () => {
 test("namespace settings are on a separate line, and differences in them are reported", () => {
   const theirs = text({ namespaces: [{ ...DEFAULT, database: 2 }] });
   expect(theirs).toContain("\nnamespace 1 default siblings 3\nsettings default refuse 2\n");
-  expect(describeDifference(text(), theirs)).toEqual([
+  expect(describeDifference(text(), theirs, SIDES)).toEqual([
     expect.stringMatching(/^namespace default: database .*none.*2/),
   ]);
 });
@@ -73,17 +74,17 @@ test("any change to the agreed topology changes the digest", () => {
 
 describe("the reported difference", () => {
   test("is empty for equal texts", () => {
-    expect(describeDifference(text(), text())).toEqual([]);
+    expect(describeDifference(text(), text(), SIDES)).toEqual([]);
   });
 
   test.each<[string, Partial<Topology>, readonly string[]]>([
-    ["another cluster", { cluster: "prod" }, ["cluster is demo here, prod there"]],
-    ["another epoch", { epoch: 7 }, ["epoch is 1 here, 7 there"]],
-    ["a missing member", { members: [member(1)] }, ["member 2 (member-2) is listed only here"]],
+    ["another cluster", { cluster: "prod" }, ["cluster is demo on m1 but prod on m2"]],
+    ["another epoch", { epoch: 7 }, ["epoch is 1 on m1 but 7 on m2"]],
+    ["a missing member", { members: [member(1)] }, ["member 2 (member-2) is listed only on m1"]],
     [
       "additional members",
       { members: [member(1), member(2), member(3), member(10)] },
-      ["member 3 (member-3) is listed only there", "member 10 (member-10) is listed only there"],
+      ["member 3 (member-3) is listed only on m2", "member 10 (member-10) is listed only on m2"],
     ],
     [
       "several fields of a member",
@@ -91,9 +92,9 @@ describe("the reported difference", () => {
         members: [member(1, { zone: "b", weight: 5 }), member(2, { name: "two" })],
       },
       [
-        "member 1: zone is a here, b there",
-        "member 1: weight is 1 here, 5 there",
-        "member 2: name is member-2 here, two there",
+        "member 1: zone is a on m1 but b on m2",
+        "member 1: weight is 1 on m1 but 5 on m2",
+        "member 2: name is member-2 on m1 but two on m2",
       ],
     ],
     [
@@ -103,31 +104,31 @@ describe("the reported difference", () => {
         replicas: 1,
         preferenceLists: [1, 2].map(() => ({ replicas: [1], fallbacks: [2] })),
       },
-      ["namespace default: n is 3 here, 2 there"],
+      ["namespace default: n is 3 on m1 but 2 on m2"],
     ],
     [
       "an additional namespace",
       { namespaces: [DEFAULT, { ...DEFAULT, id: 2, name: "carts" }] },
-      ["namespace carts is listed only there"],
+      ["namespace carts is listed only on m2"],
     ],
     [
       "the partition count",
       { preferenceLists: [{ replicas: [1, 2], fallbacks: [] }] },
-      ["partitions is 2 here, 1 there"],
+      ["partitions is 2 on m1 but 1 on m2"],
     ],
-    ["only a derived field", { replicas: 1 }, ["replicas is 2 here, 1 there"]],
+    ["only a derived field", { replicas: 1 }, ["replicas is 2 on m1 but 1 on m2"]],
     [
       "only the placement",
       { preferenceLists: [1, 2].map(() => ({ replicas: [1, 2], fallbacks: [] })) },
       [
-        "1 of 2 partitions are placed differently, starting with partition 1: replicas 2,1, fallbacks 3,4 here, " +
-          "replicas 1,2, fallbacks - there; the two members run different releases or have different maxFallbacks",
+        "1 of 2 partitions are placed differently, starting with partition 1: replicas 2,1, fallbacks 3,4 on m1 but " +
+          "replicas 1,2, fallbacks - on m2; the two members run different releases or have different maxFallbacks",
       ],
     ],
     [
       "only the namespace IDs",
       { namespaces: [{ ...DEFAULT, id: 9 }] },
-      ["numbering of namespaces is 1 default here, 9 default there"],
+      ["numbering of namespaces is 1 default on m1 but 9 default on m2"],
     ],
     [
       "only the order",
@@ -135,17 +136,17 @@ describe("the reported difference", () => {
       ["the same entries are listed in a different order"],
     ],
   ])("%s", (_, change, sentences) => {
-    expect(describeDifference(text(), text(change))).toEqual(sentences);
+    expect(describeDifference(text(), text(change), SIDES)).toEqual(sentences);
   });
 
   test("is truncated after twenty entries", () => {
     const many = Array.from({ length: 30 }, (_, at) => member(at + 100));
-    const said = describeDifference(text(), text({ members: [member(1), member(2), ...many] }));
+    const said = describeDifference(text(), text({ members: [member(1), member(2), ...many] }), SIDES);
     expect(said).toHaveLength(21);
     expect(said.at(-1)).toBe("and 10 more differences");
   });
 
-  const UNKNOWN = ["the topology there is in a format that this release does not support"];
+  const UNKNOWN = ["the topology on m2 is in a format that this release does not support"];
 
   test.each([
     ["nothing", ""],
@@ -159,8 +160,8 @@ describe("the reported difference", () => {
     ["an oversized text", `kvorum topology 2\ncluster ${"x".repeat(5_000_000)}`],
     ["a line of nothing but spaces", `kvorum topology 2\n${" ".repeat(1_000_000)}`],
   ])("%s is reported as an unsupported format", (_, theirs) => {
-    expect(describeDifference(text(), theirs)).toEqual(UNKNOWN);
-    expect(describeDifference(theirs, text())).toEqual([UNKNOWN[0]?.replace("there", "here")]);
+    expect(describeDifference(text(), theirs, SIDES)).toEqual(UNKNOWN);
+    expect(describeDifference(theirs, text(), SIDES)).toEqual([UNKNOWN[0]?.replace("m2", "m1")]);
   });
 
   test("never throws on arbitrary input, and contains only printable text", () => {
@@ -188,7 +189,7 @@ describe("the reported difference", () => {
     const other = hostile.filter((theirs) => theirs !== text());
     fc.assert(
       fc.property(other, (theirs) => {
-        const said = describeDifference(text(), theirs);
+        const said = describeDifference(text(), theirs, SIDES);
         expect(said.length).toBeGreaterThan(0);
         for (const sentence of said) expect(sentence).toMatch(/^[\x20-\x7e]{1,600}$/);
       }),
@@ -210,7 +211,7 @@ test("the text records moving partitions and leaving members", () => {
   const changed = text({ members: [member(1, { state: "leaving" }), member(2)], preferenceLists: lists });
   expect(changed).toContain("member 1 member-1 host-1 a local 1 leaving\n");
   expect(changed).toContain("list 1,2 - 3 3:0:joint");
-  expect(describeDifference(text({ preferenceLists: lists }), changed)).toEqual([
-    "member 1: state is nothing here, leaving there",
+  expect(describeDifference(text({ preferenceLists: lists }), changed, SIDES)).toEqual([
+    "member 1: state is nothing on m1 but leaving on m2",
   ]);
 });

@@ -111,31 +111,35 @@ export const TEXT_LENGTH_MAX = 4 * 1024 * 1024;
 export const LINES_MAX = 65_536;
 const DIFFERENCES_MAX = 20;
 
+/** Phrases that say where each of two topologies comes from, such as "on db-1". */
+type Sides = readonly [mine: string, theirs: string];
+
 /**
- * Describes for an operator how two topology texts differ, in sentences with "here" and "there"; empty if they are
+ * Describes for an operator how two topology texts differ, in sentences that name the `sides`; empty if they are
  * equal. `theirs` is untrusted and may be any text.
  */
-export function describeDifference(mine: string, theirs: string): string[] {
+export function describeDifference(mine: string, theirs: string, sides: Sides): string[] {
   if (mine === theirs) return [];
   const here = parse(mine);
   const there = parse(theirs);
   if (here === null || there === null) {
     return [
-      `the topology ${here === null ? "here" : "there"} is in a format that this release does not support`,
+      `the topology ${here === null ? sides[0] : sides[1]} is in a format that this release does not support`,
     ];
   }
-  const differences = [...different("", SETTINGS, here.settings, there.settings)];
-  differences.push(...differentEntries("member", MEMBER_FIELDS, here.members, there.members));
+  const differences = [...different("", SETTINGS, here.settings, there.settings, sides)];
+  differences.push(...differentEntries("member", MEMBER_FIELDS, here.members, there.members, sides));
   differences.push(
     ...differentEntries(
       "namespace",
       [...NAMESPACE_SETTINGS, ...NAMESPACE_FIELDS],
       here.namespaces,
       there.namespaces,
+      sides,
     ),
   );
   // Placement is derived from the settings, members and namespaces, so report it only if those are equal.
-  if (differences.length === 0) differences.push(...differentPlacement(here, there));
+  if (differences.length === 0) differences.push(...differentPlacement(here, there, sides));
   const more = differences.length - DIFFERENCES_MAX;
   if (more <= 0) return differences;
   return [
@@ -219,6 +223,7 @@ function differentEntries(
   fields: readonly string[],
   here: ReadonlyMap<string, Entry>,
   there: ReadonlyMap<string, Entry>,
+  sides: Sides,
 ): string[] {
   const keys = [...new Set([...here.keys(), ...there.keys()])];
   const ids = keys.every((key) => /^\d+$/.test(key));
@@ -228,9 +233,9 @@ function differentEntries(
     const theirs = there.get(key);
     if (mine === undefined || theirs === undefined) {
       const title = printable((mine ?? theirs)?.title ?? key);
-      return [`${kind} ${title} is listed only ${mine === undefined ? "there" : "here"}`];
+      return [`${kind} ${title} is listed only ${mine === undefined ? sides[1] : sides[0]}`];
     }
-    return different(`${kind} ${printable(key)}: `, fields, mine.values, theirs.values);
+    return different(`${kind} ${printable(key)}: `, fields, mine.values, theirs.values, sides);
   });
 }
 
@@ -239,23 +244,25 @@ function different(
   fields: readonly string[],
   here: readonly string[],
   there: readonly string[],
+  sides: Sides,
 ): string[] {
   return fields.flatMap((field, at) => {
     const mine = here[at] ?? "";
     const theirs = there[at] ?? "";
     return mine === theirs
       ? []
-      : [`${prefix}${field} is ${printable(mine)} here, ${printable(theirs)} there`];
+      : [`${prefix}${field} is ${printable(mine)} ${sides[0]} but ${printable(theirs)} ${sides[1]}`];
   });
 }
 
-function differentPlacement(here: Parsed, there: Parsed): string[] {
+function differentPlacement(here: Parsed, there: Parsed, sides: Sides): string[] {
   const names = ["replicas", "numbering of namespaces"];
   const found = different(
     "",
     names,
     [here.replicas, here.namespaceIds],
     [there.replicas, there.namespaceIds],
+    sides,
   );
   const lists = Math.max(here.lists.length, there.lists.length);
   const unequal = Array.from({ length: lists }, (_, at) => at).filter(
@@ -266,8 +273,8 @@ function differentPlacement(here: Parsed, there: Parsed): string[] {
     const mine = printable(here.lists[first] ?? "none");
     const theirs = printable(there.lists[first] ?? "none");
     found.push(
-      `${unequal.length} of ${lists} partitions are placed differently, starting with partition ${first}: ${mine} here, ` +
-        `${theirs} there; the two members run different releases or have different maxFallbacks`,
+      `${unequal.length} of ${lists} partitions are placed differently, starting with partition ${first}: ${mine} ${sides[0]} but ` +
+        `${theirs} ${sides[1]}; the two members run different releases or have different maxFallbacks`,
     );
   }
   return found.length > 0 ? found : ["the same entries are listed in a different order"];

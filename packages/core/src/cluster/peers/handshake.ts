@@ -156,7 +156,10 @@ export class Handshake implements LinkHandshakeHandler {
       relation === "other" ||
       (relation === "same" && link.phase === "comparing" && link.hasTopologyConflict)
     ) {
-      const differences = describeDifference(topologyText(this.#deps.topology), text);
+      const differences = describeDifference(topologyText(this.#deps.topology), text, [
+        `on ${this.#deps.check.ownName}`,
+        `on ${peers.get(link.peer)?.name ?? "the connecting member"}`,
+      ]);
       // Equal texts with different digests mean that the peer computes digests differently.
       const words = differences.length === 0 ? "only in their digests" : differences.join("; ");
       this.refuse(link, "TOPOLOGY", `the topologies differ: ${words}`);

@@ -202,7 +202,7 @@ export class HelloCheck {
       return { outcome: "agreed" };
     }
     if (seenSession !== session && seenCommit > startCommit) {
-      const text = `${this.#nameOf(self)} is missing acknowledged writes: its journal ends at commit group ${startCommit}, but ${this.#nameOf(member)} saw ${this.#nameOf(self)} acknowledge commit group ${seenCommit}. Either its data directory was restored from an older copy, or its disk has lost writes`;
+      const text = `${this.#nameOf(self)} is missing acknowledged writes: either its data directory was restored from an older copy, or its disk has lost writes. Its journal ends at write batch ${startCommit}, but ${this.#nameOf(member)} saw it acknowledge batch ${seenCommit}`;
       return { outcome: "behind", text };
     }
     const issuedSince = heard >= this.#boot && heard <= hlc.issued;
@@ -219,11 +219,15 @@ export class HelloCheck {
     const [low, high] = [Math.min(one, other), Math.max(one, other)];
     return (
       `${this.#nameOf(low)} and ${this.#nameOf(high)} belong to two clusters with the same name, each created by a separate kvorum init; their data is ` +
-      `never merged. Stop all members of the wrong cluster, move their data directories aside, and only then restart them, without running kvorum init`
+      `never merged. Stop all members of the wrong cluster, move their data directories aside, and restart them after all the directories are moved. Do not run kvorum init again`
     );
   }
 
   /** Operators identify members by name, so the ID is used only for a member that is not in the topology. */
+  get ownName(): string {
+    return this.#nameOf(this.#deps.self);
+  }
+
   #nameOf(member: MemberId): string {
     return this.#deps.topology.members.find(({ id }) => id === member)?.name ?? `member ${member}`;
   }

@@ -52,8 +52,8 @@ test("the topology text lists a namespace's regions only if they are restricted"
   expect(text).toContain("\nnamespace 1 default siblings 3\nnamespace 2 carts siblings 3 2:0:0 2,3\n");
   const heard = relationOf(formed(), text);
   expect(heard.kind === "newer" && topologyText(heard.topology)).toBe(text);
-  expect(describeDifference(text, text.replace("2:0:0 2,3", "2:0:0 3"))).toEqual([
-    "namespace carts: regions is 2,3 here, 3 there",
+  expect(describeDifference(text, text.replace("2:0:0 2,3", "2:0:0 3"), ["on m1", "on m2"])).toEqual([
+    "namespace carts: regions is 2,3 on m1 but 3 on m2",
   ]);
 });
 
@@ -66,11 +66,11 @@ test("a region can leave only if a single other region stores all its namespaces
   );
   const two = having(one, "visits", ["eu", "us"]);
   expect(tried(two, { kind: "remove-region", region: "us" })).toBe(
-    "asia would take over the data of us, but does not store visits; first run: kvorum namespace regions visits eu,us,asia",
+    "asia would take over the data of us, but does not store these namespaces: visits; first run: kvorum namespace regions visits eu,us,asia",
   );
   const alone = having(one, "logs", ["us"]);
   expect(tried(alone, { kind: "remove-region", region: "us" })).toBe(
-    "asia would take over the data of us, but does not store logs; first run: kvorum namespace regions logs us,asia",
+    "asia would take over the data of us, but does not store these namespaces: logs; first run: kvorum namespace regions logs us,asia",
   );
 });
 

@@ -141,7 +141,7 @@ function keptText(topology: Topology, region: Region, others: readonly Region[])
   if (least === undefined || info === undefined) return "no other region has a complete copy of the data";
   const names = [...regionsWith(topology, info), least.other.name].join();
   const all = least.infos.map(({ name }) => name).join(", ");
-  return `${least.other.name} would take over the data of ${region.name}, but does not store ${all}; first run: kvorum namespace regions ${info.name} ${names}`;
+  return `${least.other.name} would take over the data of ${region.name}, but does not store these namespaces: ${all}; first run: kvorum namespace regions ${info.name} ${names}`;
 }
 
 /** Renumbers regions to `FIRST_REGION` when one region is left, because it gets that ID when another is added. */

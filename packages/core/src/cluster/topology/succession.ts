@@ -155,7 +155,7 @@ export function withNamespace(
     const hint =
       withSettings(taken, spec) === taken
         ? ""
-        : `; change its settings with: kvorum namespace set ${spec.name}`;
+        : `; change its other settings with: kvorum namespace set ${spec.name}`;
     const text = `namespace ${spec.name} already exists, with policy '${taken.policy}' and replication factor ${taken.n}${places}; ${what} can be changed${hint}`;
     return { ok: false, text };
   }

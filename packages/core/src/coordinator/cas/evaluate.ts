@@ -102,7 +102,7 @@ export function evaluate(
     if (siblings > 1)
       return refused(
         "CONFLICT",
-        `the key has ${siblings} siblings; to resolve them, read the key with KV.GET and write it with the returned context`,
+        `the key has ${siblings} siblings (concurrent values); to resolve them, read the key with KV.GET and write it with the returned context`,
       );
   }
   if (change === "touch" && type !== undefined && live !== null && typeOf(live) !== type)

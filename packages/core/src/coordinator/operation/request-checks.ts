@@ -30,7 +30,7 @@ export const NO_REPLICAS: Refusal = { code: "QUORUM", text: "this key has no rep
 /** Refusal for a request whose deadline has passed, or may have, before this member could start it. */
 export const PAUSED: Refusal = {
   code: "OVERLOADED",
-  text: "the request may have expired while this member was paused; nothing was written",
+  text: "this member was paused for so long that the request may already have timed out; nothing was written",
 };
 
 /**

@@ -62,7 +62,7 @@ export class BuiltWrite {
   beyond(limits: Limits): RecordLimitError | null {
     const entries = contextCount(this.record);
     if (entries > limits.contextEntriesMax) {
-      const text = `the record's context would contain ${entries} actors; the limit is ${limits.contextEntriesMax} (contextEntriesMax)`;
+      const text = `the key's version history would track ${entries} writers; the limit is ${limits.contextEntriesMax} (contextEntriesMax)`;
       return { code: "LIMIT", text };
     }
     const versions = versionCount(this.record);

@@ -190,7 +190,7 @@ export class PutOperation
     if (this.#contextReplies > 0 && this.#contextReplies >= reachableReplicas) {
       this.refuse(
         "QUORUM",
-        "the context refers to a write that no reachable replica has; read the key again",
+        "the context token refers to a version of the key that is not on any reachable replica; read the key again",
       );
       return;
     }

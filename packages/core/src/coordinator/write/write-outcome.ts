@@ -17,7 +17,7 @@ export const STILL_CORRUPT =
 export const LOST = "the record is corrupt on all of its replicas; it can only be overwritten or deleted";
 /** Error text for a fallback that cannot store the write it was to coordinate. */
 export const NO_CAPACITY =
-  "no replica of this key can be reached, and this member cannot store a hint because it has reached its hint limits (maxHintBytes) or is still starting";
+  "no replica of this key can be reached, and this member cannot store the write for later delivery: it has reached its hint limits (maxHintBytes) or is still starting";
 
 export interface WriteOutcome {
   readonly code: OutcomeCode;

@@ -121,7 +121,7 @@ export class Recovery extends Timer {
     const waits =
       left.length === 0
         ? ""
-        : `; waiting to synchronize with ${left}; start any of those members that are down, using an empty data directory only if a member's data is lost`;
+        : `; waiting to synchronize with ${left}; start any of those members that are down. Keep their data directories unless the data is lost`;
     return `${this.#why}; this member is recovering its data from the other replicas and does not count toward quorums until it has finished${waits}`;
   }
 
@@ -244,7 +244,7 @@ export class Recovery extends Timer {
     const { self, links } = this.#deps;
     const refused = ids.find((id) => links.state(id) === "refused");
     if (refused === undefined) return "";
-    return `${this.#namesOf([self])} (here) and ${this.#namesOf([refused])} (there) reject each other: ${links.reason(refused)}`;
+    return `${this.#namesOf([self])} and ${this.#namesOf([refused])} reject each other: ${links.reason(refused)}`;
   }
 
   /**
@@ -256,7 +256,7 @@ export class Recovery extends Timer {
     const listed = this.#refusalAmong(topology.members.map(({ id }) => id));
     const caller = links.unlistedCallerSince(timers.nowMs() - CALLS_AWAITED * limits.redialMsMax);
     if (listed !== "" || caller === "") return listed;
-    return `${this.#namesOf([self])} (here) receives connections from a member that is not in its member list (there): ${caller}`;
+    return `${this.#namesOf([self])} receives connections from a member that is not in its member list: ${caller}`;
   }
 
   #emptyText(): string {

@@ -16,7 +16,7 @@ export class HintCopyRepairer implements RecordRepairer {
   repair(entry: KeyEntry, resumed: Resumable | null): void {
     if (!entry.replacing) {
       const text =
-        "a hinted copy held for an unavailable replica is corrupt and was discarded; the replicas that acknowledged the write still have the data";
+        "a hint (a write stored for an unavailable replica) is corrupt and was discarded; the replicas that acknowledged the write still have the data";
       this.#events.event("error", "hint-corrupt", text, {});
       this.#copies.replaceCorrupt(entry, null, NO_HANDLER, 0);
     }

@@ -256,7 +256,7 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     this.#deps.events.event(
       "error",
       "conflict-ledger-overflow",
-      `the conflict ledger is full (maxConflictLedgerBytes ${maxConflictLedgerBytes}, at most ${conflictEntriesMax} entries): ${dropped} entries were evicted before their retention period ended; use KV.CONFLICTS to find out which keys are being written concurrently`,
+      `the conflict ledger, which records values discarded in write conflicts, is full (maxConflictLedgerBytes ${maxConflictLedgerBytes}, at most ${conflictEntriesMax} entries): ${dropped} entries were evicted before their retention period ended; use KV.CONFLICTS to find out which keys are being written concurrently`,
       { dropped, entries: this.#index.size, bytes: this.#index.bytes },
     );
   }

@@ -303,7 +303,7 @@ function isOldBallot({ clock, limits }: CasAcceptorDeps, ballot: Ballot): boolea
 
 function noteCorruption(events: Events): void {
   const text =
-    "the Paxos state of a key is corrupt: this replica will not vote on that key until all other replicas have promised a new ballot";
+    "the Paxos state of a key is corrupt: this replica will not vote on conditional writes to that key until all other replicas have taken part in a new Paxos round";
   events.event("warn", "acceptor-corrupt", text, {});
 }
 

@@ -119,7 +119,7 @@ export class Flush implements ScanHandler, Resumable {
 
   #counts(): string {
     const left = this.#failed === 0 ? "" : ` and ${this.#failed} may remain`;
-    return `${this.#deleted} keys were deleted${left}`;
+    return `${this.#deleted} ${this.#deleted === 1 ? "key was" : "keys were"} deleted${left}`;
   }
 
   /** Describes the progress in slots, for error replies. */

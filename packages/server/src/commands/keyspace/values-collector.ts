@@ -64,7 +64,7 @@ export class ValuesCollector implements MultiReadCollector {
   done(slot: ReplySlot): void {
     if (this.#isOverload) {
       slot.error(
-        `${OUTCOMES.OVERLOADED.resp} values are larger than expected, and the read memory budget is exhausted; nothing was done; retry after 50 ms`,
+        `${OUTCOMES.OVERLOADED.resp} this member does not currently have enough memory to read values of this size; nothing was done; retry after 50 ms`,
       );
       return;
     }

@@ -58,7 +58,7 @@ test.each([
   ["kv.conflicts key a key b", "ERR option KEY is given twice"],
   ["kv.conflicts count 101", "ERR COUNT must be a number from 1 to 100 (conflictPageMax)"],
   ["kv.conflicts count 0", "ERR COUNT must be a number from 1 to 100 (conflictPageMax)"],
-  ["kv.conflicts timeout 0", "ERR TIMEOUT must be a number of ms from 1 to 60000 (timeoutMsMax)"],
+  ["kv.conflicts timeout 0", "ERR TIMEOUT must be between 1 and 60000 milliseconds (timeoutMsMax)"],
   ["kv.conflicts cursor 1.2", "ERR CURSOR must come from an earlier reply"],
   ["kv.conflicts cursor 1.4294967296.1", "ERR CURSOR must come from an earlier reply"],
   ["kv.conflicts cursor 9999999999999999.1.1", "ERR CURSOR must come from an earlier reply"],

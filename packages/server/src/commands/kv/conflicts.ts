@@ -98,7 +98,7 @@ function take(request: Wanted, session: Session, option: (typeof OPTIONS)[number
     case "TIMEOUT":
       request.timeoutMs = wholeNumber(value, 1, limits.timeoutMsMax);
       return Number.isNaN(request.timeoutMs)
-        ? `ERR TIMEOUT must be a number of ms from 1 to ${limits.timeoutMsMax} (timeoutMsMax)`
+        ? `ERR TIMEOUT must be between 1 and ${limits.timeoutMsMax} milliseconds (timeoutMsMax)`
         : "";
   }
 }

@@ -74,7 +74,9 @@ function changeFields(session: Session, slot: ReplySlot, args: readonly Bytes[])
     at = end;
   }
   if (at === 2 || at > args.length)
-    return slot.error("ERR KV.FIELDS requires at least one SET field value or DEL field before its options");
+    return slot.error(
+      "ERR KV.FIELDS requires at least one 'SET <field> <value>' or 'DEL <field>' before its options",
+    );
   // Fields are set first, because deleting the last one would remove the key together with its expiry.
   const commands: Change["commands"] = [
     ["hset", ...set],

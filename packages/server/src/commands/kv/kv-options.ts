@@ -212,7 +212,7 @@ function readFallbacks(options: KvOptions, value: Bytes): string {
 function readTtl(member: MemberApi, options: KvOptions, value: Bytes): string {
   const ttlMs = wholeNumber(value, 1, member.limits.ttlMsMax);
   if (Number.isNaN(ttlMs))
-    return `ERR TTL must be a number of ms from 1 to ${member.limits.ttlMsMax} (ttlMsMax)`;
+    return `ERR TTL must be between 1 and ${member.limits.ttlMsMax} milliseconds (ttlMsMax)`;
   options.expiryMs = member.nowMs() + ttlMs;
   return "";
 }
@@ -220,7 +220,7 @@ function readTtl(member: MemberApi, options: KvOptions, value: Bytes): string {
 function readTimeout({ limits }: MemberApi, options: KvOptions, value: Bytes): string {
   options.timeoutMs = wholeNumber(value, 1, limits.timeoutMsMax);
   if (!Number.isNaN(options.timeoutMs)) return "";
-  return `ERR TIMEOUT must be a number of ms from 1 to ${limits.timeoutMsMax} (timeoutMsMax)`;
+  return `ERR TIMEOUT must be between 1 and ${limits.timeoutMsMax} milliseconds (timeoutMsMax)`;
 }
 
 function shown(word: Bytes): string {

@@ -107,7 +107,7 @@ test("a connection cannot use a namespace with fewer replicas than its defaults 
     ["kv.defaults w 3", OK],
     [
       "kv.use single",
-      "-ERR this connection's KV.DEFAULTS require more replicas than namespace 'single' has (1)\r\n",
+      "-ERR this connection's KV.DEFAULTS require more replicas than namespace 'single' has (1); lower R or W with KV.DEFAULTS first\r\n",
     ],
     ["kv.use", bulk("default")],
     ["kv.defaults w all", OK],

@@ -45,7 +45,8 @@ export const KV_COMMANDS: readonly Command[] = [
     name: "kv.get",
     arity: -2,
     flags: ["readonly"],
-    summary: "Get all versions of a key, a context to write with, and which replicas answered",
+    summary:
+      "Get all versions of a key, the causal context for the next write, and the replicas that responded",
     effect: "read",
     carriesValues: true,
     run: get,

@@ -49,7 +49,7 @@ export function namespaceError(
   const away = absence(member, id);
   const most = keyReplicas(member.topology, id);
   if (away !== "" || Math.max(defaults.r, defaults.w) <= most) return away;
-  return `ERR this connection's KV.DEFAULTS require more replicas than namespace '${name}' has (${most})`;
+  return `ERR this connection's KV.DEFAULTS require more replicas than namespace '${name}' has (${most}); lower R or W with KV.DEFAULTS first`;
 }
 
 /** Returns an error reply if this member's region does not store the namespace, and "" if it does. */

@@ -224,7 +224,10 @@ test("ACL IMPORT adds exported users with their passwords, and validates them li
   const costly = joe.passwords.map((kept) => kept.replace("scrypt:14", "scrypt:30"));
   await expectConversation(target, [
     [login, OK],
-    [imported({ passwords: costly }), "-ERR the password hashes of joe are invalid; nothing was written\r\n"],
+    [
+      imported({ passwords: costly }),
+      "-ERR the password hashes of user 'joe' are invalid; nothing was written\r\n",
+    ],
     [
       imported({ commands: ["+nosuch"] }),
       "-ERR Error in ACL SETUSER modifier '+nosuch': Unknown command or category name in ACL\r\n",

@@ -144,7 +144,7 @@ describe("order", () => {
     }
     expect(rounds(frontend)).toBe("a");
     expect(await client.until((text) => text.endsWith("PONG\r\n+PONG\r\n"))).toMatch(
-      /^\$-1\r\n-OVERLOADED the request may have expired while this member was paused/,
+      /^\$-1\r\n-OVERLOADED this member was paused for so long that the request may already have timed out/,
     );
   });
 });
