@@ -103,7 +103,7 @@ describe("invalid usage exits with 2 and explains the correct usage", () => {
     ],
     [["dev", "kill"], "missing required argument 'member'"],
     [["dev", "kill", "all"], "'all' is not a member; use a number or name, such as 2 or member-2"],
-    [["dev", "kill", "0"], "0 is not a member"],
+    [["dev", "kill", "0"], "'0' is not a member"],
     [["dev", "partition"], "missing required argument 'link'"],
     [["dev", "partition", "0"], "'0' is not a link; specify two members, such as 1:2"],
     [["dev", "partition", "1:2:3"], "'1:2:3' is not a link"],

@@ -137,13 +137,13 @@ KEYS.push(written(2_000, "c2", "z"));
 test.each<[number | "latest", RestoreOptions, string, RegExp]>([
   [5_000, {}, "default:a=old default:b=x|y second:c2=z", /^0 .*3 keys; .*users alice\n$/s],
   ["latest", { namespace: "second" }, "second:c2=z", /^0 .*1 key; skipped 0 keys that had expired\n$/s],
-  [5_000, { into: "copy" }, "copy:a=old copy:b=x|y", /^0 restoring default into copy .*since\n$/s],
-  [5_000, { prefix: "a" }, "default:a=old", /^0 .*since\n$/s],
-  [5_000, { slots: { first: 15_000, last: 16_000 } }, "default:a=old", /^0 .*since\n$/s],
+  [5_000, { into: "copy" }, "copy:a=old copy:b=x|y", /^0 restoring default into copy .*expired\n$/s],
+  [5_000, { prefix: "a" }, "default:a=old", /^0 .*expired\n$/s],
+  [5_000, { slots: { first: 15_000, last: 16_000 } }, "default:a=old", /^0 .*expired\n$/s],
   [5_000, { namespace: "other" }, "", /^2 the archive has no namespace other/],
   [500, {}, "", /^4 the archive is not complete at \S+; it covers the time from/],
   [9_500, { prefix: "a", incomplete: true }, "default:a=new", /^6 .*contains every write up to/s],
-  [500, { prefix: "a", incomplete: true }, "", /^6 .*since\nkvorum: the result is incomplete/s],
+  [500, { prefix: "a", incomplete: true }, "", /^6 .*expired\nkvorum: the result is incomplete/s],
 ])("a restore to %s with %j writes only the selected keys", async (at, options, values, output) => {
   const cluster = new Cluster();
   expect(await cluster.run(archiveOf(KEYS), at, options)).toMatch(output);
