@@ -94,7 +94,7 @@ class Loss extends VirtualCluster {
   }
 
   endsWith(sum: string): string[] {
-    this.sim.healWays(this.sim.ids);
+    this.sim.healLinks(this.sim.ids);
     this.sim.pass(5_000);
     const found = this.ask(this.far, "KV.DEFAULTS R each_quorum ; GET k");
     return found === sum ? [] : [`the counter is ${JSON.stringify(found)}`];

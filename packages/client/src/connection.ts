@@ -143,11 +143,11 @@ export class Connection {
       await Promise.all([
         namespace === undefined ? null : this.#redis.call("KV.USE", namespace),
         checkNodes &&
-          this.#redis.call("CLUSTER", "NODES").then((nodes) => checkNodes(String(nodes)), noReply),
+          this.#redis.call("CLUSTER", "NODES").then((nodes) => checkNodes(String(nodes)), ignoreErrorReply),
         // A user without this permission still works, but a planned stop may then interrupt a write.
         this.#redis
           .call("CLIENT", "MAINT_NOTIFICATIONS", "on", "moving-endpoint-type", "none")
-          .catch(noReply),
+          .catch(ignoreErrorReply),
       ]);
       this.#isPrepared = true;
       return null;
@@ -176,7 +176,7 @@ function isReply(error: unknown): error is Error {
   return error instanceof Error && error.name === "ReplyError";
 }
 
-function noReply(error: unknown): void {
+function ignoreErrorReply(error: unknown): void {
   if (!isReply(error)) throw error;
 }
 

@@ -88,7 +88,7 @@ export class Members {
   open(address: string, onAnswer?: () => void): Connection {
     const { seeds } = this.settings;
     const checkNodes =
-      seeds.length > 1 && seeds.includes(address) ? (nodes: string) => this.#keepToRegion(nodes) : undefined;
+      seeds.length > 1 && seeds.includes(address) ? (nodes: string) => this.#checkRegion(nodes) : undefined;
     const connection = new Connection(address, this.settings, onAnswer, checkNodes);
     this.#all.add(connection);
     void connection.ended.then(() => this.#all.delete(connection));
@@ -120,7 +120,7 @@ export class Members {
    * Throws if a member's list of its region has no member in common with the previous list. Requests that alternated between regions would
    * not see their own writes.
    */
-  #keepToRegion(nodes: string): void {
+  #checkRegion(nodes: string): void {
     const ids = nodes.match(/^\S+/gm) ?? [];
     if (this.#regionIds.size > 0 && !ids.some((id) => this.#regionIds.has(id)))
       throw new Error("this member is in a different region from the first seed that responded");
@@ -155,7 +155,7 @@ export class Members {
     const nodes = await unless("NOPERM", null, connection.send(["CLUSTER", "NODES"]));
     if (nodes === null) this.#discoverMs = Infinity;
     else {
-      this.#keepToRegion((nodes as Buffer).toString());
+      this.#checkRegion((nodes as Buffer).toString());
       this.#listed = shuffled(addressesIn((nodes as Buffer).toString()));
     }
   }
@@ -167,6 +167,6 @@ function addressesIn(nodes: string): string[] {
 }
 
 function shuffled(addresses: readonly string[]): string[] {
-  const drawn = addresses.map((address) => ({ address, lot: Math.random() }));
-  return drawn.sort((a, b) => a.lot - b.lot).map(({ address }) => address);
+  const drawn = addresses.map((address) => ({ address, rank: Math.random() }));
+  return drawn.sort((a, b) => a.rank - b.rank).map(({ address }) => address);
 }

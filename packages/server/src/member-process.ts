@@ -336,8 +336,8 @@ async function settled({ storage }: OpenedStorage): Promise<void> {
   }
 }
 
-async function untilTrue(msMax: number, isSo: () => boolean): Promise<void> {
-  for (let ms = 0; ms < msMax && !isSo(); ms += POLL_INTERVAL_MS) await delay(POLL_INTERVAL_MS);
+async function untilTrue(msMax: number, condition: () => boolean): Promise<void> {
+  for (let ms = 0; ms < msMax && !condition(); ms += POLL_INTERVAL_MS) await delay(POLL_INTERVAL_MS);
 }
 
 async function within(ms: number, ending: Promise<void>): Promise<void> {

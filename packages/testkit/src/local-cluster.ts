@@ -78,16 +78,16 @@ export class LocalCluster {
     return cluster;
   }
 
-  private constructor(ports: PortBlock, wish: LocalClusterOptions) {
-    const { members: size = 3, regions = 1, options = [], launcher = CHECKOUT_LAUNCHER } = wish;
+  private constructor(ports: PortBlock, settings: LocalClusterOptions) {
+    const { members: size = 3, regions = 1, options = [], launcher = CHECKOUT_LAUNCHER } = settings;
     this.#ports = ports;
     this.members = Array.from({ length: size * regions }, (_, index) => index + 1);
-    const place = ["--dir", this.root, "--port-base", String(ports.base)];
-    const words = ["dev", ...place, "--members", String(size), "--regions", String(regions), ...options];
+    const location = ["--dir", this.root, "--port-base", String(ports.base)];
+    const words = ["dev", ...location, "--members", String(size), "--regions", String(regions), ...options];
     // Use a separate process group, so that Ctrl-C reaches only this process and the cluster is then shut down cleanly.
     this.#supervisor = spawn(process.execPath, [launcher, ...words], {
       cwd: this.root,
-      env: { ...this.clock.env, KVORUM_WARM_UP: wish.warmsUp === true ? "on" : "off" },
+      env: { ...this.clock.env, KVORUM_WARM_UP: settings.warmsUp === true ? "on" : "off" },
       stdio: ["ignore", "pipe", "pipe"],
       detached: true,
     });
@@ -251,7 +251,7 @@ export class LocalCluster {
     try {
       await until(`member ${member} is serving and connected to ${others.join(", ")}`, async () => {
         const status: unknown = JSON.parse(String(await client.call("KV.ADMIN", "STATUS").catch(() => "{}")));
-        return hasMet(status, others);
+        return isServingWith(status, others);
       });
     } finally {
       client.disconnect();
@@ -276,7 +276,7 @@ export class LocalCluster {
   }
 }
 
-function hasMet(status: unknown, others: readonly number[]): boolean {
+function isServingWith(status: unknown, others: readonly number[]): boolean {
   const { state, peers = [] } = status as {
     state?: string;
     peers?: readonly { id: number; state: string }[];

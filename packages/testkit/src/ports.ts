@@ -7,7 +7,7 @@ import { createServer, type Server } from "node:net";
 
 /** The port range lies below the ephemeral ports of the operating system. */
 const FIRST = 22_800;
-const APART = 300;
+const BLOCK_SIZE = 300;
 const BLOCKS = 23;
 
 /** A local cluster uses base + n, base + 100 + n and base + 200 + n for its member n, and base + 100 for its console. */
@@ -22,7 +22,7 @@ export interface PortBlock {
 /** Takes a free block. Rejects when all are taken. */
 export async function claimPorts(): Promise<PortBlock> {
   for (let tries = 0; tries < BLOCKS; tries++) {
-    const base = FIRST + ((process.pid + tries) % BLOCKS) * APART;
+    const base = FIRST + ((process.pid + tries) % BLOCKS) * BLOCK_SIZE;
     const claim = await listen(base);
     if (claim === null) continue;
     claim.unref();
@@ -31,7 +31,7 @@ export async function claimPorts(): Promise<PortBlock> {
     if (free.every(Boolean)) return { base, release };
     release();
   }
-  throw new Error(`no block of ports is free from ${FIRST} to ${FIRST + BLOCKS * APART}`);
+  throw new Error(`no block of ports is free from ${FIRST} to ${FIRST + BLOCKS * BLOCK_SIZE}`);
 }
 
 async function isFree(port: number): Promise<boolean> {

@@ -72,10 +72,10 @@ export class TestClock {
     truncateSync(join(this.folder, "skipped"), this.#skippedMs);
   }
 
-  /** Like `until`, at `TIME_SCALE`. `isSo` never runs during a jump. */
-  async fastForwardUntil(what: string, isSo: () => boolean | Promise<boolean>): Promise<void> {
+  /** Like `until`, at `TIME_SCALE`. `condition` never runs during a jump. */
+  async fastForwardUntil(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     const beganMs = performance.now();
-    while (!(await isSo())) {
+    while (!(await condition())) {
       const waitedMs = performance.now() - beganMs;
       if (waitedMs > HANG_MS) throw hang(what, HANG_MS);
       this.jump(JUMP_MS);

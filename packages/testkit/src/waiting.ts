@@ -2,7 +2,7 @@
  * Helpers that wait for a condition. Their timeouts exist only to end a hang: they are far longer than a busy machine
  * needs, and the error names the condition.
  */
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextIteration } from "node:timers/promises";
 
 /** Default timeout, meant for conditions that usually hold within a few seconds. */
 export const HANG_MS = 600_000;
@@ -29,26 +29,26 @@ export function hang(what: string | (() => string), hangMs: number, cause?: unkn
 }
 
 /**
- * Polls `isSo` until it is true, and rejects if it throws. `what` describes the condition; a function is called only on timeout.
+ * Polls `condition` until it is true, and rejects if it throws. `what` describes the condition; a function is called only on timeout.
  */
 export async function until(
   what: string | (() => string),
-  isSo: () => boolean | Promise<boolean>,
+  condition: () => boolean | Promise<boolean>,
   hangMs = HANG_MS,
 ): Promise<void> {
   const untilMs = performance.now() + hangMs;
-  for (let polledMs = performance.now(); !(await isSo()); polledMs = performance.now()) {
+  for (let polledMs = performance.now(); !(await condition()); polledMs = performance.now()) {
     if (performance.now() > untilMs) throw hang(what, hangMs);
     await rest(untilMs - hangMs, polledMs);
   }
 }
 
-/** Resolves when `isSo` is true, checking after every event-loop iteration. */
-export async function untilTrue(isSo: () => boolean, hangMs = HANG_MS): Promise<void> {
+/** Resolves when `condition` is true, checking after every event-loop iteration. */
+export async function untilTrue(condition: () => boolean, hangMs = HANG_MS): Promise<void> {
   const untilMs = performance.now() + hangMs;
-  while (!isSo()) {
-    if (performance.now() > untilMs) throw hang(String(isSo), hangMs);
-    await nextTurn();
+  while (!condition()) {
+    if (performance.now() > untilMs) throw hang(String(condition), hangMs);
+    await nextIteration();
   }
 }
 

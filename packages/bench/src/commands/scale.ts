@@ -6,11 +6,11 @@ import { progress } from "../processes/progress.ts";
 import { markdownTable } from "../report/markdown.ts";
 import { describeRun, runLine } from "../rounds/machine.ts";
 import type { CostReporter } from "../scale/cost.ts";
-import { PARTS } from "../scale/benchmarks.ts";
+import { SCALE_BENCHMARKS } from "../scale/benchmarks.ts";
 import { deliver, type CommonFlags } from "./common-flags.ts";
 
 const QUICK_SHARE = 0.02;
-const NAMES = Object.keys(PARTS).join(", ");
+const NAMES = Object.keys(SCALE_BENCHMARKS).join(", ");
 
 export function addScale(program: Command): void {
   program
@@ -23,7 +23,7 @@ export function addScale(program: Command): void {
 }
 
 async function scale(flags: CommonFlags): Promise<void> {
-  const chosen = Object.entries(PARTS).filter(
+  const chosen = Object.entries(SCALE_BENCHMARKS).filter(
     ([name]) => flags.only?.some((part) => name.startsWith(part)) ?? true,
   );
   if (chosen.length === 0) throw new BenchFailure("USAGE", `--only matches none of ${NAMES}`, EXIT.usage);

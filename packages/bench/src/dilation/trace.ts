@@ -35,12 +35,12 @@ export class Trace {
   end(): TraceReport {
     this.#overwrite(BigInt64Array.of(0n));
     const fields = new BigInt64Array(Uint8Array.from(readFileSync(this.#file)).buffer);
-    const [, iterationNs = 0, roundBytes = 0, ...waits] = Array.from(fields, Number);
+    const [, iterationNs = 0, commitGroupBytes = 0, ...waits] = Array.from(fields, Number);
     let rank = 0.99 * waits.reduce((sum, count) => sum + count, 0);
     const bucket = waits.findIndex((count) => (rank -= count) < 0);
     return {
       turnMs: iterationNs / 1e6,
-      roundKb: roundBytes / 1e3,
+      roundKb: commitGroupBytes / 1e3,
       syncWaitMs: (bucket + 1) * WAIT_BUCKET_MS,
     };
   }

@@ -145,8 +145,8 @@ function begin(
     return () => put.ending === "ok";
   }
   let isAcknowledged = false;
-  const wish = { namespace, condition: "absent", change: "put", value: Uint8Array.of(1) } as const;
-  script.conditional(member, key, wish, ({ code }) => (isAcknowledged = code === "OK"));
+  const spec = { namespace, condition: "absent", change: "put", value: Uint8Array.of(1) } as const;
+  script.conditional(member, key, spec, ({ code }) => (isAcknowledged = code === "OK"));
   return () => isAcknowledged;
 }
 

@@ -82,12 +82,12 @@ export async function observed({ probe, traces }: TailStage, run: () => Promise<
   const worst = (figure: "turnMs" | "roundKb" | "syncWaitMs", members = reports): number =>
     Math.max(...members.map((report) => report[figure]));
   // A member whose system calls the library does not see must show as not measured, rather than as perfect.
-  const turns = worst("turnMs") > 0 && {
+  const iterations = worst("turnMs") > 0 && {
     turnMs: worst("turnMs"),
     othersTurnMs: worst("turnMs", reports.slice(0, 2)),
   };
   const syncs = worst("roundKb") > 0 && { roundKb: worst("roundKb"), syncWaitMs: worst("syncWaitMs") };
-  return { ...figures, ...turns, ...syncs, ...stalls };
+  return { ...figures, ...iterations, ...syncs, ...stalls };
 }
 
 /** Measures the light clients while `during` runs. They start earlier, and also run throughout `before`. */

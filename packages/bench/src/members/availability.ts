@@ -61,7 +61,7 @@ const FAULTS: readonly (readonly [
 
 /** Each fault is injected into a new cluster: two regions, each with six hosts of two members in three zones. */
 export function* availabilityRows(): Generator<string[]> {
-  for (const [what, fault, { count = Infinity, ...place }] of FAULTS) {
+  for (const [what, fault, { count = Infinity, ...location }] of FAULTS) {
     const fleet = new Fleet(core, {
       members: 24,
       spares: 0,
@@ -72,8 +72,8 @@ export function* availabilityRows(): Generator<string[]> {
     });
     fleet.form();
     fleet.run(2);
-    const ids = fleet.at(place).slice(0, count);
-    fleet.shun(ids);
+    const ids = fleet.at(location).slice(0, count);
+    fleet.stopSendingTo(ids);
     const end = fault(fleet, ids);
     fleet.run(SECONDS);
     end();

@@ -16,10 +16,10 @@ const SLOW_PINGS = { pingEveryMs: 500, suspectAfterMs: 1_500 };
 
 export function* memberRows(wanted: number): Generator<string[]> {
   const members = ROW * Math.ceil(wanted / ROW);
-  const turns = longestIterations(core, 1_000, 16_384, () => performance.now());
+  const iterationsMs = longestIterations(core, 1_000, 16_384, () => performance.now());
   yield [
     "longest event-loop iteration per epoch, 1,000 members: median, worst",
-    `${grouped(median(turns))}, ${grouped(Math.max(...turns))} ms`,
+    `${grouped(median(iterationsMs))}, ${grouped(Math.max(...iterationsMs))} ms`,
   ];
   const shape = {
     members,

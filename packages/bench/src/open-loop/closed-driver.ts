@@ -31,7 +31,7 @@ export class ClosedDriver implements CallHandler {
   #answered = 0;
   #errors = 0;
   #firstError = "";
-  #isDry = false;
+  #isExhausted = false;
   #perSecond = 0;
 
   constructor(deps: ClosedDeps, startMs: number) {
@@ -40,20 +40,20 @@ export class ClosedDriver implements CallHandler {
   }
 
   get isOver(): boolean {
-    return this.#isDry && this.#outstanding === 0;
+    return this.#isExhausted && this.#outstanding === 0;
   }
 
   /** Starts requests until `outstandingMax` are in flight. */
   onTick(nowMs: number): void {
-    while (!this.#isDry && this.#outstanding < this.#deps.outstandingMax) {
-      const wish = this.#deps.next();
-      if (wish === null) {
-        this.#isDry = true;
+    while (!this.#isExhausted && this.#outstanding < this.#deps.outstandingMax) {
+      const request = this.#deps.next();
+      if (request === null) {
+        this.#isExhausted = true;
         if (this.#answered > 0) this.#perSecond = (1000 * this.#answered) / (nowMs - this.#startMs);
         return;
       }
       this.#outstanding++;
-      this.#send({ dueMs: nowMs, key: wish.key, kind: wish.kind, handler: this }, nowMs);
+      this.#send({ dueMs: nowMs, key: request.key, kind: request.kind, handler: this }, nowMs);
     }
   }
 

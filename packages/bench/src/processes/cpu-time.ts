@@ -1,6 +1,6 @@
 /** The CPU time and memory of processes, from /proc. */
 import { readdirSync, readFileSync } from "node:fs";
-import { BenchFailure, wordsOf } from "./failure.ts";
+import { BenchFailure, messageOf } from "./failure.ts";
 
 /** Length of a clock tick in /proc. Linux fixes `USER_HZ` at 100 ticks per second. */
 const TICK_US = 10_000;
@@ -61,6 +61,9 @@ function read(pid: number, file: "stat" | "status" | "io"): string {
   try {
     return readFileSync(`/proc/${pid}/${file}`, "utf8");
   } catch (error) {
-    throw new BenchFailure("PROC", `cannot measure process ${pid} because it has exited (${wordsOf(error)})`);
+    throw new BenchFailure(
+      "PROC",
+      `cannot measure process ${pid} because it has exited (${messageOf(error)})`,
+    );
   }
 }

@@ -18,6 +18,6 @@ export class BenchFailure extends Error {
   }
 }
 
-export function wordsOf(error: unknown): string {
+export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { claimPorts, type PortBlock } from "@kvorum/testkit";
-import { BenchFailure, EXIT, wordsOf } from "./failure.ts";
+import { BenchFailure, EXIT, messageOf } from "./failure.ts";
 import { ServerProcess, type SpawnOptions } from "./server-process.ts";
 
 /** The flags and environment of a member in production. */
@@ -39,7 +39,7 @@ export class RunResources {
     try {
       this.root = mkdtempSync(join(parent, "kvorum-bench-"));
     } catch (error) {
-      const why = `cannot create a directory in ${parent} (${wordsOf(error)}); choose another location with --dir`;
+      const why = `cannot create a directory in ${parent} (${messageOf(error)}); choose another location with --dir`;
       throw new BenchFailure("DIRECTORY", why, EXIT.usage);
     }
   }

@@ -6,7 +6,7 @@ import { runHttpLoad } from "../closed-loop/http-load.ts";
 import { runRespLoad, type Throughput } from "../closed-loop/redis-benchmark.ts";
 import { CONNECTIONS } from "../open-loop/plan.ts";
 import { cpuUsOf } from "../processes/cpu-time.ts";
-import { wordsOf } from "../processes/failure.ts";
+import { messageOf } from "../processes/failure.ts";
 import type { RunResources } from "../processes/run-resources.ts";
 import { progress } from "../processes/progress.ts";
 import { firstLineOf, requirePrograms } from "../processes/run-program.ts";
@@ -90,7 +90,7 @@ export async function runComparison(
         if (round === 0) warmRates.set(row, await warmUp(run, seconds));
         else windows.push(await run(seconds * (windows.at(-1)?.perSecond ?? warmRates.get(row) ?? 1)));
       } catch (error) {
-        one.failure = wordsOf(error);
+        one.failure = messageOf(error);
       }
     }
   }

@@ -118,13 +118,13 @@ const region: ScaleBenchmark = async (resources, share, report) => {
   await runProgram(process.execPath, dev("heal"));
   const startMs = performance.now();
   await until("the second region has all writes", 1_800, () =>
-    allAnswer(ports, "STATUS", ({ maintenance }) => maintenance.regions.every((owed) => owed.keys === 0)),
+    allAnswer(ports, "STATUS", ({ maintenance }) => maintenance.regions.every((each) => each.keys === 0)),
   );
   const measured = `${grouped((1000 * keys) / (performance.now() - startMs))} keys/s`;
   report("a region catching up, idle", `${grouped(keys)} missed keys`, measured);
 };
 
-export const PARTS: Readonly<Record<string, ScaleBenchmark>> = {
+export const SCALE_BENCHMARKS: Readonly<Record<string, ScaleBenchmark>> = {
   "start-small": start(1e6, 1_000),
   "start-large": start(30e6, 20e6),
   "copy-256": copy(3e6, 256),

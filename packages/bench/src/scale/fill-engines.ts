@@ -77,15 +77,15 @@ function* batchesOf(keys: number, nameOf: (index: number) => Bytes): Generator<U
   const buckets = Uint32Array.from({ length: keys }, (_, index) =>
     Buffer.from(keyOfName(nameOf(index))).readUIntBE(1, 3),
   );
-  const places = new Uint32Array(256 * SLOTS + 1);
-  for (const bucket of buckets) places[bucket + 1] = (places[bucket + 1] ?? 0) + 1;
-  for (let bucket = 1; bucket < places.length; bucket++)
-    places[bucket] = (places[bucket] ?? 0) + (places[bucket - 1] ?? 0);
+  const offsets = new Uint32Array(256 * SLOTS + 1);
+  for (const bucket of buckets) offsets[bucket + 1] = (offsets[bucket + 1] ?? 0) + 1;
+  for (let bucket = 1; bucket < offsets.length; bucket++)
+    offsets[bucket] = (offsets[bucket] ?? 0) + (offsets[bucket - 1] ?? 0);
   const order = new Uint32Array(keys);
   for (const [index, bucket] of buckets.entries())
-    order[(places[bucket] = (places[bucket] ?? 0) + 1) - 1] = index;
+    order[(offsets[bucket] = (offsets[bucket] ?? 0) + 1) - 1] = index;
   let first = 0;
-  for (const end of places)
+  for (const end of offsets)
     if (end - first >= BATCH_ROWS || (end === keys && first < keys))
       yield order.subarray(first, (first = end));
 }

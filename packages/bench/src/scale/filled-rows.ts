@@ -6,15 +6,15 @@ const NAMESPACE = 1;
 const NO_CONTEXT = new Uint8Array(0);
 /** The records are attributed to a member ID outside the topology, so their dots cannot collide with those of new writes. */
 const WRITER = 9;
-const RUN_START = 1_000;
+const ACTOR_START = 1_000;
 
 /** The row of a key that was written once. `index` makes its dot unique. */
 export function filledRow(name: Bytes, index: number, value: Bytes): { key: Bytes; record: Bytes } {
   const clock = 2_000 + index;
   const record = encodeSingle(
-    contextWith(NO_CONTEXT, WRITER, RUN_START, clock),
+    contextWith(NO_CONTEXT, WRITER, ACTOR_START, clock),
     WRITER,
-    RUN_START,
+    ACTOR_START,
     clock,
     "string",
     0,

@@ -1,7 +1,7 @@
 /** Limits each member's memory, including its page cache, with a control group below that of this process. */
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { BenchFailure, EXIT, wordsOf } from "../processes/failure.ts";
+import { BenchFailure, EXIT, messageOf } from "../processes/failure.ts";
 
 export class MemoryLimit {
   readonly #bytes: number;
@@ -28,7 +28,7 @@ export class MemoryLimit {
       writeFileSync(join(group, limit), String(this.#bytes));
       writeFileSync(join(group, "cgroup.procs"), String(pid));
     } catch (error) {
-      const text = `cannot limit memory (${wordsOf(error)}); this benchmark needs access to the memory controller of ${this.#parent}`;
+      const text = `cannot limit memory (${messageOf(error)}); this benchmark needs access to the memory controller of ${this.#parent}`;
       throw new BenchFailure("CGROUP", text, EXIT.usage);
     }
   }

@@ -52,15 +52,15 @@ export async function askAdmin<Verb extends keyof AdminAnswers>(
   return typeof answer === "string" ? (JSON.parse(answer) as AdminAnswers[Verb]) : undefined;
 }
 
-/** Whether the reply of every member at `ports` satisfies `isSo`. */
+/** Whether the reply of every member at `ports` satisfies `isMet`. */
 export async function allAnswer<Verb extends keyof AdminAnswers>(
   ports: readonly number[],
   verb: Verb,
-  isSo: (answer: AdminAnswers[Verb]) => boolean,
+  isMet: (answer: AdminAnswers[Verb]) => boolean,
 ): Promise<boolean> {
   for (const port of ports) {
     const answer = await askAdmin(port, verb);
-    if (answer === undefined || !isSo(answer)) return false;
+    if (answer === undefined || !isMet(answer)) return false;
   }
   return true;
 }

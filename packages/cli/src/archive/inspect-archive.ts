@@ -29,7 +29,7 @@ import { type OpenArchive, mustBeReadable } from "./open-archive.ts";
 import { ALL_SLOTS, chosenNamespaces, completePeriods, periodText } from "./periods.ts";
 import { testRestoreOnce, restoreTestText } from "./run-backup.ts";
 
-interface Shown {
+interface InspectOptions {
   readonly json?: boolean;
   readonly namespace?: string;
 }
@@ -38,11 +38,11 @@ interface Shown {
 export async function verifyArchive(
   archive: OpenArchive,
   link: RegionLink | null,
-  options: Shown,
+  options: InspectOptions,
   terminal: Terminal,
 ): Promise<ExitCode> {
   if (link !== null) mustBeReadable(archive);
-  if (link !== null) mustBeOf(archive, link);
+  if (link !== null) mustMatchCluster(archive, link);
   const catalog = await promised(readCatalog(archive));
   const namespaces = chosenNamespaces(catalog, options.namespace);
   const progress = await progressOf(terminal, 100);
@@ -99,7 +99,7 @@ export async function verifyArchive(
   return errors.length === 0 ? EXIT.yes : EXIT.no;
 }
 
-export function mustBeOf({ manifest, url }: OpenArchive, link: RegionLink): void {
+export function mustMatchCluster({ manifest, url }: OpenArchive, link: RegionLink): void {
   if (manifest.clusterId !== link.cluster.clusterId)
     throw new Failure(
       EXIT.refused,
@@ -113,7 +113,7 @@ const LOG_MS = 600_000;
 /** Prints how many keys were written and deleted in each second, by default in the last ten minutes of the archive. */
 export async function printLog(
   archive: OpenArchive,
-  options: Shown & { since?: number; until?: number },
+  options: InspectOptions & { since?: number; until?: number },
   terminal: Terminal,
 ): Promise<void> {
   mustBeReadable(archive);
@@ -148,7 +148,7 @@ export async function printLog(
 export async function printHistory(
   archive: OpenArchive,
   key: Buffer,
-  options: Shown,
+  options: InspectOptions,
   terminal: Terminal,
 ): Promise<ExitCode> {
   mustBeReadable(archive);

@@ -110,12 +110,12 @@ async function testRestoreDaily(
     notBeforeMs = nowMs + RESTORE_TEST_RETRY_MS;
     try {
       const restoreTest = await testRestoreOnce(link, archive, slots);
-      const isRight = restoreTest.different.length === 0;
-      backup.hasFailedRestoreTest = !isRight;
-      if (isRight) backup.restoreTestedMs = restoreTest.atMs;
+      const hasPassed = restoreTest.different.length === 0;
+      backup.hasFailedRestoreTest = !hasPassed;
+      if (hasPassed) backup.restoreTestedMs = restoreTest.atMs;
       host.events.event(
-        isRight ? "info" : "error",
-        isRight ? "restore-test-passed" : "restore-test-mismatch",
+        hasPassed ? "info" : "error",
+        hasPassed ? "restore-test-passed" : "restore-test-mismatch",
         restoreTestText(restoreTest),
         {},
       );

@@ -1,4 +1,4 @@
-/** Collects what `kvorum check` finds, and derives the settings, the verdict and the exit code. */
+/** Collects what `kvorum check` finds, and derives the settings, the result and the exit code. */
 import { CEILINGS, type CompatibilityFinding, type SizeLimit } from "@kvorum/server/compatibility";
 import { wrapped } from "../output/wrap.ts";
 import { EXIT, type ExitCode } from "../shell/failure.ts";

@@ -43,7 +43,7 @@ const SIGNS: readonly (readonly [inInfo: RegExp, level: CompatibilityFinding["le
 export class ServerWatch {
   readonly #node: RedisNode;
   readonly #report: CompatibilityReport;
-  readonly #judge = new CompatibilityChecker();
+  readonly #checker = new CompatibilityChecker();
   /** Commands that `MONITOR` has shown, named as in `INFO commandstats`. */
   readonly #seen = new Set<string>();
   #monitor: Monitor | null = null;
@@ -55,10 +55,10 @@ export class ServerWatch {
   }
 
   get isIdle(): boolean {
-    return this.#monitor?.isAccepted === true && this.#judge.commandsOnKeys === 0;
+    return this.#monitor?.isAccepted === true && this.#checker.commandsOnKeys === 0;
   }
 
-  /** Begins to judge the commands in `database`, or in all if that is null. `onEnd` is called when an accepted `MONITOR` ends. */
+  /** Begins to check the commands in `database`, or in all if that is null. `onEnd` is called when an accepted `MONITOR` ends. */
   async start(database: number | null, onCommand: () => void, onEnd: () => void): Promise<void> {
     const monitor = new Monitor(await this.#node.openSocket(), (command) => {
       const [name = "", second] = command.args
@@ -94,7 +94,7 @@ export class ServerWatch {
   }
 
   #add(name: string, command: ObservedCommand): void {
-    const [judge, report, { client, database }] = [this.#judge, this.#report, command];
+    const [checker, report, { client, database }] = [this.#checker, this.#report, command];
     // The check sends INFO itself, which must not count towards `--commands`.
     if (name !== "info") report.commands++;
     // MONITOR gives all clients of a Unix socket the same address, so their transactions cannot be told apart.
@@ -102,14 +102,14 @@ export class ServerWatch {
       report.gaps.add("transactions over a Unix socket cannot be analyzed; connect the application over TCP");
       return;
     }
-    const { commandsOnKeys } = judge;
-    for (const finding of judge.judge(command))
+    const { commandsOnKeys } = checker;
+    for (const finding of checker.judge(command))
       report.add(
         finding,
-        judge.script === undefined ? `client ${client}` : `script ${judge.script}`,
+        checker.script === undefined ? `client ${client}` : `script ${checker.script}`,
         database,
       );
-    if (judge.commandsOnKeys > commandsOnKeys) report.databases.add(database);
+    if (checker.commandsOnKeys > commandsOnKeys) report.databases.add(database);
   }
 
   async #inspectChannels(info: string): Promise<void> {

@@ -2,7 +2,7 @@
 import { Connection, Unanswered } from "./connection.ts";
 
 /** A member that has failed is asked last for this long. */
-const REST_MS = 2_000;
+const COOLDOWN_MS = 2_000;
 
 export interface FailoverPolicy {
   /** The timeout of each pass over the members. Later passes are for a machine so busy that all members are slow. */
@@ -36,9 +36,11 @@ export class Failover {
     return servers.toSorted((a, b) => Math.sign(this.#lastFailureMs(a) - this.#lastFailureMs(b)) || 0);
   }
 
-  /** Like `byHealth`, but each call begins with another server, and a failure expires after `REST_MS`. */
+  /** Like `byHealth`, but each call begins with another server, and a failure expires after `COOLDOWN_MS`. */
   roundRobin(servers: readonly string[]): string[] {
-    const eligible = servers.filter((server) => performance.now() - this.#lastFailureMs(server) > REST_MS);
+    const eligible = servers.filter(
+      (server) => performance.now() - this.#lastFailureMs(server) > COOLDOWN_MS,
+    );
     const first = this.#rotation++ % Math.max(1, eligible.length);
     return [...new Set([...eligible.slice(first), ...eligible.slice(0, first), ...this.byHealth(servers)])];
   }

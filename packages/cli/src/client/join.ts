@@ -25,7 +25,7 @@ export interface JoinOptions {
 export async function joinCluster(choice: ConfigChoice, options: JoinOptions): Promise<void> {
   await withConfigErrors(async () => {
     const joining = await joiningMember(choice, options.servers);
-    if (joining === null && options.replace !== undefined) throw joinsNone();
+    if (joining === null && options.replace !== undefined) throw notJoiningError();
     if (joining === null || joining.words === null) return;
     if (options.replace !== undefined && options.yes !== true)
       throw unconfirmed([abandonWarning([options.replace])]);
@@ -41,14 +41,14 @@ export async function joinCluster(choice: ConfigChoice, options: JoinOptions): P
 export function joinDryRun(choice: ConfigChoice, options: JoinOptions): Promise<AdminReply<"MOVES"> | null> {
   return withConfigErrors(async () => {
     const joining = await joiningMember(choice, options.servers);
-    if (joining === null) throw joinsNone();
+    if (joining === null) throw notJoiningError();
     if (joining.words === null) return null;
     const args = ["ADD-MEMBER", ...joining.words, ...replacing(options)];
     return await asMember(choice, options, () => askAdmin(joining.servers, ADMIN_MS, "MOVES", args));
   });
 }
 
-function joinsNone(): Failure {
+function notJoiningError(): Failure {
   const text = "--replace and --dry-run apply only when joining a cluster: specify --join HOST:PORT";
   return new Failure(EXIT.usage, "USAGE", text);
 }

@@ -52,7 +52,7 @@ export function addDevControl(dev: Command, terminal: Terminal, done: (code: Exi
           throw usage(`'${member}' is not a member; use a number or name, such as 2 or member-2`);
         const options = command.optsWithGlobals<ControlOptions>();
         const { text } = await request(options.dir, { verb, member });
-        notify(terminal, options, text, { ok: true, verb, member, text });
+        printResult(terminal, options, text, { ok: true, verb, member, text });
         done(EXIT.yes);
       });
   }
@@ -61,7 +61,7 @@ export function addDevControl(dev: Command, terminal: Terminal, done: (code: Exi
     .action(async (region: string | undefined, _: unknown, command: Command) => {
       const options = command.optsWithGlobals<ControlOptions>();
       const { text } = await request(options.dir, { verb: "add", region: region ?? "" });
-      notify(terminal, options, text, { ok: true, verb: "add", text });
+      printResult(terminal, options, text, { ok: true, verb: "add", text });
       done(EXIT.yes);
     });
   withOptions(dev.command("partition <link>"))
@@ -74,7 +74,7 @@ export function addDevControl(dev: Command, terminal: Terminal, done: (code: Exi
       checkLink(link);
       const oneWay = options.oneWay === true;
       const { text } = await request(options.dir, { verb: "partition", link, oneWay });
-      notify(terminal, options, text, { ok: true, verb: "partition", link, oneWay, text });
+      printResult(terminal, options, text, { ok: true, verb: "partition", link, oneWay, text });
       done(EXIT.yes);
     });
   withOptions(dev.command("heal [link]"))
@@ -84,7 +84,7 @@ export function addDevControl(dev: Command, terminal: Terminal, done: (code: Exi
       const options = command.optsWithGlobals<ControlOptions>();
       if (link !== undefined) checkLink(link);
       const { text } = await request(options.dir, { verb: "heal", link: link ?? "", oneWay: false });
-      notify(terminal, options, text, { ok: true, verb: "heal", link: link ?? null, text });
+      printResult(terminal, options, text, { ok: true, verb: "heal", link: link ?? null, text });
       done(EXIT.yes);
     });
 }
@@ -110,7 +110,7 @@ function checkLink(link: string): void {
     );
 }
 
-function notify(terminal: Terminal, options: ControlOptions, text: string, json: unknown): void {
+function printResult(terminal: Terminal, options: ControlOptions, text: string, json: unknown): void {
   if (options.json === true) printJson(terminal, json);
   else terminal.out(`${text}\n`);
 }

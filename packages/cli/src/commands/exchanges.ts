@@ -31,17 +31,17 @@ export function addExchanges(program: Command, terminal: Terminal, done: (code: 
     });
 }
 
-function jsonOf(results: MemberResult<MaintenanceRow>): unknown {
-  const { member, answer } = results;
+function jsonOf(result: MemberResult<MaintenanceRow>): unknown {
+  const { member, answer } = result;
   const { id, name } = member;
-  return { id, name, ...(answer === null ? { error: noAnswer(results) } : answer) };
+  return { id, name, ...(answer === null ? { error: noAnswer(result) } : answer) };
 }
 
 const HEADER = ["member", "peer", "in sync", "verified", "exchanges", "differed", "repaired", "last result"];
 
-function rowsOf(results: MemberResult<MaintenanceRow>): string[][] {
-  const { member, answer } = results;
-  if (answer === null) return [[member.name, noAnswer(results)]];
+function rowsOf(result: MemberResult<MaintenanceRow>): string[][] {
+  const { member, answer } = result;
+  if (answer === null) return [[member.name, noAnswer(result)]];
   return answer.exchanges.map((row) => [
     member.name,
     row.name,

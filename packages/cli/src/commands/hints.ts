@@ -66,10 +66,10 @@ function summary(answers: Answers): string {
   return `${hints} hints, ${bytesText(bytes)}${rest}`;
 }
 
-function jsonOf(results: MemberResult<readonly HintRow[]>): unknown {
-  const { member, answer } = results;
+function jsonOf(result: MemberResult<readonly HintRow[]>): unknown {
+  const { member, answer } = result;
   const { id, name } = member;
-  return { id, name, ...(answer === null ? { error: noAnswer(results) } : { hints: answer }) };
+  return { id, name, ...(answer === null ? { error: noAnswer(result) } : { hints: answer }) };
 }
 
 const HEADER = [
@@ -89,9 +89,9 @@ function textOf(answers: Answers): string {
   return rows.length === 0 ? "No member has stored any hints since it started.\n" : table(HEADER, rows);
 }
 
-function rowsOf(results: MemberResult<readonly HintRow[]>): string[][] {
-  const { member, answer } = results;
-  if (answer === null) return [[member.name, noAnswer(results)]];
+function rowsOf(result: MemberResult<readonly HintRow[]>): string[][] {
+  const { member, answer } = result;
+  if (answer === null) return [[member.name, noAnswer(result)]];
   return answer.map((row) => [
     member.name,
     row.name,

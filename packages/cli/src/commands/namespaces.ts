@@ -194,7 +194,7 @@ const CHANGE_LABELS: Readonly<Record<string, string>> = {
 
 function listText(namespaces: AdminAnswers["NAMESPACES"]): string {
   const hasRegions = namespaces.some(({ decides }) => decides.length > 0);
-  const isApart = namespaces.some(({ regions }) => regions !== null);
+  const hasRestricted = namespaces.some(({ regions }) => regions !== null);
   const hasSettings = namespaces.some(({ multiKey, database }) => multiKey === "batch" || database !== null);
   const rows = namespaces.map(
     ({ id, name, policy, n, multiKey, database, regions, decides, before, change }) => {
@@ -206,11 +206,19 @@ function listText(namespaces: AdminAnswers["NAMESPACES"]): string {
       );
       const left = change?.state === "deleting" ? [`${change.region} (${CHANGE_LABELS["deleting"]})`] : [];
       const all = regions?.length === 0 ? ["none: lost"] : [...(names ?? ["all"]), ...left];
-      const places = isApart ? [all.join(", ")] : [];
-      return [String(id), name, policy, String(n), ...settings, ...places, ...(hasRegions ? [region] : [])];
+      const regionCells = hasRestricted ? [all.join(", ")] : [];
+      return [
+        String(id),
+        name,
+        policy,
+        String(n),
+        ...settings,
+        ...regionCells,
+        ...(hasRegions ? [region] : []),
+      ];
     },
   );
-  const places = isApart ? ["regions"] : [];
+  const regionCells = hasRestricted ? ["regions"] : [];
   return table(
     [
       "id",
@@ -218,16 +226,16 @@ function listText(namespaces: AdminAnswers["NAMESPACES"]): string {
       "policy",
       "replicas",
       ...(hasSettings ? ["multi-key", "database"] : []),
-      ...places,
+      ...regionCells,
       ...(hasRegions ? ["deciders"] : []),
     ],
     rows,
   );
 }
 
-type Decided = AdminAnswers["DECIDE-NAMESPACE"];
+type NamespaceRow = AdminAnswers["DECIDE-NAMESPACE"];
 
-async function namespaceNamed(servers: readonly string[], name: string): Promise<Decided> {
+async function namespaceNamed(servers: readonly string[], name: string): Promise<NamespaceRow> {
   const { value: namespaces } = await askAdmin(servers, ADMIN_MS, "NAMESPACES");
   const value = namespaces.find((each) => each.name === name);
   if (value === undefined) throw new Error(`namespace ${name} no longer exists`);
@@ -238,7 +246,7 @@ async function namespaceNamed(servers: readonly string[], name: string): Promise
  * Waits until every region of the namespace serves it, and prints a notice if it has to wait. Does not wait for former
  * regions to delete their copies.
  */
-async function placed(terminal: Terminal, servers: readonly string[], name: string): Promise<Decided> {
+async function placed(terminal: Terminal, servers: readonly string[], name: string): Promise<NamespaceRow> {
   const notify = handoverNotices(terminal, servers);
   for (;;) {
     const value = await namespaceNamed(servers, name);

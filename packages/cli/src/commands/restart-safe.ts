@@ -106,18 +106,18 @@ async function reserve(members: Members, member: string): Promise<RestartCheck> 
   const holder = randomUUID();
   // A member that its peers do not reach is counted as down without a lease.
   const stopping = membersNamed(members.value, member).filter(({ reachable }) => reachable);
-  const notify = (verb: string) =>
+  const sendLease = (verb: string) =>
     Promise.allSettled(
       stopping.map(({ resp }) => askAdmin([resp], ADMIN_MS, "RESTART-LEASE", [verb, holder])),
     );
-  const taken = await notify("TAKE");
+  const taken = await sendLease("TAKE");
   const failures = taken.flatMap((each) =>
     each.status === "rejected" ? [`its restart could not be reserved (${errorMessageOf(each.reason)})`] : [],
   );
   const reasons = failures.length > 0 ? failures : (await checkRestart(members, member)).reasons;
   if (reasons.length === 0)
     return { ...before, leaseMs: taken[0]?.status === "fulfilled" ? taken[0].value.value.leaseMs : 0 };
-  await notify("RELEASE");
+  await sendLease("RELEASE");
   return { ...before, safe: false, reasons };
 }
 

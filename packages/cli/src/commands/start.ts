@@ -49,16 +49,16 @@ export function addStart(program: Command, terminal: Terminal, done: (code: Exit
     )
     .action(async ({ config, join, replace, yes, dryRun, json, ...options }: StartOptions) => {
       const choice = choiceOf(config, options, terminal.env);
-      const way = { servers: join === undefined ? [] : [join], replace, yes, env: terminal.env };
+      const joinOptions = { servers: join === undefined ? [] : [join], replace, yes, env: terminal.env };
       if (dryRun === true) {
-        const trial = await joinDryRun(choice, way);
-        if (trial === null)
+        const preview = await joinDryRun(choice, joinOptions);
+        if (preview === null)
           throw new Failure(EXIT.usage, "JOINED", "this member has already joined, so nothing would move");
-        if (json === true) return printJson(terminal, trial.json);
-        terminal.out(`${movesText(trial.value)}Nothing was changed.\n`);
+        if (json === true) return printJson(terminal, preview.json);
+        terminal.out(`${movesText(preview.value)}Nothing was changed.\n`);
         return;
       }
-      await joinCluster(choice, way);
+      await joinCluster(choice, joinOptions);
       // Import lazily: the other commands do not need the storage engine, and start faster without it.
       const { processesOf, runMember } = await import("@kvorum/server");
       // A configuration with errors is left to the member, which reports them as it does under a supervisor.

@@ -88,13 +88,13 @@ Conditional writes (--if-*) always use a majority of the replicas, and cannot
 be combined with --w, --durability, or --context.`;
 
 /** Options that cannot be combined with a condition, because a conditional write is always decided by a majority. */
-const FREE_CHOICES = ["w", "context", "durability"];
+const PLAIN_WRITE_OPTIONS = ["w", "context", "durability"];
 const CONDITIONS = ["ifAbsent", "ifPresent", "ifValue", "ifContext"];
 
 function condition(flags: string, description: string): Option {
   const option = new Option(flags, description);
   const others = CONDITIONS.filter((name) => name !== option.attributeName());
-  return option.conflicts([...FREE_CHOICES, ...others]);
+  return option.conflicts([...PLAIN_WRITE_OPTIONS, ...others]);
 }
 
 function timeoutOption(): Option {

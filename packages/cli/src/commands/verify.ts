@@ -57,10 +57,10 @@ async function scansOf(
     const others = own.length === 0 ? servers : own.map(({ resp }) => resp);
     const ring = (await askAdmin(others, ADMIN_MS, "RING")).value;
     const able = members.filter(({ reachable }) => reachable);
-    for (const run of assignSlots(ring, n, new Set(able.map(({ id }) => id)))) {
+    for (const assignment of assignSlots(ring, n, new Set(able.map(({ id }) => id)))) {
       // The member that answered is asked at the address that is known to work.
-      const chosen = able.filter(({ id, self }) => id === run.member && !(self && others === servers));
-      scans.push({ ...run, namespace: name, servers: [...chosen.map(({ resp }) => resp), ...others] });
+      const chosen = able.filter(({ id, self }) => id === assignment.member && !(self && others === servers));
+      scans.push({ ...assignment, namespace: name, servers: [...chosen.map(({ resp }) => resp), ...others] });
     }
   }
   return scans;

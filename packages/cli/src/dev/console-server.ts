@@ -74,7 +74,7 @@ export class ConsoleServer {
     const { method, url = "", headers } = request;
     if (!isOwnHost(headers.host, () => false))
       throw new HttpProblem(421, "connect with an IP address or localhost");
-    if (!url.startsWith("/dev/")) return this.#passOn(request, response);
+    if (!url.startsWith("/dev/")) return this.#proxy(request, response);
     if (isCrossOrigin(headers))
       throw new HttpProblem(403, "cross-origin requests to these controls are not allowed", "NOPERM");
     this.#checkOwner(headers.authorization);
@@ -121,7 +121,7 @@ export class ConsoleServer {
     return supervisor.answer({ verb: verb === "heal" ? verb : "partition", link: member, oneWay: false });
   }
 
-  async #passOn(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
+  async #proxy(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
     const { supervisor } = this.#deps;
     const { members, isolated } = supervisor.state();
     if (request.method !== "GET")
@@ -131,22 +131,26 @@ export class ConsoleServer {
       );
     const rank = ({ id, name }: (typeof members)[number]): number =>
       isolated.includes(name) ? 2 : Number(id !== this.#preferred);
-    let refusal: Passed | null = null;
+    let refusal: ProxiedReply | null = null;
     for (const member of members.toSorted((a, b) => rank(a) - rank(b))) {
       const isUp = (): boolean =>
         supervisor.state().members.some(({ id, state }) => id === member.id && state === "up");
-      const passed = isUp() ? await this.#ask(member.httpPort, request, isUp).catch(() => null) : null;
-      if (passed?.status === 503) refusal = passed;
-      if (passed === null || passed.status === 503) continue;
+      const reply = isUp() ? await this.#ask(member.httpPort, request, isUp).catch(() => null) : null;
+      if (reply?.status === 503) refusal = reply;
+      if (reply === null || reply.status === 503) continue;
       this.#preferred = member.id;
-      return void response.writeHead(passed.status, passed.headers).end(passed.body);
+      return void response.writeHead(reply.status, reply.headers).end(reply.body);
     }
     if (refusal === null) throw HttpProblem.of("LOADING no member is responding; start a member");
     response.writeHead(refusal.status, refusal.headers).end(refusal.body);
   }
 
   /** Sends a request to a member. Rejects as soon as the member is no longer up. */
-  async #ask(port: number, { url, headers }: http.IncomingMessage, isUp: () => boolean): Promise<Passed> {
+  async #ask(
+    port: number,
+    { url, headers }: http.IncomingMessage,
+    isUp: () => boolean,
+  ): Promise<ProxiedReply> {
     const options = {
       host: "127.0.0.1",
       servername: "",
@@ -169,7 +173,7 @@ export class ConsoleServer {
   }
 }
 
-interface Passed {
+interface ProxiedReply {
   readonly status: number;
   readonly headers: http.IncomingHttpHeaders;
   readonly body: Buffer;

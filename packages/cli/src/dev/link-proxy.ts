@@ -47,21 +47,22 @@ export class LinkProxy {
     });
   }
 
-  isCut(way: LinkDirection): boolean {
-    return this.#cut.has(way);
+  isCut(direction: LinkDirection): boolean {
+    return this.#cut.has(direction);
   }
 
-  cut(...ways: readonly LinkDirection[]): void {
-    for (const way of ways) {
-      this.#cut.add(way);
-      for (const connection of this.#connections) connection[way].isCut = true;
+  cut(...directions: readonly LinkDirection[]): void {
+    for (const direction of directions) {
+      this.#cut.add(direction);
+      for (const connection of this.#connections) connection[direction].isCut = true;
     }
   }
 
   heal(): void {
-    for (const way of this.#cut) for (const connection of this.#connections) connection[way].isCut = false;
+    for (const direction of this.#cut)
+      for (const connection of this.#connections) connection[direction].isCut = false;
     this.#cut.clear();
-    for (const near of this.#held.splice(0)) this.#takeUp(near);
+    for (const near of this.#held.splice(0)) this.#forward(near);
   }
 
   /** Resolves to true once this many connections have carried bytes in both directions, or to false after `timeoutMs`. */
@@ -82,7 +83,7 @@ export class LinkProxy {
 
   #accept(near: Socket): void {
     if (this.#cut.size === 0) {
-      this.#takeUp(near);
+      this.#forward(near);
       return;
     }
     near.on("error", () => undefined);
@@ -93,7 +94,7 @@ export class LinkProxy {
     if (this.#held.length > HELD_MAX) this.#held[0]?.destroy();
   }
 
-  #takeUp(near: Socket): void {
+  #forward(near: Socket): void {
     const far = connect({ ...this.#target, noDelay: true, allowHalfOpen: true });
     const onGone = (gone: ProxiedConnection): boolean => this.#connections.delete(gone);
     this.#connections.add(new ProxiedConnection(near, far, this.#delayMs, onGone));

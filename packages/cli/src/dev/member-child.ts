@@ -25,7 +25,7 @@ export interface ControlResult {
 const STOP_MS = 10_000;
 
 export class MemberChild {
-  readonly plan: DevMemberSpec;
+  readonly spec: DevMemberSpec;
   readonly #directory: DevDirectory;
   readonly #handler: ChildHandler;
   #process: ChildProcess | null = null;
@@ -38,8 +38,8 @@ export class MemberChild {
   #exitCode: number | null = null;
   #ended: Promise<void> = Promise.resolve();
 
-  constructor(plan: DevMemberSpec, directory: DevDirectory, handler: ChildHandler) {
-    this.plan = plan;
+  constructor(spec: DevMemberSpec, directory: DevDirectory, handler: ChildHandler) {
+    this.spec = spec;
     this.#directory = directory;
     this.#handler = handler;
   }
@@ -68,7 +68,7 @@ export class MemberChild {
   }
 
   async #startOnce(): Promise<ControlResult> {
-    const { name } = this.plan;
+    const { name } = this.spec;
     if (this.#process !== null)
       return refusal(this.#state === "paused" ? `${name} is paused` : `${name} is already running`);
     const child = this.#spawn();
@@ -92,7 +92,7 @@ export class MemberChild {
 
   /** Sends SIGTERM, and SIGKILL if the member has not exited after `STOP_MS`. */
   async stop(): Promise<ControlResult> {
-    const { name } = this.plan;
+    const { name } = this.spec;
     if (this.#process === null) return refusal(`${name} is already ${wordOf(this.#state)}`);
     this.#become("stopping");
     this.#signal("SIGTERM");
@@ -110,7 +110,7 @@ export class MemberChild {
   }
 
   async kill(): Promise<ControlResult> {
-    const { name } = this.plan;
+    const { name } = this.spec;
     if (this.#process === null) return refusal(`${name} is already ${wordOf(this.#state)}`);
     this.#become("stopping");
     this.#signal("SIGKILL");
@@ -120,7 +120,7 @@ export class MemberChild {
   }
 
   pause(): ControlResult {
-    const { name } = this.plan;
+    const { name } = this.spec;
     if (this.#state === "paused") return refusal(`${name} is already paused`);
     if (this.#state !== "up") return refusal(`${name} is not running: it is ${wordOf(this.#state)}`);
     this.#signal("SIGSTOP");
@@ -129,7 +129,7 @@ export class MemberChild {
   }
 
   resume(): ControlResult {
-    const { name } = this.plan;
+    const { name } = this.spec;
     if (this.#state !== "paused") return refusal(`${name} is not paused: it is ${wordOf(this.#state)}`);
     this.#signal("SIGCONT");
     this.#become("up");
@@ -137,9 +137,9 @@ export class MemberChild {
   }
 
   /** Sends an IPC command to the running process, if any. A process that starts later finds the same in its configuration. */
-  order(order: SetDialAddress): void {
+  send(command: SetDialAddress): void {
     // Ignore a failed send: the channel closes only when the process is exiting.
-    if (this.#process?.connected === true) this.#process.send(order, () => undefined);
+    if (this.#process?.connected === true) this.#process.send(command, () => undefined);
   }
 
   /** Sends SIGKILL without waiting, for when the supervisor itself must exit. */
@@ -148,9 +148,9 @@ export class MemberChild {
   }
 
   #spawn(): ChildProcess {
-    const log = openSync(this.#directory.logFile(this.plan.name), "a", 0o600);
+    const log = openSync(this.#directory.logFile(this.spec.name), "a", 0o600);
     try {
-      return spawnMember(["--config", this.#directory.configFile(this.plan.name)], log, {
+      return spawnMember(["--config", this.#directory.configFile(this.spec.name)], log, {
         KVORUM_WARM_UP: "off",
       });
     } finally {
@@ -196,7 +196,7 @@ export class MemberChild {
   }
 
   #whyEnded(): string {
-    return `${this.#exitReason} (log: ${this.#directory.logFile(this.plan.name)})`;
+    return `${this.#exitReason} (log: ${this.#directory.logFile(this.spec.name)})`;
   }
 
   #signal(signal: NodeJS.Signals): void {

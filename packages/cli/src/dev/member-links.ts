@@ -8,8 +8,8 @@ import { LinkProxy, type ProxyAddress, type LinkDirection } from "./link-proxy.t
 import type { DevMemberSpec } from "./member-spec.ts";
 
 export interface LinksHandler {
-  /** Makes `caller` dial `called` at the proxy's `address` from now on. Returns true if both are running, and so will reconnect. */
-  callThrough(caller: DevMemberSpec, called: DevMemberSpec, address: ProxyAddress): boolean;
+  /** Makes `dialer` dial `target` at the proxy's `address` from now on. Returns true if both are running, and so will reconnect. */
+  dialThrough(dialer: DevMemberSpec, target: DevMemberSpec, address: ProxyAddress): boolean;
   onCutsChange(): void;
 }
 
@@ -43,7 +43,7 @@ interface Proxied extends Pair {
 }
 
 export class MemberLinks {
-  readonly #plans: readonly DevMemberSpec[];
+  readonly #specs: readonly DevMemberSpec[];
   readonly #wanLatencyMs: number;
   readonly #handler: LinksHandler;
   /** Proxies, keyed by the ids of their two members, such as `1:3`. */
@@ -53,8 +53,8 @@ export class MemberLinks {
   #isClosed = false;
 
   /** `wanLatencyMs` is the simulated round-trip time between two regions. */
-  constructor(plans: readonly DevMemberSpec[], wanLatencyMs: number, handler: LinksHandler) {
-    this.#plans = plans;
+  constructor(specs: readonly DevMemberSpec[], wanLatencyMs: number, handler: LinksHandler) {
+    this.#specs = specs;
     this.#wanLatencyMs = wanLatencyMs;
     this.#handler = handler;
   }
@@ -67,10 +67,10 @@ export class MemberLinks {
   }
 
   /** Puts delaying proxies between members of different regions. Call before the members start. */
-  async spread(): Promise<void> {
+  async addWanLatency(): Promise<void> {
     if (this.#wanLatencyMs === 0) return;
-    for (const low of this.#plans)
-      for (const high of this.#plans)
+    for (const low of this.#specs)
+      for (const high of this.#specs)
         if (low.id < high.id && low.region !== high.region) await this.#proxyBetween({ low, high });
   }
 
@@ -104,15 +104,15 @@ export class MemberLinks {
   }
 
   async #admit(added: DevMemberSpec): Promise<void> {
-    await this.spread();
+    await this.addWanLatency();
     const cuts = new Set(this.cuts.map(({ from, to }) => `${from}>${to}`));
-    const near = this.#plans.filter((plan) => plan.region === added.region && plan !== added);
+    const near = this.#specs.filter((spec) => spec.region === added.region && spec !== added);
     if (near.length === 0) return;
-    for (const far of this.#plans.filter(({ region }) => region !== added.region)) {
-      const ways: LinkDirection[] = [];
-      if (near.every(({ id }) => cuts.has(`${far.id}>${id}`))) ways.push("out");
-      if (near.every(({ id }) => cuts.has(`${id}>${far.id}`))) ways.push("back");
-      if (ways.length > 0) (await this.#proxyBetween({ low: far, high: added })).cut(...ways);
+    for (const far of this.#specs.filter(({ region }) => region !== added.region)) {
+      const directions: LinkDirection[] = [];
+      if (near.every(({ id }) => cuts.has(`${far.id}>${id}`))) directions.push("out");
+      if (near.every(({ id }) => cuts.has(`${id}>${far.id}`))) directions.push("back");
+      if (directions.length > 0) (await this.#proxyBetween({ low: far, high: added })).cut(...directions);
     }
     if (this.#isClosed) this.close();
   }
@@ -126,15 +126,15 @@ export class MemberLinks {
     const cuts: (() => boolean)[] = [];
     for (const a of from.members) {
       for (const b of to.members) {
-        const ways: LinkDirection[] = isOneWay ? [a.id < b.id ? "out" : "back"] : ["out", "back"];
+        const directions: LinkDirection[] = isOneWay ? [a.id < b.id ? "out" : "back"] : ["out", "back"];
         const proxy = await this.#proxyBetween(inOrder(a, b));
         if (this.#isClosed) {
           this.close();
           return refusal("the cluster is stopping");
         }
         cuts.push(() => {
-          const isNew = !ways.every((way) => proxy.isCut(way));
-          proxy.cut(...ways);
+          const isNew = !directions.every((direction) => proxy.isCut(direction));
+          proxy.cut(...directions);
           return isNew;
         });
       }
@@ -189,27 +189,27 @@ export class MemberLinks {
     const proxy = new LinkProxy({ host: "127.0.0.1", port: high.peerPort }, delayMs);
     const address = await proxy.listen();
     this.#proxied.set(name, { low, high, proxy });
-    if (this.#handler.callThrough(low, high, address)) await proxy.carries(CHANNELS, RECONNECT_TIMEOUT_MS);
+    if (this.#handler.dialThrough(low, high, address)) await proxy.carries(CHANNELS, RECONNECT_TIMEOUT_MS);
     return proxy;
   }
 
   #endsOf(link: string): Ends | { ok: false; text: string } {
     const [first = "", second = ""] = link.split(":");
     const from = this.#find(first);
-    const others = this.#plans.filter((plan) => from?.members.includes(plan) !== true);
+    const others = this.#specs.filter((spec) => from?.members.includes(spec) !== true);
     const isSingle = second === "";
-    const kind = this.#plans.some(({ region }) => region === first) ? "region" : "member";
+    const kind = this.#specs.some(({ region }) => region === first) ? "region" : "member";
     const to = isSingle ? { name: `the other ${kind}s`, members: others } : this.#find(second);
     if (from === null || to === null) {
       const unknown = from === null ? first : second;
-      const names = [...new Set(this.#plans.map(({ region }) => region))];
+      const names = [...new Set(this.#specs.map(({ region }) => region))];
       const regions = names.length > 1 ? `; the regions are ${names.join(", ")}` : "";
       return refusal(
-        `there is no member ${unknown}: members are numbered 1 to ${this.#plans.length}${regions}`,
+        `there is no member ${unknown}: members are numbered 1 to ${this.#specs.length}${regions}`,
       );
     }
     if (to.members.length === 0) return refusal(`cannot partition a cluster with only one ${kind}`);
-    if (from.members.some((plan) => to.members.includes(plan)))
+    if (from.members.some((spec) => to.members.includes(spec)))
       return refusal(`${link} specifies the same member twice; specify two different members or regions`);
     const [a, b] = [from, to].map(({ members, name }) => (members.length === 1 ? members[0]?.id : name));
     return { ok: true, from, to, name: isSingle ? from.name : `${a}:${b}` };
@@ -217,9 +217,9 @@ export class MemberLinks {
 
   /** Resolves a member's number or name, or a region's name, to a link end. Null if it is unknown. */
   #find(name: string): End | null {
-    const plan = this.#plans.find((each) => each.name === name || String(each.id) === name);
-    if (plan !== undefined) return { name: plan.name, members: [plan] };
-    const members = this.#plans.filter(({ region }) => region === name);
+    const spec = this.#specs.find((each) => each.name === name || String(each.id) === name);
+    if (spec !== undefined) return { name: spec.name, members: [spec] };
+    const members = this.#specs.filter(({ region }) => region === name);
     return members.length === 0 ? null : { name, members };
   }
 }

@@ -15,7 +15,7 @@ export interface DevMemberSpec {
   readonly peerPort: number;
 }
 
-export function planMembers(settings: DevSettings): DevMemberSpec[] {
+export function memberSpecs(settings: DevSettings): DevMemberSpec[] {
   return Array.from({ length: settings.members + settings.added }, (_, index) => {
     const id = index + 1;
     return {
@@ -45,11 +45,11 @@ export function consolePort({ portBase }: DevSettings): number {
   return portBase + 100;
 }
 
-export function portsOf(plan: DevMemberSpec): WantedPort[] {
+export function portsOf(spec: DevMemberSpec): WantedPort[] {
   return [
-    { port: plan.respPort, use: `Redis port of ${plan.name}` },
-    { port: plan.httpPort, use: `HTTP port of ${plan.name}` },
-    { port: plan.peerPort, use: `peer port of ${plan.name}` },
+    { port: spec.respPort, use: `Redis port of ${spec.name}` },
+    { port: spec.httpPort, use: `HTTP port of ${spec.name}` },
+    { port: spec.peerPort, use: `peer port of ${spec.name}` },
   ];
 }
 
@@ -60,31 +60,31 @@ export type Overrides = Readonly<Record<string, string>>;
 export function writeConfig(
   directory: DevDirectory,
   settings: DevSettings,
-  plans: readonly DevMemberSpec[],
+  specs: readonly DevMemberSpec[],
   { id, name }: DevMemberSpec,
   peerOverrides: Overrides = {},
 ): void {
   // A member that was added later lists only itself, and learns the other members when it joins.
-  const isFirst = (plan: DevMemberSpec): boolean => plan.id <= settings.members;
-  const listed = plans.filter((plan) => (isFirst({ ...plan, id }) ? isFirst(plan) : plan.id === id));
-  const members = listed.map((plan) => ({
-    id: plan.id,
-    name: plan.name,
-    host: plan.host,
-    zone: plan.zone,
-    region: plan.region,
+  const isInitial = (spec: DevMemberSpec): boolean => spec.id <= settings.members;
+  const listed = specs.filter((spec) => (isInitial({ ...spec, id }) ? isInitial(spec) : spec.id === id));
+  const members = listed.map((spec) => ({
+    id: spec.id,
+    name: spec.name,
+    host: spec.host,
+    zone: spec.zone,
+    region: spec.region,
     weight: 100,
-    peer: `127.0.0.1:${plan.peerPort}`,
-    resp: `127.0.0.1:${plan.respPort}`,
-    http: `127.0.0.1:${plan.httpPort}`,
+    peer: `127.0.0.1:${spec.peerPort}`,
+    resp: `127.0.0.1:${spec.respPort}`,
+    http: `127.0.0.1:${spec.httpPort}`,
   }));
   // Overrides also name the members that this one dials (higher ids) but does not list. Their remembered addresses are stale if the
   // port base has changed.
   const known = Object.fromEntries(
-    plans.flatMap((plan): [string, string][] => {
-      const proxy = peerOverrides[plan.name];
-      if (listed.includes(plan)) return proxy === undefined ? [] : [[plan.name, proxy]];
-      return plan.id > id ? [[String(plan.id), proxy ?? `127.0.0.1:${plan.peerPort}`]] : [];
+    specs.flatMap((spec): [string, string][] => {
+      const proxy = peerOverrides[spec.name];
+      if (listed.includes(spec)) return proxy === undefined ? [] : [[spec.name, proxy]];
+      return spec.id > id ? [[String(spec.id), proxy ?? `127.0.0.1:${spec.peerPort}`]] : [];
     }),
   );
   const namespaces = settings.namespaces.map((namespace) => ({

@@ -6,7 +6,7 @@ import { DemoRegions } from "./demo-regions.ts";
 import { listenControl, type ControlRequest } from "./control.ts";
 import { DevDirectory } from "./dev-directory.ts";
 import { readDevFile, type DevFileView } from "./dev-file.ts";
-import { consolePort, planMembers, portsOf, writeConfig, type DevMemberSpec } from "./member-spec.ts";
+import { consolePort, memberSpecs, portsOf, writeConfig, type DevMemberSpec } from "./member-spec.ts";
 import { takenPorts, type WantedPort } from "./ports.ts";
 import { secure } from "./security.ts";
 import { keepSettings, resolveSettings, type DevSettings, type RequestedDevSettings } from "./settings.ts";
@@ -40,13 +40,13 @@ export async function runDev(options: DevOptions): Promise<ExitCode> {
     return Promise.resolve({ ok: false, text: "the cluster is still starting", pid: process.pid });
   });
   try {
-    const { settings, plans } = await prepare(directory, options, stopSignal);
+    const { settings, specs } = await prepare(directory, options, stopSignal);
     if (stopSignal.isRequested) return EXIT.yes;
     options.print(
-      `kvorum: starting ${plans.length} ${plans.length === 1 ? "member" : "members"} in ${directory.root}\n`,
+      `kvorum: starting ${specs.length} ${specs.length === 1 ? "member" : "members"} in ${directory.root}\n`,
     );
-    supervisor = new Supervisor(directory, settings, plans, (line) => options.print(`kvorum: ${line}\n`));
-    return await supervise(supervisor, { directory, settings, plans }, stopSignal, options);
+    supervisor = new Supervisor(directory, settings, specs, (line) => options.print(`kvorum: ${line}\n`));
+    return await supervise(supervisor, { directory, settings, specs }, stopSignal, options);
   } finally {
     await closeControl(control);
   }
@@ -57,18 +57,18 @@ async function prepare(
   directory: DevDirectory,
   options: DevOptions,
   stopSignal: StopSignal,
-): Promise<{ settings: DevSettings; plans: DevMemberSpec[] }> {
+): Promise<{ settings: DevSettings; specs: DevMemberSpec[] }> {
   // A leftover `dev.json` means that the previous supervisor was killed. Its members may still be exiting.
   const previous = readDevFile(directory);
   if (previous !== null) await untilEnded(previous, stopSignal);
   if (options.clean) directory.clean();
   const settings = resolveSettings(directory, options.requested);
-  const plans = planMembers(settings);
-  await refuseTakenPorts([...plans.flatMap(portsOf), { port: consolePort(settings), use: "the console" }]);
+  const specs = memberSpecs(settings);
+  await refuseTakenPorts([...specs.flatMap(portsOf), { port: consolePort(settings), use: "the console" }]);
   keepSettings(directory, settings);
-  await secure(directory, settings, plans);
-  for (const plan of plans) writeConfig(directory, settings, plans, plan);
-  return { settings, plans };
+  await secure(directory, settings, specs);
+  for (const spec of specs) writeConfig(directory, settings, specs, spec);
+  return { settings, specs };
 }
 
 /**
@@ -99,8 +99,8 @@ async function supervise(
   {
     directory,
     settings,
-    plans,
-  }: { directory: DevDirectory; settings: DevSettings; plans: readonly DevMemberSpec[] },
+    specs,
+  }: { directory: DevDirectory; settings: DevSettings; specs: readonly DevMemberSpec[] },
   stopSignal: StopSignal,
   { print, demo }: DevOptions,
 ): Promise<ExitCode> {
@@ -146,7 +146,7 @@ async function supervise(
     const names = [...new Set(supervisor.state().members.map(({ region }) => region))];
     if (demo) load = new DemoLoad(() => supervisor.servers(), names.length);
     if (demo && names.length > 1) regions = new DemoRegions(names, (region) => supervisor.servers(region));
-    print(welcome(directory, settings, plans, supervisor.pids()));
+    print(welcome(directory, settings, specs, supervisor.pids()));
   }
   await stopped;
   print("kvorum: stopped; the data is preserved for the next run of kvorum dev\n");

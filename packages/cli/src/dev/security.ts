@@ -12,11 +12,11 @@ const DAYS = 365;
 export async function secure(
   directory: DevDirectory,
   { cluster, secure: isSecure }: DevSettings,
-  plans: readonly DevMemberSpec[],
+  specs: readonly DevMemberSpec[],
 ): Promise<void> {
   if (!isSecure) return;
   const { makeCertificateFiles } = await import("@kvorum/server/certificate-files");
-  const certificates = plans.map(({ name }) => ({ name, hosts: [], use: "member" as const }));
+  const certificates = specs.map(({ name }) => ({ name, hosts: [], use: "member" as const }));
   const dir = directory.certificatesDir;
   await makeCertificateFiles({ dir, cluster, certificates, days: DAYS, renew: false, newAuthority: false });
   const { passwordFile, caFile: ca } = directory;

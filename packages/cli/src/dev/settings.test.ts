@@ -11,7 +11,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { DevDirectory, writeAtomically } from "./dev-directory.ts";
-import { planMembers, portsOf } from "./member-spec.ts";
+import { memberSpecs, portsOf } from "./member-spec.ts";
 import { keepSettings, PORT_BASE_MAX, resolveSettings, type RequestedDevSettings } from "./settings.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "kvorum-dev-"));
@@ -158,8 +158,8 @@ describe("the directory", () => {
 describe("the members", () => {
   test("get zones round-robin, one host each, and ports derived from their numbers", () => {
     const usual = resolveSettings(directory(), nothing);
-    const plans = planMembers({ ...usual, members: 4, regions: 2, added: 2, addedTo: ["", "asia"] });
-    expect(plans.map(({ name, region, zone, host }) => [name, region, zone, host])).toEqual([
+    const specs = memberSpecs({ ...usual, members: 4, regions: 2, added: 2, addedTo: ["", "asia"] });
+    expect(specs.map(({ name, region, zone, host }) => [name, region, zone, host])).toEqual([
       ["member-1", "region-1", "zone-1", "host-1"],
       ["member-2", "region-1", "zone-2", "host-2"],
       ["member-3", "region-2", "zone-3", "host-3"],
@@ -168,16 +168,16 @@ describe("the members", () => {
       ["member-5", "region-1", "zone-2", "host-5"],
       ["member-6", "asia", "zone-3", "host-6"],
     ]);
-    expect(plans[1] && portsOf(plans[1]).map(({ port }) => port)).toEqual([7402, 7502, 7602]);
+    expect(specs[1] && portsOf(specs[1]).map(({ port }) => port)).toEqual([7402, 7502, 7602]);
   });
 
   test("have distinct ports at the maximum member count and port base", () => {
-    const plans = planMembers({
+    const specs = memberSpecs({
       ...resolveSettings(directory(), nothing),
       members: 99,
       portBase: PORT_BASE_MAX,
     });
-    const ports = plans.flatMap(portsOf).map(({ port }) => port);
+    const ports = specs.flatMap(portsOf).map(({ port }) => port);
     expect(new Set(ports).size).toBe(297);
     expect(Math.max(...ports)).toBe(65_535);
   });

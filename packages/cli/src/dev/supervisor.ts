@@ -12,7 +12,7 @@ import { Guard } from "./guard.ts";
 import { MemberChild, type ChildHandler, type ControlResult } from "./member-child.ts";
 import { bootstrapIfNew, untilConnected } from "./await-cluster.ts";
 import { MemberLinks, type LinksHandler } from "./member-links.ts";
-import { planMembers, portsOf, writeConfig, type DevMemberSpec } from "./member-spec.ts";
+import { memberSpecs, portsOf, writeConfig, type DevMemberSpec } from "./member-spec.ts";
 import type { ProxyAddress } from "./link-proxy.ts";
 import { takenPorts } from "./ports.ts";
 import { secure } from "./security.ts";
@@ -28,7 +28,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
   readonly #children: MemberChild[];
   readonly #guard: Guard;
   readonly #links: MemberLinks;
-  readonly #plans: DevMemberSpec[];
+  readonly #specs: DevMemberSpec[];
   /** Proxy addresses, by the name of the dialing member and then of the dialed member. */
   readonly #overrides = new Map<string, Record<string, string>>();
   /** Promise chains that serialize the control requests for each member. */
@@ -40,16 +40,16 @@ export class Supervisor implements ChildHandler, LinksHandler {
   constructor(
     directory: DevDirectory,
     settings: DevSettings,
-    plans: readonly DevMemberSpec[],
+    specs: readonly DevMemberSpec[],
     notify: (line: string) => void,
   ) {
     this.#directory = directory;
     this.#settings = settings;
     this.#notify = notify;
-    this.#children = plans.map((plan) => new MemberChild(plan, directory, this));
+    this.#children = specs.map((spec) => new MemberChild(spec, directory, this));
     this.#guard = new Guard(directory.root);
-    this.#plans = [...plans];
-    this.#links = new MemberLinks(this.#plans, settings.wanLatencyMs, this);
+    this.#specs = [...specs];
+    this.#links = new MemberLinks(this.#specs, settings.wanLatencyMs, this);
   }
 
   get stopping(): boolean {
@@ -58,7 +58,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
 
   /** Starts all members. Resolves to null when they are up, or to an error message. */
   async start(): Promise<string | null> {
-    await this.#links.spread();
+    await this.#links.addWanLatency();
     const outcomes = await Promise.all(this.#children.map((child) => child.start()));
     const failed = outcomes.filter(({ ok }, i) => !ok && this.#children[i]?.isRemoved !== true);
     if (failed.length > 0) return failed.map(({ text }) => text).join("\n");
@@ -77,8 +77,8 @@ export class Supervisor implements ChildHandler, LinksHandler {
     this.#stopping = true;
     const running = this.#children.filter(({ pid }) => pid !== 0);
     await Promise.all(running.map((child) => child.stop()));
-    for (const { plan, abnormalExit } of running) {
-      if (abnormalExit !== "") this.#notify(`${plan.name} did not stop cleanly: ${abnormalExit}`);
+    for (const { spec, abnormalExit } of running) {
+      if (abnormalExit !== "") this.#notify(`${spec.name} did not stop cleanly: ${abnormalExit}`);
     }
     this.#links.close();
     removeDevFile(this.#directory);
@@ -97,15 +97,15 @@ export class Supervisor implements ChildHandler, LinksHandler {
   /** The addresses at which all members, or those of `region`, accept Redis clients, whether or not they are running. */
   servers(region?: string): string[] {
     return this.#children
-      .filter(({ isRemoved, plan }) => !isRemoved && (region === undefined || plan.region === region))
-      .map(({ plan }) => respOf(plan));
+      .filter(({ isRemoved, spec }) => !isRemoved && (region === undefined || spec.region === region))
+      .map(({ spec }) => respOf(spec));
   }
 
   /** The members and cuts, for the console. `isolated` names the members that are partitioned from a majority of their region. */
   state(): { members: (DevMemberSpec & { state: DevMemberState })[]; cuts: Cut[]; isolated: string[] } {
     const members = this.#children
       .filter(({ isRemoved }) => !isRemoved)
-      .map(({ plan, state }) => ({ ...plan, state }));
+      .map(({ spec, state }) => ({ ...spec, state }));
     const { cuts } = this.#links;
     const isolated = members.filter(({ id, region }) => {
       const near = members.filter((other) => other.region === region);
@@ -132,14 +132,14 @@ export class Supervisor implements ChildHandler, LinksHandler {
     }
   }
 
-  callThrough(caller: DevMemberSpec, called: DevMemberSpec, { host, port }: ProxyAddress): boolean {
-    const overrides = { ...this.#overrides.get(caller.name), [called.name]: `${host}:${port}` };
-    this.#overrides.set(caller.name, overrides);
-    const plans = this.#children.map(({ plan }) => plan);
-    writeConfig(this.#directory, this.#settings, plans, caller, overrides);
-    const one = this.#find(caller.name);
-    one?.order({ kind: "set-dial-address", peer: called.id, address: { host, port } });
-    return one?.state === "up" && this.#find(called.name)?.state === "up";
+  dialThrough(dialer: DevMemberSpec, target: DevMemberSpec, { host, port }: ProxyAddress): boolean {
+    const overrides = { ...this.#overrides.get(dialer.name), [target.name]: `${host}:${port}` };
+    this.#overrides.set(dialer.name, overrides);
+    const specs = this.#children.map(({ spec }) => spec);
+    writeConfig(this.#directory, this.#settings, specs, dialer, overrides);
+    const one = this.#find(dialer.name);
+    one?.send({ kind: "set-dial-address", peer: target.id, address: { host, port } });
+    return one?.state === "up" && this.#find(target.name)?.state === "up";
   }
 
   onCutsChange(): void {
@@ -157,21 +157,21 @@ export class Supervisor implements ChildHandler, LinksHandler {
     const { added, addedTo } = this.#settings;
     const regions = Array.from({ length: added }, (_, at) => addedTo[at] ?? "");
     const settings = { ...this.#settings, added: added + 1, addedTo: [...regions, region] };
-    const plan = planMembers(settings).at(-1);
-    if (this.#stopping || plan === undefined || plan.id > MEMBERS_MAX)
+    const spec = memberSpecs(settings).at(-1);
+    if (this.#stopping || spec === undefined || spec.id > MEMBERS_MAX)
       return answerOf({ ok: false, text: "the cluster is stopping or has reached its member limit" });
-    const [taken] = await takenPorts(portsOf(plan));
+    const [taken] = await takenPorts(portsOf(spec));
     if (taken !== undefined)
       return answerOf({ ok: false, text: `port ${taken.port} (${taken.use}) is in use by another process` });
-    await secure(this.#directory, settings, [plan]);
-    writeConfig(this.#directory, settings, [...this.#plans, plan], plan);
-    await this.#join(plan);
+    await secure(this.#directory, settings, [spec]);
+    writeConfig(this.#directory, settings, [...this.#specs, spec], spec);
+    await this.#join(spec);
     this.#settings = settings;
-    this.#plans.push(plan);
+    this.#specs.push(spec);
     keepSettings(this.#directory, settings);
-    const child = new MemberChild(plan, this.#directory, this);
+    const child = new MemberChild(spec, this.#directory, this);
     this.#children.push(child);
-    await this.#links.admit(plan);
+    await this.#links.admit(spec);
     const { ok, text } = await child.start();
     if (ok) this.#notify(text);
     const next = region === "" ? "to follow the rebalancing: kvorum moves --wait" : "see: kvorum region list";
@@ -182,10 +182,10 @@ export class Supervisor implements ChildHandler, LinksHandler {
   async #join({ name, region }: DevMemberSpec): Promise<void> {
     // The member's own region is asked first, because another one may be partitioned, and would reject the request.
     const others = this.#children
-      .filter(({ plan }) => plan.name !== name)
-      .toSorted((a, b) => Number(b.plan.region === region) - Number(a.plan.region === region));
+      .filter(({ spec }) => spec.name !== name)
+      .toSorted((a, b) => Number(b.spec.region === region) - Number(a.spec.region === region));
     const up = others.filter(({ state }) => state === "up");
-    const servers = (up.length > 0 ? up : others).map(({ plan }) => respOf(plan));
+    const servers = (up.length > 0 ? up : others).map(({ spec }) => respOf(spec));
     await joinCluster(
       { config: this.#directory.configFile(name), dir: null, self: null },
       { servers, env: {} },
@@ -201,7 +201,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
     const before = this.#queues.get(child) ?? Promise.resolve();
     const answer = before.then(async () => {
       if (this.#stopping) return answerOf({ ok: false, text: "the cluster is stopping" });
-      if (verb === "start" && child.plan.id > this.#settings.members) await this.#join(child.plan);
+      if (verb === "start" && child.spec.id > this.#settings.members) await this.#join(child.spec);
       const result = await child[verb]();
       if (result.ok) this.#notify(result.text);
       return answerOf(result);
@@ -219,7 +219,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
   }
 
   onDeath(child: MemberChild, how: string): void {
-    const { id, name } = child.plan;
+    const { id, name } = child.spec;
     if (child.isRemoved) {
       this.#notify(`${name} has left the cluster; its data can be deleted: ${this.#directory.dataDir(name)}`);
       return;
@@ -232,7 +232,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
   }
 
   #find(member: string): MemberChild | null {
-    return this.#children.find(({ plan }) => plan.name === member || String(plan.id) === member) ?? null;
+    return this.#children.find(({ spec }) => spec.name === member || String(spec.id) === member) ?? null;
   }
 
   #writeDevFile(): void {
@@ -242,24 +242,24 @@ export class Supervisor implements ChildHandler, LinksHandler {
       secure: this.#settings.secure,
       pid: process.pid,
       control: this.#directory.controlSocket,
-      members: this.#children.map(({ plan, pid, state }) => ({
-        id: plan.id,
-        name: plan.name,
+      members: this.#children.map(({ spec, pid, state }) => ({
+        id: spec.id,
+        name: spec.name,
         pid,
         state,
-        resp: respOf(plan),
-        http: `127.0.0.1:${plan.httpPort}`,
-        peer: `127.0.0.1:${plan.peerPort}`,
-        data: this.#directory.dataDir(plan.name),
-        log: this.#directory.logFile(plan.name),
+        resp: respOf(spec),
+        http: `127.0.0.1:${spec.httpPort}`,
+        peer: `127.0.0.1:${spec.peerPort}`,
+        data: this.#directory.dataDir(spec.name),
+        log: this.#directory.logFile(spec.name),
       })),
       cuts: this.#links.cuts,
     });
   }
 }
 
-function respOf(plan: DevMemberSpec): string {
-  return `127.0.0.1:${plan.respPort}`;
+function respOf(spec: DevMemberSpec): string {
+  return `127.0.0.1:${spec.respPort}`;
 }
 
 function answerOf({ ok, text }: ControlResult): ControlAnswer {

@@ -13,29 +13,29 @@ const ADDRESSES = ["member", "redis", "http", "peers"];
 export function welcome(
   directory: DevDirectory,
   settings: DevSettings,
-  plans: readonly DevMemberSpec[],
+  specs: readonly DevMemberSpec[],
   pids: readonly number[],
 ): string {
-  const rows = plans.map((plan, index) => [
-    plan.name,
-    `127.0.0.1:${plan.respPort}`,
-    `127.0.0.1:${plan.httpPort}`,
-    `127.0.0.1:${plan.peerPort}`,
-    ...(settings.regions > 1 ? [plan.region] : []),
-    plan.zone,
+  const rows = specs.map((spec, index) => [
+    spec.name,
+    `127.0.0.1:${spec.respPort}`,
+    `127.0.0.1:${spec.httpPort}`,
+    `127.0.0.1:${spec.peerPort}`,
+    ...(settings.regions > 1 ? [spec.region] : []),
+    spec.zone,
     String(pids[index] ?? 0),
   ]);
   const { root, caFile } = directory;
   const where = root === resolve(".kvorum") ? "" : ` --dir ${root}`;
-  const first = plans[0]?.respPort ?? 0;
-  const last = plans.at(-1)?.respPort ?? 0;
-  const victim = plans.length > 1 ? 2 : 1;
+  const first = specs[0]?.respPort ?? 0;
+  const last = specs.at(-1)?.respPort ?? 0;
+  const victim = specs.length > 1 ? 2 : 1;
   const link = settings.regions > 1 ? "region-1" : "1:2";
-  const cut = plans.length > 1 ? [`  ${command} dev partition ${link}${where}   # undo with dev heal`] : [];
+  const cut = specs.length > 1 ? [`  ${command} dev partition ${link}${where}   # undo with dev heal`] : [];
   const tls = settings.secure ? `--tls --cacert ${caFile} ` : "";
   const credentials = settings.secure ? [`  export REDISCLI_AUTH=$(cat ${directory.passwordFile})`] : [];
   const web = settings.secure ? `--cacert ${caFile} -u default:$REDISCLI_AUTH https` : "http";
-  const count = plans.length === 1 ? "1 member" : `${plans.length} members`;
+  const count = specs.length === 1 ? "1 member" : `${specs.length} members`;
   return [
     `kvorum: started ${count} of cluster ${settings.cluster}, with data in ${root}`,
     "",

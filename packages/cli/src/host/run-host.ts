@@ -35,7 +35,7 @@ class Host {
   readonly #terminal: Terminal;
   readonly #children = new Set<ChildProcess>();
   /** The number of processes that run or are about to be restarted. */
-  #kept = 0;
+  #supervised = 0;
   #isStopping = false;
 
   constructor(choice: ConfigChoice, plan: HostPlan, terminal: Terminal) {
@@ -46,7 +46,7 @@ class Host {
 
   async run(): Promise<ExitCode> {
     const runOne = async (number: number): Promise<ExitCode> =>
-      number === 1 || (await this.#join(number)) ? this.#keep(number) : EXIT.yes;
+      number === 1 || (await this.#join(number)) ? this.#supervise(number) : EXIT.yes;
     const codes = await Promise.all(this.#plan.processes.map(runOne));
     return this.#isStopping
       ? EXIT.yes
@@ -80,17 +80,17 @@ class Host {
             : `${error.message}${error.next && `; ${error.next}`}`;
         if (why !== reported) this.#terminal.out(`${name} is waiting to join the cluster: ${why}\n`);
         reported = why;
-        if (this.#kept === 0) return false;
+        if (this.#supervised === 0) return false;
       }
     }
     return false;
   }
 
   /** Runs a process until it ends for a reason that a restart would not cure. */
-  async #keep(number: number): Promise<ExitCode> {
+  async #supervise(number: number): Promise<ExitCode> {
     const name = processName(this.#plan.name, number);
     let code: ExitCode = EXIT.yes;
-    this.#kept++;
+    this.#supervised++;
     for (let crashesMs: number[] = []; !this.#isStopping; await sleep(RETRY_MS)) {
       code = await this.#runOnce(number, name);
       crashesMs = [...crashesMs, performance.now()].filter(
@@ -99,7 +99,7 @@ class Host {
       if (code !== EXIT.crashed || crashesMs.length >= CRASHES_MAX || this.#isStopping) break;
       this.#terminal.out(`${name} crashed and is restarting\n`);
     }
-    if (--this.#kept > 0 && !this.#isStopping)
+    if (--this.#supervised > 0 && !this.#isStopping)
       this.#terminal.out(
         `${name} will not be restarted (exit code ${code}; see its log); the other processes are still running, so do not delete their directories\n`,
       );

@@ -30,8 +30,8 @@ export function lossOf(
     partitions: range.lastPartition - range.firstPartition + 1,
     replicas: range.replicas.filter((id) => !lost.includes(id)).length,
   }));
-  const countOf = (isSo: (replicas: number) => boolean): number =>
-    left.reduce((sum, range) => sum + (isSo(range.replicas) ? range.partitions : 0), 0);
+  const countOf = (matches: (replicas: number) => boolean): number =>
+    left.reduce((sum, range) => sum + (matches(range.replicas) ? range.partitions : 0), 0);
   const majority = Math.floor(replicas / 2) + 1;
   const region = members.find(({ self }) => self)?.region;
   const staying = members.filter(

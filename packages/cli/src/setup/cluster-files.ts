@@ -220,9 +220,9 @@ function joinFiles(
   const roundRobin = all
     .map((each, at) => ({
       each,
-      turn: all.slice(0, at).filter(({ region }) => region === each.region).length,
+      rank: all.slice(0, at).filter(({ region }) => region === each.region).length,
     }))
-    .toSorted((a, b) => a.turn - b.turn);
+    .toSorted((a, b) => a.rank - b.rank);
   const serversFor = (name: string): string[] =>
     roundRobin.flatMap(({ each }) => (each.name === name ? [] : [each.server]));
   const earlier = newRegions(added, known).length === 0 ? [] : known.filter(({ joins }) => joins);

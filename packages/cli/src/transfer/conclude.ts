@@ -1,4 +1,4 @@
-/** The end of every restore, undo, import, export and feed: prints the result with its omissions, and derives the exit code (ADR 84). */
+/** The end of every restore, undo, import and export: prints the result with its omissions, and derives the exit code (ADR 84). */
 import type { Omissions } from "@kvorum/core";
 import { bufferOf } from "../client/tasks.ts";
 import { jsonKey, shownBytes } from "../output/printable.ts";

@@ -23,7 +23,7 @@ import {
   undoOf,
 } from "@kvorum/core";
 import { withSpill } from "../archive/host.ts";
-import { mustBeOf } from "../archive/inspect-archive.ts";
+import { mustMatchCluster } from "../archive/inspect-archive.ts";
 import { type OpenArchive, mustBeReadable } from "../archive/open-archive.ts";
 import { ALL_SLOTS, chosenNamespaces, completePeriods, periodText, choiceOf } from "../archive/periods.ts";
 import type { Words } from "../client/connection.ts";
@@ -62,7 +62,7 @@ export async function undo(
   terminal: Terminal,
 ): Promise<ExitCode> {
   mustBeReadable(archive);
-  mustBeOf(archive, link);
+  mustMatchCluster(archive, link);
   const nowMs = link.nowMs();
   if (period.toMs > nowMs)
     throw usage(

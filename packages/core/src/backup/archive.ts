@@ -63,7 +63,7 @@ export function shardsIn({ first, last }: SlotRange, shards: number): number[] {
   return Array.from({ length: to - from + 1 }, (_, at) => from + at);
 }
 
-/** A chunk of the log. Its body is a series of `Change`s, and its header a `ChunkHeader`. */
+/** A chunk of the log. Its body is a series of `JournalChange`s, and its header a `ChunkHeader`. */
 export interface LogChunk {
   /** Counts from 1. Two processes that run concurrently fork the chain, so each chunk also has a random ID, and names its parent's. */
   readonly sequence: number;

@@ -306,9 +306,9 @@ export function namespacesOf({ streams }: BackupCatalog): FollowedNamespace[] {
 /** The name prefixes of the snapshots that are entirely missing from their streams. */
 export function missingSnapshots({ streams, shards }: BackupCatalog): string[] {
   return streams.flatMap((stream) => {
-    const based = new Set(stream.snapshots.map(({ shard }) => shard));
+    const present = new Set(stream.snapshots.map(({ shard }) => shard));
     return shardsIn(stream.slots, shards).flatMap((shard) =>
-      based.has(shard) ? [] : [`${snapshotPrefix(stream, shard)}*`],
+      present.has(shard) ? [] : [`${snapshotPrefix(stream, shard)}*`],
     );
   });
 }

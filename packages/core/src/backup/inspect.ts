@@ -103,18 +103,18 @@ export function* checkObjects(
     ...stream.users.map((at) => usersName(stream, at)),
   ]);
   const errors: TaskError[] = [];
-  const [noting, outdatedNotes] = [markingDamage(archive), new Set(yield* archive.list(DAMAGED))];
+  const [marking, outdatedMarkers] = [markingDamage(archive), new Set(yield* archive.list(DAMAGED))];
   for (const [at, name] of names.entries()) {
-    const outcome = yield* attempt(noting[section](name));
+    const outcome = yield* attempt(marking[section](name));
     if (outcome instanceof TaskError && !["DAMAGED", "FOREIGN", "MISSING"].includes(outcome.code))
       throw outcome;
     // An object that has disappeared since the listing was pruned. The catalog reports objects that are needed but missing.
     if (outcome instanceof TaskError && outcome.code !== "MISSING") {
       errors.push(outcome);
-      outdatedNotes.delete(DAMAGED + name);
+      outdatedMarkers.delete(DAMAGED + name);
     }
     onProgress(at + 1, names.length);
   }
-  for (const note of outdatedNotes) yield* attempt(archive.remove(note));
+  for (const marker of outdatedMarkers) yield* attempt(archive.remove(marker));
   return errors;
 }

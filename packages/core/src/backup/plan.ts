@@ -70,14 +70,14 @@ export function planShard(
 ): ShardPlan {
   const isLatest = period.toMs === LATEST;
   const streams = streamsOf(catalog, shard);
-  const offers = streams
-    .map((stream) => offerOf(stream, shard, namespace, period))
+  const candidates = streams
+    .map((stream) => candidateOf(stream, shard, namespace, period))
     .sort((a, b) => b.completeMs - a.completeMs);
   const merged: StreamCandidate[] = [];
   let snapshotByMs = period.fromMs;
-  for (const offer of offers.filter(({ snapshots }) => snapshots.length > 0)) {
+  for (const candidate of candidates.filter(({ snapshots }) => snapshots.length > 0)) {
     // A tombstone stays for longer than the margin after the last region has stored it (ADR 27).
-    const safeMs = offer.completeMs + (offer.stream.chains[0]?.header.coverage.marginMs ?? 0);
+    const safeMs = candidate.completeMs + (candidate.stream.chains[0]?.header.coverage.marginMs ?? 0);
     if (
       !merged.every(({ stream, snapshots }) =>
         snapshots.some((snapshot) => timeOfSnapshot(stream, snapshot) <= safeMs),
@@ -85,7 +85,7 @@ export function planShard(
     )
       continue;
     if (merged.length > 0) snapshotByMs = Math.min(snapshotByMs, safeMs);
-    merged.push(offer);
+    merged.push(candidate);
   }
   const sources = merged.flatMap(({ stream, snapshots }) => {
     const snapshot =
@@ -99,8 +99,8 @@ export function planShard(
     ];
   });
   const logFrom = Math.max(1, ...sources.map(({ snapshot }) => snapshot?.logFrom ?? 0));
-  for (const offer of offers)
-    if (!merged.includes(offer)) sources.push(sourceOf(offer.stream, null, logFrom));
+  for (const candidate of candidates)
+    if (!merged.includes(candidate)) sources.push(sourceOf(candidate.stream, null, logFrom));
   assert(
     streams.every((stream) => sources.some((source) => source.stream === stream)),
     "every lane of a shard contributes to its restore",
@@ -112,16 +112,16 @@ export function planShard(
     const isExempt = exemptPeriods(catalog, region, shard, namespace).some(
       ({ fromMs, toMs }) => fromMs <= (isLatest ? LATEST : period.fromMs) && period.toMs <= toMs,
     );
-    const own = merged.filter((offer) => offer.stream.region === region && isWhole(offer));
+    const own = merged.filter((candidate) => candidate.stream.region === region && isWhole(candidate));
     if (!isExempt) completeMs.set(region, own[0]?.completeMs ?? 0);
   }
   // If no region is needed, some region must still have the keys.
   if (completeMs.size === 0)
-    completeMs.set(offers[0]?.stream.region ?? "", merged.find(isWhole)?.completeMs ?? 0);
+    completeMs.set(candidates[0]?.stream.region ?? "", merged.find(isWhole)?.completeMs ?? 0);
   return { sources, completeMs, isIntact: merged.some(isWhole) };
 }
 
-function offerOf(
+function candidateOf(
   stream: StreamContents,
   shard: number,
   namespace: NamespaceId,

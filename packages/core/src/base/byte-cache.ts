@@ -72,7 +72,7 @@ export class ByteCache {
     return at === NOWHERE ? NOWHERE : (this.#ringOffsets[at] ?? NOWHERE);
   }
 
-  /** Returns a view of the value at ring offset `ringOffset`. The view is valid until the next `put`. */
+  /** Returns a view of the value at `ringOffset`. The view is valid until the next `put`. */
   view(ringOffset: number): Bytes {
     const { bytes, words } = this.#segmentAt(ringOffset);
     const at = ringOffset % this.#segmentBytes;
@@ -266,8 +266,8 @@ export class ByteCache {
     let gap = slot;
     for (let at = (slot + 1) & mask; marks[at] !== 0; at = (at + 1) & mask) {
       const mark = marks[at] ?? 0;
-      const fromReplica = (at - ((mark - 1) & mask)) & mask;
-      if (fromReplica < ((at - gap) & mask)) continue;
+      const probeDistance = (at - ((mark - 1) & mask)) & mask;
+      if (probeDistance < ((at - gap) & mask)) continue;
       marks[gap] = mark;
       this.#ringOffsets[gap] = this.#ringOffsets[at] ?? 0;
       gap = at;

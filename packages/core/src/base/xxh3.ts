@@ -100,8 +100,8 @@ function long(view: DataView, length: number): bigint {
     for (let i = 0; i < STRIPES_OF_BLOCK; i++) accumulate(lanes, view, n * block + i * STRIPE, i * 8);
     scramble(lanes);
   }
-  const shards = Math.floor((length - 1 - block * blocks) / STRIPE);
-  for (let i = 0; i < shards; i++) accumulate(lanes, view, blocks * block + i * STRIPE, i * 8);
+  const stripes = Math.floor((length - 1 - block * blocks) / STRIPE);
+  for (let i = 0; i < stripes; i++) accumulate(lanes, view, blocks * block + i * STRIPE, i * 8);
   accumulate(lanes, view, length - STRIPE, SECRET.length - STRIPE - 7);
   let sum = BigInt(length) * P64[0];
   for (let i = 0; i < 4; i++)

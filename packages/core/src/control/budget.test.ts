@@ -115,7 +115,7 @@ describe("the background budget", () => {
     keepQueued("exchange");
     hasClients = false;
     for (let i = 0; i < 40; i++) {
-      budget.onPart();
+      budget.onClientActivity();
       run(250);
     }
     expect(rate()).toBe(100 + 40 * 25);

@@ -154,11 +154,11 @@ export class Budget extends Timer {
   #spentOnBulk = 0;
   /** When the spending of a control interval last exceeded the floor. */
   #aboveFloorMs = -Infinity;
-  #turns = 0;
+  #picks = 0;
   /** Whether any work was requested or granted in the current control interval. */
   #isUsed = false;
   /** Whether demand exceeded the budget in the current control interval. The rate grows only then. */
-  #isShort = false;
+  #isSaturated = false;
   #isGranting = false;
 
   constructor(deps: BudgetDeps) {
@@ -181,14 +181,14 @@ export class Budget extends Timer {
    * about this machine's load.
    */
   onForeground(durationMs: number): void {
-    this.onPart();
+    this.onClientActivity();
     this.#latencies.add(durationMs, this.#requestMs);
     const isDisturbed = this.#requestMs - this.#aboveFloorMs < COOLDOWN_MS;
     if (!isDisturbed) this.#baseline.add(durationMs, this.#requestMs);
   }
 
   /** Notes that this member serves a part of a client request, so it is not idle. The coordinator measures the latency. */
-  onPart(): void {
+  onClientActivity(): void {
     const nowMs = this.#deps.timers.nowMs();
     if (this.#isIdle(nowMs)) this.#rate = Math.min(this.#rate, this.#sharedRate);
     this.#requestMs = nowMs;
@@ -196,7 +196,7 @@ export class Budget extends Timer {
 
   /** Queues `waiter` for one operation. `onGranted` is called when the budget has room, possibly inside this call. */
   request(workClass: WorkClass, waiter: BudgetWaiter): void {
-    const isFirst = this.#awaited().length === 0;
+    const isFirst = this.#waitingAccounts().length === 0;
     this.#accounts[workClass].waiting.push(waiter);
     this.#wake();
     if (isFirst || COPYING.includes(workClass)) this.#grant();
@@ -213,8 +213,8 @@ export class Budget extends Timer {
   /** Charges one operation of `bytes` bytes without waiting. Returns false if the budget has no room or waiters are queued. */
   tryTake(workClass: WorkClass, bytes: number): boolean {
     this.#wake();
-    if (this.#awaited().length > 0 || !this.#hasCapacity()) {
-      this.#isShort = true;
+    if (this.#waitingAccounts().length > 0 || !this.#hasCapacity()) {
+      this.#isSaturated = true;
       return false;
     }
     this.#take(this.#accounts[workClass]);
@@ -275,7 +275,7 @@ export class Budget extends Timer {
     this.#lateMs = Math.max(this.#lateMs, nowMs - this.dueMs);
     if (nowMs >= this.#controlMs) this.#control(nowMs);
     this.#grant();
-    if (this.#awaited().length > 0)
+    if (this.#waitingAccounts().length > 0)
       this.#deps.timers.at(this, Math.min(this.#controlMs, nowMs + this.#paceMs));
     else if (this.#isUsed) this.#deps.timers.at(this, Math.max(this.#controlMs, nowMs + PACE_MS_MIN));
   }
@@ -311,7 +311,7 @@ export class Budget extends Timer {
   }
 
   /** Returns the accounts that have waiters, highest priority first. */
-  #awaited(): Account[] {
+  #waitingAccounts(): Account[] {
     return WORK_CLASSES.map((workClass) => this.#accounts[workClass]).filter(
       ({ waiting }) => waiting.length > 0,
     );
@@ -351,8 +351,8 @@ export class Budget extends Timer {
       if (this.#rate > this.#rateMin) this.#backoffs++;
       this.#rate = Math.max(this.#rateMin, this.#rate / 2);
       // Drop the latency samples from before this halving, or the same slow requests would halve the rate again.
-      this.#latencies.forget(nowMs);
-    } else if (this.#isShort) {
+      this.#latencies.reset(nowMs);
+    } else if (this.#isSaturated) {
       const more = isIdle ? this.#rate : this.#rateMax / STEPS;
       this.#rate = Math.min(this.#rateMax, this.#rate + more);
     }
@@ -363,7 +363,7 @@ export class Budget extends Timer {
     this.#wasLate = isLate;
     this.#lateMs = 0;
     this.#isUsed = false;
-    this.#isShort = false;
+    this.#isSaturated = false;
     this.#controlMs = nowMs + CONTROL_MS;
   }
 
@@ -387,13 +387,13 @@ export class Budget extends Timer {
       this.#take(account);
       waiter.onGranted(account.workClass);
     }
-    if (this.#awaited().length > 0) this.#isShort = true;
+    if (this.#waitingAccounts().length > 0) this.#isSaturated = true;
     this.#isGranting = false;
   }
 
   #next(): Account | null {
-    const isLast = ++this.#turns % FAIRNESS_INTERVAL === 0;
-    return this.#awaited().at(isLast ? -1 : 0) ?? null;
+    const isLast = ++this.#picks % FAIRNESS_INTERVAL === 0;
+    return this.#waitingAccounts().at(isLast ? -1 : 0) ?? null;
   }
 
   #hasCapacity(): boolean {

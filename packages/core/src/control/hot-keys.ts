@@ -29,7 +29,7 @@ class Sketch {
     const first = (hash % SETS) * WAYS;
     let lowest = first;
     for (let at = first; at < first + WAYS; at++) {
-      if (this.#hashes[at] === hash && this.#isOf(at, key)) {
+      if (this.#hashes[at] === hash && this.#hasKeyAt(at, key)) {
         this.#counts[at] = (this.#counts[at] ?? 0) + 1;
         return;
       }
@@ -60,7 +60,7 @@ class Sketch {
     }
   }
 
-  #isOf(at: number, key: Bytes): boolean {
+  #hasKeyAt(at: number, key: Bytes): boolean {
     const held = this.#keys[at] ?? null;
     return held !== null && bytesEqual(held, key);
   }

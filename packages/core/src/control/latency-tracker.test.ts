@@ -38,6 +38,6 @@ test("discards samples that are too old or more than two windows back", () => {
   for (let i = 0; i < 10; i++) tracker.add(900, 4_000);
   for (let i = 0; i < 400; i++) tracker.add(1, 4_000);
   expect(tracker.p99Ms(4_000)).toBeLessThan(2);
-  tracker.forget(4_000);
+  tracker.reset(4_000);
   expect(tracker.p99Ms(4_000)).toBe(0);
 });

@@ -51,7 +51,7 @@ export class LatencyTracker {
   }
 
   /** Discards all samples. For use after a change of conditions, when older samples would mislead. */
-  forget(nowMs: number): void {
+  reset(nowMs: number): void {
     this.#rotateWindow(nowMs);
     this.#rotateWindow(nowMs);
   }

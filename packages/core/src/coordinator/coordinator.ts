@@ -21,7 +21,7 @@ import { CONFLICT_READERS_MAX } from "./inspect/conflicts-call.ts";
 import { ConflictsOperation } from "./inspect/conflicts-operation.ts";
 import { CountOperation, countKeys } from "./scan/count-operation.ts";
 import { ExplainOperation } from "./inspect/explain-operation.ts";
-import { EachRegion, NOT_CROSSED } from "./write/each-region.ts";
+import { EachRegion, REGIONS_UNCONFIRMED } from "./write/each-region.ts";
 import { EachRegionGet } from "./read/each-region-get.ts";
 import { SharedReads } from "./read/shared-reads.ts";
 import { type CoordinatorDeps, countFailure } from "./operation/coordination.ts";
@@ -155,13 +155,13 @@ export class Coordinator {
     }
     const handler = new RemoteWriteHandler(this.#deps, peer, id);
     if (!isHeld) {
-      refuse(handler, { code: "UNKNOWN", text: NOT_CROSSED });
+      refuse(handler, { code: "UNKNOWN", text: REGIONS_UNCONFIRMED });
       return;
     }
     const timeoutMs = Math.max(1, Math.round(this.#checks.timeLeftMs(deadline)));
-    const crossing = new EachRegion(timers, timeoutMs, timers.nowMs() + timeoutMs, handler);
-    regions.enqueue(copyBytes(key), crossing);
-    crossing.onWriteEnd({ code: "OK", text: "", existed: false, coordinator: self, written: null });
+    const regionWaiter = new EachRegion(timers, timeoutMs, timers.nowMs() + timeoutMs, handler);
+    regions.enqueue(copyBytes(key), regionWaiter);
+    regionWaiter.onWriteEnd({ code: "OK", text: "", existed: false, coordinator: self, written: null });
   }
 
   conditional(request: ConditionalRequest, handler: ConditionalHandler, tag: number): void {
@@ -173,9 +173,9 @@ export class Coordinator {
     id: number,
     deadline: number,
     request: ForwardedConditional,
-    asking: ConditionalEnvelope,
+    envelope: ConditionalEnvelope,
   ): void {
-    this.conditionals.onForwarded(peer, id, deadline, request, asking);
+    this.conditionals.onForwarded(peer, id, deadline, request, envelope);
   }
 
   explain(namespace: NamespaceId, key: Bytes, timeoutMs: number, handler: ExplainHandler, tag: number): void {
@@ -193,7 +193,7 @@ export class Coordinator {
 
   count(namespace: NamespaceId, timeoutMs: number, handler: CountHandler, tag: number): void {
     const info = this.#deps.placement.namespace(namespace);
-    const refusal = (this.#checks.absence(namespace) ?? this.#checks.overload())?.code;
+    const refusal = (this.#checks.namespaceRefusal(namespace) ?? this.#checks.overload())?.code;
     if (info !== null && refusal === undefined) {
       new CountOperation(this.#deps, { namespace, n: info.n, timeoutMs }, handler, tag).start();
       return;
@@ -221,7 +221,7 @@ export class Coordinator {
   scan(request: ScanRequest, handler: ScanHandler, tag: number): void {
     const { limits, scanning } = this.#deps;
     const info = this.#deps.placement.namespace(request.namespace);
-    const refusal = this.#checks.absence(request.namespace) ?? this.#checks.overload();
+    const refusal = this.#checks.namespaceRefusal(request.namespace) ?? this.#checks.overload();
     if (info !== null && refusal === null && scanning.count < limits.scansMax) {
       new ScanOperation(this.#deps, request, info.n, handler, tag).start();
       return;
@@ -237,11 +237,11 @@ export class Coordinator {
     const refusal = this.#checks.overload();
     const isBusy = scanning.count >= limits.scansMax || refusal !== null;
     const { from, untilSlot } = request;
-    const isPlaced =
+    const isValidRange =
       untilSlot > 0 &&
       untilSlot <= SLOTS &&
       (from === null || isValidPosition(from, untilSlot, limits.keyBytesMax));
-    const isKnown = this.#checks.absence(request.namespace) === null && isPlaced;
+    const isKnown = this.#checks.namespaceRefusal(request.namespace) === null && isValidRange;
     if (info !== null && isKnown && !isBusy) {
       new VerifyOperation(this.#deps, request, info.n, handler, tag).start();
       return;

@@ -48,12 +48,12 @@ export interface BootHandler {
  * - The stored clock state is unreadable. A member that does not know its clock ceiling might issue a dot twice.
  * - The configured topology is not the one that placed the data. Keys would be looked for on the wrong members.
  *
- * The caller must end the storage's event-loop iteration for the reads to be sent, and again for the writes that follow them.
+ * The caller must call `storage.onIterationEnd` for the reads to be sent, and again for the writes that follow them.
  */
 export function bootMember(deps: BootDeps, handler: BootHandler): void {
   const boot = new Boot(deps, handler);
   boot.loadTrees();
-  loadDirectoryState(deps.storage, boot, CLOCKS);
+  loadDirectoryState(deps.storage, boot, DIRECTORY_STATE);
   loadTopologyText(deps.storage, boot, TOPOLOGY);
   loadLatestTopologyText(deps.storage, boot, LATEST);
   loadAddresses(deps.storage, boot, ADDRESSES);
@@ -70,10 +70,10 @@ export function loadStartDelay(deps: BootDeps, onLoaded: (delayMs: number) => vo
     const { ceiling } = (row === null ? null : decodeDirectoryState(row)) ?? NEW_DIRECTORY_STATE;
     onLoaded(Math.max(0, Math.min(msOfHlc(ceiling) - clock.wallMs(), limits.clockReserveMs)));
   };
-  loadDirectoryState(storage, { onRows, onStored: () => undefined }, CLOCKS);
+  loadDirectoryState(storage, { onRows, onStored: () => undefined }, DIRECTORY_STATE);
 }
 
-const CLOCKS = 0;
+const DIRECTORY_STATE = 0;
 const TOPOLOGY = 1;
 const FLUSHED = 2;
 const LATEST = 3;
@@ -85,12 +85,12 @@ class Boot implements StorageHandler {
   readonly #handler: BootHandler;
   /** The last synced commit group when the storage was opened. This boot's own appends are in later commit groups. */
   readonly #startCommit: number;
-  #memory: DirectoryState | null = null;
+  #state: DirectoryState | null = null;
   /** Text of the topology that the directory was first configured with. Null if none is stored, undefined until it is read. */
-  #placedBy: string | null | undefined;
+  #initialText: string | null | undefined;
   /** Text of the latest topology that the member has adopted. Null if none is stored, undefined until it is read. */
   #latest: string | null | undefined;
-  #isPlaced = false;
+  #hasChosenTopology = false;
   /** The topology to start with: the configured one, or a later one that the cluster has decided. Null until it is known. */
   #topology: Topology | null = null;
   /** The stored address book. Null if it is missing or unreadable, undefined until it is read. */
@@ -131,47 +131,47 @@ class Boot implements StorageHandler {
     values: readonly (Bytes | null)[],
   ): void {
     const stored = values[0] ?? null;
-    if (tag === CLOCKS) this.#onClocks(error, stored);
+    if (tag === DIRECTORY_STATE) this.#onDirectoryState(error, stored);
     else if (tag === ADDRESSES) this.#addresses = stored;
     else if (error !== null)
       this.#deps.events.fatal(
         "topology-unreadable",
         `the topology stored in this data directory cannot be read: ${error.text}`,
       );
-    else if (tag === TOPOLOGY) this.#placedBy = stored === null ? null : utf8Decode(stored);
+    else if (tag === TOPOLOGY) this.#initialText = stored === null ? null : utf8Decode(stored);
     else this.#latest = stored === null ? null : utf8Decode(stored);
     this.#finish();
   }
 
   onStored(tag: number, error: StorageError | null): void {
     assert(error === null, "a failed append stops the member before its callback runs");
-    if (tag !== CLOCKS) return;
+    if (tag !== DIRECTORY_STATE) return;
     this.#isIdPersisted = true;
     // Flush, so that the commit group number stored in the engine catches up with the journal. Otherwise the next start would
     // detect the same loss and recover again.
-    if (this.#memory?.isRecovering === true) this.#deps.storage.flush(this, FLUSHED);
+    if (this.#state?.isRecovering === true) this.#deps.storage.flush(this, FLUSHED);
     this.#finish();
   }
 
   #finish(): void {
-    if (this.#memory === null || this.#placedBy === undefined || this.#latest === undefined) return;
+    if (this.#state === null || this.#initialText === undefined || this.#latest === undefined) return;
     // Until the cluster is bootstrapped no data is placed, so the configured member list may still be corrected.
-    const isOpen = this.#memory.clusterId === 0 && this.#latest === null;
-    if (!this.#isPlaced) this.#place(isOpen ? null : this.#placedBy, this.#latest);
+    const isOpen = this.#state.clusterId === 0 && this.#latest === null;
+    if (!this.#hasChosenTopology) this.#chooseTopology(isOpen ? null : this.#initialText, this.#latest);
     if (!this.#isIdPersisted || this.#topology === null || this.#addresses === undefined) return;
     const treeRows = this.#treeRows;
     if (treeRows === null) return;
     this.#treeRows = null;
     const topology = new LiveTopology(this.#topology, this.#deps.self);
     const startCommit = this.#startCommit;
-    const known = { topology, memory: this.#memory, addresses: this.#addresses, startCommit, treeRows };
+    const known = { topology, memory: this.#state, addresses: this.#addresses, startCommit, treeRows };
     this.#handler.onBooted(new Member({ ...this.#deps, ...known }));
   }
 
-  #onClocks(error: StorageError | null, stored: Bytes | null): void {
+  #onDirectoryState(error: StorageError | null, stored: Bytes | null): void {
     const memory = stored === null ? NEW_DIRECTORY_STATE : decodeDirectoryState(stored);
     if (error === null && memory !== null) {
-      this.#remember(memory);
+      this.#saveState(memory);
       return;
     }
     const why = error === null ? "it cannot be decoded" : error.text;
@@ -181,7 +181,7 @@ class Boot implements StorageHandler {
     );
   }
 
-  #remember(memory: DirectoryState): void {
+  #saveState(memory: DirectoryState): void {
     const { random, storage, suspectedLoss } = this.#deps;
     const { directoryId, formerDirectoryIds } = memory;
     // A directory that belongs to no cluster holds no data, so it has nothing to recover even if it is a copy.
@@ -190,7 +190,7 @@ class Boot implements StorageHandler {
     // A recovering member takes a new directory ID at every start. That voids the acknowledgments it gave during the
     // recovery, which its directory may have lost too.
     const isNew = directoryId === 0 || isRecovering || suspectedLoss !== null;
-    this.#memory = {
+    this.#state = {
       ...memory,
       directoryId: isNew ? randomId(random) : directoryId,
       formerDirectoryIds: isRecovering
@@ -200,17 +200,17 @@ class Boot implements StorageHandler {
       isRecovering,
       isEmpty: isUninitialized || (memory.isEmpty && !isRecovering),
     };
-    saveDirectoryState(storage, this.#memory, this, CLOCKS);
+    saveDirectoryState(storage, this.#state, this, DIRECTORY_STATE);
   }
 
   /** Sets the topology to start with, or reports as fatal why there is none. */
-  #place(placedBy: string | null, latest: string | null): void {
+  #chooseTopology(initialText: string | null, latest: string | null): void {
     const { self, topology, storage, events } = this.#deps;
     const configured = topologyText(topology);
-    this.#isPlaced = true;
-    if (placedBy === null) saveTopologyText(storage, configured, this, TOPOLOGY);
-    else if (placedBy !== configured) {
-      const differences = describeDifference(configured, placedBy, [
+    this.#hasChosenTopology = true;
+    if (initialText === null) saveTopologyText(storage, configured, this, TOPOLOGY);
+    else if (initialText !== configured) {
+      const differences = describeDifference(configured, initialText, [
         "in the configuration",
         "in the data directory",
       ]).join("; ");

@@ -128,7 +128,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     const cover = (record: Bytes) => this.#issuer.cover(record);
     this.#store = new RecordStore(storage, limits, this.#ledger, hashTrees, cover);
     this.#admission = new Admission(deps, this.#store, this.#links);
-    const persisted = () => this.#remembered();
+    const persisted = () => this.#persistedState();
     this.#issuer = new TimestampIssuer(self, this.#clock, storage, this.#timers, limits, persisted);
     const coordination = coordinationOf({
       deps,
@@ -428,7 +428,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   /** The state that is persisted together with the clock ceiling. */
-  #remembered(): Omit<DirectoryState, "ceiling"> {
+  #persistedState(): Omit<DirectoryState, "ceiling"> {
     return { ...this.#links.remembered(), startCount: this.#deps.memory.startCount };
   }
 

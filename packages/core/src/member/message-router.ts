@@ -1,5 +1,5 @@
 /**
- * Routes requests from peers to the replica, acceptor, coordinator or maintenance, and replies to the operations that
+ * Routes requests from peers to the replica, acceptor, coordinator or call handlers, and replies to the operations that
  * wait for them.
  */
 import type { SlotTable } from "../base/slot-table.ts";
@@ -36,8 +36,8 @@ export function routeMessages(operations: SlotTable<AnyOperation>, deps: () => R
     // this one will need it too.
     onReplicate: (...message) => deps().replica.onReplicate(...message),
     onHint: (...message) => deps().replica.onHint(...message),
-    onReplicated: (peer, id, code, fsynced, isSibling, claims) =>
-      operations.get(id)?.onReplicated(peer, code, fsynced, isSibling, claims),
+    onReplicated: (peer, id, code, fsynced, isSibling, vectorEntries) =>
+      operations.get(id)?.onReplicated(peer, code, fsynced, isSibling, vectorEntries),
     onKeepHint: (_peer, target, key) => deps().coordinator.onKeepHint(target, key),
     onKeepForRegions: (...message) => deps().coordinator.onKeepForRegions(...message),
     onProbe: (peer, frame) => deps().probes.onProbe(peer, frame),
@@ -71,8 +71,8 @@ export function routeMessages(operations: SlotTable<AnyOperation>, deps: () => R
     onScanned: (peer, id, code, next, rows) => operations.get(id)?.onScanned(peer, code, next, rows),
     onCall: (...message) => deps().calls.onCall(...message),
     onCallReply: (peer, id, code, body) => operations.get(id)?.onCallReply(peer, code, body),
-    onPrepare: (peer, id, deadline, ballot, storageKey, head) =>
-      deps().acceptor.onPrepare(peer, id, deadline, ballot, storageKey, head),
+    onPrepare: (peer, id, deadline, ballot, storageKey, metadata) =>
+      deps().acceptor.onPrepare(peer, id, deadline, ballot, storageKey, metadata),
     onPrepared: (peer, id, code, reply) => operations.get(id)?.onPrepared(peer, code, reply),
     onAccept: (peer, id, deadline, flags, storageKey, proposal) =>
       deps().acceptor.onAccept(peer, id, deadline, flags, storageKey, proposal),

@@ -7,7 +7,7 @@ export interface JournalTime {
   readonly ms: number;
 }
 
-/** The position in a journal just after `round`. `segment` and `offset` say where that commit group ends, which saves an index. */
+/** The position just after the commit group numbered `round`. `segment` and `offset` say where that group ends, which saves an index. */
 export interface JournalPosition {
   readonly round: number;
   readonly segment: number;

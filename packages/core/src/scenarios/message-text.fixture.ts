@@ -38,7 +38,7 @@ export function recordText(record: Bytes): string {
 
 /** For each message type, a function that formats the message as one line. */
 type Texts = {
-  readonly [Name in keyof MessageHandler]: (...told: Parameters<MessageHandler[Name]>) => string;
+  readonly [Name in keyof MessageHandler]: (...args: Parameters<MessageHandler[Name]>) => string;
 };
 
 export class MessageText {
@@ -57,8 +57,8 @@ export class MessageText {
 
   constructor(print: (line: string) => void) {
     this.#print = print;
-    const texts = Object.entries<(...told: never[]) => string>(this.#texts);
-    const handler = texts.map(([name, text]) => [name, (...told: never[]) => this.#say(text(...told), name)]);
+    const texts = Object.entries<(...args: never[]) => string>(this.#texts);
+    const handler = texts.map(([name, text]) => [name, (...args: never[]) => this.#say(text(...args), name)]);
     this.#decoder = new MessageDecoder(Object.fromEntries(handler) as MessageHandler);
   }
 
@@ -140,10 +140,10 @@ export class MessageText {
       `REPLICATE ${keyText(key)} = ${recordText(record)}${overwrite ? ", overwrite" : ""}`,
     onHint: (_peer, _id, _deadline, _fsync, _overwrite, target, key, record) =>
       `HINT for ${target}: ${keyText(key)} = ${recordText(record)}`,
-    onReplicated: (_peer, _id, code, fsynced, isSibling, claims) => {
+    onReplicated: (_peer, _id, code, fsynced, isSibling, vectorEntries) => {
       const rest = isSibling
         ? ", has a version that the write does not cover"
-        : claims.length > 0
+        : vectorEntries.length > 0
           ? ", has other version vector entries"
           : "";
       return `REPLICATED ${code}${fsynced ? " fsynced" : ""}${rest}`;

@@ -250,16 +250,16 @@ export class Transcript {
   /** Runs the cluster until all pending requests are answered. Time advances only while an answer is missing. */
   #finish(): void {
     this.#cluster.pump();
-    this.#tell();
+    this.#printReplies();
     for (let waitedMs = 0; this.#pending.length > 0 && waitedMs < 5_000; waitedMs += 10) {
       this.#cluster.run(10);
-      this.#tell();
+      this.#printReplies();
     }
     if (this.#pending.length > 0)
       throw new Error(`no answer to ${this.#pending.map(({ title }) => title).join(", ")}`);
   }
 
-  #tell(): void {
+  #printReplies(): void {
     const several = this.#pending.length > 1;
     this.#pending = this.#pending.filter(({ title, text }) => {
       const answer = text();

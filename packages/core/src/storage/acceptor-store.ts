@@ -112,7 +112,7 @@ export class AcceptorStore implements StorageHandler {
       this.#load(key, hash, handler);
       return;
     }
-    if (activeKey.loaded) handler.onState(this.#counting(key, activeKey.state));
+    if (activeKey.loaded) handler.onState(this.#effective(key, activeKey.state));
     else this.#wait(activeKey, handler);
   }
 
@@ -122,7 +122,7 @@ export class AcceptorStore implements StorageHandler {
    */
   put(key: Bytes, state: AcceptorState, handler: AcceptorHandler): void {
     const hash = keyHash(key);
-    const activeKey = this.#activeKeys.get(key, hash) ?? this.#file(key, hash);
+    const activeKey = this.#activeKeys.get(key, hash) ?? this.#activate(key, hash);
     assert(
       activeKey.waiters.length === 0 || activeKey.loaded,
       "acceptor state must be loaded before it is updated",
@@ -174,10 +174,10 @@ export class AcceptorStore implements StorageHandler {
 
   /** Deletes the acceptor rows of all keys in `slots`. Calls `ended` when the deletion is durable. */
   removeSlots(slots: SlotRange, ended: () => void): void {
-    this.#salts.forget(slots);
+    this.#salts.invalidate(slots);
     const onStored = (): void => {
       // Invalidate the cache again: a row may have been read while the deletion was in flight.
-      this.#salts.forget(slots);
+      this.#salts.invalidate(slots);
       ended();
     };
     const from = acceptorKey(slotStart(slots.first));
@@ -201,7 +201,7 @@ export class AcceptorStore implements StorageHandler {
     const { waiters } = activeKey;
     activeKey.waiters = [];
     this.#waiting -= waiters.length;
-    for (const waiter of waiters) waiter.onState(this.#counting(key, activeKey.state));
+    for (const waiter of waiters) waiter.onState(this.#effective(key, activeKey.state));
     this.#settle(activeKey);
   }
 
@@ -220,18 +220,18 @@ export class AcceptorStore implements StorageHandler {
   #load(key: Bytes, hash: number, handler: AcceptorHandler): void {
     const cached = this.#cache.find(key, this.#salts.hashOf(key, hash));
     if (cached < 0) {
-      this.#wait(this.#file(key, hash), handler);
+      this.#wait(this.#activate(key, hash), handler);
       this.#storage.get(key, this, LOAD);
       return;
     }
-    handler.onState(this.#counting(key, this.#stateOf(key, copyBytes(this.#cache.view(cached)))));
+    handler.onState(this.#effective(key, this.#stateOf(key, copyBytes(this.#cache.view(cached)))));
   }
 
   /**
    * Returns `state` without its accepted value if that predates the current actor of conditional writes: the lost region
    * may have replaced that value since. The promise is kept.
    */
-  #counting(key: Bytes, state: AcceptorState | null): AcceptorState | null {
+  #effective(key: Bytes, state: AcceptorState | null): AcceptorState | null {
     if (state === null || state.accepted.epoch >= this.#epochs.actorEpochOf(key)) return state;
     return { ...NEW_ACCEPTOR, promised: state.promised };
   }
@@ -241,7 +241,7 @@ export class AcceptorStore implements StorageHandler {
     this.#waiting++;
   }
 
-  #file(key: Bytes, hash: number): ActiveKey {
+  #activate(key: Bytes, hash: number): ActiveKey {
     const activeKey = new ActiveKey(key, hash);
     this.#activeKeys.set(activeKey);
     return activeKey;

@@ -148,8 +148,8 @@ export function conflictKey({ instant, number }: ConflictPosition): Bytes {
 export function parseConflictKey(storageKey: Bytes): ConflictPosition | null {
   const reader = new ByteReader(storageKey);
   const space = reader.u8();
-  const place = { instant: reader.u64(), number: reader.u32() };
-  return reader.complete && space === CONFLICT_SPACE ? place : null;
+  const position = { instant: reader.u64(), number: reader.u32() };
+  return reader.complete && space === CONFLICT_SPACE ? position : null;
 }
 
 /** A range of storage keys: `from` inclusive, `to` exclusive. */

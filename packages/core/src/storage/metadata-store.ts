@@ -114,7 +114,7 @@ export function decodeDirectoryState(bytes: Bytes): DirectoryState | null {
 }
 
 /**
- * Appends `memory` with fsync; `handler.onStored` follows.
+ * Appends `state` with fsync; `handler.onStored` follows.
  *
  * Layout: format u8, ceiling u64, cluster ID u64, directory ID u64, map of clocks seen, map of directory IDs, start count
  * u32, map of sessions seen, map of commit groups seen, state u8, last member ID at the last recovery u32, acceptor floor
@@ -123,28 +123,28 @@ export function decodeDirectoryState(bytes: Bytes): DirectoryState | null {
  */
 export function saveDirectoryState(
   storage: Storage,
-  memory: DirectoryState,
+  state: DirectoryState,
   handler: StorageHandler,
   tag: number,
 ): void {
-  const { formerDirectoryIds, heard, directoryIds, seenCommits } = memory;
+  const { formerDirectoryIds, heard, directoryIds, seenCommits } = state;
   const writer = new ByteWriter(
     62 + 8 * formerDirectoryIds.length + (heard.size + directoryIds.size + 2 * seenCommits.size) * 12,
   );
   writer.u8(FORMAT);
-  writer.u64(memory.ceiling);
-  writer.u64(memory.clusterId);
-  writer.u64(memory.directoryId);
+  writer.u64(state.ceiling);
+  writer.u64(state.clusterId);
+  writer.u64(state.directoryId);
   writeNumbers(writer, heard);
   writeNumbers(writer, directoryIds);
-  writer.u32(memory.startCount);
+  writer.u32(state.startCount);
   writeNumbers(writer, new Map([...seenCommits].map(([member, { session }]) => [member, session])));
   writeNumbers(writer, new Map([...seenCommits].map(([member, { round }]) => [member, round])));
-  const notRecovering = memory.isEmpty ? EMPTY : VALID;
-  writer.u8(memory.isRecovering ? RECOVERING : notRecovering);
-  writer.u32(memory.recoveredLastId);
-  writer.u64(memory.acceptorFloor);
-  writer.u64(memory.actorFloor);
+  const notRecovering = state.isEmpty ? EMPTY : VALID;
+  writer.u8(state.isRecovering ? RECOVERING : notRecovering);
+  writer.u32(state.recoveredLastId);
+  writer.u64(state.acceptorFloor);
+  writer.u64(state.actorFloor);
   writer.u8(formerDirectoryIds.length);
   for (const former of formerDirectoryIds) writer.u64(former);
   storage.append(CLOCK_KEY, writer.copy(), "fsync", handler, tag);

@@ -15,7 +15,7 @@ export class SlotSalts {
     return hash ^ (this.#salts[slotOfRecordKey(storageKey)] ?? 0);
   }
 
-  forget({ first, last }: SlotRange): void {
+  invalidate({ first, last }: SlotRange): void {
     for (let slot = first; slot <= last; slot++) this.#salts[slot] = (this.#salts[slot] ?? 0) + 1;
   }
 }

@@ -1,4 +1,4 @@
-/** Encoders for the envelope of background calls. `MessageHandler` explains the arguments, and `calls/` the bodies. */
+/** Encoders for the envelope of background calls. `MessageHandler` explains the arguments, and `replication/calls/` the bodies. */
 import type { Bytes } from "../base/bytes.ts";
 import type { LinkWriter } from "../ports/transport.ts";
 import { beginMessage, putLong, putU32, putU64, putU8 } from "./encode-pieces.ts";

@@ -106,7 +106,7 @@ export function encodeAccepted(writer: LinkWriter, id: number, code: number, pro
 
 /**
  * ID u32, deadline u64, namespace u16, condition u8, change u8, type u8 (0 none, else its index + 1), wanted u8, flags u8, expiry u64,
- * request ID u64, floor u64, after u64, since u32, key (u16 length), operand, value and carried record (u32 lengths).
+ * request ID u64, floor u64, after u64, actor epoch u32, key (u16 length), operand, value and carried record (u32 lengths).
  */
 export function encodeConditional(
   writer: LinkWriter,

@@ -30,6 +30,7 @@ export class FrameHeader {
   /** The sender's last synced commit group. Every write that the frame acknowledges as durable is in this commit group or earlier. */
   round = 0;
   wallMs = 0;
+  /** The sender's expiry clock. */
   judgedMs = 0;
   length = 0;
   payloadCrc = 0;

@@ -41,7 +41,7 @@ export function decodePaxosMessage(
     case ACCEPT:
       return accept(reader, peer, handler);
     case ACCEPTED:
-      return answered(reader, peer, handler);
+      return acceptedReply(reader, peer, handler);
     case CONDITIONAL:
       return conditional(reader, peer, handler);
     case CONDITIONAL_DONE:
@@ -98,7 +98,7 @@ function accept(reader: ByteReader, peer: MemberId, handler: MessageHandler): bo
   return true;
 }
 
-function answered(reader: ByteReader, peer: MemberId, handler: MessageHandler): boolean {
+function acceptedReply(reader: ByteReader, peer: MemberId, handler: MessageHandler): boolean {
   const id = reader.u32();
   const code = outcomeOfWire(reader.u8());
   const promised = readBallot(reader);

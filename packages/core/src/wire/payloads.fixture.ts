@@ -18,7 +18,7 @@ import type { NamespaceInfo } from "../model/namespace.ts";
 import type { PreferenceList, Region, Topology } from "../model/topology.ts";
 import { encodeAcceptorRow } from "../algorithms/paxos/acceptor-row.ts";
 import { Outcomes } from "../algorithms/paxos/outcomes.ts";
-import { corruptBytes } from "../replication/replica/corrupt-bytes.ts";
+import { encodeCorruption } from "../replication/replica/corrupt-bytes.ts";
 import { slotOf } from "../algorithms/ring/slot.ts";
 import { topologyDigest, topologyText } from "../algorithms/ring/topology-text.ts";
 import { TestCluster } from "../scenarios/cluster.fixture.ts";
@@ -101,7 +101,7 @@ export function payloadSamples(): Record<string, string> {
     ),
     conflict: hex(encodeConflict(conflict, 100)),
     conflictOfLargeValue: hex(encodeConflict(conflict, 1)),
-    corruption: hex(corruptBytes(9)),
+    corruption: hex(encodeCorruption(9)),
     addresses: hex(book.all()),
     // Each initial member computes the first topology by itself, so its placement is part of the protocol too.
     firstTopology: topologyText(plain),

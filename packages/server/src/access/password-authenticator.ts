@@ -25,7 +25,7 @@ const TOO_MANY = "OVERLOADED too many authentication attempts are in progress; t
 const TOO_MANY_WRONG =
   "OVERLOADED too many failed authentication attempts from this IP address; try again in a second";
 
-interface LoginsDeps {
+interface PasswordAuthenticatorDeps {
   readonly users: Pick<Users, "find" | "all">;
   readonly events: Events;
   readonly log: AccessLog;
@@ -37,13 +37,13 @@ interface LoginsDeps {
 type PasswordCheckResult = { readonly matchedHash: string | null } | "full";
 
 export class PasswordAuthenticator {
-  readonly #deps: LoginsDeps;
+  readonly #deps: PasswordAuthenticatorDeps;
   /** HMAC key for the caches below. Random for each process, so that the cached hashes are useless anywhere else. */
   readonly #secret = randomBytes(32);
   /** Maps a stored scrypt hash to the HMAC of the password that matched it, so that later logins skip scrypt. */
-  readonly #matchedHash = new Map<string, Buffer>();
+  readonly #verifiedHmacs = new Map<string, Buffer>();
   /** Number of consecutive wrong passwords from each client host. */
-  readonly #wrong = new Map<string, number>();
+  readonly #failures = new Map<string, number>();
   readonly #guesses = new GuessLimiter();
   readonly #throttle = new EventThrottle();
   /** Recent and running checks, keyed by an HMAC of the user name, the stored hashes and the offered password. */
@@ -53,7 +53,7 @@ export class PasswordAuthenticator {
   /** A dummy hash that is checked for unknown users, so that timing does not reveal whether a user exists. */
   #decoy: Promise<string> | null = null;
 
-  constructor(deps: LoginsDeps) {
+  constructor(deps: PasswordAuthenticatorDeps) {
     this.#deps = deps;
   }
 
@@ -68,40 +68,40 @@ export class PasswordAuthenticator {
     const host = address.slice(0, address.lastIndexOf(":"));
     // Refuse before the password is examined, so that neither the reply nor its timing depends on it.
     if (!this.#guesses.allows(host)) return TOO_MANY_WRONG;
-    const kept = account?.passwords ?? [];
-    const made = createHmac("sha256", this.#secret).update(password).digest();
-    const isKnown = kept.some((each) => {
-      const matchedHash = this.#matchedHash.get(each);
-      return matchedHash !== undefined && timingSafeEqual(matchedHash, made);
+    const stored = account?.passwords ?? [];
+    const hmac = createHmac("sha256", this.#secret).update(password).digest();
+    const isKnown = stored.some((each) => {
+      const verified = this.#verifiedHmacs.get(each);
+      return verified !== undefined && timingSafeEqual(verified, hmac);
     });
     if (!isKnown) {
-      const checkResult = await this.#attempt(name, kept, password, host);
+      const checkResult = await this.#attempt(name, stored, password, host);
       if (checkResult === "full") return TOO_MANY;
       const { matchedHash } = checkResult;
       // Look the user up again: the password may have been removed, or the user disabled, while the check ran.
       const now = this.#deps.users.find(name)?.account;
       if (matchedHash === null || now?.isOn !== true || !now.passwords.includes(matchedHash))
         return this.#refuse(user === null ? null : name, host, address);
-      this.#remember(matchedHash, made);
+      this.#remember(matchedHash, hmac);
     }
-    this.#wrong.delete(host);
+    this.#failures.delete(host);
     return user ?? WRONG_PASSWORD;
   }
 
   #attempt(
     name: string,
-    kept: readonly string[],
+    stored: readonly string[],
     password: string,
     host: string,
   ): Promise<PasswordCheckResult> {
     const id = createHmac("sha256", this.#secret)
-      .update(JSON.stringify([name, kept, password]))
+      .update(JSON.stringify([name, stored, password]))
       .digest("base64");
     const known = this.#attempts.get(id);
     if (known !== undefined) return known;
     const refund = this.#guesses.charge(host);
     const checkResult = this.#queue(host, async () => {
-      const matchedHash = await this.#find(kept, password);
+      const matchedHash = await this.#find(stored, password);
       if (matchedHash !== null) refund();
       return { matchedHash };
     });
@@ -116,23 +116,23 @@ export class PasswordAuthenticator {
    */
   async #queue(host: string, check: () => Promise<PasswordCheckResult>): Promise<PasswordCheckResult> {
     const unlessSuspect = async (): Promise<PasswordCheckResult | null> =>
-      this.#wrong.has(host) ? null : check();
-    const checkResult = this.#wrong.has(host) ? null : await this.#checks.run(unlessSuspect);
+      this.#failures.has(host) ? null : check();
+    const checkResult = this.#failures.has(host) ? null : await this.#checks.run(unlessSuspect);
     return checkResult ?? this.#suspectChecks.run(check);
   }
 
-  async #find(kept: readonly string[], password: string): Promise<string | null> {
+  async #find(stored: readonly string[], password: string): Promise<string | null> {
     const fits = this.#deps.isPassword ?? isPassword;
     this.#decoy ??= hashPassword(randomBytes(16).toString("hex"));
-    if (kept.length === 0) await fits(password, await this.#decoy);
-    for (const each of kept) if (await fits(password, each)) return each;
+    if (stored.length === 0) await fits(password, await this.#decoy);
+    for (const each of stored) if (await fits(password, each)) return each;
     return null;
   }
 
-  #remember(kept: string, made: Buffer): void {
+  #remember(stored: string, hmac: Buffer): void {
     const current = new Set(this.#deps.users.all().flatMap(({ account }) => account.passwords));
-    for (const old of this.#matchedHash.keys()) if (!current.has(old)) this.#matchedHash.delete(old);
-    this.#matchedHash.set(kept, made);
+    for (const old of this.#verifiedHmacs.keys()) if (!current.has(old)) this.#verifiedHmacs.delete(old);
+    this.#verifiedHmacs.set(stored, hmac);
   }
 
   /**
@@ -141,8 +141,8 @@ export class PasswordAuthenticator {
    */
   async #refuse(name: string | null, host: string, address: string): Promise<string> {
     const { events, log } = this.#deps;
-    const times = (this.#wrong.get(host) ?? 0) + 1;
-    keepNewest(this.#wrong, host, times, ADDRESSES_MAX);
+    const times = (this.#failures.get(host) ?? 0) + 1;
+    keepNewest(this.#failures, host, times, ADDRESSES_MAX);
     const username = name ?? "(unknown)";
     log.add({ reason: "auth", object: "AUTH", username, address });
     const others = this.#throttle.admit(performance.now());

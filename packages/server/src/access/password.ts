@@ -26,7 +26,7 @@ export function newScryptParams(): string {
 }
 
 /**
- * Returns the stored form of the password whose `redisHash` is `hash`. Cost and salt come from `like`, a recipe or
+ * Returns the stored form of the password whose `redisHash` is `hash`. Cost and salt come from `like`: the result of `newScryptParams`, or
  * another stored password. All passwords of a user share them, so that equal passwords have equal stored forms.
  */
 export async function storedFormOfHash(hash: string, like: string): Promise<string> {
@@ -40,15 +40,15 @@ export function isStoredForm(text: string): boolean {
   return new RegExp(`^scrypt:${LOG2_COST}:${BLOCK}:[\\w-]{22}:[\\w-]{43}$`).test(text);
 }
 
-export async function isPassword(password: string, kept: string): Promise<boolean> {
-  const found = Buffer.from(await storedFormOfHash(redisHash(password), kept));
-  const wanted = Buffer.from(kept);
+export async function isPassword(password: string, stored: string): Promise<boolean> {
+  const found = Buffer.from(await storedFormOfHash(redisHash(password), stored));
+  const wanted = Buffer.from(stored);
   return wanted.length === found.length && timingSafeEqual(wanted, found);
 }
 
 /** A short ID that identifies a stored password in `ACL LIST` without revealing anything about it. */
-export function passwordId(kept: string): string {
-  return createHash("sha256").update(kept).digest("hex").slice(0, 16);
+export function passwordId(stored: string): string {
+  return createHash("sha256").update(stored).digest("hex").slice(0, 16);
 }
 
 function derive(hash: string, salt: Buffer, log2Cost: number, block: number): Promise<Buffer> {

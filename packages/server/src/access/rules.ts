@@ -26,11 +26,11 @@ export async function edit(
     throw new RuleError(
       `LIMIT a single ACL SETUSER can add or remove at most ${PASSWORD_WORDS_MAX} passwords`,
     );
-  const recipe = before.passwords[0] ?? newScryptParams();
+  const scryptParams = before.passwords[0] ?? newScryptParams();
   let account = before;
   for (const word of words) {
     const change = PASSWORD_WORD.test(word)
-      ? passwordChange(account, word, await storedFormOf(word, before, recipe))
+      ? passwordChange(account, word, await storedFormOf(word, before, scryptParams))
       : changeOf(account, word, catalog);
     account = { ...account, ...change };
   }
@@ -50,27 +50,27 @@ export async function edit(
  * Returns the stored form of the password that a rule word names: in plain text, by its SHA-256 as in Redis, or by its
  * ID in `ACL LIST`.
  */
-async function storedFormOf(word: string, { passwords }: Account, recipe: string): Promise<string> {
+async function storedFormOf(word: string, { passwords }: Account, scryptParams: string): Promise<string> {
   const rest = word.slice(1);
   if (/^[><]/.test(word)) {
     if (rest === "") throw wrong(word, "a password cannot be empty");
-    return storedFormOfHash(redisHash(rest), recipe);
+    return storedFormOfHash(redisHash(rest), scryptParams);
   }
-  if (/^[0-9a-f]{64}$/.test(rest)) return storedFormOfHash(rest, recipe);
-  const kept = passwords.find((each) => passwordId(each) === rest);
-  if (kept !== undefined) return kept;
+  if (/^[0-9a-f]{64}$/.test(rest)) return storedFormOfHash(rest, scryptParams);
+  const stored = passwords.find((each) => passwordId(each) === rest);
+  if (stored !== undefined) return stored;
   throw wrong(
     word,
     "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters, or be an id that ACL LIST shows for this user",
   );
 }
 
-function passwordChange({ passwords }: Account, word: string, kept: string): Partial<Account> {
-  const isThere = passwords.includes(kept);
+function passwordChange({ passwords }: Account, word: string, stored: string): Partial<Account> {
+  const isThere = passwords.includes(stored);
   if (/^[>#]/.test(word))
-    return { needsNoPassword: false, passwords: isThere ? passwords : [...passwords, kept] };
+    return { needsNoPassword: false, passwords: isThere ? passwords : [...passwords, stored] };
   if (!isThere) throw wrong(word, "The password you are trying to remove from the user does not exist");
-  return { passwords: without(passwords, kept) };
+  return { passwords: without(passwords, stored) };
 }
 
 function changeOf(account: Account, word: string, catalog: CommandCatalog): Partial<Account> {
@@ -102,7 +102,7 @@ function changeOf(account: Account, word: string, catalog: CommandCatalog): Part
       return { commands: ["+@all"] };
     case "nocommands":
       return { commands: ["-@all"] };
-    // Accept and ignore these Redis rules: kvorum has no pub/sub channels, selectors or `RESTORE` payloads.
+    // Accept and ignore these Redis rules: kvorum has no pub/sub channels or selectors, and always validates `RESTORE` payloads.
     case "allchannels":
     case "resetchannels":
     case "clearselectors":
@@ -178,7 +178,7 @@ export function wordsOf(account: Account): string[] {
   const { isOn, needsNoPassword, passwords, keys, namespaces, commands, workload } = account;
   return [
     isOn ? "on" : "off",
-    ...(needsNoPassword ? ["nopass"] : passwords.map((kept) => `#${passwordId(kept)}`)),
+    ...(needsNoPassword ? ["nopass"] : passwords.map((stored) => `#${passwordId(stored)}`)),
     ...(workload === undefined ? [] : [`workload:${workload}`]),
     ...keys,
     ...(namespaces.includes("*")

@@ -58,8 +58,8 @@ export class UserStore {
       this.#agreed = bytes;
       return { value: bytes, mayBeStale: false };
     }
-    const head = await this.#readUsers(true);
-    if (head === null || head.clock === this.#clock) return null;
+    const metadata = await this.#readUsers(true);
+    if (metadata === null || metadata.clock === this.#clock) return null;
     const found = await this.#readUsers(false);
     if (found === null) return null;
     this.#clock = found.clock;

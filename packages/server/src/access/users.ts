@@ -72,7 +72,7 @@ export class Users {
     // Lock `default` for now: no password matches until `start` has hashed the initial password.
     if (deps.initialPassword !== null) this.#default = { ...OPEN_ACCOUNT, needsNoPassword: false };
     this.guest = { name: DEFAULT_USER, account: OPEN_ACCOUNT, permissions: null };
-    this.#use(this.#copy());
+    this.#use(this.#readLocalCopy());
   }
 
   /**
@@ -153,15 +153,15 @@ export class Users {
   async #poll(): Promise<void> {
     if (this.#isPolling) return;
     this.#isPolling = true;
-    const news = await this.#store.readIfChanged();
+    const update = await this.#store.readIfChanged();
     this.#isPolling = false;
-    if (news === null) return;
-    const accounts = readAccounts(Buffer.from(news.value).toString());
+    if (update === null) return;
+    const accounts = readAccounts(Buffer.from(update.value).toString());
     if (accounts === null)
       this.#report(
         "the cluster's user list was written by a different kvorum release and cannot be read; this member keeps using its previous copy",
       );
-    else if (!news.mayBeStale || accounts.changedMs >= this.#accounts.changedMs) this.#adopt(accounts);
+    else if (!update.mayBeStale || accounts.changedMs >= this.#accounts.changedMs) this.#adopt(accounts);
   }
 
   #adopt(accounts: Accounts): void {
@@ -179,7 +179,7 @@ export class Users {
    * Reads the local copy of the users. A copy that exists and cannot be read may have given `default` a password, so that user is
    * locked until the cluster's users have been read.
    */
-  #copy(): Accounts {
+  #readLocalCopy(): Accounts {
     const { file, initialPassword } = this.#deps;
     if (file === null || !existsSync(file)) return NO_ACCOUNTS;
     try {
@@ -211,10 +211,11 @@ export class Users {
       if (user === undefined) this.#users.set(account.name, { name: account.name, account, permissions });
       else if (user.account !== account) Object.assign(user, { account, permissions });
     }
-    const common = this.#users.get(DEFAULT_USER);
-    const isOpen = !this.needsPasswords && common?.account.isOn === true && common.account.needsNoPassword;
-    this.guest.account = isOpen ? common.account : OPEN_ACCOUNT;
-    this.guest.permissions = isOpen ? common.permissions : this.#nobody;
+    const defaultUser = this.#users.get(DEFAULT_USER);
+    const isOpen =
+      !this.needsPasswords && defaultUser?.account.isOn === true && defaultUser.account.needsNoPassword;
+    this.guest.account = isOpen ? defaultUser.account : OPEN_ACCOUNT;
+    this.guest.permissions = isOpen ? defaultUser.permissions : this.#nobody;
   }
 
   #report(text: string): void {

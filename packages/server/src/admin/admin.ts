@@ -304,8 +304,8 @@ function partitionRangesOf(lists: readonly PreferenceList[]): AdminPartitionRang
     if (before !== undefined && sameIds(before.replicas, replicas) && sameIds(before.fallbacks, fallbacks)) {
       ranges[ranges.length - 1] = { ...before, lastPartition: partition, lastSlot: last };
     } else {
-      const place = { firstPartition: partition, lastPartition: partition, firstSlot: first, lastSlot: last };
-      ranges.push({ ...place, replicas, fallbacks });
+      const range = { firstPartition: partition, lastPartition: partition, firstSlot: first, lastSlot: last };
+      ranges.push({ ...range, replicas, fallbacks });
     }
   }
   return ranges;

@@ -15,7 +15,7 @@ const SATURATED = 0.95;
 /** Replaces `SATURATED` for open loops and batch users. Members that share cores, or wait for each other, reach their limit here. */
 const BUSY = 0.6;
 /** Floor of the adaptive in-flight limit. With fewer requests in flight, an event-loop iteration would do too little work. */
-const LEAST = 32;
+const ADAPTIVE_LIMIT_MIN = 32;
 /** Factors by which a window shrinks or grows in one step. */
 const SHRINK = 0.8;
 const GROW = 1.5;
@@ -65,7 +65,7 @@ export class FairShare {
   readonly #limits: Bounds;
   readonly #idleMs: () => number;
   /** Adaptive limit on all requests in flight. Under load it approaches what can be answered within the target queueing time. */
-  #soon: number;
+  #adaptiveLimit: number;
   #heavyWindowMax: number;
   #batchWindowMax: number;
   /** Requests answered per millisecond. While there are open loops, the recent peak of that rate. */
@@ -77,7 +77,7 @@ export class FairShare {
   constructor(limits: Bounds, idleMs = () => performance.eventLoopUtilization().idle) {
     this.#limits = limits;
     this.#idleMs = idleMs;
-    this.#soon = limits.fairShareMax;
+    this.#adaptiveLimit = limits.fairShareMax;
     this.#heavyWindowMax = limits.fairShareHeavyMax;
     this.#batchWindowMax = limits.fairShareBatchMax;
   }
@@ -130,7 +130,11 @@ export class FairShare {
     const hasTime = utilization <= (isShedding ? BUSY : SATURATED);
     // Refusals lower the current rate, and a limit that followed it would cause ever more refusals.
     this.#perMs = isShedding ? Math.max(perMs, DECAY * this.#perMs) : perMs;
-    this.#soon = step(this.#soon, hasTime, Math.max(LEAST, QUEUE_MS * this.#perMs));
+    this.#adaptiveLimit = step(
+      this.#adaptiveLimit,
+      hasTime,
+      Math.max(ADAPTIVE_LIMIT_MIN, QUEUE_MS * this.#perMs),
+    );
     this.#heavyWindowMax = step(this.#heavyWindowMax, hasTime && this.heavy.busy > 0, fairShareHeavyMax);
     this.#batchWindowMax = step(
       this.#batchWindowMax,
@@ -145,9 +149,9 @@ export class FairShare {
     if (group.window < Infinity)
       return partOf(group.window, group.busy + group.waiting.size + group.called.size, 1);
     const { inFlight } = this;
-    if (inFlight < this.#soon) return Infinity;
+    if (inFlight < this.#adaptiveLimit) return Infinity;
     return partOf(
-      this.#soon,
+      this.#adaptiveLimit,
       this.busy,
       inFlight < this.#limits.fairShareMax ? this.#limits.fairShareMin : 1,
     );
@@ -160,7 +164,7 @@ export class FairShare {
   isFull({ inFlight }: GroupMembership): boolean {
     const { openLoops } = this;
     const least = Math.min(this.#limits.fairShareMax, QUANTUM * openLoops.busy);
-    const all = Math.max(this.#soon, least, this.inFlight - openLoops.inFlight);
+    const all = Math.max(this.#adaptiveLimit, least, this.inFlight - openLoops.inFlight);
     return openLoops.inFlight >= all && inFlight * openLoops.busy >= all;
   }
 }

@@ -17,7 +17,7 @@ export interface PausedReader {
    */
   readonly stuckMs: number;
   /** Resumes reading from the socket, although the connection's commands cannot start yet. */
-  readOn(): void;
+  resumeReading(): void;
 }
 
 export class ReadAhead {
@@ -54,7 +54,7 @@ export class ReadAhead {
     for (const reader of this.#paused) {
       if (!this.admits(reader)) continue;
       this.#paused.delete(reader);
-      reader.readOn();
+      reader.resumeReading();
     }
     if (this.#paused.size > 0) this.#checkSoon();
   }

@@ -21,7 +21,7 @@ export class ScanQueue implements Resumable {
   readonly #iteration: IterationEnd;
   readonly #concurrencyMax: number;
   /** Waiting jobs by owner. The map's order is the round-robin order. */
-  readonly #lines = new Map<number, ScanQueueJob[]>();
+  readonly #queues = new Map<number, ScanQueueJob[]>();
   #inFlight = 0;
   #isAwake = false;
   #pause: NodeJS.Timeout | null = null;
@@ -39,19 +39,19 @@ export class ScanQueue implements Resumable {
   /** Number of jobs that wait in the queue. */
   get waiting(): number {
     let waiting = 0;
-    for (const line of this.#lines.values()) waiting += line.length;
+    for (const queue of this.#queues.values()) waiting += queue.length;
     return waiting;
   }
 
   /** Queues `job`, or starts it immediately if no other job waits and there is capacity. */
   enter(owner: number, job: ScanQueueJob): void {
-    if (this.#lines.size === 0 && this.#isFree) {
+    if (this.#queues.size === 0 && this.#isFree) {
       this.#begin(job);
       return;
     }
-    const line = this.#lines.get(owner);
-    if (line === undefined) this.#lines.set(owner, [job]);
-    else line.push(job);
+    const queue = this.#queues.get(owner);
+    if (queue === undefined) this.#queues.set(owner, [job]);
+    else queue.push(job);
     this.#wake();
   }
 
@@ -68,9 +68,9 @@ export class ScanQueue implements Resumable {
    */
   requeue(owner: number, job: ScanQueueJob): void {
     this.leave();
-    const line = this.#lines.get(owner);
-    if (line === undefined) this.#lines.set(owner, [job]);
-    else line.unshift(job);
+    const queue = this.#queues.get(owner);
+    if (queue === undefined) this.#queues.set(owner, [job]);
+    else queue.unshift(job);
     this.#pause ??= setTimeout(() => {
       this.#pause = null;
       this.#wake();
@@ -90,22 +90,22 @@ export class ScanQueue implements Resumable {
 
   /** Drops the waiting jobs whose deadline has passed. */
   sweep(nowMs: number): void {
-    for (const [owner, line] of this.#lines) {
-      const late = line.filter(({ endMs }) => nowMs >= endMs);
+    for (const [owner, queue] of this.#queues) {
+      const late = queue.filter(({ endMs }) => nowMs >= endMs);
       if (late.length === 0) continue;
-      const rest = line.filter(({ endMs }) => nowMs < endMs);
-      if (rest.length > 0) this.#lines.set(owner, rest);
-      else this.#lines.delete(owner);
+      const rest = queue.filter(({ endMs }) => nowMs < endMs);
+      if (rest.length > 0) this.#queues.set(owner, rest);
+      else this.#queues.delete(owner);
       for (const job of late) job.dropped();
     }
   }
 
   /** Drops the waiting jobs of a disconnected owner. Jobs that are running continue to their end. */
   remove(owner: number): void {
-    const line = this.#lines.get(owner);
-    if (line === undefined) return;
-    this.#lines.delete(owner);
-    for (const job of line) job.dropped();
+    const queue = this.#queues.get(owner);
+    if (queue === undefined) return;
+    this.#queues.delete(owner);
+    for (const job of queue) job.dropped();
   }
 
   get #isFree(): boolean {
@@ -119,17 +119,17 @@ export class ScanQueue implements Resumable {
 
   /** Takes the first job of the next owner, and moves that owner to the back (round-robin). */
   #next(): ScanQueueJob | null {
-    for (const [owner, line] of this.#lines) {
-      const job = line.shift() ?? null;
-      this.#lines.delete(owner);
-      if (line.length > 0) this.#lines.set(owner, line);
+    for (const [owner, queue] of this.#queues) {
+      const job = queue.shift() ?? null;
+      this.#queues.delete(owner);
+      if (queue.length > 0) this.#queues.set(owner, queue);
       return job;
     }
     return null;
   }
 
   #wake(): void {
-    if (this.#isAwake || this.#lines.size === 0 || !this.#isFree) return;
+    if (this.#isAwake || this.#queues.size === 0 || !this.#isFree) return;
     this.#isAwake = true;
     this.#iteration.later(this);
   }

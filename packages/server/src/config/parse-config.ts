@@ -148,7 +148,7 @@ export function clientConfig(input: ConfigText): ClientConfig {
   return {
     servers: [...listed, ...(shape.join ?? [])].map(addressText),
     tls: candidates.flatMap(({ name }) => tlsConfigOf(shape, name, input.baseDir) ?? []),
-    initialPassword: firstPasswordOf(input, shape),
+    initialPassword: initialPasswordOf(input, shape),
   };
 }
 
@@ -181,7 +181,7 @@ function compose(
   known: readonly ConfigProblem[],
 ): MemberConfig {
   const problems = [...known];
-  const initialPassword = firstPasswordOf(input, shape);
+  const initialPassword = initialPasswordOf(input, shape);
   const topology = topologyOf(shape, problems, lineOf);
   const listeners = candidates.map((self) => listenersOf(shape, self, initialPassword !== null));
   for (const { path, text } of wildcardProblems(shape)) problems.push(problemAt(path, text, lineOf));
@@ -227,7 +227,10 @@ function compose(
   };
 }
 
-function firstPasswordOf(input: ConfigText, { passwordFile }: ConfigShape): MemberConfig["initialPassword"] {
+function initialPasswordOf(
+  input: ConfigText,
+  { passwordFile }: ConfigShape,
+): MemberConfig["initialPassword"] {
   if (input.initialPassword !== undefined) return { text: input.initialPassword };
   return passwordFile === undefined ? null : { file: resolve(input.baseDir, passwordFile) };
 }

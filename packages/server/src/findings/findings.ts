@@ -5,8 +5,8 @@ import { type Health, type ObservedMember, healthOf } from "./health.ts";
 import { largeCollectionTexts } from "./large-collections.ts";
 import { withoutBackup } from "./readers.ts";
 import { refusedTexts } from "./refused.ts";
-import { effectsOfCuts } from "./region-partitions.ts";
-import { regionWaits } from "./region-handovers.ts";
+import { partitionFindings } from "./region-partitions.ts";
+import { handoverFindings } from "./region-handovers.ts";
 import { sharedHosts } from "./shared-hosts.ts";
 
 export function findingsOf(
@@ -16,7 +16,7 @@ export function findingsOf(
 ): Required<Health> {
   const { errors, warnings, ok = [] } = healthOf(seen);
   const { namespaces } = placement;
-  const waits = regionWaits(placement, advice);
+  const handovers = handoverFindings(placement, advice);
   const members = seen.map(({ member }) => member);
   const shared = sharedHosts(members, namespaces).map(
     (text) =>
@@ -30,13 +30,18 @@ export function findingsOf(
     (each) => !problems.includes(each) && !missedIn([each]).some((name) => answering.has(name)),
   );
   return {
-    errors: [...effectsOfCuts(seen, placement), ...errors, ...waits.errors, ...problems.map(adviceText)],
+    errors: [
+      ...partitionFindings(seen, placement),
+      ...errors,
+      ...handovers.errors,
+      ...problems.map(adviceText),
+    ],
     next: next.map(adviceText),
     warnings: [
       ...warnings,
       ...shared,
       ...largeCollectionTexts(seen.flatMap(({ status }) => status?.largeCollections ?? [])),
-      ...waits.warnings,
+      ...handovers.warnings,
       ...fragileDecisions(placement),
       ...withoutBackup(namespaces, backedUp),
     ],

@@ -1,13 +1,13 @@
 import { expect, test } from "vitest";
 import { namespaceRow, placementOf, regionRow } from "./placement.fixture.ts";
-import { regionWaits } from "./region-handovers.ts";
+import { handoverFindings } from "./region-handovers.ts";
 
 const ALL = ["eu", "us", "asia"];
 const carts = namespaceRow("carts", "strong", ["us"]);
 
 test("regions with no change in progress produce no findings", () => {
   const regions = [regionRow("us"), regionRow("asia", "announced")];
-  expect(regionWaits({ ...placementOf([], carts), regions }, [])).toEqual({ errors: [], warnings: [] });
+  expect(handoverFindings({ ...placementOf([], carts), regions }, [])).toEqual({ errors: [], warnings: [] });
 });
 
 test("takeovers are errors, with a cancel command only if they can be canceled", () => {
@@ -19,7 +19,7 @@ test("takeovers are errors, with a cancel command only if they can be canceled",
   );
   const deciders = { voters: [], system: { decides: ALL, before: ["eu"] } };
   const refused = "reads and writes in namespace carts are rejected until";
-  expect(regionWaits({ ...placement, deciders }, []).errors).toEqual([
+  expect(handoverFindings({ ...placement, deciders }, []).errors).toEqual([
     `${refused} us has taken over from a majority of eu, us, asia; to cancel the takeover: kvorum namespace deciders carts eu,us,asia`,
     `${refused} us has taken over from a majority of eu, us, a lost region`,
     `${refused} a majority of eu, us, asia has rebuilt the consensus state that was stored on the lost members`,
@@ -37,12 +37,12 @@ test("joining and leaving regions are warnings, but stalled transfers are not re
     ),
     regions: [regionRow("eu", "leaving", "us"), regionRow("asia", "syncing", "us")],
   };
-  const { warnings } = regionWaits(placement, []);
+  const { warnings } = handoverFindings(placement, []);
   const stuck = [
     { kind: "handover-blocked", subject: "region", name: "asia", awaited: ["m4"] },
     { kind: "handover-blocked", subject: "namespace", name: "users", awaited: ["m4"] },
   ] as const;
-  expect(regionWaits(placement, stuck).warnings).toEqual(warnings.toSpliced(1, 2));
+  expect(handoverFindings(placement, stuck).warnings).toEqual(warnings.toSpliced(1, 2));
   expect(warnings).toEqual([
     "eu is handing its data over to us and no longer serves clients",
     "asia is receiving data from us and is not serving clients yet",

@@ -8,7 +8,7 @@ import { SYSTEM_REQUESTS, decidedText } from "./region-partitions.ts";
 type NamespaceRegionChange = NonNullable<AdminAnswers["NAMESPACES"][number]["change"]>;
 
 /** Omits transfers that `advice` already reports as stalled. */
-export function regionWaits(placement: Placement, advice: readonly AdviceRow[]): Health {
+export function handoverFindings(placement: Placement, advice: readonly AdviceRow[]): Health {
   const { namespaces, regions } = placement;
   const isStuck = (subject: string, name: string): boolean =>
     advice.some((each) => each.kind === "handover-blocked" && each.subject === subject && each.name === name);

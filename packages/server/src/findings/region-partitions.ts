@@ -14,7 +14,7 @@ export const SYSTEM_REQUESTS = "user changes and feed reads";
  * Returns one finding for each group of regions that are affected in the same way. A region that does not answer may be running on
  * the other side of the partition, so it is reported too.
  */
-export function effectsOfCuts(seen: readonly ObservedMember[], placement: Placement): string[] {
+export function partitionFindings(seen: readonly ObservedMember[], placement: Placement): string[] {
   const regions = placement.regions.filter(({ state }) => state === "serving" || state === "leaving");
   const membersOf = (region: string): ObservedMember[] =>
     seen.filter(({ member }) => member.region === region && member.state !== "lost");
@@ -77,7 +77,7 @@ function effectsIn(
   const able = stored.filter(({ policy }) => policy === "strong" || hasQuorum(region));
   const whole = able.filter((each) => each.policy === "merge" || isDecided(each));
   const rest = able.filter((each) => !whole.includes(each));
-  // During a takeover the previous regions may still decide for their own clients; `regionWaits` reports that case.
+  // During a takeover the previous regions may still decide for their own clients; `handoverFindings` reports that case.
   const undecided = rest.filter(({ before }) => before.length === 0);
   const refused = [
     ...(undecided.length === 0 ? [] : [decidedText(undecided)]),

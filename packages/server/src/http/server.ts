@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import {
   fastify,
   type FastifyError,
@@ -55,11 +55,11 @@ export class HttpServer {
   readonly #throttle = new EventThrottle();
   /** Unauthenticated connections, oldest first. */
   readonly #unauthenticated = new Set<Socket>();
-  readonly #intakes = new WeakMap<Socket, HttpInputThrottle>();
+  readonly #inputThrottles = new WeakMap<Socket, HttpInputThrottle>();
   /** Number of connections closed because of `unauthenticatedMax`. */
   refused = 0;
-  #kept: Promise<string> | null = null;
-  #keptUntilMs = 0;
+  #cachedMetrics: Promise<string> | null = null;
+  #cachedUntilMs = 0;
 
   constructor(options: HttpServerOptions) {
     this.#member = options.member;
@@ -106,7 +106,7 @@ export class HttpServer {
       },
       routerOptions: { maxParamLength: 6 * limits.headerBytesMax },
       rewriteUrl: ({ url = "" }) => escapeKeyInUrl(url),
-      clientErrorHandler: ({ code }, socket) => this.#intakes.get(socket)?.refuse(code, limits),
+      clientErrorHandler: ({ code }, socket) => this.#inputThrottles.get(socket)?.refuse(code, limits),
       frameworkErrors: (_error, _request, reply) => {
         sendProblem(reply, new HttpProblem(400, "the request URL is malformed"));
       },
@@ -152,7 +152,7 @@ export class HttpServer {
     server.on("error", (error) => this.#report(error));
     server.on("connection", (socket) => this.#onConnection(socket));
     server.prependListener("request", (request, response) =>
-      this.#intakes.get(request.socket)?.add(request, response),
+      this.#inputThrottles.get(request.socket)?.add(request, response),
     );
     // Leave `Expect` to the routes, which ask for the body only after the request has passed its checks.
     for (const event of ["checkContinue", "checkExpectation"] as const)
@@ -171,7 +171,7 @@ export class HttpServer {
     }
     unauthenticated.add(socket);
     socket.once("close", () => unauthenticated.delete(socket));
-    this.#intakes.set(
+    this.#inputThrottles.set(
       socket,
       new HttpInputThrottle(socket, (age, isDrained) => this.#auth.onRead(age, isDrained)),
     );
@@ -183,7 +183,7 @@ export class HttpServer {
     const requiresAuth = request.routeOptions.url?.startsWith("/v1/") === true;
     void reply.headers(SAFE_HEADERS);
     // Node would run pipelined requests concurrently. It hands the socket to a response when those before it have been sent.
-    if (reply.raw.socket === null) await once(reply.raw, "socket").then(() => nextTurn());
+    if (reply.raw.socket === null) await once(reply.raw, "socket").then(() => nextIteration());
     const { headersMax } = this.#limits;
     if (raw.rawHeaders.length > 2 * headersMax) {
       // A dropped header may have announced a body, so nothing more is read from this connection.
@@ -193,10 +193,10 @@ export class HttpServer {
     checkFraming(raw);
     this.#screen(request, reply, requiresAuth);
     if (!requiresAuth) return;
-    const intake = this.#intakes.get(raw.socket);
-    if (intake === undefined || raw.socket.writableEnded)
+    const inputThrottle = this.#inputThrottles.get(raw.socket);
+    if (inputThrottle === undefined || raw.socket.writableEnded)
       throw new HttpProblem(400, "the connection has been closed");
-    await this.#auth.admit(raw, reply.raw, intake.age);
+    await this.#auth.admit(raw, reply.raw, inputThrottle.age);
     this.#unauthenticated.delete(raw.socket);
   }
 
@@ -265,11 +265,11 @@ export class HttpServer {
   /** The body of `/metrics`, cached for `metricsKeptMs`. */
   #page(): Promise<string> {
     const nowMs = performance.now();
-    if (this.#kept === null || nowMs >= this.#keptUntilMs) {
-      this.#kept = this.#metrics();
-      this.#keptUntilMs = nowMs + this.#limits.metricsKeptMs;
+    if (this.#cachedMetrics === null || nowMs >= this.#cachedUntilMs) {
+      this.#cachedMetrics = this.#metrics();
+      this.#cachedUntilMs = nowMs + this.#limits.metricsKeptMs;
     }
-    return this.#kept;
+    return this.#cachedMetrics;
   }
 
   #report(error: unknown): void {

@@ -39,8 +39,8 @@ export async function increment(
   body: z.output<typeof schemas.INCREMENT>,
 ): Promise<object> {
   const { by = 1, field, fieldBase64 } = body;
-  const place = (field ?? fieldBase64) === undefined ? [] : ["FIELD", bytesOf(field, fieldBase64)];
-  return { value: String(await change(target, "KV.INCR", [String(by), ...place], body)) };
+  const fieldArgs = (field ?? fieldBase64) === undefined ? [] : ["FIELD", bytesOf(field, fieldBase64)];
+  return { value: String(await change(target, "KV.INCR", [String(by), ...fieldArgs], body)) };
 }
 
 export async function changeHash(

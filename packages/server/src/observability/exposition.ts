@@ -65,8 +65,8 @@ export function exposition(
   for (const { name, help, kind, samples } of families) {
     if (samples.length === 0 || registry.getSingleMetric(name) !== undefined) continue;
     const labelNames = [...new Set(samples.flatMap(({ labels }) => Object.keys(labels)))];
-    const deps = { name, help, labelNames, registers: [registry] };
-    const metric = kind === "counter" ? new Counter(deps) : new Gauge(deps);
+    const options = { name, help, labelNames, registers: [registry] };
+    const metric = kind === "counter" ? new Counter(options) : new Gauge(options);
     for (const { labels, value } of samples) metric.inc(labels, value);
   }
   for (const family of histograms) registry.registerMetric(new CountedHistogram(family));

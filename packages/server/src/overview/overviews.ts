@@ -28,7 +28,7 @@ const EVERY_MS_MIN = 400;
 const WAIT_MS = 250;
 const FIRST_WAIT_MS = 1_500;
 /** A cached report substitutes for a late one for two intervals plus this long. */
-const STANDS_IN_MS = 3_000;
+const REPORT_GRACE_MS = 3_000;
 /** Members have sampled a step this long after its end. */
 const SAMPLED_MS = 300;
 
@@ -104,7 +104,7 @@ export class Overviews {
     const { member } = this.#deps;
     const refreshMs = this.#refreshMs();
     for (const [id, { atMs }] of this.#reports)
-      if (performance.now() - atMs > 2 * refreshMs + STANDS_IN_MS) this.#reports.delete(id);
+      if (performance.now() - atMs > 2 * refreshMs + REPORT_GRACE_MS) this.#reports.delete(id);
     const { linked, missed } = this.#links();
     const request = JSON.stringify({ kind: "report", missed: missed.slice(0, LISTED_MAX) });
     await this.#survey.round(

@@ -4,7 +4,7 @@
  */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { setImmediate as nextTurn, setTimeout as later } from "node:timers/promises";
+import { setImmediate as nextIteration, setTimeout as later } from "node:timers/promises";
 import { HOSTILE_INPUTS } from "./hostile.fixture.ts";
 import { request } from "./resp-server.fixture.ts";
 
@@ -139,7 +139,7 @@ export const ATTACKS: readonly Attack[] = [
     await Promise.all(sockets.map((socket) => push(socket, "PING\r\n".repeat(10_000), 60)));
     for (let round = 0; round < 500; round++) {
       for (const socket of sockets) if (socket.writableLength < MIB) socket.write("PING\r\n");
-      await nextTurn();
+      await nextIteration();
     }
   }),
   each(
@@ -152,7 +152,7 @@ export const ATTACKS: readonly Attack[] = [
     const sockets = await clients.some(200, true);
     for (const byte of request("SET", "slow", "v".repeat(200))) {
       for (const socket of sockets) socket.write(Uint8Array.of(byte));
-      await nextTurn();
+      await nextIteration();
     }
   }),
   each(

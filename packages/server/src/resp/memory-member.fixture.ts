@@ -232,7 +232,7 @@ export class MemoryMember implements MemberApi {
       return newest !== undefined && (type ?? typeOf(newest)) === typeOf(newest);
     });
     const perSlot = new Map<number, number>();
-    const places = live
+    const entries = live
       .map(([name]) => name)
       .toSorted()
       .map((name) => {
@@ -243,8 +243,8 @@ export class MemoryMember implements MemberApi {
       })
       .filter(({ at }) => at >= cursor && at < slotCursor(slotEnd))
       .toSorted((a, b) => a.at - b.at);
-    const keys = places.slice(0, count).map(({ key }) => key);
-    const next = places[count]?.at ?? 0;
+    const keys = entries.slice(0, count).map(({ key }) => key);
+    const next = entries[count]?.at ?? 0;
     const none = { code: failure?.code ?? "OK", text: failure?.text ?? "", keys: [], cursor: 0 };
     if (this.deadPages > 0) {
       this.deadPages--;

@@ -1,7 +1,7 @@
 /** Test helpers: a RESP frontend on a free port, backed by a `MemoryMember`, and a client that works with raw bytes. */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { setImmediate as nextTurn, setTimeout as later } from "node:timers/promises";
+import { setImmediate as nextIteration, setTimeout as later } from "node:timers/promises";
 import { onTestFinished } from "vitest";
 import type { Limits } from "@kvorum/core";
 import { hostStatus, type HostStatus } from "../observability/host-status.ts";
@@ -165,9 +165,9 @@ export class TestClient {
 
 /** Waits some event-loop iterations and 20 ms, so that pending I/O and callbacks can finish. */
 export async function settle(): Promise<void> {
-  for (let i = 0; i < 20; i++) await nextTurn();
+  for (let i = 0; i < 20; i++) await nextIteration();
   await later(20);
-  for (let i = 0; i < 20; i++) await nextTurn();
+  for (let i = 0; i < 20; i++) await nextIteration();
 }
 
 /** Encodes a command as clients do, as a RESP array of bulk strings. */

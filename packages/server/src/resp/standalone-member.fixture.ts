@@ -73,7 +73,7 @@ export class StandaloneMember {
     });
     const member = new StandaloneMember(child, ports, root);
     await member.#waitForMessage((message) => kindOf(message) === "ready");
-    await found(member.port);
+    await bootstrap(member.port);
     return member;
   }
 
@@ -103,7 +103,7 @@ export class StandaloneMember {
    */
   async settled(isLowEnough: (least: Probed) => boolean = () => false): Promise<Probed> {
     let least = await this.probe(true);
-    for (let look = 1; look < SAMPLES && !isLowEnough(least); look++) {
+    for (let sample = 1; sample < SAMPLES && !isLowEnough(least); sample++) {
       await later(POLL_INTERVAL_MS);
       const next = await this.probe(true);
       least = {
@@ -137,14 +137,14 @@ export class StandaloneMember {
     rmSync(this.#root, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 });
   }
 
-  #waitForMessage(isIt: (message: unknown) => boolean): Promise<unknown> {
+  #waitForMessage(matches: (message: unknown) => boolean): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const done = (): void => {
         this.#child.off("message", onMessage);
         this.#child.off("exit", onExit);
       };
       const onMessage = (message: unknown): void => {
-        if (!isIt(message)) return;
+        if (!matches(message)) return;
         done();
         resolve(message);
       };
@@ -160,7 +160,7 @@ export class StandaloneMember {
 }
 
 /** Bootstraps a single-member cluster, and resolves when that member serves. */
-async function found(port: number): Promise<void> {
+async function bootstrap(port: number): Promise<void> {
   const client = new Redis(port, "127.0.0.1", { enableReadyCheck: false });
   try {
     await client.call("KV.ADMIN", "INIT");

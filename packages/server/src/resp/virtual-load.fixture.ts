@@ -4,7 +4,7 @@
  */
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import { assert } from "@kvorum/core";
 import { OPEN_ACCOUNT } from "../access/account.ts";
 import { edit } from "../access/rules.ts";
@@ -189,7 +189,7 @@ export class VirtualLoad {
   /** Completes the `AUTH` commands of new clients, which are asynchronous. */
   async logIn(): Promise<void> {
     this.run(1);
-    await nextTurn();
+    await nextIteration();
   }
 
   /** Advances virtual time by `ms`, and returns the requests answered and refused in that time. */

@@ -35,10 +35,10 @@ const RENEW_EVERY_MS = 5_000;
  */
 export function detectDataLoss(dir: string): SuspectedDataLoss | null {
   const path = join(dir, COPY_MARKER_FILE);
-  const found = readMark(path);
-  if (found === null) writeDurably(path, markOf);
+  const found = readMarker(path);
+  if (found === null) writeDurably(path, markerOf);
   if (found === null || found.text === found.own) return null;
-  const resolve = (): void => writeDurably(path, markOf);
+  const resolve = (): void => writeDurably(path, markerOf);
   if (!found.text.startsWith(DATA_LOSS))
     return {
       text: `${dir} is a copy of this member's data directory, and may be missing writes made after the copy was taken`,
@@ -77,7 +77,7 @@ export async function keepRenewingMarker(
   let renewal: Promise<void> | null = null;
   // Ignore failures, such as a full disk: the old marker stays valid, and the journal reports a failing disk.
   const renew = (): Promise<void> =>
-    (renewal ??= renewMark(dir)
+    (renewal ??= renewMarker(dir)
       .catch(() => undefined)
       .finally(() => (renewal = null)));
   await renew();
@@ -93,13 +93,13 @@ export async function keepRenewingMarker(
  * Replaces a valid marker. An invalid marker is kept, because the suspicion of data loss must survive restarts until the
  * member has recovered.
  */
-async function renewMark(dir: string): Promise<void> {
+async function renewMarker(dir: string): Promise<void> {
   const path = join(dir, COPY_MARKER_FILE);
-  if ((await readFile(path, "latin1")) !== markText(await stat(path, { bigint: true }))) return;
+  if ((await readFile(path, "latin1")) !== markerText(await stat(path, { bigint: true }))) return;
   // Avoid the `.tmp` name, because `writeDurably` may be writing the marker concurrently.
   const next = `${path}.next`;
   await rm(next, { force: true });
-  await synced(next, "wx", async (file) => file.writeFile(markText(await file.stat({ bigint: true }))));
+  await synced(next, "wx", async (file) => file.writeFile(markerText(await file.stat({ bigint: true }))));
   await rename(next, path);
   await synced(dir, "r");
 }
@@ -119,7 +119,7 @@ async function synced(
 }
 
 /** Returns the marker's content (`text`) and the content that would match its inode (`own`). Null if the file does not exist. */
-function readMark(path: string): { readonly text: string; readonly own: string } | null {
+function readMarker(path: string): { readonly text: string; readonly own: string } | null {
   let descriptor: number;
   try {
     descriptor = openSync(path, "r");
@@ -128,16 +128,16 @@ function readMark(path: string): { readonly text: string; readonly own: string }
     throw error;
   }
   try {
-    return { text: readFileSync(descriptor, "latin1"), own: markOf(descriptor) };
+    return { text: readFileSync(descriptor, "latin1"), own: markerOf(descriptor) };
   } finally {
     closeSync(descriptor);
   }
 }
 
-function markOf(descriptor: number): string {
-  return markText(fstatSync(descriptor, { bigint: true }));
+function markerOf(descriptor: number): string {
+  return markerText(fstatSync(descriptor, { bigint: true }));
 }
 
-function markText({ ino, birthtimeNs }: BigIntStats): string {
+function markerText({ ino, birthtimeNs }: BigIntStats): string {
   return `inode ${ino} created ${birthtimeNs}\n`;
 }

@@ -101,7 +101,7 @@ export class SpaceReclaimer {
   async check(): Promise<void> {
     if (this.#isPolling) return;
     this.#isPolling = true;
-    await this.#inTurn(() => this.#reclaim());
+    await this.#enqueue(() => this.#reclaim());
     this.#isPolling = false;
   }
 
@@ -117,7 +117,7 @@ export class SpaceReclaimer {
       const bytesAfter = await this.#engineBytes();
       this.#status = { state: "done", bytesBefore, bytesAfter, error: "" };
     };
-    void this.#inTurn(compact, (error) => (this.#status = { ...this.#status, state: "failed", error }));
+    void this.#enqueue(compact, (error) => (this.#status = { ...this.#status, state: "failed", error }));
   }
 
   /** Stops the periodic checks. A running compaction ends after its current step. */
@@ -126,7 +126,7 @@ export class SpaceReclaimer {
     clearInterval(this.#timer);
   }
 
-  #inTurn(job: () => Promise<void>, onFailure?: (text: string) => void): Promise<void> {
+  #enqueue(job: () => Promise<void>, onFailure?: (text: string) => void): Promise<void> {
     this.#work = this.#work.then(job).catch((error: unknown) => {
       const { text } = errorOf(error);
       onFailure?.(text);

@@ -36,7 +36,7 @@ export async function tryHandshake(options: SecureContextOptions): Promise<Hands
     const [listener] = await Promise.all([accepted, connected]);
     if (!caller.authorized) return { ok: false, role: "server", code: String(caller.authorizationError) };
     if (!listener.authorized) return { ok: false, role: "client", code: String(listener.authorizationError) };
-    return { ok: true, expiresMs: chainEndsMs(caller.getPeerCertificate(true)) };
+    return { ok: true, expiresMs: chainExpiresMs(caller.getPeerCertificate(true)) };
   } catch (error) {
     return { ok: false, role: "server", code: error instanceof Error ? reasonOf(error) : String(error) };
   } finally {
@@ -44,7 +44,7 @@ export async function tryHandshake(options: SecureContextOptions): Promise<Hands
   }
 }
 
-function chainEndsMs(certificate: DetailedPeerCertificate): number {
+function chainExpiresMs(certificate: DetailedPeerCertificate): number {
   // A root CA is its own issuer; collecting the chain in a set ends that cycle.
   const chain = new Set([certificate]);
   for (const { issuerCertificate } of chain) if (issuerCertificate) chain.add(issuerCertificate);

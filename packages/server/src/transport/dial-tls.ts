@@ -21,8 +21,8 @@ export interface TlsDialOptions {
 
 const NO_MEMBER = "the remote certificate does not belong to a member of this cluster";
 
-export function dialTls(call: TlsDialOptions): TLSSocket {
-  const { certificates, address, msMax, onUp, onFailed } = call;
+export function dialTls(options: TlsDialOptions): TLSSocket {
+  const { certificates, address, msMax, onUp, onFailed } = options;
   const { cluster } = certificates.identity;
   let reason = "closed before the connection was established";
   let isConnected = false;
@@ -30,7 +30,7 @@ export function dialTls(call: TlsDialOptions): TLSSocket {
   let isUp = false;
   const socket = connect({
     ...address,
-    lookup: call.lookup,
+    lookup: options.lookup,
     secureContext: certificates.context,
     // Verify the member name in the certificate instead of the host name, because members can move between machines (ADR 29).
     servername: "",

@@ -1,7 +1,7 @@
 /** A TCP proxy that forwards data in separate writes of random length, so that messages arrive fragmented. */
 import { once } from "node:events";
 import { type AddressInfo, type Socket, connect, createServer } from "node:net";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import type { Address } from "@kvorum/core";
 import { Prng } from "@kvorum/core/testing";
 import { onTestFinished } from "vitest";
@@ -16,7 +16,7 @@ export async function fragmentingProxy(target: () => Address, seed: number) {
       for (let at = 0; at < chunk.length; counts.pieces++) {
         const length = 1 + random.below(random.below(3) === 0 ? 50 : 20_000);
         await new Promise((resolve) => to.write(chunk.subarray(at, at + length), resolve));
-        await nextTurn();
+        await nextIteration();
         at += length;
       }
     to.destroy();

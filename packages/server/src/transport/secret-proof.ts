@@ -12,7 +12,7 @@
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 
 const MAGIC = Buffer.from("KVP1");
-const NUMBER_BYTES = 32;
+const NONCE_BYTES = 32;
 const MAC_BYTES = 32;
 
 type Role = "caller" | "listener";
@@ -27,7 +27,7 @@ export class SecretProof {
   readonly #secret: Buffer;
   readonly #role: Role;
   readonly #send: (bytes: Buffer) => void;
-  readonly #own = randomBytes(NUMBER_BYTES);
+  readonly #own = randomBytes(NONCE_BYTES);
   #other: Buffer | null = null;
   #input = Buffer.alloc(0);
 
@@ -45,7 +45,7 @@ export class SecretProof {
   /** Consumes received bytes and sends any reply that is due. */
   take(chunk: Uint8Array): ProofStep {
     this.#input = Buffer.concat([this.#input, chunk]);
-    if (this.#other === null && !this.#takeNumber()) return this.#isForeign() ? "refused" : "more";
+    if (this.#other === null && !this.#takeNonce()) return this.#isForeign() ? "refused" : "more";
     if (this.#input.length < MAC_BYTES) return "more";
     const mac = this.#input.subarray(0, MAC_BYTES);
     const isKnown = timingSafeEqual(mac, this.#mac(this.#role === "caller" ? "listener" : "caller"));
@@ -61,11 +61,11 @@ export class SecretProof {
   }
 
   /** Consumes the other side's nonce and replies to it. Returns false if the nonce is incomplete or the magic bytes are wrong. */
-  #takeNumber(): boolean {
+  #takeNonce(): boolean {
     const headBytes = this.#role === "listener" ? MAGIC.length : 0;
-    if (this.#isForeign() || this.#input.length < headBytes + NUMBER_BYTES) return false;
-    this.#other = this.#input.subarray(headBytes, headBytes + NUMBER_BYTES);
-    this.#input = this.#input.subarray(headBytes + NUMBER_BYTES);
+    if (this.#isForeign() || this.#input.length < headBytes + NONCE_BYTES) return false;
+    this.#other = this.#input.subarray(headBytes, headBytes + NONCE_BYTES);
+    this.#input = this.#input.subarray(headBytes + NONCE_BYTES);
     this.#send(this.#role === "listener" ? this.#own : this.#mac("caller"));
     return true;
   }
@@ -79,9 +79,9 @@ export class SecretProof {
 
   #mac(role: Role): Buffer {
     const other = this.#other ?? Buffer.alloc(0);
-    const numbers = this.#role === "caller" ? [this.#own, other] : [other, this.#own];
+    const nonces = this.#role === "caller" ? [this.#own, other] : [other, this.#own];
     const hmac = createHmac("sha256", this.#secret).update(`kvorum ${role}`);
-    for (const number of numbers) hmac.update(number);
+    for (const nonce of nonces) hmac.update(nonce);
     return hmac.digest();
   }
 }

@@ -256,7 +256,7 @@ export class TcpTransport implements Transport {
     let link: TcpLink | null = null;
     const callback = (count: number): boolean => {
       const chunk = new Uint8Array(buffer.buffer, 0, count);
-      if (link !== null) this.#taken(link, chunk);
+      if (link !== null) this.#onRawBytes(link, chunk);
       else onProof(proof.take(chunk));
       return true;
     };
@@ -276,7 +276,7 @@ export class TcpTransport implements Transport {
       clearTimeout(timer);
       this.#dialing.delete(socket);
       link = this.#add(socket, peer, channel);
-      if (proof.rest.length > 0) this.#taken(link, proof.rest);
+      if (proof.rest.length > 0) this.#onRawBytes(link, proof.rest);
     };
     const timer = setTimeout(() => {
       reason = `no connection to ${addressText(address)} within ${dialMsMax} ms`;
@@ -313,19 +313,19 @@ export class TcpTransport implements Transport {
       oldest.socket.destroy();
     }
     const link = this.#add(socket, 0, null, certified);
-    if (rest.length > 0) this.#taken(link, rest);
+    if (rest.length > 0) this.#onRawBytes(link, rest);
     this.#read(link);
   }
 
   #read(link: TcpLink): void {
-    if (readDirectly(link.socket, (chunk) => this.#taken(link, chunk))) return;
+    if (readDirectly(link.socket, (chunk) => this.#onRawBytes(link, chunk))) return;
     link.socket.on("data", (chunk: Buffer) => {
-      this.#taken(link, new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length));
+      this.#onRawBytes(link, new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length));
     });
   }
 
   /** Handles raw bytes from the socket: detects the compression preface, decompresses if needed, and passes them to core. */
-  #taken(link: TcpLink, chunk: Uint8Array): void {
+  #onRawBytes(link: TcpLink, chunk: Uint8Array): void {
     const { first } = link;
     if (first !== null) {
       const begun = first.length === 0 ? chunk : new Uint8Array([...first, ...chunk]);

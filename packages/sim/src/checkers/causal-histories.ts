@@ -30,7 +30,7 @@ export function checkCausalHistories(
   );
 }
 
-/** A bit set of the writes to one key. A write's "place" is its index in order of invocation. */
+/** A bit set of the writes to one key, indexed in order of invocation. */
 class Past {
   readonly #words: Uint32Array;
 
@@ -38,12 +38,12 @@ class Past {
     this.#words = new Uint32Array((size + 31) >> 5);
   }
 
-  add(place: number): void {
-    this.#words[place >> 5] = (this.#words[place >> 5] ?? 0) | (1 << (place & 31));
+  add(index: number): void {
+    this.#words[index >> 5] = (this.#words[index >> 5] ?? 0) | (1 << (index & 31));
   }
 
-  has(place: number): boolean {
-    return ((this.#words[place >> 5] ?? 0) & (1 << (place & 31))) !== 0;
+  has(index: number): boolean {
+    return ((this.#words[index >> 5] ?? 0) & (1 << (index & 31))) !== 0;
   }
 
   addAll(other: Past): void {
@@ -57,8 +57,8 @@ class Branch {
   readonly #requiredWrites: RequiredWrites;
   readonly #reads: readonly Operation[];
   readonly #writes: readonly Operation[];
-  readonly #places = new Map<OperationId, number>();
-  /** The causal history of each write, including the write itself, indexed by place. */
+  readonly #indexes = new Map<OperationId, number>();
+  /** The causal history of each write, including the write itself, in order of invocation. */
   readonly #pasts: Past[] = [];
 
   /** `operations` must be in order of invocation, so that each write comes after all writes that it has seen. */
@@ -67,10 +67,10 @@ class Branch {
     this.#requiredWrites = requiredWrites;
     this.#reads = operations.filter(({ kind, ending }) => kind === "get" && ending === "ok");
     this.#writes = operations.filter(({ kind, ending }) => kind !== "get" && ending !== "failed");
-    this.#writes.forEach(({ id }, place) => this.#places.set(id, place));
-    this.#writes.forEach((write, place) => {
+    this.#writes.forEach(({ id }, index) => this.#indexes.set(id, index));
+    this.#writes.forEach((write, index) => {
       const past = this.#seenBy(history.operations[(write.contextOf ?? 0) - 1]);
-      past.add(place);
+      past.add(index);
       this.#pasts.push(past);
     });
   }
@@ -87,7 +87,7 @@ class Branch {
     const past = new Past(this.#writes.length);
     if (source === undefined) return past;
     for (const id of source.kind === "get" ? source.values : [source.id]) {
-      const seen = this.#pasts[this.#places.get(id) ?? -1];
+      const seen = this.#pasts[this.#indexes.get(id) ?? -1];
       if (seen !== undefined) past.addAll(seen);
     }
     return past;
@@ -96,10 +96,10 @@ class Branch {
   #siblings(read: Operation): Violation[] {
     const found: Violation[] = [];
     for (const newer of read.values) {
-      const past = this.#pasts[this.#places.get(newer) ?? -1];
+      const past = this.#pasts[this.#indexes.get(newer) ?? -1];
       for (const older of read.values) {
-        const place = this.#places.get(older);
-        if (older === newer || place === undefined || past === undefined || !past.has(place)) continue;
+        const index = this.#indexes.get(older);
+        if (older === newer || index === undefined || past === undefined || !past.has(index)) continue;
         found.push(this.#violation("a read returned both a write and its successor", older, newer, read));
       }
     }
@@ -110,14 +110,14 @@ class Branch {
     const found: Violation[] = [];
     const covered = this.#seenBy(read);
     for (const write of this.#requiredWrites.of(read)) {
-      const place = this.#places.get(write.id) ?? -1;
-      if (!covered.has(place)) {
+      const index = this.#indexes.get(write.id) ?? -1;
+      if (!covered.has(index)) {
         const what = "a read returned neither an acknowledged write nor a successor of it";
         found.push(this.#violation(what, write.id, write.id, read));
       }
       for (const id of read.values) {
-        const old = this.#places.get(id);
-        if (id === write.id || old === undefined || this.#pasts[place]?.has(old) !== true) continue;
+        const old = this.#indexes.get(id);
+        if (id === write.id || old === undefined || this.#pasts[index]?.has(old) !== true) continue;
         found.push(
           this.#violation(
             "a read returned a version that an acknowledged write had superseded",

@@ -32,21 +32,21 @@ export interface Snapshot {
   readonly applyingUs: ReadonlyMap<MemberId, number>;
 }
 
-/** Pass the same `found` cache for all snapshots of a run, because most rows stay unchanged from one snapshot to the next. */
+/** Pass the same `cache` for all snapshots of a run, because most rows stay unchanged from one snapshot to the next. */
 export function checkDisks(
   history: History,
   { atUs, disks, applyingUs }: Snapshot,
-  found: RecordCache = new RecordCache(),
+  cache: RecordCache = new RecordCache(),
 ): Violation[] {
   const violations: Violation[] = [];
-  const records = new Map([...disks].map(([member, rows]) => [member, found.contextsOf(rows)]));
+  const records = new Map([...disks].map(([member, rows]) => [member, cache.contextsOf(rows)]));
   for (const write of history.operations) {
     const { dot } = write;
     if (write.kind === "get" || write.ending !== "ok" || dot === null || write.endedUs > atUs) continue;
     for (const holder of boundHolders(write, history, atUs)) {
       if (write.endedUs >= (applyingUs.get(holder) ?? Infinity)) continue;
       const contexts = records.get(holder);
-      if (contexts === undefined || isClaimed(contexts, found.nameOf(write.key), dot)) continue;
+      if (contexts === undefined || coversDot(contexts, cache.nameOf(write.key), dot)) continue;
       const what = `member ${holder} acknowledged a write, but has neither that write nor a successor`;
       violations.push(violation("disks", what, write));
     }
@@ -96,7 +96,7 @@ function remembered<K, V>(known: Map<K, V>, key: K, find: () => V): V {
   return found;
 }
 
-function isClaimed(contexts: Contexts, name: string, { member, start, clock }: Dot): boolean {
+function coversDot(contexts: Contexts, name: string, { member, start, clock }: Dot): boolean {
   const context = contexts.get(name);
   if (context === undefined) return false;
   return context === null || coveredClockOf(context, member, start) >= clock;

@@ -37,7 +37,7 @@ export function checkPlacementAgreement(
   return [
     ...checkTopologies(states),
     ...history.operations.flatMap((operation) => checkHolders(operation, replicasOfKey(operation.key))),
-    ...checkStandIns(history, states),
+    ...checkFallbacks(history, states),
     ...states.flatMap((state) => checkRows(state, replicasOfSlot)),
   ];
 }
@@ -74,7 +74,7 @@ function checkHolders(operation: Operation, replicas: readonly MemberId[]): Viol
  * Checks that a member that holds a write in place of a replica is a fallback of the key, and that all holders of the
  * write are on different hosts.
  */
-function checkStandIns({ operations }: History, [state]: readonly MemberState[]): Violation[] {
+function checkFallbacks({ operations }: History, [state]: readonly MemberState[]): Violation[] {
   // Check only the first epoch: whenever partitions move, all fallbacks are chosen again.
   if (state === undefined || state.topology.epoch > 1) return [];
   const hosts = new Map(state.topology.members.map(({ id, host }) => [id, host]));

@@ -58,8 +58,8 @@ function checkIdleDelete(
   supersession: Supersession,
   violations: Violation[],
 ): void {
-  const looked = { ...idle, replicas: Math.floor(history.n / 2) + 1, answered: [] };
-  for (const put of requiredWrites.of(looked)) {
+  const read = { ...idle, replicas: Math.floor(history.n / 2) + 1, answered: [] };
+  for (const put of requiredWrites.of(read)) {
     if (put.kind !== "put" || put.expiryMs !== 0) continue;
     const mayHaveRemoved = ({ id, invokedUs, endedUs }: Operation): boolean =>
       id !== put.id && id !== idle.id && endedUs >= put.invokedUs && invokedUs < idle.endedUs;

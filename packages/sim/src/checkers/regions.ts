@@ -14,7 +14,7 @@ export function seenInRegion(history: History, members: readonly MemberId[]): Hi
   const operations = history.operations.map((each) =>
     isHere(each) && each.code !== "CONFLICT" ? each : asElsewhere(each),
   );
-  // Copy these explicitly: on a `Recorder` they are getters, which the spread below would miss.
+  // Copy these explicitly: on a `HistoryRecorder` they are getters, which the spread below would miss.
   const { lostDisks, powerCuts } = history;
   return { ...history, lostDisks, powerCuts, operations };
 }

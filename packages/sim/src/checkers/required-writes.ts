@@ -1,11 +1,11 @@
-/** For each read, finds the acknowledged writes that it must reflect ("meet"). Results are cached and shared by the checkers. */
+/** For each read, finds the acknowledged writes that it must reflect. Results are cached and shared by the checkers. */
 import { type History, type Operation, mustReflect } from "../history/history.ts";
 
 export class RequiredWrites {
   readonly #history: History;
   /** Acknowledged writes by key, in order of invocation. Writes with another key's token are left out. */
   readonly #writes = new Map<string, Operation[]>();
-  readonly #met = new Map<Operation, readonly Operation[]>();
+  readonly #required = new Map<Operation, readonly Operation[]>();
 
   constructor(history: History) {
     this.#history = history;
@@ -19,14 +19,14 @@ export class RequiredWrites {
 
   /** The writes that ended before `read` began and that `read` must reflect, according to `mustReflect`. */
   of(read: Operation): readonly Operation[] {
-    let met = this.#met.get(read);
-    if (met === undefined) {
+    let required = this.#required.get(read);
+    if (required === undefined) {
       const writes = this.#writes.get(read.key) ?? [];
-      met = writes.filter(
+      required = writes.filter(
         (write) => write.endedUs <= read.invokedUs && mustReflect(read, write, this.#history),
       );
-      this.#met.set(read, met);
+      this.#required.set(read, required);
     }
-    return met;
+    return required;
   }
 }

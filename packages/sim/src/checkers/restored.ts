@@ -23,7 +23,7 @@ import { NAMESPACE, keyText } from "../workloads/key-bytes.ts";
 import { plainRead } from "../workloads/workload-target.ts";
 import { readValue, typeWrittenBy } from "../workloads/values.ts";
 import type { CoreCode } from "../environment/core-code.ts";
-import { DiskKept } from "./retained-writes.ts";
+import { RetainedOnDisk } from "./retained-writes.ts";
 import { RequiredWrites } from "./required-writes.ts";
 import { checkReads } from "./quorum-reads.ts";
 
@@ -134,7 +134,7 @@ export class RestoreChecker {
       ...all,
       operations: history.operations.filter(this.#terms.isPromised),
     });
-    return checkReads(all, requiredWrites, new DiskKept([], [], this.#terms.policy === "lww"))
+    return checkReads(all, requiredWrites, new RetainedOnDisk([], [], this.#terms.policy === "lww"))
       .filter((violation) => violation.operations.some((id) => id > history.operations.length))
       .map(({ text }) => `restored: ${text}`)
       .concat([...mistyped]);

@@ -5,7 +5,7 @@ import { NAMESPACE, keyBytes } from "../workloads/key-bytes.ts";
 import { valueOf } from "../workloads/values.ts";
 import type { Rows } from "./disks.ts";
 import { checkDurability } from "./durability-ledger.ts";
-import { DiskKept } from "./retained-writes.ts";
+import { RetainedOnDisk } from "./retained-writes.ts";
 import { HistoryBuilder, TOMBSTONE } from "./history-builder.fixture.ts";
 import { RequiredWrites } from "./required-writes.ts";
 import { checkReads } from "./quorum-reads.ts";
@@ -44,7 +44,7 @@ function sideBySide(): { history: HistoryBuilder; loser: number; winner: number 
 describe("a write that lost a conflict under lww", () => {
   test("is reported as lost if neither a ledger nor a replica has it", () => {
     const { history, winner } = sideBySide();
-    expect(checkDurability(history, history.finalRead(winner), new DiskKept([], []))).toHaveLength(1);
+    expect(checkDurability(history, history.finalRead(winner), new RetainedOnDisk([], []))).toHaveLength(1);
   });
 
   test("is not lost if its dot or value is in a ledger, or on a replica that lacks the winner", () => {
@@ -52,17 +52,17 @@ describe("a write that lost a conflict under lww", () => {
     const last = history.finalRead(winner);
     for (const dot of [early, { member: 7, start: 7, clock: 7 }]) {
       const kept = version(dot, dot === early ? 99 : loser);
-      expect(checkDurability(history, last, new DiskKept([entry(kept)], []))).toEqual([]);
-      expect(checkDurability(history, last, new DiskKept([], [entry(kept)]))).toEqual([]);
-      expect(checkDurability(history, last, new DiskKept([record(kept)], []))).toEqual([]);
+      expect(checkDurability(history, last, new RetainedOnDisk([entry(kept)], []))).toEqual([]);
+      expect(checkDurability(history, last, new RetainedOnDisk([], [entry(kept)]))).toEqual([]);
+      expect(checkDurability(history, last, new RetainedOnDisk([record(kept)], []))).toEqual([]);
       // A record on the later disks does not count, because the keys have been written again by then.
-      expect(checkDurability(history, last, new DiskKept([], [record(kept)]))).toHaveLength(1);
+      expect(checkDurability(history, last, new RetainedOnDisk([], [record(kept)]))).toHaveLength(1);
     }
   });
 
   test("is lost despite its ledger entry if no version with a higher dot is returned", () => {
     const { history, loser, winner } = sideBySide();
-    const kept = new DiskKept([[...entry(version(late, winner)), ...entry(version(early, loser))]], []);
+    const kept = new RetainedOnDisk([[...entry(version(late, winner)), ...entry(version(early, loser))]], []);
     expect(checkDurability(history, history.finalRead(loser), kept)).toHaveLength(1);
     expect(checkDurability(history, history.finalRead(), kept)).toHaveLength(2);
     expect(checkDurability(history, history.finalRead(winner), kept)).toEqual([]);
@@ -72,7 +72,10 @@ describe("a write that lost a conflict under lww", () => {
     const { history, loser, winner } = sideBySide();
     const older = history.put(2, 3, { dot: { member: 3, start: 1, clock: 5 } });
     const overwriting = history.put(4, 25, { dot: { member: 3, start: 1, clock: 12 } });
-    const kept = new DiskKept([[...entry(version(early, loser)), ...entry(version(late, overwriting))]], []);
+    const kept = new RetainedOnDisk(
+      [[...entry(version(early, loser)), ...entry(version(late, overwriting))]],
+      [],
+    );
     expect(older).toBeLessThan(overwriting);
     expect(checkDurability(history, history.finalRead(winner), kept)).toEqual([]);
   });
@@ -84,9 +87,9 @@ describe("a write that lost a conflict under lww", () => {
     const winner = history.put(10, 20, { contextOf: history.read(0, 1, []), dot: late });
     expect(gone).toBe(1);
     expect(
-      checkDurability(history, history.finalRead(winner), new DiskKept([entry(version(early, 0))], [])),
+      checkDurability(history, history.finalRead(winner), new RetainedOnDisk([entry(version(early, 0))], [])),
     ).toEqual([]);
-    expect(checkDurability(history, history.finalRead(winner), new DiskKept([], []))).toHaveLength(1);
+    expect(checkDurability(history, history.finalRead(winner), new RetainedOnDisk([], []))).toHaveLength(1);
   });
 });
 
@@ -97,7 +100,7 @@ test("a read under lww must return each acknowledged write or a version that bea
     const shown = history.operations[winner - 1];
     if (shown !== undefined) shown.dot = { ...late, clock };
     expect(read).toBeGreaterThan(winner);
-    return checkReads(history, new RequiredWrites(history), new DiskKept([], [])).length;
+    return checkReads(history, new RequiredWrites(history), new RetainedOnDisk([], [])).length;
   };
   expect(check(20)).toBe(0);
   expect(check(9)).toBe(1);
@@ -108,6 +111,6 @@ test("a returned tombstone can win a conflict just like a value", () => {
   const before = history.read(0, 1, []);
   history.put(10, 20, { contextOf: before, dot: early });
   history.remove(12, 22, { contextOf: before, dot: late });
-  const kept = new DiskKept([entry(version(early, 99))], []);
+  const kept = new RetainedOnDisk([entry(version(early, 99))], []);
   expect(checkDurability(history, history.finalRead(TOMBSTONE), kept)).toEqual([]);
 });

@@ -31,7 +31,7 @@ export interface RetainedWrites {
 /** The `RetainedWrites` for the `siblings` policy: no missing write is excused. */
 export const NOT_KEPT: RetainedWrites = { has: () => false, isBeaten: () => false };
 
-export class DiskKept implements RetainedWrites {
+export class RetainedOnDisk implements RetainedWrites {
   /**
    * Whether the policy is `lww`. If not, no write is ever beaten, and the ledger matters only for displaced conditional
    * writes (`supersession.ts`).

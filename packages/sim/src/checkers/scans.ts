@@ -44,23 +44,23 @@ function checkKey(
   kept: RetainedWrites,
 ): Violation[] {
   const begun = supersession.writes(key).filter(({ invokedUs }) => invokedUs < scan.endedUs);
-  const met = begun.filter((write) => isMet(scan, write, history));
+  const required = begun.filter((write) => isRequired(scan, write, history));
   if (scan.keys.includes(key)) {
-    const removal = met.find(
+    const removal = required.find(
       (write) => write.kind === "delete" && isLast(write, begun, supersession, history),
     );
     return removal === undefined ? [] : [violation(scan, key, "a scan listed a deleted key", [removal])];
   }
-  const missed = met.find(
+  const missed = required.find(
     (put) => put.kind === "put" && put.expiryMs === 0 && isSafe(put, begun, supersession, kept),
   );
   return missed === undefined ? [] : [violation(scan, key, "a scan missed a key", [missed])];
 }
 
-function isMet(scan: FullScan, write: Operation, history: History): boolean {
+function isRequired(scan: FullScan, write: Operation, history: History): boolean {
   if (write.ending !== "ok" || write.wroteNothing || write.endedUs > scan.beganUs) return false;
-  const look = { ...write, replicas: Math.floor(history.n / 2) + 1, answered: [], endedUs: scan.endedUs };
-  return mustReflect(look, write, history);
+  const read = { ...write, replicas: Math.floor(history.n / 2) + 1, answered: [], endedUs: scan.endedUs };
+  return mustReflect(read, write, history);
 }
 
 /** Whether the key must still exist after `put`: no delete and no expiring put in `begun` can have replaced it. */

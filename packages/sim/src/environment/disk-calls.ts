@@ -10,7 +10,7 @@ import type { ScheduledTarget } from "./scheduler.ts";
 interface CallQueue {
   completes(call: PendingFileCall): boolean;
   holds(call: PendingEngineCall): boolean;
-  forget(call: PendingEngineCall): void;
+  remove(call: PendingEngineCall): void;
   note(kind: "file" | "engine", operation: string, bytes: number): void;
 }
 
@@ -82,7 +82,7 @@ export class PendingEngineCall implements ScheduledTarget {
 
   onDue(): void {
     if (!this.#host.admits(this, 0) || this.#disk.holds(this)) return;
-    this.#disk.forget(this);
+    this.#disk.remove(this);
     this.#disk.note("engine", this.kind, this.#bytes);
     this.deliver();
   }

@@ -57,7 +57,7 @@ export class SimFiles implements Files {
   }
 
   rename(from: string, to: string, handler: FileHandler, tag: number): void {
-    this.#call("rename", 0, (wrapHandler) => this.#calls.inner.rename(from, to, wrapHandler, tag), handler);
+    this.#call("rename", 0, (done) => this.#calls.inner.rename(from, to, done, tag), handler);
   }
 
   unlink(name: string, handler: FileHandler, tag: number): void {

@@ -174,7 +174,7 @@ export class SimDisk implements FileCalls {
     this.#engine = this.#newEngine(rows);
   }
 
-  /** Records that the engine has lost commit groups, so that later processes know it too until the suspectedLoss is resolved. */
+  /** Records that the engine has lost commit groups, so that later processes know it too until the suspicion is resolved. */
   noteLoss(): SuspectedDataLoss {
     this.suspectedLoss = {
       text: "the engine is missing commit groups",
@@ -205,11 +205,11 @@ export class SimDisk implements FileCalls {
    */
   rows(): EngineRows {
     const base = this.engineRows();
-    const rounds = this.#storage?.unapplied ?? [];
-    const through = rounds.at(-1)?.sequence;
+    const groups = this.#storage?.unapplied ?? [];
+    const through = groups.at(-1)?.sequence;
     if (through === undefined) return base;
     if (this.#merged?.base !== base || this.#merged.through !== through)
-      this.#merged = { base, through, rows: withCommitGroups(base, rounds) };
+      this.#merged = { base, through, rows: withCommitGroups(base, groups) };
     return this.#merged.rows;
   }
 
@@ -303,7 +303,7 @@ export class SimDisk implements FileCalls {
   }
 
   /** Removes a completed engine call from the in-flight list. */
-  forget(call: PendingEngineCall): void {
+  remove(call: PendingEngineCall): void {
     this.#engineCalls.splice(this.#engineCalls.indexOf(call), 1);
   }
 

@@ -104,11 +104,11 @@ export class Network implements Route {
 
   isHeld(from: LinkEnd, to: LinkEnd, chunk: Bytes): boolean {
     this.onChunk?.(from.host.member, to.host.member, chunk);
-    return this.#holds.get(this.#place(from.host.member, to.host.member))?.(chunk) ?? false;
+    return this.#holds.get(this.#pairIndex(from.host.member, to.host.member))?.(chunk) ?? false;
   }
 
   generation(from: LinkEnd, to: LinkEnd): number {
-    return this.#generation[this.#place(from.host.member, to.host.member)] ?? 0;
+    return this.#generation[this.#pairIndex(from.host.member, to.host.member)] ?? 0;
   }
 
   /** Blocks traffic from `from` to `to`, in this direction only, until `heal`. */
@@ -122,13 +122,13 @@ export class Network implements Route {
   }
 
   isCut(from: MemberId, to: MemberId): boolean {
-    return this.#cut[this.#place(from, to)] === 1;
+    return this.#cut[this.#pairIndex(from, to)] === 1;
   }
 
   /** Multiplies the delays from `from` to `to` by `factor`; 1 is normal speed. */
   slow(from: MemberId, to: MemberId, factor: number): void {
-    if (this.#slowness[this.#place(from, to)] === factor) return;
-    this.#slowness[this.#place(from, to)] = factor;
+    if (this.#slowness[this.#pairIndex(from, to)] === factor) return;
+    this.#slowness[this.#pairIndex(from, to)] = factor;
     this.#log.note(this.#scheduler.nowUs, from, "slow", to);
     if (factor > 1) return;
     for (const pipe of this.#pipes) {
@@ -141,8 +141,8 @@ export class Network implements Route {
    * called again for this direction. Null releases everything. Held chunks are lost if the connection is reset or the sender dies.
    */
   hold(from: MemberId, to: MemberId, isFirst: ((chunk: Bytes) => boolean) | null): void {
-    if (isFirst === null) this.#holds.delete(this.#place(from, to));
-    else this.#holds.set(this.#place(from, to), isFirst);
+    if (isFirst === null) this.#holds.delete(this.#pairIndex(from, to));
+    else this.#holds.set(this.#pairIndex(from, to), isFirst);
     for (const pipe of this.#pipes)
       if (pipe.from.host.member === from && pipe.to.host.member === to) pipe.release();
   }
@@ -163,7 +163,7 @@ export class Network implements Route {
    * hangs up after `forUs`. This models a reconnect over a path that duplicates packets or is half dead.
    */
   ghost(from: MemberId, to: MemberId, forUs: number): void {
-    const greeting = this.#calls[this.#place(from, to)]?.greeting ?? null;
+    const greeting = this.#calls[this.#pairIndex(from, to)]?.greeting ?? null;
     const acceptor = this.#listeners[to] ?? null;
     if (greeting === null || acceptor === null || this.#isLost(from, to)) return;
     this.#log.note(this.#scheduler.nowUs, from, "ghost", to);
@@ -174,8 +174,8 @@ export class Network implements Route {
     const outward = this.#pipe(near, far, nowUs + 1);
     acceptor.transport.adopt(far, this.#pipe(far, near, nowUs + 1));
     far.announce(nowUs);
-    const isFullyUp = this.#random.u32() % 4 !== 0;
-    outward.send(isFullyUp ? greeting.slice() : greeting.slice(0, greeting.length >> 1));
+    const isComplete = this.#random.u32() % 4 !== 0;
+    outward.send(isComplete ? greeting.slice() : greeting.slice(0, greeting.length >> 1));
     const hangUp = (): void => {
       outward.end("closed by peer");
       near.shut("closed");
@@ -204,7 +204,7 @@ export class Network implements Route {
       if (pipe.from.host.member !== member || pipe.from.host.isAlive) continue;
       pipe.truncate();
       if (withPower) pipe.end("connection reset");
-      else pipe.forgetStalled();
+      else pipe.dropStalled();
     }
     this.#pipes = this.#pipes.filter((pipe) => !pipe.isFinished);
   }
@@ -247,7 +247,7 @@ export class Network implements Route {
     // Start both pipes after `acceptedUs`, so that bytes never arrive before the link-up event.
     const outward = this.#pipe(near, far, acceptedUs + 1);
     const inward = this.#pipe(far, near, acceptedUs + 1);
-    this.#calls[this.#place(from.host.member, peer)] = outward;
+    this.#calls[this.#pairIndex(from.host.member, peer)] = outward;
     from.transport.adopt(near, outward);
     acceptor.transport.adopt(far, inward);
     near.announce(nowUs);
@@ -272,22 +272,22 @@ export class Network implements Route {
 
   #delayUs(from: MemberId, to: MemberId): number {
     const { delayUsMin, delayUsMean, farUs = 0 } = this.#options;
-    const slowness = this.#slowness[this.#place(from, to)] ?? 1;
+    const slowness = this.#slowness[this.#pairIndex(from, to)] ?? 1;
     const distanceUs = this.#regionOf(from) === this.#regionOf(to) ? 0 : farUs;
     return Math.round((delayUsMin + exponential(this.#random, delayUsMean)) * slowness) + 1 + distanceUs;
   }
 
-  #place(from: MemberId, to: MemberId): number {
+  #pairIndex(from: MemberId, to: MemberId): number {
     return from * this.#side + to;
   }
 
   #isLost(from: MemberId, to: MemberId): boolean {
-    return this.#cut[this.#place(from, to)] === 1 || this.#hasPower[to] === 0;
+    return this.#cut[this.#pairIndex(from, to)] === 1 || this.#hasPower[to] === 0;
   }
 
   #change(from: MemberId, to: MemberId, state: 0 | 1): void {
-    if (this.#cut[this.#place(from, to)] === state) return;
-    this.#cut[this.#place(from, to)] = state;
+    if (this.#cut[this.#pairIndex(from, to)] === state) return;
+    this.#cut[this.#pairIndex(from, to)] = state;
     this.#nextGeneration(from, to);
     this.#log.note(this.#scheduler.nowUs, from, state === 1 ? "cut" : "heal", to);
     if (this.#log.tracing) {
@@ -302,9 +302,9 @@ export class Network implements Route {
   }
 
   #nextGeneration(a: MemberId, b: MemberId): void {
-    const generation = this.#generation[this.#place(a, b)] ?? 0;
-    this.#generation[this.#place(a, b)] = generation + 1;
-    this.#generation[this.#place(b, a)] = generation + 1;
+    const generation = this.#generation[this.#pairIndex(a, b)] ?? 0;
+    this.#generation[this.#pairIndex(a, b)] = generation + 1;
+    this.#generation[this.#pairIndex(b, a)] = generation + 1;
   }
 
   #wake(): void {

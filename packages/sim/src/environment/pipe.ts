@@ -150,7 +150,7 @@ export class Pipe implements ScheduledTarget {
   }
 
   /** Drops the bytes that wait for retransmission, because the sending machine has lost power. */
-  forgetStalled(): void {
+  dropStalled(): void {
     if (this.#isStalled) this.#drop();
   }
 

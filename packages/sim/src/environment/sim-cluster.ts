@@ -32,9 +32,9 @@ export class SimCluster {
     this.scheduler = new Scheduler(root.fork("schedule"));
     this.log = new EventLog(tracer);
     const { scheduler, log } = this;
-    const ways = root.fork("network");
+    const random = root.fork("network");
     const region = (id: MemberId): number => regionOf(options, id);
-    this.network = new Network(options.members, scheduler, ways, log, options.network, region);
+    this.network = new Network(options.members, scheduler, random, log, options.network, region);
     const surroundings = {
       scheduler,
       log,
@@ -96,10 +96,10 @@ export class SimCluster {
     this.scheduler.run(this.scheduler.nowUs + ms * 1000, null);
   }
 
-  /** Runs the simulation until `isSo` returns true, checking every 20 ms. Returns false if `msMax` passes first. */
-  passUntil(msMax: number, isSo: () => boolean): boolean {
+  /** Runs the simulation until `isMet` returns true, checking every 20 ms. Returns false if `msMax` passes first. */
+  passUntil(msMax: number, isMet: () => boolean): boolean {
     const endUs = this.scheduler.nowUs + msMax * 1000;
-    while (!isSo()) {
+    while (!isMet()) {
       if (this.scheduler.nowUs >= endUs) return false;
       this.pass(20);
     }
@@ -133,7 +133,7 @@ export class SimCluster {
    * restarts their processes. A lost disk stays lost.
    */
   heal(ids: readonly MemberId[]): void {
-    this.healWays(ids);
+    this.healLinks(ids);
     for (const a of ids) {
       const member = this.member(a);
       member.disk.heal();
@@ -144,7 +144,7 @@ export class SimCluster {
   }
 
   /** Ends all network partitions and slowdowns on the links between the given members. */
-  healWays(ids: readonly MemberId[]): void {
+  healLinks(ids: readonly MemberId[]): void {
     for (const a of ids) {
       for (const b of ids) {
         if (a === b) continue;

@@ -151,11 +151,11 @@ export class SimMember {
 
   /** Starts a process, unless the machine has lost its disk: such a member stays down. */
   boot(): void {
-    if (this.#diskLostUs === Infinity) this.bootWhatIsThere();
+    if (this.#diskLostUs === Infinity) this.bootEvenIfWiped();
   }
 
   /** Starts a process even if the disk was lost and is now empty, as an operator might do by mistake. */
-  bootWhatIsThere(): void {
+  bootEvenIfWiped(): void {
     if (this.process !== null || this.#isDying || (this.isSpare && this.joined === null)) return;
     this.#hasPower = true;
     this.#boots++;

@@ -197,19 +197,19 @@ class FaultInjector implements ScheduledTarget {
     const manner = between(this.#random, 0, 2);
     const forUs = between(this.#random, 10_000, pick(this.#random, [200_000, this.#faultUsMax, 6_000_000]));
     const { network, ids } = this.#sim;
-    const ways: (readonly [MemberId, MemberId])[] = [];
+    const links: (readonly [MemberId, MemberId])[] = [];
     if (manner === 2) {
       const id = this.#anyone();
-      for (const other of ids) if (other !== id) ways.push([id, other], [other, id]);
+      for (const other of ids) if (other !== id) links.push([id, other], [other, id]);
     } else {
       this.#pair((a, b) => {
-        ways.push([a, b]);
-        if (manner === 1) ways.push([b, a]);
+        links.push([a, b]);
+        if (manner === 1) links.push([b, a]);
       });
     }
-    for (const [from, to] of ways) network.cut(from, to);
+    for (const [from, to] of links) network.cut(from, to);
     this.#later(forUs, () => {
-      for (const [from, to] of ways) network.heal(from, to);
+      for (const [from, to] of links) network.heal(from, to);
     });
   }
 
@@ -217,30 +217,30 @@ class FaultInjector implements ScheduledTarget {
   #borderOf(id: MemberId): (readonly [MemberId, MemberId])[] {
     const inside = this.#sim.regionOf(id);
     const outside = this.#sim.ids.filter((other) => !inside.includes(other));
-    const ways = inside.flatMap((a) => outside.map((b) => [a, b] as const));
-    const back = ways.map(([a, b]) => [b, a] as const);
-    return pick(this.#random, [ways, back, [...ways, ...back], [...ways, ...back]]);
+    const links = inside.flatMap((a) => outside.map((b) => [a, b] as const));
+    const back = links.map(([a, b]) => [b, a] as const);
+    return pick(this.#random, [links, back, [...links, ...back], [...links, ...back]]);
   }
 
   #cutRegion(): void {
-    const ways = this.#borderOf(this.#anyone());
+    const links = this.#borderOf(this.#anyone());
     const forUs = between(
       this.#random,
       10_000,
       pick(this.#random, [this.#faultUsMax, 3_000_000, 10_000_000]),
     );
-    for (const [from, to] of ways) this.#sim.network.cut(from, to);
+    for (const [from, to] of links) this.#sim.network.cut(from, to);
     this.#later(forUs, () => {
-      for (const [from, to] of ways) this.#sim.network.heal(from, to);
+      for (const [from, to] of links) this.#sim.network.heal(from, to);
     });
   }
 
   #slowRegion(): void {
-    const ways = this.#borderOf(this.#anyone());
+    const links = this.#borderOf(this.#anyone());
     const factor = pick(this.#random, [10, 100]);
-    for (const [from, to] of ways) this.#sim.network.slow(from, to, factor);
+    for (const [from, to] of links) this.#sim.network.slow(from, to, factor);
     this.#later(between(this.#random, 10_000, 2 * this.#faultUsMax), () => {
-      for (const [from, to] of ways) this.#sim.network.slow(from, to, 1);
+      for (const [from, to] of links) this.#sim.network.slow(from, to, 1);
     });
   }
 
@@ -306,7 +306,7 @@ class FaultInjector implements ScheduledTarget {
     machine.loseDisk();
     machine.move();
     if (oneIn(this.#random, 2))
-      this.#later(between(this.#random, 10_000, this.#faultUsMax), () => machine.bootWhatIsThere());
+      this.#later(between(this.#random, 10_000, this.#faultUsMax), () => machine.bootEvenIfWiped());
     return true;
   }
 
@@ -366,10 +366,10 @@ class FaultInjector implements ScheduledTarget {
     act(a, ((a - 1 + between(this.#random, 1, count - 1)) % count) + 1);
   }
 
-  /** Schedules `endFault`, which is skipped if the nemesis has stopped by then: `SimCluster.healAll` ends the remaining faults. */
-  #later(delayUs: number, endFault: () => void): void {
+  /** Schedules `action`, which is skipped if the nemesis has stopped by then: `SimCluster.healAll` ends the remaining faults. */
+  #later(delayUs: number, action: () => void): void {
     const onDue = (): void => {
-      if (!this.#nemesis.isOver) endFault();
+      if (!this.#nemesis.isOver) action();
     };
     this.#sim.scheduler.after(delayUs, { onDue }, 0);
   }

@@ -40,7 +40,7 @@ export class RedisTestClient {
   }
 
   /** Sends a command, a transaction or a script. Returns whether it was answered. */
-  async measureStore(key: Key, member: MemberId): Promise<boolean> {
+  async sendRandom(key: Key, member: MemberId): Promise<boolean> {
     const random = this.#random;
     const draw = (count: number): Command[] =>
       Array.from({ length: count }, () => drawCommand(random, key.mix, ++key.drawn));

@@ -32,16 +32,16 @@ export class KeyPool {
   readonly #current = new Map<number, Key>();
 
   choose(random: Prng): Key {
-    const place = oneIn(random, COLD_ONE_IN)
+    const position = oneIn(random, COLD_ONE_IN)
       ? between(random, HOT, HOT + COLD - 1)
       : between(random, 0, HOT - 1);
-    let key = this.#current.get(place);
+    let key = this.#current.get(position);
     if (key === undefined || key.uses === USES_MAX || key.open >= OPEN_MAX) {
       const mix = drawMix(random);
       const index = this.all.length;
       key = { key: `${mix}-${index + 1}`, index, requests: [], mix, uses: 0, open: 0, drawn: 0 };
       this.all.push(key);
-      this.#current.set(place, key);
+      this.#current.set(position, key);
     }
     key.uses++;
     return key;

@@ -37,14 +37,14 @@ const NO_REDIS = "--redis needs redis-server on the PATH. Install it with `apt-g
 const FAILURES_PRINTED = 10;
 
 /** Checks the histories and prints the result. Returns the number of failures. */
-async function judge(recording: Recording, folder: string, isStrict: boolean): Promise<number> {
+async function checkRecording(recording: Recording, folder: string, isStrict: boolean): Promise<number> {
   const { histories, endings, faults, deaths } = recording;
   print(`${endings.length} requests`);
   counted(endings);
   print(`${faults.length} faults`);
   counted(faults);
-  const verdicts = await check(histories, folder, { isStrict });
-  const failed = verdicts.filter(({ verdict }) => verdict !== "linearizable");
+  const results = await check(histories, folder, { isStrict });
+  const failed = results.filter(({ verdict }) => verdict !== "linearizable");
   for (const death of deaths) print(death);
   for (const { key, verdict } of failed.slice(0, FAILURES_PRINTED))
     print(`${key}: ${verdict}; see ${join(folder, `${key}.html`)}`);
@@ -109,7 +109,7 @@ async function main(words: string[]): Promise<number> {
     ? { ...(await recordRedis(options)), root: mkdtempSync(join(tmpdir(), "kvorum-history-")) }
     : await recordKvorum(options);
   const isStrict = values.redis || policy === "strong";
-  if (!options.signal.aborted && (await judge(recording, recording.root, isStrict)) > 0)
+  if (!options.signal.aborted && (await checkRecording(recording, recording.root, isStrict)) > 0)
     return EXIT.violations;
   rmSync(recording.root, { recursive: true });
   return options.signal.aborted ? EXIT.interrupted : EXIT.ok;

@@ -184,10 +184,10 @@ export class Outages {
     }
   }
 
-  #until(what: string | (() => string), isSo: () => boolean | Promise<boolean>): Promise<void> {
+  #until(what: string | (() => string), isMet: () => boolean | Promise<boolean>): Promise<void> {
     return until(what, () => {
       this.#deps.signal.throwIfAborted();
-      return isSo();
+      return isMet();
     });
   }
 }

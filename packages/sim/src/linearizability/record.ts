@@ -149,7 +149,7 @@ async function runClients(
       clients.map(async ({ client, random, member }) => {
         while (!isOver()) {
           const key = keys.choose(random);
-          const isAnswered = await client.measureStore(key, member(key));
+          const isAnswered = await client.sendRandom(key, member(key));
           if (isAnswered) answered++;
           await sleep(
             isAnswered ? between(random, 0, hasOutages ? OUTAGE_THINK_MS_MAX : THINK_MS_MAX) : BACKOFF_MS,

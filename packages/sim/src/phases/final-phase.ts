@@ -111,13 +111,13 @@ export class FinalPhase {
             `member ${id} keeps ${references} references and ${copies} copies for ${target} (${lastCode})`,
         );
       });
-    const left = (): string[] => [...kept(), ...this.#owed()];
+    const left = (): string[] => [...kept(), ...this.#regionBacklogs()];
     if (sim.passUntil(HEALING_MS_MAX, () => left().length === 0)) return [];
     return left().map((text) => violation("hints", text));
   }
 
   /** Describes each backlog of keys that a member has yet to deliver to another region. */
-  #owed(): string[] {
+  #regionBacklogs(): string[] {
     const sim = this.#sim;
     return sim.lasting.flatMap((id) => {
       const regions = sim.member(id).process?.api?.status().maintenance.regions ?? [];
@@ -155,7 +155,7 @@ export class FinalPhase {
   #compareRegions(): void {
     const { regions = 1, replicas, limits } = this.#sim.options;
     if (regions === 1) return;
-    this.#sim.passUntil(HEALING_MS_MAX, () => this.#owed().length === 0);
+    this.#sim.passUntil(HEALING_MS_MAX, () => this.#regionBacklogs().length === 0);
     this.#sim.pass(FAR_SLACK_MS + (2 * replicas ** 2 + 1) * limits.regionRepairIntervalMs);
   }
 
@@ -241,7 +241,7 @@ export class FinalPhase {
     else disk.restoreEngine(copy);
     const before = isLost || manner === 2 ? null : rows;
     sim.heal(sim.ids);
-    machine.bootWhatIsThere();
+    machine.bootEvenIfWiped();
     const others = sim.lasting.filter((other) => other !== id);
     const all = [id, ...others];
     if (!sim.passUntil(HEALING_MS_MAX, () => sim.isFullyUp(all))) {

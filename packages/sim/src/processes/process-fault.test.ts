@@ -19,12 +19,12 @@ test("the same seed generates the same faults, and different seeds do not", () =
 test("every kind of fault occurs, has a bounded duration and targets existing members, and some faults overlap", () => {
   for (const of of [members, [1, 2, 3, 4, 5]]) {
     const all = steps(3, 400, of);
-    const nemesis = all.flatMap((step) => step.nemesis);
-    expect(new Set(nemesis.map(({ kind }) => kind))).toEqual(new Set(PROCESS_FAULT_KINDS));
-    const overlapping = all.filter((step) => step.nemesis.length === 2).length;
+    const faults = all.flatMap((step) => step.faults);
+    expect(new Set(faults.map(({ kind }) => kind))).toEqual(new Set(PROCESS_FAULT_KINDS));
+    const overlapping = all.filter((step) => step.faults.length === 2).length;
     expect(overlapping).toBeGreaterThan(40);
     expect(overlapping).toBeLessThan(160);
-    for (const fault of nemesis) {
+    for (const fault of faults) {
       const { holdMs, killed, paused, cuts } = fault;
       expect(holdMs).toBeGreaterThanOrEqual(100);
       expect(holdMs).toBeLessThanOrEqual(10_000);
@@ -41,7 +41,7 @@ test("a region is isolated from all others in addition to the faults within it",
   const random = new Prng(5);
   const regions = [[1, 2], [3, 4], [5]];
   const all = Array.from({ length: 100 }, () => drawStep(random, [1, 2, 3, 4, 5], 10_000, regions));
-  const cut = all.flatMap(({ nemesis }) => nemesis).filter(({ kind }) => kind === "cut-region");
+  const cut = all.flatMap(({ faults }) => faults).filter(({ kind }) => kind === "cut-region");
   expect(cut.length).toBeGreaterThan(20);
   for (const { cuts } of cut) {
     const region = regions.find((each) => each.includes(cuts[0]?.from ?? 0)) ?? [];

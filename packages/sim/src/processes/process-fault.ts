@@ -37,7 +37,7 @@ export interface ProcessFault {
 /** A fault-free period of `calmMs`, followed by one fault or by several that overlap. */
 export interface Step {
   readonly calmMs: number;
-  readonly nemesis: readonly ProcessFault[];
+  readonly faults: readonly ProcessFault[];
 }
 
 const CALM_MS_MIN = 500;
@@ -66,14 +66,14 @@ export function drawStep(
   const first = drawFault(random, members, holdMsMax, 0);
   // Always draw the second fault, so that later draws do not depend on whether it is used.
   const second = drawFault(random, members, holdMsMax, between(random, 0, first.holdMs));
-  const nemesis = oneIn(random, OVERLAP_ONE_IN) ? [first, second] : [first];
-  if (regions.length < 2 || !oneIn(random, REGION_ONE_IN)) return { calmMs, nemesis };
+  const faults = oneIn(random, OVERLAP_ONE_IN) ? [first, second] : [first];
+  if (regions.length < 2 || !oneIn(random, REGION_ONE_IN)) return { calmMs, faults };
   const region = regions[between(random, 0, regions.length - 1)] ?? [];
   const others = members.filter((member) => !region.includes(member));
   const cuts = region.flatMap((from) => others.map((to) => ({ from, to, isOneWay: false })));
   const holdMs = between(random, 1_000, Math.max(1_000, Math.min(cutMs(random), holdMsMax)));
   const cut: ProcessFault = { kind: "cut-region", delayMs: 0, holdMs, killed: [], paused: [], cuts };
-  return { calmMs, nemesis: [cut, ...nemesis] };
+  return { calmMs, faults: [cut, ...faults] };
 }
 
 function drawFault(

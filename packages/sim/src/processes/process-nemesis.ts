@@ -33,9 +33,9 @@ export class ProcessNemesis {
   async run(signal: AbortSignal): Promise<void> {
     const { cluster, random, holdMsMax, regions } = this.#deps;
     while (!signal.aborted) {
-      const { calmMs, nemesis } = drawStep(random, cluster.members, holdMsMax, regions);
+      const { calmMs, faults } = drawStep(random, cluster.members, holdMsMax, regions);
       await sleep(calmMs, signal);
-      await Promise.all(nemesis.map((fault) => this.#fault(fault, signal)));
+      await Promise.all(faults.map((fault) => this.#fault(fault, signal)));
     }
   }
 

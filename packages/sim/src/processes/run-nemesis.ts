@@ -21,7 +21,7 @@ export interface NemesisOptions {
   readonly regions?: number;
   readonly durationMs: number;
   readonly log: (text: string) => void;
-  /** Aborts the run at the same time, without running the checkers. */
+  /** Aborts the run immediately, without running the checkers. */
   readonly signal: AbortSignal;
   /** Wraps the connection between clients and members. Tests use it to fake bugs that the checkers must find. */
   readonly between?: (wire: Wire) => Wire;
@@ -94,11 +94,11 @@ async function disturb(
   const violations: Violation[] = [];
   try {
     const over = new AbortController();
-    const striking = nemesis.run(over.signal);
+    const injecting = nemesis.run(over.signal);
     load.start();
     await sleep(durationMs, signal);
     over.abort();
-    await Promise.all([striking, signal.aborted ? load.close() : load.stop()]);
+    await Promise.all([injecting, signal.aborted ? load.close() : load.stop()]);
     if (signal.aborted) return null;
     log("ending all faults");
     await cluster.healAll().catch((error: unknown) => {

@@ -36,26 +36,26 @@ interface StallSample {
 
 export class Stalls {
   readonly recorded: { readonly fromUs: number; toUs: number }[] = [];
-  #looks: StallSample[] = [];
+  #samples: StallSample[] = [];
 
   /** The time of the latest sample. */
   get sampledUs(): number {
-    return this.#looks.at(-1)?.atUs ?? 0;
+    return this.#samples.at(-1)?.atUs ?? 0;
   }
 
   /** Records a stall if this sample is late, or if a member has mostly waited for a CPU during the last few samples. */
-  observe(look: StallSample): void {
-    const { atUs, waitedUs } = look;
-    const lastUs = this.#looks.at(-1)?.atUs ?? atUs;
-    this.#looks = this.#looks.filter((earlier) => earlier.atUs >= Math.min(lastUs, atUs - WINDOW_US));
+  observe(sample: StallSample): void {
+    const { atUs, waitedUs } = sample;
+    const lastUs = this.#samples.at(-1)?.atUs ?? atUs;
+    this.#samples = this.#samples.filter((earlier) => earlier.atUs >= Math.min(lastUs, atUs - WINDOW_US));
     if (atUs - lastUs >= POLL_EVERY_MS * 1_000 + STALL_US) this.#record(lastUs, atUs);
     for (const [pid, totalUs] of waitedUs) {
-      const first = this.#looks.find((earlier) => earlier.waitedUs.has(pid));
+      const first = this.#samples.find((earlier) => earlier.waitedUs.has(pid));
       const sinceUs = totalUs - (first?.waitedUs.get(pid) ?? totalUs);
       // The kernel counts a wait only when it ends, so the wait may have begun before the first sample.
       if (sinceUs >= STALL_US) this.#record((first?.atUs ?? atUs) - Math.max(0, sinceUs - WINDOW_US), atUs);
     }
-    this.#looks.push(look);
+    this.#samples.push(sample);
   }
 
   excuses({ error, fromUs, toUs }: Failure): boolean {
@@ -76,9 +76,9 @@ export class Stalls {
   ): Promise<void> {
     const file = await open(join(directory, "stall-probe"), "w");
     let pids: number[] = [];
-    for (let look = 0, isLast = false; !isLast; look++) {
+    for (let sample = 0, isLast = false; !isLast; sample++) {
       isLast = signal.aborted;
-      if (look % SEARCH_EVERY === 0)
+      if (sample % SEARCH_EVERY === 0)
         pids = processesOf(memberPath).filter((pid) => commandLineOf(pid).includes(" --config "));
       this.observe({ atUs: clock.nowUs, waitedUs: new Map(pids.flatMap(waitOf)) });
       await sleep(POLL_EVERY_MS, signal);

@@ -9,7 +9,7 @@ import { checkExpiry } from "../checkers/expiry.ts";
 import { checkLinearizability } from "../checkers/linearizability.ts";
 import type { SerialOperation } from "../history/serial-history.ts";
 import { checkAgreement, checkLiveness } from "../checkers/liveness.ts";
-import { DiskKept, type RetainedWrites, NOT_KEPT } from "../checkers/retained-writes.ts";
+import { RetainedOnDisk, type RetainedWrites, NOT_KEPT } from "../checkers/retained-writes.ts";
 import { RequiredWrites } from "../checkers/required-writes.ts";
 import { checkMonotonicReads } from "../checkers/monotonic-reads.ts";
 import { checkPlacementAgreement } from "../checkers/placement.ts";
@@ -133,12 +133,12 @@ function keptOf(sim: SimCluster, { snapshots }: Observer, [first]: readonly Oper
   const later = sim.members.map(({ disk, diskLostUs, lostRows }) =>
     diskLostUs === Infinity ? disk.rows() : lostRows,
   );
-  return new DiskKept([...held.values()], later, sim.options.policy === "lww");
+  return new RetainedOnDisk([...held.values()], later, sim.options.policy === "lww");
 }
 
 /**
  * Checks that a member stops itself only after a disk failure, starts a recovery only if its disk really lost data, and never
- * finds its own hash digests wrong.
+ * finds its own hash tree digests wrong.
  */
 function checkStops(sim: SimCluster): Violation[] {
   const violations: Violation[] = [];

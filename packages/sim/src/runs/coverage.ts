@@ -7,7 +7,7 @@ import type { SimCluster } from "../environment/sim-cluster.ts";
 export function countEvents(
   sim: SimCluster,
   { operations, scans, serial }: HistoryRecorder,
-  strikes: ReadonlyMap<string, number>,
+  faultsByClass: ReadonlyMap<string, number>,
 ): ReadonlyMap<string, number> {
   const happened = new Map<string, number>();
   const add = (name: string, count: number): void => {
@@ -19,7 +19,7 @@ export function countEvents(
   }
   for (const { action, ending, code } of serial) add(`serial ${action.kind} ${ending} ${code}`, 1);
   add("scan of all keys", scans.length);
-  for (const [kind, count] of strikes) add(`fault ${kind}`, count);
+  for (const [kind, count] of faultsByClass) add(`fault ${kind}`, count);
   for (const { events, fatals } of sim.members) {
     for (const [name, count] of events) add(name.startsWith("counter ") ? name : `event ${name}`, count);
     for (const code of fatals) add(`stop ${code}`, 1);

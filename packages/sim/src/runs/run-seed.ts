@@ -43,9 +43,9 @@ export interface SeedReport {
   readonly checkpoints: readonly string[];
   /** Number of occurrences of each kind of event, by name, for coverage. */
   readonly happened: ReadonlyMap<string, number>;
-  /** The duration of the client workload, and the number of faults (`strikes`) drawn during it, including skipped ones. */
+  /** The duration of the client workload, and the number of faults drawn during it, including skipped ones. */
   readonly workedUs: number;
-  readonly strikes: number;
+  readonly faultCount: number;
 }
 
 export interface SeedRunOptions {
@@ -84,7 +84,7 @@ export function runSeed(seed: number, choices: SeedRunOptions): SeedReport {
     checkpoints: sim.log.checkpoints,
     happened: run.happened(),
     workedUs: run.workedUs,
-    strikes: run.strikes,
+    faultCount: run.faultCount,
   };
 }
 
@@ -95,7 +95,7 @@ class SeedRun {
   readonly #observer: Observer;
   readonly #counts: EarlyCounts;
   readonly #stalls: StallChecker;
-  readonly #afterwards: FinalPhase;
+  readonly #finalPhase: FinalPhase;
   #nemesis: Nemesis | null = null;
   workedUs = 0;
 
@@ -106,10 +106,10 @@ class SeedRun {
     this.#observer = new Observer(sim);
     this.#counts = new EarlyCounts(sim);
     this.#stalls = new StallChecker(sim);
-    this.#afterwards = new FinalPhase(sim, this.recorder, this.#observer, root.fork("afterwards"));
+    this.#finalPhase = new FinalPhase(sim, this.recorder, this.#observer, root.fork("afterwards"));
   }
 
-  get strikes(): number {
+  get faultCount(): number {
     return this.#nemesis?.faultCount ?? 0;
   }
 
@@ -125,7 +125,7 @@ class SeedRun {
           this.#form(violations);
           this.#disturb();
           violations.push(...partialHealingPhase(this.#sim, this.recorder, this.#root.fork("core")));
-          violations.push(...this.#afterwards.run());
+          violations.push(...this.#finalPhase.run());
         },
         () => this.#sim.current,
       );
@@ -137,7 +137,7 @@ class SeedRun {
       violations.push(violation(checker, text));
     }
     violations.push(...this.#counts.violations, ...this.#stalls.violations);
-    violations.push(...checkRun(this.#sim, this.recorder, this.#afterwards.finalReads, this.#observer));
+    violations.push(...checkRun(this.#sim, this.recorder, this.#finalPhase.finalReads, this.#observer));
     for (const member of this.#sim.members) if (member.process !== null) member.keepCounters(member.process);
     return violations;
   }

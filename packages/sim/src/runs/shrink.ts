@@ -191,9 +191,9 @@ class Shrinking {
   }
 
   #faultsLeft(): number[] {
-    const { strikes, options } = this.#best;
+    const { faultCount, options } = this.#best;
     const skipped = new Set(options.skippedFaults);
-    return Array.from({ length: strikes }, (_, index) => index + 1).filter((strike) => !skipped.has(strike));
+    return Array.from({ length: faultCount }, (_, index) => index + 1).filter((fault) => !skipped.has(fault));
   }
 }
 

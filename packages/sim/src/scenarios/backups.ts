@@ -86,8 +86,8 @@ export class BackupCluster {
     return infoOf(this.sim.options, id).region;
   }
 
-  /** The archive, checked against the writes that were acknowledged with fsync in one region, or in all. `lanes` selects likewise. */
-  restored(region: string | null = null, lanes = region): RestoreChecker {
+  /** The archive, checked against the writes that were acknowledged with fsync in one region, or in all. `streams` selects likewise. */
+  restored(region: string | null = null, streams = region): RestoreChecker {
     const { policy, machines } = this.sim.options;
     const errorMs = ERROR_MS + 2 * Math.max(...machines.map(({ clockOffsetMs }) => Math.abs(clockOffsetMs)));
     const isPromised = ({ holders, durability }: Operation): boolean =>
@@ -96,7 +96,7 @@ export class BackupCluster {
       policy,
       originMs: this.#originMs,
       errorMs,
-      hasStream: (stream: string) => (lanes ?? stream) === stream,
+      hasStream: (stream: string) => (streams ?? stream) === stream,
       isPromised,
     };
     return new RestoreChecker(this.code, this.archive, this.script.recorder, terms);
@@ -199,7 +199,7 @@ class Scenario {
   run(): readonly string[] {
     const { sim, processes, feed } = this.#backups;
     for (let step = 0; step < STEPS; step++) {
-      if (step === 5) this.#endFault();
+      if (step === 5) this.#endFaults();
       for (let i = this.#random.below(5); i > 0; i--) this.#ask();
       sim.pass(1 + this.#random.below(this.#random.below(3) === 0 ? 3_000 : 100));
       if (step > 5) this.#injectFault();
@@ -208,16 +208,16 @@ class Scenario {
       if (step === 55 && this.#seed % 4 === 3) this.#stepClocks();
       if (step % 30 === 29) this.#judge();
       // A quiet time, in which tombstones are purged.
-      if (step === STEPS / 2) this.#endFault();
+      if (step === STEPS / 2) this.#endFaults();
       if (step === STEPS / 2) sim.pass(32_000);
     }
-    this.#endFault();
+    this.#endFaults();
     const stuck = followAdvice(sim, true);
     if (stuck.length > 0) return stuck;
     const isSettled = (): boolean =>
       (sim.latestTopology.regions ?? []).every(({ change }) => change === undefined);
     if (!sim.passUntil(120_000, isSettled)) return ["regions do not settle"];
-    this.#endFault();
+    this.#endFaults();
     sim.pass(10_000);
     const serving = processes.filter(({ region }) => regionNames(sim.latestTopology).includes(region));
     for (const { region } of serving)
@@ -234,7 +234,7 @@ class Scenario {
   #stepClocks(): void {
     const { sim, processes } = this.#backups;
     // A member that starts while the clocks are ahead keeps its hybrid clock there, and the others then refuse its writes.
-    this.#endFault();
+    this.#endFaults();
     sim.pass(5_000);
     if (this.#random.below(2) === 0) processes[0]?.kill();
     this.#backups.withWrongClocks(this.#random.below(3) === 0 ? -HOUR_MS : HOUR_MS, () => {
@@ -282,7 +282,7 @@ class Scenario {
     else if (what === 9) this.#copies.set(member.id, member.disk.copy());
     else if (what < 13 && what >= 10) this.#loseJournal(member.id);
     else if (what < 19 && what >= 13) this.#change(member.id);
-    else if (what >= 19) this.#endFault();
+    else if (what >= 19) this.#endFaults();
   }
 
   #change(viaMember: MemberId): void {
@@ -318,7 +318,7 @@ class Scenario {
     disk.suspectedLoss = { text: "a copy", resolve: () => void (disk.suspectedLoss = null) };
   }
 
-  #endFault(): void {
+  #endFaults(): void {
     const { sim, processes, archive, feed } = this.#backups;
     const topology = sim.latestTopology;
     archive.isDown = false;
@@ -335,8 +335,8 @@ class Scenario {
     const { processes, archive, nowMs } = this.#backups;
     const wasDown = archive.isDown;
     archive.isDown = false;
-    const lanes = processes.map(({ region }) => this.#backups.restored(region));
-    for (const restored of lanes)
+    const streams = processes.map(({ region }) => this.#backups.restored(region));
+    for (const restored of streams)
       for (const { fromMs, toMs: claimedMs } of restored.periods) {
         // A backup that was killed while the clocks were ahead ends in the future.
         const toMs = Math.min(claimedMs, nowMs);
@@ -353,7 +353,7 @@ class Scenario {
         this.#judged++;
         const ofAll = drawn.filter(
           (ms) =>
-            lanes.length > 1 && restored === lanes[0] && lanes.every((stream) => isComplete(stream, ms)),
+            streams.length > 1 && restored === streams[0] && streams.every((each) => isComplete(each, ms)),
         );
         if (ofAll.length > 0) this.#problems.push(...this.#backups.restored().check(ofAll));
       }
@@ -373,7 +373,7 @@ class Scenario {
     const problems: string[][] = [];
     code.runTask(
       code.runRestoreTest(
-        { ...process.partsOf(new ExternalProgram(sim, code)), regionName: process.region, spill },
+        { ...process.depsOf(new ExternalProgram(sim, code)), regionName: process.region, spill },
         { first: 0, last: SLOTS - 1 },
       ),
       (outcome) =>

@@ -44,9 +44,9 @@ export function longestIterations(
   return Array.from({ length: EPOCHS }, (_, round) => {
     const bytes = keyBytes(topologyText(changed(api.topology, round)));
     process?.admits({ onDue: () => undefined }, 0);
-    const turns = [timed(() => links.onTopology(utf8Decode(bytes)))];
-    for (let ms = 0; ms < 1_500; ms += SLICE_MS) turns.push(timed(() => sim.pass(SLICE_MS)));
-    return turns.reduce((longest, ms) => Math.max(longest, ms));
+    const durations = [timed(() => links.onTopology(utf8Decode(bytes)))];
+    for (let ms = 0; ms < 1_500; ms += SLICE_MS) durations.push(timed(() => sim.pass(SLICE_MS)));
+    return durations.reduce((longest, ms) => Math.max(longest, ms));
   });
 }
 

@@ -115,10 +115,10 @@ export class Fleet {
     return frames / seconds / this.open.length;
   }
 
-  /** Runs the load until `isSo`, and returns the seconds that this took. Throws if it takes more than `secondsMax`. */
-  runUntil(what: string, isSo: () => boolean, secondsMax = WAIT_MS_MAX / 1_000): number {
+  /** Runs the load until `isMet`, and returns the seconds that this took. Throws if it takes more than `secondsMax`. */
+  runUntil(what: string, isMet: () => boolean, secondsMax = WAIT_MS_MAX / 1_000): number {
     let seconds = 0;
-    for (; !isSo(); seconds++) {
+    for (; !isMet(); seconds++) {
       if (seconds >= secondsMax) throw new Error(`timed out after ${seconds} s waiting until ${what}`);
       this.run(1);
     }
@@ -126,7 +126,7 @@ export class Fleet {
   }
 
   /** Sends no more requests to these members, and disregards those that they are serving. */
-  shun(ids: readonly MemberId[]): void {
+  stopSendingTo(ids: readonly MemberId[]): void {
     for (const id of ids) this.#openMs.delete(id);
     for (const request of this.#requests)
       if (request.ending === "running" && ids.includes(request.member)) this.#cutShort.add(request);
@@ -134,7 +134,7 @@ export class Fleet {
 
   /** Cuts the power of these members, or with `isPermanent` destroys their disks. */
   stop(ids: readonly MemberId[], isPermanent = false): void {
-    this.shun(ids);
+    this.stopSendingTo(ids);
     for (const id of ids) {
       if (isPermanent) this.sim.member(id).loseDisk();
       else this.sim.member(id).powerCut();
@@ -149,12 +149,12 @@ export class Fleet {
   }
 
   /** The members whose host, zone or region is as given. */
-  at(place: { readonly host?: string; readonly zone?: string; readonly region?: string }): MemberId[] {
+  at(location: { readonly host?: string; readonly zone?: string; readonly region?: string }): MemberId[] {
     const { members } = this.sim.latestTopology;
     return members
       .filter(
         ({ host, zone, region }) =>
-          [place.host ?? host, place.zone ?? zone, place.region ?? region].join() ===
+          [location.host ?? host, location.zone ?? zone, location.region ?? region].join() ===
           [host, zone, region].join(),
       )
       .map(({ id }) => id);
@@ -166,7 +166,7 @@ export class Fleet {
    */
   startRollingOutage(count: number, seconds: number, zone = "zone-2"): () => void {
     let [down, second]: [readonly MemberId[], number] = [[], 0];
-    const turn = (): void => {
+    const rotate = (): void => {
       if (second++ % seconds !== 0) return;
       const open = new Set(this.open);
       const candidates = this.at({ zone }).filter((id) => open.has(id));
@@ -177,8 +177,8 @@ export class Fleet {
       this.start(down);
       down = next;
     };
-    this.onSecond = turn;
-    turn();
+    this.onSecond = rotate;
+    rotate();
     return () => {
       this.onSecond = null;
       this.start(down);

@@ -127,7 +127,7 @@ class Scenario {
       if (this.#doomed.length > 0 && oneIn(random, 3))
         this.#request({ kind: "abandon", members: this.#doomed });
     }
-    this.#endFault();
+    this.#endFaults();
     sim.pass(RESUMES_MS);
     stopClients();
     this.#settle();
@@ -142,7 +142,7 @@ class Scenario {
   /** Waits for the first tombstone to be purged, so that others are purged amid the next faults, and disk copies are outdated. */
   #awaitPurge(): void {
     const sim = this.#sim;
-    this.#endFault();
+    this.#endFaults();
     this.#await("all members are back", () => sim.isFullyUp(sim.memberIds) && sim.isSettled(sim.memberIds));
     this.#demand(this.#keys.createAndDelete(sim.memberIds.slice(0, 3)));
     this.#await("a tombstone is purged", () =>
@@ -186,7 +186,7 @@ class Scenario {
       pause: () => member.pause(),
       "isolate the region of": () => sim.isolate(here),
       "heal all but the region of": () => {
-        this.#endFault();
+        this.#endFaults();
         sim.isolate(here);
       },
       "cut one way from the region of": () => {
@@ -198,7 +198,7 @@ class Scenario {
       },
     };
     const what = random.below(12);
-    if (what < 3) this.#endFault();
+    if (what < 3) this.#endFaults();
     else if (what === 3) this.#request(this.#otherList());
     else if (what === 4) this.#request(this.#otherWeight());
     else if (what === 5) this.#contestEpoch();
@@ -221,7 +221,7 @@ class Scenario {
   /** Isolates the only region that knows a chosen topology, and asks the others for a different one. */
   #contestEpoch(): void {
     const sim = this.#sim;
-    this.#endFault();
+    this.#endFaults();
     const first = this.#beginEpoch(sim.regionOf(sim.memberIds[0] ?? 1));
     if (first === undefined) return;
     this.#cutOff(infoOf(sim.options, first).region);
@@ -242,7 +242,7 @@ class Scenario {
     const others = this.#regions.filter((name) => name !== this.#victim);
     const [behind = "", informed = ""] = oneIn(random, 3) ? [] : shuffled(this.#random, others);
     if (informed !== "") {
-      this.#endFault();
+      this.#endFaults();
       this.#cutOff(behind);
       for (const isSystem of [false, true]) this.#keys.create(this.#membersOf(informed), isSystem);
       if (oneIn(random, 2)) this.#beginEpoch(this.#membersOf(informed));
@@ -262,7 +262,7 @@ class Scenario {
     if (informed === "") return;
     // The two regions that lack those writes now get the time to form a quorum, which they must not do.
     if (this.#doomed.length > 0) sim.pass(1_000);
-    this.#endFault();
+    this.#endFaults();
     if (this.#doomed.length > 0) {
       sim.pass(200);
       this.#beginEpoch(this.#membersOf(informed), { kind: "abandon", members: ids });
@@ -283,7 +283,7 @@ class Scenario {
     return { kind: "decide", namespace: NAMESPACE, regions };
   }
 
-  #endFault(): void {
+  #endFaults(): void {
     const sim = this.#sim;
     this.#note("heal");
     sim.heal(sim.ids.filter((id) => !this.#doomed.includes(id) && sim.member(id).fatals.length === 0));
@@ -295,7 +295,7 @@ class Scenario {
     for (const id of this.#doomed) sim.member(id).loseDisk();
     this.#doomed = [];
     if (this.#victim !== "") this.#placeSpares(this.#victim);
-    this.#endFault();
+    this.#endFaults();
     this.#demand(followAdvice(sim, oneIn(this.#random, 2)));
   }
 
@@ -373,8 +373,8 @@ class Scenario {
     if (result.outcome !== "OK") this.#demand([`${request.kind} ends in ${result.outcome}`]);
   }
 
-  #await(what: string, isSo: () => boolean): void {
-    for (let ms = 0; !isSo(); ms += 200) {
+  #await(what: string, isMet: () => boolean): void {
+    for (let ms = 0; !isMet(); ms += 200) {
       if (ms >= 60_000) throw new Error(`timed out after a minute waiting until ${what}`);
       this.#sim.pass(200);
     }

@@ -60,8 +60,8 @@ class Scenario {
     sim.boot();
     if (!sim.passUntil(60_000, () => sim.isFullyUp(sim.memberIds))) return ["the cluster did not form"];
     const tombstones = new Tombstones(this.#script);
-    const endFault = (): void => {
-      sim.healWays(sim.ids);
+    const endFaults = (): void => {
+      sim.healLinks(sim.ids);
       for (const { id } of sim.latestTopology.members) start(sim, sim.member(id), sim.latestTopology);
       for (const member of sim.members) member.boot();
     };
@@ -72,10 +72,10 @@ class Scenario {
       for (const { id, process } of sim.members)
         if (process?.api?.status().state === "serving") this.#served.add(id);
       this.#injectFault();
-      if (step === LULL_STEP) tombstones.purge(endFault);
+      if (step === LULL_STEP) tombstones.purge(endFaults);
       if (step > LULL_STEP) this.#losePermanently();
     }
-    sim.healWays(sim.ids);
+    sim.healLinks(sim.ids);
     for (const member of sim.members) member.boot();
     const stuck = followAdvice(sim, this.#random.below(2) === 0);
     if (stuck.length > 0) return stuck;
@@ -117,7 +117,7 @@ class Scenario {
       const { length } = sim.latestTopology.preferenceLists;
       if (length < PARTITIONS_MAX) change({ kind: "split", partitions: 2 * length });
     } else if (what === 8) sim.network.cut(this.#anyone(), this.#anyone());
-    else if (what === 9) sim.healWays(sim.ids);
+    else if (what === 9) sim.healLinks(sim.ids);
     else for (const each of sim.members) each.boot();
   }
 

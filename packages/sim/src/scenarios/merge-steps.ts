@@ -133,7 +133,7 @@ export class MergeSteps {
 
   reconnect(): void {
     const { history, sim } = this;
-    sim.healWays(sim.ids);
+    sim.healLinks(sim.ids);
     for (const cut of history.cuts) cut.endedUs = Math.min(cut.endedUs, sim.scheduler.nowUs);
   }
 
@@ -341,11 +341,12 @@ export class MergeSteps {
     const { history, sim } = this;
     const most = 3 + history.losses.length * sim.options.replicas;
     for (const [key, [record = null]] of this.records()) {
-      const runs = Math.max(...versionsOf(record).map(({ merge }) => merge?.seen.length ?? 0));
+      const actors = Math.max(...versionsOf(record).map(({ merge }) => merge?.seen.length ?? 0));
       const isLasting =
         history.byKey.get(key)?.every(({ name }) => name === "INCR" || name === "GET") === true;
-      if (runs > 3) this.reached.add("new actor");
-      if (runs > (isLasting ? most : 2 * most)) this.#problems.push(`too many actors: ${key} has ${runs}`);
+      if (actors > 3) this.reached.add("new actor");
+      if (actors > (isLasting ? most : 2 * most))
+        this.#problems.push(`too many actors: ${key} has ${actors}`);
     }
   }
 }

@@ -25,7 +25,7 @@ const MIXES: Readonly<Record<string, readonly MergeCommandName[]>> = {
   anything: ["SET", "SETNX", "INCR", "HSET", "HINCR", "HDEL", "SADD", "SREM", "DEL", "EXPIRE"],
 };
 const KEYS_PER_MIX = 2;
-const FAULT_KINDS = 10;
+const FAULTS_PER_ROUND = 10;
 
 /** The cluster shapes, as members and replicas in each region. Partitions can move if there are more members than replicas. */
 const SHAPES = [
@@ -100,9 +100,9 @@ export class MergeScenario {
     const [merges, sim, random] = [this.merges, this.#sim, this.#random];
     this.#open = sim.memberIds;
     merges.impaired.add(merges.regionOf(pickFrom(random, this.#victims)));
-    for (let i = 0; i < FAULT_KINDS; i++) {
+    for (let i = 0; i < FAULTS_PER_ROUND; i++) {
       for (const id of this.#victims)
-        if (!this.#copies.has(id) || random.below(2 * FAULT_KINDS) === 0)
+        if (!this.#copies.has(id) || random.below(2 * FAULTS_PER_ROUND) === 0)
           this.#copies.set(...merges.restores.copy(id));
       // A fault-free period, in which keys that the disk copies still contain are purged.
       if (i === 2 && random.below(3) === 0) this.#calm();
@@ -112,7 +112,7 @@ export class MergeScenario {
     if (event === "restore") this.#restore();
     else if (event === "absence") this.#keepDown();
     else this.#changeRegions(event);
-    this.#endFault();
+    this.#endFaults();
     sim.pass(random.below(3_000));
     this.#open = [];
     merges.restores.settle();
@@ -142,10 +142,10 @@ export class MergeScenario {
       merges.isolate(victim.id);
       for (const id of this.#victims) sim.member(id).kill();
       for (const id of this.#victims) sim.member(id).boot();
-    } else this.#endFault();
+    } else this.#endFaults();
   }
 
-  #endFault(): void {
+  #endFaults(): void {
     this.merges.reconnect();
     for (const id of this.#sim.memberIds) {
       this.#sim.member(id).disk.heal();
@@ -154,7 +154,7 @@ export class MergeScenario {
   }
 
   #calm(): void {
-    this.#endFault();
+    this.#endFaults();
     this.#sim.pass(3 * MERGE_LIMITS.recordAgeMsMax);
   }
 
@@ -189,7 +189,7 @@ export class MergeScenario {
     const others = sim.memberIds.filter((id) => !this.#victims.includes(id));
     const uninformed = pickFrom(this.#random, others);
     const informed = others.find((id) => !sim.regionOf(uninformed).includes(id)) ?? 0;
-    this.#endFault();
+    this.#endFaults();
     merges.isolate(uninformed);
     sim.member(stale).kill();
     sim.pass(4_000);
@@ -212,7 +212,7 @@ export class MergeScenario {
       sim.pass(5_000);
       restores.change({ kind: "abandon", members: this.#victims });
     } else {
-      this.#endFault();
+      this.#endFaults();
       restores.settle();
       merges.handOver(victim, () => {
         if (event === "removal") restores.change({ kind: "remove-region", region });

@@ -53,8 +53,8 @@ class Scenario {
     if (!sim.passUntil(60_000, () => sim.isFullyUp([1, 2, 3, 4, 5, 6]))) return ["the cluster did not form"];
     this.#apart?.create(1);
     const tombstones = new Tombstones(this.#script);
-    const endFault = (): void => {
-      sim.healWays(sim.ids);
+    const endFaults = (): void => {
+      sim.healLinks(sim.ids);
       for (const member of sim.members) member.boot();
       for (const id of [7, 8, 9]) this.#start(id);
     };
@@ -65,10 +65,10 @@ class Scenario {
       sim.pass(1 + this.#random.below(this.#random.below(3) === 0 ? 3_000 : 50));
       this.#injectFault();
       if (this.#isRoaming && step % 2 === 0) this.#roam();
-      if (step === STEPS / 2) tombstones.purge(endFault);
+      if (step === STEPS / 2) tombstones.purge(endFaults);
     }
     const isOver = (): boolean => {
-      endFault();
+      endFaults();
       const { regions = [] } = sim.latestTopology;
       const serving = this.#serving();
       return (
@@ -126,7 +126,7 @@ class Scenario {
     else if (what === 9) change({ kind: "remove-region", region });
     else if (what === 10) sim.member(one).kill();
     else if (what === 11) sim.isolate(sim.regionOf(one));
-    else if (what === 12) sim.healWays(sim.ids);
+    else if (what === 12) sim.healLinks(sim.ids);
     else for (const member of sim.members) member.boot();
   }
 

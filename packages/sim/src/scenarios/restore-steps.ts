@@ -170,7 +170,7 @@ export class RestoreSteps {
       this.#doomed.push(keys[1]);
       for (const key of keys) {
         this.#namespaceOf.set(key, namespace);
-        this.script.ok(this.script.put(this.#anyone(namespace), key, this.#mannerOf(key)));
+        this.script.ok(this.script.put(this.#anyone(namespace), key, this.#optionsOf(key)));
       }
     }
     this.sim.pass(1_000);
@@ -181,7 +181,7 @@ export class RestoreSteps {
     const doomed = this.#doomed;
     for (const key of doomed) {
       const [member] = this.#membersOf(key);
-      if (member !== undefined) this.script.ok(this.script.remove(member, key, this.#mannerOf(key)));
+      if (member !== undefined) this.script.ok(this.script.remove(member, key, this.#optionsOf(key)));
     }
     const isLeft = (): boolean => [...keysOnDisks(this.sim, ids)].some((key) => doomed.includes(key));
     for (let ms = 0; isLeft(); ms += 2_000) {
@@ -229,7 +229,7 @@ export class RestoreSteps {
     return readers.flatMap((reader) => {
       const isHere = (key: string): boolean => this.#membersOf(key).includes(reader);
       const isFound = (key: string): boolean =>
-        script.ok(script.get(reader, key, this.#mannerOf(key))).values.length > 0;
+        script.ok(script.get(reader, key, this.#optionsOf(key))).values.length > 0;
       const found = new Set([...this.#survivors, ...purged].filter(isHere).filter(isFound));
       const violations = checkLastCopies({ survivors: this.#survivors.filter(isHere), purged, found });
       const members = sim.regionOf(reader).filter((id) => sim.memberIds.includes(id));
@@ -254,7 +254,7 @@ export class RestoreSteps {
     return this.membersWith(this.#namespaceOf.get(key) ?? NAMESPACE);
   }
 
-  #mannerOf(key: string): OperationOptions {
+  #optionsOf(key: string): OperationOptions {
     return {
       namespace: this.#namespaceOf.get(key) ?? NAMESPACE,
       replicas: this.sim.latestTopology.replicas,

@@ -74,10 +74,10 @@ export class Script {
   /** Starts all members and waits until they serve and reach each other. */
   form(): void {
     this.sim.boot();
-    this.whole();
+    this.awaitFullyUp();
   }
 
-  whole(): void {
+  awaitFullyUp(): void {
     if (!this.sim.passUntil(60_000, () => this.sim.isFullyUp(this.sim.lasting)))
       throw new Error("the cluster did not become healthy");
   }
@@ -94,16 +94,16 @@ export class Script {
     throw new Error(`no key has the replicas ${replicas.join()}`);
   }
 
-  put(member: MemberId, key: string, manner: OperationOptions = {}): Operation {
-    return this.#ask("put", member, key, manner);
+  put(member: MemberId, key: string, options: OperationOptions = {}): Operation {
+    return this.#ask("put", member, key, options);
   }
 
-  remove(member: MemberId, key: string, manner: OperationOptions = {}): Operation {
-    return this.#ask("delete", member, key, manner);
+  remove(member: MemberId, key: string, options: OperationOptions = {}): Operation {
+    return this.#ask("delete", member, key, options);
   }
 
-  get(member: MemberId, key: string, manner: OperationOptions = {}): Operation {
-    return this.#ask("get", member, key, manner);
+  get(member: MemberId, key: string, options: OperationOptions = {}): Operation {
+    return this.#ask("get", member, key, options);
   }
 
   /** Sends a conditional write or a serial read. If the member is not running, nothing is sent and `onEnded` is never called. */
@@ -160,14 +160,14 @@ export class Script {
     kind: OperationSpec["kind"],
     member: MemberId,
     key: string,
-    { contextOf, ...manner }: OperationOptions,
+    { contextOf, ...options }: OperationOptions,
   ): Operation {
     const majority = Math.floor(this.sim.options.replicas / 2) + 1;
     const context =
       contextOf === undefined
         ? null
         : { token: this.#tokens.get(contextOf) ?? "", from: contextOf.id, isForeign: contextOf.key !== key };
-    const spec = { ...plainRead(member, key, majority, 2_000), client: 1, kind, context, ...manner };
+    const spec = { ...plainRead(member, key, majority, 2_000), client: 1, kind, context, ...options };
     return this.recorder.ask(spec, {
       onEnded: (operation, token) => void this.#tokens.set(operation, token),
     });

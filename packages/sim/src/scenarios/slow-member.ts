@@ -57,7 +57,7 @@ const FAULTS = {
   ],
   "cut off": [
     [0, (sim) => others(sim).forEach((other) => sim.cut(SLOW, other))],
-    [FAULT_MS, (sim) => sim.healWays(sim.ids)],
+    [FAULT_MS, (sim) => sim.healLinks(sim.ids)],
   ],
   "disk hangs": [
     [0, (sim) => sim.member(SLOW).disk.hang("all")],
@@ -164,7 +164,7 @@ function play(code: CoreCode, load: SlowLoad, steps: readonly Step[]): TimedRequ
   script.ok(script.put(SLOW, keyWithRank(sim, 0), { replicas: change.replicas }));
   sim.member(SLOW).kill();
   sim.member(SLOW).boot();
-  script.whole();
+  script.awaitFullyUp();
   const random = new Prng(load.seed);
   const client = new TimedClient(sim, load.client === "pipeline", isFar ? EACH_QUORUM : QUORUM);
   const connected = between(random, SLOW + 1, load.members);

@@ -65,10 +65,10 @@ class Scenario {
   #away = 0;
 
   /** Enables the harsher variant: one member is down most of the time, clocks leap, and records become corrupt. */
-  readonly #isIncomplete: boolean;
+  readonly #isHarsh: boolean;
 
-  constructor(seed: number, code: CoreCode, shape: Partial<SimConfig>, isIncomplete: boolean) {
-    this.#isIncomplete = isIncomplete;
+  constructor(seed: number, code: CoreCode, shape: Partial<SimConfig>, isHarsh: boolean) {
+    this.#isHarsh = isHarsh;
     this.#random = new Prng(seed);
     this.#script = new Script({
       members: 4,
@@ -82,9 +82,9 @@ class Scenario {
     const { sim } = this.#script;
     this.#script.form();
     let copy = sim.member(1).disk.copy();
-    const session = this.#isIncomplete ? this.#beginSession() : null;
+    const session = this.#isHarsh ? this.#beginSession() : null;
     for (let step = 0; step < STEPS; step++) {
-      if (this.#isIncomplete) this.#takeDown(step % (STEPS / 3));
+      if (this.#isHarsh) this.#takeDown(step % (STEPS / 3));
       if (step === STEPS / 3) copy = sim.member(1).disk.copy();
       if (step === (2 * STEPS) / 3 && !this.#restore(copy)) return ["a restored member does not recover"];
       for (let i = this.#below(4); i > 0; i--) this.#write();
@@ -93,10 +93,10 @@ class Scenario {
       sim.pass(1 + this.#below(this.#below(4) === 0 ? 20_000 : 50));
       this.#injectFault();
       // Corrupt records only after the restore: the restored member might have had the last intact copy.
-      const mayCorrupt = this.#isIncomplete && step > (2 * STEPS) / 3;
+      const mayCorrupt = this.#isHarsh && step > (2 * STEPS) / 3;
       if (mayCorrupt && this.#below(4) === 0) corruptRecord(sim, this.#anyone(), this.#random);
     }
-    this.#endFault();
+    this.#endFaults();
     const isSettled = (): boolean => sim.isSettled(sim.ids) && sim.isFullyUp(sim.ids);
     if (!sim.passUntil(SETTLING_MS_MAX, isSettled)) return ["the cluster did not become healthy"];
     // Let the regions catch up first, because a delete removes only the versions that its own region has.
@@ -134,19 +134,19 @@ class Scenario {
   #restore(copy: DiskCopy): boolean {
     const { sim } = this.#script;
     const { disk } = sim.member(1);
-    this.#endFault();
+    this.#endFaults();
     if (!sim.passUntil(SETTLING_MS_MAX, () => sim.isFullyUp(sim.ids))) return false;
     sim.pass(this.#below(60_000));
     sim.member(1).kill();
     disk.restoreSnapshot(copy);
     disk.suspectedLoss = { text: "a copy", resolve: () => void (disk.suspectedLoss = null) };
-    this.#endFault();
+    this.#endFaults();
     return sim.passUntil(SETTLING_MS_MAX, () => sim.isFullyUp(sim.ids));
   }
 
-  #endFault(): void {
+  #endFaults(): void {
     const { sim } = this.#script;
-    sim.healWays(sim.ids);
+    sim.healLinks(sim.ids);
     for (const each of sim.members) {
       each.disk.heal();
       // While a member is down, leave wrong clocks of running members uncorrected, so that they can do harm. Correct
@@ -167,7 +167,7 @@ class Scenario {
   }
 
   #short(): OperationOptions {
-    return this.#isIncomplete ? { ttlMs: 2_000, valueBytes: VALUE_BYTES } : { ttlMs: 2_000 };
+    return this.#isHarsh ? { ttlMs: 2_000, valueBytes: VALUE_BYTES } : { ttlMs: 2_000 };
   }
 
   #read(): void {
@@ -218,9 +218,9 @@ class Scenario {
     else if (what === 2) sim.network.cut(this.#anyone(), this.#anyone());
     else if (what === 3) sim.network.slow(this.#anyone(), this.#anyone(), 1 + this.#below(20_000));
     else if (what === 4) member.disk.slowness = 1 + this.#below(200);
-    else if (what === 14 && this.#isIncomplete) this.#leap(member);
+    else if (what === 14 && this.#isHarsh) this.#leap(member);
     else if (what === 15) this.#move(member);
-    else if (what < 9) this.#endFault();
+    else if (what < 9) this.#endFaults();
   }
 
   /**
@@ -257,7 +257,7 @@ export function tombstoneGcScenario(
   seed: number,
   code: CoreCode,
   shape = SHAPES[seed % SHAPES.length] ?? TWO_REGIONS,
-  isIncomplete = seed % 4 >= 2,
+  isHarsh = seed % 4 >= 2,
 ): readonly string[] {
-  return new Scenario(seed, code, shape, isIncomplete).run();
+  return new Scenario(seed, code, shape, isHarsh).run();
 }

@@ -22,16 +22,16 @@ export class Tombstones {
   }
 
   /**
-   * Pauses the scenario: calls `endFault` to end the faults, writes and deletes keys, and waits until a member has purged
+   * Pauses the scenario: calls `endFaults` to end the faults, writes and deletes keys, and waits until a member has purged
    * some tombstones.
    */
-  purge(endFault: () => void): void {
+  purge(endFaults: () => void): void {
     const script = this.#script;
     const { sim } = script;
     const { recordAgeMsMax } = sim.options.limits;
     const apis = () => sim.members.flatMap(({ process }) => process?.api ?? []);
     for (let ms = 0; ms < LULL_AGES_MAX * recordAgeMsMax && !this.#isPurged; ms += 1_000) {
-      endFault();
+      endFaults();
       sim.pass(1_000);
       this.#isPurged = this.#deleted.length > 0 && apis().some((api) => api.status().tombstoneGc.purged > 0);
       const asked = apis()[(ms / 1_000) % Math.max(1, apis().length)]?.id;

@@ -16,7 +16,7 @@ test("a member dies before its own fsync of a write that the others acknowledged
   forgetful.powerCut("everything");
   forgetful.disk.heal();
   forgetful.boot();
-  script.whole();
+  script.awaitFullyUp();
   const nothing = script.ok(script.get(1, key, { replicas: 1 }));
   expect(nothing.values).toEqual([]);
   const second = script.ok(script.put(1, key, { replicas: 1, contextOf: nothing }));
@@ -30,7 +30,7 @@ test("a member loses an os write in a power cut", () => {
   const first = script.ok(script.put(1, key, { durability: "os", replicas: 3 }));
   sim.member(1).powerCut("everything");
   sim.member(1).boot();
-  script.whole();
+  script.awaitFullyUp();
   const nothing = script.ok(script.get(1, key, { replicas: 1 }));
   expect(nothing.values).toEqual([]);
   const second = script.ok(script.put(1, key, { replicas: 1, contextOf: nothing }));
@@ -42,7 +42,7 @@ test("an fsynced write survives a power cut of all members at the same time", ()
   const write = script.ok(script.put(2, key));
   for (const member of sim.members) member.powerCut("everything");
   for (const member of sim.members) member.boot();
-  script.whole();
+  script.awaitFullyUp();
   expect(script.valuesAt(1, key)).toEqual([write.id]);
 });
 

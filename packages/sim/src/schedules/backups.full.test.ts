@@ -60,7 +60,7 @@ class BackupFixture extends BackupCluster {
 
   heal(): void {
     this.sim.healAll();
-    this.script.whole();
+    this.script.awaitFullyUp();
   }
 
   /** Fills several segments of each journal. */
@@ -401,7 +401,7 @@ testPlanted([
       patch(
         "storage/journal/journal.ts",
         "group.isWritten = true;",
-        "group.isWritten = true;\nthis.#end = this.#log.namespaceAfter(group.sequence);",
+        "group.isWritten = true;\nthis.#end = this.#log.positionAfter(group.sequence);",
       ),
     ],
     run: powerCut,

@@ -12,7 +12,7 @@ const PROPOSAL = "coordinator/cas/proposal-operation.ts";
 const NEAR = [...REPLICAS, X, Y];
 const CROSSING_MS = 300;
 
-const NO_FLOOR = patch(VERDICT, "Math.max(0, clock - Math.floor(underWayMs) * HLC_TICKS)", "0");
+const NO_FLOOR = patch(VERDICT, "Math.max(0, clock - Math.floor(inFlightMs) * HLC_TICKS)", "0");
 
 /**
  * An increment reads the key, a DEL is acknowledged, and then the increment gets a higher timestamp. The DEL must still win.

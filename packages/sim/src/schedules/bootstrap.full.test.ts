@@ -49,7 +49,7 @@ function wipeApart(sim: SimCluster, wiped: readonly MemberId[]): void {
   for (const id of wiped) {
     for (const other of sim.ids) if (!wiped.includes(other)) sim.cut(id, other);
     sim.member(id).loseDisk();
-    sim.member(id).bootWhatIsThere();
+    sim.member(id).bootEvenIfWiped();
   }
   sim.pass(3_000);
 }
@@ -80,7 +80,7 @@ function checkLoss(script: Script, wiped: readonly MemberId[]): string[] {
   const { sim } = script;
   const early = wiped.flatMap((member) => checkAnswers(script, member, "LOADING LOADING"));
   if (early.length > 0) return early;
-  sim.healWays(sim.ids);
+  sim.healLinks(sim.ids);
   if (!sim.passUntil(60_000, () => sim.isFullyUp(sim.ids))) return ["the cluster did not recover"];
   return checkAnswers(script, 1, "1001 CONDITION");
 }
@@ -101,7 +101,7 @@ function loseTwoOfThree(code: CoreCode): string[] {
   for (const member of sim.members) member.boot();
   sim.pass(3_000);
   expect(init(sim, 1)).toBe("");
-  script.whole();
+  script.awaitFullyUp();
   fill(script);
   wipeApart(sim, [1, 2]);
   const bootstrapped = [1, 2].filter((member) => init(sim, member) === "");
@@ -121,7 +121,7 @@ function bootstrapAgain(code: CoreCode): string[] {
   expect(init(sim, 1)).toBe("");
   expect(sim.passUntil(1_000, () => isServing(first))).toBe(true);
   expect([increment(script, 1, 1), lock(script, 1, "second")]).toEqual(["1", "OK"]);
-  sim.healWays(sim.ids);
+  sim.healLinks(sim.ids);
   sim.pass(15_000);
   if (first.process?.api?.topology.epoch !== 1) return ["member 1 has adopted the first cluster's topology"];
   expect(script.reported("peer-refused")).toBeGreaterThan(0);
@@ -129,7 +129,7 @@ function bootstrapAgain(code: CoreCode): string[] {
   // Follow the advice in the refusal: move the directory away, and start the member without `kvorum init`.
   first.kill();
   first.disk.lose();
-  first.bootWhatIsThere();
+  first.bootEvenIfWiped();
   if (!sim.passUntil(60_000, () => sim.isFullyUp(sim.ids))) return ["member 1 did not rejoin"];
   return [...apart, ...checkAnswers(script, 1, "1002 CONDITION")];
 }
@@ -159,7 +159,7 @@ function restoreAndCallLate(code: CoreCode): string[] {
   const script = restoredApart(code);
   const { sim } = script;
   expect(sim.passUntil(20_000, () => isServing(sim.member(1)))).toBe(true);
-  sim.healWays(sim.ids);
+  sim.healLinks(sim.ids);
   if (!sim.passUntil(60_000, () => sim.isFullyUp(sim.ids))) return ["the cluster did not recover"];
   const { values } = script.ok(script.get(1, "lock", { replicas: 1 }));
   return values.length === 1
@@ -199,7 +199,7 @@ testPlanted([
     bug: "a restored directory that lists no other member does not wait for peers to connect",
     problem: /member 1 answers 1 OK, not LOADING LOADING/,
     patches: [
-      patch("membership/recovery/recovery.ts", "const CALLS_AWAITED = 5;", "const CALLS_AWAITED = 0;"),
+      patch("membership/recovery/recovery.ts", "const REDIALS_AWAITED = 5;", "const REDIALS_AWAITED = 0;"),
     ],
     run: restoreAndCallSoon,
   },
@@ -223,7 +223,7 @@ test("a cluster is bootstrapped only once, and only when all its members are run
   expect(sim.members.filter(isServing)).toEqual([]);
   expect(sim.members.flatMap(({ disk }) => disk.rows()).filter(([key]) => isRecordKey(key))).toEqual([]);
   expect(init(sim, 2)).toBe("");
-  script.whole();
+  script.awaitFullyUp();
   fill(script);
   for (const member of sim.ids) expect(init(sim, member)).toBe("");
   expect([script.reported("bootstrapped"), script.reported("recovering")]).toEqual([1, 0]);

@@ -74,9 +74,9 @@ export class ChosenWrite {
     return reply;
   }
 
-  /** Lets time pass in steps of a millisecond until `isSo`, and throws if that takes more than two minutes. */
-  until(what: string, isSo: () => boolean): void {
-    for (let waitedMs = 0; !isSo(); waitedMs++) {
+  /** Lets time pass in steps of a millisecond until `isMet`, and throws if that takes more than two minutes. */
+  until(what: string, isMet: () => boolean): void {
+    for (let waitedMs = 0; !isMet(); waitedMs++) {
       if (waitedMs > 120_000) throw new Error(`the schedule timed out waiting for ${what}`);
       this.sim.pass(1);
     }
@@ -106,7 +106,7 @@ export class ChosenWrite {
   }
 
   join(group: readonly MemberId[], others: readonly MemberId[]): void {
-    for (const a of group) for (const b of others) this.sim.healWays([a, b]);
+    for (const a of group) for (const b of others) this.sim.healLinks([a, b]);
   }
 
   /** Gets `spec` chosen. `beforeCut` runs when member 1 has committed it, and none of its messages arrives any more. */
@@ -124,8 +124,8 @@ export class ChosenWrite {
   /** Destroys the only committed copy of the chosen write and heals the network, so that only acceptor rows hold the write. */
   loseCommit(): void {
     this.sim.member(1).loseDisk();
-    this.sim.healWays(this.sim.ids);
-    this.sim.member(1).bootWhatIsThere();
+    this.sim.healLinks(this.sim.ids);
+    this.sim.member(1).bootEvenIfWiped();
     this.until("the recovery", () => isServing(this.sim.member(1)));
     this.sim.pass(2_000);
   }

@@ -195,8 +195,8 @@ function mix(seed: number): (c: ChosenWrite) => readonly MemberId[] {
     const request = (spec: TopologyRequest): void =>
       sim.member(anyone()).process?.api?.changeMembers(spec, 3_000, () => undefined);
     const endFault = (): void => {
-      sim.healWays(sim.ids);
-      for (const member of sim.members) member.bootWhatIsThere();
+      sim.healLinks(sim.ids);
+      for (const member of sim.members) member.bootEvenIfWiped();
       c.until("all members", () => sim.members.every(isServing));
     };
     c.loseCommit();
@@ -215,7 +215,7 @@ function mix(seed: number): (c: ChosenWrite) => readonly MemberId[] {
       if (what === 11) {
         const member = sim.member(anyone());
         member.loseDisk();
-        member.bootWhatIsThere();
+        member.bootEvenIfWiped();
       }
       sim.pass(1 + random.below(600));
     }
@@ -236,7 +236,7 @@ function beginAtFour(c: ChosenWrite): void {
 function loseDiskOfFour(c: ChosenWrite): void {
   c.separate(NEAR, [4]);
   c.sim.member(4).loseDisk();
-  c.sim.member(4).bootWhatIsThere();
+  c.sim.member(4).bootEvenIfWiped();
   c.sim.pass(20_000);
 }
 

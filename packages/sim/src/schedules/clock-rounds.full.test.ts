@@ -433,7 +433,7 @@ testPlanted([
     patches: [
       patch(
         "coordinator/write/replicated-write.ts",
-        "this.deps.placement.isHandedOver(this.#terms.namespace)",
+        "this.deps.placement.isHandedOver(this.#settings.namespace)",
         "false",
       ),
     ],
@@ -453,7 +453,7 @@ testPlanted([
     patches: [
       patch(
         "coordinator/write/replicated-write.ts",
-        "(this.#crossing === null || !this.isEnqueued)",
+        "(this.#regionWaiter === null || !this.isEnqueued)",
         "!this.isEnqueued",
       ),
     ],

@@ -79,7 +79,7 @@ test("with another replica down, a read of the corrupt copy alone fails immediat
   expect(write.code).toBe("CORRUPT");
   expect(write.endedUs - write.invokedUs).toBeLessThan(10_000);
   script.sim.healAll();
-  script.whole();
+  script.awaitFullyUp();
   script.ended(script.get(2, key, { replicas: 3 }));
   script.sim.pass(SUSPICION_MS);
   expect(script.valuesAt(2, key)).not.toContain(value);

@@ -45,8 +45,9 @@ class Site {
     this.until(() => this.sim.isFullyUp(this.sim.memberIds));
   }
 
-  until(isSo: () => boolean): void {
-    if (!this.sim.passUntil(SETTLING_MS_MAX, isSo)) throw new Error(`timed out waiting for ${String(isSo)}`);
+  until(isMet: () => boolean): void {
+    if (!this.sim.passUntil(SETTLING_MS_MAX, isMet))
+      throw new Error(`timed out waiting for ${String(isMet)}`);
   }
 
   conditional(at: MemberId, key: string, spec: Partial<ConditionalRequest>): ConditionalResult {

@@ -54,7 +54,7 @@ class Scenario {
         this.#interfere();
       }
       for (const { disk } of sim.members) disk.heal();
-      sim.healWays(sim.ids);
+      sim.healLinks(sim.ids);
       for (const member of sim.members) member.boot();
       if (!sim.passUntil(120_000, () => sim.isFullyUp(sim.ids)))
         this.wrong ||= "the cluster did not become healthy";
@@ -79,7 +79,7 @@ class Scenario {
     if (what === 0) any.kill();
     else if (what === 1) any.powerCut("everything");
     else if (what === 2) sim.cut(this.#anyone(), this.#anyone());
-    else if (what === 3) sim.healWays(sim.ids);
+    else if (what === 3) sim.healLinks(sim.ids);
     else if (what === 4) for (const member of sim.members) member.boot();
   }
 

@@ -70,7 +70,7 @@ function outlives(at: FormedCluster, happen: () => void): readonly string[] {
   const emptied = [1, 2, 3].filter((member) => bytesAt(at, member, key) < BYTES);
   if (emptied.length > 0) return [`a value was freed on members ${emptied.join()} before it expired`];
   for (const { id } of sim.members) sim.member(id).boot();
-  script.whole();
+  script.awaitFullyUp();
   sim.pass(AGE_MS);
   return script.valuesAt(2, key).includes(written.id) ? [] : ["a value disappeared before it expired"];
 }

@@ -38,7 +38,7 @@ function heldTooShort(code: CoreCode, offsetMs: number, replicas: readonly numbe
   const beganUs = sim.scheduler.nowUs;
   if (!lock(script, 1, key)) return ["no client could take the lock"];
   sim.member(3).boot();
-  script.whole();
+  script.awaitFullyUp();
   let granted = 0;
   while (granted === 0) {
     sim.pass(SLACK_MS / 4);

@@ -26,7 +26,7 @@ function story(code: CoreCode): ScheduleResult {
     const write = script.ok(script.put(4, key, { replicas: 1, contextOf: nothing, fallbacks: "allow" }));
     expect(write).toMatchObject({ holders: [], standIns: [4] });
     for (const replica of [1, 2, 3]) script.sim.member(replica).boot();
-    script.whole();
+    script.awaitFullyUp();
     script.sim.passUntil(60_000, () => fallback?.status().hints.copies === 0);
     return write.id;
   });

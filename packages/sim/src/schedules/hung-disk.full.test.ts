@@ -28,7 +28,7 @@ function hang(code: CoreCode, calls: Hang): string[] {
   script.ok(script.put(1, key, { replicas: 3 }));
   sim.member(1).kill();
   sim.member(1).boot();
-  script.whole();
+  script.awaitFullyUp();
   const checker = new StallChecker(sim);
   const { disk, process } = sim.member(1);
   const asked: Operation[] = [];
@@ -98,7 +98,7 @@ test("a process pause is not mistaken for a disk stall", () => {
   first.resume();
   sim.pass(100);
   first.disk.hang(null);
-  script.whole();
+  script.awaitFullyUp();
   expect(script.reported("disk-stalled")).toBe(0);
 });
 

@@ -13,7 +13,7 @@ test("requests of any size may follow the handshake in the same event-loop itera
       script.put(1, key, { valueBytes: 20_000 });
       script.sim.pass(0.5);
     }
-    script.whole();
+    script.awaitFullyUp();
   }
   expect(script.reported("peer-up")).toBeGreaterThan(20);
   expect(script.reported("protocol-violation")).toBe(0);
@@ -29,7 +29,7 @@ test("a one-way partition is detected as quickly as a two-way partition", () => 
   expect(write.endedUs - write.invokedUs).toBeLessThan(100_000);
   expect(write.holders.toSorted((a, b) => a - b)).toEqual([1, 3]);
   script.sim.network.heal(1, 2);
-  script.whole();
+  script.awaitFullyUp();
 });
 
 // A TCP connection to a dead process looks alive until something is sent on it, and those bytes are lost.
@@ -39,7 +39,7 @@ test("large requests are not sent to a dead process once its successor has conne
   for (let round = 0; round < 5; round++) {
     script.sim.member(3).powerCut("everything");
     script.sim.member(3).boot();
-    script.whole();
+    script.awaitFullyUp();
     const write = script.ok(script.put(1, key, large));
     const read = script.ok(script.get(2, key, large));
     expect(read.values).toEqual([write.id]);
@@ -53,7 +53,7 @@ test("reads and writes succeed with one of three replicas down or paused, and fa
   script.sim.pass(1_000);
   script.ok(script.put(2, key));
   script.sim.member(1).boot();
-  script.whole();
+  script.awaitFullyUp();
   script.sim.member(1).pause();
   script.sim.pass(1_000);
   const last = script.ok(script.put(3, key));
@@ -64,6 +64,6 @@ test("reads and writes succeed with one of three replicas down or paused, and fa
   expect(refused.code).toBe("QUORUM");
   expect(refused.endedUs - refused.invokedUs).toBeLessThan(1_000);
   script.sim.healAll();
-  script.whole();
+  script.awaitFullyUp();
   expect(script.valuesAt(1, key)).toEqual([last.id]);
 });

@@ -31,7 +31,7 @@ function formed(code: CoreCode, change: Partial<SimConfig>): Script {
 /** Restarts these members with empty directories. */
 function wipe(sim: SimCluster, members: readonly MemberId[]): void {
   for (const member of members) sim.member(member).loseDisk();
-  for (const member of members) sim.member(member).bootWhatIsThere();
+  for (const member of members) sim.member(member).bootEvenIfWiped();
 }
 
 /** Copies the disks of these members now, and returns a function that restarts the members from those copies. */
@@ -80,7 +80,7 @@ function lockAgain(code: CoreCode): readonly string[] {
   wipe(sim, [1, 2, 3]);
   sim.pass(5_000);
   const early = ended(script, attempt(script, 1, key, "second", { condition: "absent" }));
-  sim.healWays(sim.ids);
+  sim.healLinks(sim.ids);
   if (!sim.passUntil(300_000, () => sim.isFullyUp(sim.ids))) return ["the region did not recover"];
   const late = ended(script, attempt(script, 1, key, "second", { condition: "absent" }));
   return early !== "OK" && late === "CONDITION" ? [] : [`the lock is taken again: ${early} ${late}`];
@@ -98,8 +98,8 @@ function restoreTwo(code: CoreCode): readonly string[] {
   sim.pass(20_000);
   if (isServing(sim.member(1))) return ["member 1 serves with an old copy"];
   // Member 1 stays isolated from member 3, so it has a majority of intact regions only when member 2 has recovered.
-  sim.healWays([2, 3]);
-  sim.healWays([1, 2, 4, 5]);
+  sim.healLinks([2, 3]);
+  sim.healLinks([1, 2, 4, 5]);
   if (!sim.passUntil(60_000, () => isServing(sim.member(1)))) return ["member 1 did not recover"];
   const found = script.valuesAt(1, "key");
   return found.join() === String(id) ? [] : [`member 1 has ${found.join()}, not ${id}`];
@@ -139,7 +139,7 @@ function askNew(code: CoreCode): readonly string[] {
   restore();
   sim.pass(20_000);
   if (isServing(sim.member(2))) return ["member 2 serves with an old copy"];
-  sim.healWays(sim.ids);
+  sim.healLinks(sim.ids);
   if (!sim.passUntil(60_000, () => isServing(sim.member(2)))) return ["member 2 did not recover"];
   const found = script.valuesAt(2, "key");
   return found.join() === String(id) ? [] : [`member 2 has ${found.join()}, not ${id}`];

@@ -27,7 +27,7 @@ function accept(m: MajorityFixture, others: readonly MemberId[]): void {
   if (!answers.every(({ isHeld }) => isHeld)) throw new Error("the lock is not chosen");
   m.isolate([1]);
   for (const held of answers) held.release();
-  m.sim.healWays(m.sim.ids);
+  m.sim.healLinks(m.sim.ids);
   m.connect(m.sim.memberIds);
 }
 

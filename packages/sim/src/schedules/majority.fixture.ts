@@ -94,13 +94,13 @@ export class MajorityFixture extends ChosenWrite {
 
   /** Connects these members with each other, and waits until they have noticed. */
   connect(group: readonly MemberId[]): void {
-    this.sim.healWays(group);
+    this.sim.healLinks(group);
     this.until("the links", () => this.sim.isFullyUp(group));
   }
 
   wipe(member: MemberId): void {
     this.sim.member(member).loseDisk();
-    this.sim.member(member).bootWhatIsThere();
+    this.sim.member(member).bootEvenIfWiped();
   }
 
   awaitRecovery(member: MemberId): void {

@@ -154,7 +154,7 @@ function formerFallback(code: CoreCode): readonly string[] {
   expect(membersOf(listOf(sim, key))).not.toContain(fallback);
   script.ok(script.remove(first, key, { replicas: 3 }));
   sim.pass(2 * ROUND_MS);
-  sim.healWays(sim.ids);
+  sim.healLinks(sim.ids);
   sim.pass(CATCHING_UP_MS);
   return script.valuesAt(first, key).map((id) => `write ${id} reappeared`);
 }
@@ -180,7 +180,7 @@ function unknownFallback(code: CoreCode): readonly string[] {
   script.ok(script.remove(first, key));
   sim.pass(ROUND_MS);
   expect(keysOnDisks(sim, island)).not.toContain(key);
-  sim.healWays(sim.ids);
+  sim.healLinks(sim.ids);
   sim.pass(CATCHING_UP_MS);
   return script.valuesAt(first, key).map((id) => `write ${id} reappeared`);
 }

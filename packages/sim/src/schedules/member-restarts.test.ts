@@ -31,7 +31,7 @@ function join({ sim }: Script): void {
 function liveAlone(script: Script): void {
   const member = script.sim.member(1);
   isolate(script);
-  member.bootWhatIsThere();
+  member.bootEvenIfWiped();
   script.sim.pass(10_000);
   // With its own disk, the member serves requests that need no other replica. With an empty disk it serves nothing.
   const { code } = script.ended(script.put(1, script.keyAt(1, 2, 3), { replicas: 1 }));
@@ -42,7 +42,7 @@ function liveAlone(script: Script): void {
 /** Starts member 1, and asserts that it recovers exactly once and serves again. */
 function comesBack({ sim }: Script): void {
   const member = sim.member(1);
-  member.bootWhatIsThere();
+  member.bootEvenIfWiped();
   expect(sim.passUntil(60_000, () => sim.isFullyUp(sim.ids))).toBe(true);
   expect(member.events.get("recovered")).toBe(1);
 }
@@ -56,7 +56,7 @@ test("a member that lost its disk and then ran in isolation recovers before it c
   comesBack(script);
   expect(script.ok(script.get(1, key, { replicas: 1 })).values).toContain(written);
   member.kill();
-  member.bootWhatIsThere();
+  member.bootEvenIfWiped();
   expect(script.sim.passUntil(60_000, () => script.sim.isFullyUp(script.sim.ids))).toBe(true);
   expect(member.events.get("recovered")).toBe(1);
 });
@@ -77,7 +77,7 @@ test("a member that lost its disk recovers even if its links were first rejected
   const member = script.sim.member(1);
   member.loseDisk();
   member.stepClock(60_000);
-  member.bootWhatIsThere();
+  member.bootEvenIfWiped();
   script.sim.pass(5_000);
   expect(member.events.has("recovering")).toBe(false);
   expect(script.reported("clock-drift")).toBeGreaterThan(0);
@@ -91,7 +91,7 @@ test("two members that lost their disks recover from the third, and answer each 
   const { script, key, written } = cluster();
   const { sim } = script;
   for (const id of [1, 2]) sim.member(id).loseDisk();
-  for (const id of [1, 2]) sim.member(id).bootWhatIsThere();
+  for (const id of [1, 2]) sim.member(id).bootEvenIfWiped();
   expect(sim.passUntil(60_000, () => sim.isFullyUp(sim.ids))).toBe(true);
   for (const id of [1, 2]) expect(script.ok(script.get(id, key, { replicas: 1 })).values).toEqual([written]);
 });
@@ -101,7 +101,7 @@ test("a recovering member counts toward no quorum while another replica is down,
   const { sim } = script;
   sim.member(1).loseDisk();
   sim.member(3).kill();
-  sim.member(1).bootWhatIsThere();
+  sim.member(1).bootEvenIfWiped();
   sim.pass(20_000);
   const status = sim.member(1).process?.api?.status();
   expect(status?.state).toBe("recovering");
@@ -121,7 +121,7 @@ test("a member that ran in isolation on its own disk rejoins without recovery", 
   liveAlone(script);
   join(script);
   member.boot();
-  script.whole();
+  script.awaitFullyUp();
   expect(member.fatals).toEqual([]);
   expect(script.valuesAt(1, key)).not.toContain(written);
   expect(script.valuesAt(1, key)).toHaveLength(1);

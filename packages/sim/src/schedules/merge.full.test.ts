@@ -20,8 +20,8 @@ class Regions extends MergeSteps {
     this.sim.pass(200);
   }
 
-  until(isSo: () => boolean): void {
-    if (!this.sim.passUntil(120_000, isSo)) throw new Error(`timed out waiting for ${String(isSo)}`);
+  until(isMet: () => boolean): void {
+    if (!this.sim.passUntil(120_000, isMet)) throw new Error(`timed out waiting for ${String(isMet)}`);
   }
 
   restart(member: number): void {

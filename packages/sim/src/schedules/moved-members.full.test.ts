@@ -22,7 +22,7 @@ function moveAll(code: CoreCode): readonly string[] {
   for (const member of sim.members) {
     member.loseDisk();
     member.move();
-    member.bootWhatIsThere();
+    member.bootEvenIfWiped();
     if (!areTogether()) return [`member ${member.id} has moved without its disk, and is not found`];
   }
   return [];

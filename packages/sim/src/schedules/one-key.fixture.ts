@@ -87,17 +87,17 @@ export class OneKey {
    * message if `at` is not given.
    */
   hold(from: Members, to: Members, at?: RegExp): void {
-    this.#holdWays(from, to, (chunk) => at === undefined || linesOf(chunk).some((line) => at.test(line)));
+    this.#holdLinks(from, to, (chunk) => at === undefined || linesOf(chunk).some((line) => at.test(line)));
   }
 
   /** Stalls the links from `from` to `to` only at a chunk of at least `BULKY_BYTES`. */
   holdBulky(from: Members, to: Members): void {
-    this.#holdWays(from, to, (chunk) => chunk.length >= BULKY_BYTES);
+    this.#holdLinks(from, to, (chunk) => chunk.length >= BULKY_BYTES);
   }
 
   /** Releases the given links, by default all, and lets the held messages arrive. */
   release(from: Members = this.sim.ids, to: Members = this.sim.ids): void {
-    this.#holdWays(from, to, null);
+    this.#holdLinks(from, to, null);
     this.pass(2);
   }
 
@@ -192,8 +192,8 @@ export class OneKey {
     return reply;
   }
 
-  until(what: string, isSo: () => boolean): void {
-    for (let waitedMs = 0; !isSo(); waitedMs += STEP_MS) {
+  until(what: string, isMet: () => boolean): void {
+    for (let waitedMs = 0; !isMet(); waitedMs += STEP_MS) {
       if (waitedMs > 2 * TIMEOUT_MS) throw new Error(`the schedule timed out waiting for ${what}`);
       this.pass(STEP_MS);
     }
@@ -264,7 +264,7 @@ export class OneKey {
     return this.wrong;
   }
 
-  #holdWays(from: Members, to: Members, isFirst: ((chunk: Bytes) => boolean) | null): void {
+  #holdLinks(from: Members, to: Members, isFirst: ((chunk: Bytes) => boolean) | null): void {
     for (const a of [from].flat()) for (const b of [to].flat()) this.sim.network.hold(a, b, isFirst);
   }
 

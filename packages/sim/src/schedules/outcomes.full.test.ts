@@ -347,13 +347,13 @@ testPlanted([
   {
     bug: "a lost reply is not recomputed",
     problem: /SET NX GET: "QUORUM/,
-    patches: [patch(PLAN, "outcomes.hasWriteAfter(requester, asking.id)", "true")],
+    patches: [patch(PLAN, "outcomes.hasWriteAfter(requester, envelope.id)", "true")],
     run: onOneKey(largeRefusalIsLost(false), ONE_LINK),
   },
   {
     bug: "a lost reply is computed after a later write of its pipeline",
     problem: /SET NX GET: "CONDITION 5", not "QUORUM 0"/,
-    patches: [patch(PLAN, "outcomes.hasWriteAfter(requester, asking.id)", "false")],
+    patches: [patch(PLAN, "outcomes.hasWriteAfter(requester, envelope.id)", "false")],
     run: onOneKey(largeRefusalIsLost(true), ONE_LINK),
   },
   {

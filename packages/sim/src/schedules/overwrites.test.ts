@@ -20,7 +20,7 @@ function staleReplica(): { script: Script; key: string } {
   script.sim.pass(SUSPICION_MS);
   script.ok(script.put(2, key));
   script.sim.member(1).boot();
-  script.whole();
+  script.awaitFullyUp();
   return { script, key };
 }
 
@@ -51,7 +51,7 @@ test("two concurrent overwrites at different coordinators do not remove each oth
     script.ok(first);
     script.ok(second);
     sim.healAll();
-    script.whole();
+    script.awaitFullyUp();
     const read = script.ok(script.get(2, key, { replicas: 3 }));
     expect(read.values.length, `with the link from 1 to 2 slower by a factor of ${slowness}`).toBe(1);
     expect([...checkDurability(script.recorder, [read]), ...checkReads(script.recorder)]).toEqual([]);
@@ -83,7 +83,7 @@ function putAlone(script: Script, replica: number, key: string): Operation {
   sim.pass(SUSPICION_MS);
   const write = script.ok(script.put(replica, key, { replicas: 1 }));
   for (const id of others) sim.member(id).boot();
-  script.whole();
+  script.awaitFullyUp();
   return write;
 }
 
@@ -109,7 +109,7 @@ test("an overwrite supersedes the version on a replica that responds only in the
   sim.pass(50);
   sim.healAll();
   script.ok(last);
-  script.whole();
+  script.awaitFullyUp();
   for (const id of sim.ids) expect(script.valuesAt(id, key)).toEqual([last.id]);
 });
 
@@ -127,9 +127,9 @@ test("a write is rejected while the version in its token is unreachable, and suc
   sim.pass(SUSPICION_MS);
   expect(script.ended(script.put(1, key, { contextOf: first })).code).toBe("QUORUM");
   sim.member(3).boot();
-  script.whole();
+  script.awaitFullyUp();
   const second = script.ok(script.put(1, key, { contextOf: first }));
-  script.whole();
+  script.awaitFullyUp();
   for (const id of sim.ids) expect(script.valuesAt(id, key)).toEqual([second.id]);
 });
 

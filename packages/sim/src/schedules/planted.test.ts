@@ -83,7 +83,7 @@ const schedules: readonly PlantedSchedule[] = [
       forgetful.powerCut("everything");
       forgetful.disk.heal();
       forgetful.boot();
-      script.whole();
+      script.awaitFullyUp();
       const nothing = script.ok(script.get(1, key, { replicas: 1 }));
       const second = script.ok(script.put(1, key, { replicas: 1, contextOf: nothing }));
       const found = script.valuesAt(2, key);
@@ -118,7 +118,7 @@ const schedules: readonly PlantedSchedule[] = [
       alone.powerCut("everything");
       alone.disk.heal();
       for (const member of sim.members) member.boot();
-      script.whole();
+      script.awaitFullyUp();
       const isLost = shown.includes(id) && !script.valuesAt(1, key).includes(id);
       return isLost ? [`write ${id} was read, and is lost`] : [];
     },

@@ -55,8 +55,8 @@ test("a deleted key is purged despite an unfinished proposal", () => {
   for (const other of [2, 3]) sim.cut(1, other);
   sim.pass(3_000);
   expect(codes).toEqual(["TIMEOUT"]);
-  sim.healWays(sim.ids);
-  script.whole();
+  sim.healLinks(sim.ids);
+  script.awaitFullyUp();
   expect(leftOf(all)).toEqual([0, 0, 0]);
 });
 
@@ -69,7 +69,7 @@ test("a deleted key is purged despite a corrupt acceptor row", () => {
   // Restart the member, which replays the journal into the engine and empties the caches.
   second.kill();
   second.boot();
-  script.whole();
+  script.awaitFullyUp();
   for (const key of rowsOf(second, isAcceptorKey)) second.disk.corruptValue(key, 7);
   expect(leftOf(all)).toEqual([0, 0, 0]);
 });

@@ -96,7 +96,7 @@ const schedules: readonly PlantedSchedule[] = [
       script.conditional(2, all.key, spec, () => undefined);
       for (let i = 0; i < 5_000 && rowBytes() >= whole; i++) sim.pass(0.01);
       second.loseDisk();
-      second.bootWhatIsThere();
+      second.bootEvenIfWiped();
       sim.network.heal(1, 2);
       sim.network.heal(2, 1);
       sim.passUntil(20_000, () => first.code !== "");
@@ -120,7 +120,7 @@ const schedules: readonly PlantedSchedule[] = [
       const write = script.put(1, key, { timeoutMs: 5_000 });
       sim.pass(20);
       loseLater();
-      third.bootWhatIsThere();
+      third.bootEvenIfWiped();
       sim.passUntil(4_000, () => third.events.get("recovered") === 1);
       first.disk.holdSyncs(false);
       script.ended(write);
@@ -147,7 +147,7 @@ const schedules: readonly PlantedSchedule[] = [
       sim.pass(20);
       third.loseDisk();
       sim.cut(1, 3);
-      third.bootWhatIsThere();
+      third.bootEvenIfWiped();
       // Wait until member 3 has compared its data with member 2.
       sim.pass(2_000);
       sim.cut(2, 3);
@@ -192,7 +192,7 @@ const schedules: readonly PlantedSchedule[] = [
       copied(sim.member(3));
       sim.member(3).boot();
       sim.pass(1_000);
-      for (const id of [1, 2]) sim.member(id).bootWhatIsThere();
+      for (const id of [1, 2]) sim.member(id).bootEvenIfWiped();
       sim.passUntil(
         10_000,
         () => sim.member(1).process?.api?.reachable(2) === true && isServing(sim.member(1)),
@@ -270,13 +270,13 @@ const schedules: readonly PlantedSchedule[] = [
       // A restart empties the journal, which would bring the record back.
       third.kill();
       third.boot();
-      script.whole();
+      script.awaitFullyUp();
       third.kill();
       const { files, rows } = third.disk.copy();
       third.disk.restoreSnapshot({ files, rows: rows.filter(([stored]) => !isRecordKey(stored)) });
       copied(third);
       third.boot();
-      script.whole();
+      script.awaitFullyUp();
       return missing(script.ok(script.get(3, key, { replicas: 1 })), write);
     },
   },
@@ -300,14 +300,14 @@ const schedules: readonly PlantedSchedule[] = [
       // Restart the member, which replays the journal into the engine.
       first.kill();
       first.boot();
-      script.whole();
+      script.awaitFullyUp();
       first.kill();
       const [row] = first.disk.rows().filter(([stored]) => isRecordKey(stored));
       if (row === undefined) return ["nothing was written"];
       first.disk.corruptValue(row[0], row[1].length - 1);
       first.boot();
       sim.member(3).loseDisk();
-      sim.member(3).bootWhatIsThere();
+      sim.member(3).bootEvenIfWiped();
       return sim.passUntil(60_000, () => sim.isFullyUp(sim.ids)) ? [] : ["the recovery did not finish"];
     },
   },
@@ -323,13 +323,13 @@ test("a member whose engine was rolled back recovers only once, even if it is ki
   for (let i = 0; i < 2; i++) {
     third.kill();
     third.boot();
-    script.whole();
+    script.awaitFullyUp();
   }
   third.kill();
   third.disk.restoreEngine(old);
   for (let i = 0; i < 2; i++) {
     third.boot();
-    script.whole();
+    script.awaitFullyUp();
     third.kill();
   }
   expect(script.reported("recovered")).toBe(1);

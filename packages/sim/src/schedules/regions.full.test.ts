@@ -33,7 +33,7 @@ function writeOften(code: CoreCode, writes: number): readonly string[] {
     sim.pass(40);
   }
   const last = script.recorder.operations.length;
-  sim.healWays(sim.ids);
+  sim.healLinks(sim.ids);
   sim.pass(10_000);
   const found = [3, 4].flatMap((member) => script.valuesAt(member, key));
   return found.every((id) => id === last) ? [] : [`the other region has ${found.join()}, not ${last}`];
@@ -61,7 +61,7 @@ function writeWhileCut(code: CoreCode): readonly string[] {
   for (const member of [1, 2]) sim.member(member).powerCut();
   sim.pass(1_000);
   sim.healAll();
-  script.whole();
+  script.awaitFullyUp();
   sim.pass(40_000);
   const found = script.valuesAt(4, "key");
   return found.join() === String(id) ? [] : [`the other region has ${found.join()}, not ${id}`];
@@ -173,7 +173,7 @@ testPlanted([
         "const { actorEpoch } = placement.decisionOf(namespace);",
         "const actorEpoch = 0;",
       ),
-      patch("coordinator/cas/conditional-dispatch.ts", "run: this.#run,", "run: 0,"),
+      patch("coordinator/cas/conditional-dispatch.ts", "run: this.#actorEpoch,", "run: 0,"),
     ],
     run: loseDecider,
   },

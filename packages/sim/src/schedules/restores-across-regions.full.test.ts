@@ -136,10 +136,10 @@ const unawareOfRegion = (code: CoreCode): readonly string[] => restoredUnaware(c
 const CURRENT_AFTER_LOSS = patch(
   "membership/recovery/restore-check.ts",
   "this.#markCurrent([...topology.preferenceLists.keys()]);",
-  "clocks.noteCurrent(clock.reading());",
+  "history.noteCurrent(clock.reading());",
 );
 
-const NO_OMISSION = patch("repair/tombstone-gc/gc-server.ts", "this.clocks.noteOmission(", "void (");
+const NO_OMISSION = patch("repair/tombstone-gc/gc-server.ts", "this.history.noteOmission(", "void (");
 
 const FILED_BY_ID = [
   patch("repair/tombstone-gc/gc-server.ts", "[regionNameOf(topology, self)]", "[`${topology.region}`]"),

@@ -121,7 +121,7 @@ testPlanted([
   {
     bug: "a copy made before a move is assumed to contain the partition",
     problem: /the last copies are gone/,
-    patches: [patch("membership/recovery/last-copy.ts", " && since <= clocks.intactEpoch", "")],
+    patches: [patch("membership/recovery/last-copy.ts", " && since <= history.intactEpoch", "")],
     run: newerCopyBeforeMove,
   },
   {
@@ -135,7 +135,7 @@ testPlanted([
   {
     bug: "new members do not learn of earlier purges",
     problem: /a restored copy resurrected/,
-    patches: [patch("repair/tombstone-gc/gc-history-call.ts", "server.learn(clocks);", "")],
+    patches: [patch("repair/tombstone-gc/gc-history-call.ts", "server.learn(history);", "")],
     run: othersExchanged,
   },
   {

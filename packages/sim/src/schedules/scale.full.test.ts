@@ -68,18 +68,18 @@ class Bench {
     return all.reduce((sum, each) => sum + each[counter], 0);
   }
 
-  /** Returns the ms until `isSo`, or Infinity after 20 s. */
-  time(isSo: () => boolean): number {
+  /** Returns the ms until `isMet`, or Infinity after 20 s. */
+  time(isMet: () => boolean): number {
     const { scheduler } = this.sim;
     const startUs = scheduler.nowUs;
-    return this.sim.passUntil(20_000, isSo) ? (scheduler.nowUs - startUs) / 1000 : Infinity;
+    return this.sim.passUntil(20_000, isMet) ? (scheduler.nowUs - startUs) / 1000 : Infinity;
   }
 
   loseDisk(member: number): void {
     const machine = this.sim.member(member);
     machine.kill();
     machine.disk.lose();
-    machine.bootWhatIsThere();
+    machine.bootEvenIfWiped();
   }
 
   atMost(what: string, found: number, most: number): void {
@@ -112,7 +112,7 @@ function restart(code: CoreCode): string[] {
     if (round % 2 === 0) first.kill();
     else first.powerCut();
     first.boot();
-    bench.script.whole();
+    bench.script.awaitFullyUp();
     bench.atMost("records read at startup", bench.status(1)?.maintenance.treeRecordsRead ?? NaN, 0);
     bench.sim.pass(2_500);
   }
@@ -137,7 +137,7 @@ function corruptBlocks(code: CoreCode): string[] {
   // A restart empties the journal, which would bring the records back.
   third.kill();
   third.boot();
-  bench.script.whole();
+  bench.script.awaitFullyUp();
   third.kill();
   const { files, rows } = third.disk.copy();
   third.disk.restoreSnapshot({ files, rows: rows.filter(([key]) => !isLost(key)) });
@@ -148,7 +148,7 @@ function corruptBlocks(code: CoreCode): string[] {
   };
   third.boot();
   try {
-    bench.script.whole();
+    bench.script.awaitFullyUp();
   } catch (error) {
     return [String(error)];
   }
@@ -288,7 +288,7 @@ function interruptedCopy(code: CoreCode, crashing: readonly number[]): string[] 
   bench.sim.pass(1_000);
   if (!crashing.includes(3)) bench.atMost("unverified partitions after the failure", 16 - inSync(), 6);
   for (const id of crashing) bench.sim.member(id).boot();
-  bench.script.whole();
+  bench.script.awaitFullyUp();
   bench.atMost(
     "bytes of the 2.7 MB that are sent after the crash",
     bench.exchanged("bytes") - before,
@@ -342,7 +342,7 @@ function regionOutage(code: CoreCode): string[] {
   for (const a of [1, 2, 3]) for (const b of [4, 5, 6]) sim.cut(a, b);
   bench.write(30_000, (i) => `key-${i}`, 50, { valueBytes: 16 });
   sim.pass(6_000);
-  sim.healWays(sim.ids);
+  sim.healLinks(sim.ids);
   bench.time(() => owed() < 20_000);
   bench.atMost(
     "ms to deliver 20,000 keys",

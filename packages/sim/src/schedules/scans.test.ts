@@ -74,7 +74,7 @@ test("returns each key once while members restart and other keys are created and
     if (pages % 4 === 3) {
       script.sim.member(victim).boot();
       victim = MEMBERS[(pages >> 2) % MEMBERS.length] ?? 1;
-      script.whole();
+      script.awaitFullyUp();
     }
     const key = passing[pages % passing.length] ?? "";
     script.ended(pages % 2 === 0 ? script.remove(3, key) : script.put(2, key));
@@ -89,7 +89,7 @@ test("returns all acknowledged keys across power cuts of the whole cluster", () 
     if (pages % 5 !== 2) return;
     for (const id of MEMBERS) script.sim.member(id).powerCut("everything");
     for (const id of MEMBERS) script.sim.member(id).boot();
-    script.whole();
+    script.awaitFullyUp();
   });
   expectOnce(found, kept);
 });
@@ -124,7 +124,7 @@ function scanAfterAbsence(code: CoreCode): readonly string[] {
   for (const key of written) script.ok(script.put(1, key));
   // Wait until the writes that are still pending for member 3 have been abandoned.
   sim.pass(30_000);
-  sim.healWays(MEMBERS);
+  sim.healLinks(MEMBERS);
   const reaches = (): boolean => MEMBERS.every((id) => sim.member(3).process?.api?.reachable(id) !== false);
   while (!reaches()) sim.pass(0.1);
   const found = new Set<string>();

@@ -72,7 +72,7 @@ function replaceAfterLeap(code: CoreCode): readonly string[] {
   const write = script.ended(script.put(3, key, { replicas: 1, contextOf: old }));
   sim.member(3).kill();
   sim.member(3).stepClock(0);
-  sim.healWays(sim.ids);
+  sim.healLinks(sim.ids);
   sim.pass(4 * limits.recordAgeMsMax);
   without(cluster);
   // Wait for the fallback to deliver its hint.

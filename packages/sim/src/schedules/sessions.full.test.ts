@@ -86,7 +86,7 @@ test("requests from a lost link are resent only after the first ping on the new 
     sim.pass(550);
     sim.member(3).resume();
     script.ended(read);
-    script.whole();
+    script.awaitFullyUp();
   }
   expect(script.reported("protocol-violation")).toBe(0);
 });

@@ -89,7 +89,7 @@ function remember(code: CoreCode, handBack: (script: Script) => void): readonly 
   decide(script, 5, key, "next");
   ended(script, lost);
   sim.healAll();
-  script.whole();
+  script.awaitFullyUp();
   handBack(script);
   // Without member 3, member 1 is in every majority.
   sim.member(3).kill();
@@ -123,10 +123,10 @@ function loseReady(code: CoreCode): readonly string[] {
   for (const near of [1, 2, 3]) sim.cut(near, 4);
   const member = sim.member(4);
   member.loseDisk();
-  member.bootWhatIsThere();
+  member.bootEvenIfWiped();
   sim.pass(40_000);
   const first = [1, 2, 3, 4, 5];
-  sim.healWays(first);
+  sim.healLinks(first);
   if (!sim.passUntil(60_000, () => isServing(member))) return ["member 4 did not recover"];
   if (!sim.passUntil(60_000, () => decision()?.from === undefined)) return ["the region did not take over"];
   for (const other of [4, 6]) sim.cut(5, other);

@@ -95,8 +95,8 @@ function lateCopy(code: CoreCode): readonly string[] {
   const deleted = (): boolean => script.ended(script.remove(1, key, { replicas: 3 })).ending === "ok";
   if (!sim.passUntil(SETTLING_MS_MAX, deleted)) return ["the key could not be deleted"];
   sim.pass(4 * FAST_GC.recordAgeMsMax);
-  sim.healWays(sim.ids);
-  script.whole();
+  sim.healLinks(sim.ids);
+  script.awaitFullyUp();
   sim.pass(CATCHING_UP_MS);
   return script.valuesAt(3, key).map((id) => `write ${id} reappeared`);
 }
@@ -112,7 +112,7 @@ function restoredCopy(code: CoreCode): readonly string[] {
   script.ok(script.put(1, key, { replicas: 3, fallbacks: "allow", timeoutMs: 5_000 }));
   const copy = disk.copy();
   sim.member(3).boot();
-  script.whole();
+  script.awaitFullyUp();
   sim.pass(CATCHING_UP_MS);
   script.ok(script.remove(1, key, { replicas: 3 }));
   sim.pass(4 * FAST_GC.recordAgeMsMax);
@@ -123,8 +123,8 @@ function restoredCopy(code: CoreCode): readonly string[] {
   sim.cut(2, 4);
   sim.member(4).boot();
   sim.pass(5_000);
-  sim.healWays(sim.ids);
-  script.whole();
+  sim.healLinks(sim.ids);
+  script.awaitFullyUp();
   sim.pass(CATCHING_UP_MS);
   return script.valuesAt(3, key).map((id) => `write ${id} reappeared`);
 }
@@ -173,8 +173,8 @@ function missedPurgeRequest(code: CoreCode): readonly string[] {
   first.boot();
   sim.passUntil(5_000, () => first.hasRecovered && recordsOf(1).length > 0);
   for (const each of recordsOf(1)) first.disk.corruptValue(each, 7);
-  sim.healWays(sim.ids);
-  script.whole();
+  sim.healLinks(sim.ids);
+  script.awaitFullyUp();
   script.ended(script.get(1, key, { replicas: 3 }));
   sim.pass(5_000);
   expect([first.events.get("record-repaired"), isPurged()]).toEqual([1, true]);

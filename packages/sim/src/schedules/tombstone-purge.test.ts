@@ -115,7 +115,7 @@ function restore(script: Script, ids: readonly MemberId[], between: () => void):
   }
   for (const { member } of restored) member.boot();
   between();
-  script.whole();
+  script.awaitFullyUp();
   sim.pass(PURGED_MS);
   return ["deleted", "kept"].map((key) => sim.ids.map((id) => script.valuesAt(id, key).length));
 }
@@ -125,7 +125,7 @@ test("two restored members resurrect no key while one of them cannot reach the t
   const found = restore(script, [1, 2], () => {
     sim.cut(1, 3);
     sim.pass(2_000);
-    sim.healWays(sim.ids);
+    sim.healLinks(sim.ids);
   });
   expect(found).toEqual([
     [0, 0, 0],
@@ -195,9 +195,9 @@ function moveAll(code: CoreCode): readonly string[] {
     const { disk } = member;
     disk.suspectedLoss = { text: "a copy", resolve: () => void (disk.suspectedLoss = null) };
   }
-  sim.healWays(sim.ids);
+  sim.healLinks(sim.ids);
   sim.boot();
-  script.whole();
+  script.awaitFullyUp();
   return script.valuesAt(1, key).includes(write.id) ? [] : [`write ${write.id} is lost`];
 }
 
@@ -205,7 +205,7 @@ testPlanted([
   {
     bug: "members that missed a purge request discard all their data",
     problem: /write 3 is lost/,
-    patches: [patch("repair/tombstone-gc/gc-server.ts", "clocks.noteAnswered(partition, clock);", ";")],
+    patches: [patch("repair/tombstone-gc/gc-server.ts", "history.noteAnswered(partition, clock);", ";")],
     run: moveAll,
   },
 ]);

@@ -36,7 +36,7 @@ class Scenario {
       this.#pass(this.#random.below(3) === 0 ? 300 : 5);
       this.#injectFault(sim.member(this.#anyone()));
     }
-    sim.healWays(sim.ids);
+    sim.healLinks(sim.ids);
     for (const member of sim.members) member.boot();
     if (!sim.passUntil(120_000, () => sim.isFullyUp(sim.ids)))
       this.wrong ||= "the cluster did not become healthy";
@@ -58,7 +58,7 @@ class Scenario {
     else if (what === 1) member.powerCut("everything");
     else if (what === 2) for (const each of sim.members) each.powerCut("everything");
     else if (what === 3) sim.cut(this.#anyone(), this.#anyone());
-    else if (what === 4) sim.healWays(sim.ids);
+    else if (what === 4) sim.healLinks(sim.ids);
     else if (what < 8) for (const each of sim.members) each.boot();
   }
 

@@ -110,7 +110,7 @@ export class BackupProcess {
     const remote = (this.#remote = new ExternalProgram(this.#sim, this.#code));
     const stream = { region: this.region, slots: { first: 0, last: SLOTS - 1 } };
     const backup = new this.#code.Backup({
-      ...this.partsOf(remote),
+      ...this.depsOf(remote),
       stream,
       reader: "backup:simulated",
       keepMs: this.keepMs,
@@ -124,7 +124,7 @@ export class BackupProcess {
     if (this.#remote !== null) this.#remote.isAlive = false;
   }
 
-  partsOf(remote: ExternalProgram): { region: BackedUpRegion; archive: Archive; host: BackupHost } {
+  depsOf(remote: ExternalProgram): { region: BackedUpRegion; archive: Archive; host: BackupHost } {
     const host = {
       nowMs: () => this.#sim.scheduler.nowUs / 1_000,
       sleep: (ms: number) => remote.sleep(ms),

@@ -62,8 +62,8 @@ export class SerialClient implements ScheduledTarget {
 
   /** Returns the first of `name`, `name.1`, `name.2`, … that is still below `OPERATIONS_MAX` and `UNKNOWN_MAX`. */
   #fresh(name: string): string {
-    for (let turn = 0; ; turn++) {
-      const key = turn === 0 ? name : `${name}.${turn}`;
+    for (let suffix = 0; ; suffix++) {
+      const key = suffix === 0 ? name : `${name}.${suffix}`;
       let all = 0;
       let open = 0;
       for (const one of this.#stage.serial) {

@@ -17,7 +17,7 @@ export function majorityOf({ members, extra }: Electorate): number {
   return members.length > extra ? replicasNeeded(QUORUM, members.length, extra) : Infinity;
 }
 
-/** Whether the members that `count` are a quorum of these regions. */
+/** Whether the members for which `counts` is true are a quorum of these regions. */
 export function hasQuorum(regions: readonly Electorate[], counts: (member: MemberId) => boolean): boolean {
   return holdsForMajority(
     regions,

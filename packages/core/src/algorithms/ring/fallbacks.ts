@@ -93,8 +93,8 @@ class FallbackChooser {
     const weight = this.#domains.members[member]?.weight ?? 1;
     if ((this.#chosen[member] ?? 0) / weight >= levelMax) return false;
     this.#beginRound(replicas, fallbacks);
-    if (this.#stands(member)) this.#note(replicas, member);
-    return this.#stands(member);
+    if (this.#isEligible(member)) this.#note(replicas, member);
+    return this.#isEligible(member);
   }
 
   #beginRound(replicas: Int32Array, fallbacks: readonly number[]): void {
@@ -105,7 +105,7 @@ class FallbackChooser {
   }
 
   /** Whether `member` is on a host of its own in this round, and in an unused zone as long as one exists. */
-  #stands(member: number): boolean {
+  #isEligible(member: number): boolean {
     const { hostOf, zoneOf } = this.#domains;
     const isZoneFree = this.#zonesLeft === 0 || this.#zoneTaken[zoneOf[member] ?? 0] !== this.#round;
     return isZoneFree && this.#hostTaken[hostOf[member] ?? 0] !== this.#round;
@@ -145,7 +145,7 @@ class FallbackChooser {
     }
     if (
       current !== NO_MEMBER &&
-      this.#stands(current) &&
+      this.#isEligible(current) &&
       (levels[current] ?? 0) <= KEPT_SHARE_MAX * bestLevel
     )
       best = current;

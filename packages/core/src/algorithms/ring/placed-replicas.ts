@@ -214,8 +214,8 @@ export class PlacedReplicas {
     for (let at = front; at < front + this.copies; at++) {
       const other = this.at(at);
       if (at === cell || other === NO_MEMBER) continue;
-      const sharedCounts = this.#sharedCounts[member * this.members + other] ?? 0;
-      sum += sharedCounts / Math.max(1, this.#shares[other] ?? 1);
+      const sharedCount = this.#sharedCounts[member * this.members + other] ?? 0;
+      sum += sharedCount / Math.max(1, this.#shares[other] ?? 1);
     }
     return (sum * this.replicas.length) / this.copies / Math.max(1, this.#shares[member] ?? 1);
   }
@@ -232,9 +232,9 @@ export class PlacedReplicas {
       if (at === cell || other === NO_MEMBER) continue;
       this.#copysets[other] = undefined;
       const pair = member * this.members + other;
-      const sharedCounts = (this.#sharedCounts[pair] ?? 0) + by;
-      this.#sharedCounts[pair] = sharedCounts;
-      this.#sharedCounts[other * this.members + member] = sharedCounts;
+      const sharedCount = (this.#sharedCounts[pair] ?? 0) + by;
+      this.#sharedCounts[pair] = sharedCount;
+      this.#sharedCounts[other * this.members + member] = sharedCount;
     }
   }
 

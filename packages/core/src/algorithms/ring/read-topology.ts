@@ -133,11 +133,11 @@ function readNamespace([
   policy = "",
   n,
   decision = "-",
-  places,
+  regionList,
   change = "",
 ]: readonly string[]): NamespaceInfo {
   const regions =
-    places === undefined ? {} : { regions: places === "-" ? [] : places.split(",").map(Number) };
+    regionList === undefined ? {} : { regions: regionList === "-" ? [] : regionList.split(",").map(Number) };
   const known = {
     id: Number(id),
     name,

@@ -76,7 +76,7 @@ class Trader {
     for (let i = SHUFFLES * count; i > 0; i--) this.#shuffle(prng.below(count), prng.below(count));
     for (let at = 0; at < count; at++) this.#meet(at, this.#replicas[at] ?? 0, 1);
     // Halve the counts, because both members of each pair have counted the shared partition.
-    this.#sharedCounts.forEach((sharedCounts, pair) => (this.#sharedCounts[pair] = sharedCounts / 2));
+    this.#sharedCounts.forEach((shared, pair) => (this.#sharedCounts[pair] = shared / 2));
     for (let i = IMPROVEMENTS * count; i > 0; i--) this.#improve(prng.below(count), prng.below(count));
   }
 

@@ -64,9 +64,10 @@ function memberLine({ id, name, host, zone, region, weight, state }: MemberInfo)
 function namespaceLine({ id, name, policy, n, decision, regions, change }: NamespaceInfo): string {
   const line = `namespace ${id} ${name} ${policy} ${n}`;
   // A namespace that is in all regions has no region list in its line.
-  const places = regions === undefined ? "" : ` ${regions.join() || "-"}${namespaceRegionChangeText(change)}`;
-  if (decision === undefined) return places === "" ? line : `${line} -${places}`;
-  return `${line} ${decisionText(decision)}${places}`;
+  const regionList =
+    regions === undefined ? "" : ` ${regions.join() || "-"}${namespaceRegionChangeText(change)}`;
+  if (decision === undefined) return regionList === "" ? line : `${line} -${regionList}`;
+  return `${line} ${decisionText(decision)}${regionList}`;
 }
 
 function decisionText({

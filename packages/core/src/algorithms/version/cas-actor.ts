@@ -15,7 +15,7 @@ import type { Dot } from "./dot.ts";
 
 const CAS_START = 1;
 
-/** Returns the dot of a conditional write issued at `clock`. `actor` is the epoch in which its actor began; 0 for the first actor. */
-export function casDot(clock: number, actor: Epoch = 0): Dot {
-  return { member: CAS_MEMBER, start: Math.max(CAS_START, actor), clock };
+/** Returns the dot of a conditional write issued at `clock`. `actorEpoch` is when its actor began; 0 for the first actor. */
+export function casDot(clock: number, actorEpoch: Epoch = 0): Dot {
+  return { member: CAS_MEMBER, start: Math.max(CAS_START, actorEpoch), clock };
 }

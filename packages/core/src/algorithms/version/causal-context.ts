@@ -1,5 +1,5 @@
 /**
- * A causal context (version vector) as bytes: a table `run -> clock`, sorted by (member, start), with 20 bytes for each
+ * A causal context (version vector) as bytes: a table `actor -> clock`, sorted by (member, start), with 20 bytes for each
  * entry. Actors are defined in `dot.ts`. An entry covers every dot
  * of its actor up to its clock, and no dot of the member's other actors.
  *

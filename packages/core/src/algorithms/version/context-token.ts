@@ -2,7 +2,7 @@
  * The context token that a client carries from a read or a write to its next write. It holds dots and version vector entries, and is
  * bound to a cluster, namespace and key, so that it is rejected anywhere else. The token of a read has the record's live
  * dots and all its entries. The token of a write with a context has that context's entries, and the new dot as a single
- * dot: an entry for its actor would also cover siblings for that actor that the client never saw.
+ * dot: an entry for its actor would also cover siblings from that actor that the client never saw.
  *
  * Layout, encoded as base64url: format u8 (2 if the dot is a delete's), dot count u16, entry count u16, cluster hash
  * u32, namespace u16, key hash 2 x u32, dots and entries (20 bytes each: member u32, start u64, clock u64), CRC-32C

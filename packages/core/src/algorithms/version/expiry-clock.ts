@@ -30,8 +30,9 @@ export class ExpiryClock {
    * `EXPIRY_AHEAD_MS` behind it.
    */
   nowMs(): number {
-    const mostMs = this.#mostMs();
-    if (this.#latestMs < mostMs || this.#latestMs > mostMs + EXPIRY_AHEAD_MS) this.#latestMs = mostMs;
+    const majorityMs = this.#majorityMs();
+    if (this.#latestMs < majorityMs || this.#latestMs > majorityMs + EXPIRY_AHEAD_MS)
+      this.#latestMs = majorityMs;
     return this.#latestMs;
   }
 
@@ -42,7 +43,8 @@ export class ExpiryClock {
 
   /** Advances to a peer's reading, so that values that have expired there are expired here too. Ignores a reading too far ahead. */
   observe(judgedMs: number): void {
-    if (judgedMs > this.nowMs() && judgedMs <= this.#mostMs() + EXPIRY_AHEAD_MS) this.#latestMs = judgedMs;
+    if (judgedMs > this.nowMs() && judgedMs <= this.#majorityMs() + EXPIRY_AHEAD_MS)
+      this.#latestMs = judgedMs;
   }
 
   /** Sets the bounds on the majority's time, as offsets from the monotonic clock. `clocks` is the number of clocks behind them. */
@@ -52,7 +54,7 @@ export class ExpiryClock {
     this.#highMs = highMs;
   }
 
-  #mostMs(): number {
+  #majorityMs(): number {
     const monoMs = this.#clock.monoMs();
     const atLeast = Math.max(this.#clock.wallMs(), monoMs + this.#lowMs);
     return Math.floor(Math.min(atLeast, monoMs + this.#highMs));

@@ -47,13 +47,13 @@ const version: fc.Arbitrary<Version> = fc
     ...(kind === "value" && type !== undefined ? { type } : {}),
   }));
 
-export interface RecordDeps {
+export interface RecordParts {
   readonly context: Bytes;
   /** Versions with distinct dots, unsorted. */
   readonly versions: readonly Version[];
 }
 
-export const recordDeps: fc.Arbitrary<RecordDeps> = fc
+export const recordParts: fc.Arbitrary<RecordParts> = fc
   .tuple(
     manyDots,
     fc.uniqueArray(version, {
@@ -66,6 +66,6 @@ export const recordDeps: fc.Arbitrary<RecordDeps> = fc
     versions,
   }));
 
-export const records: fc.Arbitrary<Bytes> = recordDeps.map(({ context, versions }) =>
+export const records: fc.Arbitrary<Bytes> = recordParts.map(({ context, versions }) =>
   encodeRecord(context, versions),
 );

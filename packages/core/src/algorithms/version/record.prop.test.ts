@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { bytesEqual, EMPTY_BYTES } from "../../base/bytes.ts";
 import { type Version } from "./dot.ts";
-import { recordDeps, records } from "./record-arbitraries.fixture.ts";
+import { recordParts, records } from "./record-arbitraries.fixture.ts";
 import {
   contextOf,
   encodeRecord,
@@ -31,7 +31,7 @@ function isLive(version: Version, nowMs: number): boolean {
 describe("arbitrary records", () => {
   it("are valid and decode to their inputs", () => {
     fc.assert(
-      fc.property(recordDeps, ({ context, versions }) => {
+      fc.property(recordParts, ({ context, versions }) => {
         const record = encodeRecord(context, versions);
         expect(isRecord(record)).toBe(true);
         expect(contextOf(record)).toEqual(context);
@@ -41,7 +41,7 @@ describe("arbitrary records", () => {
   });
 
   it("have the same encoding regardless of version order", () => {
-    const shuffled = recordDeps.chain(({ context, versions }) =>
+    const shuffled = recordParts.chain(({ context, versions }) =>
       fc
         .shuffledSubarray([...versions], { minLength: versions.length })
         .map((others) => ({ context, versions, others })),
@@ -55,7 +55,7 @@ describe("arbitrary records", () => {
 
   it("with one version match the output of the fast path", () => {
     fc.assert(
-      fc.property(recordDeps, ({ context, versions }) => {
+      fc.property(recordParts, ({ context, versions }) => {
         const [version] = versions;
         if (version === undefined) return;
         const { dot, expiryMs, value } = version;
@@ -100,7 +100,7 @@ describe("arbitrary records", () => {
 
   it("return the newest live version at any time, from the full record or its metadata", () => {
     fc.assert(
-      fc.property(recordDeps, fc.integer({ min: 0, max: 10 }), ({ context, versions }, nowMs) => {
+      fc.property(recordParts, fc.integer({ min: 0, max: 10 }), ({ context, versions }, nowMs) => {
         const record = encodeRecord(context, versions);
         const live = versions.filter((version) => isLive(version, nowMs)).toSorted(oldestFirst);
         const newest = live.at(-1) ?? null;

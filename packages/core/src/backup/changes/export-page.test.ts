@@ -16,7 +16,7 @@ const pageOf = (keys: Bytes[], next = EMPTY_BYTES) => ({
   next,
 });
 const exported = (harness: AmongPeers) =>
-  harness.finish(exportPage(harness.partsWith(harness.stubs), REQUEST));
+  harness.finish(exportPage(harness.depsWith(harness.stubs), REQUEST));
 type Act = (harness: AmongPeers) => unknown;
 
 test("a request fails to decode unless it starts at a record key and has a valid slot range", () => {
@@ -41,7 +41,7 @@ test.each<[string, string, Act, Bytes?]>([
   const caller = { ...callerWith(said), reply, deadline: harness.clock.reading() };
   harness.storage.rows.set(latin1Decode(keyAt(1, SYSTEM_NAMESPACE)), RECORD);
   prepare(harness);
-  readRecords.serve(harness.partsWith(harness.stubs), { ...REQUEST, to }, caller);
+  readRecords.serve(harness.depsWith(harness.stubs), { ...REQUEST, to }, caller);
   harness.pass(0);
   expect(said.join()).toBe(answer);
 });

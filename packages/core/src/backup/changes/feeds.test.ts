@@ -46,7 +46,7 @@ class Harness extends AmongPeers {
     },
     scan: (_, handler) => handler.onScanned(0, this.scanned as never),
   };
-  readonly #deps = this.partsWith<FeedsDeps>({
+  readonly #deps = this.depsWith<FeedsDeps>({
     ...this.stubs,
     coordinator: this.coordinator,
     changes: { changeMembers: (_change, _ms, ended) => ended(this.listCode, "") },

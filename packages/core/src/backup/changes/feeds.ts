@@ -279,7 +279,7 @@ export class Feeds {
   }
 }
 
-function partsOf(cursor: string): [generation: number, run: number, number: number] {
+function partsOf(cursor: string): [generation: number, session: number, number: number] {
   const [, generation, session, number] = CURSOR.exec(cursor) ?? [];
   if (generation === undefined)
     throw new TaskError("INVALID", "invalid feed cursor; pass the cursor from the last reply");

@@ -26,7 +26,7 @@ class Harness extends AmongPeers {
   readonly directory = { directoryId: 7, formerDirectoryIds: new Array<number>() };
   readonly links = { linked: this.stubs.peers.reachable, remembered: () => this.directory as never };
   readonly journal = new JournalServer(
-    this.partsWith({ ...this.stubs, links: this.links, freeDiskBytes: () => 0 }),
+    this.depsWith({ ...this.stubs, links: this.links, freeDiskBytes: () => 0 }),
   );
 
   constructor() {

@@ -5,7 +5,7 @@
 import type { MemberId } from "../../model/member.ts";
 
 /** How long a sample of a peer's clock stays valid: longer than any redial backoff, shorter than it takes to fix a clock. */
-const KNOWN_MS = 60_000;
+const VALID_MS = 60_000;
 
 export class ClockWatch {
   readonly #peers: () => number;
@@ -33,7 +33,7 @@ export class ClockWatch {
    */
   ahead(nowMs: number): boolean {
     if (this.#behindMs.size === 0) return false;
-    const isBehind = (peer: MemberId): boolean => nowMs - (this.#behindMs.get(peer) ?? -Infinity) <= KNOWN_MS;
+    const isBehind = (peer: MemberId): boolean => nowMs - (this.#behindMs.get(peer) ?? -Infinity) <= VALID_MS;
     if ([...this.#behindMs.keys()].filter(isBehind).length * 2 > this.#peers()) return true;
     const neighbors = this.#neighbors();
     return neighbors.length > 1 && neighbors.filter(isBehind).length * 2 > neighbors.length;

@@ -24,8 +24,8 @@ export class Dialer extends Timer {
   readonly #channel: LinkChannel;
   /** Extra delay before each retry, which gives the peer time to dial us first. */
   readonly #extraDelayMs: number;
-  #calls = 0;
-  #isCalling = false;
+  #attempts = 0;
+  #isDialing = false;
   #failures = 0;
   /** When the link's handshake completed; -1 while there is no link. */
   #upAtMs = -1;
@@ -40,12 +40,12 @@ export class Dialer extends Timer {
 
   /** Dials now, unless a dial is in flight or the link is up. */
   dial(): void {
-    if (this.#isCalling || this.#upAtMs >= 0) return;
+    if (this.#isDialing || this.#upAtMs >= 0) return;
     const { timers, transport, addresses } = this.#deps;
     timers.cancel(this);
-    const address = addresses.peerAddress(this.#peer, this.#calls++);
+    const address = addresses.peerAddress(this.#peer, this.#attempts++);
     if (address === null) return;
-    this.#isCalling = true;
+    this.#isDialing = true;
     transport.dial(this.#peer, this.#channel, address);
   }
 
@@ -55,14 +55,14 @@ export class Dialer extends Timer {
 
   /** Must be called when the link's handshake has completed. */
   connected(nowMs: number): void {
-    this.#isCalling = false;
+    this.#isDialing = false;
     this.#upAtMs = nowMs;
   }
 
   /** Schedules the next dial with backoff, after a dial has failed or its link was lost. */
   retry(nowMs: number): void {
     const { limits, timers } = this.#deps;
-    this.#isCalling = false;
+    this.#isDialing = false;
     const lasted = this.#upAtMs >= 0 && nowMs - this.#upAtMs >= limits.redialMsMax;
     this.#upAtMs = -1;
     if (lasted) this.#failures = 0;

@@ -31,7 +31,7 @@ const TOPOLOGY_FRAME_BYTES_MAX = TOPOLOGY_TEXT_BYTES_MAX + 2 * UNAUTHENTICATED_B
 const TOPOLOGY_TRANSFERS_MAX = 2;
 
 /** Control and format characters. They are masked in a peer's text, because a terminal would interpret them. */
-const UNSEEN = /[\p{Cc}\p{Cf}]/gu;
+const UNPRINTABLE = /[\p{Cc}\p{Cf}]/gu;
 
 export interface HandshakeHandler {
   /** Merges the current frame's clock into ours. Returns false, after closing the link, if that clock is rejected. */
@@ -127,7 +127,7 @@ export class Handshake implements LinkHandshakeHandler {
         link.session = hello.session;
         link.directoryId = hello.directoryId;
         link.isRecovering = hello.isRecovering;
-        if (this.#isSecond(link)) return;
+        if (this.#rejectIfDuplicate(link)) return;
         if (checkResult.outcome === "agreed") this.#agree(link);
         else handler.callBack(link, hello.addresses);
     }
@@ -176,10 +176,14 @@ export class Handshake implements LinkHandshakeHandler {
 
   onRefuse(link: PeerLink, code: string, text: string): void {
     const { handler } = this.#deps;
-    const sanitized = text.replaceAll(UNSEEN, "?");
+    const sanitized = text.replaceAll(UNPRINTABLE, "?");
     // Record the peer's clock although it rejected us: this is our only sample, and the wrong clock may be ours.
     if (code === "CLOCK") handler.noteClock(link);
-    this.#noteRefusal(link, `the peer rejected the connection: ${sanitized}`, code.replaceAll(UNSEEN, "?"));
+    this.#noteRefusal(
+      link,
+      `the peer rejected the connection: ${sanitized}`,
+      code.replaceAll(UNPRINTABLE, "?"),
+    );
     handler.drop(link, `refused: ${sanitized}`);
   }
 
@@ -209,7 +213,7 @@ export class Handshake implements LinkHandshakeHandler {
    * explain. Rejects the new link and returns true if the second process uses another data directory, since each would
    * lack the writes that the other acknowledges.
    */
-  #isSecond(link: PeerLink): boolean {
+  #rejectIfDuplicate(link: PeerLink): boolean {
     const { peers, notices, limits, timers } = this.#deps;
     const peer = peers.get(link.peer);
     const live = peer?.links.foreground ?? null;

@@ -84,7 +84,7 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   /** True if the peer's HELLO said that it is recovering lost data. */
   isRecovering = false;
   /** True once the peer has acknowledged that this member is shutting down. The peer then sends no new requests. */
-  isLeft = false;
+  isLeaveAcked = false;
   /** When the connection was established, in monotonic ms. */
   readonly openedMs: number;
   /** When bytes last arrived, in monotonic ms. */
@@ -249,7 +249,7 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   }
 
   onLeaveReply(): void {
-    this.isLeft = true;
+    this.isLeaveAcked = true;
   }
 
   override onTimer(): void {

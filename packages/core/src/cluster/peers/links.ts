@@ -127,10 +127,10 @@ export class PeerLinks
     const { self, limits } = this.#deps;
     let dialed = 0;
     for (const peer of this.peers.values())
-      this.#meet(peer, peer.id < self ? 0 : Math.floor(dialed++ / DIAL_BATCH_SIZE) * limits.redialMsMin);
+      this.#connect(peer, peer.id < self ? 0 : Math.floor(dialed++ / DIAL_BATCH_SIZE) * limits.redialMsMin);
   }
 
-  #meet({ id, dialers }: Peer, delayMs = 0): void {
+  #connect({ id, dialers }: Peer, delayMs = 0): void {
     const { self, limits, timers } = this.#deps;
     if (id < self) {
       dialers.foreground = new Dialer(this.#deps, id, "foreground", limits.redialMsMax);
@@ -139,7 +139,7 @@ export class PeerLinks
     }
     dialers.foreground = new Dialer(this.#deps, id, "foreground");
     dialers.bulk = new Dialer(this.#deps, id, "bulk");
-    if (delayMs === 0) this.#call(id);
+    if (delayMs === 0) this.#dial(id);
     else for (const dialer of [dialers.foreground, dialers.bulk]) timers.after(dialer, delayMs);
   }
 
@@ -159,7 +159,7 @@ export class PeerLinks
   /** True after `leave` once every responsive peer has acknowledged it, so that no more requests can arrive. */
   get hasLeft(): boolean {
     for (const link of this.#links.values())
-      if (link.open && !link.isLeft && this.peers.get(link.peer)?.suspect !== true) return false;
+      if (link.open && !link.isLeaveAcked && this.peers.get(link.peer)?.suspect !== true) return false;
     return this.#stopped;
   }
 
@@ -202,7 +202,7 @@ export class PeerLinks
   }
 
   /** Sets the ID of the cluster that this member bootstraps. Peers learn it on the next `reconnect`. */
-  found(clusterId: number): void {
+  setClusterId(clusterId: number): void {
     this.#memory.clusterId = clusterId;
   }
 
@@ -309,7 +309,7 @@ export class PeerLinks
       const peer = new Peer(id, name);
       peer.downSinceMs = this.#nowMs();
       this.peers.set(id, peer);
-      if (this.#started && !this.#stopped) this.#meet(peer);
+      if (this.#started && !this.#stopped) this.#connect(peer);
     }
     const partners = partnersOf(topology, self);
     for (const peer of this.peers.values()) peer.isPartner = partners.has(peer.id);
@@ -453,7 +453,7 @@ export class PeerLinks
     const writer = link.writer();
     if (writer !== null) encodeAddresses(writer, this.#addressesFor(peer));
     this.drop(link, "this member will dial the peer back");
-    this.#call(peer);
+    this.#dial(peer);
   }
 
   /** A peer's own addresses are included, because it may have lost the directory that stored their version number. */
@@ -589,21 +589,21 @@ export class PeerLinks
   #learnAddresses(link: PeerLink, rows: Bytes): void {
     const { addresses, topology } = this.#deps;
     const before = topology.members;
-    const news = addresses.learn(rows);
-    if (news === null) {
+    const changed = addresses.learn(rows);
+    if (changed === null) {
       this.violation(link, "unexpected addresses");
       return;
     }
-    if (news.length === 0) return;
-    const forwarded = addresses.of(news);
+    if (changed.length === 0) return;
+    const forwarded = addresses.of(changed);
     for (const id of this.#neighbors) {
       const { foreground = null } = this.peers.get(id)?.links ?? {};
       const writer = foreground === link ? null : (foreground?.writer() ?? null);
       if (writer !== null) encodeAddresses(writer, forwarded);
     }
-    for (const id of news) {
+    for (const id of changed) {
       this.#logAddressChange(id, before);
-      this.#call(id);
+      this.#dial(id);
     }
   }
 
@@ -618,7 +618,7 @@ export class PeerLinks
   }
 
   /** Dials the peer on each channel that has no link yet. */
-  #call(id: MemberId): void {
+  #dial(id: MemberId): void {
     const dialers = this.peers.get(id)?.dialers;
     dialers?.foreground?.dial();
     dialers?.bulk?.dial();

@@ -11,6 +11,7 @@ const AGAIN_MS = 60_000;
 interface LoggedNotice {
   readonly text: string;
   readonly atMs: number;
+  /** Repeats that were suppressed since then. */
   unannounced: number;
 }
 

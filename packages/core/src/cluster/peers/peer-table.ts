@@ -33,7 +33,7 @@ export class PeerTable {
 
   /**
    * Returns the writer for a request to `peer`; null if the message cannot be sent. Written messages go out at the end
-   * of the turn. Without a bulk link, the foreground link serves both channels.
+   * of the event-loop iteration. Without a bulk link, the foreground link serves both channels.
    */
   writer(peer: MemberId, channel: LinkChannel): LinkWriter | null {
     const links = this.#linksOf(peer);

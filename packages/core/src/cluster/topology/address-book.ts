@@ -69,10 +69,10 @@ export class AddressBook {
   learn(rows: Bytes): MemberId[] | null {
     const heard = decoded(rows);
     if (heard === null) return null;
-    const news = heard.filter((each) => this.#isNews(each)).map(({ member }) => member);
-    this.#isDirty ||= news.length > 0;
-    if (news.some((member) => !this.#isAsConfigured(member))) this.saveIfDirty();
-    return news;
+    const changed = heard.filter((each) => this.#mergeRow(each)).map(({ member }) => member);
+    this.#isDirty ||= changed.length > 0;
+    if (changed.some((member) => !this.#isAsConfigured(member))) this.saveIfDirty();
+    return changed;
   }
 
   #isAsConfigured(member: MemberId): boolean {
@@ -106,7 +106,7 @@ export class AddressBook {
     return members.some((each) => each.state !== "lost" && addressText(each.peer) === addressText(address));
   }
 
-  #isNews(heard: VersionedAddresses): boolean {
+  #mergeRow(heard: VersionedAddresses): boolean {
     const { self, topology } = this.#deps;
     const known = this.#located.get(heard.member);
     if (heard.member === self && known !== undefined) {

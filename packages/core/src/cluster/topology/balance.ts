@@ -214,10 +214,10 @@ function towards(
   const member = missing.find((each) => !mayReorder && each === goal.replicas[vacant]) ?? missing[0];
   const isShort = replicas.length < goal.replicas.length;
   // Take the position of a replica that is not in the goal. Replacing one that stays would mean copying its data back later.
-  const place = mayReorder
+  const replaceable = mayReorder
     ? replicas.findIndex((each) => !goal.replicas.includes(each))
     : goal.replicas.findIndex((each) => !replicas.includes(each));
-  const position = vacant >= 0 ? vacant : isShort ? replicas.length : place;
+  const position = vacant >= 0 ? vacant : isShort ? replicas.length : replaceable;
   const busy = member === undefined ? replicas : [...replicas, member];
   const fallbacks = goal.fallbacks.filter((fallback) => !busy.includes(fallback));
   if (member !== undefined) return { ...list, fallbacks, move: { member, position, stage: "copying" } };

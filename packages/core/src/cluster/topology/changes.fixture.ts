@@ -12,8 +12,8 @@ export function changed(topology: Topology, change: TopologyRequest): Topology {
   return next.topology;
 }
 
-export function joinedBy(topology: Topology, ...wishes: MemberInfo[]): Topology {
-  return wishes.reduce((before, spec) => changed(before, { kind: "add", spec, replaces: null }), topology);
+export function joinedBy(topology: Topology, ...specs: MemberInfo[]): Topology {
+  return specs.reduce((before, spec) => changed(before, { kind: "add", spec, replaces: null }), topology);
 }
 
 /** The topology that a member with `own` adopts when it is sent the text of `next`. */

@@ -74,17 +74,17 @@ export function handoversOf(topology: Topology): readonly Handover[] {
       isDeferred: false,
     };
   });
-  const places = namespaces.flatMap(({ id, change, n }) =>
+  const namespaceChanges = namespaces.flatMap(({ id, change, n }) =>
     change === undefined || change.kind === "deleting"
       ? []
       : copyOf("namespace", id, change.region, { ...change, kind: change.kind }, n),
   );
-  const changes = regions.flatMap(({ id, change }) => {
+  const regionChanges = regions.flatMap(({ id, change }) => {
     if (change === undefined) return [];
     const isDeferred = systemDecision !== undefined && involves(systemDecision, id);
     return { ...copyOf("region", id, id, change, replicas), isDeferred };
   });
-  return [...takeovers, ...places, ...changes];
+  return [...takeovers, ...namespaceChanges, ...regionChanges];
 }
 
 function copyOf(

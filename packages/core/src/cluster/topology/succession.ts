@@ -150,13 +150,13 @@ export function withNamespace(
   const isLost = taken?.regions?.length === 0;
   const namespaces = topology.namespaces.filter((each) => each !== taken || !isLost);
   if (taken !== undefined && !isLost) {
-    const places = regionsText(topology, taken);
-    const what = places === "" ? "neither" : "none of these";
+    const where = regionsText(topology, taken);
+    const what = where === "" ? "neither" : "none of these";
     const hint =
       withSettings(taken, spec) === taken
         ? ""
         : `; change its other settings with: kvorum namespace set ${spec.name}`;
-    const text = `namespace ${spec.name} already exists, with policy '${taken.policy}' and replication factor ${taken.n}${places}; ${what} can be changed${hint}`;
+    const text = `namespace ${spec.name} already exists, with policy '${taken.policy}' and replication factor ${taken.n}${where}; ${what} can be changed${hint}`;
     return { ok: false, text };
   }
   const conflict = databaseConflict(namespaces, spec);
@@ -236,8 +236,8 @@ export function matchesSpec(topology: Topology, info: NamespaceInfo, spec: Regio
     return false;
   if (regions === undefined || spec.regions === undefined) return regions === spec.regions;
   const requested = new Set(spec.regions);
-  const places = regionsWith(topology, info);
-  return places.length === requested.size && places.every((place) => requested.has(place));
+  const stored = regionsWith(topology, info);
+  return stored.length === requested.size && stored.every((region) => requested.has(region));
 }
 
 function regionsText(topology: Topology, info: NamespaceInfo): string {

@@ -68,14 +68,14 @@ export function afterChange(
 ): NextTopology | null {
   if (change.kind === "pause") {
     const { isPaused } = change;
-    const isSo = (topology.isPaused ?? false) === isPaused;
-    return isSo ? null : { ok: true, topology: followedBy(topology, { isPaused }) };
+    const isInEffect = (topology.isPaused ?? false) === isPaused;
+    return isInEffect ? null : { ok: true, topology: followedBy(topology, { isPaused }) };
   }
   if (change.kind === "several") return afterAll(topology, change.changes, limits);
   if (change.kind === "reader") return withReader(topology, change, change.isListed);
   if (change.kind === "abandon") {
-    const isSo = change.members.every((member) => isGone(topology, member));
-    return isSo ? null : withoutMajority(topology, change.members, limits, topology.epoch + 1);
+    const isInEffect = change.members.every((member) => isGone(topology, member));
+    return isInEffect ? null : withoutMajority(topology, change.members, limits, topology.epoch + 1);
   }
   if (change.kind === "split") return withPartitions(topology, change.partitions, limits);
   if (change.kind === "decide") return withDecision(topology, change.namespace, change.regions);

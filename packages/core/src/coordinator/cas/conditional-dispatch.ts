@@ -28,7 +28,7 @@ import { STALLED } from "../operation/request-checks.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import type { ConditionalRequest } from "../request/conditional.ts";
 import type { GetHandler, GetResult } from "../request/request.ts";
-import { SILENCES_MORE, mayTryElsewhere } from "../write/forward-operation.ts";
+import { SILENCE_GRACE_PERIODS, mayTryElsewhere } from "../write/forward-operation.ts";
 import { type ConditionalEndHandler, failedOutcome } from "./conditional-job.ts";
 import { farthestMs, proposersOf } from "./deciding-regions.ts";
 import { importRecord } from "./import-record.ts";
@@ -44,8 +44,8 @@ export interface PendingConditionals extends ByteKeyed {
 export interface ConditionalDispatchHost {
   readonly hedges: ProposerHedges;
   /** Submits the request to this member's own proposer. */
-  proposeHere(dispatch: ConditionalDispatch, asking: ConditionalEnvelope): void;
-  onClosed(line: PendingConditionals): void;
+  proposeHere(dispatch: ConditionalDispatch, envelope: ConditionalEnvelope): void;
+  onClosed(pending: PendingConditionals): void;
 }
 
 /** Interval between probes of the proposer that a request is waiting for. */
@@ -73,23 +73,23 @@ export class ConditionalDispatch
   readonly deadlineMs: number;
   readonly #host: ConditionalDispatchHost;
   /** The unanswered writes of the same key. Null for a read, which needs no deduplication because it can safely run twice. */
-  readonly #line: PendingConditionals | null;
+  readonly #pending: PendingConditionals | null;
   readonly #handler: ConditionalEndHandler;
   /** Request ID under which proposers record the outcome. 0 for a read, or until the ID is issued. */
-  #name = 0;
+  #requestId = 0;
   /** The actor of conditional writes at the time the request was sent. */
-  #run: Epoch = 0;
+  #actorEpoch: Epoch = 0;
   /** Quorum read of this region's replicas, whose record travels with the request. Null unless another region decides. */
-  #local: GetOperation | null = null;
+  #localRead: GetOperation | null = null;
   /** The previous and next unanswered writes of this key in the same client's pipeline, or null. */
-  #before: ConditionalDispatch | null = null;
-  #behind: ConditionalDispatch | null = null;
+  #previous: ConditionalDispatch | null = null;
+  #next: ConditionalDispatch | null = null;
   readonly #isFollower: boolean;
   #state: "preparing" | "parked" | "sent" | "closed" = "preparing";
   /** Proposers that were sent the request and have not answered, in the order they were asked. */
   readonly #awaited: MemberId[] = [];
   /** Proposers that failed or could not be reached, and are not asked again. */
-  readonly #spent: MemberId[] = [];
+  readonly #failed: MemberId[] = [];
   /** True if a proposer whose result will never be known may have run the request, or still may. */
   #isOutcomeUnknown = false;
   #failure: ConditionalOutcome | null = null;
@@ -101,7 +101,7 @@ export class ConditionalDispatch
   constructor(
     deps: CoordinatorDeps,
     host: ConditionalDispatchHost,
-    line: PendingConditionals | null,
+    pending: PendingConditionals | null,
     request: ConditionalRequest,
     storageKey: Bytes,
     deadlineMs: number,
@@ -109,15 +109,15 @@ export class ConditionalDispatch
   ) {
     super(deps);
     this.#host = host;
-    this.#line = line;
+    this.#pending = pending;
     this.request = request;
     this.storageKey = storageKey;
     this.deadlineMs = deadlineMs;
     this.#handler = handler;
-    this.#before = predecessorIn(line?.open ?? [], request) ?? null;
-    if (this.#before !== null) this.#before.#behind = this;
-    this.#isFollower = this.#before !== null;
-    line?.open.push(this);
+    this.#previous = predecessorIn(pending?.open ?? [], request) ?? null;
+    if (this.#previous !== null) this.#previous.#next = this;
+    this.#isFollower = this.#previous !== null;
+    pending?.open.push(this);
   }
 
   start(): void {
@@ -130,13 +130,13 @@ export class ConditionalDispatch
     const { issuer, placement, timers } = this.deps;
     const { namespace, key } = this.request;
     if (this.#state === "closed") return;
-    if (this.#line !== null) {
-      this.#name = issuer.issue(0);
-      if (this.#name === 0) {
+    if (this.#pending !== null) {
+      this.#requestId = issuer.issue(0);
+      if (this.#requestId === 0) {
         issuer.wait(this);
         return;
       }
-      this.#line.ids.push(this.#name);
+      this.#pending.ids.push(this.#requestId);
     }
     // Skip the read of this region's replicas if this region decides, or if the namespace has no plain writes to carry along.
     if (placement.decidesHere(namespace) || ["strong", "merge"].includes(placement.policyOf(namespace))) {
@@ -150,7 +150,7 @@ export class ConditionalDispatch
 
   onGet(_tag: number, result: GetResult): void {
     if (this.#state === "closed" || !(result instanceof GetOperation)) return;
-    this.#local = result;
+    this.#localRead = result;
     // Only a timeout is fatal. If this region has no majority, the request goes without a record: the deciding region
     // can still serve it.
     if (result.code === "TIMEOUT")
@@ -161,18 +161,18 @@ export class ConditionalDispatch
   /** Sends this request and the parked ones behind it. Stays parked if its predecessor in the pipeline has not been sent yet. */
   #proceed(): void {
     this.#state = "parked";
-    const before = this.#before;
-    if (before !== null && before.#state !== "sent") return;
+    const previous = this.#previous;
+    if (previous !== null && previous.#state !== "sent") return;
     ConditionalDispatch.#sendFrom(this);
   }
 
   static #sendFrom(first: ConditionalDispatch): void {
     let dispatch: ConditionalDispatch | null = first;
     while (dispatch !== null && dispatch.#state === "parked") {
-      const behind: ConditionalDispatch | null = dispatch.#behind;
+      const next: ConditionalDispatch | null = dispatch.#next;
       dispatch.#state = "sent";
       dispatch.#askNext();
-      dispatch = behind;
+      dispatch = next;
     }
   }
 
@@ -185,19 +185,19 @@ export class ConditionalDispatch
     const { self, peers, placement } = this.deps;
     const { actorEpoch } = placement.decisionOf(this.request.namespace);
     // Switch to a new actor only if no earlier copy can have taken effect: the outcomes of the old actor were lost with its region.
-    if (this.#awaited.length === 0 && !this.#isOutcomeUnknown) this.#run = actorEpoch;
+    if (this.#awaited.length === 0 && !this.#isOutcomeUnknown) this.#actorEpoch = actorEpoch;
     const deciders =
-      actorEpoch === this.#run ? proposersOf(this.deps, this.storageKey, this.#line === null) : [];
+      actorEpoch === this.#actorEpoch ? proposersOf(this.deps, this.storageKey, this.#pending === null) : [];
     const isFree = (member: MemberId): boolean =>
       !this.#awaited.includes(member) &&
-      !this.#spent.includes(member) &&
+      !this.#failed.includes(member) &&
       (member === self || peers.reachable(member));
     for (;;) {
       const prompt = deciders.find((member) => isFree(member) && !this.#isSlow(member));
       const member = prompt ?? deciders.find(isFree);
       if (member === undefined) break;
       if (this.#send(member)) return;
-      this.#spent.push(member);
+      this.#failed.push(member);
     }
     if (this.#awaited.length > 0) return;
     const failure = this.#failure;
@@ -225,28 +225,28 @@ export class ConditionalDispatch
   /** Sends the request to the proposer at `member`. Returns false if it was definitely not sent. */
   #send(member: MemberId): boolean {
     const { deps, request } = this;
-    const line = this.#line;
+    const pending = this.#pending;
     const isAgain = this.#awaited.length > 0 || this.#isOutcomeUnknown;
-    const asking: ConditionalEnvelope = {
-      id: this.#name,
-      floor: line?.ids[0] ?? 0,
-      after: this.#before === null ? 0 : this.#before.#name,
-      mustRecord: line !== null && (isAgain || this.#isFollower),
-      run: this.#run,
-      carried: this.#local === null ? null : (this.#local.record ?? EMPTY_BYTES),
+    const envelope: ConditionalEnvelope = {
+      id: this.#requestId,
+      floor: pending?.ids[0] ?? 0,
+      after: this.#previous === null ? 0 : this.#previous.#requestId,
+      mustRecord: pending !== null && (isAgain || this.#isFollower),
+      run: this.#actorEpoch,
+      carried: this.#localRead === null ? null : (this.#localRead.record ?? EMPTY_BYTES),
     };
     if (isAgain) deps.counters.repeatedConditionals++;
     if (member === deps.self) {
       this.#awaited.push(member);
-      this.#host.proposeHere(this, asking);
+      this.#host.proposeHere(this, envelope);
       return true;
     }
     let largest = request.operand.length > request.value.length ? request.operand : request.value;
-    if (asking.carried !== null && asking.carried.length > largest.length) largest = asking.carried;
+    if (envelope.carried !== null && envelope.carried.length > largest.length) largest = envelope.carried;
     const writer = deps.peers.writer(member, channelFor(deps.limits, largest));
     if (writer === null) return false;
     const nowMs = deps.timers.nowMs();
-    encodeConditional(writer, this.id, this.deadlineClock(this.deadlineMs - nowMs), request, asking);
+    encodeConditional(writer, this.id, this.deadlineClock(this.deadlineMs - nowMs), request, envelope);
     deps.counters.forwarded++;
     this.#host.hedges.onAsked();
     this.#awaited.push(member);
@@ -281,7 +281,7 @@ export class ConditionalDispatch
       this.#askNext();
       return;
     }
-    const isOnlyCopy = this.#line === null || (this.#awaited.length === 0 && !this.#isOutcomeUnknown);
+    const isOnlyCopy = this.#pending === null || (this.#awaited.length === 0 && !this.#isOutcomeUnknown);
     // If the key's queue is full at the local proposer, do not retry elsewhere: a second proposer would only add contention.
     const isQueueFull = isOnlyCopy && code === "OVERLOADED" && proposer === this.deps.self;
     const isFailure = !OUTCOMES[code].definite || (mayTryElsewhere(code) && !isQueueFull);
@@ -293,11 +293,11 @@ export class ConditionalDispatch
     // may exist, drop the text: the code's default text says that the outcome is unknown.
     const failure = isOnlyCopy || code !== "TIMEOUT" ? outcome : { ...outcome, text: "" };
     if (isFailure && decisionStatus !== "early") {
-      this.#spent.push(proposer);
+      this.#failed.push(proposer);
       this.#failure = failure;
-      if (!OUTCOMES[code].definite && this.#line !== null) this.#isOutcomeUnknown = true;
+      if (!OUTCOMES[code].definite && this.#pending !== null) this.#isOutcomeUnknown = true;
     }
-    if (decisionStatus === "early" && this.#before !== null) {
+    if (decisionStatus === "early" && this.#previous !== null) {
       // The preceding write is not decided yet. Park this request, and send it again when that write has ended.
       if (this.#awaited.length === 0) this.#state = "parked";
     } else if (code === "TIMEOUT" && this.#awaited.length === 0) this.#close(failure, proposer);
@@ -312,7 +312,7 @@ export class ConditionalDispatch
     for (const overtaken of this.#awaited.slice(0, at)) if (overtaken !== self) probes.passOver(overtaken);
     if (proposer !== self && !this.#spansRegions)
       this.#host.hedges.onAnswered(timers.nowMs() - this.#sentMs - this.#distanceMs(proposer));
-    const local = this.#local;
+    const local = this.#localRead;
     const { record } = outcome;
     if (local === null || record.length === 0 || (sameRecord(record, local.record) && !local.isDivergent)) {
       this.#close(outcome, proposer);
@@ -360,8 +360,8 @@ export class ConditionalDispatch
     const at = this.#awaited.indexOf(peer);
     if (at < 0) return;
     this.#awaited.splice(at, 1);
-    this.#spent.push(peer);
-    if (this.#line !== null) this.#isOutcomeUnknown = true;
+    this.#failed.push(peer);
+    if (this.#pending !== null) this.#isOutcomeUnknown = true;
     if (this.#isBlocked) this.#askNext();
   }
 
@@ -370,7 +370,7 @@ export class ConditionalDispatch
     const at = this.#awaited.indexOf(peer);
     if (at < 0) return;
     this.#awaited.splice(at, 1);
-    if (this.#line !== null) this.#isOutcomeUnknown = true;
+    if (this.#pending !== null) this.#isOutcomeUnknown = true;
     this.#askNext();
   }
 
@@ -387,7 +387,7 @@ export class ConditionalDispatch
         timers.after(this, 1);
         return;
       }
-      const mayBeWritten = this.#line !== null && (this.#isOutcomeUnknown || this.#awaited.length > 0);
+      const mayBeWritten = this.#pending !== null && (this.#isOutcomeUnknown || this.#awaited.length > 0);
       const end = mayBeWritten ? " (outcome unknown)" : "; nothing was written";
       const timeoutMs = Math.round(this.request.timeoutMs);
       this.#fail("TIMEOUT", `the replicas did not reach a majority decision within ${timeoutMs} ms${end}`);
@@ -395,7 +395,7 @@ export class ConditionalDispatch
     }
     if (this.#state === "parked") {
       timers.at(this, this.deadlineMs);
-      if (this.#before === null) this.#proceed();
+      if (this.#previous === null) this.#proceed();
       return;
     }
     const others = this.#awaited.filter((member) => member !== self);
@@ -407,7 +407,7 @@ export class ConditionalDispatch
       nowMs < hedgeAtMs ? Math.min(nowMs + WATCH_EVERY_MS, hedgeAtMs) : nowMs + WATCH_HEDGED_EVERY_MS;
     timers.at(this, Math.min(nextMs, this.deadlineMs));
     // Treat a proposer that stays silent as down: it may never wake up, and the client should not have to wait out a long deadline.
-    if (nowMs >= this.#silentMs + SILENCES_MORE * limits.suspectAfterMs)
+    if (nowMs >= this.#silentMs + SILENCE_GRACE_PERIODS * limits.suspectAfterMs)
       for (const member of others) if (!peers.linked(member)) this.onPeerDown(member);
     if (only === undefined || !this.#awaited.includes(only) || this.#state === "closed") return;
     if (this.#isSlow(only) ? this.#hasPromptProposer() : nowMs >= hedgeAtMs && this.#host.hedges.tryHedge())
@@ -428,23 +428,23 @@ export class ConditionalDispatch
   }
 
   /**
-   * Stops waiting for proposers and removes this request from its line. The line's floor (lowest open ID) can then move
+   * Stops waiting for proposers and removes this request from its key's pending writes. Their floor (lowest open ID) can then move
    * past it, and the next request of the pipeline can be sent.
    */
   #leave(): void {
-    const line = this.#line;
-    const behind = this.#behind;
+    const pending = this.#pending;
+    const next = this.#next;
     this.#state = "closed";
     this.#awaited.length = 0;
     this.retire();
-    if (line === null) return;
-    line.open.splice(line.open.indexOf(this), 1);
-    if (this.#name !== 0) line.ids.splice(line.ids.indexOf(this.#name), 1);
-    if (line.open.length === 0) this.#host.onClosed(line);
-    if (this.#before !== null) this.#before.#behind = behind;
-    if (behind === null) return;
-    behind.#before = this.#before;
+    if (pending === null) return;
+    pending.open.splice(pending.open.indexOf(this), 1);
+    if (this.#requestId !== 0) pending.ids.splice(pending.ids.indexOf(this.#requestId), 1);
+    if (pending.open.length === 0) this.#host.onClosed(pending);
+    if (this.#previous !== null) this.#previous.#next = next;
+    if (next === null) return;
+    next.#previous = this.#previous;
     // Wake the next request through its timer. With direct calls, a long pipeline of failing requests would overflow the stack.
-    if (behind.#state === "parked") this.deps.timers.after(behind, 0);
+    if (next.#state === "parked") this.deps.timers.after(next, 0);
   }
 }

@@ -29,7 +29,7 @@ export interface Proposable {
   readonly request: ConditionalRequest;
   readonly storageKey: Bytes;
   readonly requester: MemberId;
-  readonly asking: ConditionalEnvelope;
+  readonly envelope: ConditionalEnvelope;
   /** Deadline, on the monotonic clock of `Timers`. */
   readonly deadlineMs: number;
   readonly handler: ConditionalEndHandler;
@@ -63,7 +63,7 @@ export class ConditionalJob extends Timer {
   readonly request: ConditionalRequest;
   /** The member that received the request from the client, and the request ID and ordering data that it attached. */
   readonly requester: MemberId;
-  readonly asking: ConditionalEnvelope;
+  readonly envelope: ConditionalEnvelope;
   readonly deadlineMs: number;
   /** This job's result in each proposal that was sent to acceptors and may therefore be chosen. */
   readonly proposed: ConditionalEvaluation[] = [];
@@ -71,10 +71,10 @@ export class ConditionalJob extends Timer {
   readonly #deps: CoordinatorDeps;
   readonly #handler: ConditionalEndHandler;
 
-  constructor(deps: CoordinatorDeps, { request, requester, asking, deadlineMs, handler }: Proposable) {
+  constructor(deps: CoordinatorDeps, { request, requester, envelope, deadlineMs, handler }: Proposable) {
     super();
     this.requester = requester;
-    this.asking = asking;
+    this.envelope = envelope;
     this.#deps = deps;
     this.request = request;
     this.deadlineMs = deadlineMs;

@@ -49,7 +49,7 @@ function mayUseReserve({ namespace, key, change }: ConditionalRequest): boolean 
 
 export class Conditionals implements ConditionalDispatchHost {
   readonly hedges = new ProposerHedges();
-  readonly #lines = new ByteMap<PendingConditionals>();
+  readonly #pending = new ByteMap<PendingConditionals>();
   readonly #deps: CoordinatorDeps;
   readonly #checks: RequestChecks;
   readonly #proposers: Proposers;
@@ -75,7 +75,7 @@ export class Conditionals implements ConditionalDispatchHost {
     if (request.change === "none") hotRequests.onRead(storageKey);
     else if (request.change !== "join") hotRequests.onWrite(storageKey);
     const deadlineMs = timers.nowMs() + request.timeoutMs;
-    const asked = { request, storageKey, requester: self, asking: READ, deadlineMs, handler };
+    const asked = { request, storageKey, requester: self, envelope: READ, deadlineMs, handler };
     this.#readOr(asked, () => this.#send(asked));
   }
 
@@ -129,7 +129,7 @@ export class Conditionals implements ConditionalDispatchHost {
       request,
       storageKey,
       requester: peer,
-      asking: { ...given, carried },
+      envelope: { ...given, carried },
       deadlineMs,
       handler,
     };
@@ -147,20 +147,20 @@ export class Conditionals implements ConditionalDispatchHost {
     return deciders.includes(self) && !deciders.includes(requester);
   }
 
-  proposeHere(ask: ConditionalDispatch, asking: ConditionalEnvelope): void {
+  proposeHere(ask: ConditionalDispatch, envelope: ConditionalEnvelope): void {
     const { request, storageKey, deadlineMs } = ask;
     this.#reservations.submit({
       request,
       storageKey,
       requester: this.#deps.self,
-      asking,
+      envelope,
       deadlineMs,
       handler: ask,
     });
   }
 
   onClosed({ key, hash }: PendingConditionals): void {
-    this.#lines.delete(key, hash);
+    this.#pending.delete(key, hash);
   }
 
   /** Validates the request and returns its storage key. Returns null after sending `handler` a refusal. */
@@ -195,7 +195,7 @@ export class Conditionals implements ConditionalDispatchHost {
   }
 
   #send({ request, storageKey, deadlineMs, handler }: Proposable): void {
-    const absence = this.#absence(storageKey);
+    const absence = this.#decidingRegionRefusal(storageKey);
     if (absence !== null) {
       this.#refuse(handler, absence);
       return;
@@ -205,15 +205,15 @@ export class Conditionals implements ConditionalDispatchHost {
       this.#refuse(handler, { code: "CLOCK", text: "" });
       return;
     }
-    const line = request.change === "none" ? null : this.#lineOf(storageKey);
-    new ConditionalDispatch(this.#deps, this, line, request, storageKey, deadlineMs, handler).start();
+    const pending = request.change === "none" ? null : this.#pendingOf(storageKey);
+    new ConditionalDispatch(this.#deps, this, pending, request, storageKey, deadlineMs, handler).start();
   }
 
-  #lineOf(key: Bytes): PendingConditionals {
+  #pendingOf(key: Bytes): PendingConditionals {
     const hash = keyHash(key);
-    const line = this.#lines.get(key, hash) ?? { key, hash, open: [], ids: [] };
-    this.#lines.set(line);
-    return line;
+    const pending = this.#pending.get(key, hash) ?? { key, hash, open: [], ids: [] };
+    this.#pending.set(pending);
+    return pending;
   }
 
   #propose(asked: Proposable): void {
@@ -228,7 +228,7 @@ export class Conditionals implements ConditionalDispatchHost {
   }
 
   /** Returns a refusal if the deciding regions are unreachable or a takeover between regions is in progress, otherwise null. */
-  #absence(storageKey: Bytes): Refusal | null {
+  #decidingRegionRefusal(storageKey: Bytes): Refusal | null {
     const { topology, placement, peers } = this.#deps;
     const { region = 0 } = topology;
     const { regions, from } = placement.decisionOfRecordKey(storageKey);

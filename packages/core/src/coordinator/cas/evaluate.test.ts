@@ -15,7 +15,15 @@ import { type BatchRules, evaluate } from "./evaluate.ts";
 
 const [key, scope] = [latin1Encode("k"), { cluster: 1, namespace: 1 }];
 const PUT = { ...BLANK_CONDITIONAL, namespace: 1, key, change: "put" } as const;
-const BASICS = { self: 1, region: 1, run: 0, nowMs: 5, ballot: NO_BALLOT, limits: DEFAULT_LIMITS, scope };
+const BASICS = {
+  self: 1,
+  region: 1,
+  actorEpoch: 0,
+  nowMs: 5,
+  ballot: NO_BALLOT,
+  limits: DEFAULT_LIMITS,
+  scope,
+};
 const RULES = { ...BASICS, policy: "siblings", issue: (floor) => floor + 1 } as BatchRules;
 const [ONE, TWO] = [recordOf([3], NOW), recordOf([2, 3], NOW)];
 const NEWER_EXPIRED = encodeRecord(
@@ -46,7 +54,7 @@ test("the result of a read is not added to the outcomes", () => {
     request: BLANK_CONDITIONAL,
     isRead: true,
     requester: 2,
-    asking: { id: 0, carried: null },
+    envelope: { id: 0, carried: null },
   };
   expect(planOf(ONE, new Uint8Array(0), [job as ConditionalJob], RULES).outcomes.find(2, 0)).toBeNull();
 });

@@ -46,7 +46,7 @@ export interface BatchRules extends MergeRules {
   readonly policy: ConflictPolicy;
   readonly scope: TokenScope;
   /** Epoch in which the current actor of conditional writes began. The actor is part of their dots (`algorithms/version/cas-actor.ts`). */
-  readonly run: Epoch;
+  readonly actorEpoch: Epoch;
   /** The deciding region (as `sharedActorRegionOf` numbers it). */
   readonly region: RegionId;
   /** Requests with an ID (a hybrid clock value) below this are too old to be decided. */
@@ -130,13 +130,13 @@ export function evaluate(
   const version = versionOf(
     after,
     keepsLife ? live : null,
-    casDot(clock, rules.run),
+    casDot(clock, rules.actorEpoch),
     baseOf(record, clock, rules),
   );
   const written = writeOver(record, EMPTY_BYTES, version, nowMs);
   if (written === null) return refused("CORRUPT");
-  const beyond = written.beyond(rules.limits);
-  if (beyond !== null) return { ...refused(beyond.code, beyond.text), costUs };
+  const limitError = written.limitError(rules.limits);
+  if (limitError !== null) return { ...refused(limitError.code, limitError.text), costUs };
   const bytes = change === "apply" ? reply : request.want === "before" ? (live?.value ?? null) : null;
   return { ...unwritten, bytes, clock, written, costUs: costUs + written.record.length / BYTES_PER_US };
 }
@@ -159,15 +159,15 @@ function evaluateMerge(
   const isGrowth = storesMore(write.after, live) || storedBytesOf(written.version) > storedBytesOf(live);
   if (rules.isDiskFull && isGrowth) return { ...unwritten, code: "DISKFULL", costUs };
   // A join may exceed the limits, and it must remain possible to shrink or delete it.
-  const beyond = isGrowth ? written.beyond(rules.limits) : null;
-  if (beyond !== null) return { ...unwritten, ...beyond, costUs };
+  const limitError = isGrowth ? written.limitError(rules.limits) : null;
+  if (limitError !== null) return { ...unwritten, ...limitError, costUs };
   const bytes = change === "apply" ? reply : want === "before" ? (live?.value ?? null) : null;
   const { clock } = written.version.dot;
   return { ...unwritten, bytes, clock, written, costUs: costUs + written.record.length / BYTES_PER_US };
 }
 
 /**
- * Decides a TTL update alone. The result is a TTL update, which keeps the versions and their dots, so that it makes no sibling
+ * Decides a change of only the expiry. The result is a TTL update, which keeps the versions and their dots, so that it makes no sibling
  * and undoes no delete in another region. `unchanged` is the result if the expiry is already as requested.
  */
 function touched(
@@ -211,7 +211,7 @@ function holds(
   live: Version | null,
   rules: BatchRules,
 ): boolean {
-  if (request.condition === "context") return isExactly(record, request, live, rules);
+  if (request.condition === "context") return matchesContext(record, request, live, rules);
   if (request.condition !== "fingerprint") return conditionHolds(request, live);
   return bytesEqual(
     fingerprintOf(shownVersions(record, rules.policy === "lww", rules.nowMs), rules.nowMs),
@@ -242,11 +242,11 @@ function versionOf(
  * removed, would wipe out all conditional writes since.
  */
 function baseOf(record: Bytes | null, clock: number, { limits, region }: BatchRules): ConditionalBase {
-  const underWayMs = Math.min(
+  const inFlightMs = Math.min(
     2 * limits.requestTimeoutMs + limits.maxClockDriftMs,
     limits.recordAgeMsMax / 3,
   );
-  let base: Stamp = { clock: Math.max(0, clock - Math.floor(underWayMs) * HLC_TICKS), member: 0 };
+  let base: Stamp = { clock: Math.max(0, clock - Math.floor(inFlightMs) * HLC_TICKS), member: 0 };
   for (const vectorEntry of contextDots(contextOf(record)))
     if (vectorEntry.member !== CAS_MEMBER && compareStamps(stampOf(vectorEntry), base) > 0)
       base = stampOf(vectorEntry);
@@ -254,7 +254,7 @@ function baseOf(record: Bytes | null, clock: number, { limits, region }: BatchRu
 }
 
 /** Evaluates the `context` condition: whether the record's values are exactly those that the holder of the token had read. */
-function isExactly(
+function matchesContext(
   record: Bytes | null,
   { key, operand }: ForwardedConditional,
   live: Version | null,

@@ -25,8 +25,8 @@ export function importRecord(
   }
   const w = replicasNeeded(QUORUM, replicas.length, extra);
   const place = { storageKey, replicas, fallbacks: [], w, extra, epoch: deps.topology.epoch };
-  const terms = { namespace, w: QUORUM, durability: "fsync", timeoutMs } as const;
-  const write = new RecordImport(deps, terms, place, deadlineMs, { onWriteEnd: ended });
+  const settings = { namespace, w: QUORUM, durability: "fsync", timeoutMs } as const;
+  const write = new RecordImport(deps, settings, place, deadlineMs, { onWriteEnd: ended });
   write.imported = record;
   write.start();
 }
@@ -43,7 +43,7 @@ class RecordImport extends ReplicatedWrite {
     this.finish("OK", "");
   }
 
-  protected override factsOf(): WriteDetails {
+  protected override detailsOf(): WriteDetails {
     return { existed: false, written: null };
   }
 }

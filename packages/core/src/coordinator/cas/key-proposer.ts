@@ -23,7 +23,7 @@ export class KeyProposer implements ByteKeyed, LruNode<KeyProposer> {
     this.hash = hash;
   }
 
-  forget(): void {
+  dropBallot(): void {
     this.ballot = NO_BALLOT;
     this.outcomes = EMPTY_BYTES;
   }

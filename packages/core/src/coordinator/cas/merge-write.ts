@@ -65,7 +65,7 @@ function nextDot(
 ): Dot | null {
   const clock = issue(Math.max(latestClock(record), actorFloor, holder.actor?.start ?? 0));
   if (clock === 0) return null;
-  // A member never issues a clock twice, so no other region can choose the same name.
+  // A member never issues a clock twice, so no other region can choose the same actor ID.
   if (holder.actor === null || holder.actor.start <= actorFloor)
     holder.actor = { member: self, start: clock };
   return { member: holder.actor.member, start: holder.actor.start, clock };

@@ -73,7 +73,7 @@ export function planOf(
     // A batch that may already be chosen stays together.
     isFull = costUs >= BATCH_US_MAX && !jobs.some(({ isProposed }) => isProposed);
     if (isFull) break;
-    const { carried, mustRecord } = job.asking;
+    const { carried, mustRecord } = job.envelope;
     if (carried !== null && carried.length > 0) record = mergeRecords(record, carried);
     // Even a write that changes nothing stores the join. Its reply depends on it, and a sibling that arrives later must not undo that.
     if (!job.isRead && needsJoin(record)) {
@@ -92,7 +92,7 @@ export function planOf(
     costUs += evaluation.costUs ?? 0;
     needsRound ||= mustRecord || job.isProposed || evaluation.clock !== 0;
     if (known !== null || job.isRead) continue;
-    outcomes.add(job.requester, job.asking.id, evaluation);
+    outcomes.add(job.requester, job.envelope.id, evaluation);
     record = evaluation.written?.record ?? record;
   }
   needsRound ||= record !== base;
@@ -109,17 +109,17 @@ function knownResult(
   outcomes: Outcomes,
   rules: BatchRules,
 ): ConditionalEvaluation | null {
-  const { requester, asking } = job;
-  const { id, floor, after, run } = asking;
+  const { requester, envelope } = job;
+  const { id, floor, after, run } = envelope;
   // The deciding region has been lost since the request was sent, and the outcomes with it, so a duplicate would go
   // undetected.
-  if (run !== rules.run) return job.isProposed ? OVER : OTHER_REGION;
+  if (run !== rules.actorEpoch) return job.isProposed ? OVER : OTHER_REGION;
   outcomes.raiseFloor(requester, floor);
   if (outcomes.isOver(requester, id)) return OVER;
   const outcome = outcomes.find(requester, id);
   if (outcome !== null) return repeated(job, outcome);
   // The first copy of the request may have reached another region before this one lost its outcome.
-  if (rules.policy === "merge" && asking.mustRecord && id <= rules.actorFloor) return OVER;
+  if (rules.policy === "merge" && envelope.mustRecord && id <= rules.actorFloor) return OVER;
   return after === 0 || outcomes.isOver(requester, after) || outcomes.find(requester, after) !== null
     ? null
     : EARLY;
@@ -145,11 +145,11 @@ function repeated(job: ConditionalJob, outcome: RecordedOutcome): ConditionalEva
  */
 function reevaluate(
   record: Bytes | null,
-  { request, requester, asking }: ConditionalJob,
+  { request, requester, envelope }: ConditionalJob,
   outcomes: Outcomes,
   rules: BatchRules,
 ): ConditionalEvaluation {
-  const evaluation = outcomes.hasWriteAfter(requester, asking.id)
+  const evaluation = outcomes.hasWriteAfter(requester, envelope.id)
     ? null
     : evaluate(record, request, rules, outcomes);
   return evaluation?.clock === 0 ? evaluation : REFUSAL_NOT_RECORDED;
@@ -190,7 +190,7 @@ export function answerAll(deps: CoordinatorDeps, plan: ProposalPlan, replication
           replication,
         )
       : null;
-    const record = job.asking.carried === null ? EMPTY_BYTES : (plan.record ?? EMPTY_BYTES);
+    const record = job.envelope.carried === null ? EMPTY_BYTES : (plan.record ?? EMPTY_BYTES);
     const decisionStatus = decisionStatusOf(evaluation, replication !== null);
     job.end({ code, text, existed, bytes, nowMs: plan.nowMs, receipt, decisionStatus, record });
   }

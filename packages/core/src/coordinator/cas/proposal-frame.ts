@@ -31,11 +31,11 @@ export abstract class ProposalFrame extends CoordinatorOperation {
   protected regions: readonly Electorate[];
   protected poll: QuorumTally;
   /** Epoch since which the key's quorums are unchanged (`ballotEpochOf`). Ballots carry this epoch. */
-  #since: Epoch;
+  #ballotEpoch: Epoch;
   /** Topology epoch in which `where` was computed. */
-  #placed: Epoch;
+  #placementEpoch: Epoch;
   /** Epoch since which the deciding region had been in charge when this batch began. */
-  #run: Epoch = 0;
+  #batchDecidingSince: Epoch = 0;
   /** The jobs that the current round decides. */
   protected jobs: ConditionalJob[] = [];
   /** This member's expiry clock when the phase began. Replicas that answer in this phase have seen that time. */
@@ -47,17 +47,17 @@ export abstract class ProposalFrame extends CoordinatorOperation {
 
   constructor(deps: CoordinatorDeps, storageKey: Bytes) {
     super(deps);
-    this.where = this.#place(storageKey);
+    this.where = this.#placementOf(storageKey);
     this.regions = deps.placement.acceptorsOf(storageKey);
     this.poll = tallyOf(this.regions);
-    this.#since = this.#sinceNow;
-    this.#placed = deps.topology.epoch;
+    this.#ballotEpoch = this.#currentBallotEpoch;
+    this.#placementEpoch = deps.topology.epoch;
   }
 
   /** Switches to the current replicas if the key's partition has moved, so that earlier votes are void. Returns whether it has. */
   protected follow(): boolean {
-    if (this.#since === this.#sinceNow) return false;
-    this.#take(this.#place(this.where.storageKey));
+    if (this.#ballotEpoch === this.#currentBallotEpoch) return false;
+    this.#take(this.#placementOf(this.where.storageKey));
     return true;
   }
 
@@ -67,8 +67,8 @@ export abstract class ProposalFrame extends CoordinatorOperation {
    * replaced replica, it keeps the old set to finish the work it began.
    */
   protected renew(): void {
-    if (this.#placed === this.deps.topology.epoch) return;
-    const where = this.#place(this.where.storageKey);
+    if (this.#placementEpoch === this.deps.topology.epoch) return;
+    const where = this.#placementOf(this.where.storageKey);
     if (where.replicas.includes(this.deps.self)) this.#take(where);
   }
 
@@ -76,19 +76,23 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     this.where = where;
     this.regions = this.deps.placement.acceptorsOf(where.storageKey);
     this.poll = tallyOf(this.regions);
-    this.#placed = this.deps.topology.epoch;
-    this.#since = this.#sinceNow;
+    this.#placementEpoch = this.deps.topology.epoch;
+    this.#ballotEpoch = this.#currentBallotEpoch;
   }
 
-  /** Begins a batch. Notes which region decides, and since when, so that `isSameActor` can detect a takeover during the batch. */
+  /** Begins a batch. Notes which region decides, and since when, so that `isStillDecider` can detect a takeover during the batch. */
   protected beginBatch(): void {
-    this.#run = this.#currentActor;
+    this.#batchDecidingSince = this.#decidingSince;
     this.#answerMs = 0;
   }
 
   /** True if no other region has begun to take over decisions since `beginBatch`, and this member is still a replica of the key. */
-  protected get isSameActor(): boolean {
-    return this.#run === this.#currentActor && this.isDecider && this.where.replicas.includes(this.deps.self);
+  protected get isStillDecider(): boolean {
+    return (
+      this.#batchDecidingSince === this.#decidingSince &&
+      this.isDecider &&
+      this.where.replicas.includes(this.deps.self)
+    );
   }
 
   /** Whether this member's region decides the conditional writes of the key. */
@@ -96,18 +100,18 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     return this.deps.placement.decidesHere(namespaceOfRecordKey(this.where.storageKey));
   }
 
-  get #currentActor(): Epoch {
+  get #decidingSince(): Epoch {
     return this.deps.placement.decisionOfRecordKey(this.where.storageKey).since;
   }
 
-  #place(storageKey: Bytes): WritePlacement {
+  #placementOf(storageKey: Bytes): WritePlacement {
     const { placement } = this.deps;
     const { members, extra } = placement.electorateOfRecordKey(storageKey);
     const w = replicasNeeded(QUORUM, members.length, extra);
     return { storageKey, replicas: members, fallbacks: [], w, extra, epoch: this.deps.topology.epoch };
   }
 
-  get #sinceNow(): Epoch {
+  get #currentBallotEpoch(): Epoch {
     return this.deps.placement.ballotEpochOf(this.where.storageKey);
   }
 
@@ -159,7 +163,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
       scope: { cluster: clusterHash, namespace },
       // This time is no earlier than that of any replica that answered: clocks are adopted from incoming frames.
       nowMs: clock.nowMs(),
-      run: actorEpoch,
+      actorEpoch,
       actorFloor,
       region: sharedActorRegionOf(topology),
       oldest: clock.reading() - limits.recordAgeMsMax * HLC_TICKS,
@@ -210,7 +214,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
   }
 
   protected ballotAt(clock: number): Ballot {
-    return { epoch: this.#since, clock, member: this.deps.self };
+    return { epoch: this.#ballotEpoch, clock, member: this.deps.self };
   }
 
   get #lastMs(): number {

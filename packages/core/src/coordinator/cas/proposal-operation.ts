@@ -133,7 +133,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
     // An idle member has to reserve timestamps on disk. Finding that out after a read-only prepare would waste a round trip between
     // regions.
     if (!isRead && this.regions.length > 1 && this.deps.issuer.issue(0) === 0) {
-      this.#rest();
+      this.#backOff();
       this.deps.issuer.wait(this);
     } else if (this.#hasProposed || (entry.corrupt && !isRead)) this.#prepare();
     // If nothing will be written, use a read-only prepare. A promise is stored on disk, and for a key without a
@@ -184,9 +184,9 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
   override onTopology(): void {
     const before = this.#phase;
     if (!this.follow()) return;
-    this.#proposer.forget();
+    this.#proposer.dropBallot();
     this.#next = NO_BALLOT;
-    if (!this.isSameActor) {
+    if (!this.isStillDecider) {
       this.#refuse("QUORUM", DECIDED_ELSEWHERE);
       return;
     }
@@ -194,7 +194,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
       this.register();
       this.#sendCommit();
     }
-    if (before === "logging" || isPolling(before)) this.#rest();
+    if (before === "logging" || isPolling(before)) this.#backOff();
   }
 
   override onPeerDown(peer: MemberId): void {
@@ -306,11 +306,11 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
     }
     const issued = issuer.issue(this.#outbid.clock);
     if (issued === 0) {
-      this.#rest();
+      this.#backOff();
       issuer.wait(this);
       return;
     }
-    this.#proposer.forget();
+    this.#proposer.dropBallot();
     this.#askAll(this.ballotAt(issued));
   }
 
@@ -392,7 +392,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
     }
     if (!this.#hasProposed)
       this.#proposer.queue.unshift(...this.jobs.splice(Math.max(1, evaluations.length)));
-    this.#rest();
+    this.#backOff();
     issuer.wait(this);
   }
 
@@ -451,7 +451,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
   #logDropped(plan: ProposalPlan): boolean {
     const { ledger } = this.deps;
     const { storageKey } = this.where;
-    const carried = this.jobs.flatMap(({ asking }) => (asking.carried?.length ? [asking.carried] : []));
+    const carried = this.jobs.flatMap(({ envelope }) => (envelope.carried?.length ? [envelope.carried] : []));
     const displaced = [...this.#promises.expiredByMerge(carried), ...plan.losers];
     for (const { version, by } of displaced) ledger.noteDisplaced(storageKey, version, by);
     const overwrites = newWritesOf(plan).filter(({ overwritten }) => overwritten.length > 0);
@@ -465,7 +465,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
     this.#proposed = { plan, record, outcomes };
     for (const [i, evaluation] of plan.evaluations.entries())
       if (plan.jobs[i]?.isRead === false) plan.jobs[i].proposed.push(evaluation);
-    this.#proposer.forget();
+    this.#proposer.dropBallot();
     this.#enter("accepting");
     this.#ballot = ballot;
     const issued = this.deps.issuer.issue(ballot.clock);
@@ -486,13 +486,13 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
    * otherwise fails the jobs.
    */
   #onRefused(): void {
-    this.#proposer.forget();
-    if (this.#isContested || this.#hasProposed) this.#rest();
+    this.#proposer.dropBallot();
+    if (this.#isContested || this.#hasProposed) this.#backOff();
     else this.#refuse(this.#refusal, "");
   }
 
   /** Backs off before retrying the round, longer after each failure. */
-  #rest(): void {
+  #backOff(): void {
     const failures = this.#isContested ? this.#failures - 1 : this.#failures++;
     this.#enter("backoff");
     this.deps.timers.after(this, this.backoffMs(failures));
@@ -572,7 +572,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
   /** Fails all jobs of this round and starts the next one. Jobs that were proposed end in `UNKNOWN` (see `refuseAll`). */
   #refuse(code: OutcomeCode, text: string): void {
     this.#endCommit();
-    this.#proposer.forget();
+    this.#proposer.dropBallot();
     refuseAll(this.jobs, code, text);
     this.#begin();
   }

@@ -35,26 +35,26 @@ export class Proposers {
 
   submit(storageKey: Bytes, job: ConditionalJob): void {
     const hash = keyHash(storageKey);
-    const proposer = this.#keys.get(storageKey, hash) ?? this.#file(storageKey, hash);
+    const proposer = this.#keys.get(storageKey, hash) ?? this.#create(storageKey, hash);
     proposer.queue.push(job);
     if (proposer.operation !== null) {
       proposer.operation.onQueued();
       return;
     }
     this.#idle.remove(proposer);
-    const operation = new ProposalOperation(this.#deps, proposer, () => this.#rest(proposer));
+    const operation = new ProposalOperation(this.#deps, proposer, () => this.#onIdle(proposer));
     proposer.operation = operation;
     operation.start();
   }
 
-  #file(storageKey: Bytes, hash: number): KeyProposer {
+  #create(storageKey: Bytes, hash: number): KeyProposer {
     const proposer = new KeyProposer(storageKey, hash);
     this.#keys.set(proposer);
     return proposer;
   }
 
   /** Called when a key's queue has drained. Keeps the proposer in the LRU cache only if it holds a promised ballot. */
-  #rest(proposer: KeyProposer): void {
+  #onIdle(proposer: KeyProposer): void {
     proposer.operation = null;
     if (!isBallot(proposer.ballot)) {
       this.#keys.delete(proposer.key, proposer.hash);

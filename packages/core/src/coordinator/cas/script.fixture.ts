@@ -176,7 +176,7 @@ class ScriptedMember {
       isHandedOver: () => false,
     },
     acceptor: {
-      prepare: (ballot, _key, _head, client) => this.#onPrepare(1, ballot, client),
+      prepare: (ballot, _key, _metadata, client) => this.#onPrepare(1, ballot, client),
       accept: (flags, _key, proposal, client) => this.#onAccept(1, flags, proposal, client),
     },
     store: {

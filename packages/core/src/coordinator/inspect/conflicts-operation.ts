@@ -83,8 +83,8 @@ export class ConflictsOperation extends CoordinatorOperation {
     this.#raise(cursorOf(last));
   }
 
-  #raise(place: ConflictCursor): void {
-    if (this.#horizon === null || compareCursors(place, this.#horizon) > 0) this.#horizon = place;
+  #raise(cursor: ConflictCursor): void {
+    if (this.#horizon === null || compareCursors(cursor, this.#horizon) > 0) this.#horizon = cursor;
   }
 
   #settle(): void {

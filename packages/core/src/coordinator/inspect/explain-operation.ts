@@ -24,7 +24,7 @@ export interface KeyLocation {
 }
 
 export class ExplainOperation extends CoordinatorOperation implements RecordHandler, AcceptorReplyHandler {
-  readonly #place: KeyLocation;
+  readonly #location: KeyLocation;
   readonly #key: Bytes;
   readonly #timeoutMs: number;
   readonly #handler: ExplainHandler;
@@ -37,21 +37,21 @@ export class ExplainOperation extends CoordinatorOperation implements RecordHand
 
   constructor(
     deps: CoordinatorDeps,
-    place: KeyLocation,
+    location: KeyLocation,
     storageKey: Bytes,
     timeoutMs: number,
     handler: ExplainHandler,
     tag: number,
   ) {
     super(deps);
-    this.#place = place;
+    this.#location = location;
     this.#key = storageKey;
     this.#timeoutMs = timeoutMs;
     this.#handler = handler;
     this.#tag = tag;
-    this.#codes = place.replicas.map(() => null);
-    this.#metadataByReplica = place.replicas.map(() => null);
-    this.#acceptors = place.replicas.map(() => undefined);
+    this.#codes = location.replicas.map(() => null);
+    this.#metadataByReplica = location.replicas.map(() => null);
+    this.#acceptors = location.replicas.map(() => undefined);
   }
 
   start(): void {
@@ -59,7 +59,7 @@ export class ExplainOperation extends CoordinatorOperation implements RecordHand
     this.deps.timers.after(this, this.#timeoutMs);
     const acceptors = new Acceptors(this.deps, this.#key, this);
     const deadline = this.deadlineClock(this.#timeoutMs);
-    for (const [position, replica] of this.#place.replicas.entries()) {
+    for (const [position, replica] of this.#location.replicas.entries()) {
       if (!acceptors.prepare(replica, deadline, NO_BALLOT, EMPTY_BYTES)) this.#acceptors[position] = null;
       if (replica === this.deps.self) {
         this.deps.store.withEntry(this.#key, false, this, position);
@@ -84,11 +84,11 @@ export class ExplainOperation extends CoordinatorOperation implements RecordHand
   override onReadReply(peer: MemberId, code: OutcomeCode, _metadataOnly: boolean, bytes: Bytes): void {
     const valid = bytes.length === 0 || isRecordMetadata(bytes);
     const metadata = valid && bytes.length > 0 ? copyBytes(bytes) : null;
-    this.#note(this.#place.replicas.indexOf(peer), valid ? code : "CORRUPT", metadata);
+    this.#note(this.#location.replicas.indexOf(peer), valid ? code : "CORRUPT", metadata);
   }
 
   override onPrepared(peer: MemberId, code: OutcomeCode, reply: PreparedReply): void {
-    const position = this.#place.replicas.indexOf(peer);
+    const position = this.#location.replicas.indexOf(peer);
     if (position < 0 || this.#acceptors[position] !== undefined) return;
     this.#acceptors[position] = code === "OK" ? viewOf(reply) : null;
     this.#settle();
@@ -99,9 +99,9 @@ export class ExplainOperation extends CoordinatorOperation implements RecordHand
   }
 
   override onPeerDown(peer: MemberId): void {
-    const position = this.#place.replicas.indexOf(peer);
+    const position = this.#location.replicas.indexOf(peer);
     if (position >= 0) this.#acceptors[position] ??= null;
-    this.#note(this.#place.replicas.indexOf(peer), "QUORUM", null);
+    this.#note(this.#location.replicas.indexOf(peer), "QUORUM", null);
   }
 
   override onTimer(): void {
@@ -123,7 +123,7 @@ export class ExplainOperation extends CoordinatorOperation implements RecordHand
     if (this.#done || this.#codes.includes(null) || this.#acceptors.includes(undefined)) return;
     this.#done = true;
     this.retire();
-    const views = this.#place.replicas.map((member, position): ReplicaView => {
+    const views = this.#location.replicas.map((member, position): ReplicaView => {
       const metadata = this.#metadataByReplica[position] ?? null;
       const versions = versionsOf(metadata).toReversed();
       return {
@@ -140,7 +140,7 @@ export class ExplainOperation extends CoordinatorOperation implements RecordHand
       this.#metadataByReplica.every((metadata) => sameRecord(first, metadata));
     const merged = this.#metadataByReplica.some(needsJoin) ? ({ merged: true } as const) : {};
     this.#handler.onExplained(this.#tag, {
-      ...this.#place,
+      ...this.#location,
       epoch: this.deps.topology.epoch,
       views,
       equal,

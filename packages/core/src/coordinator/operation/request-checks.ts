@@ -64,7 +64,7 @@ export class RequestChecks {
   }
 
   /** Returns a refusal if the namespace does not exist or this region does not serve it, otherwise null. */
-  absence(namespace: NamespaceId): Refusal | null {
+  namespaceRefusal(namespace: NamespaceId): Refusal | null {
     const { topology, placement, self } = this.#deps;
     const info = placement.namespace(namespace);
     if (info === null) return { code: "INVALID", text: "there is no such namespace" };
@@ -77,8 +77,8 @@ export class RequestChecks {
   /** Returns a refusal if the namespace is not served here or the key or value is too large, otherwise null. */
   refusal(namespace: NamespaceId, key: Bytes, value: Bytes): Refusal | null {
     const { limits } = this.#deps;
-    const absence = this.absence(namespace);
-    if (absence !== null) return absence;
+    const namespaceRefusal = this.namespaceRefusal(namespace);
+    if (namespaceRefusal !== null) return namespaceRefusal;
     // The size limits are for clients. A topology in the system namespace must be storable whatever limits are configured.
     if (namespace === SYSTEM_NAMESPACE && value.length <= TEXT_LENGTH_MAX) return null;
     if (key.length > limits.keyBytesMax) {

@@ -121,7 +121,7 @@ export abstract class SharedRounds<Asked extends Shareable> {
     if (waiting === null && round.lingersFor === 0) return;
     if (round.waitTimer !== null) this.#timers.cancel(round.waitTimer);
     round.waiting = null;
-    this.#forget(round);
+    this.#unregister(round);
     if (waiting === null) return;
     const next = this.newRound(waiting);
     next.hasWaited = true;
@@ -142,7 +142,7 @@ export abstract class SharedRounds<Asked extends Shareable> {
       this.#continueAfter(round, lingerMs(this.#timers.nowMs() - round.beganMs));
       return;
     }
-    this.#forget(round);
+    this.#unregister(round);
     this.proceed(round);
   }
 
@@ -158,7 +158,7 @@ export abstract class SharedRounds<Asked extends Shareable> {
     round.begin();
   }
 
-  #forget(round: SharedRound<Asked>): void {
+  #unregister(round: SharedRound<Asked>): void {
     const tableIndex = tableIndexOf(round.storageKey);
     if (this.#rounds[tableIndex] === round) this.#rounds[tableIndex] = null;
   }
@@ -168,9 +168,9 @@ export abstract class SharedRounds<Asked extends Shareable> {
     return round !== null && bytesEqual(round.storageKey, storageKey) ? round : null;
   }
 
-  #mayWait({ asked: [under], waiting }: SharedRound<Asked>, asked: Asked): boolean {
+  #mayWait({ asked: [running], waiting }: SharedRound<Asked>, asked: Asked): boolean {
     if (asked.deadlineMs - this.#timers.nowMs() <= 2 * WAIT_MS_MAX) return false;
-    if (waiting === null) return this.areAlike(under, asked);
+    if (waiting === null) return this.areAlike(running, asked);
     const [first] = waiting;
     return (
       this.areAlike(first, asked) &&

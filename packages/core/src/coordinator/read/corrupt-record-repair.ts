@@ -4,14 +4,14 @@
  * dots of this key.
  *
  * Replicas may be corrupt too, and corruption may move while they are asked. So when any replica answers CORRUPT, all
- * are asked again until two rounds name the same findings: then all were corrupt at one moment between them (a double
+ * are asked again until two rounds report the same corruptions: then all were corrupt at one moment between them (a double
  * collect, as in Afek et al., "Atomic Snapshots of Shared Memory", 1993).
  */
 import { type Bytes, copyBytes } from "../../base/bytes.ts";
 import { ByteMap, type ByteKeyed } from "../../base/byte-map.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
-import { corruptOf } from "../../replication/replica/corrupt-bytes.ts";
+import { decodeCorruption } from "../../replication/replica/corrupt-bytes.ts";
 import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer.ts";
 import { type RecordRepairer, type Resumable, isTooOld } from "../../replication/replica/record-merge.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
@@ -30,7 +30,7 @@ export class CorruptRecordRepair implements RecordRepairer {
   readonly #deps: () => CoordinatorDeps;
   readonly #repairing = new ByteMap<RepairOperation>();
 
-  /** `deps` is a function to break a cycle: the coordinator's parts contain this repairer. */
+  /** `deps` is a function to break a cycle: the coordinator's dependencies contain this repairer. */
   constructor(deps: () => CoordinatorDeps) {
     this.#deps = deps;
   }
@@ -53,7 +53,7 @@ export class CorruptRecordRepair implements RecordRepairer {
   }
 }
 
-/** Identifies one detection of corruption at a peer: the peer's session, and the number that the peer gave the finding (ADR 12). */
+/** Identifies one detection of corruption at a peer: the peer's session, and the number that the peer gave it (ADR 12). */
 interface Corruption {
   readonly session: number;
   readonly corruption: number;
@@ -104,7 +104,10 @@ class RepairOperation extends CoordinatorOperation implements ByteKeyed, RecordH
   override onReadReply(peer: MemberId, code: OutcomeCode, metadataOnly: boolean, bytes: Bytes): void {
     if (metadataOnly || !this.#isAwaited(peer)) return;
     if (code === "CORRUPT" || (code === "OK" && bytes.length > 0 && !isRecord(bytes)))
-      this.#corrupt.set(peer, { session: this.deps.peers.session(peer), corruption: corruptOf(bytes) });
+      this.#corrupt.set(peer, {
+        session: this.deps.peers.session(peer),
+        corruption: decodeCorruption(bytes),
+      });
     else if (code !== "OK") this.#defer(peer);
     else {
       if (bytes.length > 0) this.#merged = mergeRecords(this.#merged, copyBytes(bytes));
@@ -218,7 +221,7 @@ class RepairOperation extends CoordinatorOperation implements ByteKeyed, RecordH
   }
 }
 
-/** Whether every finding in `corrupt` was already reported, identically, in `before`. */
+/** Whether every corruption in `corrupt` was already reported, identically, in `before`. */
 function isAmong(
   corrupt: ReadonlyMap<MemberId, Corruption>,
   before: ReadonlyMap<MemberId, Corruption>,

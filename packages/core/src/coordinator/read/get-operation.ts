@@ -58,7 +58,7 @@ export class GetOperation
   readonly #region: RegionId | null;
   readonly #replicas: readonly MemberId[];
   /** Topology epoch in which `#replicas` was computed. */
-  readonly #placed: Epoch;
+  readonly #startEpoch: Epoch;
   readonly #quorum: ReadQuorum;
   /** Each replica's answer, by position: a record, only its metadata (see `isMetadataOnly`), or null for none. */
   readonly #answers: (Bytes | null)[];
@@ -66,7 +66,7 @@ export class GetOperation
   readonly #deadlineMs: number;
   readonly #lww: boolean;
   /** Hybrid clock value when the read began. Every answer was read after it. */
-  readonly #asked: number;
+  readonly #startClock: number;
   /** Expiry clock when the read began. The requests carry this time, so every replica that answers has seen it. */
   readonly #beganMs: number;
   readonly #repeatsLeft: number;
@@ -84,7 +84,7 @@ export class GetOperation
    * Bitmask of replicas to retry, because they had no capacity for the answer or the link to them was full. Links drain, so
    * they are asked again when the hedge timer fires. Other replicas are asked in the meantime.
    */
-  #lostMask = 0;
+  #retryMask = 0;
   #starting = false;
   #done = false;
   #record: Bytes | null = null;
@@ -112,13 +112,13 @@ export class GetOperation
     const { members: replicas, extra } = deps.placement.electorateIn(region, storageKey);
     this.#replicas = replicas;
     this.r = replicasNeeded(request.r, replicas.length, extra);
-    this.#placed = deps.topology.epoch;
+    this.#startEpoch = deps.topology.epoch;
     this.#quorum = new ReadQuorum(replicas.length, this.r);
     this.#answers = replicas.map(() => null);
     this.#startMs = deps.timers.nowMs();
     this.#deadlineMs = this.#startMs + request.timeoutMs;
     this.#beganMs = deps.clock.nowMs();
-    this.#asked = deps.clock.reading();
+    this.#startClock = deps.clock.reading();
     this.#lww = deps.placement.policyOf(request.namespace) === "lww";
     this.#hedgeMs = region === null ? deps.hedges.onRead() : FAR_HEDGE_MS;
   }
@@ -208,7 +208,7 @@ export class GetOperation
     for (const position of this.#candidates()) {
       if (this.#done) break;
       const isFresh = this.#isLate && (this.#askedMask & (1 << position)) === 0;
-      if (isFresh || (this.#isLost(position) && this.#isAwaited(position)))
+      if (isFresh || (this.#needsRetry(position) && this.#isAwaited(position)))
         this.#ask(position, this.#wantsWhole());
     }
     this.#settle();
@@ -258,7 +258,7 @@ export class GetOperation
     const position = this.#replicas.indexOf(peer);
     if (position < 0) return;
     if (code === "OVERLOADED" || code === "EPOCH") {
-      this.#lostMask |= 1 << position;
+      this.#retryMask |= 1 << position;
       this.#settle();
       return;
     }
@@ -278,7 +278,7 @@ export class GetOperation
   /** Restarts the read if the key's partition has moved: the old replicas may lack writes acknowledged since. */
   override onTopology(): void {
     const { placement } = this.deps;
-    if (this.#done || placement.sinceIn(this.#region, slotOfRecordKey(this.#key)) <= this.#placed) return;
+    if (this.#done || placement.sinceIn(this.#region, slotOfRecordKey(this.#key)) <= this.#startEpoch) return;
     this.#done = true;
     this.retire();
     this.#readAgain(this.#repeatsLeft);
@@ -327,7 +327,7 @@ export class GetOperation
     const { deps } = this;
     const replica = this.#replicas[position] ?? 0;
     this.#askedMask |= 1 << position;
-    this.#lostMask &= ~(1 << position);
+    this.#retryMask &= ~(1 << position);
     if (whole) this.#askedWholeMask |= 1 << position;
     if (replica === deps.self) {
       deps.store.withEntry(this.#key, whole, this, position);
@@ -335,7 +335,7 @@ export class GetOperation
     }
     const writer = deps.peers.writer(replica, "foreground");
     if (writer === null) {
-      if (deps.peers.reachable(replica)) this.#lostMask |= 1 << position;
+      if (deps.peers.reachable(replica)) this.#retryMask |= 1 << position;
       else this.#fail(position, "QUORUM");
       return;
     }
@@ -377,8 +377,8 @@ export class GetOperation
     return answer === null || !isMetadataOnly(answer);
   }
 
-  #isLost(position: number): boolean {
-    return (this.#lostMask & (1 << position)) !== 0;
+  #needsRetry(position: number): boolean {
+    return (this.#retryMask & (1 << position)) !== 0;
   }
 
   /** Whether the replica at `position` has yet to send an answer or values that it was asked for. */
@@ -413,12 +413,12 @@ export class GetOperation
 
   /** Asks further replicas in place of those that failed or had no capacity. Returns how many replicas have answered or still may. */
   #replaceFailed(): number {
-    let prompt = this.#countOpen(this.#lostMask);
+    let prompt = this.#countOpen(this.#retryMask);
     for (const position of prompt < this.r ? this.#candidates() : []) {
       if (this.#done || prompt >= this.r) break;
       if ((this.#askedMask & (1 << position)) !== 0) continue;
       this.#ask(position, this.#wantsWhole());
-      prompt = this.#countOpen(this.#lostMask);
+      prompt = this.#countOpen(this.#retryMask);
     }
     return this.#countOpen(0);
   }
@@ -482,7 +482,7 @@ export class GetOperation
       // Give the repair an extra second, so that this read's own deadline expires first.
       const leftMs = this.#deadlineMs - deps.timers.nowMs() + 1_000;
       const channel = channelFor(deps.limits, record);
-      new ReplicaRepair(deps, replica, this.#key, record, this).start(channel, leftMs, this.#asked);
+      new ReplicaRepair(deps, replica, this.#key, record, this).start(channel, leftMs, this.#startClock);
     }
     return true;
   }
@@ -512,7 +512,7 @@ export class GetOperation
       if (metadata === null || !isMetadataOnly(metadata) || (merged !== null && supersedes(merged, metadata)))
         continue;
       missing = true;
-      if (this.#isWanted(position) && !this.#isLost(position)) asked.push(metadata);
+      if (this.#isWanted(position) && !this.#needsRetry(position)) asked.push(metadata);
     }
     for (const position of this.#quorum.answered.slice()) {
       const metadata = this.#answers[position] ?? null;
@@ -521,7 +521,7 @@ export class GetOperation
       if (this.#isWanted(position)) continue;
       if (!this.#isLate && asked.some((other) => bytesEqual(other, metadata))) continue;
       this.#ask(position, true);
-      if (!this.#isLost(position)) asked.push(metadata);
+      if (!this.#needsRetry(position)) asked.push(metadata);
     }
     return missing;
   }
@@ -543,12 +543,12 @@ export class GetOperation
     this.#done = true;
     if (code === "OK" && this.#slowMask !== 0) this.#noteOvertaken();
     // Report latency to the background budget only for client reads in this region. A remote read measures distance, not load.
-    const isClients = this.#request.namespace !== SYSTEM_NAMESPACE;
-    if (isClients && this.#region === null) this.close(code, this.#request.timeoutMs, this.#deadlineMs);
+    const isFromClient = this.#request.namespace !== SYSTEM_NAMESPACE;
+    if (isFromClient && this.#region === null) this.close(code, this.#request.timeoutMs, this.#deadlineMs);
     else this.retire();
     this.code = code;
     this.text = text;
-    if (code !== "OK" && isClients) countFailure(this.deps.counters, code);
+    if (code !== "OK" && isFromClient) countFailure(this.deps.counters, code);
     this.nowMs = this.deps.clock.nowMs();
     if (code === "OK" && this.#repeatsLeft > 0 && expiresWithin(this.#record, this.#beganMs, this.nowMs)) {
       // A version expired during the read. The replicas that answered may still consider it live, so a later read could
@@ -564,6 +564,6 @@ export class GetOperation
     const record = this.#record;
     if (code !== "OK" || this.#request.repair !== "after" || !this.#divergent || record === null) return;
     const behind = this.#behind().map((position) => this.#replicas[position] ?? 0);
-    this.deps.repairs.repair(this.#key, record, behind, this.#asked);
+    this.deps.repairs.repair(this.#key, record, behind, this.#startClock);
   }
 }

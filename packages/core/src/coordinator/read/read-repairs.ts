@@ -16,7 +16,7 @@ export class ReadRepairs implements ReadRepairer {
   readonly #deps: () => CoordinatorDeps;
   readonly #running = new ByteMap<RunningRepair>();
 
-  /** `deps` is a function to break a cycle: the coordinator's parts contain this object. */
+  /** `deps` is a function to break a cycle: the coordinator's dependencies contain this object. */
   constructor(deps: () => CoordinatorDeps) {
     this.#deps = deps;
   }
@@ -31,9 +31,9 @@ export class ReadRepairs implements ReadRepairer {
       counters.readRepairsSkipped++;
       return;
     }
-    const running = new RunningRepair(key, hash, behind.length, (isWhole) => {
+    const running = new RunningRepair(key, hash, behind.length, (isComplete) => {
       this.#running.delete(key, hash);
-      if (isWhole) counters.readRepairs++;
+      if (isComplete) counters.readRepairs++;
       else counters.readRepairsFailed++;
     });
     this.#running.set(running);
@@ -46,11 +46,11 @@ export class ReadRepairs implements ReadRepairer {
 class RunningRepair implements ByteKeyed, ReplicaRepairHandler {
   readonly key: Bytes;
   readonly hash: number;
-  readonly #ended: (isWhole: boolean) => void;
+  readonly #ended: (isComplete: boolean) => void;
   #open: number;
-  #isWhole = true;
+  #isComplete = true;
 
-  constructor(key: Bytes, hash: number, replicas: number, ended: (isWhole: boolean) => void) {
+  constructor(key: Bytes, hash: number, replicas: number, ended: (isComplete: boolean) => void) {
     this.key = key;
     this.hash = hash;
     this.#open = replicas;
@@ -58,7 +58,7 @@ class RunningRepair implements ByteKeyed, ReplicaRepairHandler {
   }
 
   onReplicaRepaired(_replica: MemberId, _record: Bytes, code: OutcomeCode): void {
-    if (code !== "OK") this.#isWhole = false;
-    if (--this.#open === 0) this.#ended(this.#isWhole);
+    if (code !== "OK") this.#isComplete = false;
+    if (--this.#open === 0) this.#ended(this.#isComplete);
   }
 }

@@ -94,12 +94,12 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   #end: Bytes | null = null;
   #round = 0;
   /** The epoch of the topology by which this round was planned. */
-  #placed = 0;
+  #planEpoch = 0;
   #rows: number;
-  #stretch = 1;
+  #partitionsPerRound = 1;
   #found: ScannedKey[] = [];
   #at = 0;
-  /** The results of such reads, by index in `#found`, and the number of reads in flight. */
+  /** The results of quorum reads (see `needsRead`), by index in `#found`, and the number of reads in flight. */
   readonly #reads = new Map<number, { code: OutcomeCode; text: string; isWanted: boolean }>();
   #reading = 0;
   /** Number of live keys among `#found`. */
@@ -169,7 +169,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   /** Restarts the current round, because the partitions may have other replicas now. */
   override onTopology(): void {
     // A new round registers again, so it is notified of the same topology again.
-    if (this.#done || this.#isMerged || this.id === 0 || this.#placed === this.deps.topology.epoch) return;
+    if (this.#done || this.#isMerged || this.id === 0 || this.#planEpoch === this.deps.topology.epoch) return;
     this.#lost.clear();
     this.#nextRound();
   }
@@ -205,7 +205,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     const { topology, peers, probes, self } = this.deps;
     const slot = slotOfRecordKey(this.#from);
     const slotEnd = Math.min(this.#request.slotEnd, this.#isSkipAhead ? slot + SKIPPED_SLOTS_MAX : Infinity);
-    return planScan(topology, this.#n, slot, slotEnd, this.#stretch, (member) => {
+    return planScan(topology, this.#n, slot, slotEnd, this.#partitionsPerRound, (member) => {
       if (this.#lost.has(member) || (avoided === "slowest" && this.#slowest.includes(member)))
         return Infinity;
       if (avoided === "all" && (this.#slow.has(member) || probes.isSlow(member))) return Infinity;
@@ -226,7 +226,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
       return;
     }
     this.#round++;
-    this.#placed = this.deps.topology.epoch;
+    this.#planEpoch = this.deps.topology.epoch;
     this.#answers.clear();
     this.#asked = plan.members;
     this.#askedMs = this.deps.timers.nowMs();
@@ -411,13 +411,13 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     if (this.#isSkipAhead && end !== null && !isAfterGap) this.#maySkipAhead = false;
     if (end === null) {
       this.#from = bucketStart(this.#slotEnd, 0, this.#request.namespace);
-      this.#stretch *= 2;
+      this.#partitionsPerRound *= 2;
     } else this.#from = end;
     const rows = isAfterGap ? ROWS_AFTER_GAP : Math.max(2 * this.#rows, collector.wanted + SPARE_ROWS);
     this.#rows = Math.min(rows, ROUND_ROWS_MAX, this.deps.limits.scanPageRowsMax);
     const { length } = this.#found;
-    const isMuch = length >= Math.min(SPARSE_ROWS_MIN, this.deps.limits.scanPageRowsMax);
-    const isSparse = isMuch && SPARSE_RATIO * this.#live <= length;
+    const hasEnoughRows = length >= Math.min(SPARSE_ROWS_MIN, this.deps.limits.scanPageRowsMax);
+    const isSparse = hasEnoughRows && SPARSE_RATIO * this.#live <= length;
     this.#isSkipAhead = this.#maySkipAhead && (isSparse || (this.#isSkipAhead && end === null));
     this.#nextRound();
   }

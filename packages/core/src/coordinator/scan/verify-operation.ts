@@ -57,7 +57,7 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
   #end: Bytes | null = null;
   #round = 0;
   #roundBeganMs = 0;
-  #stretch = 1;
+  #partitionsPerRound = 1;
   /** Keys that differed in the first comparison of this range. Null during that first comparison. */
   #suspects: ReadonlySet<string> | null = null;
   #keys = 0;
@@ -125,7 +125,7 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
     const count = topology.preferenceLists.length;
     const members = new Set<MemberId>();
     let slotEnd = slotOfRecordKey(this.#from);
-    for (let i = 0; i < this.#stretch && slotEnd < this.#request.untilSlot; i++) {
+    for (let i = 0; i < this.#partitionsPerRound && slotEnd < this.#request.untilSlot; i++) {
       const partition = partitionOfSlot(slotEnd, count);
       const replicas = replicasOf(topology, this.#n, partition);
       if (i > 0 && new Set([...members, ...replicas]).size > ASKED_MAX) break;
@@ -220,7 +220,7 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
     this.#compared += compared;
     for (const each of differing) if (suspects?.has(latin1Decode(each.storageKey)) === true) this.#note(each);
     if (this.#end === null) {
-      this.#stretch *= 2;
+      this.#partitionsPerRound *= 2;
       this.#from = bucketStart(this.#slotEnd, 0, this.#request.namespace);
     } else this.#from = this.#end;
     const isOver = slotOfRecordKey(this.#from) >= this.#request.untilSlot;

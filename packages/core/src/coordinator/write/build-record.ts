@@ -59,7 +59,7 @@ export class BuiltWrite {
   }
 
   /** Returns a refusal if the record exceeds a limit, otherwise null. Only new writes are checked: merges are never refused. */
-  beyond(limits: Limits): RecordLimitError | null {
+  limitError(limits: Limits): RecordLimitError | null {
     const entries = contextCount(this.record);
     if (entries > limits.contextEntriesMax) {
       const text = `the key's version history would track ${entries} writers; the limit is ${limits.contextEntriesMax} (contextEntriesMax)`;

@@ -85,10 +85,10 @@ export function awaitRegions(
   end: WriteOutcome,
   handler: WriteHandler,
 ): void {
-  new RemoteCrossing(deps, replication.keepers.slice(0, 2), end, handler).start(replication, deadlineMs);
+  new RemoteRegionWait(deps, replication.keepers.slice(0, 2), end, handler).start(replication, deadlineMs);
 }
 
-class RemoteCrossing extends CoordinatorOperation {
+class RemoteRegionWait extends CoordinatorOperation {
   /** Replicas that were asked to send the write to the other regions and have not answered yet. */
   #keepers: readonly MemberId[];
   readonly #end: WriteOutcome;
@@ -106,7 +106,7 @@ class RemoteCrossing extends CoordinatorOperation {
     this.register();
     timers.at(this, deadlineMs);
     const deadline = this.deadlineClock(deadlineMs - timers.nowMs());
-    if (this.#keepers.length === 0) this.#finish("UNKNOWN", NOT_CROSSED);
+    if (this.#keepers.length === 0) this.#finish("UNKNOWN", REGIONS_UNCONFIRMED);
     for (const keeper of this.#keepers) {
       const writer = peers.writer(keeper, "foreground");
       if (writer === null) this.onPeerDown(keeper);
@@ -121,11 +121,11 @@ class RemoteCrossing extends CoordinatorOperation {
   }
 
   override onPeerDown(peer: MemberId): void {
-    this.onWritten(peer, "UNKNOWN", false, NOT_CROSSED);
+    this.onWritten(peer, "UNKNOWN", false, REGIONS_UNCONFIRMED);
   }
 
   override onTimer(): void {
-    this.#finish("TIMEOUT", NOT_CROSSED);
+    this.#finish("TIMEOUT", REGIONS_UNCONFIRMED);
   }
 
   #finish(code: OutcomeCode, text: string): void {
@@ -134,5 +134,5 @@ class RemoteCrossing extends CoordinatorOperation {
   }
 }
 
-export const NOT_CROSSED =
+export const REGIONS_UNCONFIRMED =
   "the write is stored in this region, but not all other regions have acknowledged it (outcome unknown)";

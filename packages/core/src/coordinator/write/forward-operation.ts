@@ -13,7 +13,7 @@ import type { PutRequest } from "../request/request.ts";
 import type { WriteHandler } from "./write-outcome.ts";
 
 /** A forwarded write stops waiting for a suspected member after it has been silent for this many more periods of `suspectAfterMs`. */
-export const SILENCES_MORE = 3;
+export const SILENCE_GRACE_PERIODS = 3;
 
 export class ForwardWrite extends CoordinatorOperation {
   readonly #request: PutRequest;
@@ -87,7 +87,7 @@ export class ForwardWrite extends CoordinatorOperation {
   override onPeerSilent(peer: MemberId): void {
     if (peer !== this.#coordinator) return;
     const { timers, limits } = this.deps;
-    const givenUpMs = timers.nowMs() + SILENCES_MORE * limits.suspectAfterMs;
+    const givenUpMs = timers.nowMs() + SILENCE_GRACE_PERIODS * limits.suspectAfterMs;
     timers.at(this, Math.min(givenUpMs, this.#deadlineMs));
   }
 

@@ -80,7 +80,7 @@ export class PutOperation
   /** Replicas whose probe replies show a persisted clock ceiling at or above this write's clock. Null until probes are sent. */
   #clockHolders: MemberId[] | null = null;
   #existed: boolean;
-  /** Number of the corruption finding for which repair found no intact copy at any replica, or 0. */
+  /** Number of the corruption for which repair found no intact copy at any replica, or 0. */
   #lost = 0;
   /** Whether a repair of the corrupt local record is running, and whether one has already been tried. */
   #awaitsRepair = false;
@@ -98,8 +98,8 @@ export class PutOperation
     const { copy } = this;
     const { request, seen, isShared } = this.#write;
     if (this.isDone || this.record !== null || this.#isReadingContext) return;
-    const room = copy?.checkCapacity(request.value.length) ?? "OK";
-    if (room !== "OK") this.refuse(room, NO_CAPACITY);
+    const capacity = copy?.checkCapacity(request.value.length) ?? "OK";
+    if (capacity !== "OK") this.refuse(capacity, NO_CAPACITY);
     // For a write with a context, wait until ledger entries for versions dropped from the local record are durable. The
     // new record is sent before the local fsync, and must not drop versions that are neither seen nor logged.
     else if (copy !== null) copy.store.withEntry(copy.key, this.#whole, this, this.round, seen !== null);
@@ -248,7 +248,7 @@ export class PutOperation
       seen === null
         ? writeOver(held, vectorEntries, version, deps.clock.nowMs())
         : writeWith(held, seen, version);
-    const refusal = written?.beyond(deps.limits) ?? null;
+    const refusal = written?.limitError(deps.limits) ?? null;
     if (written === null) {
       // The values are needed, so reload the record with them. The dot was never sent, so issuing another one is safe.
       this.#whole = true;
@@ -368,7 +368,7 @@ export class PutOperation
     this.settle();
   }
 
-  protected override factsOf(code: OutcomeCode): WriteDetails {
+  protected override detailsOf(code: OutcomeCode): WriteDetails {
     const { request } = this.#write;
     const written = this.#written;
     const existed = this.#existed;

@@ -36,11 +36,11 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
   /** Incremented for each new round or placement, so that stale callbacks from the store can be ignored. */
   protected round = 0;
   protected isDone = false;
-  readonly #terms: WriteSettings;
+  readonly #settings: WriteSettings;
   readonly #handler: WriteHandler;
-  readonly #crossing: EachRegion | null;
+  readonly #regionWaiter: EachRegion | null;
   /** Topology epoch in which `where` was computed. */
-  #placed: Epoch;
+  #placementEpoch: Epoch;
   #isOverwrite = false;
   /** True if an earlier round was sent, so that some member may hold the write even if all refuse this round. */
   #wasSent = false;
@@ -50,29 +50,31 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
   /** `deadlineMs` is on the monotonic clock of `Timers`. */
   constructor(
     deps: CoordinatorDeps,
-    terms: WriteSettings,
+    settings: WriteSettings,
     place: WritePlacement,
     deadlineMs: number,
     handler: WriteHandler,
   ) {
     super(deps);
-    this.#terms = terms;
+    this.#settings = settings;
     this.where = place;
-    this.#placed = place.epoch;
+    this.#placementEpoch = place.epoch;
     this.deadlineMs = deadlineMs;
     this.#handler = handler;
     this.copy = copyOf(deps, place);
     const isLocal = place.awaitsRegions === true && this.copy !== null;
-    this.#crossing = isLocal ? new EachRegion(deps.timers, terms.timeoutMs, deadlineMs, handler) : null;
-    this.replication = new Replication(deps, place, this.copy, terms.durability);
+    this.#regionWaiter = isLocal
+      ? new EachRegion(deps.timers, settings.timeoutMs, deadlineMs, handler)
+      : null;
+    this.replication = new Replication(deps, place, this.copy, settings.durability);
   }
 
   start(): void {
     assert(this.id === 0 && !this.isDone, "a write is started only once");
     // While the write was waiting, this region may have begun to hand its data over, or the key's partition may have moved.
-    if (this.deps.placement.isHandedOver(this.#terms.namespace))
+    if (this.deps.placement.isHandedOver(this.#settings.namespace))
       this.refuse(HANDED_OVER.code, HANDED_OVER.text);
-    if (this.#placed < this.deps.topology.epoch) this.onTopology();
+    if (this.#placementEpoch < this.deps.topology.epoch) this.onTopology();
     if (this.deps.disk.isStalled) this.onDiskStalled();
     if (this.isDone) return;
     const { reachable, asked } = this.replication;
@@ -91,7 +93,7 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
   /** Called when W members hold the record of the current round. */
   protected abstract onReached(): void;
 
-  protected abstract factsOf(code: OutcomeCode): WriteDetails;
+  protected abstract detailsOf(code: OutcomeCode): WriteDetails;
 
   /**
    * Called when a member acknowledges this round's record, with the older version vector entries that the record does not cover
@@ -112,7 +114,7 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
       this.#wasSent = true;
       this.round++;
       this.register();
-      this.replication = new Replication(deps, this.where, copy, this.#terms.durability);
+      this.replication = new Replication(deps, this.where, copy, this.#settings.durability);
     }
     this.record = record;
     this.#isOverwrite = isOverwrite;
@@ -120,12 +122,13 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     // Send before the local append, so that all disks work in parallel.
     this.replication.send({ id: this.id, deadline, overwrite: isOverwrite, record });
     // Only a replica queues the key for other regions. For a fallback's copy, the replica that later receives it does so.
-    if (copy?.target === 0 && !this.isEnqueued) deps.regions.enqueue(this.where.storageKey, this.#crossing);
+    if (copy?.target === 0 && !this.isEnqueued)
+      deps.regions.enqueue(this.where.storageKey, this.#regionWaiter);
     this.isEnqueued ||= copy !== null;
     if (isStored) return;
     const { round } = this;
-    copy?.merge(record, this.#terms.durability, deadline, (code) => {
-      if (round === this.round) this.onReplicated(deps.self, code, this.#terms.durability === "fsync");
+    copy?.merge(record, this.#settings.durability, deadline, (code) => {
+      if (round === this.round) this.onReplicated(deps.self, code, this.#settings.durability === "fsync");
     });
     if (round === this.round) this.settle();
   }
@@ -180,9 +183,9 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
    */
   override onTopology(): void {
     const { self, placement, topology } = this.deps;
-    const { namespace, w: asked, durability } = this.#terms;
+    const { namespace, w: asked, durability } = this.#settings;
     const slot = slotOfRecordKey(this.where.storageKey);
-    if (this.isDone || placement.sinceOf(slot) <= this.#placed) return;
+    if (this.isDone || placement.sinceOf(slot) <= this.#placementEpoch) return;
     const { members, extra } = placement.electorateOf(namespace, slot);
     if (placement.isHandedOver(namespace) || members.length === 0) {
       this.refuse(HANDED_OVER.code, HANDED_OVER.text);
@@ -193,7 +196,7 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
       (fallback) => !members.includes(fallback) && (standsIn || fallback !== self),
     );
     const w = replicasNeeded(asked, members.length, extra);
-    this.#placed = topology.epoch;
+    this.#placementEpoch = topology.epoch;
     this.where = { ...this.where, replicas: members, fallbacks, w, extra };
     this.copy = copyOf(this.deps, this.where);
     if (this.record !== null) {
@@ -207,7 +210,7 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
 
   override onTimer(): void {
     assert(this.deps.timers.nowMs() >= this.deadlineMs, "a write expires at its deadline, not before");
-    const within = `within ${Math.round(this.#terms.timeoutMs)} ms`;
+    const within = `within ${Math.round(this.#settings.timeoutMs)} ms`;
     const { count, asked } = this.replication;
     if (this.record === null) this.refuse("TIMEOUT", `the write could not begin ${within}`);
     else this.finish("TIMEOUT", `${count} of the ${asked} acknowledged ${within} (outcome unknown)`);
@@ -252,12 +255,12 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     }
     // If replicas have yet to answer, a straggler watch takes over this operation's ID to receive their replies.
     if (this.record !== null && watchStragglers(deps, this.id, replication)) this.id = 0;
-    this.close(code, this.#terms.timeoutMs, this.deadlineMs);
-    const end = { code, text, coordinator: deps.self, ...this.factsOf(code) };
-    const handler = this.#crossing ?? this.#handler;
+    this.close(code, this.#settings.timeoutMs, this.deadlineMs);
+    const end = { code, text, coordinator: deps.self, ...this.detailsOf(code) };
+    const handler = this.#regionWaiter ?? this.#handler;
     // Let replicas confirm the other regions if this member cannot. That includes a coordinator that became a replica
-    // during the write: it has queued the key, but has no `#crossing` to be notified of its arrival.
-    if (isHeld && place.awaitsRegions === true && (this.#crossing === null || !this.isEnqueued)) {
+    // during the write: it has queued the key, but has no `#regionWaiter` to be notified of its arrival.
+    if (isHeld && place.awaitsRegions === true && (this.#regionWaiter === null || !this.isEnqueued)) {
       awaitRegions(deps, replication, this.deadlineMs, end, handler);
       return;
     }

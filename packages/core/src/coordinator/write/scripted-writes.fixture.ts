@@ -84,7 +84,7 @@ class ScriptedWrites {
   readonly #issuing: TimestampWaiter[] = [];
   readonly #last: {
     repair?: Resumable;
-    crossing?: RegionWaiter | null;
+    waiter?: RegionWaiter | null;
     proposal?: WriteHandler;
     commit?: Commit;
   } = {};
@@ -183,10 +183,10 @@ class ScriptedWrites {
       reportFallbackWrite: () => this.#say("warning"),
     },
     regions: {
-      enqueue: (_: Bytes, crossing: RegionWaiter | null) => {
+      enqueue: (_: Bytes, waiter: RegionWaiter | null) => {
         if (this.#topology.regions.length === 0) return;
         this.#say("queue for far");
-        (this.#last.crossing = crossing)?.onEnqueued("far");
+        (this.#last.waiter = waiter)?.onEnqueued("far");
       },
     },
   } as unknown as CoordinatorDeps;
@@ -208,9 +208,9 @@ class ScriptedWrites {
       ),
     "refuse-read": (peer, code) =>
       this.#requester(peer, /read/).onReadReply(peer, code as OutcomeCode, false, NONE),
-    ack: (peer, claimed) =>
-      peer === 1 ? this.#appends.shift()?.() : this.#replicated(peer, "OK", false, claimed),
-    sibling: (peer, claimed) => this.#replicated(peer, "OK", true, claimed),
+    ack: (peer, reported) =>
+      peer === 1 ? this.#appends.shift()?.() : this.#replicated(peer, "OK", false, reported),
+    sibling: (peer, reported) => this.#replicated(peer, "OK", true, reported),
     refuse: (peer, code) => this.#replicated(peer, code as OutcomeCode, false),
     written: (peer, code) =>
       this.#requester(peer, /write|Regions/).onWritten(peer, code as OutcomeCode, false, "", null),
@@ -250,7 +250,7 @@ class ScriptedWrites {
     },
     loaded: () => this.#loads.shift()?.(),
     repair: (outcome) => this.#last.repair?.resume(outcome === "finds no copy" ? 1 : 0),
-    "far-acks": () => this.#last.crossing?.onReachedRegion("far", true),
+    "far-acks": () => this.#last.waiter?.onReachedRegion("far", true),
     decided: (code) => refuse(this.#last.proposal as WriteHandler, { code: code as OutcomeCode, text: "" }),
     commit: (names) => {
       const place = { storageKey: STORAGE_KEY, replicas: [1], fallbacks: [], w: 1, extra: 0, epoch: 1 };
@@ -318,8 +318,8 @@ class ScriptedWrites {
     return this.#deps.operations.get(this.#requests.splice(at, 1)[0]?.id ?? 0) ?? this.#requester(peer, name);
   }
 
-  #replicated(peer: number, code: OutcomeCode, isSibling: boolean, claimed?: string): void {
-    const vectorEntries = claimed === undefined ? NONE : contextOf(recordOf(claimed));
+  #replicated(peer: number, code: OutcomeCode, isSibling: boolean, reported?: string): void {
+    const vectorEntries = reported === undefined ? NONE : contextOf(recordOf(reported));
     this.#requester(peer, /replicate|hint/).onReplicated(peer, code, true, isSibling, vectorEntries);
   }
 

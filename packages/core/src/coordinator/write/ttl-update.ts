@@ -99,7 +99,7 @@ export class TtlUpdate extends ReplicatedWrite implements GetHandler, TimestampW
     else this.finish("OK", "");
   }
 
-  protected override factsOf(): WriteDetails {
+  protected override detailsOf(): WriteDetails {
     const before = this.#before;
     const existed = before !== null && (this.#request.expiryMs !== 0 || before.expiryMs !== 0);
     return { existed, value: before?.value ?? null, written: null };

@@ -35,18 +35,18 @@ interface WriteQueue extends ByteKeyed {
   readonly rounds: ClockRound[];
   /** Number of forwarded writes of the key that are still in flight. */
   forwarded: number;
-  isMoving: boolean;
+  isDraining: boolean;
 }
 
 export class Writes {
   readonly #deps: CoordinatorDeps;
   readonly #checks: RequestChecks;
   readonly #shared: SharedWrites;
-  readonly #lines = new ByteMap<WriteQueue>();
+  readonly #queues = new ByteMap<WriteQueue>();
   readonly #decide: (request: PutRequest, handler: WriteHandler) => void;
   readonly #onRoundEnded = (storageKey: Bytes): void => {
-    const line = this.#lines.get(storageKey, keyHash(storageKey));
-    if (line !== null) this.#move(line);
+    const queue = this.#queues.get(storageKey, keyHash(storageKey));
+    if (queue !== null) this.#drain(queue);
   };
 
   /** `decide` runs a request as a conditional write. */
@@ -113,24 +113,28 @@ export class Writes {
     const key = write.place.storageKey;
     const hash = keyHash(key);
     const round = new ClockRound(this.#deps, write, this.#onRoundEnded);
-    const line = this.#lines.get(key, hash);
-    if (line === null) this.#lines.set({ key, hash, rounds: [round], forwarded: 0, isMoving: false });
-    else line.rounds.push(round);
+    const queue = this.#queues.get(key, hash);
+    if (queue === null) this.#queues.set({ key, hash, rounds: [round], forwarded: 0, isDraining: false });
+    else queue.rounds.push(round);
     round.start(this.#deps.writable(write.request.kind !== "put") === "OK");
   }
 
   /** Dispatches writes from the front of the key's queue until one has to wait. */
-  #move(line: WriteQueue): void {
-    if (line.isMoving) return;
-    line.isMoving = true;
-    for (let [round] = line.rounds; round !== undefined && this.#leaves(line, round); [round] = line.rounds)
-      line.rounds.shift();
-    line.isMoving = false;
-    if (line.rounds.length === 0 && line.forwarded === 0) this.#lines.delete(line.key, line.hash);
+  #drain(queue: WriteQueue): void {
+    if (queue.isDraining) return;
+    queue.isDraining = true;
+    for (
+      let [round] = queue.rounds;
+      round !== undefined && this.#tryStart(queue, round);
+      [round] = queue.rounds
+    )
+      queue.rounds.shift();
+    queue.isDraining = false;
+    if (queue.rounds.length === 0 && queue.forwarded === 0) this.#queues.delete(queue.key, queue.hash);
   }
 
   /** Coordinates or forwards the write of `round`. Returns false if the write has to keep waiting. */
-  #leaves(line: WriteQueue, round: ClockRound): boolean {
+  #tryStart(queue: WriteQueue, round: ClockRound): boolean {
     if (round.state === "asking") return false;
     if (round.state === "refused") return true;
     const { write, read } = round;
@@ -139,10 +143,10 @@ export class Writes {
     const candidates = place === null ? null : this.#candidatesOf(round, place);
     // Wait for earlier forwarded writes, to keep the order. Writes without a majority need not wait: they all go to the
     // first reachable candidate, in order.
-    if (line.forwarded > 0 && write.mayForward && round.state === "heard") return false;
+    if (queue.forwarded > 0 && write.mayForward && round.state === "heard") return false;
     round.leave();
     if (place === null) refuse(write.handler, NO_REPLICAS);
-    else if (candidates !== null) this.#forwardEach(line, write, candidates);
+    else if (candidates !== null) this.#forwardEach(queue, write, candidates);
     else if (read !== null && write.request.kind === "delete" && write.seen === null)
       this.#delete(write, place, read);
     else this.#coordinate(write, place, round.state === "heard", null);
@@ -167,16 +171,16 @@ export class Writes {
   }
 
   /** Forwards the overwrites of a shared round one by one, because a forwarded write gets only one dot. */
-  #forwardEach(line: WriteQueue, write: CheckedWrite, candidates: readonly MemberId[]): void {
-    for (const one of write.round?.asked ?? [write]) this.#forward(line, one, candidates);
+  #forwardEach(queue: WriteQueue, write: CheckedWrite, candidates: readonly MemberId[]): void {
+    for (const one of write.round?.asked ?? [write]) this.#forward(queue, one, candidates);
     write.round?.end();
   }
 
-  #forward(line: WriteQueue, write: CheckedWrite, candidates: readonly MemberId[]): void {
+  #forward(queue: WriteQueue, write: CheckedWrite, candidates: readonly MemberId[]): void {
     const { request, deadlineMs, handler } = write;
     const ended = (): void => {
-      line.forwarded--;
-      this.#move(line);
+      queue.forwarded--;
+      this.#drain(queue);
     };
     const onWriteEnd = (end: WriteOutcome): void => {
       handler.onWriteEnd(end);
@@ -189,7 +193,7 @@ export class Writes {
       else this.#coordinate(write, place, false, null);
       ended();
     };
-    line.forwarded++;
+    queue.forwarded++;
     new ForwardWrite(this.#deps, request, deadlineMs, candidates, here, { onWriteEnd }).start();
   }
 

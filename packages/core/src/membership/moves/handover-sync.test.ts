@@ -19,7 +19,7 @@ test.each([
   const links = { reachable: (id: number): boolean => id === 4, epochOf: () => 2 };
   const topology = new LiveTopology(harness.topology.current, self);
   const handover = new HandoverSync(
-    harness.partsWith({ self, topology, sync, links, log: { isIntactSince: () => false } }),
+    harness.depsWith({ self, topology, sync, links, log: { isIntactSince: () => false } }),
   );
   handover.onTopology();
   harness.run(200);

@@ -34,7 +34,7 @@ class Harness extends OneReplica {
     release: vi.fn<() => void>(),
     copyMetadataFrom: vi.fn<() => void>(),
   };
-  readonly movesDeps = this.partsWith<MovesDeps>({
+  readonly movesDeps = this.depsWith<MovesDeps>({
     gcServer: this.gcServer,
     isRecovering: () => this.isRecovering,
     links: { linked: (id) => id !== this.down, epochOf: (id) => (this.behind.includes(id) ? 1 : Infinity) },
@@ -82,7 +82,7 @@ test.each<[string, (harness: Harness) => unknown, boolean]>([
   ["stays while it has hints to deliver", (harness) => (harness.backlog.isEmpty = false), false],
   [
     "stays while it has records to hand over",
-    (harness) => (harness.gcServer.clocks.hasOrphanedData = true),
+    (harness) => (harness.gcServer.history.hasOrphanedData = true),
     false,
   ],
 ])("a leaving member %s", (_, prepare, hasLeft) => {
@@ -176,7 +176,7 @@ test.each<[string, (harness: Harness) => unknown]>([
   ],
 ])("orphaned records stay while %s", (_, prepare) => {
   const harness = new Harness().loaded();
-  harness.gcServer.clocks.hasOrphanedData = true;
+  harness.gcServer.history.hasOrphanedData = true;
   prepare(harness);
   expect(harness.runWith({}, 10_000).rowOf(KEY)).toEqual(RECORD);
 });

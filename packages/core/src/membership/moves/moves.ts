@@ -205,7 +205,7 @@ export class Moves extends Timer implements SyncGoal {
   #sweep(nowMs: number): void {
     const { self, gcServer, isRecovering, hashTrees } = this.#deps;
     if (isRecovering() || !gcServer.isLoaded) return;
-    if (gcServer.clocks.hasOrphanedData) {
+    if (gcServer.history.hasOrphanedData) {
       if (this.#proposer.isBusy || hashTrees.unknown > 0) return;
       const orphaned = new Set([...this.#left.keys()].filter((partition) => hashTrees.mayHold(partition)));
       const count = this.#count;
@@ -213,7 +213,7 @@ export class Moves extends Timer implements SyncGoal {
         this.#proposer.propose((topology) => withDraining(topology, self, orphaned, count));
         return;
       }
-      gcServer.clocks.hasOrphanedData = false;
+      gcServer.history.hasOrphanedData = false;
       gcServer.save(() => undefined);
     }
     for (const [partition, dueMs] of this.#left) {
@@ -237,7 +237,7 @@ export class Moves extends Timer implements SyncGoal {
     }
     // Leave only with no hints or orphaned data, which would be deleted with this directory, and only when the others have seen that
     // this member is not needed, because until then they may still send hints.
-    if (this.#unneeded === null || !hints.isEmpty || gcServer.clocks.hasOrphanedData) return;
+    if (this.#unneeded === null || !hints.isEmpty || gcServer.history.hasOrphanedData) return;
     if (this.#laggingBehind(this.#unneeded).length === 0)
       this.#proposer.propose((current) => afterLeaving(current, self));
   }

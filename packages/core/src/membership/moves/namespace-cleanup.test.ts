@@ -14,7 +14,7 @@ class Harness extends OneReplica {
   readonly passesMs: number[] = [];
   readonly drop = vi.fn<() => void>();
   readonly proposeStep = vi.fn<() => void>();
-  readonly cleanupDeps = this.partsWith<NamespaceCleanupDeps>({
+  readonly cleanupDeps = this.depsWith<NamespaceCleanupDeps>({
     limits,
     ledger: {
       whenCounted: (next) => {

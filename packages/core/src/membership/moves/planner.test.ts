@@ -13,7 +13,7 @@ function plannerOf(self = 1, states: States = {}) {
   const links = { linked: (id: number) => id !== self, reachable: (id: number) => id !== self };
   const proposeStep = vi.fn<TopologyChanges["proposeStep"]>();
   const hashTrees = { averageBytes: vi.fn<() => number>(() => 0) };
-  const planner = new Planner(harness.partsWith({ self, links, hashTrees, changes: { proposeStep } }));
+  const planner = new Planner(harness.depsWith({ self, links, hashTrees, changes: { proposeStep } }));
   planner.onTopology();
   /** Lets time pass in iterations of `iterationMs`, and returns the number of proposals so far. */
   const proposalsAt = (ms: number, iterationMs = 1): number => {

@@ -29,7 +29,7 @@ class Harness extends OneReplica {
     onAdopted: vi.fn<() => void>(),
   };
   readonly changes = new TopologyChanges(
-    this.partsWith({
+    this.depsWith({
       links: this.links,
       onAdopted: vi.fn<() => void>(),
       random: { u32: () => 0 },

@@ -117,13 +117,12 @@ export class TopologyChanges {
 
   changeMembers(change: TopologyRequest, timeoutMs: number, ended: ChangeEnded): void {
     const alive = this.deps.topology.members.filter(
-      ({ id, state }) => state !== "lost" && this.#isHere(id) && removedBy(change, "lost").includes(id),
+      ({ id, state }) => state !== "lost" && this.#isUp(id) && removedBy(change, "lost").includes(id),
     );
     const absent = this.deps.topology.members.filter(
-      ({ id, state }) =>
-        state === undefined && !this.#isHere(id) && removedBy(change, "leaving").includes(id),
+      ({ id, state }) => state === undefined && !this.#isUp(id) && removedBy(change, "leaving").includes(id),
     );
-    const double = change.kind === "add" ? this.#runningElsewhere(change.spec) : undefined;
+    const duplicate = change.kind === "add" ? this.#runningElsewhere(change.spec) : undefined;
     // Refuse to abandon members that still answer. A mistyped name would otherwise lose the data that only they have.
     if (alive.length > 0)
       ended("INVALID", `these members are still responding: ${namesOf(alive)}; stop them first`);
@@ -133,10 +132,10 @@ export class TopologyChanges {
         "INVALID",
         `these members are not responding and cannot hand over their data: ${namesOf(absent)}; nothing was changed; start them first, or add --lost only if they are permanently lost`,
       );
-    else if (double !== undefined)
+    else if (duplicate !== undefined)
       ended(
         "INVALID",
-        `member ${double.name} already exists and is running at ${addressText(double.peer)}; stop it first, or choose a different name for the new member`,
+        `member ${duplicate.name} already exists and is running at ${addressText(duplicate.peer)}; stop it first, or choose a different name for the new member`,
       );
     else if (change.kind === "abandon") this.#abandon(change, timeoutMs, ended);
     else if (this.#seemsDoneInMinority(change))
@@ -157,7 +156,7 @@ export class TopologyChanges {
   #seemsDoneInMinority(change: TopologyRequest): boolean {
     const { topology, limits } = this.deps;
     if (change.kind === "add" || (change.kind === "reader" && change.isListed)) return false;
-    const hasVoters = hasQuorum(this.voting.voter.voters, (member) => this.#isHere(member));
+    const hasVoters = hasQuorum(this.voting.voter.voters, (member) => this.#isUp(member));
     return !hasVoters && afterChange(topology.current, change, limits) === null;
   }
 
@@ -184,15 +183,15 @@ export class TopologyChanges {
   #runningElsewhere({ name, peer }: MemberSpec): MemberInfo | undefined {
     return this.deps.topology.members.find(
       (member) =>
-        member.name === name && this.#isHere(member.id) && addressText(member.peer) !== addressText(peer),
+        member.name === name && this.#isUp(member.id) && addressText(member.peer) !== addressText(peer),
     );
   }
 
   #isUnavailable(region: string): boolean {
-    return !holdsForMost(this.deps.topology, region, (member) => this.#isHere(member));
+    return !holdsForMost(this.deps.topology, region, (member) => this.#isUp(member));
   }
 
-  #isHere(member: MemberId): boolean {
+  #isUp(member: MemberId): boolean {
     const { self, links } = this.deps;
     return member === self || links.linked(member);
   }
@@ -216,7 +215,7 @@ export class TopologyChanges {
     const { self, topology, limits, links } = this.deps;
     const silent = topology.members.filter(
       ({ id, state }) =>
-        !lost.includes(id) && !this.#isHere(id) && (state === undefined || state === "leaving"),
+        !lost.includes(id) && !this.#isUp(id) && (state === undefined || state === "leaving"),
     );
     if (silent.length > 0) {
       ended(

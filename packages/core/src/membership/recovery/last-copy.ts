@@ -7,7 +7,7 @@ import type { GcHistory } from "../../repair/tombstone-gc/gc-history.ts";
 
 /** A peer's answer about the age and state of its directory. */
 export interface DirectoryReport {
-  readonly clocks: GcHistory;
+  readonly history: GcHistory;
   /** True if the peer counted in quorums when it was asked, which means that its directory had lost nothing. */
   readonly isIntact: boolean;
 }
@@ -15,7 +15,7 @@ export interface DirectoryReport {
 /** An outdated directory: the name of its region, and its tombstone GC history. */
 export interface OutdatedCopy {
   readonly region: string;
-  readonly clocks: GcHistory;
+  readonly history: GcHistory;
 }
 
 /**
@@ -30,19 +30,19 @@ export function isKeptElsewhere(
   topology: Topology,
   info: NamespaceInfo,
   partition: number,
-  { region: here, clocks: own }: OutdatedCopy,
+  { region: here, history: own }: OutdatedCopy,
   reportOfPeer: (member: MemberId) => DirectoryReport | null,
 ): boolean {
   const witnesses = (lists: readonly PreferenceList[], region: string): number => {
     const { replicas = [], since = 1 } = lists[partition] ?? {};
     return replicas.slice(0, info.n).filter((member) => {
-      const { clocks, isIntact } = reportOfPeer(member) ?? {};
-      if (clocks === undefined) return false;
+      const { history, isIntact } = reportOfPeer(member) ?? {};
+      if (history === undefined) return false;
       if (isIntact === true) return true;
       const isNewer =
-        own.isOutdatedBy(clocks, here, partition) && !clocks.isOutdatedBy(own, region, partition);
+        own.isOutdatedBy(history, here, partition) && !history.isOutdatedBy(own, region, partition);
       // A copy from before the partition's last move may not contain the partition.
-      return isNewer && since <= clocks.intactEpoch;
+      return isNewer && since <= history.intactEpoch;
     }).length;
   };
   return (

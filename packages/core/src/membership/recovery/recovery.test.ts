@@ -16,10 +16,10 @@ const filling = (...ready: number[]) =>
 
 /** A history with one purge request for all partitions, in which the GC prepares up to `answered` were answered. */
 function history(order: number, answered: number): GcHistory {
-  const clocks = Object.assign(new GcHistory(), { intactEpoch: 1 });
-  clocks.recordPurge(0, "local", order);
-  clocks.noteAnswered(0, answered);
-  return clocks.splitInto(16);
+  const result = Object.assign(new GcHistory(), { intactEpoch: 1 });
+  result.recordPurge(0, "local", order);
+  result.noteAnswered(0, answered);
+  return result.splitInto(16);
 }
 
 test("an empty directory in a region that is being filled counts as data loss only if its member had reported ready", () => {
@@ -30,21 +30,21 @@ test("an empty directory in a region that is being filled counts as data loss on
 });
 
 test("an outdated copy is not superseded by a region that lacks the data, or by another outdated copy", () => {
-  const own = { region: "local", clocks: history(8, 0) };
-  const far = (id: number) => (id > 3 ? { clocks: history(9, 9), isIntact: true } : null);
+  const own = { region: "local", history: history(8, 0) };
+  const far = (id: number) => (id > 3 ? { history: history(9, 9), isIntact: true } : null);
   const isKept = (two: Partial<Topology>, ...regions: number[]) =>
     isKeptElsewhere({ ...THREE, ...two }, { ...NAMESPACE, regions }, 0, own, far);
   expect(isKept(twoRegions(), 1, 2)).toBe(true);
   expect([isKept(twoRegions(), 1), isKept(filling(), 1, 2)]).toEqual([false, false]);
   const isKeptBy = (answered: number, order = 9) =>
-    isKeptElsewhere(THREE, NAMESPACE, 0, own, () => ({ clocks: history(order, answered), isIntact: false }));
+    isKeptElsewhere(THREE, NAMESPACE, 0, own, () => ({ history: history(order, answered), isIntact: false }));
   expect([isKeptBy(9), isKeptBy(7), isKeptBy(9, 0)]).toEqual([true, false, false]);
 });
 
 test("an outdated copy is not superseded by a copy from before the last move, or by a minority of another region", () => {
-  const own = { region: "local", clocks: history(8, 0) };
+  const own = { region: "local", history: history(8, 0) };
   const moved = { ...THREE, ...twoRegions(), preferenceLists: [{ replicas: [2], fallbacks: [], since: 2 }] };
-  const reportOfPeer = (id: number) => (id > 4 ? null : { clocks: history(9, 9), isIntact: id === 4 });
+  const reportOfPeer = (id: number) => (id > 4 ? null : { history: history(9, 9), isIntact: id === 4 });
   expect(isKeptElsewhere(moved, NAMESPACE, 0, own, reportOfPeer)).toBe(false);
 });
 
@@ -94,10 +94,10 @@ class Harness extends OneReplica {
     unasked: () => [],
   };
   readonly recovery = new Recovery(
-    this.partsWith({
+    this.depsWith({
       links: {
         remembered: () => this.memory as Partial<PersistedPeerState> as PersistedPeerState,
-        found: (clusterId) => (this.memory.clusterId = clusterId),
+        setClusterId: (clusterId) => (this.memory.clusterId = clusterId),
         acceptEmpty: () => (this.memory.isEmpty = false),
         beginRecovery: () => Object.assign(this.memory, { isEmpty: false, isRecovering: true }),
         state: (id) => (id === this.refused ? "refused" : "up"),

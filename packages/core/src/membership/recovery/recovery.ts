@@ -78,7 +78,7 @@ const POLL_MS = 50;
  * Number of `redialMsMax` periods to wait for calls from unlisted members, which redial once per period. If no listed member has
  * kept its data, the member list may be outdated too: an early copy of a cluster's first member lists only that member.
  */
-const CALLS_AWAITED = 5;
+const REDIALS_AWAITED = 5;
 
 export class Recovery extends Timer {
   readonly #deps: RecoveryDeps;
@@ -177,7 +177,7 @@ export class Recovery extends Timer {
       const reasons = missing.map(({ id, name }) => `${name} (${links.reason(id)})`);
       return `all configured members must be running, but these are not responding: ${reasons.join(", ")}; start them`;
     }
-    links.found(clusterIdOf(topology, self, links.remembered()));
+    links.setClusterId(clusterIdOf(topology, self, links.remembered()));
     events.event("warn", "bootstrapped", `the cluster ${topology.cluster} has been initialized`, {});
     if (this.#phase === "empty") this.#classifyEmpty();
     return "";
@@ -222,10 +222,10 @@ export class Recovery extends Timer {
 
   #classifyEmpty(): void {
     const { self, topology, links, issuer } = this.#deps;
-    const verdict = classifyEmptyDirectory(topology, self, links.remembered());
-    if (verdict === "lost")
+    const kind = classifyEmptyDirectory(topology, self, links.remembered());
+    if (kind === "lost")
       this.begin("this member's data directory is empty, but the cluster expects it to hold data");
-    if (verdict !== "new") return;
+    if (kind !== "new") return;
     links.acceptEmpty();
     this.#enter("accepting");
     issuer.saveNow(() => {
@@ -254,7 +254,7 @@ export class Recovery extends Timer {
   #refusalAtStart(): string {
     const { self, topology, links, limits, timers } = this.#deps;
     const listed = this.#refusalAmong(topology.members.map(({ id }) => id));
-    const caller = links.unlistedCallerSince(timers.nowMs() - CALLS_AWAITED * limits.redialMsMax);
+    const caller = links.unlistedCallerSince(timers.nowMs() - REDIALS_AWAITED * limits.redialMsMax);
     if (listed !== "" || caller === "") return listed;
     return `${this.#namesOf([self])} receives connections from a member that is not in its member list: ${caller}`;
   }
@@ -325,7 +325,7 @@ export class Recovery extends Timer {
       return;
     }
     const isAlone = !topology.members.some(({ id }) => links.reachable(id));
-    if (isAlone && nowMs - this.#beganMs < CALLS_AWAITED * limits.redialMsMax) return;
+    if (isAlone && nowMs - this.#beganMs < REDIALS_AWAITED * limits.redialMsMax) return;
     this.#enter("comparing");
     restoreCheck.onMet();
     this.#compare(goal, nowMs);

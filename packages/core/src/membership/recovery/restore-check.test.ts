@@ -30,7 +30,7 @@ class Harness extends OneReplica {
     discard: vi.fn<(purges: unknown, ended: () => void) => void>((_, ended) => ended()),
   };
   readonly check = new RestoreCheck(
-    this.partsWith({
+    this.depsWith({
       gcServer: this.server,
       peers: {
         linked: (id) => this.linked.includes(id),
@@ -130,7 +130,7 @@ test.each([
   ["held if it has served requests since a data loss that followed the purge", 20, "copy-held 1", RECORD],
 ])("an outdated copy is %s", (_, lastLoss, event, row) => {
   const harness = new Harness();
-  Object.assign(harness.server.clocks, { lastLoss, lastUse: lastLoss });
+  Object.assign(harness.server.history, { lastLoss, lastUse: lastLoss });
   expect([harness.runWith({ ordered: [HOME] }).events, harness.rowOf(KEY)]).toEqual([[event], row]);
   expect(harness.cleanup.discard).not.toHaveBeenCalled();
 });
@@ -163,9 +163,9 @@ test("a namespace that was removed from the region is discarded once, without a 
   const change = { kind: "deleting", region: 0, other: 0, since: 2, ready: [] } as const;
   harness.change({ namespaces: [{ ...NAMESPACE, regions: [], change }] });
   harness.cleanup.uncleared = () => [1];
-  harness.server.clocks.intactEpoch = 2;
+  harness.server.history.intactEpoch = 2;
   expect(harness.runWith({ intact: [] }).cleanup.discard).toHaveBeenCalledOnce();
-  expect([harness.events, harness.hasCopy, harness.server.clocks.intactEpoch]).toEqual([[], false, 2]);
+  expect([harness.events, harness.hasCopy, harness.server.history.intactEpoch]).toEqual([[], false, 2]);
 });
 
 test.each([
@@ -177,5 +177,5 @@ test.each([
   const harness = new Harness();
   harness.change(placement);
   harness.runWith({ holds }).check.end(false);
-  expect(harness.server.clocks).toMatchObject({ hasOrphanedData, lastLoss: 0 });
+  expect(harness.server.history).toMatchObject({ hasOrphanedData, lastLoss: 0 });
 });

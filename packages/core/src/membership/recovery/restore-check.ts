@@ -87,7 +87,7 @@ interface PeerHistory extends DirectoryReport {
 export class RestoreCheck extends Timer {
   readonly #deps: RestoreCheckDeps;
   #phase: Phase = "idle";
-  readonly #histories = new Map<MemberId, PeerHistory>();
+  readonly #reports = new Map<MemberId, PeerHistory>();
   /** The other replicas of the partitions that this directory has data for, with those partitions. They have the relevant purge history. */
   #witnesses: { readonly epoch: Epoch; readonly kept: ReadonlyMap<MemberId, readonly number[]> } | null =
     null;
@@ -132,7 +132,7 @@ export class RestoreCheck extends Timer {
     this.#isFresh = isEmpty;
     this.#awaitsAll = true;
     this.#phase = "checking";
-    this.#histories.clear();
+    this.#reports.clear();
     this.#givenUp.clear();
     this.#witnesses = null;
     this.#beganClock = this.#deps.clock.reading();
@@ -150,16 +150,16 @@ export class RestoreCheck extends Timer {
     const isAwaited = (id: MemberId): boolean =>
       log.partners.has(id) || (!this.#isFresh && (this.#awaitsAll || peers.linked(id)));
     return this.#others()
-      .filter((id) => this.#witnesses?.kept.has(id) === true || (!this.#histories.has(id) && isAwaited(id)))
+      .filter((id) => this.#witnesses?.kept.has(id) === true || (!this.#reports.has(id) && isAwaited(id)))
       .filter((id) => !this.#hasAnswered(id));
   }
 
   /** Whether the peer has answered, and blocks tombstone GC in all partitions of which it is a witness. */
   #hasAnswered(peer: MemberId): boolean {
-    const histories = this.#histories.get(peer);
+    const report = this.#reports.get(peer);
     return (
-      histories !== undefined &&
-      (this.#witnesses?.kept.get(peer) ?? []).every((partition) => histories.kept.has(partition))
+      report !== undefined &&
+      (this.#witnesses?.kept.get(peer) ?? []).every((partition) => report.kept.has(partition))
     );
   }
 
@@ -207,15 +207,15 @@ export class RestoreCheck extends Timer {
   end(isLossy: boolean): void {
     const { self, topology, gcServer, clock, timers, hashTrees } = this.#deps;
     assert(!this.isPending, "a recovery ends only when no purged key can reappear");
-    const { clocks } = gcServer;
-    for (const histories of this.#histories.values()) gcServer.learn(histories.clocks);
+    const { history } = gcServer;
+    for (const report of this.#reports.values()) gcServer.learn(report.history);
     if (isLossy) {
-      clocks.lastLoss = Math.max(clocks.lastLoss, this.#beganClock);
-      clocks.lastUse = Math.max(clocks.lastUse, clock.reading());
+      history.lastLoss = Math.max(history.lastLoss, this.#beganClock);
+      history.lastUse = Math.max(history.lastUse, clock.reading());
       // All peers may be restored too, from before other members joined. Those members may know of later purge requests.
       this.#markCurrent([...topology.preferenceLists.keys()]);
-    } else clocks.noteCurrent(clock.reading());
-    clocks.hasOrphanedData = topology.preferenceLists.some(
+    } else history.noteCurrent(clock.reading());
+    history.hasOrphanedData = topology.preferenceLists.some(
       ({ replicas, move }, partition) =>
         !replicas.includes(self) && move?.member !== self && hashTrees.mayHold(partition),
     );
@@ -229,7 +229,7 @@ export class RestoreCheck extends Timer {
     timers.after(this, POLL_MS);
     if (this.#phase === "checking" && !this.#isFresh) this.#findWitnesses();
     for (const id of this.#others()) {
-      const receivedMs = this.#histories.get(id)?.atMs ?? 0;
+      const receivedMs = this.#reports.get(id)?.atMs ?? 0;
       const isDue = !this.#hasAnswered(id) || (this.held > 0 && nowMs - receivedMs >= ASK_AGAIN_MS);
       if (isDue && peers.linked(id) && !this.#asking.has(id)) this.#ask(id);
     }
@@ -248,10 +248,10 @@ export class RestoreCheck extends Timer {
     const kept = this.#witnesses?.epoch === topology.epoch ? (this.#witnesses.kept.get(peer) ?? []) : [];
     const asked = { isIntact: peers.reachable(peer), session: peers.session(peer), kept: new Set(kept) };
     this.#asking.add(peer);
-    fetchGcHistory(this.#deps, peer, kept, (_code, clocks) => {
+    fetchGcHistory(this.#deps, peer, kept, (_code, history) => {
       this.#asking.delete(peer);
-      if (clocks === null || this.#phase === "idle") return;
-      this.#histories.set(peer, { ...asked, clocks, atMs: timers.nowMs() });
+      if (history === null || this.#phase === "idle") return;
+      this.#reports.set(peer, { ...asked, history, atMs: timers.nowMs() });
       if (this.#phase === "current") this.#phase = "checking";
       this.#decide();
     });
@@ -279,12 +279,12 @@ export class RestoreCheck extends Timer {
    */
   #outdated(): number[] {
     const { gcServer, holdings } = this.#deps;
-    const { clocks: own } = gcServer;
-    const missed = [...this.#histories.values()].flatMap(({ clocks }) =>
-      clocks
+    const { history: own } = gcServer;
+    const missed = [...this.#reports.values()].flatMap(({ history }) =>
+      history
         .splitInto(own.count)
-        .ordered()
-        .filter((each) => own.isOutdatedBy(clocks, this.#region, each)),
+        .purgedPartitions()
+        .filter((each) => own.isOutdatedBy(history, this.#region, each)),
     );
     const holds = holdings.holds();
     this.#markCurrent(missed.filter((partition) => !holds(partition)));
@@ -297,8 +297,8 @@ export class RestoreCheck extends Timer {
     const { gcServer, cleanup } = this.#deps;
     const purges = new Map<NamespaceId, number>();
     for (const [namespace, state] of this.#givenUp) if (state === "found") purges.set(namespace, 0);
-    for (const { clocks } of this.#histories.values())
-      for (const { namespace, clock } of gcServer.clocks.omittedBy(clocks, this.#region))
+    for (const { history } of this.#reports.values())
+      for (const { namespace, clock } of gcServer.history.omittedBy(history, this.#region))
         if (clock > Math.max(cleanup.emptyUntil(namespace), purges.get(namespace) ?? 0))
           purges.set(namespace, clock);
     return purges;
@@ -313,28 +313,26 @@ export class RestoreCheck extends Timer {
    * too, and data copied from them is outdated by a later purge request that only another member has recorded.
    */
   #markCurrent(partitions: readonly number[]): void {
-    const { clocks: own } = this.#deps.gcServer;
-    for (const { clocks } of this.#histories.values())
+    const { history: own } = this.#deps.gcServer;
+    for (const { history } of this.#reports.values())
       for (const partition of partitions)
-        own.noteAnswered(partition, clocks.splitInto(own.count).purgeClockOf(partition, this.#region));
+        own.noteAnswered(partition, history.splitInto(own.count).purgeClockOf(partition, this.#region));
   }
 
   /** The partitions with outdated data that no newer replica is known to have: in `outdated`, or in any partition of `namespaces`. */
   #lastCopies(outdated: readonly number[], namespaces: NamespacePurges): number[] {
     const { topology, peers, gcServer, holdings } = this.#deps;
     const reportOfPeer = (id: MemberId): DirectoryReport | null => {
-      const histories = this.#histories.get(id);
-      return histories !== undefined && peers.linked(id) && histories.session === peers.session(id)
-        ? histories
-        : null;
+      const report = this.#reports.get(id);
+      return report !== undefined && peers.linked(id) && report.session === peers.session(id) ? report : null;
     };
-    const { clocks: own } = gcServer;
+    const { history: own } = gcServer;
     // If a partition lost all its replicas after this copy was made, even intact members may lack keys that only this
     // copy has. In that case no partition is safe to remove.
-    const isBeforeLoss = [own, ...[...this.#histories.values()].map(({ clocks }) => clocks)].some(
+    const isBeforeLoss = [own, ...[...this.#reports.values()].map(({ history }) => history)].some(
       ({ lastLoss }) => lastLoss > own.lastUse,
     );
-    const copy = { region: this.#region, clocks: own };
+    const copy = { region: this.#region, history: own };
     const here = topology.region ?? 0;
     const all = topology.namespaces.filter((info) => isAskedIn(info, here));
     const returned = all.filter((info) => namespaces.has(info.id) && isIn(info, here));
@@ -356,10 +354,10 @@ export class RestoreCheck extends Timer {
    * at the clock `omitted`. It has served since, and that purge request does not prove that other replicas have those writes.
    */
   #hasServedSince(partition: number, omitted: number): boolean {
-    const { clocks: own } = this.#deps.gcServer;
+    const { history: own } = this.#deps.gcServer;
     const known = Math.max(own.answeredAbout(partition), own.purgeClockOf(partition, this.#region));
-    const missed = [...this.#histories.values()]
-      .map(({ clocks }) => clocks.purgeClockOf(partition, this.#region))
+    const missed = [...this.#reports.values()]
+      .map(({ history }) => history.purgeClockOf(partition, this.#region))
       .filter((clock) => clock > known);
     return [omitted, ...missed].some((clock) => clock > 0 && clock < own.lastLoss);
   }
@@ -384,7 +382,7 @@ export class RestoreCheck extends Timer {
     this.#phase = "removing";
     this.#held = [];
     const removed = (): void => {
-      if (gcServer.clocks.count === length) this.#markCurrent(settled);
+      if (gcServer.history.count === length) this.#markCurrent(settled);
       for (const id of namespaces.keys()) this.#givenUp.set(id, "settled");
       gcServer.save(() => (this.#phase = "checking"));
     };
@@ -401,7 +399,7 @@ export class RestoreCheck extends Timer {
     };
     // Save `intactEpoch = 0` before removing anything. Otherwise another outdated member could remove its own data
     // because this directory still seems to have it.
-    if (partitions.length + returned.length > 0) gcServer.clocks.intactEpoch = 0;
+    if (partitions.length + returned.length > 0) gcServer.history.intactEpoch = 0;
     gcServer.save(next);
   }
 }

@@ -86,10 +86,7 @@ export class Exchange extends Timer implements RangeSyncHost {
   readonly #handler: ExchangeHandler;
   readonly #partitionCount: number;
   /** The partitions that are not finished, each with the number of its slots, nodes and ranges that are queued or in progress. */
-  readonly #open = new Map<
-    number,
-    { readonly share: SharedScope; work: number; hasCorruptRecord: boolean }
-  >();
+  readonly #open = new Map<number, { readonly share: SharedScope; work: number; hasFailed: boolean }>();
   readonly #partitions: SharedScope[];
   readonly #slots: { readonly slot: number; readonly share: SharedScope }[] = [];
   readonly #suspects: Suspect[] = [];
@@ -117,7 +114,7 @@ export class Exchange extends Timer implements RangeSyncHost {
     this.#partitionCount = deps.topology.preferenceLists.length;
     this.#partitions = planned.partitions.map((partition) => shareOf(deps, partition, this.peer));
     for (const share of this.#partitions)
-      this.#open.set(share.partition, { share, work: 1, hasCorruptRecord: false });
+      this.#open.set(share.partition, { share, work: 1, hasFailed: false });
     this.#ranges = new RangeQueue((slot) => deps.hashTrees.trees.of(slot).records);
   }
 
@@ -143,7 +140,7 @@ export class Exchange extends Timer implements RangeSyncHost {
 
   onRecordFailed({ partition }: SharedScope, code: OutcomeCode = this.#code): void {
     const open = this.#open.get(partition);
-    if (open !== undefined) open.hasCorruptRecord = true;
+    if (open !== undefined) open.hasFailed = true;
     this.#code = code;
   }
 
@@ -369,7 +366,7 @@ export class Exchange extends Timer implements RangeSyncHost {
     open.work += more;
     assert(open.work >= 0, "each unit of work in an exchange completes exactly once");
     if (open.work > 0) return;
-    if (!open.hasCorruptRecord && this.isWanted(share)) this.#inSync.push(share.partition);
+    if (!open.hasFailed && this.isWanted(share)) this.#inSync.push(share.partition);
     this.#open.delete(share.partition);
   }
 }

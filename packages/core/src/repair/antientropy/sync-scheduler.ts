@@ -164,7 +164,7 @@ export class SyncScheduler extends Timer {
   }
 
   get #repaired(): number {
-    return [...this.#totals.values()].reduce((digest, { repaired }) => digest + repaired, 0);
+    return [...this.#totals.values()].reduce((sum, { repaired }) => sum + repaired, 0);
   }
 
   override onTimer(): void {

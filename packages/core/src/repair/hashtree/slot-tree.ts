@@ -22,7 +22,7 @@ import {
 import { LiveKeys } from "./live-keys.ts";
 import type { NamespaceId } from "../../model/namespace.ts";
 import type { Ranks } from "./ranks.ts";
-import type { TreeChange, Weight } from "./tree-change.ts";
+import type { TreeChange, RecordStats } from "./tree-change.ts";
 
 const ZERO_DIGEST = newDigest();
 
@@ -140,7 +140,7 @@ export class SlotTree {
     return (this.digests[rank] ??= new Int32Array(this.rankBytes / 4));
   }
 
-  #count(namespace: NamespaceId, { bytes, untilMs }: Weight, sign: 1 | -1): void {
+  #count(namespace: NamespaceId, { bytes, untilMs }: RecordStats, sign: 1 | -1): void {
     if (bytes === 0) return;
     this.records += sign;
     this.bytes += sign * bytes;

@@ -21,7 +21,7 @@ const [ABSENT, DELETED, LASTING, EXPIRING] = [0, 1, 2, 3];
 const NEEDS_JOIN = 4;
 
 /** A record's contribution to the counts of its slot. */
-export class Weight {
+export class RecordStats {
   /** Size of the record and its storage key; 0 if there is no record. */
   bytes = 0;
   /** When the record's last value expires: 0 if it has none, `Infinity` for never. */
@@ -59,8 +59,8 @@ export class TreeChange {
   namespace: NamespaceId = 0;
   /** The new record's digest minus the old one's. */
   readonly difference = newDigest();
-  readonly before = new Weight();
-  readonly after = new Weight();
+  readonly before = new RecordStats();
+  readonly after = new RecordStats();
   readonly #digest = newDigest();
 
   /** Describes the replacement of `before` by `after`. Each is a whole record, metadata, or null for none. */

@@ -38,13 +38,13 @@ export function depthFor(records: number, leafKeysMax: number): number {
   return depth;
 }
 
-/** Adds a digest to a sum, lane by lane: `sums[at..] += digest[from..]`. */
+/** Adds a digest to a sum, lane by lane: `digests[at..] += digest[from..]`. */
 export function addTo(digests: TreeDigest, at: number, digest: TreeDigest, from = 0): void {
   for (let lane = 0; lane < LANES; lane++)
     digests[at + lane] = ((digests[at + lane] ?? 0) + (digest[from + lane] ?? 0)) | 0;
 }
 
-/** Subtracts a digest from a sum, lane by lane: `sums[at..] -= digest`. */
+/** Subtracts a digest from a sum, lane by lane: `digests[at..] -= digest`. */
 export function takeFrom(digests: TreeDigest, at: number, digest: TreeDigest): void {
   for (let lane = 0; lane < LANES; lane++)
     digests[at + lane] = ((digests[at + lane] ?? 0) - (digest[lane] ?? 0)) | 0;
@@ -56,6 +56,6 @@ export function sameDigest(a: TreeDigest, b: TreeDigest): boolean {
 }
 
 /** Whether a digest is that of an empty set of records. */
-export function isZero(sum: TreeDigest): boolean {
-  return sum[0] === 0 && sum[1] === 0 && sum[2] === 0 && sum[3] === 0;
+export function isZero(digest: TreeDigest): boolean {
+  return digest[0] === 0 && digest[1] === 0 && digest[2] === 0 && digest[3] === 0;
 }

@@ -88,14 +88,14 @@ export class TreeStore extends Timer implements Trailer {
     const snapshots = new Map<number, ByteReader | null>();
     const log: (Bytes | null)[] = [];
     for (const { key, value } of rows) {
-      const position = parseTreeKey(key);
+      const parsed = parseTreeKey(key);
       const body = bodyOf(value);
-      if (position.kind === "marker") this.#marker = body;
-      else if (position.kind === "snapshot")
-        snapshots.set(position.slot, body === null ? null : new ByteReader(body));
+      if (parsed.kind === "marker") this.#marker = body;
+      else if (parsed.kind === "snapshot")
+        snapshots.set(parsed.slot, body === null ? null : new ByteReader(body));
       else {
-        log.push(log.length === 0 || position.sequence === this.#sequence ? body : null);
-        this.#sequence = position.sequence + 1;
+        log.push(log.length === 0 || parsed.sequence === this.#sequence ? body : null);
+        this.#sequence = parsed.sequence + 1;
       }
     }
     const isMarker = (isComplete: boolean): boolean =>

@@ -46,7 +46,7 @@ class Harness extends OneReplica {
     const budget = { request, charge, operationsOfPage: () => 1 / 4 };
     const sources = { region: { store, repairer: { repair: () => undefined } } };
     const stubs = { index, budget, sources, events: { event }, random: { u32: () => 2 ** 31 } };
-    this.backlog = new Backlog(this.partsWith(stubs), {
+    this.backlog = new Backlog(this.depsWith(stubs), {
       kind: "region",
       target: 2,
       workClass: "regions",

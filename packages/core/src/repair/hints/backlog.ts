@@ -204,8 +204,8 @@ export class Backlog {
   }
 
   #countChange(): void {
-    const isLevel = this.hints.counts[this.#route.kind] === 0 && this.#spilled.isEmpty;
-    if (++this.#changes < SUMMARY_EVERY && !isLevel) return;
+    const isDrained = this.hints.counts[this.#route.kind] === 0 && this.#spilled.isEmpty;
+    if (++this.#changes < SUMMARY_EVERY && !isDrained) return;
     this.#changes = 0;
     this.#spilled.summarize(this.#window);
   }

@@ -22,8 +22,8 @@ export class HintAlarm {
   /** When `hints-full` was last logged for each target, in monotonic ms. `#oldMs` does likewise for `hints-old`. */
   readonly #fullMs = new Map<MemberId, number>();
   readonly #oldMs = new Map<MemberId, number>();
-  readonly #lacked = new Map<MemberId, number>();
-  readonly #had = new Set<MemberId>();
+  readonly #reportedRefusals = new Map<MemberId, number>();
+  readonly #withPendingHints = new Set<MemberId>();
   #fallbackWriteMs = -Infinity;
 
   constructor(deps: AlarmDeps) {
@@ -48,8 +48,8 @@ export class HintAlarm {
   }
 
   #reportFull({ target, refused }: TargetStatus): void {
-    if (refused === (this.#lacked.get(target) ?? 0) || !this.#mayLog(this.#fullMs, target)) return;
-    this.#lacked.set(target, refused);
+    if (refused === (this.#reportedRefusals.get(target) ?? 0) || !this.#mayLog(this.#fullMs, target)) return;
+    this.#reportedRefusals.set(target, refused);
     const { hintsMax, hintBytesPerTargetMax, hintsTotalMax, maxHintBytes } = this.#deps.limits;
     const bounds = `With maxHintBytes set to ${maxHintBytes}, the limit per member is ${hintsMax} hints or ${hintBytesPerTargetMax} bytes, and the overall limit is ${hintsTotalMax} hints`;
     const text = `the hint limit for member ${target} has been reached, so new hints are being rejected (rejected writes: ${refused}); restart or replace the unavailable member. ${bounds}`;
@@ -64,8 +64,8 @@ export class HintAlarm {
   }
 
   #reportDelivered({ target, references, copies, delivered }: TargetStatus): void {
-    if (references + copies > 0) this.#had.add(target);
-    else if (this.#had.delete(target)) {
+    if (references + copies > 0) this.#withPendingHints.add(target);
+    else if (this.#withPendingHints.delete(target)) {
       const text = `all hints for member ${target} have been delivered`;
       this.#deps.events.event("info", "hints-delivered", text, { target, delivered });
     }

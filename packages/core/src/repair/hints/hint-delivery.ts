@@ -27,7 +27,7 @@ export const hintPage = fields<HintPage>({ rows, deadline: u64, isOld: bool, isC
 
 /** Hinted records that count as one operation of the background budget. Each takes a point read at both ends. */
 export const ROWS_OF_OPERATION = 8;
-/** The maximum number of pages that wait for the budget. At the budget's minimum rate, anymore would time out. */
+/** The maximum number of pages that wait for the budget. At the budget's minimum rate, any more would time out. */
 const WAITING_PAGES_MAX = 16;
 /** A member counts as catching up for this long after a page that announced more. */
 const CATCHING_UP_MS = 3_000;

@@ -143,12 +143,12 @@ export class HintIndex {
 
   /** Adds a hint, or updates the size and revision of an existing one. Returns null if `key` is not a hint key. */
   note(key: Bytes, bytes: number, sinceMs: number, queue: QueueName = "old"): Hint | null {
-    const place = parseHintKey(key);
-    if (place === null) return null;
+    const parsed = parseHintKey(key);
+    if (parsed === null) return null;
     let hint = this.get(key);
-    const target = this.targetOf(place.target);
+    const target = this.targetOf(parsed.target);
     if (hint === null) {
-      hint = new Hint(key, place, 0, sinceMs);
+      hint = new Hint(key, parsed, 0, sinceMs);
       this.#hints.set(hint);
       target.count(hint);
       target.enqueue(hint, queue);

@@ -110,7 +110,7 @@ export class HintSender extends Timer implements BudgetWaiter {
     if (this.scheduled || !this.#maySend) return;
     if (this.#name === "fresh") this.#deps.timers.after(this, FRESH_PAUSE_MS);
     else if (this.#pages > 0) this.#deps.timers.after(this, 0);
-    else this.#rest();
+    else this.#backOff();
   }
 
   /** Resets the backoff. */
@@ -130,7 +130,7 @@ export class HintSender extends Timer implements BudgetWaiter {
     if (!this.#maySend) return;
     if (!this.#route.isOpen()) {
       // Writes made while the target is down are no longer fresh when it returns.
-      if (this.#name === "old") this.#rest();
+      if (this.#name === "old") this.#backOff();
       else for (const hint of this.#take(Infinity)) this.#host.hints.enqueue(hint, "old");
       this.#host.onPage(null);
     } else if (this.#name === "fresh") while (this.#maySend) this.#deliver(this.#take(PAGE_ROWS_MAX), false);
@@ -260,7 +260,7 @@ export class HintSender extends Timer implements BudgetWaiter {
       : Math.max(1, this.#credits >> 1);
     if (isSuccess) this.#retryMs = limits.hintRetryMsMin;
     if (this.#name === "fresh" || this.scheduled) return;
-    if (!isSuccess) this.#rest();
+    if (!isSuccess) this.#backOff();
     else if (this.#maySend) timers.after(this, 0);
   }
 
@@ -285,7 +285,7 @@ export class HintSender extends Timer implements BudgetWaiter {
   }
 
   /** Starts the backoff timer. */
-  #rest(): void {
+  #backOff(): void {
     const { timers, random, limits } = this.#deps;
     timers.after(this, this.#retryMs * (0.5 + random.u32() / 0x1_0000_0000));
     this.#retryMs = Math.min(limits.hintRetryMsMax, 2 * this.#retryMs);

@@ -23,7 +23,7 @@ function fallback(limits: Partial<Limits> = {}, copy = RECORD, stubs: Partial<Hi
   harness.storage.rows.set(latin1Decode(COPY), copy);
   const target = { isUp: true, code: "CLOCK" };
   const hints = new Hints(
-    harness.partsWith({
+    harness.depsWith({
       limits: { ...DEFAULT_LIMITS, ...limits },
       events: { event: (_level, name) => void events.push(name) },
       peers: { reachable: () => target.isUp },
@@ -36,7 +36,7 @@ function fallback(limits: Partial<Limits> = {}, copy = RECORD, stubs: Partial<Hi
   );
   hints.start();
   const keep = (key = COPY): void =>
-    new LocalMerge(harness.partsWith({ store: hints.copies }), key, RECORD, "os", Infinity, () => 0).start();
+    new LocalMerge(harness.depsWith({ store: hints.copies }), key, RECORD, "os", Infinity, () => 0).start();
   return { harness, hints, events, target, keep };
 }
 

@@ -203,8 +203,8 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, RowScanHa
 
   /** Updates the index when a hinted copy is appended or, if `record` is null, removed. */
   onAppending(key: Bytes, _before: Bytes | null, record: Bytes | null): void {
-    const place = parseHintKey(key);
-    if (place !== null) this.#copiesChanged[slotOfRecordKey(place.storageKey)] = this.#deps.clock.reading();
+    const parsed = parseHintKey(key);
+    if (parsed !== null) this.#copiesChanged[slotOfRecordKey(parsed.storageKey)] = this.#deps.clock.reading();
     if (record === null) this.#index.forget(key);
     else this.#note(key, key.length + record.length, sinceOfRecord(record));
   }

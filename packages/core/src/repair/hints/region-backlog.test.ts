@@ -14,7 +14,7 @@ class Harness extends OneReplica {
   isRecovering = false;
   isCutOff = false;
   readonly backlog = new RegionBacklog(
-    this.partsWith({
+    this.depsWith({
       limits: this.limits,
       events: { event: (_level, name) => void this.events.push(name) },
       isRecovering: () => this.isRecovering,
@@ -100,7 +100,7 @@ test.each<[string, (harness: Harness) => unknown, number]>([
 
 test("the disk is searched for references once, when there is another region", () => {
   const [alone, harness] = [new OneReplica(null), new Harness()];
-  for (const backlog of [new RegionBacklog(alone.partsWith({})), harness.backlog, harness.backlog])
+  for (const backlog of [new RegionBacklog(alone.depsWith({})), harness.backlog, harness.backlog])
     backlog.start();
   expect([alone.storage.rangesRead, harness.storage.rangesRead]).toEqual([0, 1]);
 });

@@ -102,7 +102,7 @@ export class RegionBacklog extends Timer implements RegionKeeper {
   /** For each hint, the writes that wait for its delivery, and the hint revision that each needs. */
   readonly #awaited = new Map<
     Hint,
-    readonly { readonly crossing: RegionWaiter; readonly revision: number }[]
+    readonly { readonly waiter: RegionWaiter; readonly revision: number }[]
   >();
   readonly #urgent: Urgent;
   /** When a delivery to each member last failed, in monotonic ms. */
@@ -153,17 +153,17 @@ export class RegionBacklog extends Timer implements RegionKeeper {
       .find(({ region }) => region.name === name)
       ?.backlog.expedite();
     for (const [hint, awaited] of this.#awaited)
-      if (awaited.some(({ crossing }) => !crossing.isOver)) this.#urgent.add(hint);
+      if (awaited.some(({ waiter }) => !waiter.isOver)) this.#urgent.add(hint);
   }
 
-  enqueue(storageKey: Bytes, crossing: RegionWaiter | null = null): void {
+  enqueue(storageKey: Bytes, waiter: RegionWaiter | null = null): void {
     const regionQueues = this.#currentQueues();
     const namespace = namespaceOfRecordKey(storageKey);
     if (regionQueues.length === 0 || (namespace === SYSTEM_NAMESPACE && !isReadInEachRegion(storageKey)))
       return;
     for (const regionQueue of regionQueues)
       if (this.#deps.placement.isIn(regionQueue.region.id, namespace))
-        this.#enqueueFor(regionQueue, storageKey, crossing);
+        this.#enqueueFor(regionQueue, storageKey, waiter);
   }
 
   /** Removes a reference from the index and from disk. `key` is the hint's key, not the record's. */
@@ -181,8 +181,8 @@ export class RegionBacklog extends Timer implements RegionKeeper {
   status(): RegionBacklogStatus[] {
     const nowMs = this.#deps.clock.readingMs();
     return this.#currentQueues().map(
-      ({ region: { name }, backlog: { backlogSize: regionQueue, lastCode }, delivered }) => {
-        const { keys, bytes, sinceMs } = regionQueue;
+      ({ region: { name }, backlog: { backlogSize, lastCode }, delivered }) => {
+        const { keys, bytes, sinceMs } = backlogSize;
         return { name, keys, bytes, oldestMs: Math.max(0, nowMs - sinceMs), delivered, lastCode };
       },
     );
@@ -214,18 +214,18 @@ export class RegionBacklog extends Timer implements RegionKeeper {
     }
   }
 
-  #enqueueFor({ region, backlog }: RegionQueue, storageKey: Bytes, crossing: RegionWaiter | null): void {
-    const hint = this.#deps.limits.regionWindowMax > 0 ? backlog.refer(storageKey, crossing !== null) : null;
-    if (crossing === null) return;
-    crossing.onEnqueued(region.name);
+  #enqueueFor({ region, backlog }: RegionQueue, storageKey: Bytes, waiter: RegionWaiter | null): void {
+    const hint = this.#deps.limits.regionWindowMax > 0 ? backlog.refer(storageKey, waiter !== null) : null;
+    if (waiter === null) return;
+    waiter.onEnqueued(region.name);
     if (hint === null) {
-      crossing.onReachedRegion(region.name, false);
+      waiter.onReachedRegion(region.name, false);
       return;
     }
     const others = (this.#awaited.get(hint) ?? []).filter(
-      (each) => !each.crossing.isOver && each.crossing !== crossing,
+      (each) => !each.waiter.isOver && each.waiter !== waiter,
     );
-    this.#awaited.set(hint, [...others, { crossing, revision: hint.revision }]);
+    this.#awaited.set(hint, [...others, { waiter, revision: hint.revision }]);
     this.#urgent.add(hint);
   }
 
@@ -235,14 +235,12 @@ export class RegionBacklog extends Timer implements RegionKeeper {
     const left = awaited.filter((each) => each.revision > revision);
     if (left.length > 0) this.#awaited.set(hint, left);
     else this.#awaited.delete(hint);
-    for (const each of awaited)
-      if (each.revision <= revision) each.crossing.onReachedRegion(name, atMajority);
+    for (const each of awaited) if (each.revision <= revision) each.waiter.onReachedRegion(name, atMajority);
   }
 
   /** Whether a client still waits for the hint. Removes those that have given up, so that a long outage does not collect them. */
   #isAwaited(hint: Hint): boolean {
-    if (this.#awaited.get(hint)?.every(({ crossing }) => crossing.isOver) === true)
-      this.#awaited.delete(hint);
+    if (this.#awaited.get(hint)?.every(({ waiter }) => waiter.isOver) === true) this.#awaited.delete(hint);
     return this.#awaited.has(hint);
   }
 

@@ -19,7 +19,7 @@ function deliver(answers: string[], { value = RECORD, isOld = false, isDiskSlow 
   const calls: ((result: never) => void)[] = [];
   harness.change(twoRegions());
   harness.storage.held = isDiskSlow;
-  const deps = harness.partsWith<RegionDeliveryDeps>({
+  const deps = harness.depsWith<RegionDeliveryDeps>({
     operations: new SlotTable(),
     arrivals: new Arrivals(harness.timers),
     budget: { waiting: () => 0, charge: () => undefined, request: (kind, waiter) => waiter.onGranted(kind) },

@@ -78,7 +78,7 @@ class RegionFanOut extends Operation<RegionDeliveryDeps> {
     const begin = (merge: RecordMerge, { key, value }: Row, row: number): OutcomeCode => {
       const code = refusalOfRecord(deps, key, value, this.#caller.epoch, () => this.#isReplica(key));
       if (code !== "OK") return code;
-      this.#place(key, row);
+      this.#assignRow(key, row);
       merge.start();
       return "OK";
     };
@@ -118,7 +118,7 @@ class RegionFanOut extends Operation<RegionDeliveryDeps> {
       .includes(self);
   }
 
-  #place(key: Bytes, row: number): void {
+  #assignRow(key: Bytes, row: number): void {
     const { members, extra } = this.deps.placement.electorateOfRecordKey(key);
     this.#needed[row] = replicasNeeded(QUORUM, members.length, extra);
     for (const member of members) {

@@ -13,7 +13,7 @@ export interface GcBlockersDeps {
   readonly topology: Topology;
   readonly limits: Limits;
   readonly peers: Pick<Peers, "reachable">;
-  readonly gcServer: Pick<GcServer, "clocks">;
+  readonly gcServer: Pick<GcServer, "history">;
   readonly isRecovering: () => boolean;
 }
 
@@ -50,10 +50,10 @@ export class GcBlockers {
     const { self, topology, limits, peers, gcServer, isRecovering } = this.#deps;
     if (this.#epoch !== topology.epoch) this.#group();
     const restored = new Map<GcBlocker, readonly MemberId[]>();
-    const { clocks } = gcServer;
-    if (clocks.restoredMembers().size > 0)
+    const { history } = gcServer;
+    if (history.restoredMembers().size > 0)
       for (const [partition, blocker] of this.#byPartition)
-        if (clocks.of(partition).restored.length > 0) restored.set(blocker, clocks.of(partition).restored);
+        if (history.of(partition).restored.length > 0) restored.set(blocker, history.of(partition).restored);
     for (const blocker of this.#byMembers.values()) {
       const unavailable = blocker.members.filter((id) => id !== self && !peers.reachable(id));
       const absent = [...new Set([...unavailable, ...(restored.get(blocker) ?? [])])];

@@ -21,14 +21,14 @@ export const getGcHistory = defineCall({
   request: fields({ count: u16, kept: list(u16, SLOTS) }),
   reply: GcHistory.codec,
   serve({ gcServer }: { readonly gcServer: GcServer }, { count, kept }, caller) {
-    const { clocks } = gcServer;
+    const { history } = gcServer;
     if (!gcServer.isLoaded) caller.refuse("LOADING");
-    else if (count !== clocks.count) caller.refuse("EPOCH");
+    else if (count !== history.count) caller.refuse("EPOCH");
     else if (kept.some((partition) => partition >= count)) caller.refuse("INVALID");
-    else if (kept.length === 0) caller.reply(clocks);
+    else if (kept.length === 0) caller.reply(history);
     else {
-      for (const partition of kept) clocks.noteRestored(partition, caller.peer);
-      gcServer.save(() => caller.reply(clocks));
+      for (const partition of kept) history.noteRestored(partition, caller.peer);
+      gcServer.save(() => caller.reply(history));
     }
   },
 });
@@ -38,10 +38,10 @@ export function fetchGcHistory(
   { calls, gcServer }: { readonly calls: Calls; readonly gcServer: GcServer },
   peer: MemberId,
   kept: readonly number[],
-  ended: (code: OutcomeCode, clocks: GcHistory | null) => void,
+  ended: (code: OutcomeCode, history: GcHistory | null) => void,
 ): void {
-  calls.call(peer, getGcHistory, { count: gcServer.clocks.count, kept }, ({ code, reply }) => {
-    if (reply !== null && reply.count > gcServer.clocks.count) ended("EPOCH", null);
+  calls.call(peer, getGcHistory, { count: gcServer.history.count, kept }, ({ code, reply }) => {
+    if (reply !== null && reply.count > gcServer.history.count) ended("EPOCH", null);
     else ended(code, reply);
   });
 }
@@ -56,11 +56,11 @@ export function copyGcHistory(
   peer: MemberId,
   ended: (code: OutcomeCode) => void,
 ): void {
-  fetchGcHistory({ calls, gcServer: server }, peer, [], (code, clocks) => {
-    if (clocks === null) ended(code);
+  fetchGcHistory({ calls, gcServer: server }, peer, [], (code, history) => {
+    if (history === null) ended(code);
     else if (!server.isLoaded) ended("LOADING");
     else {
-      server.learn(clocks);
+      server.learn(history);
       server.save(() => ended("OK"));
     }
   });

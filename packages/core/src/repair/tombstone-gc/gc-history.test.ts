@@ -13,7 +13,7 @@ function clocks(answered: Record<number, number>, purges: Record<number, number>
 }
 
 function outdated(own: GcHistory, other: GcHistory, region = HERE): number[] {
-  return other.ordered().filter((partition) => own.isOutdatedBy(other, region, partition));
+  return other.purgedPartitions().filter((partition) => own.isOutdatedBy(other, region, partition));
 }
 
 test("a directory is outdated only in the partitions where it missed the GC prepare of a purge", () => {
@@ -69,7 +69,11 @@ test("only changed partitions are stored, and rows from before and after a split
   expect([6, 7, 8].map((partition) => read.of(partition))).toEqual(
     [6, 7, 8].map((partition) => own.of(partition)),
   );
-  expect([read.of(6).isFallback, read.of(7).isFallback, read.ordered()]).toEqual([true, false, [6, 7]]);
+  expect([read.of(6).isFallback, read.of(7).isFallback, read.purgedPartitions()]).toEqual([
+    true,
+    false,
+    [6, 7],
+  ]);
   expect(decode(GcHistory.codec, rows[0]?.subarray(0, -1) ?? new Uint8Array())).toBeNull();
 });
 

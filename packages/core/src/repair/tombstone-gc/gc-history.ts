@@ -205,7 +205,7 @@ export class GcHistory {
   }
 
   /** The partitions with a recorded purge request. */
-  ordered(): number[] {
+  purgedPartitions(): number[] {
     return [...this.#entries].filter(([, { purges }]) => purges.length > 0).map(([partition]) => partition);
   }
 
@@ -229,41 +229,41 @@ export class GcHistory {
 
   /** Puts the rows of `takeChanges` together again. A row from after a split overrides that of the whole partition. */
   static fromRows(rows: readonly GcHistory[]): GcHistory {
-    const clocks = new GcHistory();
+    const history = new GcHistory();
     for (const row of rows.toSorted((a, b) => a.#count - b.#count)) {
-      clocks.splitInto(row.#count);
-      if (row.#entries.size === 0) clocks.#withFactsOf(row);
-      for (const [partition, known] of row.#entries) clocks.#entries.set(partition, known);
+      history.splitInto(row.#count);
+      if (row.#entries.size === 0) history.#withFactsOf(row);
+      for (const [partition, known] of row.#entries) history.#entries.set(partition, known);
     }
-    return clocks;
+    return history;
   }
 
   /** The format in which the history is stored and sent. */
   static get codec(): Codec<GcHistory> {
     return {
       layout: stored.layout,
-      write: (out, clocks) => {
-        const { intactEpoch, lastLoss, lastUse, hasOrphanedData, count } = clocks;
-        const entries = [...clocks.#entries].map(([partition, known]) => ({ partition, entry: known }));
+      write: (out, history) => {
+        const { intactEpoch, lastLoss, lastUse, hasOrphanedData, count } = history;
+        const entries = [...history.#entries].map(([partition, known]) => ({ partition, entry: known }));
         stored.write(out, {
           intactEpoch,
           lastLoss,
           lastUse,
-          current: clocks.#current,
+          current: history.#current,
           hasOrphanedData,
-          omissions: [...clocks.#omissions.values()],
+          omissions: [...history.#omissions.values()],
           count,
           entries,
         });
       },
       read: (reader) => {
         const { current, omissions, count, entries, ...facts } = stored.read(reader);
-        const clocks = Object.assign(new GcHistory(), facts);
-        clocks.#current = current;
-        for (const omission of omissions) clocks.noteOmission(omission);
-        clocks.#count = count;
-        clocks.#entries = new Map(entries.map(({ partition, entry: known }) => [partition, known]));
-        return clocks;
+        const history = Object.assign(new GcHistory(), facts);
+        history.#current = current;
+        for (const omission of omissions) history.noteOmission(omission);
+        history.#count = count;
+        history.#entries = new Map(entries.map(({ partition, entry: known }) => [partition, known]));
+        return history;
       },
     };
   }

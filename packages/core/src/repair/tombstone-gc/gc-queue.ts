@@ -56,7 +56,7 @@ const ASKING_MAX = 8;
 export class GcQueue {
   readonly #deps: GcQueueDeps;
   /** Open batches, by the name of their participant set. */
-  readonly #gathered = new Map<string, GcBatch>();
+  readonly #batches = new Map<string, GcBatch>();
   /** The participant sets of this epoch, by namespace and partition. */
   #participantSets = { epoch: 0, known: new Map<number, Participants>() };
   /** Key hashes of the records in a batch or a running round. On a collision, the second key is left for a later round. */
@@ -101,17 +101,16 @@ export class GcQueue {
     if (vectorEntries.length === 0) return;
     const item = { storageKey: copyBytes(storageKey), vectorEntries };
     const bytes = storageKey.length + vectorEntries.length;
-    const gathering = this.#gatheringFor(this.#participantsOf(info, storageKey), bytes);
-    gathering.items.push(item);
-    gathering.bytes += bytes;
+    const batch = this.#batchFor(this.#participantsOf(info, storageKey), bytes);
+    batch.items.push(item);
+    batch.bytes += bytes;
     this.#hashes.add(hash);
     this.#count(slotOfRecordKey(storageKey), 1);
   }
 
   /** Starts a round for each batch that has waited `GATHER_MS` without filling up. */
   onTick(nowMs: number): void {
-    for (const gathering of this.#gathered.values())
-      if (nowMs - gathering.sinceMs >= GATHER_MS) this.#begin(gathering);
+    for (const batch of this.#batches.values()) if (nowMs - batch.sinceMs >= GATHER_MS) this.#begin(batch);
   }
 
   #participantsOf(info: NamespaceInfo, storageKey: Bytes): Participants {
@@ -151,18 +150,18 @@ export class GcQueue {
   }
 
   /** Returns the participant set's open batch, with room for `bytes` more. A full batch is started as a round and replaced. */
-  #gatheringFor(participants: Participants, bytes: number): GcBatch {
-    const known = this.#gathered.get(participants.name);
+  #batchFor(participants: Participants, bytes: number): GcBatch {
+    const known = this.#batches.get(participants.name);
     if (known !== undefined && known.items.length < RECORDS_MAX && known.bytes + bytes <= ROUND_BYTES)
       return known;
     if (known !== undefined) this.#begin(known);
     const begun = { participants, items: [], sinceMs: this.#deps.timers.nowMs(), bytes: 0 };
-    this.#gathered.set(participants.name, begun);
+    this.#batches.set(participants.name, begun);
     return begun;
   }
 
   #begin({ participants: { name, members }, items, bytes }: GcBatch): void {
-    this.#gathered.delete(name);
+    this.#batches.delete(name);
     // The topology may have changed while the batch was collected. Keep only the records that still have this participant set.
     const { placement, topology } = this.#deps;
     const isAlike = ({ storageKey }: GcCandidate): boolean => {

@@ -82,7 +82,7 @@ export class GcRound extends Timer {
   override onTimer(): void {
     const leftMs = this.#waitLeftMs();
     if (leftMs >= 0) this.#deps.timers.after(this, leftMs + 1);
-    else this.#inTurn((...turn) => this.#ask(...turn));
+    else this.#inTurn((...turn) => this.#sendPrepare(...turn));
   }
 
   /** The wait between the GC prepares is measured by the hybrid clock, because replicas judge the age of a record by that one. */
@@ -127,7 +127,7 @@ export class GcRound extends Timer {
     return { count: this.#lists[0]?.length ?? 0, members: this.#members };
   }
 
-  #ask(records: readonly GcCandidate[], release: () => void): void {
+  #sendPrepare(records: readonly GcCandidate[], release: () => void): void {
     const { calls, timers, clock, limits, gcServer } = this.#deps;
     assert(
       this.#waitLeftMs() < 0,
@@ -151,11 +151,11 @@ export class GcRound extends Timer {
       this.#first ??= { clock: asked, answeredClock: clock.reading(), answeredMs: timers.nowMs() };
       if (agreed.length === 0) this.#ended(0);
       else if (++this.#answered < PREPARES) this.onTimer();
-      else this.#inTurn((...turn) => this.#purgeRequest(...turn));
+      else this.#inTurn((...turn) => this.#sendPurge(...turn));
     });
   }
 
-  #purgeRequest(records: readonly GcCandidate[], release: () => void): void {
+  #sendPurge(records: readonly GcCandidate[], release: () => void): void {
     assert(
       this.#answered === PREPARES && this.#first !== null,
       "a purge follows two GC prepares that all members agreed to",

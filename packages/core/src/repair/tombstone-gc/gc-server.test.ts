@@ -117,7 +117,7 @@ test("a GC prepare that arrives before the history is loaded does not overwrite 
   const next = new GcServer(deps);
   next.start();
   const codes: string[] = [];
-  // An empty GC prepare needs no record reads, so only the check that the clocks are loaded can stop an early answer.
+  // An empty GC prepare needs no record reads, so only the check that the history is loaded can stop an early answer.
   next.ask([], { ...SCOPE, clock: 9, since: 0, waitedMs: 0 }, (code) => codes.push(code));
   while (storage.pump());
   const last = new GcServer(deps);
@@ -134,7 +134,7 @@ test("a directory created after a purge is not outdated by it, even after a rest
     const server = new GcServer({ ...deps, isNewDirectory });
     server.start();
     while (storage.pump());
-    return !server.clocks.isOutdatedBy(early, "local", PARTITION);
+    return !server.history.isOutdatedBy(early, "local", PARTITION);
   });
   expect(isAsLate).toEqual([true, true]);
 });
@@ -210,7 +210,7 @@ test("a first GC prepare is rejected after a later one, because only the latest 
 
 test("a restored member blocks GC in its partitions, and invalidates rounds that began before its release", () => {
   const harness = new Harness(TOMBSTONE);
-  harness.server.clocks.noteRestored(PARTITION, 7);
+  harness.server.history.noteRestored(PARTITION, 7);
   expect([harness.ask(), harness.forget()]).toEqual(["LOADING ", "LOADING "]);
   harness.server.release(7);
   harness.next = harness.server.nextPrepareClock();
@@ -251,7 +251,7 @@ const MOVED = lists(1).map((list) => ({ ...list, since: 2 }));
 test.each<[string, string, (harness: Harness) => unknown]>([
   ["has not read its copies yet", "LOADING ", ({ hints }) => Object.assign(hints, { isKnown: false })],
   ["recovers", "LOADING ", ({ deps }) => Object.assign(deps, { isRecovering: () => true })],
-  ["has records to hand over", "LOADING ", ({ server }) => (server.clocks.hasOrphanedData = true)],
+  ["has records to hand over", "LOADING ", ({ server }) => (server.history.hasOrphanedData = true)],
   ["is busy", "OVERLOADED ", ({ deps }) => Object.assign(deps, { limits: { operationsMax: 1 } })],
   ["knows of a later move", "EPOCH ", (harness) => harness.change({ preferenceLists: MOVED })],
 ])("a member that %s refuses a GC prepare", (_, code, prepare) => {
@@ -294,7 +294,7 @@ test("a member does not report that it holds no data before it has read the pref
   let isRecovering = false;
   const empty = { hashTrees: { mayHold: () => false }, hints: { isKnown: true, copiedKeys: () => [] } };
   const stubs = { ...empty, gcServer: harness.server, isRecovering: () => isRecovering };
-  const holdings = new Holdings(harness.partsWith(stubs));
+  const holdings = new Holdings(harness.depsWith(stubs));
   harness.change({ preferenceLists: lists(2).map((list) => ({ ...list, formers: [1] })) });
   expect(holdings.hasOrphanedData()).toBe(true);
   holdings.onTopology();
@@ -314,7 +314,7 @@ test("a directory with a history, or one that cannot be read, does not count as 
     const server = new GcServer({ ...harness.deps, isNewDirectory: true });
     server.start();
     harness.run(0);
-    return server.clocks.answeredAbout(PARTITION);
+    return server.history.answeredAbout(PARTITION);
   });
   expect(answered).toEqual([9, 0]);
 });
@@ -324,7 +324,7 @@ test("a directory does not count as intact while it recovers or its region is fi
   harness.server.save(() => undefined, false);
   harness.change(FILLING);
   harness.server.save(() => undefined);
-  expect(harness.server.clocks.intactEpoch).toBe(0);
+  expect(harness.server.history.intactEpoch).toBe(0);
 });
 
 test("a purge is recorded as an omission for a region that does not store the namespace", () => {
@@ -335,7 +335,7 @@ test("a purge is recorded as an omission for a region that does not store the na
     namespaces: [{ ...NAMESPACE, regions: [1] }],
   });
   harness.forget();
-  expect(new GcHistory().omittedBy(harness.server.clocks, "far")).toMatchObject([{ clock: 5 }]);
+  expect(new GcHistory().omittedBy(harness.server.history, "far")).toMatchObject([{ clock: 5 }]);
 });
 
 test("neither the second GC prepare nor the purge request removes a value that was accepted just now", () => {

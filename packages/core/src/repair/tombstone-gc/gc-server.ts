@@ -99,8 +99,8 @@ const GC_HISTORY_PREFIX = "gc-history";
 
 export class GcServer {
   readonly #deps: GcServerDeps;
-  #clocks = new GcHistory();
-  /** Snapshot of `clocks` as loaded at startup, to recognize GC prepares that were answered before the restart. */
+  #history = new GcHistory();
+  /** Snapshot of `history` as loaded at startup, to recognize GC prepares that were answered before the restart. */
   #before = new GcHistory();
   /** The clock at which a restored member was last released. It may have sent records after an earlier first GC prepare. */
   #releasedClock = 0;
@@ -113,8 +113,8 @@ export class GcServer {
   }
 
   /** The directory's tombstone GC history, valid once `isLoaded` is true. Call `save` after changing it. */
-  get clocks(): GcHistory {
-    return this.#clocks.splitInto(this.#deps.topology.preferenceLists.length);
+  get history(): GcHistory {
+    return this.#history.splitInto(this.#deps.topology.preferenceLists.length);
   }
 
   start(): void {
@@ -131,37 +131,37 @@ export class GcServer {
     const { self, topology, clock, isNewDirectory } = this.#deps;
     const region = regionNameOf(topology, self);
     const readable = rows.filter((row) => row !== null);
-    [this.#clocks, this.#before] = [GcHistory.fromRows(readable), GcHistory.fromRows(readable)];
-    const { clocks } = this;
+    [this.#history, this.#before] = [GcHistory.fromRows(readable), GcHistory.fromRows(readable)];
+    const { history } = this;
     const isUnreadable = !isWhole || readable.length < rows.length;
     // An unreadable row may have held a purge request as late as now, so assume one: restored members then count as
     // outdated. The assumed purge request proves no repair, so also record a loss. That makes those members ask the operator
     // instead of removing their data.
     if (isUnreadable) {
-      clocks.lastLoss = clock.reading();
-      for (let partition = 0; partition < clocks.count; partition++)
-        clocks.recordPurge(partition, region, clocks.lastLoss);
+      history.lastLoss = clock.reading();
+      for (let partition = 0; partition < history.count; partition++)
+        history.recordPurge(partition, region, history.lastLoss);
       // The row may also have said that orphaned records wait for their handover. `Moves` finds out whether there are any.
-      clocks.hasOrphanedData = true;
+      history.hasOrphanedData = true;
     }
     this.isLoaded = true;
-    this.lastPurgeClock = clocks.latestPurge();
+    this.lastPurgeClock = history.latestPurge();
     if (isUnreadable || rows.length > 0 || !isNewDirectory) return;
-    clocks.noteCurrent(clock.reading());
+    history.noteCurrent(clock.reading());
     this.save(() => undefined);
   }
 
   /** Returns the clock for this member's next GC prepare, later than that of any GC prepare that it has sent or answered. */
   nextPrepareClock(): number {
     const { clock } = this.#deps;
-    const next = Math.max(clock.reading(), this.clocks.lastUse) + 1;
+    const next = Math.max(clock.reading(), this.history.lastUse) + 1;
     // Advance the hybrid clock, so that no later local event appears to precede the GC prepare.
     clock.observe(next);
     return next;
   }
 
   /**
-   * Persists `clocks`. `ended` is called when they, and all earlier appends, are fsynced. `isIntact` says that the
+   * Persists `history`. `ended` is called when it and all earlier appends are fsynced. `isIntact` says that the
    * directory holds all of its partitions, which updates `intactEpoch`.
    */
   save(ended: () => void, isIntact = !this.#deps.isRecovering()): void {
@@ -169,8 +169,8 @@ export class GcServer {
     assert(this.isLoaded, "the history of forgetting is loaded before it is overwritten");
     const { regions = [], region = 0, epoch } = topology;
     if (isIntact && regions.find(({ id }) => id === region)?.change?.kind !== "syncing")
-      this.clocks.intactEpoch = epoch;
-    for (const [name, row] of this.clocks.takeChanges()) {
+      this.history.intactEpoch = epoch;
+    for (const [name, row] of this.history.takeChanges()) {
       const handler = { onStored: name === "" ? ended : () => undefined, onRows: () => undefined };
       storage.append(
         metadataKey(GC_HISTORY_PREFIX + name),
@@ -182,25 +182,25 @@ export class GcServer {
     }
   }
 
-  /** Saves `clocks` if a partition's entry has changed. */
+  /** Saves `history` if a partition's entry has changed. */
   saveChanges(): void {
-    if (this.clocks.hasChanges) this.save(() => undefined, false);
+    if (this.history.hasChanges) this.save(() => undefined, false);
   }
 
   /** Adopts a peer's history of the partitions whose lists name this member. Call `save` afterward. */
   learn(other: GcHistory): void {
     const { self, topology } = this.#deps;
-    this.clocks.learn(other, (partition) => {
+    this.history.learn(other, (partition) => {
       const list = topology.preferenceLists[partition];
       return list !== undefined && isHolder(list, self);
     });
-    this.lastPurgeClock = this.clocks.latestPurge();
+    this.lastPurgeClock = this.history.latestPurge();
   }
 
   /** Unblocks the rounds that a restored member was blocking. */
   release(member: MemberId): void {
     this.#releasedClock = this.#deps.clock.reading();
-    this.clocks.release(member);
+    this.history.release(member);
     this.saveChanges();
   }
 
@@ -218,16 +218,16 @@ export class GcServer {
       ended(NOT_REPAIRED, []);
     else
       this.#each(items, since > 0 ? "second-prepare" : "first-prepare", since, (answers) => {
-        const { clocks } = this;
+        const { history } = this;
         const stamped = since > 0 ? [] : partitions;
         // Refuse an overtaken GC prepare: a partition stores only its latest answered clock, which covers earlier ones.
         if (
-          clocks.count !== prepareRequest.count ||
-          stamped.some((each) => clocks.answeredAbout(each) >= clock)
+          history.count !== prepareRequest.count ||
+          stamped.some((each) => history.answeredAbout(each) >= clock)
         )
           return ended("CONFLICT", []);
-        for (const partition of stamped) clocks.noteAnswered(partition, clock);
-        clocks.lastUse = Math.max(clocks.lastUse, clock);
+        for (const partition of stamped) history.noteAnswered(partition, clock);
+        history.lastUse = Math.max(history.lastUse, clock);
         this.save(() => ended("OK", answers));
       });
   }
@@ -250,14 +250,14 @@ export class GcServer {
 
   /** Returns `OK` if this member can take part in the round whose first GC prepare has the clock `first`. */
   #admit(items: readonly GcCandidate[], scope: GcScope, first: number): OutcomeCode {
-    const code = this.#able(items);
+    const code = this.#availability(items);
     if (code !== "OK") return code;
-    const { clocks } = this;
-    if (scope.count !== clocks.count || !this.#asksAll(items, scope)) return "EPOCH";
+    const { history } = this;
+    if (scope.count !== history.count || !this.#asksAll(items, scope)) return "EPOCH";
     const partitions = this.#partitionsOf(items);
-    if (partitions.some((partition) => clocks.of(partition).restored.length > 0)) return "LOADING";
+    if (partitions.some((partition) => history.of(partition).restored.length > 0)) return "LOADING";
     // After a restart this member no longer knows which fallback copies it kept since the first GC prepare.
-    const before = this.#before.splitInto(clocks.count);
+    const before = this.#before.splitInto(history.count);
     const isVoid =
       first <= this.#releasedClock || partitions.some((each) => before.of(each).answered >= first);
     return isVoid ? "CONFLICT" : "OK";
@@ -291,23 +291,23 @@ export class GcServer {
     for (const info of this.#namespacesOf(items))
       for (const { id, name } of otherRegions(topology)) {
         if (isAskedIn(info, id)) asked.add(name);
-        else this.clocks.noteOmission({ region: name, namespace: info.id, clock });
+        else this.history.noteOmission({ region: name, namespace: info.id, clock });
       }
     for (const partition of this.#partitionsOf(items))
-      for (const region of asked) this.clocks.recordPurge(partition, region, clock);
+      for (const region of asked) this.history.recordPurge(partition, region, clock);
   }
 
   /**
    * Returns `OK` if this member can take part in a round now, else the reason why not. A full disk is no obstacle: the
    * disk reserve exists for work that frees space.
    */
-  #able(items: readonly GcCandidate[]): OutcomeCode {
+  #availability(items: readonly GcCandidate[]): OutcomeCode {
     const { storable, isRecovering, store, limits } = this.#deps;
     // The store limits the number of waiting reads. Leave at least half of that limit to clients.
     if (store.waiting + items.length > limits.operationsMax / 2) return "OVERLOADED";
-    // Answering saves all of `clocks`, which would overwrite the stored purge requests if they were not loaded yet. Orphaned
+    // Answering saves all of `history`, which would overwrite the stored purge requests if they were not loaded yet. Orphaned
     // records are still to be handed over, and would bring back keys that are purged before then.
-    const code = isRecovering() || !this.isLoaded || this.clocks.hasOrphanedData ? "LOADING" : storable();
+    const code = isRecovering() || !this.isLoaded || this.history.hasOrphanedData ? "LOADING" : storable();
     return code === "DISKFULL" ? "OK" : code;
   }
 
@@ -378,7 +378,7 @@ class RecordCheck implements RecordHandler, AcceptorHandler {
     const state = found ?? NEW_ACCEPTOR;
     const isAgreed = this.#isPurgeable(entry, state);
     if (isAgreed && this.#step === "purge") this.#purge(entry, found === null || isBallot(state.promised));
-    else if (isAgreed && this.#step === "second-prepare" && state.record.length > 0) this.#empty(state);
+    else if (isAgreed && this.#step === "second-prepare" && state.record.length > 0) this.#clearValue(state);
     else this.#end(entry, isAgreed);
   }
 
@@ -409,7 +409,7 @@ class RecordCheck implements RecordHandler, AcceptorHandler {
    * obsolete. Otherwise a replica that misses the purge request and then loses its record would take the value for an unfinished
    * proposal and bring it back.
    */
-  #empty(state: AcceptorState): void {
+  #clearValue(state: AcceptorState): void {
     this.#deps.acceptors.put(acceptorKey(this.#item.storageKey), { ...state, record: EMPTY_BYTES }, this);
   }
 

@@ -14,7 +14,7 @@ const FALLBACK = { ...OUTSIDE, fallbacks: [1] };
 /** A member in epoch 2 that has records of partition 1, and a copy of `KEY`. */
 class Harness extends AmongPeers {
   peerEpoch = 2;
-  readonly all = this.partsWith<HoldingsDeps>({
+  readonly all = this.depsWith<HoldingsDeps>({
     ...this.stubs,
     links: { ...this.stubs.peers, epochOf: () => this.peerEpoch },
     hashTrees: { mayHold: (partition) => partition === 1 },
@@ -44,12 +44,12 @@ test("a fallback of the first epoch needs no replica to see it", () => {
   const holdings = new Holdings({ ...all, links, topology: { ...topology.current, epoch: 1 } });
   expect(holdings.mayKeep(KEY)).toBe(true);
   holdings.onTopology();
-  expect(server.clocks.of(0)).toMatchObject({ isFallback: true, answered: 0 });
+  expect(server.history.of(0)).toMatchObject({ isFallback: true, answered: 0 });
 });
 
 test("a split renumbers the partitions, so new fallbacks and former members begin to wait again", () => {
   const fallback = Object.assign(new Harness().place(FALLBACK).place(FALLBACK, 32), { peerEpoch: 3 });
-  expect(fallback.pass(1).server.clocks.of(0).isFallback).toBe(false);
+  expect(fallback.pass(1).server.history.of(0).isFallback).toBe(false);
   const harness = new Harness().place({});
   const vacatedAfter = (seconds: number) => harness.pass(seconds).holdings.vacated().length;
   for (const count of [16, 32]) {
@@ -60,7 +60,7 @@ test("a split renumbers the partitions, so new fallbacks and former members begi
 
 test("a member that enters a list is up to date only where it has no data", () => {
   const { server, clock } = new Harness().place(OUTSIDE).place({});
-  expect([0, 1].map((partition) => server.clocks.answeredAbout(partition))).toEqual([clock.reading(), 0]);
+  expect([0, 1].map((partition) => server.history.answeredAbout(partition))).toEqual([clock.reading(), 0]);
 });
 
 test.each([
@@ -78,7 +78,7 @@ test.each<[string, string, (harness: Harness) => unknown]>([
   ["is listed for all its data", "OK", () => null],
   ["knows later lists", "EPOCH", (harness) => harness.place({}).place({})],
   ["has an orphaned copy", "LOADING", (harness) => harness.place(OUTSIDE)],
-  ["has orphaned records", "LOADING", ({ server }) => (server.clocks.hasOrphanedData = true)],
+  ["has orphaned records", "LOADING", ({ server }) => (server.history.hasOrphanedData = true)],
   ["recovers", "LOADING", (harness) => (harness.isRecovering = true)],
 ])("a restored member that %s answers HasNoOrphanedData with %s", (_, code, prepare) => {
   const [harness, said] = [new Harness().place({}), new Array<string>()];
@@ -114,13 +114,13 @@ test("a member adopts a peer's history of the partitions whose lists name it", (
 test("unavailable and restored members of local partitions are reported as GC blockers until a round has had time to finish", () => {
   const harness = Object.assign(new AmongPeers(), { away: [2] });
   harness.change({ preferenceLists: [...lists(1), ...lists(1, 3), ...lists(2), ...lists(2)] });
-  const blockers = new GcBlockers(harness.partsWith(harness.stubs), () => true);
+  const blockers = new GcBlockers(harness.depsWith(harness.stubs), () => true);
   const expectAt = (nowMs: number, sinceMs: number, ...names: string[]) => {
     blockers.onTick(nowMs);
     expect(blockers.longest()).toEqual({ sinceMs, names });
   };
   expectAt(1, 0);
-  harness.server.clocks.noteRestored(0, 2);
+  harness.server.history.noteRestored(0, 2);
   expectAt(2, 2, "member-2");
   harness.away = [3];
   harness.server.release(2);
@@ -142,5 +142,5 @@ test.each([
     log: { unverifiedSince: () => new Map() },
     regions: { status: () => [] },
   };
-  expect(isRepairedWithin(harness.partsWith(stubs), 5, [0], [1, 3])).toBe(isRepaired);
+  expect(isRepairedWithin(harness.depsWith(stubs), 5, [0], [1, 3])).toBe(isRepaired);
 });

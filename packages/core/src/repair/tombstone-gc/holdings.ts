@@ -91,7 +91,7 @@ export class Holdings extends Timer {
   /** Whether this member may keep a copy of the key as its fallback. In the first epoch, every replica knows its fallbacks. */
   mayKeep(storageKey: Bytes): boolean {
     const { topology, gcServer } = this.#deps;
-    return topology.epoch === 1 || gcServer.clocks.of(this.#partitionOf(storageKey)).isFallback;
+    return topology.epoch === 1 || gcServer.history.of(this.#partitionOf(storageKey)).isFallback;
   }
 
   /** The partitions of which this member is a former member and holds nothing anymore. */
@@ -102,7 +102,7 @@ export class Holdings extends Timer {
   /** Whether this member may have data of a partition whose list does not name it. */
   hasOrphanedData(): boolean {
     const { topology, gcServer, isRecovering } = this.#deps;
-    if (this.#epoch !== topology.epoch || isRecovering() || gcServer.clocks.hasOrphanedData) return true;
+    if (this.#epoch !== topology.epoch || isRecovering() || gcServer.history.hasOrphanedData) return true;
     return [...this.#copied()].some((partition) => !this.#listed.has(partition));
   }
 
@@ -125,7 +125,7 @@ export class Holdings extends Timer {
 
   #readLists(): void {
     const { self, topology, timers, gcServer } = this.#deps;
-    const { clocks } = gcServer;
+    const { history } = gcServer;
     const lists = topology.preferenceLists;
     const isComparable = this.#count === lists.length;
     const [listed, unconfirmed, former] = [
@@ -135,10 +135,10 @@ export class Holdings extends Timer {
     ];
     for (const [partition, list] of lists.entries()) {
       const isFallback = list.fallbacks.includes(self);
-      if (!isFallback) clocks.noteFallback(partition, false);
+      if (!isFallback) history.noteFallback(partition, false);
       if (!isHolder(list, self)) continue;
       listed.add(partition);
-      if (isFallback && !clocks.of(partition).isFallback)
+      if (isFallback && !history.of(partition).isFallback)
         unconfirmed.set(
           partition,
           (isComparable ? this.#unconfirmed.get(partition) : undefined) ?? topology.epoch,
@@ -163,7 +163,7 @@ export class Holdings extends Timer {
       .map(([partition]) => partition);
     for (const partition of confirmed) {
       this.#unconfirmed.delete(partition);
-      gcServer.clocks.noteFallback(partition, true);
+      gcServer.history.noteFallback(partition, true);
     }
     if (topology.epoch > 1) this.#noteEmpty(confirmed);
     gcServer.saveChanges();
@@ -175,7 +175,7 @@ export class Holdings extends Timer {
     const { gcServer, clock } = this.#deps;
     const holds = this.holds();
     for (const partition of partitions)
-      if (!holds(partition)) gcServer.clocks.noteAnswered(partition, clock.reading());
+      if (!holds(partition)) gcServer.history.noteAnswered(partition, clock.reading());
   }
 
   /** A former member waits for `recordAgeMsMax`, because until then a record that it had accepted may still be stored. */
@@ -194,7 +194,7 @@ export class Holdings extends Timer {
 
   #askRestored(): void {
     const { topology, calls, gcServer } = this.#deps;
-    for (const member of gcServer.clocks.restoredMembers()) {
+    for (const member of gcServer.history.restoredMembers()) {
       if (isGone(topology, member)) gcServer.release(member);
       else
         calls.call(member, hasNoOrphanedData, {}, ({ code }) => {

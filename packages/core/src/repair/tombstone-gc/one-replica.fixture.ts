@@ -47,8 +47,8 @@ export function callerWith(codes: string[]) {
   return { peer: 2, epoch: 1, deadline: 0, reply: () => refuse("OK"), refuse };
 }
 
-type Stubs<Parts> = {
-  [Name in keyof Parts]?: Parts[Name] extends () => unknown ? Parts[Name] : Partial<Parts[Name]>;
+type Stubs<Deps> = {
+  [Name in keyof Deps]?: Deps[Name] extends () => unknown ? Deps[Name] : Partial<Deps[Name]>;
 };
 
 export class OneReplica {
@@ -87,15 +87,15 @@ export class OneReplica {
       rows.set(latin1Decode(acceptorKey(KEY)), encodeAcceptorRow({ ...NEW_ACCEPTOR, ...accepted }));
   }
 
-  /** The parts for a class under test: those of this replica, an unlimited budget, and `stubs` for whatever else the test reaches. */
-  partsWith<Parts>(stubs: NoInfer<Stubs<Parts>>): Parts {
+  /** The deps for a class under test: those of this replica, an unlimited budget, and `stubs` for whatever else the test reaches. */
+  depsWith<Deps>(stubs: NoInfer<Stubs<Deps>>): Deps {
     const budget: Partial<Budget> = {
       charge: () => undefined,
       operationsOfPage: () => 8,
       request: (kind, waiter) => waiter.onGranted(kind),
     };
     const more = { timers: this.timers, budget, random: new Prng(1), events: { event: () => undefined } };
-    return { ...this.deps, ...more, records: { store: this.store }, ...stubs } as Parts;
+    return { ...this.deps, ...more, records: { store: this.store }, ...stubs } as Deps;
   }
 
   change(changes: Parameters<typeof followedBy>[1]): void {

@@ -67,7 +67,7 @@ class Harness extends AmongPeers {
     Class: new (parts: never, trees: HashTrees) => Sweeper,
     away: number[] = [],
   ): Sweeper {
-    const parts = this.partsWith<object>({ ...this.stubs, scans: this, expiredServer: {} });
+    const parts = this.depsWith<object>({ ...this.stubs, scans: this, expiredServer: {} });
     const sweeper = new Class(parts as never, { trees: this.trees } as unknown as HashTrees);
     [this.away, this.clock.expiry.clocks] = [away, 2];
     sweeper.start();
@@ -163,7 +163,7 @@ test.each<[string, number, number, Partial<Record<"before" | "queued" | "asked",
   ["one refuses while others await repair", 2, 9.5, { asked: (harness) => (harness.answer = unrepaired) }],
 ])("if %s, a round calls both regions %i times and ends after %d seconds", (_, calls, seconds, acts) => {
   const harness = new Harness();
-  const queue = new GcQueue(harness.partsWith(harness.stubs));
+  const queue = new GcQueue(harness.depsWith(harness.stubs));
   harness.change(twoRegions());
   acts.before?.(harness);
   queue.add(KEY, DEAD);
@@ -179,7 +179,7 @@ test.each<[string, number, number, Partial<Record<"before" | "queued" | "asked",
 
 test("at most eight rounds have a GC prepare in flight", () => {
   const harness = new Harness();
-  const queue = new GcQueue(harness.partsWith(harness.stubs));
+  const queue = new GcQueue(harness.depsWith(harness.stubs));
   harness.change({ preferenceLists: lists(1).map((list, at) => ({ ...list, fallbacks: [2 + at] })) });
   times(100, (at) => queue.add(keyOf(`${at}`), DEAD));
   queue.onTick(Infinity);

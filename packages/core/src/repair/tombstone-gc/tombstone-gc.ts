@@ -6,9 +6,9 @@
  * A record's first replica queues it when it is committed. It finds expired and missed records by reading slots that
  * have dead records. Then it runs a round:
  *
- * 1. It sends a *GC prepare* to the members of the partition's lists (`holdings.ts`), in each region that has the namespace: does your record have all these version vector entries and no live value
- *    under them, has your acceptor accepted nothing beyond the record, and do you keep no copy of the key as a
- *    fallback? If all say yes, no store has the deleted value.
+ * 1. It sends a *GC prepare* to the members of the partition's lists (`holdings.ts`), in each region that has the namespace:
+ *    does your record have all these version vector entries and no live value under them, has your acceptor accepted nothing
+ *    beyond the record, and do you keep no copy of the key as a fallback? If all say yes, no store has the deleted value.
  * 2. It waits for `recordAgeMsMax`. After that, replicas refuse any record that was read from a store before the
  *    answers (`isTooOld`).
  * 3. It sends a second GC prepare, because a record that was in flight during the first GC prepare may have arrived. Acceptors clear

@@ -74,8 +74,8 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
   #number: number;
   #written = 0;
   #overflowed = 0;
-  #alarmedMs = -Infinity;
-  #alarmed = 0;
+  #reportedMs = -Infinity;
+  #reported = 0;
 
   constructor(deps: LedgerDeps) {
     super();
@@ -242,16 +242,16 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
       this.#index.removeOldest();
       storage.append(conflictKey(oldest), null, "os", this, REMOVAL);
     }
-    this.#alarm();
+    this.#reportOverflow();
   }
 
   /** Reports entries that were evicted early, at most once a minute. */
-  #alarm(): void {
+  #reportOverflow(): void {
     const nowMs = this.#deps.timers.nowMs();
-    if (this.#overflowed === this.#alarmed || nowMs < this.#alarmedMs + TRIM_INTERVAL_MS) return;
-    const dropped = this.#overflowed - this.#alarmed;
-    this.#alarmed = this.#overflowed;
-    this.#alarmedMs = nowMs;
+    if (this.#overflowed === this.#reported || nowMs < this.#reportedMs + TRIM_INTERVAL_MS) return;
+    const dropped = this.#overflowed - this.#reported;
+    this.#reported = this.#overflowed;
+    this.#reportedMs = nowMs;
     const { maxConflictLedgerBytes, conflictEntriesMax } = this.#deps.limits;
     this.#deps.events.event(
       "error",

@@ -88,7 +88,7 @@ export class Admission {
     if (isClusterState(namespaceOfRecordKey(key), keyOfRecordKey(key))) return true;
     // A conditional write or a change of expiry has just read the key, so the record that it replaces is in memory.
     if (addsNothing(record, this.#store.peek(key)?.latest ?? null)) return true;
-    // Repairs sent by a move's moving member may use the reserve: the move advances only when every replica equals the moving member,
+    // Repairs sent by the member of a move may use the reserve: the move advances only when every replica equals that member,
     // and replicas whose disks filled up at different writes differ. A newcomer must not copy whole partitions into its
     // own reserve, though.
     const { self, topology } = this.#deps;

@@ -268,7 +268,7 @@ class Acceptance implements AcceptorHandler {
     const isOld = isOldBallot(this.#deps, this.#proposal.ballot);
     const accepted = isOld ? null : acceptInto(known, this.#proposal);
     if (accepted === null) this.#client.onAccepted("CONFLICT", known.promised);
-    else if (isSecondValue(known, this.#proposal)) this.#alarm();
+    else if (isSecondValue(known, this.#proposal)) this.#rejectReusedBallot();
     else this.#deps.states.put(this.#key, accepted, this);
   }
 
@@ -279,7 +279,7 @@ class Acceptance implements AcceptorHandler {
     this.#client.onAccepted(since === this.#proposal.ballot.epoch ? "OK" : "EPOCH", NO_BALLOT);
   }
 
-  #alarm(): void {
+  #rejectReusedBallot(): void {
     const { ballot } = this.#proposal;
     this.#deps.events.event(
       "error",

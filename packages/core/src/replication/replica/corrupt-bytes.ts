@@ -6,14 +6,14 @@ import { ByteReader } from "../../base/byte-reader.ts";
 import { ByteWriter } from "../../base/byte-writer.ts";
 import type { Bytes } from "../../base/bytes.ts";
 
-export function corruptBytes(corruption: number): Bytes {
+export function encodeCorruption(corruption: number): Bytes {
   const writer = new ByteWriter(8);
   writer.u64(corruption);
   return writer.copy();
 }
 
-/** Decodes the number written by `corruptBytes`; 0 if the bytes are malformed. */
-export function corruptOf(bytes: Bytes): number {
+/** Decodes the number written by `encodeCorruption`; 0 if the bytes are malformed. */
+export function decodeCorruption(bytes: Bytes): number {
   const reader = new ByteReader(bytes, 0, bytes.length);
   const corruption = reader.u64();
   return reader.complete ? corruption : 0;

@@ -14,7 +14,7 @@ function prober() {
   const openFrame = () => 1 + harness.timers.nowMs();
   const peers = { writer: () => link, replyWriter: () => link, fastestMs: () => 10, openFrame };
   const stubs = { peers, counters, issuer: { coverClock }, operations: { forEach: notifyOperations } };
-  const probes = new Probes(harness.partsWith({ ...stubs, isServing: () => false }));
+  const probes = new Probes(harness.depsWith({ ...stubs, isServing: () => false }));
   const pass = (ms: number): void => {
     for (let i = 0; i < ms; i++, harness.timers.onAlarm()) harness.wall.pass(1);
   };

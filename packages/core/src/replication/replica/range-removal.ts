@@ -51,7 +51,7 @@ export class RangeRemoval implements StorageHandler {
   }
 
   /**
-   * Removes acceptor rows and records in the same event-loop iteration, because by a later event-loop iteration this member may be
+   * Removes acceptor rows and records in the same event-loop iteration, because by a later one this member may be
    * a replica again.
    */
   #remove(): void {

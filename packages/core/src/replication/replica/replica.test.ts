@@ -21,7 +21,7 @@ import { MessageDecoder } from "../../wire/message-decoder.ts";
 import { TestWriter, newRecorder } from "../../wire/wire.fixture.ts";
 import { Admission } from "./admission.ts";
 import { CasAcceptor } from "./cas-acceptor.ts";
-import { corruptBytes, corruptOf } from "./corrupt-bytes.ts";
+import { encodeCorruption, decodeCorruption } from "./corrupt-bytes.ts";
 import { type OperationDeps, PeerOperation } from "./operation.ts";
 import { Replica } from "./replica.ts";
 
@@ -44,18 +44,18 @@ class ReplicaHarness extends OneReplica {
   readonly replyWriter = vi.fn<() => TestWriter>(() => this.#link);
   readonly noteOverwritten = vi.fn<(...entry: unknown[]) => void>();
   readonly reducer = { ...KEEPS_ALL, noteDisplaced: vi.fn<() => void>() };
-  readonly onPart = vi.fn<() => void>();
+  readonly onClientActivity = vi.fn<() => void>();
   readonly #stubs = {
     limits: { ...DEFAULT_LIMITS, operationsMax: 1, bulkBytesMin: OVERWRITE.length },
     store: new RecordStore(this.storage, { ...DEFAULT_LIMITS, valueCacheBytesMax: 0 }, this.reducer),
     states: this.acceptors,
     peers: this as Pick<ReplicaHarness, "frameEpoch" | "session" | "replyWriter">,
     ledger: { noteOverwritten: this.noteOverwritten },
-    budget: { onPart: this.onPart },
+    budget: { onClientActivity: this.onClientActivity },
     isRecovering: () => this.isRecovering,
   };
-  readonly #replica = new Replica(this.partsWith(this.#stubs));
-  readonly #acceptor = new CasAcceptor(this.partsWith(this.#stubs));
+  readonly #replica = new Replica(this.depsWith(this.#stubs));
+  readonly #acceptor = new CasAcceptor(this.depsWith(this.#stubs));
   readonly write = () =>
     this.#replica.onReplicate(2, 1, this.deadline, this.fsync, true, this.key, this.record);
   readonly repair = () => this.#replica.onReplicate(2, 1, this.deadline, true, false, this.key, this.record);
@@ -156,7 +156,7 @@ test("an operation that waits for one peer fails only when that peer is lost", (
   class Waiting extends PeerOperation<OperationDeps> {
     override end = vi.fn<() => void>();
   }
-  const operation = new Waiting(new OneReplica(null).partsWith({}), 2);
+  const operation = new Waiting(new OneReplica(null).depsWith({}), 2);
   for (const peer of [3, 2]) operation.onPeerDown(peer);
   expect(operation.end.mock.calls).toEqual([["QUORUM"]]);
 });
@@ -171,7 +171,7 @@ test("a repair replaces siblings without reading their values", () => {
 test("reads of the system namespace do not count as client traffic", () => {
   const harness = new ReplicaHarness(null);
   for (const key of [KEY, keyIn(SYSTEM_NAMESPACE)]) harness.ask(["read"], { key });
-  expect(harness.onPart).toHaveBeenCalledOnce();
+  expect(harness.onClientActivity).toHaveBeenCalledOnce();
 });
 
 test("a read-only prepare omits outcomes and records that the proposer already has, and returns a large proposal on the bulk link", () => {
@@ -185,7 +185,9 @@ test("a read-only prepare omits outcomes and records that the proposer already h
 });
 
 test("a malformed reply yields no corruption ID", () => {
-  expect([corruptBytes(7), Uint8Array.of(...corruptBytes(7), 0)].map(corruptOf)).toEqual([7, 0]);
+  expect([encodeCorruption(7), Uint8Array.of(...encodeCorruption(7), 0)].map(decodeCorruption)).toEqual([
+    7, 0,
+  ]);
 });
 
 test.each([

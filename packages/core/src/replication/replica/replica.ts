@@ -32,7 +32,7 @@ import type { HintKeeper } from "./hint-keeper.ts";
 import { type Peers, channelFor } from "./peers.ts";
 import { type MergeDeps, RecordMerge } from "./record-merge.ts";
 import { refusalOfRecord } from "./record-refusal.ts";
-import { corruptBytes } from "./corrupt-bytes.ts";
+import { encodeCorruption } from "./corrupt-bytes.ts";
 import type { ScanPageHandler, ScanServer } from "./scan-server.ts";
 
 export interface ReplicaDeps extends MergeDeps {
@@ -69,7 +69,7 @@ export class Replica {
     key: Bytes,
     record: Bytes,
   ): void {
-    this.#notePart(key);
+    this.#noteClientActivity(key);
     const refusal = refusalOfRecord(
       this.deps,
       key,
@@ -116,7 +116,7 @@ export class Replica {
   ): void {
     const { limits, clock, store, peers, placement } = this.deps;
     if (!isValidRecordKey(key) || clock.reading() > deadline) return;
-    this.#notePart(key);
+    this.#noteClientActivity(key);
     const job = new ReadJob(this.deps, peer, request, metadataOnly, latest);
     if (peers.frameEpoch < placement.sinceOf(slotOfRecordKey(key))) {
       job.refuse("EPOCH");
@@ -177,8 +177,8 @@ export class Replica {
   /**
    * Tells the background budget about client traffic. The system namespace does not count, because members poll it all the time.
    */
-  #notePart(key: Bytes): void {
-    if (namespaceOfRecordKey(key) !== SYSTEM_NAMESPACE) this.deps.budget.onPart();
+  #noteClientActivity(key: Bytes): void {
+    if (namespaceOfRecordKey(key) !== SYSTEM_NAMESPACE) this.deps.budget.onClientActivity();
   }
 
   #holds(key: Bytes): boolean {
@@ -289,7 +289,7 @@ class ReadJob implements RecordHandler {
     if (peers.session(this.#peer) !== this.#session) return;
     const code: OutcomeCode = entry.corrupt ? "CORRUPT" : "OK";
     const shown = entry.corrupt ? null : this.#latest ? entry.latest : entry.committed;
-    const whole = entry.corrupt ? corruptBytes(entry.corruption) : (shown ?? EMPTY_BYTES);
+    const whole = entry.corrupt ? encodeCorruption(entry.corruption) : (shown ?? EMPTY_BYTES);
     const bytes = shown !== null && this.#metadataOnly ? metadataOf(shown) : whole;
     const writer = peers.replyWriter(this.#peer, channelFor(limits, bytes));
     if (writer === null) this.refuse("OVERLOADED");

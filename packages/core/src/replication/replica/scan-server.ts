@@ -110,7 +110,7 @@ class ScanPage implements StorageHandler {
   readonly #out = new ByteWriter(4096);
   #rowsLeft: number;
   #bytesLeft: number;
-  #runs = 0;
+  #rangeReads = 0;
   /** Exclusive end of the key range being read. */
   #rangeEnd = EMPTY_BYTES;
 
@@ -131,8 +131,8 @@ class ScanPage implements StorageHandler {
   start(): void {
     const { storage, slots } = this.#deps;
     const { from, to } = this.#request;
-    const run = nextRange(slots, from, to);
-    if (run !== null) this.#read(run);
+    const range = nextRange(slots, from, to);
+    if (range !== null) this.#read(range);
     else {
       // The range is empty, but the answer must be asynchronous. Defer it with a point read, which unlike a range read
       // does not step over deleted rows.
@@ -167,15 +167,15 @@ class ScanPage implements StorageHandler {
     for (const [i, key] of keys.entries()) this.#bytesLeft -= key.length + (values[i]?.length ?? 0);
     const last = keys.at(-1);
     const next = more && last !== undefined ? successorOf(last) : this.#rangeEnd;
-    const run = nextRange(this.#deps.slots, next, to);
-    if (run === null) this.#end(EMPTY_BYTES);
-    else if (more || this.#rowsLeft <= 0 || this.#bytesLeft <= 0 || this.#runs === RANGE_READS_MAX)
-      this.#end(run.from);
-    else this.#read(run);
+    const range = nextRange(this.#deps.slots, next, to);
+    if (range === null) this.#end(EMPTY_BYTES);
+    else if (more || this.#rowsLeft <= 0 || this.#bytesLeft <= 0 || this.#rangeReads === RANGE_READS_MAX)
+      this.#end(range.from);
+    else this.#read(range);
   }
 
   #read({ from, to }: KeySpace): void {
-    this.#runs++;
+    this.#rangeReads++;
     this.#rangeEnd = to;
     this.#deps.storage.range(from, to, this.#rowsLeft, this.#bytesLeft, this, 0);
   }

@@ -33,7 +33,7 @@ export class TimestampIssuer extends Timer implements StorageHandler {
   readonly #storage: Storage;
   readonly #timers: Timers;
   readonly #limits: Limits;
-  readonly #remembered: () => PersistedState;
+  readonly #persistedState: () => PersistedState;
   #actorStart = 0;
   /** Ceilings whose append is in flight, oldest first. */
   readonly #raising: number[] = [];
@@ -51,7 +51,7 @@ export class TimestampIssuer extends Timer implements StorageHandler {
     storage: Storage,
     timers: Timers,
     limits: Limits,
-    remembered: () => PersistedState,
+    persistedState: () => PersistedState,
   ) {
     super();
     this.member = member;
@@ -59,7 +59,7 @@ export class TimestampIssuer extends Timer implements StorageHandler {
     this.#storage = storage;
     this.#timers = timers;
     this.#limits = limits;
-    this.#remembered = remembered;
+    this.#persistedState = persistedState;
   }
 
   /** The clock at which this member's current actor began; 0 until the first ceiling is on disk. */
@@ -115,7 +115,7 @@ export class TimestampIssuer extends Timer implements StorageHandler {
     this.#raise();
   }
 
-  /** Persists the current `PersistedState` state, and calls `saved` when it is on disk. */
+  /** Persists the current `PersistedState`, and calls `saved` when it is on disk. */
   saveNow(saved: () => void): void {
     // A save in flight holds older state, so wait for it and then start another.
     if (this.#raising.length === 0) this.wait({ onCeilingRaised: saved });
@@ -135,7 +135,7 @@ export class TimestampIssuer extends Timer implements StorageHandler {
 
   override onTimer(nowMs: number): void {
     if (nowMs < this.#busyUntilMs) this.#raiseIfLow();
-    if (this.#raising.length === 0 && this.#hasNews(nowMs)) this.#save(this.clock.ceiling);
+    if (this.#raising.length === 0 && this.#needsSave(nowMs)) this.#save(this.clock.ceiling);
     this.#timers.after(this, this.#limits.clockReserveMs / 4);
   }
 
@@ -157,11 +157,11 @@ export class TimestampIssuer extends Timer implements StorageHandler {
   }
 
   /**
-   * Whether the remembered state needs saving. A peer's new directory ID is saved without delay: it is learned only
+   * Whether the persisted state needs saving. A peer's new directory ID is saved without delay: it is learned only
    * once, and without it a wipe of that peer would go unnoticed.
    */
-  #hasNews(nowMs: number): boolean {
-    const { heard, directoryIds } = this.#remembered();
+  #needsSave(nowMs: number): boolean {
+    const { heard, directoryIds } = this.#persistedState();
     return (
       [...directoryIds.values()].join() !== this.#savedDirectoryIds ||
       (nowMs >= this.#saveAtMs && newestOf(heard) > this.#saved)
@@ -171,11 +171,11 @@ export class TimestampIssuer extends Timer implements StorageHandler {
   #save(wanted: number): void {
     const ceiling = Math.max(wanted, this.clock.ceiling, this.#raising.at(-1) ?? 0);
     this.#raising.push(ceiling);
-    const remembered = this.#remembered();
-    this.#saved = newestOf(remembered.heard);
-    this.#savedDirectoryIds = [...remembered.directoryIds.values()].join();
+    const persistedState = this.#persistedState();
+    this.#saved = newestOf(persistedState.heard);
+    this.#savedDirectoryIds = [...persistedState.directoryIds.values()].join();
     this.#saveAtMs = this.#timers.nowMs() + SAVE_PEER_CLOCKS_MS;
-    saveDirectoryState(this.#storage, { ...remembered, ceiling }, this, 0);
+    saveDirectoryState(this.#storage, { ...persistedState, ceiling }, this, 0);
   }
 
   #raiseIfLow(): void {

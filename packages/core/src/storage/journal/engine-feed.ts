@@ -19,7 +19,7 @@ export interface FeedHost {
 }
 
 /** Number of hash buckets in which writes are tracked. The writes of a bucket form a chain, from the newest to the oldest. */
-const PLACES = 8_192;
+const BUCKETS = 8_192;
 /** A batch is sent at this many commit groups, which bounds the `CommitGroup` objects that the journal keeps for reuse. */
 const BATCH_GROUPS_MAX = 128;
 
@@ -35,7 +35,7 @@ export class EngineFeed implements EngineHandler {
   readonly #member: MemberId;
   readonly #batchBytes: number;
   /** For each hash bucket, the sequence of the last commit group that wrote one of its keys. */
-  readonly #lastWrites = new Float64Array(PLACES);
+  readonly #lastWrites = new Float64Array(BUCKETS);
   /** The unapplied commit groups: those with keys by their sequence, and the range removals in order. */
   readonly #written = new Map<number, CommitGroup>();
   readonly #removals: { readonly sequence: number; readonly from: Bytes; readonly to: Bytes }[] = [];
@@ -73,7 +73,7 @@ export class EngineFeed implements EngineHandler {
     let removedIn = 0;
     for (const { sequence, from, to } of this.#removals)
       if (compareBytes(from, key) <= 0 && compareBytes(key, to) < 0) removedIn = sequence;
-    const bucket = keyHash(key) % PLACES;
+    const bucket = keyHash(key) % BUCKETS;
     let group = this.#written.get(this.#lastWrites[bucket] ?? 0);
     while (group !== undefined && group.sequence > removedIn) {
       let previous = 0;
@@ -91,7 +91,7 @@ export class EngineFeed implements EngineHandler {
   add(group: CommitGroup): void {
     if (group.ranges.length > 0) return this.#sendRemoval(group);
     for (const key of group.keys) {
-      const bucket = keyHash(key) % PLACES;
+      const bucket = keyHash(key) % BUCKETS;
       group.buckets.push(bucket);
       group.previous.push(this.#lastWrites[bucket] ?? 0);
       this.#lastWrites[bucket] = group.sequence;

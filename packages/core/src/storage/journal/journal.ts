@@ -309,17 +309,17 @@ export class Journal implements SegmentLogHandler, JournalTail {
     const group = this.#inFlight;
     assert(group !== null, "a completed sync must belong to the commit group in flight");
     this.#syncs++;
-    this.#end = this.#log.namespaceAfter(group.sequence);
+    this.#end = this.#log.positionAfter(group.sequence);
     this.#isSyncWanted = false;
     this.#endFlight(group);
-    const claim = group.flushedThrough;
-    const isNews = claim > this.#checkpointedThrough;
-    if (isNews) {
-      this.#checkpointedThrough = claim;
-      this.#log.release(claim);
+    const { flushedThrough } = group;
+    const isNewCheckpoint = flushedThrough > this.#checkpointedThrough;
+    if (isNewCheckpoint) {
+      this.#checkpointedThrough = flushedThrough;
+      this.#log.release(flushedThrough);
     }
     this.#answer();
-    if (isNews) this.#listener.onCheckpointed(claim);
+    if (isNewCheckpoint) this.#listener.onCheckpointed(flushedThrough);
     this.#beginNext();
   }
 

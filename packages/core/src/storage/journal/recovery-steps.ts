@@ -197,10 +197,10 @@ export class StepRunner<Result> implements FileHandler, EngineHandler {
     this.#handler.onStepsRefused({ code: "STORAGE_IO", text });
   }
 
-  #advance(steps: IoSteps<Result>, turn: IteratorResult<undefined, Result>): void {
-    if (turn.done === true) {
+  #advance(steps: IoSteps<Result>, step: IteratorResult<undefined, Result>): void {
+    if (step.done === true) {
       this.#steps = null;
-      this.#handler.onStepsEnded(turn.value);
+      this.#handler.onStepsEnded(step.value);
     } else if (this.#refusal !== null) {
       this.#steps = null;
       this.#handler.onStepsRefused(this.#refusal);

@@ -309,7 +309,7 @@ function* replaySegments<Result>(
         );
       }
       if (header.sequence > flushedThrough)
-        yield* replay.round(runner, new CommitGroupEntries(bytes, at, header));
+        yield* replay.applyGroup(runner, new CommitGroupEntries(bytes, at, header));
       at += header.length;
     }
     // Write the page before reading the next segment: its rows point into this segment's buffer and keep it in memory.
@@ -324,7 +324,7 @@ class Replay implements EntryVisitor {
   commitGroups = 0;
   entries = 0;
 
-  *round<Result>(runner: StepRunner<Result>, entries: CommitGroupEntries): IoSteps<void> {
+  *applyGroup<Result>(runner: StepRunner<Result>, entries: CommitGroupEntries): IoSteps<void> {
     this.commitGroups++;
     while (entries.next(this)) {
       this.entries++;

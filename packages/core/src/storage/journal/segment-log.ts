@@ -197,7 +197,7 @@ export class SegmentLog implements FileHandler {
   }
 
   /** The position after `round`, which must be the last one written. */
-  namespaceAfter(round: number): JournalPosition {
+  positionAfter(round: number): JournalPosition {
     return { round, segment: this.#number, offset: this.#bytes };
   }
 

@@ -93,8 +93,8 @@ export class MemoryEngine implements Engine {
   corruptValue(key: Bytes, at: number): boolean {
     const value = this.#table.get(key);
     if (value === null || value.length === 0) return false;
-    const place = at % value.length;
-    value[place] = (value[place] ?? 0) ^ 0x40;
+    const offset = at % value.length;
+    value[offset] = (value[offset] ?? 0) ^ 0x40;
     return true;
   }
 

@@ -42,15 +42,15 @@ export class CommittedRecordCache implements EvictionHandler {
   }
 
   /** Fills a newly created entry from the cache, if its key is cached. Unless `whole` is set, only the metadata is copied. */
-  recall(entry: KeyEntry, whole: boolean): void {
+  fill(entry: KeyEntry, whole: boolean): void {
     const { key } = entry;
     const hash = this.#salts.hashOf(key, entry.hash);
-    const place = this.#values.find(key, hash);
-    if (place >= 0) {
-      const record = this.#values.view(place);
+    const offset = this.#values.find(key, hash);
+    if (offset >= 0) {
+      const record = this.#values.view(offset);
       entry.committed = transientCopy(whole ? record : metadataOf(record));
       // Reinsert a record that is read shortly before its eviction, so that hot keys stay cached.
-      entry.changed = whole && this.#values.isOld(place);
+      entry.changed = whole && this.#values.isOld(offset);
     } else {
       const metadataOffset = this.#metadataCache.find(key, hash);
       if (metadataOffset < 0) return;
@@ -65,8 +65,8 @@ export class CommittedRecordCache implements EvictionHandler {
   /** Upgrades an entry that has only the metadata of its committed record to the whole record, if that is cached. */
   complete(entry: KeyEntry): void {
     const { committed } = entry;
-    const place = this.#values.find(entry.key, this.#salts.hashOf(entry.key, entry.hash));
-    const record = place < 0 ? null : this.#values.view(place);
+    const offset = this.#values.find(entry.key, this.#salts.hashOf(entry.key, entry.hash));
+    const record = offset < 0 ? null : this.#values.view(offset);
     if (record === null || !sameRecord(record, committed)) return;
     entry.committed = transientCopy(record);
     if (entry.latest === committed) entry.latest = entry.committed;
@@ -86,14 +86,14 @@ export class CommittedRecordCache implements EvictionHandler {
   }
 
   /** Evicts a key whose cached record can no longer be trusted. */
-  forget({ key, hash: keyHash }: KeyEntry): void {
+  evict({ key, hash: keyHash }: KeyEntry): void {
     const hash = this.#salts.hashOf(key, keyHash);
     this.#values.remove(key, hash);
     this.#metadataCache.remove(key, hash);
   }
 
   evictSlots(slots: SlotRange): void {
-    this.#salts.forget(slots);
+    this.#salts.invalidate(slots);
   }
 
   onEvicted(key: Bytes, hash: number, record: Bytes): void {

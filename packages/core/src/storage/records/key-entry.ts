@@ -48,7 +48,7 @@ export class KeyEntry implements ByteKeyed {
   /** True while the replacement of a corrupt record is in flight. The entry counts as corrupt until that is committed. */
   replacing = false;
   /** Pin count: the entry stays in the store's table while a handler is using or holding it. */
-  shown = 0;
+  pins = 0;
   reading = false;
   /** The value of `committedSequence` when the read in flight was issued. */
   readSequence = 0;
@@ -69,8 +69,8 @@ export class KeyEntry implements ByteKeyed {
   }
 }
 
-export function isInUse({ pendingAppends, waiters, reading, shown }: KeyEntry): boolean {
-  return pendingAppends > 0 || waiters !== null || reading || shown > 0;
+export function isInUse({ pendingAppends, waiters, reading, pins }: KeyEntry): boolean {
+  return pendingAppends > 0 || waiters !== null || reading || pins > 0;
 }
 
 export function isReady(entry: KeyEntry, whole: boolean, settled: boolean): boolean {

@@ -30,9 +30,9 @@ export class RecordStore implements StorageHandler {
   readonly #watcher: RecordWatcher;
   /** Entries of the keys that are in use or have a corrupt record. */
   readonly #entries = new ByteMap<KeyEntry>();
-  readonly #settled: CommittedRecordCache;
+  readonly #cache: CommittedRecordCache;
   /** Idle entries that stay in `#entries` only because their record is corrupt, least recently used first. */
-  readonly #remembered = new Set<KeyEntry>();
+  readonly #corruptEntries = new Set<KeyEntry>();
   /**
    * Slot ranges whose removal is in flight. Reads of their keys must wait, because the storage may still return the old records.
    */
@@ -61,17 +61,17 @@ export class RecordStore implements StorageHandler {
     this.#limits = limits;
     this.reducer = reducer;
     this.#watcher = watcher;
-    this.#settled = new CommittedRecordCache(limits);
+    this.#cache = new CommittedRecordCache(limits);
   }
 
   /** Number of keys in memory, whether in use or cached. */
   get entries(): number {
-    return this.#entries.size + this.#settled.size;
+    return this.#entries.size + this.#cache.size;
   }
 
   /** Total size of the whole records in the cache. */
   get valueBytes(): number {
-    return this.#settled.valueBytes;
+    return this.#cache.valueBytes;
   }
 
   get hits(): number {
@@ -112,10 +112,10 @@ export class RecordStore implements StorageHandler {
   withEntry(key: Bytes, whole: boolean, handler: RecordHandler, tag: number, settled = false): void {
     const hash = keyHash(key);
     const entry = this.#entries.get(key, hash) ?? this.#begin(key, hash, whole);
-    if (whole && !isWhole(entry.committed)) this.#settled.complete(entry);
+    if (whole && !isWhole(entry.committed)) this.#cache.complete(entry);
     if (isReady(entry, whole, settled)) {
       this.#hits++;
-      this.#show(entry, handler, tag);
+      this.#serve(entry, handler, tag);
       this.#settle(entry);
       return;
     }
@@ -168,7 +168,7 @@ export class RecordStore implements StorageHandler {
     const inUse = this.#entries.get(key, hash);
     if (inUse !== null) return inUse;
     const settled = new KeyEntry(key, hash);
-    this.#settled.recall(settled, false);
+    this.#cache.fill(settled, false);
     return settled.loaded ? settled : null;
   }
 
@@ -212,30 +212,30 @@ export class RecordStore implements StorageHandler {
     entry.latest = stored;
     entry.committed = stored;
     this.#entries.set(entry);
-    this.#show(entry, handler, tag);
+    this.#serve(entry, handler, tag);
     this.#settle(entry);
   }
 
   #begin(key: Bytes, hash: number, whole: boolean): KeyEntry {
     const entry = new KeyEntry(key, hash);
     this.#entries.set(entry);
-    this.#settled.recall(entry, whole);
+    this.#cache.fill(entry, whole);
     return entry;
   }
 
-  #show(entry: KeyEntry, handler: RecordHandler, tag: number): void {
-    entry.shown++;
+  #serve(entry: KeyEntry, handler: RecordHandler, tag: number): void {
+    entry.pins++;
     handler.onEntry(tag, entry);
-    entry.shown--;
+    entry.pins--;
   }
 
   /** Pins an entry in memory. Each `hold` needs a matching `release`. */
   hold(entry: KeyEntry): void {
-    entry.shown++;
+    entry.pins++;
   }
 
   release(entry: KeyEntry): void {
-    entry.shown--;
+    entry.pins--;
     this.#settle(entry);
   }
 
@@ -262,7 +262,7 @@ export class RecordStore implements StorageHandler {
   removeSlots(slots: SlotRange, ended: () => void): void {
     const onRemoved = this.#watcher.onRemoving?.(slots);
     this.#readers.invalidate();
-    this.#settled.evictSlots(slots);
+    this.#cache.evictSlots(slots);
     for (const entry of this.#entriesOf(slots)) {
       // Callers waiting for this entry will see a key without a record.
       entry.loaded = true;
@@ -311,7 +311,7 @@ export class RecordStore implements StorageHandler {
     this.#watcher.onAppended(entry.key, before, entry.committed);
     this.#readers.onAppended(entry.key, sequence);
     // Pin the entry until the handler and all waiters have been served.
-    entry.shown++;
+    entry.pins++;
     handler.onCommitted(userTag, durability);
     this.#serveWaiters(entry);
     this.release(entry);
@@ -357,7 +357,7 @@ export class RecordStore implements StorageHandler {
     entry.committed = entry.latest;
     entry.changed = true;
     if (!isCorrupt) return;
-    this.#settled.forget(entry);
+    this.#cache.evict(entry);
     this.#watcher.onCorrupt(entry.key);
   }
 
@@ -409,16 +409,16 @@ export class RecordStore implements StorageHandler {
     if (waiters === null) return;
     entry.waiters = null;
     this.#waiting -= waiters.length;
-    entry.shown++;
+    entry.pins++;
     for (const waiter of waiters) {
-      if (isReady(entry, waiter.whole, waiter.settled)) this.#show(entry, waiter.handler, waiter.tag);
+      if (isReady(entry, waiter.whole, waiter.settled)) this.#serve(entry, waiter.handler, waiter.tag);
       else {
         this.#waiting++;
         entry.waiters ??= [];
         entry.waiters.push(waiter);
       }
     }
-    entry.shown--;
+    entry.pins--;
     if (entry.waiters !== null) this.#read(entry);
   }
 
@@ -428,21 +428,21 @@ export class RecordStore implements StorageHandler {
   #settle(entry: KeyEntry): void {
     if (isInUse(entry)) return;
     if (entry.corrupt) {
-      this.#remembered.delete(entry);
-      this.#remembered.add(entry);
+      this.#corruptEntries.delete(entry);
+      this.#corruptEntries.add(entry);
       this.#evictCorrupt();
       return;
     }
-    if (this.#remembered.size > 0) this.#remembered.delete(entry);
-    if (entry.changed) this.#settled.keep(entry);
+    if (this.#corruptEntries.size > 0) this.#corruptEntries.delete(entry);
+    if (entry.changed) this.#cache.keep(entry);
     this.#entries.delete(entry.key, entry.hash);
   }
 
   #evictCorrupt(): void {
-    if (this.#remembered.size <= this.#limits.contextCacheEntriesMax) return;
-    for (const oldest of this.#remembered) {
+    if (this.#corruptEntries.size <= this.#limits.contextCacheEntriesMax) return;
+    for (const oldest of this.#corruptEntries) {
       if (isInUse(oldest)) continue;
-      this.#remembered.delete(oldest);
+      this.#corruptEntries.delete(oldest);
       this.#entries.delete(oldest.key, oldest.hash);
       // Report the evicted key again: the next read may succeed, and the watcher would not be told of that.
       this.#watcher.onCorrupt(oldest.key);

@@ -34,7 +34,7 @@ export function readSeveral(
 ): void {
   const { frontend } = session;
   const keys = keysAmong(found, args);
-  const plan =
+  const collector =
     found.eachKey === "list"
       ? new ValuesCollector(session, slot, keys.length)
       : found.ofSets === undefined
@@ -42,14 +42,14 @@ export function readSeveral(
         : setsCollector(found.ofSets, session, [...args]);
   const scope = scopeOf(session);
   // There are no keys only if the key count is invalid. The command itself then reports that error.
-  if (keys.length === 0) plan.done(slot);
+  if (keys.length === 0) collector.done(slot);
   else
     new ReadGather(
       frontend,
       slot,
       keys,
       (key) => fillRead(new GetCall(), scope, key, found.isMetadataOnly),
-      plan,
+      collector,
     ).start();
 }
 

@@ -35,7 +35,7 @@ interface Part extends Program {
 /** Where the replies of one command of the client come from. There are several if it has several keys, as MSET does. */
 interface Source {
   readonly eachKey: KeyCommand["eachKey"];
-  readonly places: readonly (readonly [part: Part, index: number])[];
+  readonly positions: readonly (readonly [part: Part, index: number])[];
 }
 
 export interface BatchPlan {
@@ -76,12 +76,12 @@ export function runBatch(
     const known = KEY_COMMANDS.find(argument(args, 0));
     const calls = known?.eachKey === undefined ? [call] : callsOf(known, call);
     if (calls === null) return { reply: { error: wrongArity(command.name) } };
-    const places = calls.map((each) => {
+    const positions = calls.map((each) => {
       const part = partOf(keysAmong(command, each)[0] ?? null);
       part.isWrite ||= command.effect === "write";
       return [part, part.commands.push(each) - 1] as const;
     });
-    return { eachKey: known?.eachKey, places };
+    return { eachKey: known?.eachKey, positions };
   });
   const keyless = parts.get(null);
   if (keyless !== undefined) keyless.replies = repliesOf(scope, EMPTY_BYTES, keyless, NO_RESULT);
@@ -100,13 +100,13 @@ export function runBatch(
   else new Batch(scope, slot, keyed, watch?.fingerprint ?? null, reply).start();
 }
 
-function writeCombined(out: ReplyWriter, { eachKey, places }: Source): void {
-  const replies = places.map(([{ replies: all }, index]) =>
+function writeCombined(out: ReplyWriter, { eachKey, positions }: Source): void {
+  const replies = positions.map(([{ replies: all }, index]) =>
     typeof all === "string" ? all : (all[index] ?? EMPTY_BYTES),
   );
   const encoded = replies.filter((reply) => typeof reply !== "string");
   const failure = replies.find((reply) => typeof reply === "string");
-  const isWrite = places.some(([part]) => part.isWrite);
+  const isWrite = positions.some(([part]) => part.isWrite);
   if (failure !== undefined && encoded.length > 0 && isWrite)
     out.error(
       `${OUTCOMES.UNKNOWN.resp} ${encoded.length} of ${replies.length} keys succeeded; the first failure was: ${failure}`,

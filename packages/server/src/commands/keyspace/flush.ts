@@ -58,7 +58,7 @@ export class Flush implements ScanHandler, Resumable {
       return;
     }
     this.#cursor = cursor;
-    if (keys.length === 0) this.#resumeParsing();
+    if (keys.length === 0) this.#advance();
     else new PageDeletes(this.#scope, this.#slot, keys, this).start();
   }
 
@@ -75,7 +75,7 @@ export class Flush implements ScanHandler, Resumable {
 
   /** Called when all deletes of the current page have been answered. */
   onPageEnd(): void {
-    this.#resumeParsing();
+    this.#advance();
   }
 
   requestOf(key: Bytes): PutCall {
@@ -84,7 +84,7 @@ export class Flush implements ScanHandler, Resumable {
     return call;
   }
 
-  #resumeParsing(): void {
+  #advance(): void {
     const { frontend } = this.#scope;
     if (this.#cursor === 0) this.#replyDone();
     else if (frontend.nowMs() < this.#endMs) frontend.later(this);

@@ -117,7 +117,7 @@ export interface MultiReadCollector {
 export class ReadGather extends KeyGather implements GetHandler {
   readonly #keys: readonly Bytes[];
   readonly #requestOf: (key: Bytes) => GetRequest;
-  readonly #plan: MultiReadCollector;
+  readonly #collector: MultiReadCollector;
 
   /**
    * `requestOf` creates each request just before it is sent. Thousands created up front would be copied by every
@@ -128,17 +128,17 @@ export class ReadGather extends KeyGather implements GetHandler {
     slot: ReplySlot,
     keys: readonly Bytes[],
     requestOf: (key: Bytes) => GetRequest,
-    plan: MultiReadCollector,
+    collector: MultiReadCollector,
   ) {
     super(frontend, slot, keys.length);
     this.#keys = keys;
     this.#requestOf = requestOf;
-    this.#plan = plan;
+    this.#collector = collector;
   }
 
   onGet(tag: number, result: GetResult): void {
     if (result.code === "OK") countRead(this.frontend.stats, result.newestLive() !== null);
-    const isEnough = result.code === "OK" && !this.#plan.take(tag, result);
+    const isEnough = result.code === "OK" && !this.#collector.take(tag, result);
     if (isEnough || this.slot.isOrphan) this.stop();
     this.answered(tag, result.code, result.text);
   }
@@ -150,11 +150,11 @@ export class ReadGather extends KeyGather implements GetHandler {
   }
 
   protected override fanOut(most: number): number {
-    return this.#plan.fanOut(most);
+    return this.#collector.fanOut(most);
   }
 
   protected override reply(failure: string): void {
-    if (failure === "") this.#plan.done(this.slot);
+    if (failure === "") this.#collector.done(this.slot);
     else this.slot.error(failure);
   }
 }

@@ -12,7 +12,7 @@ import type { ReplySlot } from "../session/reply-slot.ts";
 import { scopeOf, type Scope } from "../session/session.ts";
 import type { ScanQueueJob } from "../../admission/scan-queue.ts";
 
-export interface ListDeps {
+export interface KeyListOptions {
   readonly range: KeyScanRange;
   readonly scanTimeoutMs: number;
   /** Filter that selects the keys for the list. */
@@ -22,38 +22,38 @@ export interface ListDeps {
 }
 
 /** Scans and replies with the matching keys. If they exceed the limits of one reply, replies with an error that recommends SCAN. */
-export function replyKeyList(session: Scope, slot: ReplySlot, deps: ListDeps): void {
-  session.frontend.scanQueues.lists.enter(session.id, new KeyList(session, slot, deps));
+export function replyKeyList(session: Scope, slot: ReplySlot, options: KeyListOptions): void {
+  session.frontend.scanQueues.lists.enter(session.id, new KeyList(session, slot, options));
 }
 
 class KeyList implements PagedScanCallbacks, ScanQueueJob {
   readonly endMs: number;
   readonly #scope: Scope;
   readonly #slot: ReplySlot;
-  readonly #time: ScanDeadline;
-  readonly #deps: ListDeps;
+  readonly #deadline: ScanDeadline;
+  readonly #options: KeyListOptions;
   readonly #keysMax: number;
   readonly #keyBytesMax: number;
   readonly #keys: Bytes[] = [];
   #bytes = 0;
 
-  constructor(scope: Scope, slot: ReplySlot, deps: ListDeps) {
+  constructor(scope: Scope, slot: ReplySlot, options: KeyListOptions) {
     const { limits } = scope.frontend;
     this.#scope = scopeOf(scope);
     this.#slot = slot;
-    this.#time = scanDeadline(scope, deps.scanTimeoutMs);
-    this.endMs = this.#time.endMs;
-    this.#deps = deps;
+    this.#deadline = scanDeadline(scope, options.scanTimeoutMs);
+    this.endMs = this.#deadline.endMs;
+    this.#options = options;
     this.#keysMax = limits.keyListMax;
     this.#keyBytesMax = limits.keyListBytesMax;
   }
 
   start(): void {
-    new PagedScan(this.#scope, this.#slot, this.#deps.range, this.#time, this).enqueue();
+    new PagedScan(this.#scope, this.#slot, this.#options.range, this.#deadline, this).enqueue();
   }
 
   dropped(): void {
-    if (this.#slot.wanted()) this.#slot.error(lateText(this.#time));
+    if (this.#slot.wanted()) this.#slot.error(lateText(this.#deadline));
   }
 
   ended(): void {
@@ -61,7 +61,7 @@ class KeyList implements PagedScanCallbacks, ScanQueueJob {
   }
 
   take(keys: readonly Bytes[]): boolean {
-    const { wanted, most } = this.#deps;
+    const { wanted, most } = this.#options;
     for (const key of keys) {
       if (this.#keys.length >= most) return true;
       if (!wanted(key)) continue;
@@ -89,7 +89,7 @@ class KeyList implements PagedScanCallbacks, ScanQueueJob {
   }
 }
 
-/** Scans the range `range` and replies with the number of keys in it. */
+/** Scans `range` and replies with the number of keys in it. */
 export function replyKeyCount(
   session: Scope,
   slot: ReplySlot,
@@ -97,12 +97,12 @@ export function replyKeyCount(
   scanTimeoutMs: number,
 ): void {
   let count = 0;
-  const plan: PagedScanCallbacks = {
+  const callbacks: PagedScanCallbacks = {
     take(keys) {
       count += keys.length;
       return false;
     },
     done: (waiting) => waiting.integer(count),
   };
-  new PagedScan(session, slot, range, scanDeadline(session, scanTimeoutMs), plan).enqueue();
+  new PagedScan(session, slot, range, scanDeadline(session, scanTimeoutMs), callbacks).enqueue();
 }

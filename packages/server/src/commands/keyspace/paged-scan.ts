@@ -40,16 +40,16 @@ export class PagedScan implements ScanHandler, ScanQueueJob {
   readonly #owner: number;
   readonly #slot: ReplySlot;
   readonly #request: Omit<ScanRequest, "cursor" | "timeoutMs">;
-  readonly #plan: PagedScanCallbacks;
-  readonly #time: ScanDeadline;
+  readonly #callbacks: PagedScanCallbacks;
+  readonly #deadline: ScanDeadline;
   #cursor: number;
 
   constructor(
     scope: Scope,
     slot: ReplySlot,
     range: KeyScanRange,
-    time: ScanDeadline,
-    plan: PagedScanCallbacks,
+    deadline: ScanDeadline,
+    callbacks: PagedScanCallbacks,
   ) {
     this.#frontend = scope.frontend;
     this.#owner = scope.id;
@@ -61,9 +61,9 @@ export class PagedScan implements ScanHandler, ScanQueueJob {
       type: range.type,
     };
     this.#cursor = range.cursor;
-    this.#plan = plan;
-    this.#time = time;
-    this.endMs = time.endMs;
+    this.#callbacks = callbacks;
+    this.#deadline = deadline;
+    this.endMs = deadline.endMs;
   }
 
   enqueue(): void {
@@ -79,8 +79,8 @@ export class PagedScan implements ScanHandler, ScanQueueJob {
   }
 
   dropped(): void {
-    this.#plan.ended?.();
-    if (this.#slot.wanted()) this.#slot.error(lateText(this.#time));
+    this.#callbacks.ended?.();
+    if (this.#slot.wanted()) this.#slot.error(lateText(this.#deadline));
   }
 
   onScanned(_tag: number, { code, text, keys, cursor }: ScanResult): void {
@@ -91,13 +91,13 @@ export class PagedScan implements ScanHandler, ScanQueueJob {
     }
     pages.leave();
     if (!this.#slot.wanted()) {
-      this.#plan.ended?.();
+      this.#callbacks.ended?.();
     } else if (code !== "OK") {
-      this.#plan.ended?.();
+      this.#callbacks.ended?.();
       this.#slot.fail(code, text);
-    } else if (this.#plan.take(keys, cursor) || cursor === 0) {
-      this.#plan.ended?.();
-      this.#plan.done(this.#slot);
+    } else if (this.#callbacks.take(keys, cursor) || cursor === 0) {
+      this.#callbacks.ended?.();
+      this.#callbacks.done(this.#slot);
     } else if (this.#frontend.nowMs() >= this.endMs) this.dropped();
     else {
       this.#cursor = cursor;

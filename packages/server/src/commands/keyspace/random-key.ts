@@ -14,15 +14,17 @@ const HASHES = 0x1_0000;
 
 export function replyRandomKey(session: Scope, slot: ReplySlot, scanTimeoutMs: number): void {
   const scope = scopeOf(session);
-  const time = scanDeadline(scope, scanTimeoutMs);
-  new WrappingScan(scope, slot, 0, SLOTS, time).start((keys, isAll) => {
+  const deadline = scanDeadline(scope, scanTimeoutMs);
+  new WrappingScan(scope, slot, 0, SLOTS, deadline).start((keys, isAll) => {
     const drawn = draw(keys);
     if (drawn === null || isAll) {
       reply(slot, drawn);
       return;
     }
     const within = slotOf(drawn);
-    new WrappingScan(scope, slot, within, within + 1, time).start((near) => reply(slot, draw(near) ?? drawn));
+    new WrappingScan(scope, slot, within, within + 1, deadline).start((near) =>
+      reply(slot, draw(near) ?? drawn),
+    );
   });
 }
 
@@ -45,29 +47,29 @@ class WrappingScan implements PagedScanCallbacks {
   readonly #slot: ReplySlot;
   readonly #first: number;
   readonly #slotEnd: number;
-  readonly #time: ScanDeadline;
-  readonly #place: number;
+  readonly #deadline: ScanDeadline;
+  readonly #startCursor: number;
   readonly #keys: Bytes[] = [];
   #found: Found = () => undefined;
   #isSecondHalf = false;
 
-  constructor(scope: Scope, slot: ReplySlot, first: number, slotEnd: number, time: ScanDeadline) {
+  constructor(scope: Scope, slot: ReplySlot, first: number, slotEnd: number, deadline: ScanDeadline) {
     this.#scope = scope;
     this.#slot = slot;
     this.#first = first;
     this.#slotEnd = slotEnd;
-    this.#time = time;
-    this.#place = slotCursor(first + randomInt(slotEnd - first), randomInt(HASHES));
+    this.#deadline = deadline;
+    this.#startCursor = slotCursor(first + randomInt(slotEnd - first), randomInt(HASHES));
   }
 
   start(found: Found): void {
     this.#found = found;
-    this.#scan(this.#place);
+    this.#scan(this.#startCursor);
   }
 
   take(keys: readonly Bytes[], cursor: number): boolean {
     this.#keys.push(...keys);
-    const isAround = this.#isSecondHalf && cursor >= this.#place;
+    const isAround = this.#isSecondHalf && cursor >= this.#startCursor;
     return this.#keys.length >= DRAWN_FROM || isAround;
   }
 
@@ -82,6 +84,6 @@ class WrappingScan implements PagedScanCallbacks {
 
   #scan(cursor: number): void {
     const range = { cursor, slotEnd: this.#slotEnd, count: DRAWN_FROM };
-    new PagedScan(this.#scope, this.#slot, range, this.#time, this).enqueue();
+    new PagedScan(this.#scope, this.#slot, range, this.#deadline, this).enqueue();
   }
 }

@@ -43,7 +43,7 @@ export interface KvOptions {
   /**
    * Whether R was given explicitly. The read is then a plain read from R replicas, even in a namespace whose policy is `strong`.
    */
-  saysR: boolean;
+  hasExplicitR: boolean;
   w: number;
   context: string | null;
   durability: Durability;
@@ -83,7 +83,7 @@ export function parseKvOptions(
   const options: KvOptions = {
     error: "",
     r: defaults.r,
-    saysR: false,
+    hasExplicitR: false,
     w: defaults.w,
     context: null,
     durability: defaults.durability,
@@ -112,7 +112,7 @@ export function parseKvOptions(
     else options.error = readOption(member, options, option, value);
     if (option !== undefined) seen.add(option);
   }
-  options.saysR = seen.has("r");
+  options.hasExplicitR = seen.has("r");
   if (seen.has("timeout")) options.timeoutMs -= ageMs;
   if (options.error === "") options.error = mixed(options, seen);
   return options;

@@ -103,7 +103,7 @@ function get(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   }
   const call = fillRead(slot.getCall, session, argument(args, 1), false);
   call.r = options.r;
-  if (options.saysR) call.serial = false;
+  if (options.hasExplicitR) call.serial = false;
   call.repair = options.repair;
   call.timeoutMs = options.timeoutMs;
   slot.get(member, replyVersions);

@@ -15,8 +15,8 @@ export function auth(session: Session, slot: ReplySlot, args: readonly Bytes[]):
     return;
   }
   const isNamed = args.length === 3;
-  const common = session.frontend.users.find(DEFAULT_USER);
-  if (!isNamed && common?.account.needsNoPassword === true) {
+  const defaultUser = session.frontend.users.find(DEFAULT_USER);
+  if (!isNamed && defaultUser?.account.needsNoPassword === true) {
     slot.error(NO_PASSWORD);
     return;
   }

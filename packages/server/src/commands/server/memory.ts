@@ -36,8 +36,8 @@ export const MEMORY_COMMAND: Command = container({
 });
 
 /**
- * Replies with the size of the key plus its values. `SAMPLES` is validated and ignored, because it applies only to
- * collection types.
+ * Replies with the size of the key plus its values. `SAMPLES` is validated and ignored, because the whole value is
+ * measured.
  */
 function usage(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const key = argument(args, 2);

@@ -60,10 +60,10 @@ export class ClusterView {
 
   shards(): readonly Shard[] {
     const byMaster = new Map<readonly MemberInfo[], MasterSlotRange[]>();
-    for (const run of this.ranges()) {
-      const ranges = byMaster.get(run.members);
-      if (ranges === undefined) byMaster.set(run.members, [run]);
-      else ranges.push(run);
+    for (const range of this.ranges()) {
+      const ranges = byMaster.get(range.members);
+      if (ranges === undefined) byMaster.set(range.members, [range]);
+      else ranges.push(range);
     }
     return [...byMaster].map(([members, ranges]) => ({ members, ranges }));
   }

@@ -50,12 +50,12 @@ type Optional =
   | "subcommands"
   | "since";
 
-export type CommandDeps = Omit<Command, Optional | "row"> & Partial<Pick<Command, Optional>>;
+export type CommandSpec = Omit<Command, Optional | "row"> & Partial<Pick<Command, Optional>>;
 
 let rows = 0;
 
 /** Creates a command. Omitted fields default to no keys, no effect and no subcommands. */
-export function command(deps: CommandDeps): Command {
+export function command(spec: CommandSpec): Command {
   rows++;
   return {
     row: rows,
@@ -74,6 +74,6 @@ export function command(deps: CommandDeps): Command {
     carriesValues: false,
     subcommands: null,
     since: "1.0.0",
-    ...deps,
+    ...spec,
   };
 }

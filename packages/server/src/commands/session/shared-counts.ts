@@ -120,9 +120,9 @@ class SharedCount implements ScanQueueJob, CountHandler {
   }
 
   add(id: number, waiter: Waiter): void {
-    const line = this.#waiters.get(id);
-    if (line === undefined) this.#waiters.set(id, [waiter]);
-    else line.push(waiter);
+    const waiters = this.#waiters.get(id);
+    if (waiters === undefined) this.#waiters.set(id, [waiter]);
+    else waiters.push(waiter);
     this.#lastMs = waiter.endMs;
   }
 
@@ -142,8 +142,8 @@ class SharedCount implements ScanQueueJob, CountHandler {
 
   onCounted(_tag: number, code: OutcomeCode, keys: number): void {
     this.#end();
-    for (const line of this.#waiters.values()) {
-      for (const { slot, reply, onFailure } of line) {
+    for (const waiters of this.#waiters.values()) {
+      for (const { slot, reply, onFailure } of waiters) {
         if (!slot.wanted()) continue;
         // With `QUORUM` the count covers only the reachable keys. Reply with it anyway.
         if (code === "OK" || code === "QUORUM") reply(slot, keys);
@@ -154,21 +154,21 @@ class SharedCount implements ScanQueueJob, CountHandler {
   }
 
   sweep(nowMs: number): void {
-    for (const [id, line] of this.#waiters) {
-      while (line[0] !== undefined && nowMs >= line[0].endMs) {
-        const late = line.shift();
+    for (const [id, waiters] of this.#waiters) {
+      while (waiters[0] !== undefined && nowMs >= waiters[0].endMs) {
+        const late = waiters.shift();
         if (late?.slot.wanted() !== true) continue;
         if (late.onFailure === null) late.slot.error(LATE);
         else late.onFailure(late.slot);
       }
-      if (line.length === 0) this.#waiters.delete(id);
+      if (waiters.length === 0) this.#waiters.delete(id);
     }
   }
 
   remove(id: number): void {
-    const line = this.#waiters.get(id);
+    const waiters = this.#waiters.get(id);
     this.#waiters.delete(id);
-    for (const { slot } of line ?? []) slot.wanted();
+    for (const { slot } of waiters ?? []) slot.wanted();
   }
 
   #end(): void {

@@ -35,7 +35,7 @@ export class SlotMasters {
   readonly #view: ClusterView;
   readonly #self: MemberId;
   #refreshMs = 0;
-  #runs: ReturnType<ClusterView["ranges"]> = [];
+  #ranges: ReturnType<ClusterView["ranges"]> = [];
   readonly #bySlot = new Array<MemberInfo | undefined>(SLOTS).fill(undefined);
   #changedMs = 0;
   /**
@@ -68,22 +68,22 @@ export class SlotMasters {
 
   #refresh(nowMs: number): void {
     this.#refreshMs = nowMs + POLL_INTERVAL_MS;
-    const runs = this.#view.ranges();
-    if (runs === this.#runs) return;
-    this.#runs = runs;
+    const ranges = this.#view.ranges();
+    if (ranges === this.#ranges) return;
+    this.#ranges = ranges;
     this.#changedMs = nowMs;
-    this.#isLeaving = runs.some(({ members }) => members.some(({ state }) => state !== undefined));
+    this.#isLeaving = ranges.some(({ members }) => members.some(({ state }) => state !== undefined));
     let own = 0;
-    for (const { first, last, members } of runs) {
+    for (const { first, last, members } of ranges) {
       const [master] = members;
       if (master === undefined) continue;
       this.#bySlot.fill(master, first, last + 1);
       if (master.id === this.#self) own += last + 1 - first;
     }
     const share = own / SLOTS;
-    const tells = share > 0 && share < OWN_PART;
-    this.ownBits = tells ? Math.log2(OWN_PART / share) : 0;
-    this.foreignBits = tells ? Math.log2((1 - OWN_PART) / (1 - share)) : 0;
+    const isInformative = share > 0 && share < OWN_PART;
+    this.ownBits = isInformative ? Math.log2(OWN_PART / share) : 0;
+    this.foreignBits = isInformative ? Math.log2((1 - OWN_PART) / (1 - share)) : 0;
   }
 }
 

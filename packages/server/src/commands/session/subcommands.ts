@@ -1,14 +1,14 @@
 /** Commands with subcommands, and their HELP in Redis's form. */
 import type { Bytes } from "@kvorum/core";
-import { command, type Command, type CommandDeps } from "./command.ts";
+import { command, type Command, type CommandSpec } from "./command.ts";
 import { CommandTable } from "../../protocol/command-table.ts";
 import type { ReplySlot } from "./reply-slot.ts";
 import type { Session } from "./session.ts";
 
 /** Definition of a subcommand. It inherits the parent command's group, and the parent's flags unless it has its own. */
-export type Subcommand = Omit<CommandDeps, "group" | "flags"> & Partial<Pick<CommandDeps, "flags">>;
+export type Subcommand = Omit<CommandSpec, "group" | "flags"> & Partial<Pick<CommandSpec, "flags">>;
 
-type ContainerDeps = Pick<Command, "name" | "arity" | "flags" | "group" | "summary" | "since"> & {
+type ContainerSpec = Pick<Command, "name" | "arity" | "flags" | "group" | "summary" | "since"> & {
   /** Also applies to every subcommand. */
   readonly acl?: Command["acl"];
   readonly subcommands: readonly Subcommand[];
@@ -16,13 +16,13 @@ type ContainerDeps = Pick<Command, "name" | "arity" | "flags" | "group" | "summa
   run?(session: Session, slot: ReplySlot, args: readonly Bytes[]): void;
 };
 
-export function container(deps: ContainerDeps): Command {
-  const { name, group, flags, acl = {} } = deps;
-  const subcommands = deps.subcommands.map((each) =>
+export function container(spec: ContainerSpec): Command {
+  const { name, group, flags, acl = {} } = spec;
+  const subcommands = spec.subcommands.map((each) =>
     command({ flags, ...each, name: `${name}|${each.name}`, group, acl: { ...acl, ...each.acl } }),
   );
   const lines = [`${name.toUpperCase()} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`];
-  for (const each of deps.subcommands) lines.push(each.name.toUpperCase(), `    ${each.summary}.`);
+  for (const each of spec.subcommands) lines.push(each.name.toUpperCase(), `    ${each.summary}.`);
   lines.push("HELP", "    Prints this help.");
   const help = command({
     name: `${name}|help`,
@@ -41,7 +41,7 @@ export function container(deps: ContainerDeps): Command {
   });
   return command({
     run: (_session, slot) => slot.error("ERR syntax error"),
-    ...deps,
+    ...spec,
     flags: [],
     subcommands: new CommandTable([...subcommands, help]),
   });

@@ -59,7 +59,7 @@ export class KeyState {
   /** Whether the old value has been deleted or overwritten together with its expiry. */
   #isNewLife = false;
   #isExpiryRead = false;
-  /** The `Effects` of the commands so far, which a `merge` namespace stores. */
+  /** The `ProgramEffects` of the commands so far, which a `merge` namespace stores. */
   #isReset = false;
   #isCreated = false;
   #hasOwnExpiry = false;

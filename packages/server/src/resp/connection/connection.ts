@@ -87,7 +87,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
   /** Limits of this connection. They are stricter until the client has logged in. */
   #limits: RespLimits;
   readonly #parser: RequestParser;
-  readonly #line: ReplySequencer;
+  readonly #sequencer: ReplySequencer;
   readonly #ring: ReplySequencer["ring"];
   readonly #order: KeyOrder;
   /** The keys and access of the command just parsed. One object is reused, to avoid an allocation per command. */
@@ -159,8 +159,8 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
       () => this.#onTaken(),
       new DirectWriter(socket),
     );
-    this.#line = new ReplySequencer(frontend.writer, frontend.slots, this.#output);
-    this.#ring = this.#line.ring;
+    this.#sequencer = new ReplySequencer(frontend.writer, frontend.slots, this.#output);
+    this.#ring = this.#sequencer.ring;
     this.#order = new KeyOrder(this.#ring);
     this.#timeouts = new ConnectionTimeouts(frontend.nowMs());
     this.#redirect = new SlotRedirect(frontend.slotMasters);
@@ -229,7 +229,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
   leave(other: Address | null): void {
     const isMoving = this.wantsMoves === "moment" || (this.wantsMoves === "address" && other !== null);
     if (isMoving && this.protocol === 3) {
-      this.#line.push(movingNotice(this.wantsMoves === "address" ? other : null));
+      this.#sequencer.push(movingNotice(this.wantsMoves === "address" ? other : null));
       this.#markDirty();
     } else if (this.#isQuiet && Date.now() - this.lastInputMs > AT_REST_MS) this.closeAfterReplies();
     else this.#isLeaving = true;
@@ -246,7 +246,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     this.#closing = true;
     this.#socket.destroy();
     this.#parser.abandon();
-    this.#line.drop();
+    this.#sequencer.drop();
     for (const { slot } of this.#order.queued) {
       this.#accounts.inFlight.add(-slot.heldBytes);
       this.frontend.slots.give(slot);
@@ -342,15 +342,15 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     this.#pump(true);
     this.#accounts.unfinished.set(this.#parser.heldBytes + this.transaction.bytes);
     if (this.#waiting) {
-      if (this.#isWatched) this.readOn();
+      if (this.#isWatched) this.resumeReading();
       return;
     }
     this.#timeouts.onReadAgain(this.frontend.nowMs());
-    this.readOn();
+    this.resumeReading();
   }
 
   /** Resumes reading from the socket, whether or not commands can start. */
-  readOn(): void {
+  resumeReading(): void {
     if (!this.#paused) return;
     this.#paused = false;
     this.frontend.readAhead.remove(this);
@@ -400,8 +400,8 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     this.frontend.reads.learn(slot.values, seenBytes);
     this.#ended(slot);
     this.frontend.stats.bytesOut += bytes;
-    this.#line.take(slot);
-    const { unsent } = this.#line;
+    this.#sequencer.take(slot);
+    const { unsent } = this.#sequencer;
     this.#accounts.unsent.set(unsent);
     if (unsent > this.#limits.outputBytesMax) {
       this.closeNow("clientOutputBuffer", unread(unsent, this.#limits));
@@ -451,7 +451,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     if (!this.#waiting) this.#pump();
     this.#timeouts.onInput(nowMs, this.#parser.begun);
     this.#accounts.unfinished.set(this.#parser.heldBytes + this.transaction.bytes);
-    if (this.#waiting && !this.#paused && !this.#isReadOn) {
+    if (this.#waiting && !this.#paused && !this.#keepsReading) {
       this.#paused = true;
       this.#socket.pause();
       this.frontend.readAhead.watch(this);
@@ -461,7 +461,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
   }
 
   /** Whether to keep reading from the socket although commands cannot start. */
-  get #isReadOn(): boolean {
+  get #keepsReading(): boolean {
     return this.#isWatched || this.frontend.readAhead.admits(this);
   }
 
@@ -470,9 +470,8 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
    */
   get #isWatched(): boolean {
     const { budgets, limits } = this.frontend;
-    return (
-      this.#backlog.graceMs > 0 && this.#line.unsent <= limits.outputPauseBytes && !budgets.unfinished.isTight
-    );
+    const { unsent } = this.#sequencer;
+    return this.#backlog.graceMs > 0 && unsent <= limits.outputPauseBytes && !budgets.unfinished.isTight;
   }
 
   #onInputEnd(): void {
@@ -523,7 +522,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
       const { slot, command, args } = next;
       // For the oldest command, ignore the replies parked behind it. They cannot be sent before it has run, so counting
       // them could deadlock.
-      const unsent = this.#ring.first() === slot ? this.#output.unsent : this.#line.unsent;
+      const unsent = this.#ring.first() === slot ? this.#output.unsent : this.#sequencer.unsent;
       const values = valuesOf(command, keyCount(command, args));
       this.#waiting = true;
       if (unsent > this.#unsentBytesMax(limits.outputPauseBytes) || !this.#fitsWindow(values, unsent))
@@ -546,7 +545,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     const { limits } = this.frontend;
     this.#isHeldBack = this.#ring.length >= limits.inFlightMax || !this.#hasShare();
     const isFull = this.#isHeldBack || this.#accounts.inFlight.bytes >= limits.inFlightBytesMax;
-    const { unsent } = this.#line;
+    const { unsent } = this.#sequencer;
     this.#waiting = isFull || unsent > this.#unsentBytesMax(limits.outputPauseBytes);
     return this.#waiting;
   }
@@ -610,7 +609,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     // EXEC is never queued: the commands behind it must find its transaction closed.
     if (wait === "hold" || (wait === "queue" && this.transaction.isOpen)) return false;
     if (wait === "queue") return this.#enqueue(found, keyAccess);
-    if (keyAccess.access !== "none" && !this.#fitsWindow(values, this.#line.unsent)) return false;
+    if (keyAccess.access !== "none" && !this.#fitsWindow(values, this.#sequencer.unsent)) return false;
     const heldBytes = this.#parser.keptBytes + this.transaction.bytes;
     if (keyAccess.access !== "none" && this.#isOverload(found, heldBytes)) return true;
     const readBytes = this.#chargeRead(values, "held");
@@ -773,7 +772,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
 
   #onTaken(): void {
     if (this.closed) return;
-    this.#accounts.unsent.set(this.#line.unsent);
+    this.#accounts.unsent.set(this.#sequencer.unsent);
     if (this.#closing || this.#isLeaving) this.#markDirty();
     this.wake();
   }
@@ -791,7 +790,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
   #endSocket(): void {
     this.#ending = true;
     this.#socket.end();
-    this.readOn();
+    this.resumeReading();
     destroyAfter(this.#socket, this.frontend.limits.lingerMs);
   }
 }

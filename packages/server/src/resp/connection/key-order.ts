@@ -248,7 +248,7 @@ export class KeyOrder {
   }
 }
 
-/** Returns the queue name (namespace and key) of each distinct key of the claim. */
+/** Returns the queue name (namespace and key) of each distinct key that a command uses. */
 function namesOf({ namespace, keys }: KeyAccess): string[] {
   const nameOf = (key: Bytes): string => `${namespace} ${latin1(key)}`;
   if (keys === null) return [];

@@ -12,7 +12,7 @@ const MOVE_SECONDS = 1;
  * `MOVE_SECONDS`.
  */
 export function movingNotice(to: Address | null): Bytes {
-  const place = to === null ? "" : addressText(to);
-  const target = to === null ? "_" : `$${place.length}\r\n${place}`;
+  const address = to === null ? "" : addressText(to);
+  const target = to === null ? "_" : `$${address.length}\r\n${address}`;
   return Buffer.from(`>4\r\n$6\r\nMOVING\r\n:1\r\n:${MOVE_SECONDS}\r\n${target}\r\n`, "latin1");
 }

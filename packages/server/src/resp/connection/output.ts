@@ -33,7 +33,7 @@ export class Output {
   takenMs = 0;
   readonly #pool: BlockPool;
   readonly #sink: Sink;
-  readonly #shortcut: DirectWrite | null;
+  readonly #direct: DirectWrite | null;
   readonly #nowMs: () => number;
   readonly #onTaken: () => void;
   #segments: Segment[] = [];
@@ -59,9 +59,9 @@ export class Output {
     sink: Sink,
     nowMs: () => number,
     onTaken: () => void,
-    shortcut: DirectWrite | null = null,
+    direct: DirectWrite | null = null,
   ) {
-    this.#shortcut = shortcut;
+    this.#direct = direct;
     this.#pool = pool;
     this.#sink = sink;
     this.#nowMs = nowMs;
@@ -98,7 +98,7 @@ export class Output {
   flush(): void {
     if (this.#writing.length > 0) return;
     const block = this.#segments.length === 0 ? this.#block : null;
-    const written = block === null ? 0 : (this.#shortcut?.write(block, this.#end) ?? 0);
+    const written = block === null ? 0 : (this.#direct?.write(block, this.#end) ?? 0);
     if (block === null || written === 0) return this.#batch();
     this.unsent -= written;
     this.#end -= written;

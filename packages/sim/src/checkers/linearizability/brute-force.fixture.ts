@@ -23,8 +23,8 @@ export function explains<State, Action>(
   operations: readonly Timed<Action>[],
   order: readonly Timed<Action>[],
 ): boolean {
-  const isFullyUp = operations.every((one) => one.endedUs === Infinity || order.includes(one));
-  if (!isFullyUp || new Set(order).size < order.length) return false;
+  const isComplete = operations.every((one) => one.endedUs === Infinity || order.includes(one));
+  if (!isComplete || new Set(order).size < order.length) return false;
   const isInTime = order.every((one, at) =>
     order.slice(at + 1).every((later) => !precedes(operations, later, one)),
   );

@@ -21,20 +21,20 @@ export function precedenceOf<State, Action>(
 ): Precedence {
   /** Completed operations, keyed by client and end time. */
   const ended = new Map<string, number[]>();
-  const sharedHost = new Map<string, { readonly number: number; readonly sinceUs: number }>();
+  const lastUnknown = new Map<string, { readonly number: number; readonly sinceUs: number }>();
   return operations.map(({ client, invokedUs, endedUs, action }, number) => {
     const own = ended.get(`${client} ${invokedUs}`) ?? [];
     if (endedUs !== Infinity) {
       // Copy the list instead of pushing: for an operation of zero duration, it is the same array as `own`.
-      const place = `${client} ${endedUs}`;
-      ended.set(place, [...(ended.get(place) ?? []), number]);
+      const key = `${client} ${endedUs}`;
+      ended.set(key, [...(ended.get(key) ?? []), number]);
       return own;
     }
-    const words = model.describe(action);
-    const twin = sharedHost.get(words);
+    const description = model.describe(action);
+    const twin = lastUnknown.get(description);
     // If this operation must follow one of its own client, only identical operations called strictly later may be made
     // to wait for it.
-    sharedHost.set(words, { number, sinceUs: own.length > 0 ? invokedUs : -Infinity });
+    lastUnknown.set(description, { number, sinceUs: own.length > 0 ? invokedUs : -Infinity });
     return twin !== undefined && twin.sinceUs < invokedUs ? [...own, twin.number] : own;
   });
 }
