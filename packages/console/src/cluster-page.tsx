@@ -173,7 +173,7 @@ function Backup({ overview: { hasBackup, findings } }: { overview: Overview }): 
         </p>
       ))}
       {hasBackup && findings.ok.length === 0 && (
-        <Status severity="warning">The backup has a error. See “Needs attention” above.</Status>
+        <Status severity="warning">The backup has a problem. See “Needs attention” above.</Status>
       )}
       {!hasBackup && (
         <p class="muted">

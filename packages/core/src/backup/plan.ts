@@ -103,7 +103,7 @@ export function planShard(
     if (!merged.includes(candidate)) sources.push(sourceOf(candidate.stream, null, logFrom));
   assert(
     streams.every((stream) => sources.some((source) => source.stream === stream)),
-    "every lane of a shard contributes to its restore",
+    "every stream of a shard contributes to its restore",
   );
   const isWhole = ({ stream, snapshots }: StreamCandidate): boolean =>
     !isLatest || snapshots.some((snapshot) => reaches(stream.chains[0]?.chunks ?? [], snapshot));

@@ -42,7 +42,7 @@ describe("the timestamp format", () => {
   });
 });
 
-describe("minting", () => {
+describe("issuing timestamps", () => {
   it("follows the machine's time, and counts within a millisecond", () => {
     const clock = openClock();
     expect(clock.issue(0)).toBe(hlcOfMs(NOON));

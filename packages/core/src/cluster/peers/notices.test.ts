@@ -15,13 +15,13 @@ function make(): { told: string[]; note: (nowMs: number, about: number, text: st
 test("a problem is logged once, then periodically with the number of suppressed events", () => {
   const { told, note } = make();
   for (let nowMs = 0; nowMs <= 60_000; nowMs += 100) note(nowMs, 1, "x");
-  expect(told).toEqual(["x {}", 'x {"unannounced":599}']);
+  expect(told).toEqual(["x {}", 'x {"suppressed":599}']);
 });
 
 test("a changed message is logged at most once per second", () => {
   const { told, note } = make();
   for (let nowMs = 0; nowMs <= 2000; nowMs += 10) note(nowMs, 0, `${nowMs}`);
-  expect(told).toEqual(["0 {}", '1000 {"unannounced":99}', '2000 {"unannounced":99}']);
+  expect(told).toEqual(["0 {}", '1000 {"suppressed":99}', '2000 {"suppressed":99}']);
 });
 
 test("each peer is rate-limited separately", () => {

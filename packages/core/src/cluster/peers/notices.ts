@@ -12,7 +12,7 @@ interface LoggedNotice {
   readonly text: string;
   readonly atMs: number;
   /** Repeats that were suppressed since then. */
-  unannounced: number;
+  suppressed: number;
 }
 
 export class Notices {
@@ -37,12 +37,12 @@ export class Notices {
     if (logged !== undefined) {
       const quietMs = logged.text === text ? AGAIN_MS : CHANGED_MS;
       if (nowMs - logged.atMs < quietMs) {
-        logged.unannounced++;
+        logged.suppressed++;
         return;
       }
     }
-    const unannounced = logged?.unannounced ?? 0;
-    this.#logged.set(key, { text, atMs: nowMs, unannounced: 0 });
-    this.#events.event(level, name, text, unannounced === 0 ? fields : { ...fields, unannounced });
+    const suppressed = logged?.suppressed ?? 0;
+    this.#logged.set(key, { text, atMs: nowMs, suppressed: 0 });
+    this.#events.event(level, name, text, suppressed === 0 ? fields : { ...fields, suppressed });
   }
 }

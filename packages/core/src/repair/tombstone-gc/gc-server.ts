@@ -166,7 +166,7 @@ export class GcServer {
    */
   save(ended: () => void, isIntact = !this.#deps.isRecovering()): void {
     const { topology, storage } = this.#deps;
-    assert(this.isLoaded, "the history of forgetting is loaded before it is overwritten");
+    assert(this.isLoaded, "the tombstone GC history is loaded before it is overwritten");
     const { regions = [], region = 0, epoch } = topology;
     if (isIntact && regions.find(({ id }) => id === region)?.change?.kind !== "syncing")
       this.history.intactEpoch = epoch;
