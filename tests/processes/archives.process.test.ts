@@ -54,7 +54,7 @@ test("invalid objects, keys, times, and targets are reported, and no incorrect d
   const [instant, right] = [await quietInstant(), await site.contents(1)];
   await site.backedUp(1);
   await backup.stop();
-  const bad = site.shop.path("bad");
+  const bad = site.sandbox.path("bad");
   const namesIn = (folder: string): string[] => {
     const path = join(bad, `region-1.0-${LAST_SLOT}`, folder);
     return readdirSync(path)
@@ -96,7 +96,7 @@ test("invalid objects, keys, times, and targets are reported, and no incorrect d
   ];
   for (const [at, [spoil, options, said]] of cases.entries()) {
     rmSync(bad, { recursive: true, force: true });
-    cpSync(site.shop.path("archive"), bad, { recursive: true });
+    cpSync(site.sandbox.path("archive"), bad, { recursive: true });
     spoil();
     await site.run(`namespace create case-${at}`);
     const refused = await site.begin(`restore --from bad --into case-${at} ${FEW_SLOTS} ${options}`).ended;
@@ -113,7 +113,7 @@ test("invalid objects, keys, times, and targets are reported, and no incorrect d
     "default is not empty",
   );
   const other = await Site.start("--members", "1");
-  expect((await other.begin(`backup run --to ${site.shop.path("archive")}`).ended).err).toContain(
+  expect((await other.begin(`backup run --to ${site.sandbox.path("archive")}`).ended).err).toContain(
     "another cluster",
   );
 });
@@ -125,9 +125,9 @@ test("a restore into a new cluster restores the namespace settings", async () =>
   await source.begin(`${RUN} ${FEW_SLOTS}`).says(COMPLETE);
   await source.backedUp(1);
   const target = await Site.start("--members", "1");
-  await target.run(`restore ${FEW_SLOTS} --from ${source.shop.path("archive")} --at latest`);
+  await target.run(`restore ${FEW_SLOTS} --from ${source.sandbox.path("archive")} --at latest`);
   await target.run(
-    `restore ${FEW_SLOTS} --from ${source.shop.path("archive")} --at latest --namespace cache --into copy`,
+    `restore ${FEW_SLOTS} --from ${source.sandbox.path("archive")} --at latest --namespace cache --into copy`,
   );
   const client = await target.client(1);
   expect(JSON.parse(String(await client.call("KV.ADMIN", "NAMESPACES")))).toMatchObject([

@@ -21,7 +21,7 @@ test("backup, restore, undo, import, export and feed", needs("redis-server", "re
     blocks.filter((block) => !isOfS3(block)),
     { KVORUM_USER: "keeper", KVORUM_PASSWORD: "keeps" },
   );
-  reader.substitutions.set("/mnt/backup", site.shop.path("archive"));
+  reader.substitutions.set("/mnt/backup", site.sandbox.path("archive"));
   reader.substitutions.set("old:6379", `127.0.0.1:${redis.port}`).set("-h old -p 6379", `-p ${redis.port}`);
   await store.mset({ "user:42": "ann", "user:43": "bob", visits: 7 });
   await store.set("session", "x", "EX", 86_400);
@@ -93,7 +93,7 @@ test("backup, restore, undo, import, export and feed", needs("redis-server", "re
 
 test("an encrypted archive in S3", needs("garage"), async () => {
   const site = await Site.start();
-  const env = await startS3Server(site.shop.root, site.base + 60, "backups");
+  const env = await startS3Server(site.sandbox.root, site.base + 60, "backups");
   const [store, reader] = [await site.client(1), new Reader(site, blocks.filter(isOfS3), env)];
   await Promise.all(Array.from({ length: 1_000 }, (_, at) => store.set(`key:${at}`, at)));
   await reader.run("backup key");

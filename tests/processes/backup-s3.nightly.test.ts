@@ -66,7 +66,7 @@ async function ask(keys: Record<string, string>, method: string, path: string): 
 
 test("a backup and a restore survive throttling and an expiry rule", needs("garage", "curl"), async () => {
   const site = await Site.start("--members", "1");
-  const keys = await startS3Server(site.shop.root, site.base + 60, "backups");
+  const keys = await startS3Server(site.sandbox.root, site.base + 60, "backups");
   const counts = await startProxy(site.base + 62, site.base + 60, keys);
   const proxy = `http://127.0.0.1:${site.base + 62}`;
   const env = {
@@ -75,7 +75,7 @@ test("a backup and a restore survive throttling and an expiry rule", needs("gara
     AWS_CONTAINER_CREDENTIALS_FULL_URI: `${proxy}/role`,
   };
   const through = ["env", ...Object.entries(env).map(([name, value]) => `${name}=${value}`)];
-  const begin = (line: string) => site.shop.begin(line.split(" "), { through });
+  const begin = (line: string) => site.sandbox.begin(line.split(" "), { through });
   const store = await site.client(1);
   await Promise.all(Array.from({ length: 1_000 }, (_, at) => store.set(`key:${at}`, at)));
   const backup = begin("backup run --to s3://backups/shop --every 1s");

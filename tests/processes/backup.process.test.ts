@@ -9,19 +9,19 @@ const MARGIN_MS = 75_000;
 
 async function loseDisk(site: Site, member: number): Promise<void> {
   await site.run(`dev kill ${member}`);
-  rmSync(site.shop.devJson().members.find(({ id }) => id === member)?.data ?? "", { recursive: true });
+  rmSync(site.sandbox.devJson().members.find(({ id }) => id === member)?.data ?? "", { recursive: true });
   await site.run(`dev start ${member}`);
   await site.run("restart-safe --wait");
 }
 
 /** Replaces the dead `member-1` by a machine of another name. */
 async function replaceFirst(site: Site): Promise<void> {
-  const path = site.shop.path(".kvorum", "config", "quince.yaml");
+  const path = site.sandbox.path(".kvorum", "config", "quince.yaml");
   const [resp, http, peer] = [50, 150, 250].map((offset) => `"127.0.0.1:${site.base + offset}"`);
   const member = `{ id: 1, name: quince, host: quince, zone: zone-1, resp: ${resp}, http: ${http}, peer: ${peer} }`;
   writeFileSync(
     path,
-    `cluster: ${site.shop.devJson().cluster}\ndir: ${site.shop.path("quince")}\nmembers:\n  - ${member}\n`,
+    `cluster: ${site.sandbox.devJson().cluster}\ndir: ${site.sandbox.path("quince")}\nmembers:\n  - ${member}\n`,
   );
   await site
     .begin(`start --config ${path} --join 127.0.0.1:${site.base + 3} --replace member-1 --yes`)
@@ -31,7 +31,7 @@ async function replaceFirst(site: Site): Promise<void> {
 
 test("a backup survives kills, membership changes, and an archive outage, and restores into a cluster of a different size", async () => {
   const source = await Site.start();
-  const [archive, client] = [source.shop.path("archive"), await source.client(3)];
+  const [archive, client] = [source.sandbox.path("archive"), await source.client(3)];
   await source.fill(3, IS_NIGHTLY ? 5_000 : 500);
   let backup = source.begin(RUN);
   await underLoad(client, async () => {
@@ -47,7 +47,7 @@ test("a backup survives kills, membership changes, and an archive outage, and re
     renameSync(`${archive}-away`, archive);
   });
   const [early, earlier] = [await quietInstant(), await source.contents(3)];
-  await source.shop.clock.fastForward(MARGIN_MS);
+  await source.sandbox.clock.fastForward(MARGIN_MS);
   await source.backedUp(3);
   await underLoad(client, async () => {
     await source.run("dev kill 1");
@@ -65,7 +65,7 @@ test("a backup survives kills, membership changes, and an archive outage, and re
   expect(later).not.toEqual(earlier);
   // The disaster: nothing is left but the archive.
   client.disconnect();
-  for (const pid of processesOf(source.shop.root)) killNow(pid);
+  for (const pid of processesOf(source.sandbox.root)) killNow(pid);
   await backup.stop("SIGKILL");
 
   const target = await Site.start("--members", IS_NIGHTLY ? "5" : "2");

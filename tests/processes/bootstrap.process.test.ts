@@ -10,10 +10,10 @@ import { type Running, CliSandbox } from "../../packages/cli/src/kvorum-process.
 
 const HOST = "127.0.0.1";
 
-const shop = new CliSandbox(await launcherOfSet());
+const sandbox = new CliSandbox(await launcherOfSet());
 const ports = await claimPorts();
 afterAll(() => {
-  shop.dispose();
+  sandbox.dispose();
   ports.release();
 });
 
@@ -23,8 +23,8 @@ function start(id: number): Running {
   const [resp, http, peer] = [0, 100, 200].map((offset) => `"${HOST}:${ports.base + id + offset}"`);
   const member = `{ id: ${id}, name: m${id}, host: h${id}, resp: ${resp}, http: ${http}, peer: ${peer} }`;
   const join = id === 1 ? "" : `join: ["${HOST}:${ports.base + 1}"]\n`;
-  writeFileSync(shop.path(`m${id}.yaml`), `cluster: orchard\n${join}members:\n  - ${member}\n`);
-  return shop.begin(["start", "--config", `m${id}.yaml`, "--dir", shop.path(`m${id}`)]);
+  writeFileSync(sandbox.path(`m${id}.yaml`), `cluster: orchard\n${join}members:\n  - ${member}\n`);
+  return sandbox.begin(["start", "--config", `m${id}.yaml`, "--dir", sandbox.path(`m${id}`)]);
 }
 
 /** A client that sends commands as soon as it is connected, even if `INFO` says that the member is loading. */
@@ -47,11 +47,11 @@ function requestsOf(client: Redis): (() => Promise<unknown>)[] {
 
 test("the first member replies LOADING after losing its disk, then recovers the counter and the lock", async () => {
   const initialMember = start(1);
-  await shop.init(first);
+  await sandbox.init(first);
   const joined = [];
   for (const id of [2, 3]) {
     joined.push(start(id));
-    expect(await shop.run("moves", "--wait", `m${id}`, ...first)).toMatchObject({ code: 0 });
+    expect(await sandbox.run("moves", "--wait", `m${id}`, ...first)).toMatchObject({ code: 0 });
   }
   const before = clientOf(1);
   await before.call("KV.DEFAULTS", "TIMEOUT", "60000");
@@ -60,7 +60,7 @@ test("the first member replies LOADING after losing its disk, then recovers the 
   before.disconnect();
 
   await initialMember.stop("SIGTERM");
-  rmSync(shop.path("m1"), { recursive: true });
+  rmSync(sandbox.path("m1"), { recursive: true });
   // Pause the other members, so that the client is sure to reach the empty member before they contact it.
   for (const { child } of joined) child.kill("SIGSTOP");
   start(1);
@@ -79,11 +79,11 @@ test("the first member replies LOADING after losing its disk, then recovers the 
   };
   const asking = requestsOf(client).map(firstAnswer);
   expect(await Promise.all(asking)).toEqual([1001, null]);
-  expect(await shop.run("restart-safe", "--wait", ...first)).toMatchObject({ code: 0 });
-  expect((await shop.run("init", ...first)).out).toBe(
+  expect(await sandbox.run("restart-safe", "--wait", ...first)).toMatchObject({ code: 0 });
+  expect((await sandbox.run("init", ...first)).out).toBe(
     "orchard is already initialized; nothing was changed\n",
   );
-  expect(await shop.run("get", "lock", "--server", `${HOST}:${ports.base + 3}`)).toMatchObject({
+  expect(await sandbox.run("get", "lock", "--server", `${HOST}:${ports.base + 3}`)).toMatchObject({
     out: "first\n",
   });
 });

@@ -238,9 +238,9 @@ test("every master of a cluster is examined and watched", REDIS, async () => {
 });
 
 test("the command supports TLS, prints no password, and reports after Ctrl-C", REDIS, async () => {
-  const [shop, ports] = [new CliSandbox(), await claimPorts()];
+  const [sandbox, ports] = [new CliSandbox(), await claimPorts()];
   onTestFinished(() => {
-    shop.dispose();
+    sandbox.dispose();
     ports.release();
   });
   const { ca, cert, key } = (await TestAuthority.make(["redis"])).filesOf("redis");
@@ -248,7 +248,7 @@ test("the command supports TLS, prints no password, and reports after Ctrl-C", R
   const client = clientAt(await startRedis(...tls.split(" ")));
   await client.config("SET", "requirepass", "secret");
   const shell = `export NODE_EXTRA_CA_CERTS=${ca} REDISCLI_AUTH=secret`;
-  const running = shop.begin(
+  const running = sandbox.begin(
     ["check", `rediss://127.0.0.1:${ports.base + 1}`, "--watch", "1h", "--keys", "all"],
     { shell },
   );
@@ -257,11 +257,11 @@ test("the command supports TLS, prints no password, and reports after Ctrl-C", R
   const ended = await running.stop();
   expect(ended.out).toMatch(/MSET on several keys.*was interrupted/s);
   // Without the command AUTH, Redis's error quotes the password.
-  const refused = await shop.run(
+  const refused = await sandbox.run(
     "check",
     `redis://:secret@127.0.0.1:${await startRedis("--rename-command", "AUTH", "")}`,
   );
-  const wrong = await shop.run("check", `redis://:no-secret@127.0.0.1:${client.options.port}`);
+  const wrong = await sandbox.run("check", `redis://:no-secret@127.0.0.1:${client.options.port}`);
   expect([ended.code, refused.code === 0, wrong.code]).toEqual([6, false, 4]);
   expect(JSON.stringify([ended, refused, wrong])).not.toContain("secret");
 });

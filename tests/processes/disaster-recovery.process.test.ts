@@ -32,26 +32,26 @@ interface Machine {
 
 /** A test cluster of members `m1`, `m2` and so on. The first three initialize the cluster, and later ones join it. */
 class Site {
-  readonly shop = new CliSandbox(launcher);
+  readonly sandbox = new CliSandbox(launcher);
   readonly #running = new Map<number, Running>();
   readonly #clients: Redis[] = [];
 
   async found(lines = ""): Promise<void> {
     const starts = INITIAL_MEMBERS.map((id) => this.start(id, { lines }));
-    await Promise.all([...starts, this.shop.init(["--server", `${HOST}:${ports.base + 1}`])]);
+    await Promise.all([...starts, this.sandbox.init(["--server", `${HOST}:${ports.base + 1}`])]);
     await this.becomesHealthy();
     const client = this.client(1);
     await client.call("KV.DEFAULTS", "W", "all");
-    await despiteStalls(this.shop.root, KEYS, (key) => client.set(key, key));
+    await despiteStalls(this.sandbox.root, KEYS, (key) => client.set(key, key));
   }
 
   begin(id: number, { at = id, lines = "", options = [] }: Machine = {}): Running {
     const listed = INITIAL_MEMBERS.includes(id)
       ? `self: ${id}\npartitions: ${PARTITIONS}\nmembers:\n${INITIAL_MEMBERS.map((each) => memberLine(each, each)).join("")}`
       : `join: ["${HOST}:${ports.base + 1}"]\nmembers:\n${memberLine(id, at)}`;
-    const path = this.shop.path(`m${id}-${at}.yaml`);
-    writeFileSync(path, `cluster: orchard\ndir: ${this.shop.path(`m${id}-${at}`)}\n${listed}${lines}`);
-    return this.shop.begin(["start", "--config", path, ...options]);
+    const path = this.sandbox.path(`m${id}-${at}.yaml`);
+    writeFileSync(path, `cluster: orchard\ndir: ${this.sandbox.path(`m${id}-${at}`)}\n${listed}${lines}`);
+    return this.sandbox.begin(["start", "--config", path, ...options]);
   }
 
   async start(id: number, machine: Machine = {}): Promise<void> {
@@ -66,18 +66,18 @@ class Site {
 
   async lose(id: number): Promise<void> {
     await this.stop(id);
-    rmSync(this.shop.path(`m${id}-${id}`), { recursive: true });
+    rmSync(this.sandbox.path(`m${id}-${id}`), { recursive: true });
   }
 
   kvorum(...words: string[]): Promise<Ended> {
-    return this.shop.run(...words, "--server", `${HOST}:${ports.base + 1}`);
+    return this.sandbox.run(...words, "--server", `${HOST}:${ports.base + 1}`);
   }
 
   /** Waits until the output of `kvorum status` matches `advice`, and returns the matched text. `jumpMs` pass before each poll. */
   async advises(advice: RegExp, jumpMs = 0): Promise<string> {
     let said = "";
     await eventually(async () => {
-      this.shop.clock.jump(jumpMs);
+      this.sandbox.clock.jump(jumpMs);
       const { out } = await this.kvorum("status");
       const text = out.replaceAll(/\n {3,}/g, " ");
       assert.match(text, advice);
@@ -115,7 +115,7 @@ class Site {
 
   dispose(): void {
     for (const client of this.#clients) client.disconnect();
-    this.shop.dispose();
+    this.sandbox.dispose();
   }
 }
 
@@ -162,12 +162,12 @@ test("the cluster recovers from losing two of three members", async () => {
 
 test("a copy restored over the old files is detected even if all other members are lost", async () => {
   await site.found();
-  const [dir, backup] = [site.shop.path("m1-1"), site.shop.path("backup")];
+  const [dir, backup] = [site.sandbox.path("m1-1"), site.sandbox.path("backup")];
   await site.stop(1);
   execFileSync("cp", ["-a", dir, backup]);
   await site.start(1);
   await site.becomesHealthy();
-  await despiteStalls(site.shop.root, ["lock"], (key) => site.client(1).set(key, "first", "NX"));
+  await despiteStalls(site.sandbox.root, ["lock"], (key) => site.client(1).set(key, "first", "NX"));
   await Promise.all([site.stop(1), site.lose(2), site.lose(3)]);
   // Restore in place, like `rsync --inplace --delete`: existing files keep their inodes, and files not in the backup are deleted.
   execFileSync("sh", ["-c", 'cp -a "$0/." . && find . -type f ! -exec test -e "$0/{}" ";" -delete', backup], {

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
 
 const KEYS = Array.from({ length: 1_000 }, (_, i) => `key-${i}`);
-const shop = new CliSandbox();
+const sandbox = new CliSandbox();
 
 let cluster: LocalCluster;
 beforeAll(async () => {
@@ -14,14 +14,14 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await cluster.dispose();
-  shop.dispose();
+  sandbox.dispose();
 });
 
 test("kvorum compact frees the space of deleted values, and keeps the others", async () => {
   const client = await cluster.connected(1);
   const server = ["--server", `127.0.0.1:${cluster.port(1)}`];
   const compact = async (): Promise<number> => {
-    const [result] = (await shop.json("compact", ...server)) as { bytesAfter: number }[];
+    const [result] = (await sandbox.json("compact", ...server)) as { bytesAfter: number }[];
     return result?.bytesAfter ?? NaN;
   };
   await client.call("KV.DEFAULTS", "TIMEOUT", "60000");
@@ -33,7 +33,7 @@ test("kvorum compact frees the space of deleted values, and keeps the others", a
   await client.scan(0, "COUNT", 1_000);
   expect(await compact()).toBeLessThan(2e6);
   expect(await client.get("kept")).toBe("v");
-  expect((await shop.run("compact", "nobody", ...server)).code).toBe(2);
+  expect((await sandbox.run("compact", "nobody", ...server)).code).toBe(2);
 });
 
 test.each(["stop", "kill"] as const)(

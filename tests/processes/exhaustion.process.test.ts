@@ -18,8 +18,8 @@ const [RESP, HTTP, PEER] = [ports.base + 1, ports.base + 101, ports.base + 201];
 
 /** A cluster of one member, whose data directory is `disk/data`. */
 class Machine {
-  readonly shop = new CliSandbox();
-  readonly #disk = this.shop.path("disk");
+  readonly sandbox = new CliSandbox();
+  readonly #disk = this.sandbox.path("disk");
   readonly #password: string | null;
   #member: Running | null = null;
 
@@ -30,7 +30,7 @@ class Machine {
     onTestFinished(async () => {
       await this.kill();
       if (diskBytes > 0) execFileSync("umount", ["--lazy", this.#disk]);
-      this.shop.dispose();
+      this.sandbox.dispose();
     });
     const addresses = `resp: "127.0.0.1:${RESP}", http: "127.0.0.1:${HTTP}", peer: "127.0.0.1:${PEER}"`;
     const lines = [
@@ -39,16 +39,16 @@ class Machine {
       `limits: { diskReserveBytes: ${64 * MB}, requestTimeoutMs: 60000 }`,
       password === null ? "" : "passwordFile: password",
     ];
-    writeFileSync(this.shop.path("password"), password ?? "", { mode: 0o600 });
-    writeFileSync(this.shop.path("kvorum.yaml"), `${lines.join("\n")}\n`);
+    writeFileSync(this.sandbox.path("password"), password ?? "", { mode: 0o600 });
+    writeFileSync(this.sandbox.path("kvorum.yaml"), `${lines.join("\n")}\n`);
   }
 
   /** Starts the member after the shell command `shell`, initializes the cluster the first time, and returns a client. */
   async start(shell = "true"): Promise<Redis> {
     const isFirst = this.#member === null;
-    const member = this.shop.begin(["start", "--config", "kvorum.yaml"], { shell });
+    const member = this.sandbox.begin(["start", "--config", "kvorum.yaml"], { shell });
     this.#member = member;
-    if (isFirst) await this.shop.init(["--config", "kvorum.yaml"]);
+    if (isFirst) await this.sandbox.init(["--config", "kvorum.yaml"]);
     await Promise.race([
       member.says("m1 is ready"),
       member.ended.then(({ err }) => Promise.reject(new Error(`the member has ended:\n${err}`))),
@@ -69,7 +69,7 @@ class Machine {
   }
 
   compact(): ReturnType<CliSandbox["run"]> {
-    return this.shop.run("compact", "--config", "kvorum.yaml");
+    return this.sandbox.run("compact", "--config", "kvorum.yaml");
   }
 
   /** Lets a file of another program take all of the disk but `freeBytes`. */

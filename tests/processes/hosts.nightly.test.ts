@@ -8,10 +8,10 @@ const HOST = "127.0.0.1";
 const NAMES = ["apple", "mango", "pear"];
 const KEYS = Array.from({ length: 2 }, (_, i) => `key-${i}`);
 
-const shop = new CliSandbox((await installedPackage()).launcher);
+const sandbox = new CliSandbox((await installedPackage()).launcher);
 const ports = await claimPorts();
 afterAll(() => {
-  shop.dispose();
+  sandbox.dispose();
   ports.release();
 });
 
@@ -21,12 +21,12 @@ function entryOf(name: string, at: number, processes: number): object {
 }
 
 function configure(file: string, more: object): void {
-  writeFileSync(shop.path(file), JSON.stringify({ cluster: "orchard", partitions: 16, tls: {}, ...more }));
+  writeFileSync(sandbox.path(file), JSON.stringify({ cluster: "orchard", partitions: 16, tls: {}, ...more }));
 }
 
 const start = (name: string, file = "kvorum.yaml", ...more: string[]): Running =>
-  shop.begin(["start", "--config", file, "--self", name, "--dir", shop.path(name), ...more]);
-const kvorum = (...words: string[]) => shop.run(...words, "--config", "kvorum.yaml");
+  sandbox.begin(["start", "--config", file, "--self", name, "--dir", sandbox.path(name), ...more]);
+const kvorum = (...words: string[]) => sandbox.run(...words, "--config", "kvorum.yaml");
 
 async function settled(members: number): Promise<string> {
   let out = "";
@@ -46,13 +46,13 @@ function pidOf(host: Running, name: string): number {
 }
 
 test("a host is started, restarted, lost and replaced like a single member", async () => {
-  mkdirSync(shop.path("certs"));
+  mkdirSync(sandbox.path("certs"));
   configure("kvorum.yaml", { members: NAMES.map((name, at) => entryOf(name, at, name === "mango" ? 1 : 2)) });
-  expect(await shop.run("certs", "create")).toMatchObject({ code: 0 });
+  expect(await sandbox.run("certs", "create")).toMatchObject({ code: 0 });
   const [apple, , pear] = NAMES.map((name) => start(name));
   if (apple === undefined || pear === undefined) throw new Error("two hosts run");
   await apple.says("apple.p2 is waiting to join the cluster");
-  await shop.init(["--config", "kvorum.yaml"]);
+  await sandbox.init(["--config", "kvorum.yaml"]);
   expect(await settled(5)).toMatch(/host +serving[^]*rack-1 +2 of 2[^]*rack-2 +1 of 1/);
   for (const key of KEYS) expect(await kvorum("put", key, "before")).toMatchObject({ code: 0 });
 
@@ -75,7 +75,7 @@ test("a host is started, restarted, lost and replaced like a single member", asy
   for (const key of KEYS) expect(await kvorum("put", key, "after")).toMatchObject({ code: 0 });
 
   configure("kiwi.yaml", { join: [`${HOST}:${ports.base + 1}`], members: [entryOf("kiwi", 3, 2)] });
-  expect(await shop.run("certs", "create", "--config", "kiwi.yaml")).toMatchObject({ code: 0 });
+  expect(await sandbox.run("certs", "create", "--config", "kiwi.yaml")).toMatchObject({ code: 0 });
   const kiwi = start("kiwi", "kiwi.yaml", "--replace", "pear", "--yes");
   await kiwi.says("kiwi.p2 is running");
   expect(await settled(5)).not.toContain("rack-3");
@@ -88,5 +88,5 @@ test("a host is started, restarted, lost and replaced like a single member", asy
   await kiwi.says("kiwi.p2 will not be restarted");
   await settled(4);
   expect(await apple.stop("SIGTERM")).toMatchObject({ code: 0 });
-  expect(processesOf(shop.path("apple"))).toEqual([]);
+  expect(processesOf(sandbox.path("apple"))).toEqual([]);
 });

@@ -30,7 +30,7 @@ if (IS_NIGHTLY)
         ),
       ];
       const printed = execFileSync("bash", ["-ec", script.join("\n")], {
-        cwd: site.shop.root,
+        cwd: site.sandbox.root,
         encoding: "utf8",
       }).split("\0");
       expect(lines.length).toBeGreaterThan(15);

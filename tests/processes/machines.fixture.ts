@@ -28,22 +28,25 @@ const NODE_PREFIX = dirname(dirname(process.execPath));
 const FROM_ETC = ["passwd", "group", "nsswitch.conf", "login.defs", "ld.so.cache"];
 
 export class Machines {
-  readonly #shop: CliSandbox;
+  readonly #sandbox: CliSandbox;
   readonly lab: NetworkLab;
   /** The operator's directory. */
   readonly desk: string;
 
-  constructor(shop: CliSandbox, names: readonly string[]) {
-    this.#shop = shop;
-    this.lab = new NetworkLab(shop.path("hosts"));
-    this.desk = shop.path("desk");
-    for (const dir of ["desk", "bin", "tools"]) mkdirSync(shop.path(dir));
-    symlinkSync(join("/mnt", relative(NODE_PREFIX, process.execPath)), shop.path("bin", "node"));
+  constructor(sandbox: CliSandbox, names: readonly string[]) {
+    this.#sandbox = sandbox;
+    this.lab = new NetworkLab(sandbox.path("hosts"));
+    this.desk = sandbox.path("desk");
+    for (const dir of ["desk", "bin", "tools"]) mkdirSync(sandbox.path(dir));
+    symlinkSync(join("/mnt", relative(NODE_PREFIX, process.execPath)), sandbox.path("bin", "node"));
     const npm = execFileSync("sh", ["-c", "command -v npm"], { encoding: "utf8" }).trim();
-    symlinkSync(realpathSync(npm), shop.path("bin", "npm"));
+    symlinkSync(realpathSync(npm), sandbox.path("bin", "npm"));
     this.#script("bin/systemctl", SYSTEMCTL);
-    this.#script("tools/ssh", `#!/bin/sh\nm=\${1#root@}; shift; exec "${shop.root}/$m/enter" "$*"`);
-    this.#script("tools/scp", `#!/bin/sh\nm=\${2#root@}; [ $# = 2 ] && cp "$1" "${shop.root}/\${m%:}/home"`);
+    this.#script("tools/ssh", `#!/bin/sh\nm=\${1#root@}; shift; exec "${sandbox.root}/$m/enter" "$*"`);
+    this.#script(
+      "tools/scp",
+      `#!/bin/sh\nm=\${2#root@}; [ $# = 2 ] && cp "$1" "${sandbox.root}/\${m%:}/home"`,
+    );
     this.lab.add("desk", "10.79.0.100");
     for (const [index, name] of names.entries()) this.#add(name, `10.79.0.${index + 1}`);
   }
@@ -53,8 +56,8 @@ export class Machines {
    * the test.
    */
   run(line: string, from = "desk"): Promise<Ended> {
-    const prefix = this.#shop.path("global");
-    const path = [this.#shop.path("tools"), join(prefix, "bin"), process.env["PATH"]].join(":");
+    const prefix = this.#sandbox.path("global");
+    const path = [this.#sandbox.path("tools"), join(prefix, "bin"), process.env["PATH"]].join(":");
     const env = { ...process.env, PATH: path, npm_config_prefix: prefix, npm_config_offline: "true" };
     const [file, ...words] = [...this.lab.on(from), "sh", "-ec", line];
     return new Running(spawn(file, words, { cwd: this.desk, env, stdio: ["ignore", "pipe", "pipe"] })).ended;
@@ -70,7 +73,7 @@ export class Machines {
   /** Gives the operator and the machines `names` the package that is installed at `prefix`. With npm, each would take many seconds. */
   preinstall(prefix: string, names: readonly string[]): void {
     for (const place of ["global", ...names.map((name) => `${name}/opt/kvorum`)])
-      execFileSync("cp", ["--archive", "--link", prefix, this.#shop.path(place)]);
+      execFileSync("cp", ["--archive", "--link", prefix, this.#sandbox.path(place)]);
   }
 
   /** Kills all processes on the machines, and removes their network. */
@@ -81,7 +84,7 @@ export class Machines {
 
   #add(name: string, address: string): void {
     this.lab.add(name, address);
-    const root = this.#shop.path(name);
+    const root = this.#sandbox.path(name);
     for (const dir of ["etc/systemd/system", "opt", "var/lib", "home"])
       mkdirSync(join(root, dir), { recursive: true });
     for (const file of FROM_ETC.filter((each) => existsSync(`/etc/${each}`)))
@@ -90,8 +93,8 @@ export class Machines {
     const mounts = [
       `mount --bind ${NODE_PREFIX} /mnt`,
       ...["etc", "opt", "var/lib"].map((dir) => `mount --bind ${root}/${dir} /${dir}`),
-      `mount --bind ${this.#shop.path("hosts")} /etc/hosts`,
-      `mount --bind ${this.#shop.path("bin")} /usr/local/bin`,
+      `mount --bind ${this.#sandbox.path("hosts")} /etc/hosts`,
+      `mount --bind ${this.#sandbox.path("bin")} /usr/local/bin`,
     ];
     // Log in with a strict umask, as on hardened machines.
     const login = `umask 077; cd ${root}/home; exec env -i HOME=$PWD PATH=/usr/local/bin:/usr/bin:/bin sh -c "$1"`;
@@ -101,6 +104,6 @@ export class Machines {
   }
 
   #script(name: string, text: string): void {
-    writeFileSync(this.#shop.path(name), `${text}\n`, { mode: 0o755 });
+    writeFileSync(this.#sandbox.path(name), `${text}\n`, { mode: 0o755 });
   }
 }

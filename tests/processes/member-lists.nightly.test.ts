@@ -6,11 +6,11 @@ import { claimPorts, eventually, installedPackage } from "@kvorum/testkit";
 import { afterAll, expect, test } from "vitest";
 import { type Running, CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
 
-const shop = new CliSandbox((await installedPackage()).launcher);
+const sandbox = new CliSandbox((await installedPackage()).launcher);
 const ports = await claimPorts();
 const running = new Map<number, Running>();
 afterAll(() => {
-  shop.dispose();
+  sandbox.dispose();
   ports.release();
 });
 
@@ -24,15 +24,15 @@ async function restart(id: number, hosts: Readonly<Record<number, string>>, more
     return `  - { id: ${each}, name: m${each}, host: ${host}, resp: ${resp}, http: ${http}, peer: ${peer} }\n`;
   });
   writeFileSync(
-    shop.path(`m${id}.yaml`),
+    sandbox.path(`m${id}.yaml`),
     `cluster: orchard\nself: ${id}\n${more}members:\n${lines.join("")}`,
   );
-  running.set(id, shop.begin(["start", "--config", `m${id}.yaml`, "--dir", shop.path(`m${id}`)]));
+  running.set(id, sandbox.begin(["start", "--config", `m${id}.yaml`, "--dir", sandbox.path(`m${id}`)]));
 }
 
 /** Runs a `kvorum` command against member `id`, and returns its exit code and output as one line. */
 async function said(id: number, ...words: string[]): Promise<string> {
-  const { code, out, err } = await shop.run(...words, "--server", address(id));
+  const { code, out, err } = await sandbox.run(...words, "--server", address(id));
   return `${code} ${out}${err}`.replaceAll(/\s+/g, " ");
 }
 
@@ -67,16 +67,16 @@ test("mismatched member lists, a member that lists only itself, and a duplicate 
   await restart(3, repeated);
   const warning = "m2, m3 have the same host (b), so keys have 2 replicas instead of 3";
   expect(await said(1, "init")).toContain(`4 kvorum: nothing was changed: ${warning}`);
-  await shop.init(["--allow-shared-hosts", "--server", address(1)]);
+  await sandbox.init(["--allow-shared-hosts", "--server", address(1)]);
   expect(await said(1, "init")).toBe("0 orchard is already initialized; nothing was changed ");
   expect(await said(1, "status")).toContain(`warning: ${warning}`);
 
   await eventually(async () => expect(await said(1, "member", "remove", "m3")).toMatch(/^0 /));
   await running.get(3)?.ended;
-  rmSync(shop.path("m3"), { recursive: true });
+  rmSync(sandbox.path("m3"), { recursive: true });
   await eventually(async () => expect(await said(1, "members")).not.toContain("m3"));
   await restart(3, { 3: "c" }, `join: ["${address(1)}"]\n`);
   expect(await said(1, "moves", "--wait", "m3")).toMatch(/^0 /);
-  expect(await shop.json("ring", "--server", address(1))).toMatchObject({ replicas: 3 });
+  expect(await sandbox.json("ring", "--server", address(1))).toMatchObject({ replicas: 3 });
   expect(await said(1, "status")).not.toContain("same host");
 });

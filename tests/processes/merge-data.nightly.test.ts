@@ -52,12 +52,12 @@ test("every way to read or copy keys shows the join of their siblings", async ()
   const stale = (await http("web")).headers.get("etag") ?? "";
   // The second region holds a count that is part of what the third one imports.
   await (await site.client(2, "copy")).incrby("count", 5);
-  writeFileSync(site.shop.path("count.ndjson"), '{"key":"count","value":"10"}\n');
+  writeFileSync(site.sandbox.path("count.ndjson"), '{"key":"count","value":"10"}\n');
   await site.run(`import count.ndjson --namespace copy ${at(3)}`);
 
   // Only the archive has the writes of both regions. The restore is repeated after it has grown.
   const target = await Site.start("--members", "1");
-  const restore = `restore --from ${site.shop.path("archive")} --at latest --namespace shop`;
+  const restore = `restore --from ${site.sandbox.path("archive")} --at latest --namespace shop`;
   await backedUp();
   await target.run(restore);
   for (const client of [b, c]) await client.incr("count");
@@ -86,11 +86,11 @@ test("every way to read or copy keys shows the join of their siblings", async ()
     const chunks: string[] = [];
     child.stdout?.setEncoding("latin1").on("data", (chunk: string) => chunks.push(chunk));
     expect((await ended).code).toBe(0);
-    writeFileSync(site.shop.path("keys"), chunks.join(""), "latin1");
+    writeFileSync(site.sandbox.path("keys"), chunks.join(""), "latin1");
     await site.run(`import keys --namespace ${namespace} ${at(3)}`);
     expect(await site.contents(3, namespace)).toEqual(joined);
   }
-  writeFileSync(site.shop.path("keys"), '{"key":"bad","type":"hash","value":[]}\n');
+  writeFileSync(site.sandbox.path("keys"), '{"key":"bad","type":"hash","value":[]}\n');
   expect((await site.begin(`import keys --namespace copy ${at(3)}`).ended).code).toBe(6);
   const plain = await target.begin(`${restore} --into default`).ended;
   expect([plain.code, plain.out + plain.err]).toEqual([
@@ -115,7 +115,7 @@ test("an undo reverts the changes from all regions, even for a key whose tombsto
   const { site, b, c, at, backedUp } = await start();
   await b.multi().hset("cart", { pears: 1, figs: 1 }).pexpire("cart", 100).exec();
   await untilVersions(c, 1, "cart");
-  await site.shop.clock.fastForwardUntil(
+  await site.sandbox.clock.fastForwardUntil(
     "the tombstone is purged",
     async () => (await versionsOf(b, "cart")) + (await versionsOf(c, "cart")) === 0,
   );

@@ -13,10 +13,10 @@ import { expectNoViolations, ioredis, libraryLoad } from "./load.fixture.ts";
 const IDS = [1, 2, 3];
 const HOST = "127.0.0.1";
 
-const shop = new CliSandbox((await installedPackage()).launcher);
+const sandbox = new CliSandbox((await installedPackage()).launcher);
 const ports = await claimPorts();
 afterAll(() => {
-  shop.dispose();
+  sandbox.dispose();
   ports.release();
 });
 
@@ -38,9 +38,9 @@ class Members {
       const where = `peer: "${HOST}:${peer}", resp: "${HOST}:${resp}", http: "${HOST}:${http}"`;
       return `  - { id: ${each}, name: m${each}, host: h${each}, ${where} }\n`;
     });
-    const path = shop.path(`m${id}.yaml`);
+    const path = sandbox.path(`m${id}.yaml`);
     writeFileSync(path, `cluster: moving\nself: ${id}\nmembers:\n${lines.join("")}`);
-    this.#running.set(id, shop.begin(["start", "--config", path, "--dir", shop.path(`m${id}`)]));
+    this.#running.set(id, sandbox.begin(["start", "--config", path, "--dir", sandbox.path(`m${id}`)]));
   }
 
   async end(id: number, signal: "SIGTERM" | "SIGKILL"): Promise<void> {
@@ -74,11 +74,11 @@ class Members {
 test("members move one by one, and no request fails", async () => {
   const members = new Members();
   for (const id of IDS) members.start(id);
-  await shop.init(["--config", shop.path("m1.yaml")]);
+  await sandbox.init(["--config", sandbox.path("m1.yaml")]);
   await members.areTogether();
   const nodes = IDS.map((id) => ({ host: HOST, port: members.respOf(id) }));
   const client = new Cluster(nodes);
-  const load = libraryLoad(shop.root);
+  const load = libraryLoad(sandbox.root);
   load.add("ioredis-cluster", ioredis(client));
   await load.makesProgress();
   for (const id of IDS) {
@@ -101,13 +101,13 @@ test("members move one by one, and no request fails", async () => {
 
   // Lose a machine permanently. Its member restarts on a new one, with only its configuration and the cluster's secret.
   const server = () => ["--server", `${HOST}:${members.respOf(1)}`];
-  expect((await shop.run("put", "kept", "here", ...server())).code).toBe(0);
+  expect((await sandbox.run("put", "kept", "here", ...server())).code).toBe(0);
   await members.end(3, "SIGKILL");
-  rmSync(shop.path("m3"), { recursive: true });
+  rmSync(sandbox.path("m3"), { recursive: true });
   members.move(3);
   members.start(3, true);
   await members.areTogether();
-  const { out } = await shop.run("get", "kept", "--server", `${HOST}:${members.respOf(3)}`);
+  const { out } = await sandbox.run("get", "kept", "--server", `${HOST}:${members.respOf(3)}`);
   expect(out).toBe("here\n");
   for (const id of IDS) await members.end(id, "SIGTERM");
 });

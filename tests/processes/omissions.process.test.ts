@@ -72,12 +72,12 @@ test("a restore has the writes of a region whose backup ends first, and warns if
   await site.backedUp(2);
   await backups[1]?.stop("SIGKILL");
   const instant = await quietInstant();
-  await site.shop.clock.fastForwardUntil(
+  await site.sandbox.clock.fastForwardUntil(
     "the archive warns",
     async () => (await site.begin("backup verify --from archive").ended).code === 1,
   );
   const target = await Site.start("--members", "1");
-  const restore = `restore --from ${site.shop.path("archive")} --at`;
+  const restore = `restore --from ${site.sandbox.path("archive")} --at`;
   expect(errorOutputOf(await target.begin(`${restore} ${instant}`).ended, 4)).toMatch("not complete at");
   expect(errorOutputOf(await target.begin(`${restore} latest`).ended, INCOMPLETE)).toMatch(
     "the backup of region-2 is complete only until",
@@ -92,7 +92,7 @@ test("users are restored, lost siblings are reported, and the archive needs no a
     await source.call("ACL", "SETUSER", name, "on", ">secret", "~a*", "+get");
   const context = /"context": "([^"]*)"/.exec((await site.begin("get cart --json").ended).out)?.[1] ?? "";
   for (const value of ["milk", "eggs"]) await source.call("KV.PUT", "cart", value, "CONTEXT", context);
-  const [backup, archive] = [site.begin(RUN), site.shop.path("archive")];
+  const [backup, archive] = [site.begin(RUN), site.sandbox.path("archive")];
   await backup.says(COMPLETE);
   await source.set("apple", "1");
   await site.backedUp(1);
@@ -166,7 +166,7 @@ test("a feed redelivers changes that the consumer has not acknowledged", async (
     process.execPath,
     [launcher, "feed", "search", "--exec", "head -10; false"],
     {
-      cwd: site.shop.root,
+      cwd: site.sandbox.root,
     },
   );
   await expect(failing).rejects.toMatchObject({ code: INCOMPLETE });

@@ -81,12 +81,12 @@ interface Kind {
 
 /** The simulated machines of one test. */
 class Orchard {
-  readonly shop = new CliSandbox(launcher);
+  readonly sandbox = new CliSandbox(launcher);
   readonly #kind: Kind;
 
   constructor(kind: Kind) {
     this.#kind = kind;
-    onTestFinished(() => this.shop.dispose());
+    onTestFinished(() => this.sandbox.dispose());
   }
 
   /** Configures all machines, starts a cluster of `THREE`, and writes the key `kept`. */
@@ -94,7 +94,7 @@ class Orchard {
     const { members, isSecure } = this.#kind;
     for (const machine of MACHINES) this.configure(machine, machine, machine === "mango" ? "apple" : machine);
     if (isSecure) {
-      writeFileSync(this.shop.path("password"), `${PASSWORD}\n`, { mode: 0o600 });
+      writeFileSync(this.sandbox.path("password"), `${PASSWORD}\n`, { mode: 0o600 });
       const files = members === "founders" ? "apple" : `seed ${THREE.join(" ")}`;
       await this.shell(`for each in ${files} kiwi plum fig; do
         "$NODE" "$LAUNCHER" certs create --config $each.yaml --dir certs
@@ -122,7 +122,7 @@ class Orchard {
     const joins = isInitialMember || name === "seed" ? "" : `join: ${JSON.stringify(others)}\n`;
     const access = isSecure ? "tls: {}\npasswordFile: password\n" : "";
     const text = `cluster: orchard\n${access}${joins}self: ${name}\nmembers:\n${lines.join("")}`;
-    writeFileSync(this.shop.path(`${machine}.yaml`), text);
+    writeFileSync(this.sandbox.path(`${machine}.yaml`), text);
   }
 
   /** Runs the shell blocks under a heading of docs/operating.md. A command marked "# exits with N" must exit with N. */
@@ -151,7 +151,7 @@ class Orchard {
 
   /** Runs shell commands and resolves to their stdout and stderr. Rejects if a command fails or hangs. */
   async shell(text: string): Promise<string> {
-    const { root } = this.shop;
+    const { root } = this.sandbox;
     const env = {
       ...process.env,
       ROOT: root,
@@ -176,7 +176,7 @@ class Orchard {
   client(): Cluster {
     const nodes = THREE.map((machine) => ({ host: HOST, port: portOf(machine) }));
     if (!this.#kind.isSecure) return new Cluster(nodes);
-    const tls = { ca: readFileSync(this.shop.path("certs", "ca.pem")) };
+    const tls = { ca: readFileSync(this.sandbox.path("certs", "ca.pem")) };
     return new Cluster(nodes, { redisOptions: { tls, password: PASSWORD } });
   }
 
@@ -199,7 +199,7 @@ test.each<Kind>([{ members: "founders", isSecure: false }, ...SECURE])(
   async (kind) => {
     const orchard = new Orchard(kind);
     await orchard.plant();
-    const load = libraryLoad(orchard.shop.root, { deniesFallbacks: true });
+    const load = libraryLoad(orchard.sandbox.root, { deniesFallbacks: true });
     const client = orchard.client();
     load.add("ioredis", ioredis(client));
     for (const heading of [
@@ -229,7 +229,7 @@ test.each<Kind>([{ members: "founders", isSecure: false }, ...SECURE])(
 
 /** Section "Diagnose a stalled disk": the other members keep serving, and the affected member recovers by itself. */
 async function hangDisk(orchard: Orchard): Promise<void> {
-  writeFileSync(orchard.shop.path("pear.node"), DISK_CAN_HANG);
+  writeFileSync(orchard.sandbox.path("pear.node"), DISK_CAN_HANG);
   await orchard.restart("pear");
   await orchard.shell("printf %s $(cat pear.pid) >hang");
   await eventually(() => orchard.shell("kvorum put hung written"));
@@ -242,7 +242,7 @@ async function hangDisk(orchard: Orchard): Promise<void> {
 
 /** Section "Fix clock skew": a member whose clock is too far ahead is refused, and can rejoin immediately with an empty directory. */
 async function setClockAhead(orchard: Orchard): Promise<void> {
-  writeFileSync(orchard.shop.path("quince.node"), CLOCK_AHEAD);
+  writeFileSync(orchard.sandbox.path("quince.node"), CLOCK_AHEAD);
   await orchard.shell("ssh quince systemctl stop kvorum; ssh quince systemctl start kvorum");
   await orchard.statusSays(/quince is rejected by [^(]*\((?:[^()]|\([^)]*\))*clock/);
   await eventually(() => orchard.shell("kvorum put clock wrong"));
@@ -258,14 +258,14 @@ async function corruptEngine(orchard: Orchard): Promise<void> {
   client.disconnect();
   await eventually(() => orchard.shell("kvorum verify"));
   await orchard.shell("kvorum compact; kvorum compact pear; ssh pear systemctl stop kvorum");
-  corruptBlock(orchard.shop.path("pear", "engine"));
+  corruptBlock(orchard.sandbox.path("pear", "engine"));
   await orchard.shell("ssh pear systemctl start kvorum");
   await eventually(async () => {
     // `kvorum verify` reads every record, which makes the member hit the corrupt block.
     const said = await orchard.shell("kvorum verify || :; kvorum status || :");
     expect(said).toContain("the storage engine on pear has a corrupt block");
   });
-  expect(readFileSync(orchard.shop.path("pear.log"), "utf8")).toContain('"engine-corrupt"');
+  expect(readFileSync(orchard.sandbox.path("pear.log"), "utf8")).toContain('"engine-corrupt"');
   await orchard.follow("Repair corrupt data");
   await eventually(() => orchard.shell("kvorum status; kvorum verify"));
 }
@@ -273,7 +273,7 @@ async function corruptEngine(orchard: Orchard): Promise<void> {
 /** Section "Recover from a full disk", on all members at once: keys can still be deleted, and the member `fig` can be added. */
 async function fillDisks(orchard: Orchard): Promise<void> {
   for (const machine of THREE) {
-    appendFileSync(orchard.shop.path(`${machine}.yaml`), AT_RESERVE);
+    appendFileSync(orchard.sandbox.path(`${machine}.yaml`), AT_RESERVE);
     await orchard.restart(machine);
   }
   await orchard.statusSays(/apple is out of disk space/);

@@ -20,9 +20,9 @@ export class Reader {
     const written = this.left.shift() ?? "";
     assert(written.includes(part), `the page has "${written}" where "${part}" is expected`);
     const line = [...this.substitutions].reduce((text, [from, to]) => text.replaceAll(from, to), written);
-    const script = `set -o pipefail; kvorum() { exec "${process.execPath}" "${this.#site.shop.launcher}" "$@"; }; ${line}`;
+    const script = `set -o pipefail; kvorum() { exec "${process.execPath}" "${this.#site.sandbox.launcher}" "$@"; }; ${line}`;
     const child = spawn("bash", ["-c", script], {
-      cwd: this.#site.shop.root,
+      cwd: this.#site.sandbox.root,
       env: { ...process.env, KVORUM_SERVER: "", ...this.#env },
     });
     onTestFinished(() => void child.kill("SIGKILL"));

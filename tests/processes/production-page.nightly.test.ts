@@ -54,14 +54,14 @@ test("the page has ten commands, and three for a fourth machine", () => {
 });
 
 describe("on machines", needs("network-namespaces"), () => {
-  const shop = new CliSandbox();
+  const sandbox = new CliSandbox();
   beforeAll(() => {
-    machines = new Machines(shop, [...NAMES, "db-5"]);
+    machines = new Machines(sandbox, [...NAMES, "db-5"]);
     cpSync(tarball, join(machines.desk, basename(tarball)));
   });
   afterAll(() => {
     machines.dispose();
-    shop.dispose();
+    sandbox.dispose();
   });
   const client = three.at(-1) ?? "";
   const readAt = (name: string): string => client.replace("db-1", name).replace(/set .*/, "get greeting");

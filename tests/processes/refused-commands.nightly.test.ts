@@ -5,10 +5,10 @@ import { Redis } from "ioredis";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
 
-const shop = new CliSandbox((await installedPackage()).launcher);
+const sandbox = new CliSandbox((await installedPackage()).launcher);
 const ports = await claimPorts();
 afterAll(() => {
-  shop.dispose();
+  sandbox.dispose();
   ports.release();
 });
 
@@ -31,7 +31,7 @@ async function isStored(db: number): Promise<boolean> {
 
 /** The command at the end of the first piece of advice, without `kvorum`. Empty if nothing was refused. */
 async function advised(): Promise<string> {
-  const { code, out } = await shop.run("status", "--json", ...server);
+  const { code, out } = await sandbox.run("status", "--json", ...server);
   expect(code).toBe(0);
   const { refused } = JSON.parse(out) as { refused: string[] };
   return refused[0]?.split(": kvorum ")[1] ?? refused.join();
@@ -43,19 +43,19 @@ test("the advice of status makes a cache work", async () => {
     `members: [{ id: 1, name: m1, host: h1, resp: "${resp}", http: "${http}", peer: "${peer}" }]`,
     "namespaces: [{ name: pages, multiKey: batch, database: 2 }]",
   ];
-  writeFileSync(shop.path("m1.yaml"), lines.join("\n"));
-  const start = ["start", "--config", "m1.yaml", "--dir", shop.path("m1")];
-  const member = shop.begin(start);
-  await shop.init(server);
+  writeFileSync(sandbox.path("m1.yaml"), lines.join("\n"));
+  const start = ["start", "--config", "m1.yaml", "--dir", sandbox.path("m1")];
+  const member = sandbox.begin(start);
+  await sandbox.init(server);
   expect(await isStored(2)).toBe(true);
   for (const advice of ["namespace create db16 --database 16", "namespace set db16 --multi-key batch"]) {
     expect(await isStored(16)).toBe(false);
     expect(await advised()).toBe(advice);
-    expect(await shop.run(...advice.split(" "), ...server)).toMatchObject({ code: 0 });
+    expect(await sandbox.run(...advice.split(" "), ...server)).toMatchObject({ code: 0 });
   }
   expect(await advised()).toBe("");
   await member.stop("SIGTERM");
-  shop.begin(start);
+  sandbox.begin(start);
   expect(await isStored(16)).toBe(true);
-  expect((await shop.run("namespace", "list", ...server)).out).toMatch(/db16 .* batch +16\n/);
+  expect((await sandbox.run("namespace", "list", ...server)).out).toMatch(/db16 .* batch +16\n/);
 });

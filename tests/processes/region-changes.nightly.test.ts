@@ -11,10 +11,10 @@ const KEYS = 300;
 const NEWCOMERS = ["lotus", "maple", "bamboo"];
 const page = readFileSync(new URL("../../docs/regions.md", import.meta.url), "utf8");
 
-const shop = new CliSandbox((await installedPackage()).launcher);
+const sandbox = new CliSandbox((await installedPackage()).launcher);
 const ports = await claimPorts();
 afterAll(() => {
-  shop.dispose();
+  sandbox.dispose();
   ports.release();
 });
 
@@ -23,8 +23,8 @@ function configure(name: string, at: number): void {
   const [resp, http, peer] = [50, 150, 250].map((offset) => `"${HOST}:${ports.base + offset + at}"`);
   const member = `{ id: 1, name: ${name}, host: ${name}, region: asia, resp: ${resp}, http: ${http}, peer: ${peer} }`;
   writeFileSync(
-    shop.path(".kvorum", "config", `${name}.yaml`),
-    `cluster: ${shop.devJson().cluster}\ndir: ${shop.path(name)}\nmembers:\n  - ${member}\n`,
+    sandbox.path(".kvorum", "config", `${name}.yaml`),
+    `cluster: ${sandbox.devJson().cluster}\ndir: ${sandbox.path(name)}\nmembers:\n  - ${member}\n`,
   );
 }
 
@@ -43,7 +43,7 @@ function commands(): readonly string[][] {
 }
 
 test("one region is added and another is removed without losing writes", async () => {
-  const dev = await shop.dev("--port-base", String(ports.base));
+  const dev = await sandbox.dev("--port-base", String(ports.base));
   const there = `${HOST}:${ports.base + 50}`;
   const first = new Redis(ports.base + 1, HOST);
   for (let i = 0; i < KEYS; i++) await first.set(`kept-${i}`, String(i));
@@ -54,29 +54,29 @@ test("one region is added and another is removed without losing writes", async (
   for (const words of commands()) {
     const isLast = words[1] === "remove";
     if (words[0] === "start") {
-      const member = shop.begin(words);
+      const member = sandbox.begin(words);
       newcomers.push(member);
       await member.says("is ready");
       continue;
     }
     if (isLast) first.disconnect();
-    const running = shop.begin([...words, "--server", isLast ? there : `${HOST}:${ports.base + 1}`]);
+    const running = sandbox.begin([...words, "--server", isLast ? there : `${HOST}:${ports.base + 1}`]);
     let isOver = false;
     void running.ended.then(() => (isOver = true));
     // Do not write during the removal: a leaving region refuses its own clients.
     while (!isOver && !isLast)
-      await despiteStalls(shop.root, [`written-${writes++}`], (key) => first.set(key, "yes"));
+      await despiteStalls(sandbox.root, [`written-${writes++}`], (key) => first.set(key, "yes"));
     const { code, out, err } = await running.ended;
     expect(code, `${words.join(" ")}: ${out}${err}`).toBe(0);
   }
   expect(writes).toBeGreaterThan(0);
-  expect(await shop.run("status", "--server", there)).toMatchObject({ code: 0, err: "" });
+  expect(await sandbox.run("status", "--server", there)).toMatchObject({ code: 0, err: "" });
   for (const id of [1, 2, 3]) await dev.says(`member-${id} has left the cluster`);
   const last = new Redis(ports.base + 51, HOST);
   for (let i = 0; i < KEYS; i++) expect(await last.get(`kept-${i}`)).toBe(i % 3 === 0 ? null : String(i));
   for (let i = 0; i < writes; i++) expect(await last.get(`written-${i}`)).toBe("yes");
   expect(await last.incr("count")).toBe(1);
-  expect((await shop.run("region", "list", "--server", there)).out).toMatch(/asia +3 +serving clients\n$/);
+  expect((await sandbox.run("region", "list", "--server", there)).out).toMatch(/asia +3 +serving clients\n$/);
   last.disconnect();
   dev.child.kill("SIGINT");
   await dev.ended;

@@ -26,10 +26,10 @@ function namesIn(region: string): string[] {
 
 /** Gives the current suite three machines in each region. The operator is at a further site. */
 function useRegions(...regions: string[]): void {
-  const shop = new CliSandbox();
+  const sandbox = new CliSandbox();
   beforeAll(() => {
     const names = regions.flatMap(namesIn);
-    machines = new Machines(shop, names);
+    machines = new Machines(sandbox, names);
     machines.preinstall(dirname(tarball), names);
     const sites = Object.fromEntries(regions.map((region) => [region, namesIn(region)]));
     machines.lab.divide({ ...sites, office: ["desk"] }, ROUND_TRIP_MS / 2);
@@ -37,7 +37,7 @@ function useRegions(...regions: string[]): void {
   });
   afterAll(() => {
     machines.dispose();
-    shop.dispose();
+    sandbox.dispose();
   });
 }
 

@@ -17,10 +17,10 @@ import { AUTHORITY, forMembers, issue } from "../../packages/server/src/tls/own-
 
 const INITIAL_MEMBERS = ["apple", "pear", "plum"];
 const { launcher, folder } = await installedPackage();
-const shop = new CliSandbox(launcher);
+const sandbox = new CliSandbox(launcher);
 const ports = await claimPorts();
 afterAll(() => {
-  shop.dispose();
+  sandbox.dispose();
   ports.release();
 });
 
@@ -28,7 +28,7 @@ afterAll(() => {
 async function shell(commands: string): Promise<void> {
   const bin = dirname(launcher);
   const env = { ...process.env, PATH: `${bin}:${process.env["PATH"]}` };
-  await promisify(execFile)("/bin/sh", ["-ec", commands], { cwd: shop.root, env });
+  await promisify(execFile)("/bin/sh", ["-ec", commands], { cwd: sandbox.root, env });
 }
 
 /** The first code block in `language` after `heading` in an installed page, with its addresses mapped to local ports. */
@@ -45,7 +45,7 @@ function block(page: string, heading: string, language: string): string {
 }
 
 function ask(...words: string[]) {
-  return shop.run(...words, "--config", "kvorum.yaml");
+  return sandbox.run(...words, "--config", "kvorum.yaml");
 }
 
 function untilHealthy(): Promise<void> {
@@ -53,8 +53,8 @@ function untilHealthy(): Promise<void> {
 }
 
 function startKiwi(options: Parameters<CliSandbox["begin"]>[1] = {}, ...more: string[]): Running {
-  return shop.begin(
-    ["start", "--config", "kiwi/kiwi.yaml", "--dir", shop.path("kiwi.data"), ...more],
+  return sandbox.begin(
+    ["start", "--config", "kiwi/kiwi.yaml", "--dir", sandbox.path("kiwi.data"), ...more],
     options,
   );
 }
@@ -68,8 +68,8 @@ async function refusal(options: Parameters<CliSandbox["begin"]>[1] = {}): Promis
 
 function access(): { ca: Buffer; password: string } {
   return {
-    ca: readFileSync(shop.path("certs", "ca.pem")),
-    password: readFileSync(shop.path("password"), "utf8").trim(),
+    ca: readFileSync(sandbox.path("certs", "ca.pem")),
+    password: readFileSync(sandbox.path("password"), "utf8").trim(),
   };
 }
 
@@ -104,7 +104,7 @@ const KIWI_FILES = `
 let kiwi: Running;
 
 test("the documented configuration produces a working cluster", async () => {
-  writeFileSync(shop.path("kvorum.yaml"), block("configuration.md", "Configuration", "yaml"));
+  writeFileSync(sandbox.path("kvorum.yaml"), block("configuration.md", "Configuration", "yaml"));
   await shell(`
     kvorum certs create
     openssl rand -hex 16 > password
@@ -121,28 +121,28 @@ test("the documented configuration produces a working cluster", async () => {
 
 test("a member joins with the files that its configuration names, and each error points to the next step", async () => {
   const whole = KIWI_CONFIG;
-  const configure = (text: string): void => writeFileSync(shop.path("kiwi", "kiwi.yaml"), text);
-  mkdirSync(shop.path("kiwi"));
+  const configure = (text: string): void => writeFileSync(sandbox.path("kiwi", "kiwi.yaml"), text);
+  mkdirSync(sandbox.path("kiwi"));
   configure(whole.replace(/^(tls|passwordFile):.*\n/gm, ""));
-  writeFileSync(shop.path("kiwi", "orchard.secret"), "x".repeat(64));
+  writeFileSync(sandbox.path("kiwi", "orchard.secret"), "x".repeat(64));
   expect(await refusal()).toContain('add "tls: {}" to kiwi/kiwi.yaml');
-  rmSync(shop.path("kiwi", "orchard.secret"));
+  rmSync(sandbox.path("kiwi", "orchard.secret"));
 
   configure(whole.replace(/^passwordFile:.*\n/m, ""));
   expect(await refusal()).toContain(
     "ca.pem does not exist; copy it from the machine where the cluster's certificates were created",
   );
-  const secondAuthority = await shop.run("certs", "create", "--config", "kiwi/kiwi.yaml");
+  const secondAuthority = await sandbox.run("certs", "create", "--config", "kiwi/kiwi.yaml");
   expect(secondAuthority.err).toContain("run this on the machine that has ca.key, with --dir");
   await shell(KIWI_FILES);
   expect(await refusal()).toContain("copy the password file from another member, and set passwordFile");
 
   configure(whole);
-  rmSync(shop.path("kiwi", "password"));
+  rmSync(sandbox.path("kiwi", "password"));
   expect(await refusal()).toContain("all members need the same password, so copy it from another member");
-  writeFileSync(shop.path("kiwi", "password"), "a password of its own\n");
+  writeFileSync(sandbox.path("kiwi", "password"), "a password of its own\n");
   expect(await refusal()).toMatch(/WRONGPASS[^]*copy the password file from another member/);
-  cpSync(shop.path("password"), shop.path("kiwi", "password"));
+  cpSync(sandbox.path("password"), sandbox.path("kiwi", "password"));
   // The failed attempts must not have registered a member that the cluster would wait for.
   expect((await ask("members")).out).not.toContain("kiwi");
 
@@ -150,7 +150,7 @@ test("a member joins with the files that its configuration names, and each error
   kiwi = startKiwi();
   await kiwi.says("is ready");
   expect(await ask("moves", "--wait", "kiwi")).toMatchObject({ code: 0 });
-  expect(await shop.run("get", "greeting", "--config", "kiwi/kiwi.yaml")).toMatchObject({ code: 0 });
+  expect(await sandbox.run("get", "greeting", "--config", "kiwi/kiwi.yaml")).toMatchObject({ code: 0 });
 });
 
 test("a member rejoins after losing its disk, even if its password file is outdated", async () => {
@@ -159,7 +159,7 @@ test("a member rejoins after losing its disk, even if its password file is outda
   await admin.call("ACL", "SETUSER", "root", "on", ">of-root", "~*", "allnamespaces", "+@all");
   await admin.call("ACL", "SETUSER", "default", ">another", `<${password}`);
   await kiwi.stop();
-  rmSync(shop.path("kiwi.data"), { recursive: true });
+  rmSync(sandbox.path("kiwi.data"), { recursive: true });
   expect(await refusal()).toContain("first start this member, set KVORUM_USER and KVORUM_PASSWORD");
   kiwi = startKiwi({ shell: "export KVORUM_USER=root KVORUM_PASSWORD=of-root" });
   await kiwi.says("is ready");
@@ -175,10 +175,10 @@ test("a renewal that cannot work shows in status, restart-safe and metrics, unti
   const renew = (usages: string, days: number): void => {
     // Use a single certificate for all members, as with a shared Kubernetes secret.
     const extensions = forMembers("orchard", [...INITIAL_MEMBERS, "kiwi"], usages);
-    issue(shop.path("certs"), { stem: "all", by: "ca", extensions, days });
+    issue(sandbox.path("certs"), { stem: "all", by: "ca", extensions, days });
     for (const name of [...INITIAL_MEMBERS, "kiwi"])
       for (const ending of ["pem", "key"])
-        cpSync(shop.path("certs", `all.${ending}`), shop.path(name, "certs", `${name}.${ending}`));
+        cpSync(sandbox.path("certs", `all.${ending}`), sandbox.path(name, "certs", `${name}.${ending}`));
   };
   renew("serverAuth", 30);
   expect(await ask("restart-safe", "apple")).toMatchObject({ code: 1 });
@@ -189,7 +189,7 @@ test("a renewal that cannot work shows in status, restart-safe and metrics, unti
   expect(status.out).toContain("cannot use its certificate");
   expect((await ask("restart-safe", "apple")).out).toContain(advice);
   expect(await httpOfApple("/readyz?for=restart")).toContain(advice);
-  expect(readFileSync(shop.path("apple.log"), "utf8")).toContain('"certificates-unusable"');
+  expect(readFileSync(sandbox.path("apple.log"), "utf8")).toContain('"certificates-unusable"');
   await kiwi.stop();
   expect(await refusal()).toContain(advice);
 
@@ -205,14 +205,14 @@ test("a renewal that cannot work shows in status, restart-safe and metrics, unti
 });
 
 test("a certificate from another CA is reported by both the member and its peers", async () => {
-  const certs = shop.path("kiwi", "certs");
+  const certs = sandbox.path("kiwi", "certs");
   await kiwi.stop();
   issue(certs, { stem: "ca", extensions: AUTHORITY });
   issue(certs, { stem: "kiwi", by: "ca", extensions: forMembers("orchard", ["kiwi"]) });
   kiwi = startKiwi();
   await eventually(() => expect(kiwi.err).toContain("rejected the remote certificate"));
   await eventually(() =>
-    expect(readFileSync(shop.path("apple.log"), "utf8")).toContain("rejected this member's certificate"),
+    expect(readFileSync(sandbox.path("apple.log"), "utf8")).toContain("rejected this member's certificate"),
   );
   await eventually(async () =>
     expect((await ask("status")).out).toMatch(/rejected\s+the\s+remote\s+certificate/),
@@ -224,7 +224,7 @@ test("a certificate from another CA is reported by both the member and its peers
 
 test("for unreadable files, the advised commands fix the permissions instead of recreating the files", async () => {
   if (isRoot) await shell(`chmod a+x . && chown -R ${NOBODY} kiwi.data`);
-  for (const name of ["password", "certs/kiwi.key", "certs"]) chmodSync(shop.path("kiwi", name), 0);
+  for (const name of ["password", "certs/kiwi.key", "certs"]) chmodSync(sandbox.path("kiwi", name), 0);
   for (const name of ["password", "certs", "kiwi.key"]) {
     const [, command = ""] =
       /^kvorum: .*\(EACCES\); grant access with: (.*)$/m.exec(await refusal({ through })) ?? [];
@@ -234,5 +234,5 @@ test("for unreadable files, the advised commands fix the permissions instead of 
   kiwi = startKiwi({ through });
   await kiwi.says("is ready");
   await kiwi.stop();
-  chmodSync(shop.path("kiwi", "certs"), 0o700);
+  chmodSync(sandbox.path("kiwi", "certs"), 0o700);
 });

@@ -13,17 +13,17 @@ import { expectNoViolations, ioredis, libraryLoad, nodeRedis } from "./load.fixt
 const IDS = [1, 2, 3];
 const HOST = "127.0.0.1";
 
-const shop = new CliSandbox((await installedPackage()).launcher);
+const sandbox = new CliSandbox((await installedPackage()).launcher);
 const ports = await claimPorts();
 afterAll(() => {
-  shop.dispose();
+  sandbox.dispose();
   ports.release();
 });
 
-const config = shop.path("kvorum.yaml");
+const config = sandbox.path("kvorum.yaml");
 const running = new Map<number, Running>();
 const respOf = (id: number): number => ports.base + 100 + id;
-const secure = (): { ca: Buffer } => ({ ca: readFileSync(shop.path("certs", "ca.pem")) });
+const secure = (): { ca: Buffer } => ({ ca: readFileSync(sandbox.path("certs", "ca.pem")) });
 
 function start(id: number, tls: string): void {
   const members = IDS.map((each) => {
@@ -32,15 +32,17 @@ function start(id: number, tls: string): void {
     return `  - { id: ${each}, name: m${each}, host: h${each}, ${where} }\n`;
   });
   writeFileSync(config, `cluster: secure\nlog: { level: info }\n${tls}\nmembers:\n${members.join("")}`);
-  const words = ["start", "--config", config, "--self", `m${id}`, "--dir", shop.path(`m${id}`)];
-  running.set(id, shop.begin(words));
+  const words = ["start", "--config", config, "--self", `m${id}`, "--dir", sandbox.path(`m${id}`)];
+  running.set(id, sandbox.begin(words));
 }
 
 /** Resolves when each member is linked to all others. */
 async function areTogether(tls: boolean): Promise<void> {
   await eventually(async () => {
-    const ca = tls ? ["--ca", shop.path("certs", "ca.pem"), "--password-file", shop.path("password")] : [];
-    const { code, out, err } = await shop.run("status", "--server", `${HOST}:${respOf(1)}`, ...ca);
+    const ca = tls
+      ? ["--ca", sandbox.path("certs", "ca.pem"), "--password-file", sandbox.path("password")]
+      : [];
+    const { code, out, err } = await sandbox.run("status", "--server", `${HOST}:${respOf(1)}`, ...ca);
     if (code !== 0) throw new Error(`${out}${err}`);
   });
 }
@@ -57,15 +59,15 @@ async function restartEach(tls: string, isSecure: boolean): Promise<void> {
 
 test("a cluster gets TLS, users and other certificates, and no request fails", async () => {
   for (const id of IDS) start(id, "");
-  await shop.init(["--config", config]);
+  await sandbox.init(["--config", config]);
   await areTogether(false);
   const nodes = IDS.map((id) => ({ host: HOST, port: respOf(id) }));
-  const load = libraryLoad(shop.root);
+  const load = libraryLoad(sandbox.root);
   const plain = new Cluster(nodes);
   load.add("plaintext", ioredis(plain));
   await load.makesProgress();
 
-  expect((await shop.run("certs", "create")).code).toBe(0);
+  expect((await sandbox.run("certs", "create")).code).toBe(0);
   await restartEach("tls: { mode: prefer }", false);
   await load.makesProgress();
 
@@ -85,7 +87,7 @@ test("a cluster gets TLS, users and other certificates, and no request fails", a
   await load.makesProgress();
   await load.remove("plaintext");
   plain.disconnect();
-  writeFileSync(shop.path("password"), "the first password\n");
+  writeFileSync(sandbox.path("password"), "the first password\n");
   await restartEach("tls: {}\npasswordFile: password", true);
   await load.makesProgress();
 
@@ -94,23 +96,23 @@ test("a cluster gets TLS, users and other certificates, and no request fails", a
       [...running.values()].every(({ err }) => err.split('"certificates-reloaded"').length > count),
     );
   for (const [index, option] of ["--new-authority", "--renew"].entries()) {
-    expect((await shop.run("certs", "create", option)).code).toBe(0);
+    expect((await sandbox.run("certs", "create", option)).code).toBe(0);
     await results(index + 1);
     await load.makesProgress();
   }
   const fresh = new Redis(respOf(2), HOST, { tls: secure(), ...credentials });
   expect(await fresh.ping()).toBe("PONG");
   fresh.disconnect();
-  const anonymous = await shop.run(
+  const anonymous = await sandbox.run(
     "get",
     "key",
     "--server",
     `${HOST}:${respOf(2)}`,
     "--ca",
-    shop.path("certs", "ca.pem"),
+    sandbox.path("certs", "ca.pem"),
   );
   expect(anonymous).toMatchObject({ code: 4, out: "" });
   await expectNoViolations(load);
   for (const { child } of running.values()) child.kill("SIGTERM");
-  await shop.expectNothingLeft();
+  await sandbox.expectNothingLeft();
 });

@@ -14,22 +14,22 @@ const KEYS = 50;
 const SILENT = { stdout: "", stderr: "" };
 
 const run = promisify(execFile);
-const shop = new CliSandbox(await launcherOfSet());
+const sandbox = new CliSandbox(await launcherOfSet());
 const ports = await claimPorts();
 const addresses = [1, 2, 3].map((id) => ({ host: HOST, port: ports.base + id }));
-const authority = shop.path(".kvorum", "certs", "ca.pem");
-const passwordFile = shop.path(".kvorum", "password");
+const authority = sandbox.path(".kvorum", "certs", "ca.pem");
+const passwordFile = sandbox.path(".kvorum", "password");
 let secret = { tls: { ca: "" }, password: "" };
 
 beforeAll(async () => {
-  await shop.dev("--secure", "--port-base", String(ports.base));
+  await sandbox.dev("--secure", "--port-base", String(ports.base));
   secret = {
     tls: { ca: readFileSync(authority, "utf8") },
     password: readFileSync(passwordFile, "utf8").trim(),
   };
 });
 afterAll(() => {
-  shop.dispose();
+  sandbox.dispose();
   ports.release();
 });
 
@@ -90,7 +90,7 @@ test("redis-py", needs("redis-py"), async () => {
 
 if (IS_NIGHTLY)
   test("go-redis", needs("go"), async () => {
-    const goProgram = shop.path("go-redis");
+    const goProgram = sandbox.path("go-redis");
     await run("go", ["build", "-buildvcs=false", "-o", goProgram, "."], {
       cwd: fileURLToPath(new URL("go-redis", import.meta.url)),
     });
@@ -103,7 +103,7 @@ test(
   needs("redis-tools"),
   async () => {
     const say = async (...words: string[]): Promise<void> => {
-      expect(await shop.run("dev", ...words)).toMatchObject({ code: 0 });
+      expect(await sandbox.run("dev", ...words)).toMatchObject({ code: 0 });
     };
     const asAnn = async (port: number): Promise<string> => {
       const words = ["--tls", "--cacert", authority, "-p", String(port), "--user", "ann", "ACL", "WHOAMI"];

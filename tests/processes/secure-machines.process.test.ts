@@ -20,16 +20,16 @@ const SOCKETS_MAX = 2 * 512 + 256 + 20;
 /** Limit on how much those may increase a member's memory use. They take 40 to 70 MB, depending on when garbage is collected. */
 const MEMORY_BYTES_MAX = 128 * 1024 * 1024;
 
-const shop = new CliSandbox(await launcherOfSet());
-afterAll(() => shop.dispose());
+const sandbox = new CliSandbox(await launcherOfSet());
+afterAll(() => sandbox.dispose());
 
 function writeConfig(): string {
   const members = MEMBERS.map(
     (name, at) =>
       `  - { id: ${at + 1}, name: ${name}, host: ${name}, peer: "${name}:7601", resp: "${name}:7401", http: "${name}:7501" }\n`,
   );
-  const path = shop.path("kvorum.yaml");
-  writeFileSync(shop.path("password"), `${PASSWORD}\n`, { mode: 0o600 });
+  const path = sandbox.path("kvorum.yaml");
+  writeFileSync(sandbox.path("password"), `${PASSWORD}\n`, { mode: 0o600 });
   const header =
     "cluster: test\ntls: {}\npasswordFile: password\nlisten: { host: 0.0.0.0 }\nlog: { level: info }\n";
   writeFileSync(path, `${header}members:\n${members.join("")}`);
@@ -60,30 +60,30 @@ test(
   "a secured cluster loses no writes, and unauthenticated clients get no data",
   needs("network-namespaces"),
   async () => {
-    const lab = new NetworkLab(shop.path("hosts"));
+    const lab = new NetworkLab(sandbox.path("hosts"));
     try {
       for (const [at, name] of MEMBERS.entries()) lab.add(name, `10.78.0.${at + 1}`);
       lab.add("client", "10.78.0.9");
       lab.add("stranger", "10.78.0.66");
       const config = writeConfig();
-      expect((await shop.run("certs", "create")).code).toBe(0);
-      const ca = shop.path("certs", "ca.pem");
+      expect((await sandbox.run("certs", "create")).code).toBe(0);
+      const ca = sandbox.path("certs", "ca.pem");
       const members = new Map<string, Running>();
       for (const name of MEMBERS) {
-        const words = ["start", "--config", config, "--self", name, "--dir", shop.path(name)];
-        members.set(name, shop.begin(words, { through: lab.on(name) }));
+        const words = ["start", "--config", config, "--self", name, "--dir", sandbox.path(name)];
+        members.set(name, sandbox.begin(words, { through: lab.on(name) }));
       }
-      const access = ["--server", "apple:7401", "--ca", ca, "--password-file", shop.path("password")];
-      await shop.init(access, lab.on("client"));
+      const access = ["--server", "apple:7401", "--ca", ca, "--password-file", sandbox.path("password")];
+      await sandbox.init(access, lab.on("client"));
       const untilHealthy = (): Promise<void> =>
         eventually(async () => {
-          const { code, out, err } = await shop.begin(["status", ...access], { through: lab.on("client") })
+          const { code, out, err } = await sandbox.begin(["status", ...access], { through: lab.on("client") })
             .ended;
           if (code !== 0) throw new Error(`${out}${err}`);
           expect(out).not.toContain("insecure");
         });
       await untilHealthy();
-      const load = libraryLoad(shop.root);
+      const load = libraryLoad(sandbox.root);
       const client = scriptOn(lab.on("client"), "secure-load.fixture.mjs", ca, PASSWORD, ...MEMBERS);
 
       await load.mayFailDuring(async () => {
@@ -103,7 +103,7 @@ test(
       });
 
       for (const [index, option] of ["--new-authority", "--renew"].entries()) {
-        expect((await shop.run("certs", "create", option)).code).toBe(0);
+        expect((await sandbox.run("certs", "create", option)).code).toBe(0);
         await until("all members use the new files", () =>
           [...members.values()].every(({ err }) => err.split('"certificates-reloaded"').length > index + 1),
         );
@@ -112,16 +112,16 @@ test(
 
       const plum = members.get("plum");
       if (plum === undefined) throw new Error("plum runs");
-      const other = { dir: shop.path("other"), renew: false, newAuthority: false };
+      const other = { dir: sandbox.path("other"), renew: false, newAuthority: false };
       const as = (name: string) => [{ name, hosts: [], use: "member" as const }];
       await makeCertificateFiles({ ...other, cluster: "test", certificates: as("apple"), days: 1 });
-      const own = { ...other, dir: shop.path("certs"), cluster: "test" };
+      const own = { ...other, dir: sandbox.path("certs"), cluster: "test" };
       await makeCertificateFiles({ ...own, certificates: as("expired"), days: 0 });
       await makeCertificateFiles({ ...own, cluster: "elsewhere", certificates: as("foreign"), days: 1 });
       const stems = [
-        shop.path("other", "apple"),
-        shop.path("certs", "expired"),
-        shop.path("certs", "foreign"),
+        sandbox.path("other", "apple"),
+        sandbox.path("certs", "expired"),
+        sandbox.path("certs", "foreign"),
       ];
       const before = { bytes: residentBytes(plum), descriptors: descriptors(plum) };
       const intruder = new Running(scriptOn(lab.on("stranger"), "intruder.fixture.mjs", "plum", ...stems));
@@ -137,7 +137,7 @@ test(
 
       for (const { child } of members.values()) child.kill("SIGTERM");
       for (const member of members.values()) expect((await member.ended).code).toBe(0);
-      await shop.expectNothingLeft();
+      await sandbox.expectNothingLeft();
     } finally {
       lab.dispose();
     }

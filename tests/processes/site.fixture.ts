@@ -42,7 +42,7 @@ function clockOfTest(): TestClock {
 }
 
 export class Site {
-  readonly shop: CliSandbox;
+  readonly sandbox: CliSandbox;
   readonly base: number;
   readonly #isSecure: boolean;
 
@@ -56,31 +56,31 @@ export class Site {
     const [launcher, ports] = [await launcherOfSet(), await claimPorts()];
     const site = new Site(new CliSandbox(launcher, clockOfTest()), ports.base, words.includes("--secure"));
     onTestFinished(() => {
-      site.shop.dispose();
+      site.sandbox.dispose();
       ports.release();
     });
-    if (tarball !== null) execFileSync("tar", ["-xzf", tarball, "-C", site.shop.root]);
-    await site.shop.dev("--port-base", String(ports.base), ...words);
+    if (tarball !== null) execFileSync("tar", ["-xzf", tarball, "-C", site.sandbox.root]);
+    await site.sandbox.dev("--port-base", String(ports.base), ...words);
     return site;
   }
 
-  private constructor(shop: CliSandbox, base: number, isSecure: boolean) {
-    [this.shop, this.base, this.#isSecure] = [shop, base, isSecure];
+  private constructor(sandbox: CliSandbox, base: number, isSecure: boolean) {
+    [this.sandbox, this.base, this.#isSecure] = [sandbox, base, isSecure];
   }
 
   /** Runs a command whose words contain no spaces, expects it to succeed, and returns its output. */
   async run(line: string): Promise<string> {
-    const { code, out, err } = await this.shop.run(...line.split(" "));
+    const { code, out, err } = await this.sandbox.run(...line.split(" "));
     assert.equal(code, 0, `${line}\n${out}${err}`);
     return out;
   }
 
   begin(line: string): Running {
-    return this.shop.begin(line.split(" "));
+    return this.sandbox.begin(line.split(" "));
   }
 
   async client(member: number, namespace = "default"): Promise<Redis> {
-    const { caFile, passwordFile } = new DevDirectory(this.shop.path(".kvorum"));
+    const { caFile, passwordFile } = new DevDirectory(this.sandbox.path(".kvorum"));
     const access = this.#isSecure
       ? { tls: { ca: readFileSync(caFile) }, password: readFileSync(passwordFile, "utf8").trim() }
       : {};
@@ -102,7 +102,7 @@ export class Site {
 
   /** Waits until a member reports that its backup can restore the present. */
   async backedUp(member: number): Promise<void> {
-    const [client, nowMs] = [await this.client(member), this.shop.clock.nowMs()];
+    const [client, nowMs] = [await this.client(member), this.sandbox.clock.nowMs()];
     await until("the backup is complete", async () => {
       await pause(200);
       const { backups } = JSON.parse(String(await client.call("KV.ADMIN", "STATUS"))) as {

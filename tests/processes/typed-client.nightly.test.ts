@@ -370,12 +370,12 @@ describe("with three members", () => {
 });
 
 test("with TLS, a restricted user works in its namespace, and connecting fails with invalid credentials or a forbidden namespace", async () => {
-  const [shop, ports] = [new CliSandbox(), await claimPorts()];
+  const [sandbox, ports] = [new CliSandbox(), await claimPorts()];
   onTestFinished(() => {
-    shop.dispose();
+    sandbox.dispose();
     ports.release();
   });
-  await shop.dev(
+  await sandbox.dev(
     "--secure",
     "--members",
     "1",
@@ -384,8 +384,8 @@ test("with TLS, a restricted user works in its namespace, and connecting fails w
     "--port-base",
     String(ports.base),
   );
-  const tls = { ca: readFileSync(shop.path(".kvorum", "certs", "ca.pem")) };
-  const password = readFileSync(shop.path(".kvorum", "password"), "utf8").trim();
+  const tls = { ca: readFileSync(sandbox.path(".kvorum", "certs", "ca.pem")) };
+  const password = readFileSync(sandbox.path(".kvorum", "password"), "utf8").trim();
   const admin = new Redis(ports.base + 1, "127.0.0.1", { tls, password });
   onTestFinished(() => admin.disconnect());
   await admin.call("ACL", ..."SETUSER shop on >secret ~cart:* +kv.get +kv.put namespace:carts".split(" "));

@@ -82,14 +82,14 @@ async function record(folder: string): Promise<void> {
   await site.backedUp(1);
   await backup.stop();
   const answers: Answers = { namespaces: await contentsIn(site, 1), context: (await cartIn(site)).context };
-  writeFileSync(site.shop.path("answers.json"), JSON.stringify(answers));
+  writeFileSync(site.sandbox.path("answers.json"), JSON.stringify(answers));
 
-  for (const pid of processesOf(site.shop.root)) killNow(pid);
-  await untilTrue(() => processesOf(site.shop.root).length === 0);
+  for (const pid of processesOf(site.sandbox.root)) killNow(pid);
+  await untilTrue(() => processesOf(site.sandbox.root).length === 0);
   mkdirSync(folder);
   const parts = ["answers.json", "archive", ".kvorum/cluster.json", ".kvorum/data"];
   const anonymous = ["--exclude=LOG*", "--owner=0", "--group=0", "--numeric-owner"];
-  execFileSync("tar", ["-czf", join(folder, "disk.tar.gz"), ...anonymous, "-C", site.shop.root, ...parts]);
+  execFileSync("tar", ["-czf", join(folder, "disk.tar.gz"), ...anonymous, "-C", site.sandbox.root, ...parts]);
   const protocol: ReleasedProtocol = { protocol: PROTOCOL_MAX, lines: protocolLines() };
   writeFileSync(join(folder, "protocol.json"), `${JSON.stringify(protocol, null, 2)}\n`);
 }
@@ -116,7 +116,7 @@ test.each(isRecording ? [RELEASE] : releases)("the directories and the archive o
   claim.listen((JSON.parse(settings) as { portBase: number }).portBase, "127.0.0.1");
   onTestFinished(() => void claim.close());
   const site = await Site.startFrom(tarball);
-  const answers = JSON.parse(readFileSync(site.shop.path("answers.json"), "utf8")) as Answers;
+  const answers = JSON.parse(readFileSync(site.sandbox.path("answers.json"), "utf8")) as Answers;
   expect(Object.keys(answers.namespaces["accounts"] ?? {})).toContain("late:counter");
   await site.run("restart-safe --wait");
   expect(await contentsIn(site, 3)).toEqual(answers.namespaces);
@@ -139,7 +139,7 @@ test.each(isRecording ? [RELEASE] : releases)("the directories and the archive o
   expect((await cartIn(site)).values).toEqual(["both"]);
 
   const empty = await Site.start("--members", "1");
-  await empty.run(`restore --from ${site.shop.path("archive")} --at latest`);
+  await empty.run(`restore --from ${site.sandbox.path("archive")} --at latest`);
   const restored = await contentsIn(empty, 1);
   expect(restored).toEqual(answers.namespaces);
   expect((await cartIn(empty)).values).toEqual(["apples", "pears"]);

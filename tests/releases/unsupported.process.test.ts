@@ -62,7 +62,7 @@ test("an archive is rejected and left unchanged, but an export is imported with 
   const old = unpacked();
   const site = await Site.start("--members", "1");
   for (const command of ["restore --at latest --from", "backup verify --from", "backup run --to"])
-    await expectRejected(site.shop, command, old.path("archive"));
+    await expectRejected(site.sandbox, command, old.path("archive"));
 
   await site.run(`import ${join(FOLDER, "default.ndjson")}`);
   const { namespaces } = JSON.parse(readFileSync(old.path("answers.json"), "utf8")) as {

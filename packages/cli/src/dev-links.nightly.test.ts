@@ -3,10 +3,10 @@ import { eventually } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { sandboxForFile } from "./kvorum-process.fixture.ts";
 
-const { shop, base } = await sandboxForFile();
+const { sandbox, base } = await sandboxForFile();
 
-const say = (...words: string[]) => shop.run("dev", ...words, "--dir", "links");
-const cuts = () => shop.devJson("links").cuts.map(({ from, to }) => `${from}>${to}`);
+const say = (...words: string[]) => sandbox.run("dev", ...words, "--dir", "links");
+const cuts = () => sandbox.devJson("links").cuts.map(({ from, to }) => `${from}>${to}`);
 
 interface Peer {
   readonly name: string;
@@ -15,7 +15,7 @@ interface Peer {
 
 /** Names of the peers that member 1 sees as up. */
 async function reachedBy1(): Promise<string[]> {
-  const status = (await shop.json("status", "--dir", "links")) as {
+  const status = (await sandbox.json("status", "--dir", "links")) as {
     members: readonly { id: number; status: { peers: readonly Peer[] } }[];
   };
   const peers = status.members.find(({ id }) => id === 1)?.status.peers ?? [];
@@ -27,7 +27,7 @@ async function reaches(...names: string[]): Promise<void> {
 }
 
 test("links can be partitioned and healed, and each change is reported", async () => {
-  const dev = await shop.dev("--dir", "links", "--port-base", String(base));
+  const dev = await sandbox.dev("--dir", "links", "--port-base", String(base));
   expect(cuts()).toEqual([]);
   expect((await say("heal")).out).toBe("no links were partitioned\n");
 
@@ -36,14 +36,14 @@ test("links can be partitioned and healed, and each change is reported", async (
   expect(cuts()).toEqual(["1>2", "2>1"]);
   await reaches("member-3");
   expect(dev.out).toContain(`kvorum: ${cut}`);
-  expect((await shop.run("put", "cart", "apples", "--server", `127.0.0.1:${base + 1}`)).code).toBe(0);
-  expect((await shop.run("get", "cart", "--server", `127.0.0.1:${base + 2}`)).out).toBe("apples\n");
+  expect((await sandbox.run("put", "cart", "apples", "--server", `127.0.0.1:${base + 1}`)).code).toBe(0);
+  expect((await sandbox.run("get", "cart", "--server", `127.0.0.1:${base + 2}`)).out).toBe("apples\n");
 
   // A second cut isolates member 1 completely.
   expect((await say("partition", "member-3:1")).code).toBe(0);
   expect(cuts()).toEqual(["1>2", "2>1", "1>3", "3>1"]);
   await reaches();
-  const refused = await shop.run("put", "cart", "pears", "--server", `127.0.0.1:${base + 1}`);
+  const refused = await sandbox.run("put", "cart", "pears", "--server", `127.0.0.1:${base + 1}`);
   expect(refused).toMatchObject({ code: 4 });
   expect(refused.err).toContain("QUORUM");
 
@@ -60,16 +60,16 @@ test("links can be partitioned and healed, and each change is reported", async (
     code: 4,
     err: "kvorum: there is no member 4: members are numbered 1 to 3\n",
   });
-  const json = await shop.run("dev", "heal", "--dir", "links", "--json");
+  const json = await sandbox.run("dev", "heal", "--dir", "links", "--json");
   expect(JSON.parse(json.out)).toMatchObject({ ok: true, verb: "heal", link: null });
   await reaches("member-2", "member-3");
   expect(cuts()).toEqual([]);
-  expect((await shop.run("get", "cart", "--server", `127.0.0.1:${base + 1}`)).out).toBe("apples\n");
+  expect((await sandbox.run("get", "cart", "--server", `127.0.0.1:${base + 1}`)).out).toBe("apples\n");
   expect((await dev.stop()).code).toBe(0);
 });
 
 test("one-way partitions apply to running, killed, restarting, and paused members", async () => {
-  const dev = await shop.dev("--dir", "links", "--port-base", String(base));
+  const dev = await sandbox.dev("--dir", "links", "--port-base", String(base));
   expect((await say("kill", "1")).code).toBe(0);
   expect((await say("partition", "3:1", "--one-way")).out).toBe(
     "traffic from member-3 to member-1 is blocked; reconnect with: kvorum dev heal 3:1\n",
@@ -89,8 +89,8 @@ test("one-way partitions apply to running, killed, restarting, and paused member
   // Cuts do not survive a restart of the cluster.
   expect((await say("partition", "2:3")).code).toBe(0);
   expect((await dev.stop()).code).toBe(0);
-  const again = await shop.dev("--dir", "links", "--port-base", String(base));
+  const again = await sandbox.dev("--dir", "links", "--port-base", String(base));
   expect(cuts()).toEqual([]);
-  expect((await shop.run("status", "--dir", "links")).code).toBe(0);
+  expect((await sandbox.run("status", "--dir", "links")).code).toBe(0);
   expect((await again.stop()).code).toBe(0);
 });

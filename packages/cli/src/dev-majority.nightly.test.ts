@@ -6,12 +6,12 @@ import { eventually } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { sandboxForFile } from "./kvorum-process.fixture.ts";
 
-const { shop, base } = await sandboxForFile();
+const { sandbox, base } = await sandboxForFile();
 
 /** Runs a command against one member. Member N is the only one of region-N. */
 const at = (member: number, command: string) =>
-  shop.run(...command.split(" "), "--server", `127.0.0.1:${base + member}`);
-const say = (...words: string[]) => shop.run("dev", ...words);
+  sandbox.run(...command.split(" "), "--server", `127.0.0.1:${base + member}`);
+const say = (...words: string[]) => sandbox.run("dev", ...words);
 const status = async (): Promise<string> => (await at(2, "status")).out.replaceAll(/\s+/g, " ");
 const lock = async (member: number, key: string) =>
   (await at(member, `put ${key} mine --if-absent --namespace locks`)).code;
@@ -28,7 +28,7 @@ async function done(command: string): Promise<string> {
 const follow = (text: string) => done(/kvorum (namespace deciders locks [\w,-]+)/.exec(text)?.[1] ?? text);
 
 test("the advised commands set up a majority of regions, and restore it after a region is lost", async () => {
-  const dev = await shop.dev("--regions", "3", "--members", "1", "--port-base", String(base));
+  const dev = await sandbox.dev("--regions", "3", "--members", "1", "--port-base", String(base));
   expect((await at(2, "namespace create locks --policy strong")).code).toBe(0);
   expect((await at(2, "namespace deciders locks region-1,region-2")).err).toContain("at least three");
   expect((await at(2, "namespace deciders default region-1,region-2,region-3")).err).toContain(

@@ -3,16 +3,16 @@ import { eventually } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { sandboxForFile } from "./kvorum-process.fixture.ts";
 
-const { shop, base } = await sandboxForFile();
+const { sandbox, base } = await sandboxForFile();
 
 /** Runs a command against one member. Members 1 and 2 are in region-1, members 3 and 4 in region-2. */
 const at = (member: number, ...words: string[]) =>
-  shop.run(...words, "--server", `127.0.0.1:${base + member}`);
-const say = (...words: string[]) => shop.run("dev", ...words, "--dir", "far");
+  sandbox.run(...words, "--server", `127.0.0.1:${base + member}`);
+const say = (...words: string[]) => sandbox.run("dev", ...words, "--dir", "far");
 
 test("both regions keep serving during a network partition, and catch up afterward", async () => {
   const far = ["--regions", "2", "--members", "2", "--wan-latency-ms", "60"];
-  const dev = await shop.dev(...far, "--dir", "far", "--port-base", String(base));
+  const dev = await sandbox.dev(...far, "--dir", "far", "--port-base", String(base));
   expect((await at(1, "put", "cart", "apples")).out).toContain("(members ");
   await eventually(async () => expect((await at(4, "get", "cart")).out).toBe("apples\n"));
 
@@ -23,7 +23,7 @@ test("both regions keep serving during a network partition, and catch up afterwa
   expect((await at(3, "put", "basket", "plums")).code).toBe(0);
   expect((await at(3, "get", "cart")).out).toBe("apples\n");
   await eventually(async () => {
-    const { out } = await shop.run("status", "--dir", "far");
+    const { out } = await sandbox.run("status", "--dir", "far");
     expect(out).toContain("region-1 and region-2 cannot reach each other");
     expect(out.replaceAll(/\s+/g, " ")).toContain(
       "if region-1 were destroyed now, these writes would never reach region-2",

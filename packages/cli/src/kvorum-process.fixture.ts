@@ -184,35 +184,35 @@ export class CliSandbox {
 }
 
 /** A test directory and ports for all tests of a file. Each test must end its own processes. */
-export async function sandboxForFile(launcher?: string): Promise<{ shop: CliSandbox; base: number }> {
-  const shop = new CliSandbox(launcher);
+export async function sandboxForFile(launcher?: string): Promise<{ sandbox: CliSandbox; base: number }> {
+  const sandbox = new CliSandbox(launcher);
   const ports = await claimPorts();
-  afterEach(() => shop.expectNothingLeft());
+  afterEach(() => sandbox.expectNothingLeft());
   afterAll(() => {
-    shop.dispose();
+    sandbox.dispose();
     ports.release();
   });
-  return { shop, base: ports.base };
+  return { sandbox, base: ports.base };
 }
 
 /** Runs a local cluster on its own ports for all tests of a file, and cleans it up afterwards. */
-export async function clusterForFile(...words: string[]): Promise<{ shop: CliSandbox; base: number }> {
-  const shop = new CliSandbox();
+export async function clusterForFile(...words: string[]): Promise<{ sandbox: CliSandbox; base: number }> {
+  const sandbox = new CliSandbox();
   const ports = await claimPorts();
   let dev: Running;
   beforeAll(async () => {
-    dev = await shop.dev("--port-base", String(ports.base), ...words);
+    dev = await sandbox.dev("--port-base", String(ports.base), ...words);
   });
   afterAll(async () => {
     await dev.stop();
     try {
-      await shop.expectNothingLeft();
+      await sandbox.expectNothingLeft();
     } finally {
-      shop.dispose();
+      sandbox.dispose();
       ports.release();
     }
   });
-  return { shop, base: ports.base };
+  return { sandbox, base: ports.base };
 }
 
 function titleOf(pid: number): string {

@@ -6,8 +6,8 @@ import { CliSandbox, type Ended, type Running } from "./kvorum-process.fixture.t
 import { NetworkLab } from "./network-lab.fixture.ts";
 
 const MEMBERS = ["apple", "pear", "plum"] as const;
-const shop = new CliSandbox();
-afterAll(() => shop.dispose());
+const sandbox = new CliSandbox();
+afterAll(() => sandbox.dispose());
 
 /** Writes the configuration file that all members share. */
 function writeConfig(): string {
@@ -15,7 +15,7 @@ function writeConfig(): string {
     (name, at) =>
       `  - { id: ${at + 1}, name: ${name}, host: ${name}, peer: "${name}:7601", resp: "${name}:7401", http: "${name}:7501" }\n`,
   );
-  const path = shop.path("kvorum.yaml");
+  const path = sandbox.path("kvorum.yaml");
   const header = "cluster: test\ninsecure: true\nlisten: { host: 0.0.0.0 }\nmembers:\n";
   writeFileSync(path, `${header}${members.join("")}`);
   return path;
@@ -25,16 +25,16 @@ test(
   "writes continue while a link is down, and the member catches up",
   needs("network-namespaces"),
   async () => {
-    const lab = new NetworkLab(shop.path("hosts"));
+    const lab = new NetworkLab(sandbox.path("hosts"));
     try {
       for (const [at, name] of MEMBERS.entries()) lab.add(name, `10.77.0.${at + 1}`);
       lab.add("client", "10.77.0.9");
       const config = writeConfig();
       const kvorum = (...words: string[]): Promise<Ended> =>
-        shop.begin(words, { through: lab.on("client") }).ended;
+        sandbox.begin(words, { through: lab.on("client") }).ended;
       const start = async (name: string): Promise<Running> => {
-        const words = ["start", "--config", config, "--self", name, "--dir", shop.path(name)];
-        const running = shop.begin(words, { through: lab.on(name) });
+        const words = ["start", "--config", config, "--self", name, "--dir", sandbox.path(name)];
+        const running = sandbox.begin(words, { through: lab.on(name) });
         await running.says(`${name} is ready: redis-cli -h ${name} -p 7401\n`);
         return running;
       };
@@ -52,7 +52,7 @@ test(
       };
 
       const starting = Promise.all(MEMBERS.map(start));
-      await shop.init(["--config", config], lab.on("client"));
+      await sandbox.init(["--config", config], lab.on("client"));
       const members = await starting;
       expect(members[0]?.err).toContain('"event":"insecure"');
       await untilHealthy("before");
@@ -71,7 +71,7 @@ test(
 
       for (const member of members) member.child.kill("SIGTERM");
       for (const member of members) expect((await member.ended).code).toBe(0);
-      await shop.expectNothingLeft();
+      await sandbox.expectNothingLeft();
     } finally {
       lab.dispose();
     }

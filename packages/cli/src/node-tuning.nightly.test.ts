@@ -4,18 +4,18 @@ import { processesOf } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { sandboxForFile } from "./kvorum-process.fixture.ts";
 
-const { shop, base } = await sandboxForFile();
+const { sandbox, base } = await sandboxForFile();
 
 const at = (offset: number): string => `"127.0.0.1:${base + offset}"`;
 const member = `{ id: 1, name: apple, host: one, peer: ${at(1)}, resp: ${at(2)}, http: ${at(3)} }`;
-writeFileSync(shop.path("kvorum.yaml"), `cluster: test\ndir: data\nmembers: [${member}]\n`);
+writeFileSync(sandbox.path("kvorum.yaml"), `cluster: test\ndir: data\nmembers: [${member}]\n`);
 
 /** Starts a member with only the given tuning variables, and returns what the kernel knows of its process. */
 async function started(variables = "") {
   const shell = `unset UV_THREADPOOL_SIZE MALLOC_ARENA_MAX NODE_OPTIONS; export LC_ALL=C ${variables}`;
-  const running = shop.begin(["start", "--config", shop.path("kvorum.yaml")], { shell });
+  const running = sandbox.begin(["start", "--config", sandbox.path("kvorum.yaml")], { shell });
   await running.says(" is waiting: ");
-  expect(processesOf(shop.root)).toEqual([running.pid]);
+  expect(processesOf(sandbox.root)).toEqual([running.pid]);
   const read = (name: string): string => readFileSync(`/proc/${running.pid}/${name}`, "utf8");
   const found = {
     words: read("cmdline"),

@@ -11,14 +11,14 @@ const run = promisify(execFile);
 
 const { launcher, folder, tarball } = await installedPackage();
 const files = readdirSync(folder, { recursive: true, encoding: "utf8" });
-const { shop, base } = await sandboxForFile(launcher);
+const { sandbox, base } = await sandboxForFile(launcher);
 
 test("the package installs offline, and its cluster accepts writes", needs("redis-tools"), async () => {
-  const { out } = await shop.run("--version");
+  const { out } = await sandbox.run("--version");
   expect(out).toMatch(/^[1-9]?\d+\.\d+\.\d+(-beta\.\d+)?\n$/);
   expect(basename(tarball)).toBe(`kvorum-${out.trim()}.tgz`);
 
-  const dev = await shop.dev("--port-base", String(base));
+  const dev = await sandbox.dev("--port-base", String(base));
   const redis = async (member: number, ...words: string[]): Promise<string> =>
     (await run("redis-cli", ["-p", String(base + member), ...words])).stdout;
   expect(await redis(1, "set", "greeting", "hello")).toBe("OK\n");
@@ -28,8 +28,8 @@ test("the package installs offline, and its cluster accepts writes", needs("redi
 });
 
 test("the package creates certificates: a local cluster with TLS and a password accepts writes", async () => {
-  const dev = await shop.dev("--secure", "--dir", "secure", "--port-base", String(base));
-  expect(await shop.run("put", "greeting", "hello", "--dir", "secure")).toMatchObject({ code: 0 });
+  const dev = await sandbox.dev("--secure", "--dir", "secure", "--port-base", String(base));
+  expect(await sandbox.run("put", "greeting", "hello", "--dir", "secure")).toMatchObject({ code: 0 });
   expect((await dev.stop("SIGTERM")).code).toBe(0);
 });
 
@@ -59,12 +59,12 @@ test("the package includes the engine for Linux and macOS, and npm installs it o
   const installOn = (platform: string) => {
     const pretend = `Object.defineProperties(process,{platform:{value:'${platform}'},arch:{value:'arm64'}})`;
     const env = { ...process.env, NODE_OPTIONS: `--import=data:text/javascript,${pretend}` };
-    const places = ["--prefix", shop.path(platform), "--cache", shop.path("cache")];
+    const places = ["--prefix", sandbox.path(platform), "--cache", sandbox.path("cache")];
     return run("npm", ["install", "--global", "--offline", "--ignore-scripts", ...places, tarball], { env });
   };
   await expect(installOn("freebsd")).rejects.toThrow("EBADPLATFORM");
   await installOn("darwin");
-  const builds = shop.path("darwin/lib/node_modules/kvorum/node_modules/rocksdb-native/prebuilds");
+  const builds = sandbox.path("darwin/lib/node_modules/kvorum/node_modules/rocksdb-native/prebuilds");
   const found = readdirSync(builds).filter((name) => existsSync(join(builds, name, "rocksdb-native.node")));
   expect(found.toSorted()).toEqual(["darwin-arm64", "darwin-x64", "linux-arm64", "linux-x64"]);
 });
@@ -73,10 +73,10 @@ test("the package installs without a warning on Node.js 20.19", async () => {
   const pretend = "Object.defineProperty(process,'version',{value:'v20.19.0'})";
   const env = {
     PATH: process.env["PATH"],
-    HOME: shop.root,
+    HOME: sandbox.root,
     NODE_OPTIONS: `--import=data:text/javascript,${pretend}`,
   };
-  const options = ["--global", "--offline", "--no-update-notifier", "--prefix", shop.path("oldest")];
+  const options = ["--global", "--offline", "--no-update-notifier", "--prefix", sandbox.path("oldest")];
   expect((await run("npm", ["install", ...options, tarball], { env })).stderr).toBe("");
 });
 
@@ -100,22 +100,22 @@ require("node:module").syncBuiltinESMExports();
 
 test("kvorum dev works without Linux-only features, in a deep directory that contains .DS_Store", async () => {
   const dir = "deep".repeat(30);
-  mkdirSync(shop.path(dir));
-  writeFileSync(shop.path(dir, ".DS_Store"), "");
-  writeFileSync(shop.path("without-linux.cjs"), WITHOUT_LINUX);
-  const shell = `export NODE_OPTIONS=--require=${shop.path("without-linux.cjs")}`;
-  const dev = shop.begin(["dev", "--dir", dir, "--port-base", String(base)], { shell });
+  mkdirSync(sandbox.path(dir));
+  writeFileSync(sandbox.path(dir, ".DS_Store"), "");
+  writeFileSync(sandbox.path("without-linux.cjs"), WITHOUT_LINUX);
+  const shell = `export NODE_OPTIONS=--require=${sandbox.path("without-linux.cjs")}`;
+  const dev = sandbox.begin(["dev", "--dir", dir, "--port-base", String(base)], { shell });
   await dev.says("Ctrl-C stops every member");
   const value = "large".repeat(10_000);
-  expect(await shop.run("put", "key", value, "--dir", dir)).toMatchObject({ code: 0 });
+  expect(await sandbox.run("put", "key", value, "--dir", dir)).toMatchObject({ code: 0 });
   for (const verb of ["kill", "start"])
-    expect(await shop.run("dev", verb, "2", "--dir", dir)).toMatchObject({ code: 0 });
+    expect(await sandbox.run("dev", verb, "2", "--dir", dir)).toMatchObject({ code: 0 });
   // `dev start` does not wait until the member has connected to all others, which a read of all replicas needs.
-  await eventually(async () => expect(await shop.run("status", "--dir", dir)).toMatchObject({ code: 0 }));
-  const { out, err } = await shop.run("get", "key", "--r", "all", "--dir", dir);
+  await eventually(async () => expect(await sandbox.run("status", "--dir", dir)).toMatchObject({ code: 0 }));
+  const { out, err } = await sandbox.run("get", "key", "--r", "all", "--dir", dir);
   expect(out + err).toContain(value);
   expect((await fetch(`http://127.0.0.1:${base + 101}/metrics`)).status).toBe(200);
   expect((await dev.stop("SIGTERM")).code).toBe(0);
-  const missed = new Set(readFileSync(shop.path("missed"), "utf8").trim().split("\n"));
+  const missed = new Set(readFileSync(sandbox.path("missed"), "utf8").trim().split("\n"));
   expect([...missed].toSorted()).toEqual(["/proc/self/limits", "/proc/self/task", "crc32"]);
 });

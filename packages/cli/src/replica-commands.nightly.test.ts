@@ -7,7 +7,7 @@ import { textLike } from "./matching.fixture.ts";
 
 const KEYS = 2_000;
 
-const { shop, base } = await clusterForFile("--namespace", "carts:siblings");
+const { sandbox, base } = await clusterForFile("--namespace", "carts:siblings");
 
 /** Writes the keys numbered `from` to `to - 1` through member 1. */
 async function write(from: number, to: number): Promise<void> {
@@ -25,16 +25,16 @@ async function write(from: number, to: number): Promise<void> {
 const EQUAL = { compared: 2 * KEYS, different: 0, unreachable: 0, differences: [], unavailable: [] };
 
 test("verify succeeds on an empty cluster", async () => {
-  const { code, out } = await shop.run("verify");
+  const { code, out } = await sandbox.run("verify");
   expect([code, out]).toEqual([0, "0 keys in default, carts: all replicas are in sync.\n"]);
 });
 
 describe("while a member is down", () => {
   test("verify reports the member and exits with 1", async () => {
     await write(0, KEYS);
-    expect((await shop.run("dev", "kill", "3")).code).toBe(0);
+    expect((await sandbox.run("dev", "kill", "3")).code).toBe(0);
     await write(KEYS, 2 * KEYS);
-    const { code, out } = await shop.run("verify", "--json");
+    const { code, out } = await sandbox.run("verify", "--json");
     expect(code).toBe(1);
     expect(JSON.parse(out)).toMatchObject({
       keys: 2 * KEYS,
@@ -43,7 +43,7 @@ describe("while a member is down", () => {
       unreachable: 1,
       unavailable: [{ member: 3, name: "member-3", code: "QUORUM" }],
     });
-    const results = await shop.run("verify", "--namespace", "default");
+    const results = await sandbox.run("verify", "--namespace", "default");
     expect(results).toMatchObject({
       code: 1,
       out: `${2 * KEYS} keys in default: 0 compared across all replicas, 0 differ.\nmember-3 could not be fully checked: no response; see: kvorum status\n`,
@@ -51,36 +51,36 @@ describe("while a member is down", () => {
   });
 
   test("hints shows the hints pending for the member", async () => {
-    const { code, out } = await shop.run("hints");
+    const { code, out } = await sandbox.run("hints");
     expect(code).toBe(1);
     expect(out).toMatch(/^member +target +refs +copies +bytes +oldest +delivered +rejected +last result\n/);
     expect(out).toMatch(/\nmember-1 +member-3 +[1-9]\d* +0 +[\d.]+ K?i?B +\d+s +\d+ +0/);
     expect(out).toMatch(/\nmember-3 +no response\n$/);
-    const { members } = (await shop.json("hints")) as { members: { hints?: { references: number }[] }[] };
+    const { members } = (await sandbox.json("hints")) as { members: { hints?: { references: number }[] }[] };
     const references = members.flatMap(({ hints = [] }) => hints.map((row) => row.references));
     expect(references.reduce((sum, each) => sum + each, 0)).toBeGreaterThanOrEqual(KEYS);
   });
 
   test("exchanges and partitions show the other members' results and exit with 1", async () => {
-    const exchanges = await shop.run("exchanges");
+    const exchanges = await sandbox.run("exchanges");
     expect(exchanges).toMatchObject({ code: 1, out: textLike(/member-3 +no response\n$/) });
-    const partitions = await shop.run("partitions");
+    const partitions = await sandbox.run("partitions");
     expect(partitions).toMatchObject({ code: 1, out: textLike(/\nmember-3: no response\n$/) });
   });
 });
 
 describe("after the member returns", () => {
   test("verify reports the missed writes until the member has caught up", async () => {
-    expect((await shop.run("dev", "start", "3")).code).toBe(0);
-    await eventually(async () => expect((await shop.run("verify")).code).toBe(0));
-    expect(await shop.json("verify")).toEqual({ keys: 2 * KEYS, ...EQUAL });
-    expect((await shop.run("verify")).out).toBe(
+    expect((await sandbox.run("dev", "start", "3")).code).toBe(0);
+    await eventually(async () => expect((await sandbox.run("verify")).code).toBe(0));
+    expect(await sandbox.json("verify")).toEqual({ keys: 2 * KEYS, ...EQUAL });
+    expect((await sandbox.run("verify")).out).toBe(
       `${2 * KEYS} keys in default, carts: all replicas are in sync.\n`,
     );
   });
 
   test("hints --watch runs until no hints are pending", async () => {
-    const { code, out } = await shop.run("hints", "--watch");
+    const { code, out } = await sandbox.run("hints", "--watch");
     expect(code).toBe(0);
     expect(out).toMatch(/\nmember-1 +member-3 +0 +0 +0 B +[1-9]\d* +0 +OK\n/);
   });
@@ -89,23 +89,23 @@ describe("after the member returns", () => {
     await eventually(async () => {
       const proven = { partitions: 256, inSync: 256 };
       const member = { exchanges: [proven, proven] };
-      expect(await shop.json("exchanges")).toMatchObject({ members: [member, member, member] });
+      expect(await sandbox.json("exchanges")).toMatchObject({ members: [member, member, member] });
     });
-    const { code, out } = await shop.run("exchanges");
+    const { code, out } = await sandbox.run("exchanges");
     expect(code).toBe(0);
     expect(out).toMatch(/^member +peer +in sync +verified +exchanges +differed +repaired +last result\n/);
     expect(out).toMatch(/\nmember-1 +member-2 +256 of 256 +\d+s +\d+ +\d+ +\d+ +[A-Z]+\n/);
   });
 
   test("partitions shows the same counts for all replicas", async () => {
-    const { partitions } = (await shop.json("partitions")) as {
+    const { partitions } = (await sandbox.json("partitions")) as {
       partitions: { copies: { keys: number }[] }[];
     };
     const seen = partitions.map(({ copies }) => copies.map(({ keys }) => keys));
     expect(seen).toHaveLength(256);
     for (const keys of seen) expect(keys).toEqual([keys[0], keys[0], keys[0]]);
     expect(seen.reduce((sum, [keys = 0]) => sum + keys, 0)).toBe(2 * KEYS);
-    const { code, out } = await shop.run("partitions");
+    const { code, out } = await sandbox.run("partitions");
     expect(code).toBe(0);
     expect(out).toMatch(
       /\n +0 +[123] [123] [123] +\d+ +[\d.]+ K?i?B +64 of 64 +1-2 \d+s, 1-3 \d+s, 2-3 \d+s\n/,
@@ -113,7 +113,7 @@ describe("after the member returns", () => {
   });
 
   test("verify with an unknown namespace lists the existing namespaces", async () => {
-    expect(await shop.run("verify", "--namespace", "cart")).toMatchObject({
+    expect(await sandbox.run("verify", "--namespace", "cart")).toMatchObject({
       code: 4,
       err: "kvorum: ERR no namespace 'cart'; this cluster has default, carts\n",
     });

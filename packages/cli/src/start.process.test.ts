@@ -6,12 +6,12 @@ import { afterAll, afterEach, describe, expect, test } from "vitest";
 import { bootstrapCluster } from "./client/bootstrap.ts";
 import { CliSandbox, type Running } from "./kvorum-process.fixture.ts";
 
-const shop = new CliSandbox();
+const sandbox = new CliSandbox();
 const ports = await claimPorts();
 const { base } = ports;
-afterEach(() => shop.expectNothingLeft());
+afterEach(() => sandbox.expectNothingLeft());
 afterAll(() => {
-  shop.dispose();
+  sandbox.dispose();
   ports.release();
 });
 
@@ -30,7 +30,7 @@ function config(name: string, { self, members = 1, weight = 100, resp, more = ""
     const where = `peer: "127.0.0.1:${base + id}", resp: "${resp ?? `127.0.0.1:${base + 5 + id}`}", http: "127.0.0.1:${base + 10 + id}"`;
     return `  - { id: ${id}, name: m${id}, host: h${id}, weight: ${weight}, ${where} }\n`;
   });
-  const path = shop.path(name);
+  const path = sandbox.path(name);
   writeFileSync(path, `cluster: test\nself: ${self}\nmembers:\n${lines.join("")}${more}`);
   return path;
 }
@@ -40,8 +40,8 @@ function respOf(id: number): string {
 }
 
 async function start(path: string, dir: string, shell?: string): Promise<Running> {
-  const words = ["start", "--config", path, "--dir", shop.path(dir)];
-  const running = shop.begin(words, shell === undefined ? {} : { shell });
+  const words = ["start", "--config", path, "--dir", sandbox.path(dir)];
+  const running = sandbox.begin(words, shell === undefined ? {} : { shell });
   await Promise.race([
     // "waits" also means that the member accepts clients, although it lacks peers or `kvorum init`.
     eventually(() => expect(running.out).toMatch(/ is ready| is waiting: /)),
@@ -64,8 +64,8 @@ async function stop(running: Running): Promise<void> {
 }
 
 const put = (key: string, value: string, id = 1) =>
-  shop.run("put", key, value, "--server", respOf(id), "--timeout-ms", "5000");
-const get = (key: string, id = 1) => shop.run("get", key, "--server", respOf(id));
+  sandbox.run("put", key, value, "--server", respOf(id), "--timeout-ms", "5000");
+const get = (key: string, id = 1) => sandbox.run("get", key, "--server", respOf(id));
 
 describe("a single member", () => {
   test("serves nothing until kvorum init, also after a restart; a second init changes nothing", async () => {
@@ -74,11 +74,11 @@ describe("a single member", () => {
     const member = await start(path, "new");
     expect(member.out).toMatch(/^m1 is waiting: .*kvorum init/);
     expect((await put("a", "early")).err).toMatch(/LOADING: .*kvorum init/);
-    await shop.init(["--config", path]);
+    await sandbox.init(["--config", path]);
     await member.says("m1 is ready");
     expect((await get("a")).code).toBe(1);
     expect((await put("a", "b")).code).toBe(0);
-    const again = await shop.run("init", "--config", path);
+    const again = await sandbox.run("init", "--config", path);
     expect(again).toMatchObject({ code: 0, out: "test is already initialized; nothing was changed\n" });
     expect((await get("a")).out).toBe("b\n");
     await stop(member);
@@ -160,9 +160,9 @@ describe("a single member", () => {
       ];
       const [first, second] = await Promise.all(paths.map((path, i) => start(path, `proxied-${i + 1}`)));
       if (first === undefined || second === undefined) throw new Error("two members have started");
-      await shop.init(["--server", respOf(1)]);
-      await eventually(async () => expect((await shop.run("status", "--server", respOf(1))).code).toBe(0));
-      expect((await shop.run("put", "a", "b", "--w", "all", "--server", respOf(1))).code).toBe(0);
+      await sandbox.init(["--server", respOf(1)]);
+      await eventually(async () => expect((await sandbox.run("status", "--server", respOf(1))).code).toBe(0));
+      expect((await sandbox.run("put", "a", "b", "--w", "all", "--server", respOf(1))).code).toBe(0);
       expect(passed.length).toBeGreaterThan(0);
       await stop(first);
       await stop(second);
@@ -181,14 +181,14 @@ describe("an invalid configuration causes exit code 2 and a clear error", () => 
       'membrs: is not a known setting; did you mean "members"?',
     ],
   ])("%s", async (_, text, words) => {
-    const path = shop.path("kvorum.yaml");
+    const path = sandbox.path("kvorum.yaml");
     if (text !== null) writeFileSync(path, text);
-    const { code, out, err } = await shop.run(
+    const { code, out, err } = await sandbox.run(
       "start",
       "--config",
-      text === null ? shop.path("absent") : path,
+      text === null ? sandbox.path("absent") : path,
       "--dir",
-      shop.path("x"),
+      sandbox.path("x"),
     );
     expect([code, out]).toEqual([2, ""]);
     expect(err).toContain(words);
@@ -196,14 +196,14 @@ describe("an invalid configuration causes exit code 2 and a clear error", () => 
   });
 
   test("a directory", async () => {
-    const { code, err } = await shop.run("start", "--config", shop.root, "--dir", shop.path("x"));
+    const { code, err } = await sandbox.run("start", "--config", sandbox.root, "--dir", sandbox.path("x"));
     expect(code).toBe(2);
     expect(err).toContain("is a directory; specify the configuration file");
   });
 
   test("with a listener that other machines could reach", async () => {
     const path = config("open.yaml", { self: 1, resp: `10.0.0.1:${base + 6}` });
-    const { code, err } = await shop.run("start", "--config", path, "--dir", shop.path("x"));
+    const { code, err } = await sandbox.run("start", "--config", path, "--dir", sandbox.path("x"));
     expect(code).toBe(2);
     expect(err).toMatch(
       /open\.yaml:4: members\[0\]\.resp: 10\.0\.0\.1:\d+ can be reached from other machines/,
@@ -219,7 +219,7 @@ describe("a member that cannot start exits with 4 and a clear error", () => {
       self: 1,
       more: `listen: { peer: "127.0.0.1:${base + 18}", resp: "127.0.0.1:${base + 19}" }\n`,
     });
-    const second = await shop.run("start", "--config", other, "--dir", shop.path("used"));
+    const second = await sandbox.run("start", "--config", other, "--dir", sandbox.path("used"));
     expect(second.code).toBe(4);
     expect(second.err).toMatch(/is in use by another process/);
     expect((await put("still", "here")).code).toBe(0);
@@ -228,34 +228,34 @@ describe("a member that cannot start exits with 4 and a clear error", () => {
 
   test("because the data is another member's, or another cluster's", async () => {
     await stop(await start(config("mine.yaml", { self: 1, members: 2 }), "owned"));
-    const other = await shop.run(
+    const other = await sandbox.run(
       "start",
       "--config",
       config("yours.yaml", { self: 2, members: 2 }),
       "--dir",
-      shop.path("owned"),
+      sandbox.path("owned"),
     );
     expect(other.code).toBe(4);
     expect(other.err).toContain("belongs to member 1 of the cluster 'test'");
     expect(other.err).toContain("not to member 2");
     const path = config("elsewhere.yaml", { self: 1, members: 2 });
     writeFileSync(path, readFileSync(path, "utf8").replace("cluster: test", "cluster: other"));
-    const cluster = await shop.run("start", "--config", path, "--dir", shop.path("owned"));
+    const cluster = await sandbox.run("start", "--config", path, "--dir", sandbox.path("owned"));
     expect(cluster.code).toBe(4);
     expect(cluster.err).toContain("not to the cluster 'other'");
   });
 
   if (IS_NIGHTLY)
     test("because the data path contains unrelated files or is not a directory", async () => {
-      mkdirSync(shop.path("foreign", "thesis"), { recursive: true });
+      mkdirSync(sandbox.path("foreign", "thesis"), { recursive: true });
       const path = config("foreign.yaml", { self: 1 });
-      const foreign = await shop.run("start", "--config", path, "--dir", shop.path("foreign"));
+      const foreign = await sandbox.run("start", "--config", path, "--dir", sandbox.path("foreign"));
       expect(foreign.code).toBe(4);
       expect(foreign.err).toContain("contains unrelated files (thesis)");
-      const none = await shop.run("start", "--config", path, "--dir", path);
+      const none = await sandbox.run("start", "--config", path, "--dir", path);
       expect(none.code).toBe(4);
       expect(none.err).toContain("cannot be used");
-      const joining = await shop.run("start", "--config", path, "--dir", path, "--join", "127.0.0.1:1");
+      const joining = await sandbox.run("start", "--config", path, "--dir", path, "--join", "127.0.0.1:1");
       expect(joining.code).toBe(2);
       expect(joining.err).toContain("cannot be created");
     });
@@ -273,12 +273,12 @@ describe("a member that cannot start exits with 4 and a clear error", () => {
         const holder = createServer((socket) => socket.destroy());
         await new Promise<void>((resolve) => holder.listen(port, "127.0.0.1", resolve));
         const path = config(`${frontend}.yaml`, { self: 1 });
-        const { code, err } = await shop.run(
+        const { code, err } = await sandbox.run(
           "start",
           "--config",
           path,
           "--dir",
-          shop.path(`${frontend}-port`),
+          sandbox.path(`${frontend}-port`),
         );
         expect(code).toBe(4);
         expect(err).toMatch(new RegExp(`127\\.0\\.0\\.1:${port} \\(${use}\\) is in use by another process`));
@@ -294,14 +294,14 @@ if (IS_NIGHTLY)
       const first = await start(config("light.yaml", { self: 1, members: 2, weight: 100 }), "different-1");
       const second = await start(config("heavy.yaml", { self: 2, members: 2, weight: 200 }), "different-2");
       await eventually(async () => {
-        const { code, out } = await shop.run("status", "--server", respOf(1));
+        const { code, out } = await sandbox.run("status", "--server", respOf(1));
         expect(code).toBe(1);
         expect(out.replaceAll(/\s+/g, " ")).toMatch(/do not agree on the topology: m1 \/ m2; .*weight/);
       });
-      const init = await shop.run("init", "--wait-seconds", "0", "--server", respOf(1));
+      const init = await sandbox.run("init", "--wait-seconds", "0", "--server", respOf(1));
       expect(init.code).toBe(4);
       expect(init.err).toMatch(/nothing was changed: m1 and m2 reject each other: .*weight/);
-      const { code, err } = await shop.run("put", "a", "b", "--w", "all", "--server", respOf(1));
+      const { code, err } = await sandbox.run("put", "a", "b", "--w", "all", "--server", respOf(1));
       expect(code).toBe(3);
       expect(err).toMatch(/LOADING: .*nothing was written/);
       for (const member of [first, second]) {
