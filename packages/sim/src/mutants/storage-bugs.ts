@@ -5,9 +5,9 @@ export const STORAGE_BUGS: readonly Mutant[] = [
   {
     name: "ack before fsync",
     description: "the journal acknowledges unsynced bytes, which a power cut then destroys",
-    patches: [patch("storage/journal/journal.ts", "this.#log.sync();", "this.#endFlight(group);")],
+    patches: [patch("storage/journal/journal.ts", "this.#log.sync();", "this.onBytesSynced();")],
     checkers: SAFETY,
-    configSeed: 15,
+    configSeed: 6802,
   },
   {
     name: "failed fsync retried",
