@@ -273,7 +273,7 @@ describe("the console", needs("chromium"), () => {
     await row(3).getByText("(isolated)").waitFor();
     await row(3).getByText("region-1 decides conditional writes").waitFor();
     const rejection =
-      /cannot reach region-1, region-2\. Rejected there: conditional .* default; cluster changes.* all commands in namespace demo/;
+      /cannot reach region-1, region-2\. Rejected locally: conditional .* default; cluster changes.* all commands in namespace demo/;
     await card(page, "Needs attention").getByText(rejection).waitFor();
     const isolated = await open(3);
     await headline(isolated, "Some commands are rejected in region-3");

@@ -42,7 +42,7 @@ test("the advised commands set up a majority of regions, and restore it after a 
   await eventually(async () => {
     const text = await status();
     expect(text).toContain(
-      "region-1 cannot reach region-2, region-3. Rejected there: reads and writes in namespace locks; cluster changes",
+      "region-1 cannot reach region-2, region-3. Rejected locally: reads and writes in namespace locks; cluster changes",
     );
     expect(text).toMatch(
       /region-2, region-3 cannot reach region-1\. .* Still served: all commands in namespace locks/,

@@ -156,11 +156,11 @@ describe("errors", () => {
         });
         return { ...(silent.includes(id) ? gone(id) : seen(id, { peers })), member };
       });
-      return findingsOf(all, placement, []).errors.filter((text) => text.includes("Rejected there"));
+      return findingsOf(all, placement, []).errors.filter((text) => text.includes("Rejected locally"));
     };
     const changes = "cluster changes; user changes and feed reads";
-    const inEu = `cannot reach us, asia. Rejected there: reads and writes in namespace locks; ${changes}. Still served: all commands in namespaces default, letters, carts.`;
-    const inOthers = `cannot reach eu. Rejected there: conditional writes (such as INCR, HSET, SADD, SET NX and scripts) in namespace default. Still served: all commands in namespaces locks, carts; plain reads and writes in namespace default; ${changes}.`;
+    const inEu = `cannot reach us, asia. Rejected locally: reads and writes in namespace locks; ${changes}. Still served: all commands in namespaces default, letters, carts.`;
+    const inOthers = `cannot reach eu. Rejected locally: conditional writes (such as INCR, HSET, SADD, SET NX and scripts) in namespace default. Still served: all commands in namespaces locks, carts; plain reads and writes in namespace default; ${changes}.`;
 
     test("are reported even if only one side responds", () => {
       expect(sides(EU, [])).toEqual([`eu ${inEu}`, `us, asia ${inOthers}`]);
@@ -255,7 +255,7 @@ describe("warnings", () => {
     expect(healthOf([seen(1, { conflicts: { overflowed: 12 } })])).toEqual({
       errors: [],
       warnings: [
-        "the conflict ledger on m1 overflowed: 12 of its entries (values discarded in write conflicts) had to be deleted early since startup; to read the ledger: kvorum conflicts",
+        "the conflict ledger on m1 overflowed: 12 entries have been evicted early since startup; to read the ledger: kvorum conflicts",
       ],
     });
     expect(healthOf([seen(1, { peers: [peer(2, { clockOffsetMs: 3_000 })] })]).warnings).toEqual([

@@ -60,6 +60,7 @@ export function healthOf(seen: readonly ObservedMember[]): Health {
   ];
   const readers = readersOf(
     seen.flatMap(({ member, status }) => (status === null ? [] : [{ region: member.region, status }])),
+    [...new Set(seen.flatMap(({ member }) => (member.state === "left" ? [] : [member.region])))],
   );
   // Report a topology mismatch once, although every member and every link repeats it.
   const isNamed = cause.some((text) => text.includes(TOPOLOGIES_DIFFER));
@@ -278,7 +279,7 @@ function memberWarnings({ member: { name, arriving, leaving }, status }: Observe
     );
   if (overflowed > 0)
     found.push(
-      `the conflict ledger on ${name} overflowed: ${overflowed} of its entries (values discarded in write conflicts) had to be deleted early since ` +
+      `the conflict ledger on ${name} overflowed: ${overflowed} entries have been evicted early since ` +
         "startup; to read the ledger: kvorum conflicts",
     );
   const { waiting, waitingBytes, blockedMs, awaited } = status.tombstoneGc;

@@ -22,7 +22,7 @@ function report(backups: Status["backups"], feeds: Status["feeds"] = [], region 
 test("a reader's newest report is used, because a restarted member has no report", () => {
   const restarted = report([backup("a", null)], [feed("mirror", null)]);
   expect(
-    readersOf([restarted, report([backup("a", 60, 8 * DAY_S)], [feed("mirror", 600)]), restarted]),
+    readersOf([restarted, report([backup("a", 60, 8 * DAY_S)], [feed("mirror", 600)]), restarted], ["eu"]),
   ).toEqual({
     warnings: [],
     ok: ["backup a is complete as of 1m ago, and was test-restored 8d ago"],
@@ -36,7 +36,7 @@ test.each([
   ],
   [report([backup("a", 601)]), /^backup a is complete as of 10m 1s ago; .* kvorum backup unregister a$/],
   [report([backup("a", -3_600)]), /^backup a has a restore point with a timestamp in the future; /],
-  [report([backup("a", null)]), /^backup a has not reported a restore point yet; /],
+  [report([backup("a", null)]), /^backup a has not reported a restore point yet, /],
   [
     report([backup("a", 5, 9 * DAY_S)]),
     /^backup a was test-restored 9d ago; run kvorum backup verify --test-restore$/,
@@ -52,15 +52,23 @@ test.each([
   ],
   [report([], [feed("mirror", null)]), /^feed mirror has not been read since the members started, /],
 ])("a reader that needs attention is reported with the next step (%#)", (member, text) => {
-  expect(readersOf([member])).toEqual({ warnings: [expect.stringMatching(text)], ok: [] });
+  expect(readersOf([member], ["eu"])).toEqual({ warnings: [expect.stringMatching(text)], ok: [] });
 });
 
 test("a backup split by slots is as recent as its slowest process, and each region is reported separately", () => {
-  const deps = report([backup("a.8192-16383", 20), backup("a.0-8191", 5)]);
-  expect(readersOf([deps, report([backup("a", 7)], [], "us")]).ok).toEqual([
+  const split = report([backup("a.8192-16383", 20), backup("a.0-8191", 5)]);
+  expect(readersOf([split, report([backup("a", 7)], [], "us")], ["eu", "us"]).ok).toEqual([
     "backup a of eu is complete as of 20s ago, and has not been test-restored",
     "backup a of us is complete as of 7s ago, and has not been test-restored",
   ]);
+});
+
+test("the backup of one region is not reported as that of the cluster while another region is down", () => {
+  expect(readersOf([report([backup("a", 5)])], ["eu", "us"])).toEqual({
+    ok: [expect.stringMatching(/^backup a of eu is complete/)],
+    warnings: [expect.stringMatching(/^the backup status of us is unknown/)],
+  });
+  expect(readersOf([report([])], ["eu", "us"])).toEqual({ ok: [], warnings: [] });
 });
 
 test("a namespace stored only in regions without a backup is reported, unless no backup exists at all", () => {

@@ -17,18 +17,28 @@ const ABANDONED_MS = 600_000;
 /** The name of a backup process that follows only some slots ends in `.FIRST-LAST`. */
 const PART = /^(.*)\.(\d+)-(\d+)$/;
 
-/** Returns warnings, and a status line for each healthy backup. A reader reports to every member, so the newest report is used. */
-export function readersOf(results: readonly MemberReaders[]): {
+/**
+ * Returns warnings, and a status line for each healthy backup. A reader reports to every member of its region, so the newest report
+ * is used. `regions` lists all regions of the cluster, including those in which no member has responded.
+ */
+export function readersOf(
+  results: readonly MemberReaders[],
+  regions: readonly string[],
+): {
   readonly warnings: string[];
   readonly ok: string[];
 } {
   const nowMs = Math.max(...results.map(({ status }) => status.clock.nowMs));
   const ago = (ms: number): string => `${durationText(Math.max(0, nowMs - ms))} ago`;
-  const regions = [...new Set(results.map(({ region }) => region))];
+  const hasBackup = results.some(({ status }) => status.backups.length > 0);
   const [warnings, ok]: [string[], string[]] = [[], []];
   for (const region of regions) {
     const where = regions.length === 1 ? "" : ` of ${region}`;
     const statuses = results.filter((each) => each.region === region).map(({ status }) => status);
+    if (statuses.length === 0 && hasBackup)
+      warnings.push(
+        `the backup status of ${region} is unknown because none of its members responded; list the restorable periods with: kvorum backup verify`,
+      );
     const backups = statuses.flatMap((status) => status.backups);
     for (const baseName of new Set(backups.map(({ name }) => PART.exec(name)?.[1] ?? name))) {
       const own = backups.filter(({ name }) => (PART.exec(name)?.[1] ?? name) === baseName);
@@ -39,7 +49,9 @@ export function readersOf(results: readonly MemberReaders[]): {
       const restoreTest =
         restoreTestedMs === 0 ? "has not been test-restored" : `was test-restored ${ago(restoreTestedMs)}`;
       const state =
-        completeMs === 0 ? "has not reported a restore point yet" : `is complete as of ${ago(completeMs)}`;
+        completeMs === 0
+          ? "has not reported a restore point yet, which is normal during its first snapshot"
+          : `is complete as of ${ago(completeMs)}`;
       const unregisterAdvice = `; if this backup is no longer in use: kvorum backup unregister ${baseName.slice(baseName.indexOf(":") + 1)}`;
       const lacking = firstSlotLacking([...parts.keys()]);
       if (lacking < SLOTS)

@@ -107,7 +107,7 @@ function sideText({ regions, answers, unreachable, refused, served }: Side): str
   const supposed =
     regions.length === 1 ? `if ${names} is running, it` : `if ${names} are running and connected, they`;
   const [no, yes] = [refused, served].map((list) => list.join("; ") || "nothing");
-  return `${answers ? names : supposed} cannot reach ${unreachable.join(", ")}. Rejected there: ${no}. Still served: ${yes}.`;
+  return `${answers ? names : supposed} cannot reach ${unreachable.join(", ")}. Rejected locally: ${no}. Still served: ${yes}.`;
 }
 
 /** Whether some of `from` answer, and none of those reaches any of `to`. */
