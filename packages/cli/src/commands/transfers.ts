@@ -128,6 +128,10 @@ function addRestore(program: Command, terminal: Terminal, done: (code: ExitCode)
       slotRange,
     )
     .option("--incomplete", "restore the available data even if some writes and deletes are missing")
+    .option(
+      "--keep-target-settings",
+      "restore even if an existing namespace has a different policy or lacks its region restriction",
+    )
     .action(async (options: RestoreChoices) => {
       const { at, undo: period } = options;
       if (at === undefined && period === undefined)

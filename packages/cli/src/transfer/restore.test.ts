@@ -13,7 +13,13 @@ import { pipe } from "../terminal.fixture.ts";
 import { type RestoreOptions, restore } from "./restore.ts";
 import { undo } from "./undo.ts";
 
-const PLAIN = { policy: "siblings", n: 3, multiKey: "refuse", database: null as number | null };
+const PLAIN = {
+  policy: "siblings",
+  n: 3,
+  regions: null,
+  multiKey: "refuse",
+  database: null as number | null,
+};
 const TIMEOUT = new Failure(EXIT.unreachable, "UNREACHABLE", "no answer");
 const held = (values: string, ms = 8_500, more = {}) => versionsOf(written(ms, "k", values, more).record);
 const reply = (...words: unknown[]) =>
@@ -140,6 +146,7 @@ test.each<[number | "latest", RestoreOptions, string, RegExp]>([
   [5_000, { into: "copy" }, "copy:a=old copy:b=x|y", /^0 restoring default into copy .*expired\n$/s],
   [5_000, { prefix: "a" }, "default:a=old", /^0 .*expired\n$/s],
   [5_000, { slots: { first: 15_000, last: 16_000 } }, "default:a=old", /^0 .*expired\n$/s],
+  [5_000, { prefix: "a*" }, "", /^0 .*no key matched --prefix 'a\*'; the prefix is literal/s],
   [5_000, { namespace: "other" }, "", /^2 the archive has no namespace other/],
   [500, {}, "", /^4 the archive is not complete at \S+; it covers the time from/],
   [9_500, { prefix: "a", incomplete: true }, "default:a=new", /^6 .*contains every write up to/s],
@@ -208,6 +215,29 @@ test.each<[string, Partial<Cluster>, boolean, RegExp]>([
 ])("a restore %s", async (_, change, isBound, output) => {
   expect(await Object.assign(new Cluster(), change).run(archiveOf(KEYS, { isBound }), 5_000)).toMatch(output);
 });
+
+test.each([
+  [
+    { name: "default", policy: "lww" },
+    false,
+    /^4 .*'siblings' policy in the archive but the 'lww'.* setup --policy siblings;/,
+  ],
+  [{ name: "second", policy: "merge" }, false, /^4 .*but the 'merge'.* --namespace second --into OTHER;/],
+  [{ name: "second" }, true, /^4 namespace second was restricted .* kvorum namespace regions second NAMES;/],
+])(
+  "a restore into %j writes nothing until the different settings are accepted",
+  async (existing, isBound, output) => {
+    const [cluster, archive] = [
+      new Cluster(),
+      archiveOf([written(2_000, "a", "x"), written(2_000, "c2", "z")], { isBound }),
+    ];
+    cluster.namespaces = [{ id: 1, ...PLAIN, ...existing }];
+    expect(await cluster.run(archive, 5_000)).toMatch(output);
+    expect([cluster.values, cluster.namespaces.length]).toEqual(["", 1]);
+    expect(await cluster.run(archive, 5_000, { keepTargetSettings: true })).toMatch(/^0 /);
+    expect(cluster.values).toBe("default:a=x second:c2=z");
+  },
+);
 
 const BATCH = { multiKey: "batch" };
 
@@ -301,7 +331,14 @@ test.each<[number, number, object, RegExp, string]>([
   [2_000, 8_000, {}, /^4 .*1 key would be reverted.*would be deleted \(.*\)\nthis cannot be undone/s, "b"],
   [2_000, 8_000, { json: true }, /^4 .*"isWritten": false.*\}\n$/s, "b"],
   [2_000, 3_000, { yes: true }, /^2 --undo ends at/, "b"],
-  [2_000, 20_000, { yes: true }, /^4 the archive is complete only until/, "b"],
+  [
+    2_000,
+    20_000,
+    { yes: true },
+    /^4 the archive is complete only until .* running for a and .* --incomplete/,
+    "b",
+  ],
+  [2_000, 8_000, { yes: true, prefix: "k*" }, /^0 .*no key matched --prefix/s, "b"],
   [500, 20_000, { yes: true }, /^4 the archive is not complete from/, "b"],
   [2_000, 20_000, { yes: true, incomplete: true }, /^6 /, "a"],
 ])("an undo from %i ms, at %i ms with %j", async (fromMs, nowMs, options, output, value) => {

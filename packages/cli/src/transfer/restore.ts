@@ -32,6 +32,7 @@ export interface RestoreOptions {
   readonly prefix?: string;
   readonly slots?: SlotRange;
   readonly incomplete?: boolean;
+  readonly keepTargetSettings?: boolean;
   readonly json?: boolean;
 }
 
@@ -60,6 +61,7 @@ export async function restore(
     omissions,
   );
   const { atMs, completeMs, namespaces } = choice;
+  if (into === null && options.keepTargetSettings !== true) await mustMatchSettings(link, namespaces);
   const age = `${exactText(atMs)}, ${durationText(Math.max(0, link.nowMs() - atMs))} ago`;
   terminal.err(
     `restoring ${namespaces.map(({ name }) => name).join(", ")}${into === null ? "" : ` into ${into}`} as of ${age}\n`,
@@ -95,6 +97,9 @@ export async function restore(
   const users = isFullRestore ? await restoreUsers(link, archive, catalog, instant, omissions) : [];
   const lines = [
     `restored ${keyCount(written())}${present === 0 ? "" : `, in addition to ${present} from an earlier run`}; skipped ${keyCount(expired)} that had expired`,
+    ...(prefix !== "" && written() + present + expired === 0 && omissions.isEmpty
+      ? [noMatchText(prefix)]
+      : []),
     ...(users.length === 0 ? [] : [`restored the users ${users.join(", ")}`]),
     ...(0 < completeMs && completeMs < atMs
       ? [`the archive contains every write up to ${exactText(completeMs)}`]
@@ -102,6 +107,40 @@ export async function restore(
   ];
   const json = { atMs, completeMs, written: written(), present, expired, users };
   return conclude(terminal, options, { text: `${lines.join("\n")}\n`, json }, omissions);
+}
+
+export function noMatchText(prefix: string): string {
+  return `no key matched --prefix '${prefix}'; the prefix is literal text, not a pattern`;
+}
+
+/**
+ * Throws if an existing namespace would silently lose its archived policy or region restriction. This mostly affects `default`,
+ * which every new cluster already has.
+ */
+async function mustMatchSettings(link: RegionLink, sources: readonly FollowedNamespace[]): Promise<void> {
+  const mismatch = (text: string, fix: string): Failure =>
+    new Failure(
+      EXIT.refused,
+      "SETTINGS",
+      `${text}; nothing was written`,
+      `${fix}; or accept the difference with --keep-target-settings`,
+    );
+  for (const { name, policy, regions } of await link.admin("NAMESPACES")) {
+    const source = sources.find((namespace) => namespace.name === name);
+    if (source === undefined) continue;
+    if (source.policy !== policy)
+      throw mismatch(
+        `namespace ${name} has the '${source.policy}' policy in the archive but the '${policy}' policy in this cluster, and a policy cannot be changed later`,
+        name === "default"
+          ? `create the cluster again with: kvorum setup --policy ${source.policy}`
+          : `restore into a new namespace with --namespace ${name} --into OTHER`,
+      );
+    if (source.isBound && regions === null && (await link.admin("REGIONS")).length > 1)
+      throw mismatch(
+        `namespace ${name} was restricted to some regions, but this cluster would store it in every region`,
+        `choose the regions with: kvorum namespace regions ${name} NAMES`,
+      );
+  }
 }
 
 function advise(error: unknown, written: number): never {

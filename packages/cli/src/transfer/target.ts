@@ -53,7 +53,13 @@ export function notEmpty(namespace: string, prefix: string, key: Buffer, next: s
 
 /** Returns a note; empty if there is none. */
 export async function readNote(link: RegionLink, name: string): Promise<string> {
-  return (await link.withRetries(() => link.admin("NOTE", name))).text;
+  try {
+    return (await link.withRetries(() => link.admin("NOTE", name))).text;
+  } catch (error) {
+    if (!(error instanceof Failure) || error.code !== "QUORUM") throw error;
+    const text = `this command saves its progress in the cluster's metadata, which is unavailable (${error.message})`;
+    throw new Failure(error.exitCode, error.code, text, error.next);
+  }
 }
 
 /** Replaces a note if it is `before`, and returns what it is afterwards. */

@@ -10,6 +10,7 @@ import {
   type Period,
   type Replayed,
   type Version,
+  assess,
   dotText,
   groupsOf,
   hasPrefix,
@@ -37,7 +38,7 @@ import { EXIT, type ExitCode, Failure, usage } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { conclude } from "./conclude.ts";
 import { inNamespace, putCommand, valueOf } from "./key-writer.ts";
-import type { RestoreOptions } from "./restore.ts";
+import { type RestoreOptions, noMatchText } from "./restore.ts";
 import { withProgress } from "./with-progress.ts";
 
 /** A running backup catches up to the current time within this time. */
@@ -104,6 +105,9 @@ export async function undo(
     `  ${keyCount(counts.restored)} ${options.yes === true ? "" : "would be "}reverted`,
     `  ${keyCount(counts.deleted)} ${options.yes === true ? "" : "would be "}deleted (created in this period)`,
     ...(counts.already === 0 ? [] : [`  ${keyCount(counts.already)} already reverted`]),
+    ...(prefix.length > 0 && Object.values(counts).every((count) => count === 0) && omissions.isEmpty
+      ? [`  ${noMatchText(prefix.toString())}`]
+      : []),
   ];
   const json = { isWritten: options.yes === true, ...counts };
   const code = conclude(terminal, options, { text: `${lines.join("\n")}\n`, json }, omissions);
@@ -143,14 +147,20 @@ async function caughtUp(
     const latest = completePeriods(catalog, sources).at(-1);
     const isBehind = latest !== undefined && latest.fromMs <= period.fromMs && latest.toMs < period.toMs;
     if (isBehind && performance.now() < untilMs) continue;
-    if (isBehind && options.incomplete !== true)
-      throw new Failure(
-        EXIT.refused,
-        "INCOMPLETE",
-        `the archive is complete only until ${exactText(latest.toMs)}, so later changes cannot be detected; nothing was written`,
-        "make sure that 'kvorum backup run' is running and has caught up, then try again",
-      );
-    return catalog;
+    if (!isBehind || options.incomplete === true) return catalog;
+    const { incomplete } = assess(
+      catalog,
+      sources.map(({ id }) => id),
+      ALL_SLOTS,
+      [period.toMs],
+    );
+    const regions = [...new Set(incomplete.map(({ region }) => region))].filter(Boolean).join(" and ");
+    throw new Failure(
+      EXIT.refused,
+      "INCOMPLETE",
+      `the archive is complete only until ${exactText(latest.toMs)}, so later changes cannot be detected; nothing was written`,
+      `make sure that 'kvorum backup run' is running for ${regions || "each region"} and has caught up, then try again. If a region is down, add --incomplete to undo the changes that the archive does contain`,
+    );
   }
 }
 
