@@ -91,6 +91,7 @@ describe("invalid usage exits with 2 and explains the correct usage", () => {
     ],
     [["get", "a", "--nonsense"], "unknown option '--nonsense'"],
     [["status", "--server", "nowhere"], "--server expects HOST:PORT"],
+    [["status", "--ca", "/dev/null"], "/dev/null contains no PEM certificate"],
     [["start", "--dir", "x"], "required option '--config <file>' not specified"],
     [["dev", "--members", "0"], "Expected a whole number from 1 to 99"],
     [["dev", "--members", "100"], "Expected a whole number from 1 to 99"],

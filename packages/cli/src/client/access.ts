@@ -39,7 +39,13 @@ export function accessOf(options: AccessOptions, env: Env, settings?: ClientSett
       throw usage(`cannot read ${path} (${variable}): ${errorMessageOf(error)}`);
     }
   };
-  const ca = file("ca", "KVORUM_CA") ?? settings?.ca();
+  const namedCa = file("ca", "KVORUM_CA");
+  if (namedCa?.includes("CERTIFICATE-----") === false)
+    throw usage(
+      `${options.ca ?? env["KVORUM_CA"]} contains no PEM certificate`,
+      "specify the cluster's ca.pem",
+    );
+  const ca = namedCa ?? settings?.ca();
   const named = { cert: file("cert", "KVORUM_CERT"), key: file("key", "KVORUM_KEY") };
   const { cert, key } = named.cert === undefined ? (settings?.identity() ?? named) : named;
   const isSecure = options.tls === true || (env["KVORUM_TLS"] ?? "") !== "" || ca !== undefined;

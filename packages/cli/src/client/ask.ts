@@ -63,13 +63,16 @@ const NEXT = {
   "needs-tls": "if the member uses TLS, specify --config FILE, or the CA certificate with --ca FILE",
   "other-name":
     "connect with a host name or IP address from the member's configuration; the certificate is valid only for those addresses",
-  "other-authority": "use the same ca.pem as the members",
+  "other-authority":
+    "use the same ca.pem as the members. Note that --ca and KVORUM_CA override the certificate from --config",
+  "other-port": "connect to the member's Redis port (7401 by default), not to its HTTP or peer port",
   loading: "check what the members are waiting for: kvorum status",
   away: "start a local cluster with: kvorum dev; or specify a member with --server HOST:PORT or --config FILE. If the member should already be running, check its log",
 };
 
 function likelyCause(tried: string): keyof typeof NEXT {
   if (tried.includes("is not serving requests yet")) return "loading";
+  if (tried.includes("Unknown RESP type")) return "other-port";
   if (currentAccess().tls === null)
     return /Connection is closed|ECONNRESET/.test(tried) ? "needs-tls" : "away";
   if (tried.includes("altnames")) return "other-name";

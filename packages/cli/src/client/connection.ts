@@ -155,7 +155,7 @@ export function failureOf(message: string): Failure {
 }
 
 const AUTH_ADVICE =
-  "specify the user with --user NAME, and the password with KVORUM_PASSWORD or --password-file FILE";
+  "specify the user with --user NAME, and the password with --password-file FILE, KVORUM_PASSWORD_FILE, KVORUM_PASSWORD, or --config FILE; the first of these that is set is used";
 
 function nextOf(exitCode: ExitCode): string {
   return exitCode === EXIT.unknown
