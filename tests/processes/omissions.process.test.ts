@@ -85,6 +85,19 @@ test("a restore has the writes of a region whose backup ends first, and warns if
   expect(Object.keys(await target.contents(1))).toHaveLength(100);
 });
 
+test("a backup that is given servers of two regions does not switch regions during an outage", async () => {
+  const site = await Site.start("--regions", "2", "--members", "1");
+  const run = `${RUN} ${FEW_SLOTS} --server 127.0.0.1:${site.base + 2},127.0.0.1:${site.base + 1}`;
+  const backup = site.begin(run);
+  await backup.says("is archiving region region-2");
+  await backup.stop("SIGKILL");
+  await site.run("dev kill 2");
+  expect(errorOutputOf(await site.begin(run).ended, 3)).toMatch("no member responded");
+  expect(errorOutputOf(await site.begin(`status --server 127.0.0.1:${site.base + 101}`).ended, 3)).toMatch(
+    "connect to the member's Redis port",
+  );
+});
+
 test("users are restored, lost siblings are reported, and the archive needs no archive.json", async () => {
   const site = await Site.start("--members", "1");
   const source = await site.client(1);

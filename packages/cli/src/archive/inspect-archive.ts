@@ -173,7 +173,8 @@ export async function printHistory(
         })),
       })),
     );
-  else if (states.length === 0) terminal.out("key not found in the archive\n");
+  else if (states.length === 0)
+    terminal.out(`key not found in the archive (namespace ${options.namespace ?? "default"})\n`);
   else {
     const rows = states.flatMap(({ atMs, versions }) =>
       versions.length === 0

@@ -13,6 +13,8 @@ import {
   slotsOfShard,
   shardsIn,
 } from "@kvorum/core";
+import { askAdmin } from "../client/ask.ts";
+import { ADMIN_MS } from "../client/each-member.ts";
 import type { RegionLink } from "../client/region-link.ts";
 import { awaited, promised } from "../client/tasks.ts";
 import { exactText, shownBytes } from "../output/printable.ts";
@@ -37,6 +39,20 @@ const SLOTS_PER_SHARD = 64;
 const RESTORE_TEST_EVERY_MS = 86_400_000;
 const RESTORE_TEST_RETRY_MS = 600_000;
 const NAMED_MAX = 5;
+
+/**
+ * If `servers` spans several regions, returns the members of the first one. Otherwise, a backup that restarts during an outage
+ * would switch regions, and leave a stream in the archive that makes every later restore incomplete.
+ */
+export async function serversInFirstRegion(servers: readonly string[]): Promise<readonly string[]> {
+  if (servers.length === 1) return servers;
+  const { value: members } = await askAdmin(servers, ADMIN_MS, "MEMBERS");
+  const regions = servers.flatMap((server) => members.find(({ resp }) => resp === server)?.region ?? []);
+  if (new Set(regions).size < 2) return servers;
+  return members
+    .filter(({ region, state }) => region === regions[0] && state !== "lost")
+    .map(({ resp }) => resp);
+}
 
 /** Ends only by rejecting. */
 export async function runBackup(link: RegionLink, options: RunOptions, terminal: Terminal): Promise<void> {

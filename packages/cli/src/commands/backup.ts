@@ -16,6 +16,7 @@ import {
 } from "../shell/options.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { type ArchiveOptions, archiveOf, withArchiveOptions, withLink } from "./archive-options.ts";
+import { serversToAsk } from "./servers.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -24,7 +25,7 @@ export function addBackup(program: Command, terminal: Terminal, done: (code: Exi
   withCommonOptions(backup.command("run"))
     .summary("continuously back up a region to an archive")
     .description(
-      "Continuously back up one region to an archive until stopped. Run the same command again to resume.",
+      "Continuously back up one region to an archive until stopped. The first server in the list determines the region. Run the same command again to resume.",
     )
     .requiredOption("--to <archive>", "archive location: a directory or s3://BUCKET/PREFIX")
     .addOption(
@@ -45,8 +46,10 @@ export function addBackup(program: Command, terminal: Terminal, done: (code: Exi
       slotRange,
     )
     .action(async (options: CommonOptions & RunOptions) => {
-      const { runBackup } = await import("../archive/run-backup.ts");
-      await withLink(options, terminal, (link) => runBackup(link, options, terminal));
+      const { runBackup, serversInFirstRegion } = await import("../archive/run-backup.ts");
+      const listed = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
+      const server = (await serversInFirstRegion(listed)).join();
+      await withLink({ ...options, server }, terminal, (link) => runBackup(link, options, terminal));
     });
   withCommonOptions(withArchiveOptions(backup.command("verify")))
     .summary("verify an archive and list the restorable periods")
