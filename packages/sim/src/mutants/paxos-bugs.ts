@@ -64,9 +64,9 @@ export const PAXOS_BUGS: readonly Mutant[] = [
     description: "the quorums of two proposers need not overlap",
     patches: [
       patch(
-        "coordinator/cas/proposal-frame.ts",
-        "const w = replicasNeeded(QUORUM, members.length, extra);",
-        "const w = 1;",
+        "algorithms/quorum/regions.ts",
+        "new QuorumPoll(region.members, majorityOf(region))",
+        "new QuorumPoll(region.members, 1)",
       ),
     ],
     checkers: ["linearizability"],

@@ -64,7 +64,7 @@ export const REPAIR_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["disks", ...SAFETY],
-    configSeed: 10,
+    configSeed: 13,
   },
   {
     name: "scrub ignores corruption",
