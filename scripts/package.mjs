@@ -25,6 +25,7 @@ const UNUSED = [
   /^(?!licen[cs]e|notice|readme).*\.(md|markdown)$/i,
   /^(test|bench|benchmark)\.js$/,
   /^tsconfig.*\.json$/,
+  /\.fixture\./,
   /^(\.github|benchmarks?|docs|examples?|fixtures|integration|tests?)$/,
 ];
 /** Documents for developers of kvorum, which the package leaves out. */
