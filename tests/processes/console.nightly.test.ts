@@ -271,7 +271,7 @@ describe("the console", needs("chromium"), () => {
 
     await press(page, "Isolate region-3");
     await row(3).getByText("(isolated)").waitFor();
-    await row(3).getByText("region-1 decides conditional writes").waitFor();
+    await row(3).getByText("their deciding region, region-1, cannot be reached").waitFor();
     const rejection =
       /cannot reach region-1, region-2\. Rejected locally: conditional .* default; cluster changes.* all commands in namespace demo/;
     await card(page, "Needs attention").getByText(rejection).waitFor();

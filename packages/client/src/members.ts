@@ -123,7 +123,7 @@ export class Members {
   #checkRegion(nodes: string): void {
     const ids = nodes.match(/^\S+/gm) ?? [];
     if (this.#regionIds.size > 0 && !ids.some((id) => this.#regionIds.has(id)))
-      throw new Error("this member is in a different region from the first seed that responded");
+      throw new Error("this member is not in the client's region; list seeds from only one region");
     this.#regionIds = new Set(ids);
   }
 

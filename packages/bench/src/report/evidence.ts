@@ -94,7 +94,9 @@ function compilersShareOf({ stores }: Evidence): number | null {
 
 function compilersText(run: Evidence): string {
   const share = compilersShareOf(run);
-  return share === null ? "" : ` Cassandra's JIT compilers still used ${percent(share)} of its CPU time.`;
+  return share === null
+    ? ""
+    : ` After its warm-up period, Cassandra still spent ${percent(share)} of its CPU time on JIT compilation.`;
 }
 
 export function evidenceText(run: Evidence): string {
@@ -104,7 +106,7 @@ export function evidenceText(run: Evidence): string {
     `${runLine(run)}${versions.join("")}. ${stores[0]?.turns.length ?? 0} rounds, ${grouped(keys)} keys with ${valueBytes}-byte values.`,
     `**Throughput** is measured with ${CONNECTIONS} requests in flight. CPU times are per request, and server CPU time is summed across all servers.${compilersText(run)}`,
     speedTable(run),
-    `**Latency** is measured at ${grouped(perSecond)} requests per second, half of them writes, both in steady state and while one server hangs for ${seconds} seconds. "No response" means that, in at least one round, too many requests failed or took over a second to calculate the percentile.`,
+    `**Latency** is measured at ${grouped(perSecond)} requests per second, half of them writes, both in steady state and while one server hangs for ${seconds} seconds. "No response" means that the percentile could not be calculated: in at least one round, too many requests failed or took over a second.`,
     latencyTable(run),
     "**Overload** is measured by sending requests at twice the cluster's capacity. The sent, goodput, late, and rejected rates are percentages of that capacity. Goodput counts requests that succeeded within one second, and late requests took longer.",
     overloadTable(run),

@@ -111,7 +111,7 @@ export async function prepareArchive(
       EXIT.refused,
       "FOREIGN",
       `${blobs.url} belongs to another cluster, named ${found.cluster}; nothing was written`,
-      "use a separate archive for each cluster, including clusters restored from this archive",
+      "use a separate archive for each cluster; a cluster that you restored from this archive also needs its own",
     );
   else if (recipients.length > 0 && recipients.join() !== found.recipients.join())
     throw new Failure(
@@ -164,7 +164,7 @@ async function readManifest(blobs: Blobs): Promise<Manifest | null> {
       EXIT.refused,
       "DAMAGED",
       `${blobs.url}/${MANIFEST} is damaged`,
-      "delete this file; that is safe because the same metadata is stored in every other archive object",
+      "delete this file; that is safe because each of the archive's other files contains the same metadata",
     );
   }
   if (format < FORMAT)

@@ -49,7 +49,8 @@ export async function checkRedis(
     clearInterval(keepAlive);
     for (const node of nodes) node.close();
   }
-  if (interrupted.aborted) report.gaps.add("the check was interrupted; for a shorter check, use --watch");
+  if (interrupted.aborted)
+    report.gaps.add("the check was interrupted; to finish sooner, set a shorter --watch duration");
   return report.print(terminal, options.json === true);
 }
 

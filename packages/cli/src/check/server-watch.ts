@@ -31,7 +31,7 @@ const SIGNS: readonly (readonly [inInfo: RegExp, level: CompatibilityFinding["le
   [
     /^connected_slaves:[1-9]/m,
     "warning",
-    "the server has replicas, and reads from replicas were not watched",
+    "the server has replicas, and commands sent to them were not checked",
   ],
   [
     /^cmdstat_config\|set:calls=[1-9]/m,

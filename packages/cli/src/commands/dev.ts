@@ -43,7 +43,7 @@ export function addDev(program: Command, terminal: Terminal, done: (code: ExitCo
     .option("--clean", "delete the existing data and start a new cluster")
     .option(
       "--port-base <port>",
-      "base for port numbers: member 1 listens on base+1, base+101, and base+201, and so on (default: 7400)",
+      "base for port numbers: member N uses base+N for Redis clients, base+100+N for HTTP, and base+200+N for peers (default: 7400)",
       wholeNumber(1, PORT_BASE_MAX),
     )
     .option("--allow-flush", "enable FLUSHALL and FLUSHDB, which are rejected by default")

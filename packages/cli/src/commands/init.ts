@@ -35,7 +35,7 @@ export function addInit(program: Command, terminal: Terminal): void {
     )
     .option(
       "--allow-shared-hosts",
-      "initialize even if members share a host, which reduces the number of replicas",
+      "initialize even if members share a host; keys may get fewer replicas, because each host stores only one",
     )
     .action(async (options: InitOptions) => {
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });

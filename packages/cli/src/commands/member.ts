@@ -42,7 +42,7 @@ export function addMember(program: Command, terminal: Terminal): void {
   withConfirmation(withCommonOptions(member.command("abandon")))
     .summary("recover from the permanent loss of a quorum")
     .description(
-      "Forcibly remove permanently lost members. List all of them in one command. The remaining members vote on the removal if they have a quorum. Otherwise, a single member applies the removal without a vote.",
+      "Forcibly remove permanently lost members. List all of them in one command. Unlike 'kvorum member remove --lost', this works even if too few members are left to approve the removal by majority vote.",
     )
     .argument("<names...>")
     .action(async (names: readonly string[], options: CommonOptions & ConfirmationOptions) => {

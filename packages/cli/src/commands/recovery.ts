@@ -16,7 +16,7 @@ export function addRecovery(program: Command, terminal: Terminal): void {
   withConfirmation(withCommonOptions(recovery.command("keep")))
     .summary("keep outdated copies of partitions that have no newer replica")
     .description(
-      `Allow members that were restored from old copies of their data directories to keep that data. This applies only to partitions that have no newer replica. ${RISK}`,
+      `After you restore members from old copies of their data directories, allow them to serve the outdated data. This applies only to partitions for which no newer data is available. ${RISK}`,
     )
     .action(async (options: CommonOptions & ConfirmationOptions) => {
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
@@ -34,7 +34,7 @@ export function addRecovery(program: Command, terminal: Terminal): void {
       if (options.json === true) return printJson(terminal, { isKept, members });
       const end = isNeeded
         ? `${RISK} To wait until the members have recovered, run: kvorum restart-safe --wait`
-        : "No member has an outdated copy that needs confirmation. Nothing was changed.";
+        : "No member is waiting for permission to keep data restored from an old copy. Nothing was changed.";
       terminal.out(`${[...lines, end].join("\n")}\n`);
     });
 }

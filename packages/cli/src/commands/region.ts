@@ -36,7 +36,7 @@ export function addRegion(program: Command, terminal: Terminal): void {
   withCommonOptions(region.command("add"))
     .summary("add a region")
     .description(
-      "Add a region. Run this once to allow members to join the new region, and again when enough members have joined. The region then receives all data and starts serving clients.",
+      "Add a region. First, run this command to register the region's name. Next, start the region's members with --join. When they have joined, run this command again to copy all data to the region, which then starts serving clients.",
     )
     .argument("<name>")
     .option("--wait", "wait until enough members have joined and the region is serving")
@@ -50,7 +50,7 @@ export function addRegion(program: Command, terminal: Terminal): void {
   withCommonOptions(region.command("remove"))
     .summary("remove a region")
     .description(
-      "Remove a region after handing its data over to another region. The region stops serving clients immediately.",
+      "Remove a region. It stops serving clients immediately, hands its data over to another region, and then leaves the cluster.",
     )
     .argument("<name>")
     .action(async (name: string, options: CommonOptions) => {
@@ -64,7 +64,7 @@ export function addRegion(program: Command, terminal: Terminal): void {
   withConfirmation(withCommonOptions(region.command("lost")))
     .summary("forcibly remove a permanently lost region")
     .description(
-      "Forcibly remove a permanently lost region. The remaining regions then resume purging tombstones. If a namespace relied on the lost region alone for conditional writes (such as INCR), another region takes over. A region that is only temporarily partitioned needs no action.",
+      "Forcibly remove a permanently lost region. Do not use this for a temporary outage, which needs no action. If only the lost region executed a namespace's conditional writes (such as INCR), another region takes over. Tombstones, which accumulate while a region is down, can then be purged.",
     )
     .argument("<name>")
     .action(async (name: string, options: CommonOptions & ConfirmationOptions) => {

@@ -33,10 +33,10 @@ export function addRestartSafe(program: Command, terminal: Terminal, done: (code
   withCommonOptions(program.command("restart-safe"))
     .argument("[member]", "member name, ID, or host (default: check each member individually)")
     .option("--wait", "wait until the restart is safe")
-    .option("--dry-run", "only check; do not make other checks treat the member as down")
+    .option("--dry-run", "check without announcing a restart, which could make other restarts wait")
     .summary("check whether a member can be restarted safely")
     .description(
-      "Check whether every key would stay readable and writable while a member restarts. If you specify a member and the check passes, the restart is reserved for up to one minute. Other checks treat that member as down until it has restarted or the reservation expires.",
+      "Check whether every key would stay readable and writable while a member restarts. If you specify a member and the check passes, stop that member within one minute. To prevent unsafe overlapping restarts, other checks treat the member as down for that minute, or until it has restarted.",
     )
     .action(async (wanted: string | undefined, options: SafeOptions) => {
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });

@@ -24,7 +24,7 @@ export function addSetup(program: Command, terminal: Terminal): void {
       "Generate a cluster's configuration, TLS certificates, and password, along with a script for each machine that installs its member as a systemd service.",
     )
     .argument("<cluster>", "cluster name")
-    .argument("[machines...]", "host names or IP addresses; with regions or zones, [REGION/]ADDRESS[=ZONE]")
+    .argument("[machines...]", "host names or IP addresses, each in the form [REGION/]ADDRESS[=ZONE]")
     .option("--dir <dir>", "output directory (default: the cluster name)")
     .addOption(
       new Option("--policy <policy>", "conflict policy of the default namespace (default: siblings)").choices(

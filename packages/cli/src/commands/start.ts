@@ -53,7 +53,7 @@ export function addStart(program: Command, terminal: Terminal, done: (code: Exit
       if (dryRun === true) {
         const preview = await joinDryRun(choice, joinOptions);
         if (preview === null)
-          throw new Failure(EXIT.usage, "JOINED", "this member has already joined, so nothing would move");
+          throw new Failure(EXIT.usage, "JOINED", "this member has already joined, so no data would move");
         if (json === true) return printJson(terminal, preview.json);
         terminal.out(`${movesText(preview.value)}Nothing was changed.\n`);
         return;

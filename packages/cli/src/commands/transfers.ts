@@ -114,7 +114,7 @@ function addRestore(program: Command, terminal: Terminal, done: (code: ExitCode)
     .addOption(
       new Option(
         "--undo <from..to>",
-        "revert keys that changed in this time range and have not changed since; requires --yes",
+        "undo the changes made in this time range, skipping keys that changed again later; requires --yes",
       )
         .argParser(periodOf)
         .conflicts(["at", "into"]),
@@ -130,7 +130,7 @@ function addRestore(program: Command, terminal: Terminal, done: (code: ExitCode)
     .option("--incomplete", "restore the available data even if some writes and deletes are missing")
     .option(
       "--keep-target-settings",
-      "restore even if an existing namespace has a different policy or lacks its region restriction",
+      "restore even if an existing namespace has another policy or lacks the backup's region restriction",
     )
     .action(async (options: RestoreChoices) => {
       const { at, undo: period } = options;

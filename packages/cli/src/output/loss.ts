@@ -83,7 +83,7 @@ export function decisionLines(
     lost: "No other region stores these namespaces, so they would be lost",
     restarted:
       "A lock could be granted twice, because the region that takes over conditional writes (such as SET NX) may lack the latest ones. The affected namespaces are",
-    kept: "These namespaces keep a majority of their deciding regions, so they would lose no acknowledged write",
+    kept: "Most of the regions that vote on these namespaces' writes would remain, so the namespaces would lose no acknowledged write",
   }).flatMap(([fate, text]) => {
     const some = namespaces.filter((each) => (isLost(each.regions ?? []) ? "lost" : fateOf(each)) === fate);
     return some.length === 0 ? [] : `${text}: ${some.map(({ name }) => name).join(", ")}.`;

@@ -34,7 +34,7 @@ export function machineOf(word: string): Machine {
   if (parseAddress(at(address, 7401)) === null)
     throw usage(
       `${JSON.stringify(given)} is not a host name or an IP address`,
-      "specify a machine without user or port, as in db-1, 10.0.0.1, db-1=north or eu/db-1",
+      "specify each machine as [REGION/]ADDRESS[=ZONE], without user or port; for example: db-1, 10.0.0.1 or eu/db-1=north",
     );
   const name = address.replace(/^:/, "0:").replaceAll(":", "-");
   checkName("a member", name);

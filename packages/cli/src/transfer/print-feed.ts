@@ -46,7 +46,9 @@ export async function runFeed(
   const { namespace = "default", match, slots } = options;
   if (options.drop === true) {
     if (options.yes !== true)
-      throw unconfirmed([`The consumer of feed ${name} would never receive its unacknowledged changes.`]);
+      throw unconfirmed([
+        `If you dropped feed ${name}, its consumer would never receive the pending changes.`,
+      ]);
     const existed = await callIn(link, namespace, ["KV.FEED", "DROP", name]);
     if (existed === 0) throw new Failure(EXIT.no, "ABSENT", `there is no feed ${name}`);
     return terminal.out(`dropped feed ${name}\n`);

@@ -209,7 +209,7 @@ class Undoer {
       // The archive shows no later write, so a key that still has its earlier value has yet to receive the change.
       if (outcome === "already" && !change.isChangedSince) {
         this.#omissions.addKey(
-          "need another --undo later, because their changes have not arrived in this region yet",
+          "need another --undo later, because the writes to undo have not arrived in this region yet",
           namespace,
           change.key,
         );

@@ -87,12 +87,17 @@ test.each<[string, Stored[], number, string, string?]>([
   ["no snapshot", [chunk(1, 90)], LATEST, "the backup of a is missing objects"],
   ["a lost chunk in one region", [...BROKEN_LOG, ...b(40)], LATEST, "the backup of a is missing objects"],
   ["a gap before a namespace moved", both({ ...gap(0), ...absent(70) }), 50, "b is complete only until 30"],
-  ["a namespace that has moved", MOVED, 50, "was skipped: no region in this archive has served it since 40"],
+  [
+    "a namespace that has moved",
+    MOVED,
+    50,
+    "was skipped: it has not been available in any backed-up region since 40",
+  ],
   [
     "a moved namespace that is requested explicitly",
     MOVED,
     LATEST,
-    "are missing because this archive does not cover any region",
+    "are missing because this archive has no backup of any region",
     "moved",
   ],
 ])("a restore that may be incomplete warns of %s", (_, objects, ms, text, name) => {

@@ -51,7 +51,9 @@ export function choose(
   const namespaces = named.filter(({ name, absentMs }) => {
     if (request.namespace !== null || (instants.at(-1) ?? 0) < absentMs || absentMs === NEVER) return true;
     const since = absentMs === 0 ? "" : ` since ${timeText(absentMs)}`;
-    omissions.addWarning(`namespace ${name} was skipped: no region in this archive has served it${since}`);
+    omissions.addWarning(
+      `namespace ${name} was skipped: it has not been available in any backed-up region${since}`,
+    );
     return false;
   });
   const ids = namespaces.map(({ id }) => id);
@@ -59,7 +61,7 @@ export function choose(
   if (ids.length === 0)
     throw incomplete(
       catalog,
-      "there is nothing to restore: this archive does not cover any region that serves these namespaces",
+      "there is nothing to restore: this archive has no backup of any region that serves these namespaces",
     );
   const isLatest = instants.at(-1) === LATEST;
   if (!allowsIncomplete && !isLatest) mustBeComplete(catalog, ids, request);
@@ -69,7 +71,7 @@ export function choose(
   for (const { name, absentMs } of namespaces)
     if (isLatest && absentMs !== NEVER)
       omissions.addWarning(
-        `recent writes to namespace ${name} are missing because this archive does not cover any region that serves the namespace`,
+        `recent writes to namespace ${name} are missing because this archive has no backup of any region that serves the namespace`,
       );
   assert(
     assessment.isIntact || !omissions.isEmpty,
@@ -85,7 +87,7 @@ export function warningsOf(
 ): string[] {
   return [
     ...regions.map(({ region, completeMs }) => {
-      if (region === "") return "some slots are not covered by any backup, so their keys are missing";
+      if (region === "") return "some hash slots are not covered by any backup, so their keys are missing";
       const backup = `the backup of ${region}`;
       return completeMs === 0
         ? `${backup} is missing objects, or is too old to be merged with the other regions' backups, so some of its writes and deletes may be missing`

@@ -143,7 +143,7 @@ function* completeFor(
     if (period !== undefined || host.nowMs() >= untilMs)
       throw new TaskError(
         "INCOMPLETE",
-        "the backup is not complete up to the present, which a restore test requires",
+        "the backup is not complete: it does not cover the period in which the restore test sampled keys from the live cluster",
       );
   }
 }

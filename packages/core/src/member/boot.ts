@@ -177,7 +177,7 @@ class Boot implements StorageHandler {
     const why = error === null ? "it cannot be decoded" : error.text;
     this.#deps.events.fatal(
       "clock-state-corrupt",
-      `this member cannot read the saved upper bound of its past timestamps (${why}), so it might issue duplicate timestamps. Move its data directory away and restart the member with an empty directory while all other members are running. The member will recover its data before it counts toward quorums`,
+      `this member cannot read its saved clock state (${why}), so it might reuse the timestamps of earlier writes. Move its data directory away and restart the member with an empty directory while all other members are running. The member will recover its data before it counts toward quorums`,
     );
   }
 

@@ -30,7 +30,7 @@ const DAMAGES: readonly (readonly [fault: string, damage: (text: string) => stri
   ],
   ["the 'default' namespace is missing", (text) => text.replaceAll(/\nnamespace .*/g, "")],
   [
-    "has replication factor 2, which no existing namespace uses",
+    "has replication factor 2, but must use that of an existing namespace",
     (text) => text.replace(/(namespace .*) 3/, "$1 2"),
   ],
   [

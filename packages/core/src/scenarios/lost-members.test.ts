@@ -156,7 +156,9 @@ test("without a quorum, members cannot be declared lost while a leaving member i
   cluster.change(1, { kind: "pause", isPaused: true });
   cluster.change(1, { kind: "remove", member: 4, state: "leaving" });
   for (const id of [3, 4, 5]) cluster.at(id).crash();
-  expect(cluster.change(1, { kind: "abandon", members: [3, 5] })).toMatch(/^INVALID .* either: member-4/);
+  expect(cluster.change(1, { kind: "abandon", members: [3, 5] })).toMatch(
+    /^INVALID .* also not responding: member-4/,
+  );
 });
 
 test("a dry run shows the moves of a change, or why it is refused", () => {

@@ -151,7 +151,10 @@ test("a dry run reports the effect of adding a member, including replacing anoth
   const words = `KV.ADMIN ADD-MEMBER ${spec.join(" ")}`;
   await expectConversation(frontend, [
     [`${words} REPLACES nobody`, NO_MEMBER],
-    [words.replace("test", "other"), "-ERR this member belongs to the cluster test; nothing was changed\r\n"],
+    [
+      words.replace("test", "other"),
+      "-ERR the new member's cluster name must match this cluster's name, 'test'; nothing was changed\r\n",
+    ],
   ]);
   expect(frontend.member.requestLog).toEqual([]);
 });

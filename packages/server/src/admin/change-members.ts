@@ -136,7 +136,9 @@ function changeOf(
   const { cluster } = member.topology;
   if (typeof change === "string") slot.error(`ERR KV.ADMIN ${verb} takes ${change}`);
   else if (newMemberOf(change) !== null && utf8(argument(words, 0)) !== cluster)
-    slot.error(`ERR this member belongs to the cluster ${cluster}; nothing was changed`);
+    slot.error(
+      `ERR the new member's cluster name must match this cluster's name, '${cluster}'; nothing was changed`,
+    );
   else if (membersIn(change).includes(NO_MEMBER))
     slot.error("ERR no such member; list the members with KV.ADMIN MEMBERS");
   else return change;

@@ -55,7 +55,7 @@ export const CLIENT_SETTINGS = {
     min: 0,
     max: DAY_MS,
     description:
-      "How long a client's backlog may keep growing before a busy member rejects the excess requests. 0 disables load shedding.",
+      "An overloaded member starts rejecting a client's requests after they have been piling up for this long. 0 disables load shedding.",
   },
 } satisfies Record<string, Setting>;
 

@@ -119,7 +119,7 @@ export function processProblems(shape: ConfigShape, machine: Machine): SettingPr
     ];
     if ((shape.memoryBytes ?? Infinity) < count * MEMORY_BYTES.min)
       return problem(
-        `memoryBytes to be at least ${count * MEMORY_BYTES.min}, because it is divided among them`,
+        `memoryBytes to be at least ${count * MEMORY_BYTES.min}, because they share that memory`,
       );
     for (let process = 2; process <= count; process++)
       for (const key of keys) {

@@ -31,7 +31,7 @@ const member = z.strictObject({
   name: name
     .refine(
       (text) => entryOf(text) === text,
-      "must not end in .p and a number, because that suffix is reserved for additional processes",
+      "must not end in .p and a number (such as .p2), because that suffix is reserved for additional processes on the same machine",
     )
     .describe("Name that identifies the member in logs and commands."),
   host: name.describe("Machine that the member runs on. Replicas of a key never share a host."),
@@ -189,7 +189,7 @@ export const configSchema = z.strictObject({
       host: z
         .union([z.ipv4(), z.ipv6()], "must be an IP address such as 0.0.0.0 or 10.0.0.7")
         .optional()
-        .describe("IP address to bind to, using the ports from the member's entry."),
+        .describe("IP address to bind to. The ports are taken from the `members` list."),
       peer: address.optional().describe("Address to bind to for other members."),
       resp: address.optional().describe("Address to bind to for Redis clients."),
       http: address.optional().describe("Address to bind to for HTTP."),
@@ -199,7 +199,7 @@ export const configSchema = z.strictObject({
     .record(name, address)
     .default({})
     .describe(
-      "Alternative addresses for reaching other members, such as proxies. Use the ID for a member that is not listed in this file.",
+      "Alternative addresses, such as proxies, for other members. Identify each by name, or by ID if it is not in this file.",
     ),
   log: z
     .strictObject({

@@ -71,7 +71,7 @@ export function healthSummaryOf(topology: Topology, known: ClusterObservation): 
   if (reads.spare < 0)
     return failing(
       `${reads.share === 1 ? "Keys" : shareText(reads)}${reads.of}${reads.where} have no quorum.`,
-      `From the perspective of ${name}, ${lossText(reads.view, regions.length > 1)}${majoritiesText(topology, intact())} Plain writes succeed only if fallback members are available. Namespaces with the 'strong' or 'merge' policy cannot use fallbacks. For the next step, run: kvorum status`,
+      `From the perspective of ${name}, ${lossText(reads.view, regions.length > 1)}${majoritiesText(topology, intact())} Writes such as SET and DEL succeed only if other members can stand in for the missing replicas, which the 'strong' and 'merge' policies do not allow. For the next step, run: kvorum status`,
     );
   if (writes.spare < 0)
     return failing(
@@ -89,7 +89,7 @@ export function healthSummaryOf(topology: Topology, known: ClusterObservation): 
     return {
       level: "warning",
       text: "Some commands are rejected during a takeover.",
-      detail: `A takeover changes which regions decide a namespace's writes. Until the takeover completes, members reject ${decidedText(paused)}.`,
+      detail: `The cluster is switching which regions approve a namespace's writes. Until this takeover completes, members reject ${decidedText(paused)}.`,
     };
   if (spare > 0)
     return {

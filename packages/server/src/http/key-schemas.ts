@@ -65,7 +65,7 @@ export const KEY_PATH = z.object({
     .string()
     .min(
       1,
-      "is empty; to list keys, omit the slash after the namespace; to access the empty key, use a batch",
+      "is empty; to list keys, omit the slash after the namespace; to access the key whose name is the empty string, use a batch request",
     )
     .describe("The key: arbitrary bytes, percent-encoded. Slashes need not be encoded."),
 });

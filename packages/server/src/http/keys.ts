@@ -108,7 +108,7 @@ export async function write(
     if (written !== null) return written;
   }
   throw HttpProblem.of(
-    "CONFLICT other clients kept changing the key while the preconditions were being checked; nothing was written; send one entity tag in If-Match, and no other precondition",
+    "CONFLICT other clients kept changing the key while the preconditions were being checked; nothing was written; try again, or use If-Match with a single ETag as the only precondition, which is checked in the same step as the write",
   );
 }
 

@@ -245,7 +245,7 @@ export class HttpServer {
       );
     }
     if (statusCode === 415)
-      return new HttpProblem(415, "Content-Type must be valid, and application/json for a POST");
+      return new HttpProblem(415, "invalid Content-Type; POST requests require application/json");
     if (statusCode < 500) return new HttpProblem(statusCode, message);
     this.#report(error);
     return new HttpProblem(500, "internal error; see the member's log for details", "UNKNOWN", false);

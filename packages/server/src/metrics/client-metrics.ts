@@ -83,7 +83,7 @@ export const CLIENT_METRICS: readonly Metric<ClientMetricsSources>[] = [
   ),
   counter(
     "kvorum_resp_connections_rejected_total",
-    "Client connections rejected at the connection limit, with an error reply (maxConnections) or without one (rejectingMax).",
+    "Client connections rejected at the connection limit. The reason label is maxConnections if the client was sent an error, or rejectingMax if it was disconnected without one.",
     ({ disconnects }) =>
       REFUSE_REASONS.map((reason) => ({ labels: { reason }, value: disconnects.count(reason) })),
   ),

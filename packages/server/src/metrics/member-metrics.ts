@@ -50,7 +50,7 @@ export const MEMBER_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   gauge(
     "kvorum_clock_ahead_seconds",
-    "How far the hybrid clock, which orders writes, is ahead of the time used for key expiration.",
+    "How far this member's write timestamps are ahead of the clock that it uses to expire keys. Rises when another member's clock is ahead.",
     ({ clock }) => clock.aheadMs / 1000,
   ),
   gauge(
@@ -77,7 +77,7 @@ export const MEMBER_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   counter(
     "kvorum_conditional_retries_total",
-    "Conditional writes and serial reads that were retried with a different replica as the proposer (the member that runs the consensus round).",
+    "Conditional writes and serial reads that were retried with a different replica leading the Paxos round.",
     ({ counters }) => counters.repeatedConditionals,
   ),
   counter("kvorum_request_failures_total", "Failed requests, by error code.", ({ counters }) =>
@@ -90,12 +90,12 @@ export const MEMBER_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   counter(
     "kvorum_fallback_writes_total",
-    "Acknowledged writes that reached fewer than W replicas. Reads may miss them until hints are delivered.",
+    "Writes that needed stand-in members to reach their quorum. Reads may miss these writes until hints are delivered.",
     ({ counters }) => counters.fallbackWrites,
   ),
   counter(
     "kvorum_write_second_rounds_total",
-    "Overwrites that needed a second round to supersede versions on other replicas.",
+    "Writes that needed a second round trip to overwrite older versions found on other replicas.",
     ({ counters }) => counters.secondRounds,
   ),
   counter(

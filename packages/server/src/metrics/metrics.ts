@@ -29,7 +29,7 @@ const SERVER_METRICS: readonly Metric<MetricSources>[] = [
   collectionFillRatio,
   counter(
     "kvorum_http_connections_rejected_total",
-    "HTTP connections closed because too many open connections had not yet sent a key request.",
+    "HTTP connections closed because too many open connections had not yet sent a request to read or write keys.",
     ({ http }) => http.refused,
   ),
   counter(

@@ -29,7 +29,7 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   gauge(
     "kvorum_background_max_bytes_per_second",
-    "Throughput limit for background work when it is not throttled.",
+    "Highest value that the adaptive throughput limit for background work can reach.",
     ({ budget }) => budget.bytesRateMax,
   ),
   gauge(
@@ -54,7 +54,7 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   counter(
     "kvorum_background_throttles_total",
-    "Times that the background limits were halved because of request latency or event-loop delay.",
+    "Times that the limits on background work, such as repair, were halved because request latency or event-loop delay was too high.",
     ({ budget }) => budget.backoffs,
   ),
   counter(
@@ -80,7 +80,7 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   gauge(
     "kvorum_hints_references",
-    "Local records that another replica may be missing, counted once per replica.",
+    "Local records that another replica may be missing. A record counts twice if two replicas may be missing it.",
     ({ hints }) => hints.references,
   ),
   counter("kvorum_hints_written_total", "Hints written.", ({ hints }) => hints.written),
@@ -111,22 +111,22 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   counter(
     "kvorum_anti_entropy_bytes_total",
-    "Bytes sent and received in exchanges with the peer.",
+    "Bytes sent and received during anti-entropy with the peer.",
     perPeer((peer) => peer.bytes),
   ),
   counter(
     "kvorum_anti_entropy_divergent_keys_total",
-    "Keys found to differ in exchanges with the peer.",
+    "Keys found to differ during anti-entropy with the peer.",
     perPeer((peer) => peer.different),
   ),
   counter(
     "kvorum_anti_entropy_repaired_keys_total",
-    "Keys repaired in exchanges with the peer.",
+    "Keys repaired during anti-entropy with the peer.",
     perPeer((peer) => peer.repaired),
   ),
   gauge(
     "kvorum_anti_entropy_verification_age_seconds",
-    "Longest time that any partition shared with the peer has gone without being verified as in sync.",
+    "Time since a partition was last verified as in sync with the peer. Reports the maximum across partitions.",
     perPeer((peer) => peer.verifiedAgeMs / 1000),
   ),
   gauge(
@@ -141,27 +141,27 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   gauge(
     "kvorum_hash_tree_rebuilding_slots",
-    "Slots whose digests are being rebuilt. Anti-entropy cannot verify their partitions in the meantime.",
+    "Hash slots whose Merkle tree hashes are being recomputed. Until this finishes, anti-entropy cannot verify the partitions that contain these slots.",
     ({ maintenance }) => maintenance.slotsUnknown,
   ),
   counter(
     "kvorum_hash_tree_records_read_total",
-    "Records read to rebuild or deepen hash trees. A normal startup reads none.",
+    "Records read to rebuild or enlarge the hash trees used by anti-entropy. A normal startup reads none.",
     ({ maintenance }) => maintenance.treeRecordsRead,
   ),
   gauge(
     "kvorum_sync_goal_partitions",
-    "Partitions that this member must verify to complete a recovery, move or region handover.",
+    "Partitions that this member must sync with other replicas to complete a recovery, move or region handover.",
     perGoal((goal) => goal.partitions),
   ),
   gauge(
     "kvorum_sync_goal_verified_partitions",
-    "Partitions verified so far for the recovery, move or region handover.",
+    "Partitions synced and verified so far for the recovery, move or region handover.",
     perGoal((goal) => goal.verified),
   ),
   gauge(
     "kvorum_sync_goal_copied_keys",
-    "Keys copied or repaired so far for the recovery, move or region handover.",
+    "Keys copied or repaired so far by an ongoing task, such as a member recovery or a partition move.",
     perGoal((goal) => goal.keys),
   ),
   gauge(
@@ -191,17 +191,17 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   counter(
     "kvorum_region_exchanged_bytes_total",
-    "Bytes sent and received in exchanges with the region.",
+    "Bytes sent and received during anti-entropy with the region.",
     perRegion((region) => region.exchangedBytes),
   ),
   counter(
     "kvorum_region_divergent_keys_total",
-    "Keys found to differ in exchanges with the region.",
+    "Keys found to differ during anti-entropy with the region.",
     perRegion((region) => region.different),
   ),
   counter(
     "kvorum_region_repaired_keys_total",
-    "Keys repaired in exchanges with the region.",
+    "Keys repaired during anti-entropy with the region.",
     perRegion((region) => region.repaired),
   ),
   gauge(
@@ -216,7 +216,7 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   counter(
     "kvorum_tombstone_gc_freed_bytes_total",
-    "Bytes freed by replacing expired values with tombstones while a member was unavailable.",
+    "Bytes freed by replacing expired values with tombstones while an unavailable member blocked tombstone GC.",
     ({ tombstoneGc }) => tombstoneGc.freedBytes,
   ),
   gauge(
@@ -231,7 +231,7 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   gauge(
     "kvorum_merge_pending_keys",
-    "Keys whose siblings are not yet stored as one value, in namespaces with the 'merge' policy. Only one replica counts each key, so you can sum this metric across members.",
+    "Keys in 'merge' namespaces whose concurrent values are waiting to be merged on disk. Only one replica counts each key, so you can sum this metric across members.",
     ({ joins }) => joins.unjoinedKeys,
   ),
 ];

@@ -122,7 +122,7 @@ export const STORAGE_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   gauge(
     "kvorum_backup_restorable_timestamp_seconds",
-    "Latest Unix time to which the backup can be restored, or 0 if it has not reported since startup.",
+    "Latest Unix time to which the backup can be restored, or 0 if the backup has not reported its progress since this member started.",
     perBackup((backup) => backup.completeMs / 1000),
   ),
   gauge(
@@ -132,7 +132,7 @@ export const STORAGE_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   gauge(
     "kvorum_feed_acknowledged_timestamp_seconds",
-    "Unix time up to which the feed's consumer has acknowledged all changes, or 0 if it has not read since startup.",
+    "Unix time up to which the feed's consumer has acknowledged all changes, or 0 if the feed has not been read since this member started.",
     perFeed((feed) => feed.completeMs / 1000),
   ),
 ];

@@ -45,7 +45,7 @@ export class RedisPrograms implements Programs {
         const command = KEY_COMMANDS.find(word);
         let reply: Reply = {
           error:
-            "UNSUPPORTED the member that decides writes to this key does not support the command; upgrade that member",
+            "UNSUPPORTED the member that coordinates writes to this key does not support the command; upgrade that member",
         };
         if (command !== null) reply = applyCommand(command, key, args);
         else if (caller !== null && (isWord(word, "eval") || isWord(word, "eval_ro")))

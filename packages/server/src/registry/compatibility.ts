@@ -154,7 +154,7 @@ export class CompatibilityChecker {
     const keys = name === "exec" ? [...transaction.keys.values()] : args.slice(1);
     if (name === "watch" || (name === "exec" && transaction.watched !== null))
       return transaction.watch(database, keys)?.hasOthers === true
-        ? problem("WATCH and its transaction have more than one key")
+        ? problem("WATCH and its transaction together use more than one key")
         : [];
     return name === "exec" && keys.length > 1 ? batch("a transaction") : [];
   }

@@ -205,6 +205,6 @@ test("a member enters recovery if and only if a peer has seen a timestamp above 
   expect(recovers(member)).toBe(false);
   new FakePeer(member).hello({ heard: 1_001 });
   expect(textsOf(member, "recovering")[0]).toContain(
-    "member-1 saw member-2 issue timestamp 1001, but the directory records no timestamps above 1000",
+    "member-1 has seen timestamp 1001 from member-2, but the directory records no timestamps above 1000",
   );
 });

@@ -211,7 +211,7 @@ export class HelloCheck {
       memory.ceiling === 0 ? "records no timestamps" : `records no timestamps above ${memory.ceiling}`;
     const text =
       `the data directory of ${this.#nameOf(self)} was wiped or restored from an older copy: ` +
-      `${this.#nameOf(member)} saw ${this.#nameOf(self)} issue timestamp ${heard}, but the directory ${held}`;
+      `${this.#nameOf(member)} has seen timestamp ${heard} from ${this.#nameOf(self)}, but the directory ${held}`;
     return { outcome: "behind", text };
   }
 

@@ -483,7 +483,7 @@ export class PeerLinks
       this.#clocks.onAhead(peer.id, link.frameAheadMs);
       const aheadMs = Math.round(this.#deps.hlc.aheadMs(link.frameClock) / 100) * 100;
       const { maxClockDriftMs } = this.#deps.limits;
-      const text = `the clock of ${peer.title} is ${aheadMs} ms ahead of this member's clock (the limit is ${maxClockDriftMs} ms): check time synchronization. If the peer's clock is already correct, its data has timestamps in the future: either wait for real time to catch up or restart the peer with an empty directory`;
+      const text = `the clock of ${peer.title} is ${aheadMs} ms ahead of this member's clock (the limit is ${maxClockDriftMs} ms): check time synchronization. If the peer's clock is already correct, the cause is future timestamps in the peer's stored data: either wait for real time to catch up or restart the peer with an empty directory`;
       const fields = { peer: peer.id, aheadMs };
       this.#notices.note(this.#nowMs(), "error", "clock-drift", peer.id, text, fields);
       this.#handshake.refuse(link, "CLOCK", text);

@@ -45,7 +45,9 @@ export function withRegion(topology: Topology, name: string, limits: Limits): Ne
   if (names.length >= limits.regionsMax)
     return rejected(`the cluster already has ${names.length} regions, which is the maximum`);
   if ((names.length + 1) * preferenceLists.length > 2 * limits.partitionsMax)
-    return rejected(`the cluster has too many partitions (${preferenceLists.length}) to add another region`);
+    return rejected(
+      `the cluster has too many partitions (${preferenceLists.length}) to add another region; partitions multiplied by regions cannot exceed ${2 * limits.partitionsMax}`,
+    );
   const own = members.filter(({ region, state }) => region === name && state === undefined);
   if (first === undefined || new Set(own.map(({ host }) => host)).size < replicas) {
     if (announced === name) return null;

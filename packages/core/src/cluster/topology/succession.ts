@@ -289,7 +289,7 @@ export function successorViolation(topology: Topology, next: Topology): string |
   // Hash trees have digests only for the numbers of replicas that the cluster was formed with.
   const odd = next.namespaces.find(({ n }) => !topology.namespaces.some((known) => known.n === n));
   if (odd !== undefined)
-    return `namespace ${odd.name} has replication factor ${odd.n}, which no existing namespace uses`;
+    return `namespace ${odd.name} has replication factor ${odd.n}, but must use that of an existing namespace`;
   // Stored records name their namespace by its ID, so an ID is never given to another one.
   const changed = topology.namespaces.find(({ id, name, policy, n }) =>
     next.namespaces.some(

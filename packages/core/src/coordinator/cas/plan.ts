@@ -128,7 +128,7 @@ function knownResult(
 const ANSWER_LOST =
   "its reply was lost because a member failed or was slow, and a reply this large cannot be resent";
 /** The text of a `QUORUM` after which a retry succeeds immediately. */
-const REFUSAL_LOST = `the request changed nothing, but ${ANSWER_LOST}; nothing was written; retry`;
+const REFUSAL_LOST = `the request ran without modifying the key, but ${ANSWER_LOST}; nothing was written; retry`;
 const REFUSAL_NOT_RECORDED = unwritten("QUORUM", REFUSAL_LOST);
 const REPLY_NOT_RECORDED = unwritten("UNKNOWN", `the write took effect, but ${ANSWER_LOST}`);
 

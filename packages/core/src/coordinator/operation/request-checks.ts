@@ -48,7 +48,7 @@ export const STALLED: Refusal = {
  */
 export const HANDED_OVER: Refusal = {
   code: "LOADING",
-  text: "this region is handing over its data; connect to a member in another region",
+  text: "the data is being moved out of this region; connect to a member in another region",
 };
 
 const RECOVERING: Refusal = {

@@ -72,7 +72,7 @@ export class BuiltWrite {
     }
     const bytes = this.record.length;
     if (bytes > limits.recordBytesMax) {
-      const text = `the key and its siblings would take ${bytes} bytes; the limit is ${limits.recordBytesMax} (recordBytesMax); to resolve the siblings, read the key with KV.GET and write it with the returned context`;
+      const text = `the key and its siblings (concurrent values) would take ${bytes} bytes; the limit is ${limits.recordBytesMax} (recordBytesMax); to resolve the siblings, read the key with KV.GET and write it with the returned context`;
       return { code: "TOOLARGE", text };
     }
     return null;

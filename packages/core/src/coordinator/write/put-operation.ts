@@ -155,7 +155,7 @@ export class PutOperation
     else if (request.kind === "delete" && seen === null && found === null && !this.#existed)
       this.refuse(
         "QUORUM",
-        "cannot determine what to delete: this member has no value for the key and cannot read from a majority of the key's replicas",
+        "cannot delete the key without reading it first: this member has no value for the key and cannot read from a majority of the key's replicas",
       );
     else this.#issueDotOn(entry, held);
   }

@@ -66,7 +66,7 @@ export interface TopologyChangesDeps
 
 /** Fatal message of a member that learns of its removal. It is shown again if that member is restarted. */
 export const REMOVED =
-  "this member was removed from the cluster; its data directory can be deleted. However, if the member was declared lost, the directory may hold writes that no other member has";
+  "this member was removed from the cluster; its data directory can be deleted unless the member was declared lost, in which case the directory may hold writes that no other member has";
 
 const STEP_MS = 5_000;
 
@@ -173,7 +173,7 @@ export class TopologyChanges {
       const names = namesOfRegions(current, list);
       const unavailable = names.filter((name) => this.#isUnavailable(name));
       if (names.length - unavailable.length > list.length / 2) continue;
-      const text = `most members of ${unavailable.length === 1 ? "region" : "the regions"} ${unavailable.join(", ")} cannot be reached from here, so conditional writes cannot be handed over; nothing was changed; retry when they are reachable`;
+      const text = `most members of ${unavailable.length === 1 ? "region" : "the regions"} ${unavailable.join(", ")} cannot be reached from here, and they are needed to change which regions execute conditional writes; nothing was changed; retry when they are reachable`;
       return { ok: false, text };
     }
     return next;
@@ -220,7 +220,7 @@ export class TopologyChanges {
     if (silent.length > 0) {
       ended(
         "INVALID",
-        `these members are not responding either: ${namesOf(silent)}; start them, or declare them all lost with: kvorum member abandon`,
+        `some members that you did not list are also not responding: ${namesOf(silent)}; start them, or declare all the failed members lost at once with: kvorum member abandon`,
       );
       return;
     }

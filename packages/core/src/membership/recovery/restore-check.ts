@@ -184,7 +184,7 @@ export class RestoreCheck extends Timer {
     this.#decide();
     const { length } = this.#held;
     if (length === 0) return 0;
-    const text = `data from an outdated copy of the data directory was kept at the operator's request (partitions: ${length}); keys that were deleted since the copy was made may reappear`;
+    const text = `an operator chose to keep this member's data, which comes from an outdated copy of its data directory (partitions kept: ${length}); keys that were deleted since the copy was made may reappear`;
     this.#deps.events.event("warn", "copy-kept", text, { partitions: length });
     const [outdated, namespaces] = [this.#outdated(), this.#outdatedNamespaces()];
     const held = new Set(this.#lastCopies(outdated, new Map()));
@@ -406,7 +406,7 @@ export class RestoreCheck extends Timer {
 
 /** The message for the log and the status that explains why a member holds partitions. */
 export function heldText(partitions: number): string {
-  return `its data directory is outdated and could resurrect deleted keys, but no newer replica is available for ${partitions} of its partitions. This member may have the last copy of that data, so nothing was removed. Start any member that has newer data, or see: kvorum recovery keep`;
+  return `its data directory is outdated and could resurrect deleted keys, but no newer replica is available for ${partitions} of its partitions. This member may have the last copy of that data, so nothing was removed. Start any member that has newer data. If there is none, review the risks of keeping the outdated data: kvorum recovery keep`;
 }
 
 function returnedText(namespace: string): string {

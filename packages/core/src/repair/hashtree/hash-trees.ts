@@ -237,7 +237,7 @@ export class HashTrees extends Timer implements RecordWatcher {
     ) {
       this.#loggedMs = this.#deps.timers.nowMs();
       const text =
-        "the stored hash tree digests of a slot did not match its records and were rebuilt; check this member's disk";
+        "a Merkle tree used for anti-entropy did not match the records on disk, so the tree was rebuilt; check this member's disk";
       this.#deps.events.event("error", "digest-mismatch", text, { slot });
     }
     // A reliable tree is kept rather than one that omits a corrupt record. The record's repair causes the slot to be read again.

@@ -51,7 +51,7 @@ export class HintAlarm {
     if (refused === (this.#reportedRefusals.get(target) ?? 0) || !this.#mayLog(this.#fullMs, target)) return;
     this.#reportedRefusals.set(target, refused);
     const { hintsMax, hintBytesPerTargetMax, hintsTotalMax, maxHintBytes } = this.#deps.limits;
-    const bounds = `With maxHintBytes set to ${maxHintBytes}, the limit per member is ${hintsMax} hints or ${hintBytesPerTargetMax} bytes, and the overall limit is ${hintsTotalMax} hints`;
+    const bounds = `With maxHintBytes set to ${maxHintBytes}, this member stores up to ${hintsMax} hints or ${hintBytesPerTargetMax} bytes for each unavailable member, and up to ${hintsTotalMax} hints in total`;
     const text = `the hint limit for member ${target} has been reached, so new hints are being rejected (rejected writes: ${refused}); restart or replace the unavailable member. ${bounds}`;
     this.#deps.events.event("error", "hints-full", text, { target, refused });
   }

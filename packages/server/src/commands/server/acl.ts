@@ -119,7 +119,7 @@ export const ACL_COMMAND: Command = container({
       name: "import",
       arity: 3,
       since,
-      summary: "Add any missing users from an ACL EXPORT, for kvorum restore",
+      summary: "Create missing users from the output of ACL EXPORT; used by kvorum restore",
       run: addUsers,
     },
     ...["save", "load"].map((name) => ({

@@ -91,7 +91,7 @@ export const CLIENT_COMMAND: Command = container({
       name: "maint_notifications",
       arity: -3,
       since: "8.0.0",
-      summary: "Notify the client to reconnect elsewhere before this member stops (ON or OFF; RESP3)",
+      summary: "Turn shutdown notices ON or OFF. They tell a RESP3 client to reconnect to another member",
       run: maintenanceNotifications,
     },
   ],

@@ -97,7 +97,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
       arity: -1,
       flags,
       group,
-      summary: "Close the connection, because this port does not serve HTTP",
+      summary: "Disconnect a client that sends an HTTP request to the Redis port",
       duringMulti: true,
       run: http,
     }),

@@ -14,7 +14,7 @@ const REFUSALS = {
   select:
     "UNSUPPORTED this connection's last SELECT failed, so nothing was done; select an existing database (SELECT) or namespace (KV.USE)",
   notCreated:
-    "QUORUM the selected database could not be created yet, so nothing was done; retry, or send SELECT again to see why",
+    "QUORUM the selected database does not exist yet and creating it automatically failed, so nothing was done; retry, or send SELECT again to see why",
   use: "UNSUPPORTED this connection's last KV.USE failed, so nothing was done; select a namespace with KV.USE",
 };
 
