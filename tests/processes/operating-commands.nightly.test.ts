@@ -74,7 +74,7 @@ lose() { for each in "$@"; do kill -9 $(cat $each.pid); rm -r $each; done; }
 
 interface Kind {
   /** Whether the three members bootstrapped the cluster, or joined it. */
-  readonly members: "founders" | "joined";
+  readonly members: "initial" | "joined";
   /** If true, members use TLS and a password. Otherwise they use the cluster's shared secret. */
   readonly isSecure: boolean;
 }
@@ -90,17 +90,17 @@ class Orchard {
   }
 
   /** Configures all machines, starts a cluster of `THREE`, and writes the key `kept`. */
-  async plant(): Promise<void> {
+  async start(): Promise<void> {
     const { members, isSecure } = this.#kind;
     for (const machine of MACHINES) this.configure(machine, machine, machine === "mango" ? "apple" : machine);
     if (isSecure) {
       writeFileSync(this.sandbox.path("password"), `${PASSWORD}\n`, { mode: 0o600 });
-      const files = members === "founders" ? "apple" : `seed ${THREE.join(" ")}`;
+      const files = members === "initial" ? "apple" : `seed ${THREE.join(" ")}`;
       await this.shell(`for each in ${files} kiwi plum fig; do
         "$NODE" "$LAUNCHER" certs create --config $each.yaml --dir certs
       done`);
     }
-    if (members === "founders") {
+    if (members === "initial") {
       await this.shell("cp apple.yaml kvorum.yaml");
       await this.follow("Initialize a cluster");
     } else {
@@ -114,7 +114,7 @@ class Orchard {
   /** Writes the configuration file of `machine`, for member `name` listening on the addresses of machine `at`. */
   configure(machine: string, at: string, name: string): void {
     const { members, isSecure } = this.#kind;
-    const isInitialMember = members === "founders" && THREE.includes(name);
+    const isInitialMember = members === "initial" && THREE.includes(name);
     const lines = (isInitialMember ? THREE : [name]).map((each) =>
       memberLine(each === name ? at : each, each),
     );
@@ -190,15 +190,15 @@ class Orchard {
 }
 
 const SECURE: readonly Kind[] = [
-  { members: "founders", isSecure: true },
+  { members: "initial", isSecure: true },
   { members: "joined", isSecure: true },
 ];
 
-test.each<Kind>([{ members: "founders", isSecure: false }, ...SECURE])(
+test.each<Kind>([{ members: "initial", isSecure: false }, ...SECURE])(
   "restarts, a lost disk and other machines, while a client writes: $members, secure: $isSecure",
   async (kind) => {
     const orchard = new Orchard(kind);
-    await orchard.plant();
+    await orchard.start();
     const load = libraryLoad(orchard.sandbox.root, { deniesFallbacks: true });
     const client = orchard.client();
     load.add("ioredis", ioredis(client));
@@ -308,7 +308,7 @@ test.each(SECURE)(
   "a namespace, disks, clocks, shares and a lost majority: $members, secure",
   async (kind) => {
     const orchard = new Orchard(kind);
-    await orchard.plant();
+    await orchard.start();
     await orchard.follow("Create a namespace");
     await eventually(() => orchard.shell("kvorum put cart full --namespace carts --w all"));
 

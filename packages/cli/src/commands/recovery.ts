@@ -14,7 +14,7 @@ export function addRecovery(program: Command, terminal: Terminal): void {
     .command("recovery")
     .description("manage members restored from data directory copies");
   withConfirmation(withCommonOptions(recovery.command("keep")))
-    .summary("keep outdated copies of partitions that have no newer replica")
+    .summary("accept old copies of data after all newer replicas were lost")
     .description(
       `After you restore members from old copies of their data directories, allow them to serve the outdated data. This applies only to partitions for which no newer data is available. ${RISK}`,
     )
