@@ -149,7 +149,7 @@ function askEach({ value, server }: Members, names: readonly string[]): Promise<
         if (!reachable && (await hangs(row, server))) return silent;
         return { name, ...(await askAdmin([resp], ADMIN_MS, "RESTART-SAFE", names)).value };
       } catch (error) {
-        const text = `${name} did not confirm that it can keep serving without ${names.join(", ")} (${errorMessageOf(error)})`;
+        const text = `${name} did not respond to the safety check (${errorMessageOf(error)})`;
         return { ...silent, missing: reachable ? [text] : [] };
       }
     }),

@@ -85,7 +85,13 @@ export class Admission {
   #mayUseReserve(key: Bytes, record: Bytes | undefined, sender: MemberId): boolean {
     if (record === undefined || !hasLive(record, 0)) return true;
     if (!isRecordKey(key)) return false;
-    if (isClusterState(namespaceOfRecordKey(key), keyOfRecordKey(key))) return true;
+    // Stored scripts are the only system keys that clients can add freely. The few warm-up keys are accepted, because a rejected
+    // write leaves a hint, and an undeliverable hint blocks a rolling restart.
+    if (
+      namespaceOfRecordKey(key) === SYSTEM_NAMESPACE &&
+      !latin1Decode(keyOfRecordKey(key)).startsWith(SCRIPTS_PREFIX)
+    )
+      return true;
     // A conditional write or a change of expiry has just read the key, so the record that it replaces is in memory.
     if (addsNothing(record, this.#store.peek(key)?.latest ?? null)) return true;
     // Repairs sent by the member of a move may use the reserve: the move advances only when every replica equals that member,

@@ -1,9 +1,9 @@
 import { expect, test, vi } from "vitest";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
-import { hex } from "../../base/utf8.ts";
+import { hex, utf8Encode } from "../../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import { KEY, OneReplica, RECORD, lists } from "../../repair/tombstone-gc/one-replica.fixture.ts";
-import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
+import { SCRIPTS_PREFIX, SYSTEM_NAMESPACE, WARM_UP_PREFIX } from "../../model/namespace.ts";
 import { NO_BALLOT } from "../../algorithms/paxos/ballot.ts";
 import type { PeerLinks } from "../../cluster/peers/links.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
@@ -205,4 +205,15 @@ test.each([
   const links = { clockSuspended: () => true } as PeerLinks;
   const admission = new Admission({ ...deps, limits, freeDiskBytes: () => free }, store, links);
   expect([admission.storable(key, record), admission.writable(true)]).toEqual([code, "CLOCK"]);
+});
+
+test.each([
+  ["a warm-up key may", SYSTEM_NAMESPACE, WARM_UP_PREFIX, "OK"],
+  ["a stored script may not", SYSTEM_NAMESPACE, SCRIPTS_PREFIX, "DISKFULL"],
+  ["a client's key that is named like a warm-up key may not", 1, WARM_UP_PREFIX, "DISKFULL"],
+])("%s use the disk reserve", (_, namespace, name, code) => {
+  const { deps, store } = new OneReplica(null);
+  const limits = { ...DEFAULT_LIMITS, diskReserveBytes: 1_000 };
+  const admission = new Admission({ ...deps, limits, freeDiskBytes: () => 500 }, store, {} as PeerLinks);
+  expect(admission.storable(recordKey(0, namespace, utf8Encode(name)), RECORD)).toBe(code);
 });
