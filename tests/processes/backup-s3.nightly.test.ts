@@ -76,8 +76,7 @@ test("a backup and a restore survive throttling and an expiry rule", needs("gara
   };
   const through = ["env", ...Object.entries(env).map(([name, value]) => `${name}=${value}`)];
   const begin = (line: string) => site.sandbox.begin(line.split(" "), { through });
-  const store = await site.client(1);
-  await Promise.all(Array.from({ length: 1_000 }, (_, at) => store.set(`key:${at}`, at)));
+  await site.fill(1, 1_000);
   const backup = begin("backup run --to s3://backups/shop --every 1s");
   await backup.says("the backup is complete");
 
