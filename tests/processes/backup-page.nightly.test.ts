@@ -95,10 +95,10 @@ test("an encrypted archive in S3", needs("garage"), async () => {
   const site = await Site.start();
   const env = await startS3Server(site.sandbox.root, site.base + 60, "backups");
   const [store, reader] = [await site.client(1), new Reader(site, blocks.filter(isOfS3), env)];
-  await Promise.all(Array.from({ length: 1_000 }, (_, at) => store.set(`key:${at}`, at)));
+  await site.fill(1, 1_000);
   await reader.run("backup key");
   await reader.begin("backup run").says("the backup is complete");
-  await store.del("key:1");
+  await store.del("old:1");
   await site.backedUp(1);
   expect(await reader.run("verify")).toContain("match the cluster");
   const restore = "kvorum restore --from s3://backups/shop --identity backup.key --at latest --into again";
