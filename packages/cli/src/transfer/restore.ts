@@ -118,13 +118,6 @@ export function noMatchText(prefix: string): string {
  * which every new cluster already has.
  */
 async function mustMatchSettings(link: RegionLink, sources: readonly FollowedNamespace[]): Promise<void> {
-  const mismatch = (text: string, fix: string): Failure =>
-    new Failure(
-      EXIT.refused,
-      "SETTINGS",
-      `${text}; nothing was written`,
-      `${fix}; or accept the difference with --keep-target-settings`,
-    );
   for (const { name, policy, regions } of await link.admin("NAMESPACES")) {
     const source = sources.find((namespace) => namespace.name === name);
     if (source === undefined) continue;
@@ -141,6 +134,15 @@ async function mustMatchSettings(link: RegionLink, sources: readonly FollowedNam
         `choose the regions with: kvorum namespace regions ${name} NAMES`,
       );
   }
+}
+
+function mismatch(text: string, fix: string): Failure {
+  return new Failure(
+    EXIT.refused,
+    "SETTINGS",
+    `${text}; nothing was written`,
+    `${fix}; or accept the difference with --keep-target-settings`,
+  );
 }
 
 function advise(error: unknown, written: number): never {

@@ -42,7 +42,7 @@ export class CommittedRecordCache implements EvictionHandler {
   }
 
   /** Fills a newly created entry from the cache, if its key is cached. Unless `whole` is set, only the metadata is copied. */
-  fill(entry: KeyEntry, whole: boolean): void {
+  populate(entry: KeyEntry, whole: boolean): void {
     const { key } = entry;
     const hash = this.#salts.hashOf(key, entry.hash);
     const offset = this.#values.find(key, hash);

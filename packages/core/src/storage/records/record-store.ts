@@ -168,7 +168,7 @@ export class RecordStore implements StorageHandler {
     const inUse = this.#entries.get(key, hash);
     if (inUse !== null) return inUse;
     const settled = new KeyEntry(key, hash);
-    this.#cache.fill(settled, false);
+    this.#cache.populate(settled, false);
     return settled.loaded ? settled : null;
   }
 
@@ -219,7 +219,7 @@ export class RecordStore implements StorageHandler {
   #begin(key: Bytes, hash: number, whole: boolean): KeyEntry {
     const entry = new KeyEntry(key, hash);
     this.#entries.set(entry);
-    this.#cache.fill(entry, whole);
+    this.#cache.populate(entry, whole);
     return entry;
   }
 
