@@ -37,7 +37,7 @@ export function readersOf(
     const statuses = results.filter((each) => each.region === region).map(({ status }) => status);
     if (statuses.length === 0 && hasBackup)
       warnings.push(
-        `the backup status of ${region} is unknown because none of its members responded; list the restorable periods with: kvorum backup verify`,
+        `the backup status of ${region} is unknown because none of its members responded; list the restorable periods with: kvorum backup verify --from ARCHIVE`,
       );
     const backups = statuses.flatMap((status) => status.backups);
     for (const baseName of new Set(backups.map(({ name }) => PART.exec(name)?.[1] ?? name))) {
