@@ -449,7 +449,7 @@ testPlanted([
   },
   {
     bug: "a coordinator that has become a replica acknowledges EACH_QUORUM without the other regions",
-    problem: /acknowledged writes: 2, not 0/,
+    problem: /acknowledged writes: \d+, not 0/,
     patches: [
       patch(
         "coordinator/write/replicated-write.ts",

@@ -101,8 +101,8 @@ function gather(code: CoreCode): readonly string[] {
 
 const isReadyAtOnce = patch(
   "membership/moves/handover-sync.ts",
-  "!log.isIntactSince(",
-  "false && !log.isIntactSince(",
+  "peer === self || log.isIntactSince(",
+  "true || log.isIntactSince(",
 );
 
 testPlanted([

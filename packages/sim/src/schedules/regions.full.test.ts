@@ -161,7 +161,10 @@ testPlanted([
   {
     bug: "a region receives keys of a namespace that it does not store",
     problem: /holds keys of apart, which its region does not have/,
-    patches: [patch("algorithms/ring/regions.ts", "return regions === undefined ||", "return true ||")],
+    patches: [
+      patch("cluster/topology/key-placement.ts", "&& isIn(info, region);", ";"),
+      patch("cluster/topology/key-placement.ts", "isIn(info, this.#topology.region ?? 0)", "true"),
+    ],
     run: writeApart,
   },
   {
