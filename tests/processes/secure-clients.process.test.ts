@@ -57,6 +57,28 @@ test("redis-cli", needs("redis-tools"), async () => {
   });
 });
 
+test("the CLI explains a connection to the peer port, and a missing permission", async () => {
+  const get = (port: number, ...more: string[]) =>
+    sandbox.run(
+      "get",
+      "a",
+      "--server",
+      `${HOST}:${port}`,
+      "--ca",
+      authority,
+      "--password-file",
+      passwordFile,
+      ...more,
+    );
+  expect((await get(ports.base + 201)).err).toMatch(/peer\s+port/);
+  const admin = new Redis({ ...addresses[0], ...secret });
+  await admin.call("ACL", "SETUSER", "bob", "on", `>${secret.password}`, "+@connection");
+  await admin.set("a", "1");
+  admin.disconnect();
+  expect((await get(ports.base + 1, "--user", "bob")).err).toMatch(/NOPERM.*--user/s);
+  expect(await get(ports.base + 1, "--user", "default")).toMatchObject({ code: 0 });
+});
+
 test("ioredis", async () => {
   const alone = new Redis({ ...addresses[0], ...secret });
   await expectToWork("ioredis", alone);

@@ -66,6 +66,8 @@ const NEXT = {
   "other-authority":
     "use the same ca.pem as the members. Note that --ca and KVORUM_CA override the certificate from --config",
   "other-port": "connect to the member's Redis port (7401 by default), not to its HTTP or peer port",
+  "needs-certificate":
+    "check that this is the member's Redis port (7401 by default), not its peer port. If the member requires client certificates, specify --cert FILE and --key FILE",
   loading: "check what the members are waiting for: kvorum status",
   away: "start a local cluster with: kvorum dev; or specify a member with --server HOST:PORT or --config FILE. If the member should already be running, check its log",
 };
@@ -75,6 +77,7 @@ function likelyCause(tried: string): keyof typeof NEXT {
   if (tried.includes("Unknown RESP type")) return "other-port";
   if (currentAccess().tls === null)
     return /Connection is closed|ECONNRESET/.test(tried) ? "needs-tls" : "away";
+  if (tried.includes("certificate required")) return "needs-certificate";
   if (tried.includes("altnames")) return "other-name";
   return /unable to (verify|get)|self.signed|signature failure/.test(tried) ? "other-authority" : "away";
 }

@@ -151,6 +151,13 @@ export function failureOf(message: string): Failure {
   if (word === OUTCOMES.CONDITION.resp) exitCode = EXIT.no;
   if (word === OUTCOMES.LOADING.resp) exitCode = EXIT.unreachable;
   if (["NOAUTH", "WRONGPASS"].includes(word)) return new Failure(exitCode, word, text, AUTH_ADVICE);
+  if (word === "NOPERM")
+    return new Failure(
+      exitCode,
+      word,
+      text,
+      "authenticate as a user who has this permission, with --user NAME and --password-file FILE",
+    );
   return new Failure(exitCode, word, text, outcome?.retriable === true ? nextOf(exitCode) : "");
 }
 

@@ -61,6 +61,9 @@ export function errorMessageOf(error: unknown): string {
   // A host name with several addresses fails with an `AggregateError` that has one error per address.
   if (error instanceof AggregateError && error.message === "")
     return error.errors.map(errorMessageOf).join("; ");
+  // The message of an OpenSSL error buries the reason among error codes and source locations.
+  if (error instanceof Error && "reason" in error && systemCodeOf(error).startsWith("ERR_SSL_"))
+    return String(error.reason);
   return error instanceof Error ? error.message : String(error);
 }
 
