@@ -161,3 +161,17 @@ if (IS_NIGHTLY)
     const wanted = await contentsOf(store);
     await eventually(async () => expect(await contentsOf(copy)).toEqual(wanted));
   });
+
+if (IS_NIGHTLY)
+  test("an import reports that it is waiting during an outage, and can be repeated afterward", async () => {
+    const site = await Site.start("--members", "2");
+    writeFileSync(site.sandbox.path("keys"), '{"key":"a","value":"1"}\n');
+    await site.run("dev kill 2");
+    const importing = site.begin("import keys");
+    await importing.says("waiting for the cluster, retrying after: ");
+    // Killing and repeating the import keeps the test independent of how fast the member starts.
+    await importing.stop("SIGKILL");
+    await site.run("dev start 2");
+    await site.run("import keys");
+    expect(await site.run("get a")).toMatch(/^1/);
+  });

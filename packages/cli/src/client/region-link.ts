@@ -29,6 +29,8 @@ export const CALL_MS = 15_000;
 const CONNECT_MS = 3_000;
 /** Retries of a request stop after this long. */
 const RETRY_TIMEOUT_MS = 60_000;
+/** A request that has been failing for this long is reported to the user. This is also the minimum time between reports. */
+const NOTICE_MS = 10_000;
 /** Requests go to at most this many members, which is enough to keep one process busy. */
 const SPREAD_MAX = 16;
 
@@ -41,10 +43,13 @@ export class RegionLink {
   #addresses = new Map<number, string>();
   #spread: string[] = [];
   readonly #failover = new Failover();
+  readonly #notify: (line: string) => void;
+  #notifiedMs = 0;
 
-  /** Runs `use` with a link to the region of the first of `servers` that answers. */
+  /** Runs `use` with a link to the region of the first of `servers` that answers. `notify` prints notices about retries. */
   static async with<Result>(
     servers: readonly string[],
+    notify: (line: string) => void,
     use: (link: RegionLink) => Promise<Result>,
   ): Promise<Result> {
     const { server, value } = await askAdmin(servers, ADMIN_MS, "TOPOLOGY");
@@ -55,7 +60,7 @@ export class RegionLink {
         `${server} is not part of an initialized cluster yet`,
         "check what the member is waiting for: kvorum status",
       );
-    const link = new RegionLink(server, value);
+    const link = new RegionLink(server, value, notify);
     try {
       await link.#learnAddresses([server]);
       return await use(link);
@@ -64,7 +69,8 @@ export class RegionLink {
     }
   }
 
-  private constructor(first: string, cluster: AdminAnswers["TOPOLOGY"]) {
+  private constructor(first: string, cluster: AdminAnswers["TOPOLOGY"], notify: (line: string) => void) {
+    this.#notify = notify;
     this.#first = first;
     this.cluster = cluster;
     this.#offsetMs = cluster.nowMs - Date.now();
@@ -130,13 +136,14 @@ export class RegionLink {
 
   /** Retries `attempt` for up to a minute while it fails with a transient error. It must be safe to repeat. */
   async withRetries<Result>(attempt: () => Promise<Result>): Promise<Result> {
-    const untilMs = performance.now() + RETRY_TIMEOUT_MS;
+    const startMs = performance.now();
     for (let pauseMs = 10; ; pauseMs = Math.min(2 * pauseMs, 1_000)) {
       try {
         return await attempt();
       } catch (error) {
         if (!isTransient(error) || this.#failover.isClosed) throw error;
-        if (performance.now() > untilMs)
+        const nowMs = performance.now();
+        if (nowMs - startMs > RETRY_TIMEOUT_MS)
           throw error instanceof Failure
             ? error
             : new Failure(
@@ -145,6 +152,10 @@ export class RegionLink {
                 `no member is responding (${errorMessageOf(error)})`,
                 "check cluster health with: kvorum status",
               );
+        if (nowMs - Math.max(startMs, this.#notifiedMs) >= NOTICE_MS) {
+          this.#notifiedMs = nowMs;
+          this.#notify(`waiting for the cluster, retrying after: ${errorMessageOf(error)}\n`);
+        }
       }
       await sleep(pauseMs);
     }

@@ -30,9 +30,13 @@ export async function archiveOf({ from, identity }: ArchiveOptions, { env }: Ter
 
 export async function withLink<Result>(
   { server, dir }: CommonOptions,
-  { env }: Terminal,
+  terminal: Terminal,
   use: (link: RegionLink) => Promise<Result>,
 ): Promise<Result> {
-  const servers = serversToAsk({ server: server ?? null, dir, env });
-  return (await import("../client/region-link.ts")).RegionLink.with(servers, use);
+  const servers = serversToAsk({ server: server ?? null, dir, env: terminal.env });
+  return (await import("../client/region-link.ts")).RegionLink.with(
+    servers,
+    (text) => terminal.err(text),
+    use,
+  );
 }

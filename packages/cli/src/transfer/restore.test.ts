@@ -335,7 +335,7 @@ test.each<[number, number, object, RegExp, string]>([
     2_000,
     20_000,
     { yes: true },
-    /^4 the archive is complete only until .* running for a and .* --incomplete/,
+    /^4 waiting for the backup to catch up \(at most 30 s\)\nthe archive is complete only until .* running for a and .* --incomplete/,
     "b",
   ],
   [2_000, 8_000, { yes: true, prefix: "k*" }, /^0 .*no key matched --prefix/s, "b"],

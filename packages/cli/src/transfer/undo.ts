@@ -70,7 +70,7 @@ export async function undo(
       `--undo ends at ${exactText(period.toMs)}, which is in the future: the cluster's clock reads ${exactText(nowMs)}`,
     );
   const [instants, omissions] = [[period.fromMs, period.toMs, nowMs], new Omissions()];
-  const catalog = await caughtUp(archive, { fromMs: period.fromMs, toMs: nowMs }, options);
+  const catalog = await caughtUp(archive, { fromMs: period.fromMs, toMs: nowMs }, options, terminal);
   const { namespaces: sources } = choiceOf(catalog, instants, options, omissions);
   await warnOfCuts(link, sources, omissions);
   const undoer = new Undoer(link, sources, options.yes === true, omissions);
@@ -140,13 +140,19 @@ async function caughtUp(
   archive: OpenArchive,
   period: Period,
   options: RestoreOptions,
+  terminal: Terminal,
 ): Promise<BackupCatalog> {
-  for (const untilMs = performance.now() + WAIT_MS_MAX; ; await sleep(500)) {
+  const untilMs = performance.now() + WAIT_MS_MAX;
+  for (let isFirst = true; ; isFirst = false) {
     const catalog = await promised(readCatalog(archive));
     const sources = chosenNamespaces(catalog, options.namespace);
     const latest = completePeriods(catalog, sources).at(-1);
     const isBehind = latest !== undefined && latest.fromMs <= period.fromMs && latest.toMs < period.toMs;
-    if (isBehind && performance.now() < untilMs) continue;
+    if (isBehind && performance.now() < untilMs) {
+      if (isFirst) terminal.err(`waiting for the backup to catch up (at most ${WAIT_MS_MAX / 1000} s)\n`);
+      await sleep(500);
+      continue;
+    }
     if (!isBehind || options.incomplete === true) return catalog;
     const { incomplete } = assess(
       catalog,
