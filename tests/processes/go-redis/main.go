@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -38,8 +39,17 @@ func run(authority, passwordFile string, members []string) error {
 	trusted.AppendCertsFromPEM(certificate)
 	secure := &tls.Config{RootCAs: trusted}
 	secret := strings.TrimSpace(string(password))
-	alone := redis.NewClient(&redis.Options{Addr: members[0], Password: secret, TLSConfig: secure})
-	cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: members, Password: secret, TLSConfig: secure})
+	// By default, go-redis resends a pipeline after a read timeout, which applies each INCR again. The long timeouts keep a slow
+	// machine from failing the test.
+	options := redis.UniversalOptions{
+		Addrs: members, Password: secret, TLSConfig: secure,
+		MaxRetries: -1, DialTimeout: time.Hour, ReadTimeout: time.Hour,
+		OnConnect: func(ctx context.Context, connection *redis.Conn) error {
+			return connection.Do(ctx, "KV.DEFAULTS", "TIMEOUT", 60000).Err()
+		},
+	}
+	alone := redis.NewClient(options.Simple())
+	cluster := redis.NewClusterClient(options.Cluster())
 	for name, client := range map[string]redis.UniversalClient{"alone": alone, "cluster": cluster} {
 		if err := use(client, name); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
