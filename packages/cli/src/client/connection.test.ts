@@ -1,32 +1,12 @@
-import { once } from "node:events";
-import { type AddressInfo, createServer } from "node:net";
-import { describe, expect, onTestFinished, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { OUTCOMES } from "@kvorum/core/terms";
 import { ask } from "./ask.ts";
 import { Connection, failureOf, Unanswered } from "./connection.ts";
 import { queryEachMember } from "./each-member.ts";
 import { Failover } from "./failover.ts";
+import { fake } from "./fake-member.fixture.ts";
 import { memberRow } from "./member-row.fixture.ts";
 import { EXIT, Failure } from "../shell/failure.ts";
-
-/**
- * Starts a fake member and returns its address. `answer` maps a command's name to the raw reply: null closes the
- * connection, and "" sends nothing.
- */
-async function fake(answer: (command: string) => string | null): Promise<string> {
-  const server = createServer((socket) => {
-    socket.on("error", () => {});
-    socket.on("data", (chunk) => {
-      const name = chunk.toString("latin1").split("\r\n")[2]?.toLowerCase() ?? "";
-      const bytes = answer(name);
-      if (bytes === null) socket.destroy();
-      else socket.write(bytes);
-    });
-  });
-  onTestFinished(() => new Promise<void>((resolve) => server.close(() => resolve())));
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
-}
 
 const pong = (name: string): string => (name === "ping" ? "+PONG\r\n" : "$2\r\nhi\r\n");
 const request = { name: "KV.GET", words: ["key"], timeoutMs: 300, repeatable: true };

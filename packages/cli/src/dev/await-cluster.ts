@@ -1,5 +1,5 @@
 /** Bootstraps a new local cluster and waits until its members are connected, so that the user's first command finds it healthy. */
-import { askAdmin } from "../client/ask.ts";
+import { askAdmin, Unreachable } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
 import { bootstrapCluster } from "../client/bootstrap.ts";
 
@@ -7,7 +7,7 @@ const CONNECT_TIMEOUT_MS = 5000;
 const POLL_INTERVAL_MS = 50;
 const ANSWER_MS = 1000;
 
-/** How long the members of a new cluster may take to connect to each other on a busy machine. */
+/** How long the members of a new cluster may take to respond, or to connect to each other, on a busy machine. */
 const BOOTSTRAP_TIMEOUT_MS = 120_000;
 
 /**
@@ -15,9 +15,21 @@ const BOOTSTRAP_TIMEOUT_MS = 120_000;
  * their data and must not bootstrap a second cluster.
  */
 export async function bootstrapIfNew(servers: readonly string[]): Promise<void> {
-  const answers = await Promise.all(servers.map((server) => askAdmin([server], ADMIN_MS, "STATUS")));
-  if (!answers.some(({ value }) => value.isBootstrapped))
-    await bootstrapCluster(servers, BOOTSTRAP_TIMEOUT_MS, 0);
+  const answers = await Promise.all(servers.map(isBootstrapped));
+  if (!answers.includes(true)) await bootstrapCluster(servers, BOOTSTRAP_TIMEOUT_MS, 0);
+}
+
+/** Retries after a timeout, because a new process can be slow on a busy machine. Fails immediately if the member has exited. */
+async function isBootstrapped(server: string): Promise<boolean> {
+  const untilMs = performance.now() + BOOTSTRAP_TIMEOUT_MS;
+  for (;;) {
+    try {
+      return (await askAdmin([server], ADMIN_MS, "STATUS")).value.isBootstrapped;
+    } catch (error) {
+      const isTimeout = error instanceof Unreachable && error.message.includes("no response within");
+      if (!isTimeout || performance.now() >= untilMs) throw error;
+    }
+  }
 }
 
 /** Resolves when every server is connected to all its peers, after `CONNECT_TIMEOUT_MS`, or when `givenUp` returns true. */
