@@ -241,7 +241,7 @@ class Objects {
         EXIT.refused,
         code,
         `${this.#blobs.url}/${name} ${text}`,
-        "restore the object from a copy, or move it out of the archive; then run kvorum backup verify to list the restorable periods",
+        `replace the object with an intact copy${code === "MISSING" ? "" : ", or move it out of the archive"}; then run kvorum backup verify to list the restorable periods`,
       );
     const bytes = await this.#blobs.get(name);
     if (bytes === null) throw refusal("MISSING", "is missing");
