@@ -62,6 +62,8 @@ export const SATURATING = { ...BATCHES, depth: BATCHES.batch };
 const MARGIN_SECONDS = 0.25;
 /** How long an overload is measured, once load shedding has had time to begin. */
 const OVERLOAD_SECONDS = 2;
+/** After a minute or two without load, members that share two cores take about five seconds to regain their full throughput. */
+const RAMP_UP_SECONDS = 7;
 const COMPILER_THREADS = /\(C[12] Compiler/;
 
 export async function measureStore(system: System, deps: StoreMeasurementDeps): Promise<StoreMeasurement> {
@@ -93,7 +95,7 @@ export async function overload(system: System, flood: Flood, seconds: number): P
   const { goodPerSecond, latePerSecond } = await flood.run(
     system.target.ports,
     SATURATING,
-    seconds / 2,
+    RAMP_UP_SECONDS,
     seconds / 2,
   );
   const capacity = goodPerSecond + latePerSecond;
