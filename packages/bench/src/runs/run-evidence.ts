@@ -69,7 +69,7 @@ const ROUNDS_MIN = 3;
 const RATE_STEP = 50;
 /** Most of Cassandra's warm-up has few requests in flight, because a full load would leave its JIT compilers little CPU. */
 const LIGHT = { inFlight: 4, seconds: 8 };
-/** Each warm-up ends with a trial measurement, whose phases are shortened by this factor. */
+/** Each warm-up ends with a trial measurement. Except for Cassandra, its phases are shortened by this factor. */
 const REHEARSAL_SHARE = 1 / 3;
 
 export async function runEvidence(resources: RunResources, options: EvidenceOptions): Promise<Evidence> {
@@ -162,13 +162,18 @@ async function warmUp(
   const isCassandra = system.name === "cassandra";
   await (system.fill?.(load) ?? driver.fill(target, load));
   if (system.name === "kvorum") await driver.closed(target, load, 2 * seconds);
-  let capacity = 0;
+  let { perSecond } = deps;
   do {
     if (isCassandra) await driver.closed(target, load, LIGHT.seconds, LIGHT.inFlight);
-    capacity = (await driver.closed(target, load, seconds)).perSecond;
-    say(`warm-up: ${system.name}: ${Math.round(capacity)} requests a second`);
+    const capacity = (await driver.closed(target, load, seconds)).perSecond;
+    perSecond = Math.min(deps.perSecond, RATE_STEP * Math.max(1, Math.floor(capacity / 2 / RATE_STEP)));
+    // Java compiles code again when it meets a new kind of load, so Cassandra repeats the whole measurement, including the hang.
+    const trial = { ...deps, perSecond, seconds: isCassandra ? seconds : REHEARSAL_SHARE * seconds };
+    const { compilersShare } = await measureStore(system, trial);
+    const compiling = isCassandra
+      ? `, ${Math.round(100 * compilersShare)} % of CPU time spent compiling`
+      : "";
+    say(`warm-up: ${system.name}: ${Math.round(capacity)} requests a second${compiling}`);
   } while (isCassandra && hasTime());
-  const perSecond = Math.min(deps.perSecond, RATE_STEP * Math.max(1, Math.floor(capacity / 2 / RATE_STEP)));
-  await measureStore(system, { ...deps, perSecond, seconds: REHEARSAL_SHARE * seconds });
   return perSecond;
 }
