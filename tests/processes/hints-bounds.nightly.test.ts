@@ -46,51 +46,47 @@ async function writeAll(clients: readonly Redis[]): Promise<string[]> {
   return acknowledged;
 }
 
-test(
-  "the hint limit is enforced and logged, and acknowledged hints survive a full disk",
-  { timeout: 300_000 },
-  async () => {
-    for (const member of OTHERS) await limit(member, SETTING);
-    await cluster.serves();
-    const clients = OTHERS.map((member) => cluster.client(member));
-    await until("clients are connected", () => clients.every(({ status }) => status === "ready"));
+test("the hint limit is enforced and logged, and acknowledged hints survive a full disk", async () => {
+  for (const member of OTHERS) await limit(member, SETTING);
+  await cluster.serves();
+  const clients = OTHERS.map((member) => cluster.client(member));
+  await until("clients are connected", () => clients.every(({ status }) => status === "ready"));
 
-    await cluster.do("kill", DOWN_MEMBER);
-    await cluster.serves(OTHERS);
-    const acknowledged = await writeAll(clients);
-    const before = await hintsFor(DOWN_MEMBER, clients);
-    // The limit may be exceeded by the writes that were in flight when it was reached.
-    for (const { copies } of before) expect(copies).toBeLessThanOrEqual(HINTS_MAX + AT_ONCE);
-    expect(Math.max(...before.map(({ copies }) => copies))).toBeGreaterThanOrEqual(HINTS_MAX);
-    expect(Math.max(...before.map(({ refused }) => refused))).toBeGreaterThan(0);
-    expect(acknowledged.length).toBeGreaterThan(HINTS_MAX);
-    expect(acknowledged.length).toBeLessThan(WRITES);
-    await until("a member has logged that its hint storage is full", () =>
-      OTHERS.some((member) => cluster.logOf(member, 1000).includes("hints-full")),
-    );
+  await cluster.do("kill", DOWN_MEMBER);
+  await cluster.serves(OTHERS);
+  const acknowledged = await writeAll(clients);
+  const before = await hintsFor(DOWN_MEMBER, clients);
+  // The limit may be exceeded by the writes that were in flight when it was reached.
+  for (const { copies } of before) expect(copies).toBeLessThanOrEqual(HINTS_MAX + AT_ONCE);
+  expect(Math.max(...before.map(({ copies }) => copies))).toBeGreaterThanOrEqual(HINTS_MAX);
+  expect(Math.max(...before.map(({ refused }) => refused))).toBeGreaterThan(0);
+  expect(acknowledged.length).toBeGreaterThan(HINTS_MAX);
+  expect(acknowledged.length).toBeLessThan(WRITES);
+  await until("a member has logged that its hint storage is full", () =>
+    OTHERS.some((member) => cluster.logOf(member, 1000).includes("hints-full")),
+  );
 
-    // Simulate full disks with a reserve larger than any disk: a member with less free space refuses new writes.
-    for (const member of OTHERS) await limit(member, `${SETTING}, diskReserveBytes: ${2 ** 50}`);
-    await cluster.serves(OTHERS);
-    const [first] = clients;
-    if (first === undefined) throw new Error("there is no client");
-    await until("clients are connected again", () => clients.every(({ status }) => status === "ready"));
-    expect(await ask(first, "KV.PUT", "late", "v", "W", "1")).toMatchObject({ code: "DISKFULL" });
-    const copies = before.map((hints) => hints.copies);
-    await until("the hints are reloaded", async () => {
-      const now = await hintsFor(DOWN_MEMBER, clients);
-      return now.every((hints, i) => hints.copies === copies[i]);
-    });
+  // Simulate full disks with a reserve larger than any disk: a member with less free space refuses new writes.
+  for (const member of OTHERS) await limit(member, `${SETTING}, diskReserveBytes: ${2 ** 50}`);
+  await cluster.serves(OTHERS);
+  const [first] = clients;
+  if (first === undefined) throw new Error("there is no client");
+  await until("clients are connected again", () => clients.every(({ status }) => status === "ready"));
+  expect(await ask(first, "KV.PUT", "late", "v", "W", "1")).toMatchObject({ code: "DISKFULL" });
+  const copies = before.map((hints) => hints.copies);
+  await until("the hints are reloaded", async () => {
+    const now = await hintsFor(DOWN_MEMBER, clients);
+    return now.every((hints, i) => hints.copies === copies[i]);
+  });
 
-    await cluster.do("start", DOWN_MEMBER);
-    await cluster.serves();
-    await until("all hints are delivered", async () => {
-      const now = await hintsFor(DOWN_MEMBER, clients);
-      return now.every((hints) => hints.copies + hints.references === 0);
-    });
-    const returned = cluster.client(DOWN_MEMBER);
-    await until("its client is connected", () => returned.status === "ready");
-    for (const key of acknowledged) expect(field(await first.call("KV.EXPLAIN", key), "equal")).toBe(1);
-    expect((await ask(returned, "KV.GET", "late")).code).toBe("OK");
-  },
-);
+  await cluster.do("start", DOWN_MEMBER);
+  await cluster.serves();
+  await until("all hints are delivered", async () => {
+    const now = await hintsFor(DOWN_MEMBER, clients);
+    return now.every((hints) => hints.copies + hints.references === 0);
+  });
+  const returned = cluster.client(DOWN_MEMBER);
+  await until("its client is connected", () => returned.status === "ready");
+  for (const key of acknowledged) expect(field(await first.call("KV.EXPLAIN", key), "equal")).toBe(1);
+  expect((await ask(returned, "KV.GET", "late")).code).toBe("OK");
+});

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { needs } from "@kvorum/testkit";
+import { HANG_MS, needs } from "@kvorum/testkit";
 import { afterAll, expect, it } from "vitest";
 import type { Comparison } from "./runs/run-comparison.ts";
 import type { Evidence } from "./runs/run-evidence.ts";
@@ -16,7 +16,7 @@ const dir = mkdtempSync(join(tmpdir(), "kvorum-bench-test-"));
 afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 function bench(...words: string[]) {
-  return spawnSync(process.execPath, [main, ...words], { encoding: "utf8", timeout: 240_000 });
+  return spawnSync(process.execPath, [main, ...words], { encoding: "utf8", timeout: 2 * HANG_MS });
 }
 
 /** Runs a command that must succeed and leave no data behind. Returns its report, and what it wrote with `--json`. */
