@@ -98,6 +98,22 @@ test("a backup that is given servers of two regions does not switch regions duri
   );
 });
 
+test("status and the console report the only backup while its region is down", async () => {
+  const site = await Site.start("--regions", "2", "--members", "1");
+  const backup = site.begin(`${RUN} ${FEW_SLOTS} --server 127.0.0.1:${site.base + 2}`);
+  await backup.says(COMPLETE);
+  await backup.stop();
+  await site.run("dev kill 2");
+  const warning = "the backup status of region-2 is unknown";
+  expect((await site.begin("status --json").ended).out).toContain(warning);
+  const client = await site.client(1);
+  await eventually(async () => {
+    const overview = String(await client.call("KV.ADMIN", "OVERVIEW"));
+    expect(overview).toContain(warning);
+    expect(JSON.parse(overview)).toMatchObject({ hasBackup: true });
+  });
+});
+
 test("users are restored, lost siblings are reported, and the archive needs no archive.json", async () => {
   const site = await Site.start("--members", "1");
   const source = await site.client(1);

@@ -135,6 +135,8 @@ const regionState = z.object({
   members: number,
   hosts: number,
   hostsNeeded: number,
+  /** Whether a backup is registered for the region. This is known even while the region is down. */
+  hasBackup: z.boolean().optional(),
 });
 
 const exchange = z.object({

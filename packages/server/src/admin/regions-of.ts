@@ -1,5 +1,5 @@
 /** `KV.ADMIN REGIONS`, `ADD-REGION name` and `REMOVE-REGION name`. A change is answered once all reachable members know of it. */
-import { type Bytes, type MemberApi, regionNames } from "@kvorum/core";
+import { BACKUP_PREFIX, type Bytes, type MemberApi, regionNames } from "@kvorum/core";
 import { argument, utf8 } from "../protocol/arguments.ts";
 import type { ReplySlot } from "../commands/session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";
@@ -7,7 +7,7 @@ import type { AdminAnswers } from "./answers.ts";
 import { changeTimeoutMs } from "../commands/session/change-timeout.ts";
 
 export function regionsOf({ topology }: MemberApi): AdminAnswers["REGIONS"] {
-  const { regions = [], members, replicas, announced = "" } = topology;
+  const { regions = [], members, replicas, announced = "", readers = [] } = topology;
   const rows = regionNames(topology).map((name) => {
     const change = regions.find((each) => each.name === name)?.change;
     const other = regions.find(({ id }) => id === change?.other)?.name ?? "";
@@ -18,7 +18,10 @@ export function regionsOf({ topology }: MemberApi): AdminAnswers["REGIONS"] {
   return all.map((row) => {
     const own = members.filter(({ region, state }) => region === row.name && state === undefined);
     const hosts = new Set(own.map(({ host }) => host)).size;
-    return { ...row, members: own.length, hosts, hostsNeeded: replicas };
+    const hasBackup = readers.some(
+      ({ name, region }) => region === row.name && name.startsWith(BACKUP_PREFIX),
+    );
+    return { ...row, members: own.length, hosts, hostsNeeded: replicas, hasBackup };
   });
 }
 

@@ -3,7 +3,7 @@ import { type AdviceRow, adviceText, missedIn } from "./advice.ts";
 import { type Placement, fragileDecisions } from "./deciders.ts";
 import { type Health, type ObservedMember, healthOf } from "./health.ts";
 import { largeCollectionTexts } from "./large-collections.ts";
-import { withoutBackup } from "./readers.ts";
+import { backupWarnings } from "./readers.ts";
 import { refusedTexts } from "./refused.ts";
 import { partitionFindings } from "./region-partitions.ts";
 import { handoverFindings } from "./region-handovers.ts";
@@ -22,7 +22,7 @@ export function findingsOf(
     (text) =>
       `${text}; add a member on another host. If a member's host setting is incorrect, remove that member (kvorum member remove NAME), then rejoin it with the correct host and an empty data directory`,
   );
-  const backedUp = seen.flatMap(({ member, status }) => (status?.backups.length ? [member.region] : []));
+  const respondingRegions = seen.flatMap(({ member, status }) => (status === null ? [] : [member.region]));
   // Advice on unreachable members goes into `next`. Drop it if such a member answers us: it is not lost, whatever its peers see.
   const answering = new Set(seen.flatMap(({ member, status }) => (status === null ? [] : [member.name])));
   const problems = advice.filter((each) => missedIn([each]).length === 0);
@@ -43,7 +43,7 @@ export function findingsOf(
       ...largeCollectionTexts(seen.flatMap(({ status }) => status?.largeCollections ?? [])),
       ...handovers.warnings,
       ...fragileDecisions(placement),
-      ...withoutBackup(namespaces, backedUp),
+      ...backupWarnings(placement, respondingRegions),
     ],
     refused: refusedTexts(seen.flatMap(({ status }) => status?.refused ?? [])),
     ok,

@@ -1,6 +1,7 @@
 import type { AdminAnswers } from "../admin/answers.ts";
 import { expect, test } from "vitest";
-import { readersOf, withoutBackup } from "./readers.ts";
+import { namespaceRow, placementOf, regionRow } from "./placement.fixture.ts";
+import { backupWarnings, readersOf } from "./readers.ts";
 
 type Status = AdminAnswers["STATUS"];
 
@@ -64,21 +65,31 @@ test("a backup split by slots is as recent as its slowest process, and each regi
 });
 
 test("the backup of one region is not reported as that of the cluster while another region is down", () => {
-  expect(readersOf([report([backup("a", 5)])], ["eu", "us"])).toEqual({
-    ok: [expect.stringMatching(/^backup a of eu is complete/)],
-    warnings: [expect.stringMatching(/^the backup status of us is unknown/)],
-  });
-  expect(readersOf([report([])], ["eu", "us"])).toEqual({ ok: [], warnings: [] });
+  expect(readersOf([report([backup("a", 5)])], ["eu", "us"]).ok).toEqual([
+    expect.stringMatching(/^backup a of eu is complete/),
+  ]);
 });
 
-test("a namespace stored only in regions without a backup is reported, unless no backup exists at all", () => {
-  const namespaces = [
-    { name: "everywhere", regions: null },
-    { name: "shared", regions: ["eu", "us"] },
-    { name: "far", regions: ["us", "asia"] },
-  ] as unknown as AdminAnswers["NAMESPACES"];
-  expect(withoutBackup(namespaces, ["eu"])).toEqual([
-    "namespace far is not backed up; start a backup in us or asia: kvorum backup run",
-  ]);
-  expect(withoutBackup(namespaces, [])).toEqual([]);
+const US_UNKNOWN = /^the backup status of us is unknown /;
+const FAR_UNCOVERED = /^namespace far is not backed up; start a backup in us or asia: kvorum backup run$/;
+
+test.each<[string, string[], string[], RegExp[]]>([
+  ["there is no backup at all", [], ["eu"], []],
+  ["a namespace is stored only in regions without a backup", ["eu"], ["eu", "us", "asia"], [FAR_UNCOVERED]],
+  ["one of two regions with a backup is down", ["eu", "us"], ["eu", "asia"], [US_UNKNOWN]],
+  ["the only region with a backup is down", ["us"], ["eu", "asia"], [US_UNKNOWN]],
+  ["a region without a backup is down", ["us"], ["eu", "us"], []],
+])("backup warnings when %s", (_, backedUp, responding, expected) => {
+  const placement = {
+    ...placementOf(
+      [],
+      namespaceRow("everywhere", "lww", []),
+      namespaceRow("shared", "lww", [], { regions: ["eu", "us"] }),
+      namespaceRow("far", "lww", [], { regions: ["us", "asia"] }),
+    ),
+    regions: ["eu", "us", "asia"].map((name) => ({ ...regionRow(name), hasBackup: backedUp.includes(name) })),
+  };
+  expect(backupWarnings(placement, responding)).toEqual(
+    expected.map((text): unknown => expect.stringMatching(text)),
+  );
 });

@@ -1,6 +1,7 @@
 /** Reports the progress of backups and change feeds in `kvorum status`. */
 import { SLOTS } from "@kvorum/core/terms";
 import type { AdminAnswers } from "../admin/answers.ts";
+import type { Placement } from "./deciders.ts";
 import { durationText } from "./units.ts";
 
 interface MemberReaders {
@@ -30,15 +31,10 @@ export function readersOf(
 } {
   const nowMs = Math.max(...results.map(({ status }) => status.clock.nowMs));
   const ago = (ms: number): string => `${durationText(Math.max(0, nowMs - ms))} ago`;
-  const hasBackup = results.some(({ status }) => status.backups.length > 0);
   const [warnings, ok]: [string[], string[]] = [[], []];
   for (const region of regions) {
     const where = regions.length === 1 ? "" : ` of ${region}`;
     const statuses = results.filter((each) => each.region === region).map(({ status }) => status);
-    if (statuses.length === 0 && hasBackup)
-      warnings.push(
-        `the backup status of ${region} is unknown because none of its members responded; list the restorable periods with: kvorum backup verify --from ARCHIVE`,
-      );
     const backups = statuses.flatMap((status) => status.backups);
     for (const baseName of new Set(backups.map(({ name }) => PART.exec(name)?.[1] ?? name))) {
       const own = backups.filter(({ name }) => (PART.exec(name)?.[1] ?? name) === baseName);
@@ -84,9 +80,19 @@ export function readersOf(
   return { warnings, ok };
 }
 
-/** Warns about namespaces stored only in regions without a backup. Reports nothing if the cluster has no backup at all. */
-export function withoutBackup(namespaces: AdminAnswers["NAMESPACES"], backedUp: readonly string[]): string[] {
-  return namespaces.flatMap(({ name, regions }) =>
+/**
+ * Warns about backups whose region is down, and about namespaces stored only in regions without a backup. Reports nothing if the
+ * cluster has no backup at all. `responding` lists the regions in which a member has responded.
+ */
+export function backupWarnings(placement: Placement, responding: readonly string[]): string[] {
+  const backedUp = placement.regions.flatMap(({ name, hasBackup }) => (hasBackup === true ? [name] : []));
+  const unknown = backedUp
+    .filter((region) => !responding.includes(region))
+    .map(
+      (region) =>
+        `the backup status of ${region} is unknown because none of its members responded; list the restorable periods with: kvorum backup verify --from ARCHIVE`,
+    );
+  const uncovered = placement.namespaces.flatMap(({ name, regions }) =>
     backedUp.length === 0 ||
     regions === null ||
     regions.length === 0 ||
@@ -94,6 +100,7 @@ export function withoutBackup(namespaces: AdminAnswers["NAMESPACES"], backedUp: 
       ? []
       : [`namespace ${name} is not backed up; start a backup in ${regions.join(" or ")}: kvorum backup run`],
   );
+  return [...unknown, ...uncovered];
 }
 
 function newestOf(

@@ -77,7 +77,7 @@ export function overviewOf(
       arcs: arcsOf(preferenceLists, serving),
     })),
     backlogs: backlogsOf(seen),
-    hasBackup: seen.some(({ status }) => status !== null && status.backups.length > 0),
+    hasBackup: placement.regions.some(({ hasBackup }) => hasBackup === true),
     hotKeys: { reads: hotKeysOf(member, reports, "reads"), writes: hotKeysOf(member, reports, "writes") },
   };
 }
