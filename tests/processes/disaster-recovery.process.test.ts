@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
 import { DEFAULT_LIMITS } from "@kvorum/core";
-import { claimPorts, eventually, launcherOfSet, IS_NIGHTLY } from "@kvorum/testkit";
+import { claimPorts, eventually, launcherOfSet, IS_NIGHTLY, untilWritesAreAccepted } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, afterEach, beforeEach, expect, test } from "vitest";
 import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
@@ -83,6 +83,9 @@ class Site {
       assert.match(text, advice);
       said = advice.exec(text)?.[0] ?? "";
     });
+    if (jumpMs > 0)
+      for (const [id, { child }] of this.#running)
+        if (child.signalCode === null) await untilWritesAreAccepted(this.client(id));
     return said;
   }
 

@@ -1,7 +1,7 @@
 /** HTTP, the client, export, import, backup, restore and undo on a `merge` namespace in three regions of one member each. */
 import { writeFileSync } from "node:fs";
 import { connect, json } from "@kvorum/client";
-import { eventually, until } from "@kvorum/testkit";
+import { eventually, until, untilWritesAreAccepted } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
 import { expect, onTestFinished, test } from "vitest";
 import { COMPLETE, RUN, Site, quietInstant } from "./site.fixture.ts";
@@ -119,6 +119,7 @@ test("an undo reverts the changes from all regions, even for a key whose tombsto
     "the tombstone is purged",
     async () => (await versionsOf(b, "cart")) + (await versionsOf(c, "cart")) === 0,
   );
+  await Promise.all([b, c].map(untilWritesAreAccepted));
   await backedUp();
   await b.hset("cart", { apples: 1, pears: 2 });
   for (const key of ["count", "later"]) await b.incrby(key, 5);

@@ -5,7 +5,7 @@
 import { spawnSync } from "node:child_process";
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { launcherOfSet, IS_NIGHTLY, LocalCluster, until } from "@kvorum/testkit";
+import { launcherOfSet, IS_NIGHTLY, LocalCluster, until, untilWritesAreAccepted } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 
 const launcher = await launcherOfSet();
@@ -55,6 +55,7 @@ async function deleteAndPurge(cluster: LocalCluster): Promise<void> {
       if (JSON.stringify(await client.call("KV.EXPLAIN", key)).includes("tombstone")) return false;
     return true;
   });
+  for (const member of cluster.members) await untilWritesAreAccepted(await cluster.connected(member));
 }
 
 async function countOf(cluster: LocalCluster, keys: readonly string[], member = 1): Promise<number> {

@@ -4,13 +4,15 @@
  * fast, by jumping ahead for all processes at the same time, as if their machines had been suspended.
  *
  * Smaller limits would not do: the long periods are multiples of the longest timeout of a request, which a busy machine needs. A
- * jump does expire the requests in flight, so a test must stop its load first.
+ * jump does expire the requests in flight, so a test must stop its load first, and call `untilWritesAreAccepted` before it
+ * writes again.
  */
+import assert from "node:assert/strict";
 import { chmodSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { IS_GATE } from "./sets.ts";
-import { hang, HANG_MS, pause } from "./waiting.ts";
+import { eventually, hang, HANG_MS, pause } from "./waiting.ts";
 
 const TIME_SCALE = 40;
 /** The real time between two jumps, in which members exchange heartbeats and finish their background requests. */
@@ -93,4 +95,15 @@ export class TestClock {
   dispose(): void {
     rmSync(this.folder, { recursive: true, force: true });
   }
+}
+
+/**
+ * Waits until the member behind `client` accepts writes again after a clock jump. Members take a jump for a pause of their process,
+ * and refuse writes for at least a second afterward (`StallWatch`). The probe is a malformed write: it stores nothing, needs no
+ * quorum, and gets its syntax error once the refusals have ended.
+ */
+export async function untilWritesAreAccepted(client: {
+  call(command: string, ...args: string[]): Promise<unknown>;
+}): Promise<void> {
+  await eventually(() => assert.rejects(client.call("SET", "probe", "", "INVALID"), /syntax error/));
 }
