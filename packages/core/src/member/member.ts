@@ -143,7 +143,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       keyCounts: hashTrees.counts,
       admission: this.#admission,
       disk: this.#disk,
-      lateMs: () => this.#lateMs(),
+      lateMs: () => this.lateMs(),
       isRecovering: () => this.#recovery.isActive,
       mayStore: () => this.#recovery.mayStore,
       mayKeep: (storageKey) => this.#background.holdings.mayKeep(storageKey),
@@ -180,7 +180,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   #newBudget(): Budget {
-    return new Budget({ timers: this.#timers, limits: this.limits, lateMs: () => this.#lateMs() });
+    return new Budget({ timers: this.#timers, limits: this.limits, lateMs: () => this.lateMs() });
   }
 
   #newLinks(): PeerLinks {
@@ -328,8 +328,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   lateMs(): number {
-    this.#stalls.beat(this.#deps.clock.monoMs());
-    return this.#lateMs();
+    return this.#stalls.beat(this.#deps.clock.monoMs());
   }
 
   reachable(member: MemberId): boolean {
@@ -430,11 +429,6 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   /** The state that is persisted together with the clock ceiling. */
   #persistedState(): Omit<DirectoryState, "ceiling"> {
     return { ...this.#links.remembered(), startCount: this.#deps.memory.startCount };
-  }
-
-  /** How long (ms) input that arrives now may have been delayed by a stall of this process. */
-  #lateMs(): number {
-    return this.#stalls.lateMs(this.#deps.clock.monoMs());
   }
 
   #backgroundView(): BackgroundView {

@@ -128,9 +128,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     name: "request age ignored after a pause",
     description:
       "a request that waited in a socket overwrites its client's later write through another member",
-    patches: [
-      patch("control/stall-watch.ts", "return nowMs < this.#lateUntilMs ? this.#lateMs : 0;", "return 0;"),
-    ],
+    patches: [patch("control/stall-watch.ts", "return this.#lateMs;", "return 0;")],
     checkers: ["deadlines"],
     configSeed: 20,
   },
