@@ -3,6 +3,7 @@
  * tests/processes/http-keys.process.test.ts has real members.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { untilTrue } from "@kvorum/testkit";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { ReplyReader } from "../protocol/reply-reader.ts";
@@ -118,6 +119,20 @@ test("a write whose deadline passed while the process was paused is rejected", a
   socket.write("v");
   expect(await all).toMatch(/503 .*was paused/s);
   expect(member.requestLog).toEqual([]);
+});
+
+test("a pipelined write that was read before a long pause is rejected, even if it starts much later", async () => {
+  const { port, member } = await startHttp({}, { answering: "held" });
+  const write = head("PUT", KEY, "Content-Length: 0", "Connection: close");
+  const { all } = await raw(port, head("GET", KEY).repeat(2) + write);
+  for (const late of [6_000, 0]) {
+    await untilTrue(() => member.held === 1);
+    member.late = late;
+    if (late === 0) member.answering = "inside";
+    member.release();
+  }
+  expect(await all).toMatch(/503 .*was paused/s);
+  expect(member.puts).toEqual([]);
 });
 
 test.each<[string, RequestInit, RegExp]>([

@@ -52,6 +52,8 @@ export class HttpAuthenticator {
     const admitted = this.#admitted.get(socket) ?? this.#open(socket);
     const { client, login } = admitted;
     const { session } = client;
+    // A pipelined request may have been read before a pause of this process, and waited through it.
+    this.onRead(age, false);
     client.begin(response, age);
     const header = headers.authorization;
     if (login === null || header !== login.header || session.user.account !== login.account) {

@@ -327,6 +327,7 @@ export class RespServer implements CommandContext {
     this.fairShare.sweep();
     this.statistics.sweep(nowMs);
     for (const connection of this.#connections) {
+      connection.sweep();
       const limit = connection.overdue(nowMs);
       if (limit === null) continue;
       const passed = `${this.limits[limit]} ms (${limit})`;

@@ -355,3 +355,46 @@ test("writes that were read ahead before a long pause of the process are rejecte
   const replies = await client.until((text) => text.split("\r\n").length > 22);
   expect([replies.match(/was paused/g)?.length, member.puts]).toEqual([20, []]);
 });
+
+describe("a write that was read before a long pause, but had not started, is rejected", () => {
+  const waits = [
+    ["the in-flight limit", "GET a\r\nGET b\r\nSET k v\r\n"],
+    ["its key", "GET k\r\nSET k v\r\n"],
+    ["the commands before its transaction", "GET k\r\nMULTI\r\nSET k v\r\nEXEC\r\n"],
+  ];
+
+  async function waiting(input: string) {
+    const frontend = await startWithClient({ answering: "held", resp: { inFlightMax: 2 }, nowMs: () => 0 });
+    frontend.client.send(`${input}PING\r\n`);
+    await untilTrue(() => frontend.server.stats.bytesIn > input.length);
+    frontend.member.late = 6_000;
+    return frontend;
+  }
+
+  async function expectRejected({ client, member }: Awaited<ReturnType<typeof waiting>>): Promise<void> {
+    member.releaseAll("inside");
+    expect(await client.until((text) => text.endsWith("+PONG\r\n"))).toMatch(/-OVERLOADED .* was paused/);
+    expect(member.requestLog.filter((asked) => !asked.startsWith("get "))).toEqual([]);
+  }
+
+  test.each(waits)("if it waited for %s", async (_what, input) => {
+    await expectRejected(await waiting(input));
+  });
+
+  test.each(waits)("if it still waited for %s when the pause was long over", async (_what, input) => {
+    const frontend = await waiting(input);
+    frontend.server.sweep();
+    frontend.member.late = 0;
+    await expectRejected(frontend);
+  });
+
+  test("if the pause began in the middle of its pipeline", async () => {
+    const { client, member } = await startWithClient();
+    member.lateMs = () => (member.puts.length === 0 ? 0 : 6_000);
+    client.send("SET a v\r\nSET b v\r\nPING\r\n");
+    expect(await client.until((text) => text.endsWith("+PONG\r\n"))).toMatch(
+      /^\+OK\r\n-OVERLOADED .* was paused/,
+    );
+    expect(member.requestLog).toEqual(["put a"]);
+  });
+});

@@ -322,6 +322,11 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     this.closeAfterReplies();
   }
 
+  /** Called periodically, because blocked commands may not start until the member has forgotten a pause that they waited through. */
+  sweep(): void {
+    if (this.#waiting || this.#order.queued.size > 0) this.#checkForPause();
+  }
+
   /** Returns the timeout that this connection has exceeded, or null. */
   overdue(nowMs: number): Overdue | null {
     if (this.#ending) return null;
@@ -336,9 +341,6 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     this.#awaited = false;
     if (this.closed) return;
     this.#waiting = false;
-    // Input that was read ahead ages during a pause of the process, just as it would have in the socket.
-    if (this.#parser.unreadBytes > READ_BYTES)
-      this.#age.onRead(this.frontend.nowMs(), this.frontend.member.lateMs(), false);
     this.#pump(true);
     this.#accounts.unfinished.set(this.#parser.heldBytes + this.transaction.bytes);
     if (this.#waiting) {
@@ -443,7 +445,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     const nowMs = this.frontend.nowMs();
     const isDrained = !this.#isMoreUnread && !this.#held && this.#parser.unreadBytes === 0;
     this.#age.onRead(nowMs, this.frontend.member.lateMs(), isDrained);
-    if (this.#age.isLate) for (const queued of this.#order.queued) this.#noteAge(queued);
+    this.#noteAgeOfQueued();
     this.#backlog.onInput(nowMs, chunk, isDrained);
     this.#isMoreUnread = chunk.length >= READ_BYTES;
     this.#isAlone = isDrained;
@@ -535,6 +537,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
       if (readBytes === null) return false;
       this.#waiting = false;
       slot.startedMs = meter.clock.nowMs();
+      this.#checkForPause();
       const ageMs = Math.max(0, Math.ceil(this.frontend.nowMs() - next.sentMs));
       this.#order.beginNext(() => this.#begin(command, slot, args, values, readBytes, ageMs));
     }
@@ -615,6 +618,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     const readBytes = this.#chargeRead(values, "held");
     if (readBytes === null) return false;
     const slot = this.#takeIn(found, keyAccess, heldBytes);
+    this.#checkForPause();
     const ageMs = this.#age.isLate ? this.#age.ms(this.frontend.nowMs()) : 0;
     this.#begin(found, slot, this.#parser.args, values, readBytes, ageMs);
     return true;
@@ -642,6 +646,21 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     this.#order.enqueue(queued);
     found.onQueued?.(this, queued.args);
     return true;
+  }
+
+  /**
+   * Commands that were read before a pause of the process, but have not started, age just as they would have in the
+   * socket. A pause can begin at any moment, so this is checked for every command.
+   */
+  #checkForPause(): void {
+    const lateMs = this.frontend.member.lateMs();
+    if (lateMs === 0 || this.#age.isLate) return;
+    this.#age.onRead(this.frontend.nowMs(), lateMs, false);
+    this.#noteAgeOfQueued();
+  }
+
+  #noteAgeOfQueued(): void {
+    if (this.#age.isLate) for (const queued of this.#order.queued) this.#noteAge(queued);
   }
 
   /**
