@@ -21,6 +21,7 @@
  * Operations are charged before they begin, bytes once their number is known. The budget runs no timer while it is
  * unused.
  */
+import { assert } from "../base/assert.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import type { Limits } from "../model/limits.ts";
 import { LatencyTracker } from "./latency-tracker.ts";
@@ -239,6 +240,7 @@ export class Budget extends Timer {
 
   /** Sets the maximum rates per second, until the member restarts. Both must be at least 1. */
   adjust(operations: number, bytes: number): void {
+    assert(operations >= 1 && bytes >= 1, "the maximum rates of background work are at least 1");
     this.#rateMax = operations;
     this.#bytesRateMax = bytes;
     this.#rate = Math.min(this.#rate, operations);
@@ -415,6 +417,7 @@ export class Budget extends Timer {
   }
 
   #take(account: Account): void {
+    assert(this.#tokens >= 1, "background work starts only while the budget has a token for it");
     this.#spend(account, 1, 0);
     account.operations++;
     this.#isUsed = true;

@@ -3,6 +3,7 @@
  * *foreground* for requests and *bulk* for large data, both dialed by the member with the lower ID. A member that gets
  * no such call, for example because its address changed, dials the other and asks to be called back.
  */
+import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { utf8Encode } from "../../base/utf8.ts";
 import { type MemberId, type MemberInfo, addressText, memberOf } from "../../model/member.ts";
@@ -504,6 +505,7 @@ export class PeerLinks
     if (!this.#learnDirectory(peer, link)) return;
     const older = peer.links[channel];
     if (older !== null) this.drop(older, "replaced by a newer link");
+    assert(peer.links[channel] === null, "a peer has at most one established link on each channel");
     peer.links[channel] = link;
     link.answeredMs = this.#nowMs();
     peer.dialers[channel]?.connected(this.#nowMs());
@@ -625,6 +627,7 @@ export class PeerLinks
   }
 
   #detach(link: PeerLink, reason: string, isRoutine = false): void {
+    assert(!link.open, "a link is closed before it is detached from its peer");
     const { timers, peerEvents } = this.#deps;
     timers.cancel(link);
     const peer = this.peers.get(link.peer);

@@ -3,6 +3,7 @@
  * of them have read. The number of partitions doubles whenever a round exhausts its range, and rounds are limited, so a call ends
  * soon on any data. A lost or slow replica is replaced; without a replacement, the call returns the keys found so far, or fails.
  */
+import { assert } from "../../base/assert.ts";
 import { type Bytes, bytesEqual, compareBytes, copyBytes } from "../../base/bytes.ts";
 import { latin1Decode } from "../../base/utf8.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
@@ -373,6 +374,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     const due = [...this.#found.entries()]
       .filter(([at, found]) => at >= this.#at && needsRead(found, nowMs))
       .slice(0, READS_AT_ONCE);
+    assert(this.#reading === 0 && due.length > 0, "a scan reads one nonempty batch of keys at a time");
     this.#reading = due.length;
     for (const [at, found] of due) this.#read(found, at);
   }

@@ -1,4 +1,5 @@
 /** Chooses the next range of a scan and the members to ask, so that each partition in it has a majority. */
+import { assert } from "../../base/assert.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Topology } from "../../model/topology.ts";
 import { QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
@@ -41,6 +42,7 @@ export function planScan(
       members.add(replica);
       missing--;
     }
+    assert(missing <= 0, "a scan asks a majority of the replicas of every partition in its range");
     end = slotsOfPartition(partition, count).last + 1;
   }
   return { members, slotEnd: Math.min(end, slotEnd), able: 0, needed: 0 };
