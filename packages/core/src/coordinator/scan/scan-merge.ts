@@ -1,6 +1,8 @@
 /** Merges the pages of several replicas, key by key. */
 import { type Bytes, compareBytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
+import { needsJoin } from "../../algorithms/merge/join.ts";
+import { hasLive } from "../../algorithms/version/record.ts";
 import { mergeRecords, sameRecord } from "../../algorithms/version/reconcile.ts";
 import type { ScanRow } from "../../wire/scan-rows.ts";
 
@@ -18,6 +20,11 @@ export interface ScannedKey {
   readonly metadata: Bytes | null;
   /** True if a replica's record is corrupt. The remaining copies may then be fewer than a quorum. */
   readonly corrupt: boolean;
+}
+
+/** Whether the merged metadata does not show if the key exists, so that a quorum read must decide. */
+export function needsRead({ corrupt, metadata }: ScannedKey, nowMs: number): boolean {
+  return corrupt || (needsJoin(metadata) && hasLive(metadata, nowMs));
 }
 
 /**

@@ -30,7 +30,7 @@ import {
   slotCursor,
   slotOfBucket,
 } from "./scan-cursor.ts";
-import { type ScannedKey, mergeScanned } from "./scan-merge.ts";
+import { type ScannedKey, mergeScanned, needsRead } from "./scan-merge.ts";
 import { isValidPage } from "./scan-page.ts";
 import { type ScanPlan, planScan } from "./scan-plan.ts";
 
@@ -441,10 +441,6 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     const result = { code, text, keys: code === "OK" ? keys : [], cursor: isOver ? 0 : cursor };
     this.#handler.onScanned(this.#tag, result);
   }
-}
-
-function needsRead({ corrupt, metadata }: ScannedKey, nowMs: number): boolean {
-  return corrupt || (needsJoin(metadata) && hasLive(metadata, nowMs));
 }
 
 /** Maximum bytes of a key shown in an error message. */
