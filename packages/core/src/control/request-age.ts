@@ -9,8 +9,7 @@ const IGNORED_DELAY_MS = 900;
  * sockets hold old requests; applied with a fresh deadline, such a write could overwrite what its author wrote since.
  */
 export class RequestAge {
-  #lateMs = 0;
-  #readMs = 0;
+  #sentMs = Infinity;
 
   /**
    * Records a read from the socket. `delayMs` is how long the bytes may have waited unread (`MemberApi.lateMs`).
@@ -18,18 +17,20 @@ export class RequestAge {
    */
   onRead(nowMs: number, delayMs: number, isDrained: boolean): void {
     const lateMs = delayMs < IGNORED_DELAY_MS ? 0 : delayMs;
-    if (lateMs > 0 && (isDrained || this.#lateMs === 0)) {
-      this.#lateMs = lateMs;
-      this.#readMs = nowMs;
-    } else if (isDrained && lateMs === 0) this.#lateMs = 0;
+    if (isDrained || !this.isLate) this.#sentMs = lateMs === 0 ? Infinity : nowMs - lateMs;
   }
 
   get isLate(): boolean {
-    return this.#lateMs > 0;
+    return this.#sentMs < Infinity;
+  }
+
+  /** The earliest time at which a request that starts now may have been sent; `Infinity` unless the member stalled. */
+  get sentMs(): number {
+    return this.#sentMs;
   }
 
   /** Upper bound, in whole ms, on how long a request that starts now has waited; 0 unless the member stalled. */
   ms(nowMs: number): number {
-    return this.#lateMs === 0 ? 0 : Math.ceil(this.#lateMs + nowMs - this.#readMs);
+    return Math.max(0, Math.ceil(nowMs - this.#sentMs));
   }
 }

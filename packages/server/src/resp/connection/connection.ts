@@ -445,7 +445,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     const nowMs = this.frontend.nowMs();
     const isDrained = !this.#isMoreUnread && !this.#held && this.#parser.unreadBytes === 0;
     this.#age.onRead(nowMs, this.frontend.member.lateMs(), isDrained);
-    this.#noteAgeOfQueued();
+    this.#order.backdateQueued(this.#age.sentMs);
     this.#backlog.onInput(nowMs, chunk, isDrained);
     this.#isMoreUnread = chunk.length >= READ_BYTES;
     this.#isAlone = isDrained;
@@ -640,36 +640,19 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     const { inFlight } = this.frontend.budgets;
     if (2 * (inFlight.bytes + bytes) > inFlight.bytesMax) return false;
     const slot = this.#takeIn(found, keyAccess, bytes);
-    const queued = new Queued(slot, found, args, this.#ring.begun);
+    const queued = new Queued(slot, found, args, this.#ring.begun, this.#age.sentMs);
     slot.keys = keysIn(found, queued.args);
-    if (this.#age.isLate) this.#noteAge(queued);
     this.#order.enqueue(queued);
     found.onQueued?.(this, queued.args);
     return true;
   }
 
-  /**
-   * Commands that were read before a pause of the process, but have not started, age just as they would have in the
-   * socket. A pause can begin at any moment, so this is checked for every command.
-   */
+  /** Commands that have been read but not started age during a pause of the process, just as they would have in the socket. */
   #checkForPause(): void {
     const lateMs = this.frontend.member.lateMs();
     if (lateMs === 0 || this.#age.isLate) return;
     this.#age.onRead(this.frontend.nowMs(), lateMs, false);
-    this.#noteAgeOfQueued();
-  }
-
-  #noteAgeOfQueued(): void {
-    if (this.#age.isLate) for (const queued of this.#order.queued) this.#noteAge(queued);
-  }
-
-  /**
-   * Records how early a queued command may have been sent, after the process was paused. A queued write must not start
-   * after its client has given up, even if the pause is long over by then.
-   */
-  #noteAge(queued: Queued): void {
-    const nowMs = this.frontend.nowMs();
-    queued.sentMs = Math.min(queued.sentMs, nowMs - this.#age.ms(nowMs));
+    this.#order.backdateQueued(this.#age.sentMs);
   }
 
   #fitsWindow(values: number, unsent: number): boolean {
