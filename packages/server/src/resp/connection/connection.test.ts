@@ -398,3 +398,17 @@ describe("a write that was read before a long pause, but had not started, is rej
     expect(member.requestLog).toEqual(["put a"]);
   });
 });
+
+test("the rest of a pipeline that arrives slowly after a long pause is rejected, and later writes are accepted", async () => {
+  const { client, member, server } = await startWithClient();
+  const input = Buffer.concat(["a", "b", "c"].map((key) => request("SET", key, "v".repeat(100))));
+  member.late = 6_000;
+  for (let at = 0; at < input.length; at += 50) {
+    client.send(input.subarray(at, at + 50));
+    await untilTrue(() => server.stats.bytesIn > at);
+    member.late = 0;
+  }
+  await client.until((text) => text.split("\r\n").length > 3);
+  expect(member.requestLog).toEqual([]);
+  expect(await client.ask(request("SET", "d", "v"), OK)).toBe(OK);
+});

@@ -444,7 +444,8 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     }
     const nowMs = this.frontend.nowMs();
     const isDrained = !this.#isMoreUnread && !this.#held && this.#parser.unreadBytes === 0;
-    this.#age.onRead(nowMs, this.frontend.member.lateMs(), isDrained);
+    // If input stopped in the middle of a command, the rest of an old pipeline may have waited in the client's send buffer.
+    this.#age.onRead(nowMs, this.frontend.member.lateMs(), isDrained && !this.#parser.unfinished);
     this.#order.backdateQueued(this.#age.sentMs);
     this.#backlog.onInput(nowMs, chunk, isDrained);
     this.#isMoreUnread = chunk.length >= READ_BYTES;
