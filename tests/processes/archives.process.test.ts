@@ -1,7 +1,8 @@
 /** Tests what the archive commands restore, undo, and reject. backup.process.test.ts makes archives during failures. */
 import { cpSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { slotOf } from "@kvorum/core";
+import { until } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { COMPLETE, FEW_SLOTS, LAST_SLOT, RUN, Site, errorOutputOf, quietInstant } from "./site.fixture.ts";
 
@@ -46,9 +47,9 @@ test("invalid objects, keys, times, and targets are reported, and no incorrect d
   );
   const client = await site.client(1);
   await client.mset(keys.flatMap((key) => [key, key]));
-  const recipient = (await site.run("backup key right.key")).trim();
+  await site.run("backup key right.key");
   await site.run("backup key wrong.key");
-  const backup = site.begin(`${RUN} ${FEW_SLOTS} --recipient ${recipient}`);
+  const backup = site.begin(`${RUN} ${FEW_SLOTS} --identity right.key.writer`);
   await backup.says(COMPLETE);
   await client.mset(keys.slice(0, 2).flatMap((key) => [key, "secret"]));
   const [instant, right] = [await quietInstant(), await site.contents(1)];
@@ -62,7 +63,7 @@ test("invalid objects, keys, times, and targets are reported, and no incorrect d
       .map((name) => join(path, name));
   };
   /** The chunk of the two writes is the only one with a time in its name. */
-  const chunk = (): string => namesIn("log").findLast((path) => !/-0-0-\d+$/.test(path)) ?? "";
+  const chunk = (): string => namesIn("log").findLast((path) => !/-0-0-\d+\.\w+$/.test(path)) ?? "";
   const snapshot = (): string => namesIn("snapshots")[10] ?? "";
   const flip = (path: string): void =>
     writeFileSync(
@@ -86,7 +87,8 @@ test("invalid objects, keys, times, and targets are reported, and no incorrect d
       /snapshots\/010-\S+ was moved or renamed/,
     ],
     [() => writeFileSync(join(bad, "notes.txt"), ""), usual, /not written by a backup: notes\.txt/],
-    [() => null, `--at ${instant}`, /is encrypted for age1/],
+    [() => null, `--at ${instant}`, /is encrypted/],
+    [() => null, `--identity right.key.writer --at ${instant}`, /specify the private key/],
     [() => null, `--identity wrong.key --at ${instant}`, /wrong\.key is the wrong key/],
     [
       () => null,
@@ -113,9 +115,43 @@ test("invalid objects, keys, times, and targets are reported, and no incorrect d
     "default is not empty",
   );
   const other = await Site.start("--members", "1");
-  expect((await other.begin(`backup run --to ${site.sandbox.path("archive")}`).ended).err).toContain(
-    "another cluster",
-  );
+  const intruder = `backup run --to ${site.sandbox.path("archive")} --identity ${site.sandbox.path("right.key")}`;
+  expect((await other.begin(intruder).ended).err).toContain("another cluster");
+});
+
+test("write access to an archive is not enough to bring back a deleted user", async () => {
+  const site = await Site.start("--members", "1");
+  const client = await site.client(1);
+  await client.call("ACL", "SETUSER", "mallory", "on", ">secret", "+@all");
+  await site.run("backup key key");
+  const backup = site.begin(`${RUN} ${FEW_SLOTS} --identity key.writer`);
+  await backup.says(COMPLETE);
+  const folder = site.sandbox.path(`archive/region-1.0-${LAST_SLOT}/users`);
+  const lists = (): string[] => readdirSync(folder).filter((name) => !name.startsWith("."));
+  await client.call("ACL", "DELUSER", "mallory");
+  await until("the second user list is stored", () => lists().length === 2);
+  await site.backedUp(1);
+  await backup.stop();
+  const [older = "", newer = ""] = lists()
+    .toSorted()
+    .map((name) => join(folder, name));
+  const named = `users/${basename(newer).split("-")[0]}-`;
+  const source = "--from archive --identity key";
+  const attacks: [attack: () => void, exitCode: number][] = [
+    [() => cpSync(older, newer), 4],
+    [() => rmSync(newer), 6],
+    [() => cpSync(older, newer.replace(/\.\w+$/, "")), 4],
+  ];
+  for (const [attack, exitCode] of attacks) {
+    attack();
+    const verified = await site.begin(`backup verify ${source}`).ended;
+    expect([verified.code, verified.out]).toEqual([1, expect.stringContaining(named)]);
+    const restored = await site.begin(`restore ${source} ${FEW_SLOTS} --at latest`).ended;
+    expect(errorOutputOf(restored, exitCode)).toContain(named);
+    expect(await client.call("ACL", "USERS")).toEqual(["default"]);
+  }
+  expect(errorOutputOf(await site.begin(`backup log ${source}`).ended, 4)).toContain(named);
+  await site.begin(`${RUN} ${FEW_SLOTS} --identity key.writer`).says("(authentication failed)");
 });
 
 test("a restore into a new cluster restores the namespace settings", async () => {

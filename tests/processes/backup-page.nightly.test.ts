@@ -19,7 +19,7 @@ test("backup, restore, undo, import, export and feed", needs("redis-server", "re
   const reader = new Reader(
     site,
     blocks.filter((block) => !isOfS3(block)),
-    { KVORUM_USER: "keeper", KVORUM_PASSWORD: "keeps" },
+    { KVORUM_USER: "keeper", KVORUM_PASSWORD: "keeps", KVORUM_IDENTITY: "backup.key" },
   );
   reader.substitutions.set("/mnt/backup", site.sandbox.path("archive"));
   reader.substitutions.set("old:6379", `127.0.0.1:${redis.port}`).set("-h old -p 6379", `-p ${redis.port}`);
@@ -27,6 +27,7 @@ test("backup, restore, undo, import, export and feed", needs("redis-server", "re
   await store.set("session", "x", "EX", 86_400);
   const [, permissions = ""] = /the permissions\s`([^`]+)`/.exec(page) ?? [];
   await store.call("ACL", "SETUSER", "keeper", "on", ">keeps", ...permissions.split(" "));
+  await reader.run("backup key");
   await reader.begin("backup run").says("test-restored slots");
   await site.backedUp(1);
   expect(await reader.run("status")).toMatch(/backup archive-\w+ is complete as of/);

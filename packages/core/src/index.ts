@@ -203,6 +203,7 @@ export {
   type RestoreSelection,
   choose,
   namespacesNamed,
+  mustHaveNoForeignObjects,
   usersAt,
   warningsOf,
 } from "./backup/restore-selection.ts";

@@ -1,5 +1,6 @@
 /** `kvorum backup verify`, `log` and `history`. */
 import {
+  type BackupCatalog,
   LATEST,
   type Period,
   assess,
@@ -9,6 +10,7 @@ import {
   endMsOf,
   historyOf,
   missingSnapshots,
+  mustHaveNoForeignObjects,
   streamName,
   liveValues,
   namespaceOfRecordKey,
@@ -26,7 +28,7 @@ import { table } from "../output/table.ts";
 import { EXIT, type ExitCode, Failure } from "../shell/failure.ts";
 import { type Terminal, printJson } from "../shell/terminal.ts";
 import { type OpenArchive, mustBeReadable } from "./open-archive.ts";
-import { ALL_SLOTS, chosenNamespaces, completePeriods, periodText } from "./periods.ts";
+import { ALL_SLOTS, advised, chosenNamespaces, completePeriods, periodText } from "./periods.ts";
 import { testRestoreOnce, restoreTestText } from "./run-backup.ts";
 
 interface InspectOptions {
@@ -70,6 +72,7 @@ export async function verifyArchive(
   if (options.json === true)
     printJson(terminal, {
       id: archive.manifest.id,
+      isAuthenticated: archive.warning === null,
       streams,
       namespaces: names,
       objects,
@@ -108,6 +111,13 @@ export function mustMatchCluster({ manifest, url }: OpenArchive, link: RegionLin
     );
 }
 
+async function readableCatalog(archive: OpenArchive): Promise<BackupCatalog> {
+  mustBeReadable(archive);
+  const catalog = await promised(readCatalog(archive));
+  advised(() => mustHaveNoForeignObjects(catalog));
+  return catalog;
+}
+
 const LOG_MS = 600_000;
 
 /** Prints how many keys were written and deleted in each second, by default in the last ten minutes of the archive. */
@@ -116,8 +126,7 @@ export async function printLog(
   options: InspectOptions & { since?: number; until?: number },
   terminal: Terminal,
 ): Promise<void> {
-  mustBeReadable(archive);
-  const catalog = await promised(readCatalog(archive));
+  const catalog = await readableCatalog(archive);
   const policies = new Map(
     chosenNamespaces(catalog, options.namespace).map(({ id, policy }) => [id, policy]),
   );
@@ -151,8 +160,7 @@ export async function printHistory(
   options: InspectOptions,
   terminal: Terminal,
 ): Promise<ExitCode> {
-  mustBeReadable(archive);
-  const catalog = await promised(readCatalog(archive));
+  const catalog = await readableCatalog(archive);
   const [chosen] = chosenNamespaces(catalog, options.namespace ?? "default");
   const [id, policy] = [chosen?.id ?? 0, chosen?.policy ?? "siblings"];
   const states = (await promised(historyOf(archive, catalog, recordKey(slotOf(key), id, key)))).map(

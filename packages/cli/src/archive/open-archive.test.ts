@@ -1,30 +1,54 @@
-/** Tests the errors for objects that change while an archive is open, and follows their advice. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+/** Tests that damaged and forged archives are rejected, and follows the advice of the errors. */
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { readCatalog } from "@kvorum/core";
+import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { expect, onTestFinished, test } from "vitest";
 import { promised } from "../client/tasks.ts";
 import { EXIT } from "../shell/failure.ts";
 import { blobsAt } from "./blobs.ts";
+import { type KeyFile, generateKeys, readKeyFile } from "./keys.ts";
 import { openArchive, prepareArchive } from "./open-archive.ts";
+import { CHECKSUM_SEAL } from "./seal.ts";
 
 const NAME = "a.0-16383/log/1";
 const BODY = Uint8Array.of(1, 2, 3);
 const REPLACE = "replace the object with an intact copy";
 const REPLACE_OR_MOVE = "replace the object with an intact copy, or move it out of the archive";
+const CLUSTER = { cluster: "test", clusterId: 1 };
+
+const { privateKey, writerKey } = await generateKeys();
+const ageIdentity = await generateX25519Identity();
+const ageRecipient = await identityToRecipient(ageIdentity);
+
+function newFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), "kvorum-archive-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+function keyFile(text: string): Promise<KeyFile | null> {
+  const path = join(newFolder(), "key");
+  writeFileSync(path, text);
+  return readKeyFile(path);
+}
+
+/** Creates an archive whose only object is the file `path`. */
+async function archiveWith(key: string | null, recipients: string[] = []) {
+  const blobs = await blobsAt(newFolder(), {});
+  const archive = await prepareArchive(blobs, CLUSTER, key === null ? null : await keyFile(key), recipients);
+  await promised(archive.put(NAME, BODY, BODY));
+  const [stored = ""] = await blobs.list("a.0-16383/");
+  return { blobs, archive, path: join(blobs.url, stored), manifestPath: join(blobs.url, "archive.json") };
+}
 
 test.each<[string, string, string, (path: string, intact: Buffer) => void]>([
   ["deleted", "MISSING", REPLACE, (path) => rmSync(path)],
   ["truncated", "DAMAGED", REPLACE_OR_MOVE, (path, intact) => writeFileSync(path, intact.subarray(0, -40))],
   ["overwritten", "FOREIGN", REPLACE_OR_MOVE, (path) => writeFileSync(path, "another file")],
 ])("an object that was %s is reported as %s until it is replaced", async (_, code, advice, spoil) => {
-  const folder = mkdtempSync(join(tmpdir(), "kvorum-archive-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const blobs = await blobsAt(folder, {});
-  await prepareArchive(blobs, { cluster: "test", clusterId: 1 }, []);
-  const archive = await openArchive(blobs, undefined);
-  await promised(archive.put(NAME, new Uint8Array(0), BODY));
-  const path = join(folder, NAME);
+  const { archive, path } = await archiveWith(null);
   const intact = readFileSync(path);
 
   spoil(path, intact);
@@ -34,5 +58,79 @@ test.each<[string, string, string, (path: string, intact: Buffer) => void]>([
     next: `${advice}; then run kvorum backup verify to list the restorable periods`,
   });
   writeFileSync(path, intact);
+  expect(await promised(archive.body(NAME))).toEqual(BODY);
+});
+
+test("a writer key writes an archive that only its private key decrypts, even without archive.json", async () => {
+  const { blobs, archive, manifestPath } = await archiveWith(writerKey);
+  expect(archive).toMatchObject({ isReadable: false, warning: null });
+  const wrongKeys = [null, await keyFile(ageIdentity), await keyFile((await generateKeys()).privateKey)];
+  for (const isLost of [false, true]) {
+    if (isLost) rmSync(manifestPath);
+    const opened = await openArchive(blobs, await keyFile(privateKey));
+    expect(await promised(opened.body(NAME))).toEqual(BODY);
+    for (const keys of wrongKeys)
+      await expect(prepareArchive(blobs, CLUSTER, keys)).rejects.toMatchObject({ code: "KEY" });
+  }
+});
+
+test("a mistyped key is rejected without being printed", async () => {
+  for (const key of [privateKey, writerKey])
+    await expect(keyFile(key.slice(0, 30) + key.slice(31))).rejects.toThrow(
+      /^\S+ contains no valid backup key$/,
+    );
+});
+
+test("an object is rejected if any byte has changed, or if it has a checksum instead of a tag", async () => {
+  const { archive, path } = await archiveWith(privateKey);
+  const intact = readFileSync(path);
+  const content = intact.subarray(0, -32);
+  const flipped = [...intact.keys()].map((at) => intact.map((byte, each) => (each === at ? ~byte : byte)));
+  for (const forged of [Buffer.concat([content, CHECKSUM_SEAL.digest([content])]), ...flipped]) {
+    writeFileSync(path, forged);
+    await expect(promised(archive.header(NAME))).rejects.toThrow(path);
+  }
+});
+
+test("objects and names from another archive are rejected, even if it has the same key", async () => {
+  for (const key of [privateKey, null]) {
+    const [{ archive, path }, other] = [await archiveWith(privateKey), await archiveWith(key)];
+    cpSync(other.path, path);
+    await expect(promised(archive.body(NAME))).rejects.toThrow(`${path} is damaged or forged`);
+
+    await promised(other.archive.put("restore-tests/5", BODY, BODY));
+    cpSync(join(other.blobs.url, "restore-tests"), join(archive.url, "restore-tests"), { recursive: true });
+    const { foreign, restoreTestedMs } = await promised(readCatalog(archive));
+    expect(restoreTestedMs).toBe(0);
+    expect(foreign.join()).toMatch(/restore-tests\/5\S* \(authentication failed\)/);
+  }
+});
+
+test.each<[string, object]>([
+  ["an added recipient", { recipients: [ageRecipient] }],
+  ["another ID", { id: "other" }],
+  ["another cluster", { clusterId: 2 }],
+  ["no tag", { tag: undefined }],
+  ["the unauthenticated format", { format: 2 }],
+])("a restarted backup rejects a manifest with %s", async (_, change) => {
+  const { blobs, archive, manifestPath } = await archiveWith(writerKey);
+  writeFileSync(manifestPath, JSON.stringify({ ...archive.manifest, ...change }));
+  await expect(prepareArchive(blobs, CLUSTER, await keyFile(writerKey))).rejects.toThrow(manifestPath);
+});
+
+test("a key rejects an archive that was rewritten without authentication", async () => {
+  const keys = await keyFile(`${ageIdentity}\n${privateKey}`);
+  for (const recipients of [[], [keys?.writer?.recipient ?? ""], [ageRecipient]]) {
+    const { blobs, manifestPath } = await archiveWith(null, recipients);
+    await expect(openArchive(blobs, keys)).rejects.toThrow(`${manifestPath} is not authenticated`);
+    rmSync(manifestPath);
+    await expect(openArchive(blobs, keys)).rejects.toThrow(NAME);
+  }
+});
+
+test("an archive with a plain age key can be continued and read, with a warning", async () => {
+  const { blobs } = await archiveWith(null, [ageRecipient]);
+  const archive = await prepareArchive(blobs, CLUSTER, await keyFile(ageIdentity), [ageRecipient]);
+  expect(archive.warning).toContain("is not authenticated");
   expect(await promised(archive.body(NAME))).toEqual(BODY);
 });

@@ -2,30 +2,33 @@
  * Core's `Archive` on top of `Blobs`: compresses objects, encrypts their bodies, and checks them when they are read.
  *
  * Layout of an object: "kvorumbk", then the label (the archive's id, a space and the object's name), the manifest, the header and
- * the body, each after its length as a u32, then the SHA-256 of all that. Header and body are deflated. The body is then encrypted
- * with age, if the archive has recipients. Every object has a copy of the manifest, so the archive survives the loss of
+ * the body, each after its length as a u32, then the `Seal` of all that. Header and body are deflated. The body is then encrypted
+ * with age, if the archive has a key. Every object has a copy of the manifest, so the archive survives the loss of
  * `archive.json`.
  */
 import { createHash } from "node:crypto";
-import { readFile } from "node:fs/promises";
 import { promisify } from "node:util";
 import { deflateRaw, inflateRaw } from "node:zlib";
 import type { Archive, Task } from "@kvorum/core";
 import { olderFormatText } from "@kvorum/core/terms";
-import { Decrypter, Encrypter, identityToRecipient } from "age-encryption";
+import { Decrypter, Encrypter } from "age-encryption";
 import { z } from "zod";
 import { awaited, bufferOf, plainBytes } from "../client/tasks.ts";
 import { EXIT, Failure, usage, errorMessageOf } from "../shell/failure.ts";
 import type { Blobs } from "./blobs.ts";
+import type { KeyFile } from "./keys.ts";
+import { CHECKSUM_SEAL, type Seal, hmacOf, isSameTag, keyedSeal } from "./seal.ts";
 
 /** The object that describes an archive. It is written first. */
 const MANIFEST = "archive.json";
 /** The number of objects that are searched for a copy of a manifest that is missing. */
 const COPIES_TRIED = 8;
-const FORMAT = 2;
+/** The format of 1.0.0-beta.2, which is still used for archives without a key. */
+const UNAUTHENTICATED_FORMAT = 2;
+const FORMAT = 3;
 const SHARDS = 256;
 const MAGIC = Buffer.from("kvorumbk");
-const CHECKSUM_BYTES = 32;
+const SEAL_BYTES = 32;
 /** The fastest level keeps up with many members, and is only a few percent worse. Large chunks save calls of the thread pool. */
 const DEFLATE = { level: 1, chunkSize: 256 * 1024 };
 
@@ -36,7 +39,10 @@ const manifestSchema = z.object({
   cluster: z.string(),
   clusterId: z.number(),
   shards: z.literal(SHARDS),
+  /** Empty in an authenticated archive, whose recipient comes from the key file. */
   recipients: z.array(z.string()),
+  /** The HMAC of the other fields, in an authenticated archive. */
+  tag: z.string().optional(),
 });
 
 export type Manifest = z.output<typeof manifestSchema>;
@@ -46,35 +52,43 @@ export interface OpenArchive extends Archive {
   readonly manifest: Manifest;
   /** Whether `body` can be used: the archive is not encrypted, or its key was given. */
   readonly isReadable: boolean;
+  readonly isEncrypted: boolean;
+  /** The warning for an archive that is not authenticated; otherwise null. */
+  readonly warning: string | null;
   /** Writes `archive.json` again if it is missing. */
   repair(): Task;
 }
 
-/** Opens an archive. `identityFile` has age identities, one in each line. Rejects with a `Failure`. */
-export async function openArchive(blobs: Blobs, identityFile: string | undefined): Promise<OpenArchive> {
-  const manifest = await readManifest(blobs);
+/** Opens an archive. Rejects with a `Failure`. */
+export async function openArchive(blobs: Blobs, keys: KeyFile | null): Promise<OpenArchive> {
+  const manifest = await readManifest(blobs, keys);
   if (manifest === null)
     throw new Failure(
       EXIT.refused,
       "MISSING",
       `${blobs.url} is not an archive: it contains no backup objects`,
     );
-  const { recipients } = manifest;
+  const writer = keys?.writer ?? null;
+  const recipients = writer === null ? manifest.recipients : [writer.recipient];
   const decrypter =
-    identityFile === undefined || recipients.length === 0
-      ? null
-      : await decrypterOf(identityFile, recipients, blobs.url);
-  const objects = new Objects(blobs, manifest, decrypter);
+    keys === null || recipients.length === 0 ? null : decrypterOf(keys, recipients, blobs.url);
+  const seal = sealOf(bytesOf(manifest), keys);
+  const objects = new Objects(blobs, manifest, { seal, recipients, decrypter });
   return {
     url: blobs.url,
     manifest,
     isReadable: recipients.length === 0 || decrypter !== null,
+    isEncrypted: recipients.length > 0,
+    warning:
+      writer === null
+        ? `${blobs.url} is not authenticated, so anyone who can write to it can forge data and users; generate a key with 'kvorum backup key FILE', and back up to a new archive with --identity FILE`
+        : null,
     shards: manifest.shards,
     put: (name, header, body) => awaited(objects.put(name, header, body)),
     header: (name) => awaited(objects.get(name, "header")),
     body: (name) => awaited(objects.get(name, "body")),
-    list: (prefix) => awaited(blobs.list(prefix).then((names) => names.filter((name) => name !== MANIFEST))),
-    remove: (name) => awaited(blobs.remove(name)),
+    list: (prefix) => awaited(objects.list(prefix)),
+    remove: (name) => awaited(blobs.remove(seal.storedName(name))),
     *repair() {
       if ((yield* awaited(blobs.get(MANIFEST))) === null)
         yield* awaited(blobs.put(MANIFEST, bytesOf(manifest)));
@@ -82,18 +96,24 @@ export async function openArchive(blobs: Blobs, identityFile: string | undefined
   };
 }
 
-/** Initializes an archive for this cluster, or checks that the existing archive matches the cluster and any given recipients. */
+/** Opens an archive for a backup, and creates it if necessary. Checks that it matches the cluster and any given recipients. */
 export async function prepareArchive(
   blobs: Blobs,
   cluster: Pick<Manifest, "cluster" | "clusterId">,
-  wanted: readonly string[],
-): Promise<void> {
+  keys: KeyFile | null,
+  wanted: readonly string[] = [],
+): Promise<OpenArchive> {
+  const writer = keys?.writer ?? null;
+  if (writer !== null && wanted.length > 0)
+    throw usage(
+      "--recipient cannot be combined with a key that authenticates the archive",
+      "remove --recipient",
+    );
   const recipients = [...new Set(wanted)].toSorted();
   encrypterOf(recipients);
   // Listed first: another process that starts now writes the manifest before anything else.
-  const [other] = (await readManifest(blobs)) === null ? await blobs.list("") : [];
-  const found = await readManifest(blobs);
-  if (found === null) {
+  const [other] = (await readManifest(blobs, keys)) === null ? await blobs.list("") : [];
+  if ((await readManifest(blobs, keys)) === null) {
     if (other !== undefined)
       throw new Failure(
         EXIT.refused,
@@ -104,33 +124,51 @@ export async function prepareArchive(
     // The id is not random, so that processes that start concurrently write the same manifest.
     const sum = createHash("sha256").update(`${cluster.clusterId} ${blobs.url}`).digest("hex").slice(0, 8);
     const id = `${(blobs.url.split("/").at(-1) ?? "").replaceAll(/[^\w-]/g, "_").slice(0, 32)}-${sum}`;
-    const manifest: Manifest = { format: FORMAT, id, ...cluster, shards: SHARDS, recipients };
+    const format = writer === null ? UNAUTHENTICATED_FORMAT : FORMAT;
+    const manifest: Manifest = { format, id, ...cluster, shards: SHARDS, recipients };
+    if (writer !== null) manifest.tag = tagOf(manifest, writer.secret);
     await blobs.put(MANIFEST, bytesOf(manifest));
-  } else if (found.clusterId !== cluster.clusterId)
+  }
+  const archive = await openArchive(blobs, keys);
+  const found = archive.manifest;
+  if (found.clusterId !== cluster.clusterId)
     throw new Failure(
       EXIT.refused,
       "FOREIGN",
       `${blobs.url} belongs to another cluster, named ${found.cluster}; nothing was written`,
       "use a separate archive for each cluster; a cluster that you restored from this archive also needs its own",
     );
-  else if (recipients.length > 0 && recipients.join() !== found.recipients.join())
+  if (recipients.length > 0 && recipients.join() !== found.recipients.join())
     throw new Failure(
       EXIT.refused,
       "KEY",
       `${blobs.url} is ${found.recipients.length === 0 ? "not encrypted" : `encrypted for ${found.recipients.join(", ")}`}; nothing was written`,
       "to change the encryption settings, start a new archive",
     );
+  return archive;
 }
 
 /** Throws unless the archive's keys and values can be read. */
-export function mustBeReadable({ isReadable, url, manifest }: OpenArchive): void {
-  if (!isReadable)
-    throw new Failure(
-      EXIT.refused,
-      "KEY",
-      `${url} is encrypted for ${manifest.recipients.join(", ")}`,
-      "specify the private key with --identity FILE",
-    );
+export function mustBeReadable({ isReadable, url }: OpenArchive): void {
+  if (!isReadable) throw keyRequired(url);
+}
+
+function keyRequired(url: string): Failure {
+  return new Failure(
+    EXIT.refused,
+    "KEY",
+    `${url} is encrypted`,
+    "specify the private key with --identity FILE",
+  );
+}
+
+function tagOf({ format, id, cluster, clusterId, shards, recipients }: Manifest, secret: Buffer): string {
+  const fields = JSON.stringify([format, id, cluster, clusterId, shards, recipients]);
+  return hmacOf(secret, "manifest", [fields]).toString("hex");
+}
+
+function sealOf(manifest: Buffer, keys: KeyFile | null): Seal {
+  return keys?.writer ? keyedSeal(keys.writer.secret, manifest) : CHECKSUM_SEAL;
 }
 
 function bytesOf(manifest: Manifest): Buffer {
@@ -138,27 +176,57 @@ function bytesOf(manifest: Manifest): Buffer {
 }
 
 /** Reads the manifest from another object. Prefers the newest log chunks, which an expiry rule removes last. */
-async function copyOfManifest(blobs: Blobs): Promise<Buffer | null> {
+async function copyOfManifest(blobs: Blobs, keys: KeyFile | null): Promise<Buffer | null> {
   const listed = (await blobs.list("")).toSorted();
   const names = ["snapshots", "log"].flatMap((folder) =>
     listed.filter((name) => name.split("/")[1] === folder),
   );
   for (const name of names.slice(-COPIES_TRIED).toReversed()) {
     const bytes = await blobs.get(name);
-    const [, copy] = bytes !== null && hasValidChecksum(bytes) ? fieldsOf(bytes) : [];
-    if (copy !== undefined) return copy;
+    if (bytes === null) continue;
+    const [, copy] = fieldsOf(bytes);
+    if (copy !== undefined && isIntact(bytes, sealOf(copy, keys))) return copy;
   }
-  return null;
+  if (names.length === 0) return null;
+  throw new Failure(
+    EXIT.refused,
+    "KEY",
+    `${blobs.url}/${MANIFEST} is missing, and its copy in ${names.at(-1)} needs another key, or is damaged or forged`,
+    "specify this archive's key with --identity FILE; if you did, use an intact copy of the archive",
+  );
 }
 
-async function readManifest(blobs: Blobs): Promise<Manifest | null> {
-  const bytes = (await blobs.get(MANIFEST)) ?? (await copyOfManifest(blobs));
+/** The key alone decides whether the archive must be authenticated, because an attacker can rewrite anything in the archive. */
+async function readManifest(blobs: Blobs, keys: KeyFile | null): Promise<Manifest | null> {
+  const bytes = (await blobs.get(MANIFEST)) ?? (await copyOfManifest(blobs, keys));
   if (bytes === null) return null;
+  const manifest = parseManifest(blobs, bytes);
+  if (manifest.format === UNAUTHENTICATED_FORMAT) {
+    if (!keys?.writer) return manifest;
+    throw new Failure(
+      EXIT.refused,
+      "FOREIGN",
+      `${blobs.url}/${MANIFEST} is not authenticated, so it was not written with ${keys.path}; nothing was written`,
+      "if the archive was created with this key, it has been tampered with: use an intact copy. To start using a new key, back up to a new archive",
+    );
+  }
+  if (keys === null) throw keyRequired(blobs.url);
+  if (keys.writer !== null && isSameTag(manifest.tag ?? "", tagOf(manifest, keys.writer.secret)))
+    return manifest;
+  throw new Failure(
+    EXIT.refused,
+    "KEY",
+    `${keys.path} is the wrong key, or ${blobs.url}/${MANIFEST} is forged; nothing was written`,
+    `specify this archive's key; if you did, move ${MANIFEST} out of the archive, whose other files contain the same metadata`,
+  );
+}
+
+function parseManifest(blobs: Blobs, bytes: Buffer): Manifest {
   let format: number;
   try {
     const json: unknown = JSON.parse(bytes.toString());
     ({ format } = manifestSchema.pick({ format: true }).parse(json));
-    if (format === FORMAT) return manifestSchema.parse(json);
+    if (format === FORMAT || format === UNAUTHENTICATED_FORMAT) return manifestSchema.parse(json);
   } catch {
     throw new Failure(
       EXIT.refused,
@@ -186,19 +254,22 @@ function encrypterOf(recipients: readonly string[]): Encrypter {
       // The text is not repeated, because it may be a private key.
       throw usage(
         "invalid recipient: expected an age public key that begins with age1",
-        "generate a key pair with: kvorum backup key FILE",
+        "generate a key with 'kvorum backup key FILE', and specify --identity FILE instead of --recipient",
       );
     }
   }
   return encrypter;
 }
 
-async function decrypterOf(file: string, recipients: readonly string[], url: string): Promise<Decrypter> {
-  const text = await readFile(file, "utf8").catch((error: unknown) => {
-    throw usage(`cannot read ${file} (--identity): ${errorMessageOf(error)}`);
-  });
-  for (const identity of text.match(/^AGE-SECRET-KEY-\S+/gm) ?? []) {
-    if (!recipients.includes(await identityToRecipient(identity).catch(() => ""))) continue;
+/** Returns null for a writer key. */
+function decrypterOf(
+  { path, identities }: KeyFile,
+  recipients: readonly string[],
+  url: string,
+): Decrypter | null {
+  if (identities.size === 0) return null;
+  for (const [recipient, identity] of identities) {
+    if (!recipients.includes(recipient)) continue;
     const decrypter = new Decrypter();
     decrypter.addIdentity(identity);
     return decrypter;
@@ -206,55 +277,69 @@ async function decrypterOf(file: string, recipients: readonly string[], url: str
   throw new Failure(
     EXIT.refused,
     "KEY",
-    `${file} is the wrong key: ${url} is encrypted for ${recipients.join(", ")}`,
+    `${path} is the wrong key: ${url} is encrypted for ${recipients.join(", ")}`,
   );
+}
+
+interface Protection {
+  readonly seal: Seal;
+  readonly recipients: readonly string[];
+  readonly decrypter: Decrypter | null;
 }
 
 class Objects {
   readonly #blobs: Blobs;
   readonly #manifest: Manifest;
-  readonly #decrypter: Decrypter | null;
+  readonly #protection: Protection;
 
-  constructor(blobs: Blobs, manifest: Manifest, decrypter: Decrypter | null) {
+  constructor(blobs: Blobs, manifest: Manifest, protection: Protection) {
     this.#blobs = blobs;
     this.#manifest = manifest;
-    this.#decrypter = decrypter;
+    this.#protection = protection;
+  }
+
+  async list(prefix: string): Promise<string[]> {
+    const names = await this.#blobs.list(prefix);
+    return names.filter((name) => name !== MANIFEST).map((name) => this.#protection.seal.listedName(name));
   }
 
   async put(name: string, header: Uint8Array, body: Uint8Array): Promise<void> {
-    const { id, recipients } = this.#manifest;
+    const { seal, recipients } = this.#protection;
     const compressed = await promisify(deflateRaw)(body, DEFLATE);
-    const sealed = recipients.length === 0 ? compressed : await encrypterOf(recipients).encrypt(compressed);
+    const encrypted =
+      recipients.length === 0 ? compressed : await encrypterOf(recipients).encrypt(compressed);
     const fields = [
-      Buffer.from(`${id} ${name}`),
+      Buffer.from(`${this.#manifest.id} ${name}`),
       bytesOf(this.#manifest),
       await promisify(deflateRaw)(header),
-      sealed,
+      encrypted,
     ];
     const pieces = [MAGIC, ...fields.flatMap((field) => [lengthOf(field), field])];
-    await this.#blobs.put(name, Buffer.concat([...pieces, checksumOf(pieces)]));
+    await this.#blobs.put(seal.storedName(name), Buffer.concat([...pieces, seal.digest(pieces)]));
   }
 
   async get(name: string, wanted: "header" | "body"): Promise<Uint8Array> {
+    const { seal, decrypter } = this.#protection;
+    const stored = seal.storedName(name);
     const refusal = (code: string, text: string): Failure =>
       new Failure(
         EXIT.refused,
         code,
-        `${this.#blobs.url}/${name} ${text}`,
+        `${this.#blobs.url}/${stored} ${text}`,
         `replace the object with an intact copy${code === "MISSING" ? "" : ", or move it out of the archive"}; then run kvorum backup verify to list the restorable periods`,
       );
-    const bytes = await this.#blobs.get(name);
+    const bytes = await this.#blobs.get(stored);
     if (bytes === null) throw refusal("MISSING", "is missing");
     if (!bytes.subarray(0, MAGIC.length).equals(MAGIC.subarray(0, bytes.length)))
       throw refusal("FOREIGN", "is not a backup object");
     const [label, , header, body] = fieldsOf(bytes);
     if (label === undefined || header === undefined || body === undefined)
       throw refusal("DAMAGED", `is truncated: it ends after ${bytes.length} bytes`);
-    if (!hasValidChecksum(bytes)) throw refusal("DAMAGED", "is damaged: checksum mismatch");
+    if (!isIntact(bytes, seal)) throw refusal("DAMAGED", seal.mismatch);
     if (label.toString() !== `${this.#manifest.id} ${name}`)
       throw refusal("FOREIGN", `was moved or renamed: its original name is ${label.toString()}`);
     try {
-      const compressed = wanted === "header" ? header : ((await this.#decrypter?.decrypt(body)) ?? body);
+      const compressed = wanted === "header" ? header : ((await decrypter?.decrypt(body)) ?? body);
       return plainBytes(await promisify(inflateRaw)(bufferOf(compressed), DEFLATE));
     } catch (error) {
       throw refusal("DAMAGED", `is damaged: ${errorMessageOf(error)}`);
@@ -268,22 +353,18 @@ function lengthOf(field: Uint8Array): Buffer {
   return length;
 }
 
-/** The object's fields that are complete and followed by enough bytes for the checksum. */
+/** The object's fields that are complete and followed by enough bytes for the seal. */
 function fieldsOf(bytes: Buffer): Buffer[] {
   const fields: Buffer[] = [];
   for (let at = MAGIC.length; fields.length < 4 && at + 4 <= bytes.length;) {
     const end = at + 4 + bytes.readUInt32BE(at);
-    if (end + CHECKSUM_BYTES > bytes.length) break;
+    if (end + SEAL_BYTES > bytes.length) break;
     fields.push(bytes.subarray(at + 4, end));
     at = end;
   }
   return fields;
 }
 
-function hasValidChecksum(bytes: Buffer): boolean {
-  return checksumOf([bytes.subarray(0, -CHECKSUM_BYTES)]).equals(bytes.subarray(-CHECKSUM_BYTES));
-}
-
-function checksumOf(pieces: readonly Uint8Array[]): Buffer {
-  return pieces.reduce((hash, piece) => hash.update(piece), createHash("sha256")).digest();
+function isIntact(bytes: Buffer, seal: Seal): boolean {
+  return isSameTag(bytes.subarray(-SEAL_BYTES), seal.digest([bytes.subarray(0, -SEAL_BYTES)]));
 }

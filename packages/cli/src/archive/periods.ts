@@ -24,7 +24,8 @@ const ADVICE: Readonly<Record<string, string>> = {
     "if objects are missing, restore them from a copy of the archive. Otherwise, choose a time listed by kvorum backup verify. To restore anyway, add --incomplete; the result may lack some writes and deletes",
 };
 
-function advised<Value>(decide: () => Value): Value {
+/** Converts a `TaskError` from `decide` into a `Failure` with the next step. */
+export function advised<Value>(decide: () => Value): Value {
   try {
     return decide();
   } catch (error) {

@@ -22,7 +22,8 @@ import { Failure, usage } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { blobsAt } from "./blobs.ts";
 import { hostOf, regionOf, withSpill } from "./host.ts";
-import { type OpenArchive, openArchive, prepareArchive } from "./open-archive.ts";
+import { readKeyFile } from "./keys.ts";
+import { type OpenArchive, prepareArchive } from "./open-archive.ts";
 import { ALL_SLOTS } from "./periods.ts";
 
 export interface RunOptions {
@@ -61,8 +62,9 @@ export async function runBackup(link: RegionLink, options: RunOptions, terminal:
     throw usage(`--slots must cover whole blocks of ${SLOTS_PER_SHARD} slots, such as 0-8191 or 8192-16383`);
   const blobs = await blobsAt(options.to, terminal.env);
   const { cluster } = await link.topology();
-  await prepareArchive(blobs, { cluster, clusterId: link.cluster.clusterId }, options.recipient ?? []);
-  const archive = await openArchive(blobs, options.identity);
+  const keys = await readKeyFile(options.identity);
+  const { clusterId } = link.cluster;
+  const archive = await prepareArchive(blobs, { cluster, clusterId }, keys, options.recipient);
   const stream = { region: link.cluster.region, slots };
   const coversAllSlots = slots.last - slots.first + 1 === SLOTS;
   const reader = `${BACKUP_PREFIX}${archive.manifest.id}${coversAllSlots ? "" : `.${slots.first}-${slots.last}`}`;
@@ -79,13 +81,14 @@ export async function runBackup(link: RegionLink, options: RunOptions, terminal:
         : `${time} ${level} ${text}\n`,
     );
   };
-  const how = archive.manifest.recipients.length === 0 ? "" : ", encrypted";
+  const how = archive.isEncrypted ? ", encrypted" : "";
   event(
     "info",
     "backup-started",
     `backup ${archive.manifest.id} is archiving region ${stream.region} of ${cluster} to ${archive.url}${how}`,
     {},
   );
+  if (archive.warning !== null) event("warn", "backup-unauthenticated", archive.warning, {});
   const ended = new AbortController();
   const host = hostOf({ event }, ended.signal);
   const backup = new Backup({

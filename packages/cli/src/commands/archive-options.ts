@@ -2,7 +2,7 @@
  * Options and helpers shared by the backup and transfer commands. Their implementations load lazily, so that other commands start
  * faster.
  */
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import type { OpenArchive } from "../archive/open-archive.ts";
 import type { RegionLink } from "../client/region-link.ts";
 import type { CommonOptions } from "../shell/options.ts";
@@ -17,15 +17,25 @@ export interface ArchiveOptions {
 export function withArchiveOptions(command: Command): Command {
   return command
     .requiredOption("--from <archive>", "archive location: a directory or s3://BUCKET/PREFIX")
-    .option("--identity <file>", "private key file, if the archive is encrypted");
+    .addOption(identityOption("the archive's key file, from kvorum backup key"));
 }
 
-export async function archiveOf({ from, identity }: ArchiveOptions, { env }: Terminal): Promise<OpenArchive> {
-  const [{ blobsAt }, { openArchive }] = await Promise.all([
+export function identityOption(description: string): Option {
+  return new Option("--identity <file>", description).env("KVORUM_IDENTITY");
+}
+
+export async function archiveOf(
+  { from, identity }: ArchiveOptions,
+  terminal: Terminal,
+): Promise<OpenArchive> {
+  const [{ blobsAt }, { readKeyFile }, { openArchive }] = await Promise.all([
     import("../archive/blobs.ts"),
+    import("../archive/keys.ts"),
     import("../archive/open-archive.ts"),
   ]);
-  return openArchive(await blobsAt(from, env), identity);
+  const archive = await openArchive(await blobsAt(from, terminal.env), await readKeyFile(identity));
+  if (archive.warning !== null) terminal.err(`warning: ${archive.warning}\n`);
+  return archive;
 }
 
 export async function withLink<Result>(

@@ -1,5 +1,5 @@
 /** `kvorum backup`: runs a backup, and inspects its archive. See docs/backup.md. */
-import { writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { syncDirectory } from "@kvorum/server/durable-files";
 import { type Command, Option } from "commander";
@@ -15,7 +15,13 @@ import {
   withCommonOptions,
 } from "../shell/options.ts";
 import type { Terminal } from "../shell/terminal.ts";
-import { type ArchiveOptions, archiveOf, withArchiveOptions, withLink } from "./archive-options.ts";
+import {
+  type ArchiveOptions,
+  archiveOf,
+  identityOption,
+  withArchiveOptions,
+  withLink,
+} from "./archive-options.ts";
 import { serversToAsk } from "./servers.ts";
 
 const DAY_MS = 86_400_000;
@@ -38,8 +44,12 @@ export function addBackup(program: Command, terminal: Terminal, done: (code: Exi
         .argParser(duration("1s", "10s"))
         .default(10_000, "10s"),
     )
-    .option("--recipient <key...>", "encrypt a new archive with these age public keys")
-    .option("--identity <file>", "private key file, for daily restore tests of an encrypted archive")
+    .addOption(
+      identityOption(
+        "key file that encrypts and authenticates the archive; daily restore tests need the private key",
+      ),
+    )
+    .option("--recipient <key...>", "deprecated: encrypt with these age public keys, without authentication")
     .option(
       "--slots <first-last>",
       "back up only this slot range, to split the work across processes",
@@ -79,10 +89,20 @@ export function addBackup(program: Command, terminal: Terminal, done: (code: Exi
     .action((name: string, options: CommonOptions & ConfirmationOptions) =>
       unregister(name, options, terminal),
     );
+  addKey(backup, terminal);
+}
+
+function addKey(backup: Command, terminal: Terminal): void {
   backup
     .command("key")
-    .description("generate an encryption key and print its public key")
-    .argument("<file>", "file for the private key; must not exist yet")
+    .summary("generate a key that encrypts and authenticates an archive")
+    .description(
+      "Generate a private key in FILE, and a writer key in FILE.writer. The writer key can write and verify an archive, but cannot decrypt it.",
+    )
+    .argument(
+      "<file>",
+      "file for the private key, which must not exist yet; or - to print only the private key",
+    )
     .action((file: string) => makeKey(file, terminal));
 }
 
@@ -148,19 +168,24 @@ function unregister(
 }
 
 async function makeKey(file: string, terminal: Terminal): Promise<void> {
-  const { generateX25519Identity, identityToRecipient } = await import("age-encryption");
-  const identity = await generateX25519Identity();
-  const recipient = await identityToRecipient(identity);
+  const { generateKeys } = await import("../archive/keys.ts");
+  const { privateKey, writerKey } = await generateKeys();
+  if (file === "-") return terminal.drain(privateKey);
+  const writerFile = `${file}.writer`;
+  const existing = [file, writerFile].find((path) => existsSync(path));
+  if (existing !== undefined)
+    throw usage(`${existing} already exists; nothing was written`, "choose another file name");
   try {
-    writeFileSync(file, `# public key: ${recipient}\n${identity}\n`, {
-      flag: "wx",
-      mode: 0o600,
-      flush: true,
-    });
+    const options = { flag: "wx", mode: 0o600, flush: true };
+    writeFileSync(file, privateKey, options);
+    writeFileSync(writerFile, writerKey, options);
     // An archive that is encrypted for this key cannot be read without it.
     syncDirectory(dirname(file));
   } catch (error) {
     throw usage(`cannot create ${file}: ${errorMessageOf(error)}`);
   }
-  terminal.out(`${recipient}\n`);
+  terminal.out(
+    `created the private key ${file}; keep a copy elsewhere, because you cannot restore without it\n`,
+  );
+  terminal.out(`created the writer key ${writerFile}, which can back up and verify, but cannot decrypt\n`);
 }

@@ -62,6 +62,10 @@ export async function restore(
   );
   const { atMs, completeMs, namespaces } = choice;
   if (into === null && options.keepTargetSettings !== true) await mustMatchSettings(link, namespaces);
+  const isFullRestore =
+    options.namespace === undefined && into === null && prefix === "" && slots.first === 0;
+  // The user list is read first, so that a forged list stops the restore before it writes anything.
+  const userList = isFullRestore ? await readUsers(archive, catalog, instant, omissions) : null;
   const age = `${exactText(atMs)}, ${durationText(Math.max(0, link.nowMs() - atMs))} ago`;
   terminal.err(
     `restoring ${namespaces.map(({ name }) => name).join(", ")}${into === null ? "" : ` into ${into}`} as of ${age}\n`,
@@ -92,9 +96,7 @@ export async function restore(
       return job.counts;
     }),
   );
-  const isFullRestore =
-    options.namespace === undefined && into === null && prefix === "" && slots.first === 0;
-  const users = isFullRestore ? await restoreUsers(link, archive, catalog, instant, omissions) : [];
+  const users = userList === null ? [] : await restoreUsers(link, userList, omissions);
   const lines = [
     `restored ${keyCount(written())}${present === 0 ? "" : `, in addition to ${present} from an earlier run`}; skipped ${keyCount(expired)} that had expired`,
     ...(prefix !== "" && written() + present + expired === 0 && omissions.isEmpty
@@ -189,16 +191,25 @@ function targetOf(link: RegionLink, writers: Map<number, KeyWriter>, omissions: 
   };
 }
 
-/** Adds the users that the cluster lacks, and returns their names. Existing users stay as they are, so nobody is locked out. */
-async function restoreUsers(
-  link: RegionLink,
+/** Resolves to null if the list is missing, because the keys can be restored without it. */
+async function readUsers(
   archive: OpenArchive,
   catalog: BackupCatalog,
   instant: number,
   omissions: Omissions,
-): Promise<string[]> {
+): Promise<Uint8Array | null> {
   try {
-    const document = await promised(usersAt(archive, catalog, instant));
+    return await promised(usersAt(archive, catalog, instant));
+  } catch (error) {
+    if (!(error instanceof Failure) || error.code !== "MISSING") throw error;
+    omissions.addWarning(`the users were not restored: ${error.message}`);
+    return null;
+  }
+}
+
+/** Adds the users that the cluster lacks, and returns their names. Existing users stay as they are, so nobody is locked out. */
+async function restoreUsers(link: RegionLink, document: Uint8Array, omissions: Omissions): Promise<string[]> {
+  try {
     const reply = await link.withRetries(() =>
       link.atAny((connection) => connection.call(CALL_MS, "ACL", "IMPORT", bufferOf(document))),
     );

@@ -4,7 +4,7 @@ import type { Bytes } from "../base/bytes.ts";
 import { type Task, TaskError } from "../base/task.ts";
 import { type FollowedNamespace, NEVER } from "./changes/coverage.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
-import { type Archive, usersName } from "./archive.ts";
+import { type Archive, streamName, usersName } from "./archive.ts";
 import {
   type BackupCatalog,
   type Period,
@@ -41,11 +41,7 @@ export function choose(
   omissions: Omissions,
 ): RestoreSelection {
   const { slots, instants, allowsIncomplete, timeText } = request;
-  if (catalog.foreign.length > 0)
-    throw new TaskError(
-      "FOREIGN",
-      `the archive contains objects that were not written by a backup: ${namesOf(catalog.foreign)}; nothing was written`,
-    );
+  mustHaveNoForeignObjects(catalog);
   const named = namespacesNamed(catalog, request.namespace);
   // A namespace that has moved to a region without a backup must not keep the others from being restored.
   const namespaces = named.filter(({ name, absentMs }) => {
@@ -78,6 +74,15 @@ export function choose(
     "a restore from an archive with missing objects reports a warning",
   );
   return { namespaces, atMs: assessment.atMs, completeMs: assessment.completeMs };
+}
+
+/** Throws `TaskError` with the code `FOREIGN`. A foreign object may be a renamed one, without which the archive's data is wrong. */
+export function mustHaveNoForeignObjects({ foreign }: BackupCatalog): void {
+  if (foreign.length > 0)
+    throw new TaskError(
+      "FOREIGN",
+      `the archive contains objects that were not written by a backup: ${namesOf(foreign)}; nothing was written`,
+    );
 }
 
 /** Returns a warning for each kind of data that may be missing according to an assessment. */
@@ -122,13 +127,15 @@ export function* usersAt(archive: Archive, { streams }: BackupCatalog, atMs: num
   const after = stored.findLast(({ at }) => at.stamp > (before?.at.stamp ?? 0));
   const found = before ?? after;
   // An older list would bring back users that were deleted, with their passwords.
-  const isOutdated = streams
-    .flatMap(absentUserLists)
-    .some((stamp) => stamp > (before?.at.stamp ?? 0) && stamp < (after?.at.stamp ?? Infinity));
-  if (found === undefined || isOutdated)
+  const missing = streams.flatMap((stream) =>
+    absentUserLists(stream)
+      .filter((stamp) => stamp > (before?.at.stamp ?? 0) && stamp < (after?.at.stamp ?? Infinity))
+      .map((stamp) => `${streamName(stream)}/users/${stamp}-*`),
+  );
+  if (found === undefined || missing.length > 0)
     throw new TaskError(
       "MISSING",
-      "the archive is missing the user list for that time; recover the list from a copy of the archive and run the command again",
+      `the archive is missing the user list for that time (${namesOf(missing) || "*/users/*"}); recover the list from a copy of the archive and run the command again`,
     );
   return yield* archive.body(usersName(found.stream, found.at));
 }

@@ -1,0 +1,84 @@
+/**
+ * The key files of an archive (ADR 100). A private key is an age identity. Its writer key consists of the age recipient and an
+ * authentication key that is derived from the identity, so it can write and verify an archive, but cannot decrypt it.
+ */
+import { createHash, hkdfSync } from "node:crypto";
+import { readFile } from "node:fs/promises";
+import { generateX25519Identity, identityToRecipient } from "age-encryption";
+import { errorMessageOf, usage } from "../shell/failure.ts";
+
+const AGE_PREFIX = "AGE-SECRET-KEY-";
+/** This prefix marks a key that accepts only authenticated archives. Unlike a comment, it cannot get lost when the key is copied. */
+const PRIVATE_PREFIX = "KVORUM-PRIVATE-KEY-";
+const WRITER_PREFIX = "KVORUM-WRITER-KEY-";
+const SECRET_BYTES = 32;
+
+interface WriterKey {
+  readonly recipient: string;
+  readonly secret: Buffer;
+}
+
+export interface KeyFile {
+  readonly path: string;
+  /** The age identities by their recipients. Empty for a writer key. */
+  readonly identities: ReadonlyMap<string, string>;
+  /** Null for plain age identities, which 1.0.0-beta.2 generated. */
+  readonly writer: WriterKey | null;
+}
+
+/** Returns the contents of a new pair of key files. */
+export async function generateKeys(): Promise<{ privateKey: string; writerKey: string }> {
+  const identity = await generateX25519Identity();
+  const { recipient, secret } = await writerKeyOf(identity);
+  const encoded = Buffer.concat([secret, Buffer.from(recipient)]).toString("base64url");
+  return {
+    privateKey: `${identity.replace(AGE_PREFIX, PRIVATE_PREFIX)}\n`,
+    writerKey: `${WRITER_PREFIX}${encoded}.${checksumOf(encoded)}\n`,
+  };
+}
+
+/** Resolves to null if no path is given. Rejects with a `Failure`. */
+export async function readKeyFile(path = ""): Promise<KeyFile | null> {
+  if (path === "") return null;
+  const text = await readFile(path, "utf8").catch((error: unknown) => {
+    throw usage(`cannot read ${path} (--identity): ${errorMessageOf(error)}`);
+  });
+  // The parser's error is dropped, because it may quote the key.
+  const keys = await parseKeys(text).catch(() => null);
+  if (keys === null)
+    throw usage(`${path} contains no valid backup key`, "specify a file that kvorum backup key generated");
+  return { path, ...keys };
+}
+
+async function parseKeys(text: string): Promise<Omit<KeyFile, "path"> | null> {
+  const after = (prefix: string): string[] => text.match(new RegExp(`(?<=^\\s*${prefix})\\S+`, "gm")) ?? [];
+  const identities = new Map<string, string>();
+  const [privateKey] = after(PRIVATE_PREFIX);
+  if (privateKey !== undefined) {
+    const writer = await writerKeyOf(AGE_PREFIX + privateKey);
+    return { identities: identities.set(writer.recipient, AGE_PREFIX + privateKey), writer };
+  }
+  const [writerKey] = after(WRITER_PREFIX);
+  if (writerKey !== undefined) {
+    const [encoded = "", checksum] = writerKey.split(".");
+    if (checksum !== checksumOf(encoded)) return null;
+    const bytes = Buffer.from(encoded, "base64url");
+    const recipient = bytes.subarray(SECRET_BYTES).toString();
+    return { identities, writer: { recipient, secret: bytes.subarray(0, SECRET_BYTES) } };
+  }
+  for (const key of after(AGE_PREFIX))
+    identities.set(await identityToRecipient(AGE_PREFIX + key), AGE_PREFIX + key);
+  return identities.size === 0 ? null : { identities, writer: null };
+}
+
+/** A writer key has a checksum, because a mistyped one would write an archive that the private key rejects. */
+function checksumOf(encoded: string): string {
+  return createHash("sha256").update(encoded).digest("hex").slice(0, 8);
+}
+
+async function writerKeyOf(identity: string): Promise<WriterKey> {
+  return {
+    recipient: await identityToRecipient(identity),
+    secret: Buffer.from(hkdfSync("sha256", identity, "", "kvorum archive authentication", SECRET_BYTES)),
+  };
+}

@@ -1,0 +1,52 @@
+/** Protects the contents and the names of an archive's objects: against damage with checksums, or against forgery with a key. */
+import { createHash, createHmac, timingSafeEqual } from "node:crypto";
+
+const NAME_TAG_CHARS = 32;
+
+export interface Seal {
+  /** The 32 bytes that end an object. */
+  digest(pieces: readonly Uint8Array[]): Buffer;
+  /** What it means if an object ends with other bytes. */
+  readonly mismatch: string;
+  storedName(name: string): string;
+  /** Reverses `storedName`. A forged name becomes one that core cannot parse, and therefore reports as foreign. */
+  listedName(stored: string): string;
+}
+
+export const CHECKSUM_SEAL: Seal = {
+  digest: (pieces) => pieces.reduce((hash, piece) => hash.update(piece), createHash("sha256")).digest(),
+  mismatch: "is damaged: checksum mismatch",
+  storedName: (name) => name,
+  listedName: (stored) => stored,
+};
+
+/**
+ * A seal that is valid only in the archive with this manifest. Names carry a tag of their own, because restores and pruning act on
+ * names without reading the objects.
+ */
+export function keyedSeal(secret: Buffer, manifest: Buffer): Seal {
+  const key = hmacOf(secret, "archive", [manifest]);
+  const storedName = (name: string): string =>
+    `${name}.${hmacOf(key, "name", [name]).toString("hex").slice(0, NAME_TAG_CHARS)}`;
+  return {
+    digest: (pieces) => hmacOf(key, "object", pieces),
+    mismatch: "is damaged or forged: authentication failed",
+    storedName,
+    listedName(stored) {
+      const name = stored.slice(0, -NAME_TAG_CHARS - 1);
+      return isSameTag(stored, storedName(name)) ? name : `${stored} (authentication failed)`;
+    },
+  };
+}
+
+/** `purpose` keeps a tag for one kind of input from being valid for another. */
+export function hmacOf(key: Buffer, purpose: string, pieces: readonly (Uint8Array | string)[]): Buffer {
+  const hmac = createHmac("sha256", key).update(`${purpose}\0`);
+  for (const piece of pieces) hmac.update(piece);
+  return hmac.digest();
+}
+
+export function isSameTag(found: Buffer | string, expected: Buffer | string): boolean {
+  const [one, other] = [Buffer.from(found), Buffer.from(expected)];
+  return one.length === other.length && timingSafeEqual(one, other);
+}
