@@ -13,7 +13,7 @@ interface Manifest {
 }
 
 const CUSTOMIZED = [
-  "backup.to=/backup/a,backup.claim=c,backup.envSecret=e,image.pullSecrets={p},storage.className=s",
+  "backup.to=/backup/a,backup.claim=c,backup.keySecret=k,backup.envSecret=e,image.pullSecrets={p},storage.className=s",
   "nodeSelector.disk=ssd,tolerations[0].operator=Exists,podAnnotations.a=b,podLabels.team=shop,commonLabels.tier=data",
   "resources.limits.memory=1.5Gi,service.type=LoadBalancer,service.annotations.c=d,extraEnv[0].name=TZ,extraEnv[0].value=UTC",
   "podSecurityContext.runAsUser=2000,serviceAccount.create=false,serviceAccount.name=shop",

@@ -242,7 +242,10 @@ describe("the chart on three Kubernetes nodes", requirements, () => {
     await kubernetes.create([
       { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name: "archive" }, spec },
     ]);
-    await upgrade("backup.to=/backup/shop,backup.claim=archive,backup.args={--every,1s}");
+    await shell(block("backup key"));
+    await upgrade(
+      "backup.to=/backup/shop,backup.keySecret=kvorum-backup-key,backup.claim=archive,backup.args={--every,1s}",
+    );
     await soon(() => shell(block("backup verify").replace("s3://backups", "/backup")));
     await kvorum(
       "restore --from /backup/shop --at latest --namespace default --into copy",

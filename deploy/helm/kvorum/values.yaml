@@ -135,6 +135,8 @@ monitoring:
 backup:
   # The destination: s3://BUCKET/PREFIX, or a directory under /backup. Leave empty to disable backups.
   to: ""
+  # A Secret whose `backup.key` is from `kvorum backup key`. Without it, the archive is not encrypted or authenticated.
+  keySecret: ""
   # An existing PersistentVolumeClaim to mount at /backup.
   claim: ""
   # A Secret that contains environment variables, such as AWS_ACCESS_KEY_ID.

@@ -21,6 +21,9 @@ spec:
       containers:
         - name: backup
           {{- include "kvorum.container" $ | nindent 10 }}
+          {{- if .keySecret }}
+            - { name: KVORUM_IDENTITY, value: /run/kvorum-key/backup.key }
+          {{- end }}
           {{- with .envSecret }}
           envFrom: [{ secretRef: { name: {{ quote . }} } }]
           {{- end }}
@@ -29,6 +32,9 @@ spec:
           volumeMounts:
             - { name: secrets, mountPath: /run/kvorum, readOnly: true }
             - { name: tmp, mountPath: /tmp }
+            {{- if .keySecret }}
+            - { name: key, mountPath: /run/kvorum-key, readOnly: true }
+            {{- end }}
             {{- if .claim }}
             - { name: archive, mountPath: /backup }
             {{- end }}
@@ -37,6 +43,9 @@ spec:
           {{- include "kvorum.secrets" (list $ "ca.crt") | nindent 10 }}
         # Scratch space for restores and restore tests.
         - { name: tmp, emptyDir: {} }
+        {{- with .keySecret }}
+        - { name: key, secret: { secretName: {{ quote . }}, defaultMode: 288 } } # 0440
+        {{- end }}
         {{- with .claim }}
         - { name: archive, persistentVolumeClaim: { claimName: {{ quote . }} } }
         {{- end }}
