@@ -208,6 +208,7 @@ export {
   warningsOf,
 } from "./backup/restore-selection.ts";
 export { Omissions } from "./backup/omissions.ts";
+export { FailureReasons } from "./backup/failure-reporter.ts";
 export { LATEST, assess, groupsOf, uncertainPeriods } from "./backup/plan.ts";
 export {
   LOST_SIBLINGS,

@@ -1,5 +1,5 @@
-/** TLS and authentication settings for this process's connections to members. Chosen once, before the first connection. */
-import { readFileSync } from "node:fs";
+/** TLS and authentication settings for this process's connections to members. Their files are read again for each connection. */
+import { readFileSync, statSync } from "node:fs";
 import type { ConnectionOptions } from "node:tls";
 import type { ClientSettings } from "@kvorum/server";
 import { usage, errorMessageOf } from "../shell/failure.ts";
@@ -10,19 +10,37 @@ export interface Access {
   readonly tls: Pick<ConnectionOptions, "ca" | "cert" | "key"> | null;
   /** Null to connect without authenticating. */
   readonly credentials: { readonly user: string; readonly password: string } | null;
+  /** Returns the same settings with the current contents of their files. Throws if a file is unusable. */
+  readonly reload?: () => Access;
 }
 
 type Env = Readonly<Record<string, string | undefined>>;
 
-let chosen: Access = { tls: null, credentials: null };
+const NO_ACCESS: Access = { tls: null, credentials: null };
+
+let chosen = NO_ACCESS;
+let defaults = NO_ACCESS;
 
 /** Sets the TLS and authentication settings for all later connections. */
 export function useAccess(access: Access): void {
   chosen = access;
+  defaults = NO_ACCESS;
 }
 
+/** Uses these files if the chosen settings have no TLS or no password. */
+export function useDefaultFiles(files: AccessOptions): void {
+  defaults = accessOf(files, {});
+}
+
+export function usesTls(): boolean {
+  return (chosen.tls ?? defaults.tls) !== null;
+}
+
+/** Reads the settings for a new connection, so that a long-running command uses rotated credentials. Throws if a file is unusable. */
 export function currentAccess(): Access {
-  return chosen;
+  const { tls, credentials } = chosen.reload?.() ?? chosen;
+  const fallback = defaults.reload?.() ?? defaults;
+  return { tls: tls ?? fallback.tls, credentials: credentials ?? fallback.credentials };
 }
 
 /**
@@ -30,11 +48,31 @@ export function currentAccess(): Access {
  * configuration. No option takes the password itself, because arguments are visible in the process list.
  */
 export function accessOf(options: AccessOptions, env: Env, settings?: ClientSettings): Access {
+  const contents = new Map<string, Buffer>();
+  const read = (path: string): Buffer => {
+    const previous = contents.get(path);
+    const stats = statSync(path, { throwIfNoEntry: false });
+    // A pipe can be read only once, and a file that is being replaced may be absent or empty for a moment.
+    if (previous !== undefined && (stats?.isFile() !== true || stats.size === 0)) return previous;
+    const current = readFileSync(path);
+    contents.set(path, current);
+    return current;
+  };
+  const reload = (): Access => readAccess(read, options, env, settings);
+  return { ...reload(), reload };
+}
+
+function readAccess(
+  read: (path: string) => Buffer,
+  options: AccessOptions,
+  env: Env,
+  settings?: ClientSettings,
+): Access {
   const file = (option: "ca" | "cert" | "key" | "passwordFile", variable: string): Buffer | undefined => {
     const path = options[option] ?? env[variable] ?? "";
     if (path === "") return undefined;
     try {
-      return readFileSync(path);
+      return read(path);
     } catch (error) {
       throw usage(`cannot read ${path} (${variable}): ${errorMessageOf(error)}`);
     }

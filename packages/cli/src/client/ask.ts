@@ -1,5 +1,5 @@
 /** Sends a command to a list of members, one after another, until one answers. */
-import { currentAccess } from "./access.ts";
+import { usesTls } from "./access.ts";
 import { type Connection, PING_MS, Unanswered, type Reply } from "./connection.ts";
 import { Failover } from "./failover.ts";
 import { EXIT, Failure, errorMessageOf } from "../shell/failure.ts";
@@ -68,18 +68,20 @@ const NEXT = {
   "other-port": "connect to the member's Redis port (7401 by default), not to its HTTP or peer port",
   "needs-certificate":
     "check that this is the member's Redis port (7401 by default), not its peer port. If the member requires client certificates, specify --cert FILE and --key FILE",
+  "invalid-certificate":
+    "check that the certificates of the member and of this command are valid and have not expired",
   loading: "check what the members are waiting for: kvorum status",
   away: "start a local cluster with: kvorum dev; or specify a member with --server HOST:PORT or --config FILE. If the member should already be running, check its log",
 };
 
 function likelyCause(tried: string): keyof typeof NEXT {
-  if (tried.includes("is not serving requests yet")) return "loading";
+  if (/\bLOADING\b|is not serving requests yet/.test(tried)) return "loading";
   if (tried.includes("Unknown RESP type")) return "other-port";
-  if (currentAccess().tls === null)
-    return /Connection is closed|ECONNRESET/.test(tried) ? "needs-tls" : "away";
+  if (!usesTls()) return /Connection is closed|ECONNRESET/.test(tried) ? "needs-tls" : "away";
   if (tried.includes("certificate required")) return "needs-certificate";
   if (tried.includes("altnames")) return "other-name";
-  return /unable to (verify|get)|self.signed|signature failure/.test(tried) ? "other-authority" : "away";
+  if (/unable to (verify|get)|self.signed|signature failure/.test(tried)) return "other-authority";
+  return /certificate|unknown ca/.test(tried) ? "invalid-certificate" : "away";
 }
 
 /**

@@ -1,9 +1,10 @@
 /** A RESP connection to one member. */
+import { createSecureContext } from "node:tls";
 import { OUTCOMES } from "@kvorum/core/terms";
 import { parseAddress } from "@kvorum/server";
 import type { Redis } from "ioredis";
 import { EXIT, Failure, errorMessageOf, type ExitCode } from "../shell/failure.ts";
-import { currentAccess } from "./access.ts";
+import { type Access, currentAccess } from "./access.ts";
 
 /** Any RESP reply other than an error. */
 export type Reply = null | number | Buffer | readonly Reply[];
@@ -59,7 +60,7 @@ export class Connection {
     const address = parseAddress(server);
     if (address === null) throw new Unanswered(server, "invalid address", false);
     const { Redis } = (await import("ioredis")).default;
-    const { tls, credentials } = currentAccess();
+    const { tls, credentials } = accessFor(server);
     const redis = new Redis({
       ...address,
       ...(tls === null ? {} : { tls }),
@@ -141,6 +142,27 @@ export class Connection {
   }
 }
 
+/** An unusable file fails only this connection, because the file may be complete by the next attempt. */
+function accessFor(server: string): Access {
+  try {
+    const access = currentAccess();
+    // The files are parsed here, because OpenSSL's errors do not say what they are about.
+    if (access.tls?.cert !== undefined || access.tls?.key !== undefined) createSecureContext(access.tls);
+    return access;
+  } catch (error) {
+    throw new Unanswered(
+      server,
+      `unusable certificate, key, or password file: ${errorMessageOf(error)}`,
+      false,
+    );
+  }
+}
+
+/** Whether a member rejected the credentials. A command that has logged in before retries, because its password may be rotating. */
+export function isLoginFailure({ code }: Pick<Failure, "code">): boolean {
+  return code === "NOAUTH" || code === "WRONGPASS";
+}
+
 /** Converts a RESP error into a `Failure`. The error's first word is looked up in `OUTCOMES` to choose the exit code. */
 export function failureOf(message: string): Failure {
   const [word = "", ...rest] = message.split(" ");
@@ -150,7 +172,7 @@ export function failureOf(message: string): Failure {
   if (outcome !== undefined && !outcome.definite) exitCode = EXIT.unknown;
   if (word === OUTCOMES.CONDITION.resp) exitCode = EXIT.no;
   if (word === OUTCOMES.LOADING.resp) exitCode = EXIT.unreachable;
-  if (["NOAUTH", "WRONGPASS"].includes(word)) return new Failure(exitCode, word, text, AUTH_ADVICE);
+  if (isLoginFailure({ code: word })) return new Failure(exitCode, word, text, AUTH_ADVICE);
   if (word === "NOPERM")
     return new Failure(
       exitCode,

@@ -1,14 +1,17 @@
 /** Sends the same request to every member of a cluster. */
 import type { MemberRow } from "@kvorum/server/admin-answers";
-import { askAdmin } from "./ask.ts";
+import { Unreachable, askAdmin } from "./ask.ts";
 import { Connection, Unanswered } from "./connection.ts";
-import { EXIT, Failure, errorMessageOf } from "../shell/failure.ts";
+import { errorMessageOf } from "../shell/failure.ts";
 
 /** Timeout for `KV.ADMIN` commands. Longer than a member waits for its peers. */
 export const ADMIN_MS = 10_000;
 
 /** Ping timeout for a member that its peers cannot reach either. */
 const HUNG_MS = 2_000;
+
+/** The causes that may just mean that a member is stopping, down or starting. Others, such as certificate errors, are shown. */
+const SILENT_CAUSES = new Set<Unreachable["cause"]>(["away", "loading", "needs-tls"]);
 
 export type { MemberRow };
 
@@ -37,7 +40,7 @@ export async function queryEachMember<T>(
           if (await hangs(member, witness)) return { member, answer: null, error: "" };
           return { member, answer: await ask(member.resp), error: "" };
         } catch (error) {
-          const silent = error instanceof Failure && error.exitCode === EXIT.unreachable;
+          const silent = error instanceof Unreachable && SILENT_CAUSES.has(error.cause);
           return { member, answer: null, error: silent ? "" : errorMessageOf(error) };
         }
       }),

@@ -4,6 +4,7 @@ import {
   type Codec,
   type ExportPage,
   type ExportRequest,
+  FailureReasons,
   type JournalPage,
   type JournalRequest,
   OUTCOMES,
@@ -19,7 +20,7 @@ import {
 import type { AdminAnswers, AdminVerb } from "@kvorum/server/admin-answers";
 import { EXIT, Failure, errorMessageOf } from "../shell/failure.ts";
 import { askAdmin } from "./ask.ts";
-import { type Connection, type Reply, Unanswered } from "./connection.ts";
+import { type Connection, type Reply, Unanswered, isLoginFailure } from "./connection.ts";
 import { ADMIN_MS } from "./each-member.ts";
 import { Failover } from "./failover.ts";
 import { bufferOf, plainBytes } from "./tasks.ts";
@@ -137,11 +138,13 @@ export class RegionLink {
   /** Retries `attempt` for up to a minute while it fails with a transient error. It must be safe to repeat. */
   async withRetries<Result>(attempt: () => Promise<Result>): Promise<Result> {
     const startMs = performance.now();
+    const reasons = new FailureReasons();
     for (let pauseMs = 10; ; pauseMs = Math.min(2 * pauseMs, 1_000)) {
       try {
         return await attempt();
       } catch (error) {
         if (!isTransient(error) || this.#failover.isClosed) throw error;
+        reasons.add(errorMessageOf(error));
         const nowMs = performance.now();
         if (nowMs - startMs > RETRY_TIMEOUT_MS)
           throw error instanceof Failure
@@ -149,12 +152,12 @@ export class RegionLink {
             : new Failure(
                 EXIT.unreachable,
                 "UNREACHABLE",
-                `no member is responding (${errorMessageOf(error)})`,
+                `no member is responding (${reasons.text})`,
                 "check cluster health with: kvorum status",
               );
         if (nowMs - Math.max(startMs, this.#notifiedMs) >= NOTICE_MS) {
           this.#notifiedMs = nowMs;
-          this.#notify(`waiting for the cluster, retrying after: ${errorMessageOf(error)}\n`);
+          this.#notify(`waiting for the cluster, retrying after: ${reasons.text}\n`);
         }
       }
       await sleep(pauseMs);
@@ -187,6 +190,7 @@ export function isTransient(error: unknown): boolean {
   return (
     error instanceof Failure &&
     (error.exitCode === EXIT.unreachable ||
+      isLoginFailure(error) ||
       Object.values(OUTCOMES).some(({ resp, retriable }) => retriable && resp === error.code))
   );
 }

@@ -1,6 +1,6 @@
 /** Chooses the servers that a command contacts, in order. */
 import { parseAddress } from "@kvorum/server";
-import { accessOf, currentAccess, useAccess } from "../client/access.ts";
+import { useDefaultFiles } from "../client/access.ts";
 import { DevDirectory } from "../dev/dev-directory.ts";
 import { readDevFile } from "../dev/dev-file.ts";
 import { usage } from "../shell/failure.ts";
@@ -35,9 +35,7 @@ export function serversToAsk(choice: ServerChoice): string[] {
   const file = readDevFile(directory);
   if (file?.secure === true) {
     const { caFile: ca, passwordFile } = directory;
-    const own = accessOf({ ca, passwordFile }, {});
-    const { tls, credentials } = currentAccess();
-    useAccess({ tls: tls ?? own.tls, credentials: credentials ?? own.credentials });
+    useDefaultFiles({ ca, passwordFile });
   }
   const local = file?.resp ?? [];
   return [...new Set([...local, ...usual])];

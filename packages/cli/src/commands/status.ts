@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import { adviceOfEach } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
+import { isLoginFailure } from "../client/connection.ts";
 import { ADMIN_MS, noAnswer, queryEachMember, type MemberRow } from "../client/each-member.ts";
 import { askPlacement } from "../client/takeovers.ts";
 import { EXIT, Failure, type ExitCode } from "../shell/failure.ts";
@@ -96,8 +97,10 @@ async function watch(options: StatusOptions, terminal: Terminal): Promise<void> 
       before = seen;
       return text;
     } catch (error) {
-      // Keep watching if the cluster is unreachable: it may be back at the next poll.
-      if (!(error instanceof Failure) || error.exitCode !== EXIT.unreachable) throw error;
+      if (!(error instanceof Failure)) throw error;
+      // Keep watching if the cluster is unreachable or the password is being rotated: the next poll may succeed.
+      const isRotating = before.length > 0 && isLoginFailure(error);
+      if (error.exitCode !== EXIT.unreachable && !isRotating) throw error;
       return options.json === true
         ? `${JSON.stringify({ at, healthy: false, errors: [error.message] })}\n`
         : `${at}  ${error.message}\n\n`;

@@ -4,6 +4,7 @@
  */
 import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
+import { FailureReasons } from "@kvorum/core";
 import type { Connection, Words } from "../client/connection.ts";
 import { CALL_MS, type RegionLink, isTransient } from "../client/region-link.ts";
 import { ReplyMap } from "../client/reply-map.ts";
@@ -26,7 +27,8 @@ export interface FeedOptions {
 
 interface Reading {
   cursor: string[];
-  isFailing: boolean;
+  /** The errors that were reported since the last page. */
+  reasons: FailureReasons;
   /** True once lines have gone into a pipe. No later cursor may be acknowledged, because it would cover them. */
   hasUnconfirmed: boolean;
   /** Resolves to whether the lines are known to have arrived. */
@@ -76,14 +78,14 @@ export async function runFeed(
     await terminal.drain(lines);
     return terminal.sync();
   };
-  const state: Reading = { cursor: [], isFailing: false, hasUnconfirmed: false, deliver };
+  const state: Reading = { cursor: [], reasons: new FailureReasons(), hasUnconfirmed: false, deliver };
   for (;;) {
     try {
       await link.atAny((connection) => print(connection, name, namespace, state, terminal));
     } catch (error) {
       if (!isTransient(error)) throw error;
-      if (!state.isFailing) terminal.err(`kvorum: ${errorMessageOf(error)}; retrying\n`);
-      state.isFailing = true;
+      if (state.reasons.add(errorMessageOf(error)))
+        terminal.err(`kvorum: ${errorMessageOf(error)}; retrying\n`);
       await sleep(RETRY_MS);
     }
   }
@@ -127,7 +129,8 @@ async function print(
         `kvorum: changes written to a pipe are not acknowledged, so the next run repeats these changes; to acknowledge them, use: kvorum feed ${name} --exec COMMAND\n`,
       );
     }
-    [state.cursor, state.isFailing] = [["CURSOR", page.text("cursor")], false];
+    state.cursor = ["CURSOR", page.text("cursor")];
+    state.reasons = new FailureReasons();
     if (state.hasUnconfirmed) continue;
     if (lines.length === 0 && performance.now() - acknowledgedMs < IDLE_ACK_MS && acknowledgedMs > 0)
       continue;

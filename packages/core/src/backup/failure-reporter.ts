@@ -1,13 +1,34 @@
-/** Logs an event when an operation that the backup retries indefinitely starts to fail, and another when it succeeds again. */
+/** Logs an event when an operation that the backup retries indefinitely fails for a new reason, and another when it succeeds again. */
 import { TaskError } from "../base/task.ts";
 import type { BackupHost } from "./ports.ts";
 
 /** A failure is reported once it has lasted this long. Members refuse calls for a moment whenever the topology changes. */
 const LASTING_MS = 2_000;
 
+const REASONS_MAX = 32;
+
+/** The distinct errors of one outage. The first error alone is not enough: a refused connection may precede a certificate error. */
+export class FailureReasons {
+  readonly #messages: string[] = [];
+  readonly #words = new Set<string>();
+
+  get text(): string {
+    return this.#messages.join("; ");
+  }
+
+  /** Returns whether the reason is new. Only words count, because numbers and the order of members vary between attempts. */
+  add(message: string): boolean {
+    const words = message.match(/\b[a-z]+\b/gi) ?? [message];
+    if (this.#messages.length === REASONS_MAX || words.every((word) => this.#words.has(word))) return false;
+    for (const word of words) this.#words.add(word);
+    this.#messages.push(message);
+    return true;
+  }
+}
+
 export class FailureReporter {
   readonly #host: BackupHost;
-  readonly #failing = new Map<string, { readonly sinceMs: number; isReported: boolean }>();
+  readonly #failing = new Map<string, { readonly sinceMs: number; readonly reported: FailureReasons }>();
 
   constructor(host: BackupHost) {
     this.#host = host;
@@ -19,12 +40,12 @@ export class FailureReporter {
     const nowMs = this.#host.nowMs();
     const known = this.#failing.get(subject);
     if (!(outcome instanceof TaskError)) {
-      if (known?.isReported === true)
+      if (known !== undefined && known.reported.text !== "")
         events.event("info", "backup-resumed", `${subject} is available again`, {});
       this.#failing.delete(subject);
-    } else if (known === undefined) this.#failing.set(subject, { sinceMs: nowMs, isReported: false });
-    else if (!known.isReported && nowMs - known.sinceMs >= LASTING_MS) {
-      known.isReported = true;
+    } else if (known === undefined)
+      this.#failing.set(subject, { sinceMs: nowMs, reported: new FailureReasons() });
+    else if (nowMs - known.sinceMs >= LASTING_MS && known.reported.add(outcome.message)) {
       events.event("warn", "backup-retrying", `${subject} is unavailable; retrying: ${outcome.message}`, {
         code: outcome.code,
       });
