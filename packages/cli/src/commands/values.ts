@@ -192,8 +192,9 @@ async function get(key: string, options: GetOptions, terminal: Terminal): Promis
     const [only] = versions;
     if (only === undefined) terminal.err(`${key} does not exist\n`);
     else if (options.raw === true) terminal.out(only.bytes);
-    else if (only.type === "string") terminal.out(Buffer.concat([only.bytes, Buffer.from("\n")]));
-    else terminal.out(`${shownValue(only.bytes, only.type, Infinity)}\n`);
+    else if (only.type !== "string") terminal.out(`${shownValue(only.bytes, only.type, Infinity)}\n`);
+    else if (terminal.rows() === null) terminal.out(Buffer.concat([only.bytes, Buffer.from("\n")]));
+    else terminal.out(`${only.bytes.toString()}\n`);
   }
   return versions.length > 0 ? EXIT.yes : EXIT.no;
 }

@@ -1,5 +1,5 @@
 /** Progress bars. */
-import type { Terminal } from "../shell/terminal.ts";
+import { type Terminal, escapeControls } from "../shell/terminal.ts";
 
 export interface Progress {
   /** Updates the bar to `done` of the total, with `text` after it. */
@@ -16,7 +16,7 @@ export async function progressOf({ progress }: Terminal, total: number): Promise
   const bar = new SingleBar(options, Presets.shades_classic);
   bar.start(total, 0, { text: "" });
   return {
-    show: (done, text) => bar.update(done, { text }),
+    show: (done, text) => bar.update(done, { text: escapeControls(text) }),
     end: () => bar.stop(),
   };
 }

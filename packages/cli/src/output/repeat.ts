@@ -1,6 +1,6 @@
 /** Repeated output for `--watch`. */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Terminal } from "../shell/terminal.ts";
+import { type Terminal, escapeControls } from "../shell/terminal.ts";
 
 const HOME = "\u001b[H";
 const CLEAR_LINE = "\u001b[K";
@@ -18,7 +18,7 @@ export async function repeat(
   while (!terminal.readerGone.aborted) {
     const text = await textOf();
     const rows = terminal.rows();
-    terminal.out(rows === null ? text : inPlace(text, rows));
+    terminal.out(rows === null ? text : Buffer.from(inPlace(escapeControls(text), rows)));
     // The sleep is aborted when the reader closes the pipe, and the loop then ends.
     await sleep(everyMs, undefined, { signal: terminal.readerGone }).catch(() => {});
   }
