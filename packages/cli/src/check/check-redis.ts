@@ -1,5 +1,6 @@
 /** `kvorum check redis://…`: examines keys, then watches commands, and only reads. See docs/migrating.md. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { z } from "zod";
 import { type ExitCode, Failure } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { RedisNode, type RedisAddress } from "../transfer/redis-source.ts";
@@ -71,7 +72,7 @@ async function sample(
   { options, database, report, terminal, interrupted }: Check,
 ): Promise<void> {
   // From Redis 7.2 on, this keeps the reads from changing which keys are evicted first.
-  await node.ask("CLIENT", "NO-TOUCH", "ON");
+  await node.ask(z.unknown(), "CLIENT", "NO-TOUCH", "ON");
   for (const line of (await node.info("keyspace")).matchAll(/^db(\d+):keys=(\d+)/gm)) {
     const [number, size] = [Number(line[1]), Number(line[2])];
     if (database !== null && number !== database) continue;

@@ -3,6 +3,7 @@
  * fails if a command arrives together with the `OK`.
  */
 import type { Duplex } from "node:stream";
+import { getHeapStatistics } from "node:v8";
 import type { ObservedCommand } from "@kvorum/server/compatibility";
 
 const MIB = 1024 * 1024;
@@ -13,6 +14,10 @@ const LINE_BYTES_MAX = 40 * MIB;
  * arrive late.
  */
 const LATE_BYTES_MAX = 32 * MIB;
+/** The analysis keeps state for each client and command name, and a server can invent any number of these. */
+const GROWTH_BYTES_MAX = 1024 * MIB;
+const ARGUMENTS_MAX = 1_000_000;
+const TOO_LARGE = "a command was too large to analyze; kvorum would reject a command of that size";
 const LATE_MS = 1_000;
 const REPLY_MS = 30_000;
 
@@ -48,18 +53,28 @@ export class Monitor {
   async #read(onCommand: (command: ObservedCommand) => void, onAccepted: () => void): Promise<string | null> {
     // The clocks may differ, so the smallest difference so far counts as no delay.
     let [leastMs, lateBytes] = [Infinity, 0];
+    const usedBytesMax = usedBytes() + Math.min(GROWTH_BYTES_MAX, getHeapStatistics().heap_size_limit / 2);
+    let unmeasuredBytes = 0;
     for await (const line of linesOf(this.#socket)) {
-      if (line === null)
-        return "a command was too large to analyze; kvorum would reject a command of that size";
+      if (line === null) return TOO_LARGE;
+      unmeasuredBytes += line.length;
+      if (unmeasuredBytes > MIB) {
+        if (usedBytes() > usedBytesMax)
+          return "the commands take too much memory to analyze; set a shorter --watch duration";
+        unmeasuredBytes = 0;
+      }
       const header = line.toString("latin1", 0, 256);
-      const [prefix, seconds, database, client = ""] = /^\+([\d.]+) \[(\d+) (.*?)\] (?=")/.exec(header) ?? [];
+      const [prefix, seconds, database, client = ""] =
+        /^\+([\d.]+) \[(\d{1,5}) (.*?)\] (?=".)/.exec(header) ?? [];
       if (prefix !== undefined) {
         const differenceMs = performance.now() - 1_000 * Number(seconds);
         leastMs = Math.min(leastMs, differenceMs);
         lateBytes = differenceMs - leastMs > LATE_MS ? lateBytes + line.length : 0;
         if (lateBytes > LATE_BYTES_MAX)
           return "commands arrived faster than they could be read, so the MONITOR output buffer in Redis was growing; run the check when traffic is lower";
-        onCommand({ client, database: Number(database), args: argumentsOf(line.subarray(prefix.length)) });
+        const args = argumentsOf(line.subarray(prefix.length));
+        if (args.length > ARGUMENTS_MAX) return TOO_LARGE;
+        onCommand({ client, database: Number(database), args });
       } else if (this.isAccepted)
         return header.startsWith("+OK") ? null : "the output of MONITOR has an unknown format";
       else if (header.startsWith("-NOPERM"))
@@ -74,6 +89,11 @@ export class Monitor {
     }
     return "the connection was lost; run the check again";
   }
+}
+
+function usedBytes(): number {
+  const { heapUsed, external } = process.memoryUsage();
+  return heapUsed + external;
 }
 
 /** Yields lines until the connection ends, and null for one that is too long. */
@@ -98,7 +118,7 @@ async function* linesOf(socket: Duplex): AsyncGenerator<Buffer | null> {
 /** Decodes quoted words such as `"set" "a\"b" "\xff"`, in place. */
 function argumentsOf(text: Buffer): Buffer[] {
   const args: Buffer[] = [];
-  for (let at = 1; at < text.length; at += '" "'.length) {
+  for (let at = 1; at < text.length && args.length <= ARGUMENTS_MAX; at += '" "'.length) {
     const from = at;
     let end = at;
     while (at < text.length && text[at] !== QUOTE) {

@@ -2,7 +2,7 @@
 import { ITEM_EXTRA_BYTES } from "@kvorum/core";
 import { CEILINGS, type CompatibilityFinding, sizeFindings } from "@kvorum/server/compatibility";
 import { shownBytes } from "../output/printable.ts";
-import { type RedisNode, supportedType } from "../transfer/redis-source.ts";
+import { COUNT, type RedisNode, supportedType } from "../transfer/redis-source.ts";
 import type { CompatibilityReport } from "./report.ts";
 
 /** A collection that uses more Redis memory than this exceeds every limit and is not read. Also limits the size of one read batch. */
@@ -33,13 +33,13 @@ export async function examineKeys(
     else collections.push({ key, type });
   }
   const memory = await Promise.all(
-    collections.map(({ key }) => node.ask("MEMORY", "USAGE", key, "SAMPLES", "0")),
+    collections.map(({ key }) => node.ask(COUNT, "MEMORY", "USAGE", key, "SAMPLES", "0")),
   );
   const groups: Buffer[][] = [];
   let capacity = -1;
   for (const [at, { key, type }] of collections.entries()) {
     // Where MEMORY is refused, each collection is read by itself.
-    const bytes = Number(memory[at] ?? MEMORY_BYTES_MAX);
+    const bytes = memory[at] ?? MEMORY_BYTES_MAX;
     if (bytes > MEMORY_BYTES_MAX) addSize(key, type, Infinity);
     else if (bytes > capacity) {
       groups.push([key]);

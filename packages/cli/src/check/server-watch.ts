@@ -8,7 +8,8 @@ import {
   type ObservedCommand,
   isMissing,
 } from "@kvorum/server/compatibility";
-import type { RedisNode } from "../transfer/redis-source.ts";
+import { z } from "zod";
+import { BYTES_LIST, type RedisNode } from "../transfer/redis-source.ts";
 import { Monitor } from "./monitor.ts";
 import type { CompatibilityReport } from "./report.ts";
 
@@ -18,13 +19,15 @@ const OWN = /^(monitor|pubsub|pubsub\|channels)$/;
 const COMPOUND = /^(eval|exec$|watch$)/;
 /** Up to this many channels are listed, to see whether all belong to tools such as Sentinel. */
 const CHANNELS_MAX = 10;
+/** The reply to `COMMAND INFO` for one command: its name, arity, flags, and more. */
+const COMMAND_INFO = z.tuple([z.tuple([z.unknown(), z.unknown(), BYTES_LIST], z.unknown()).nullable()]);
 
 const SIGNS: readonly (readonly [inInfo: RegExp, level: CompatibilityFinding["level"], text: string])[] = [
   [/^blocked_clients:[1-9]/m, "problem", "clients are waiting in blocking commands, which are not supported"],
   [/^tracking_clients:[1-9]/m, "problem", "clients use CLIENT TRACKING, which is not supported"],
   [/subexpiry=[1-9]/, "problem", "hashes have fields that expire, which is not supported"],
   [
-    /^maxmemory:[1-9][^]*^maxmemory_policy:(allkeys|volatile)/m,
+    /^maxmemory:[1-9][^]{0,1000}^maxmemory_policy:(allkeys|volatile)/m,
     "warning",
     "Redis evicts keys when it is full, but kvorum has no eviction, so set a TTL on cached keys",
   ],
@@ -116,9 +119,7 @@ export class ServerWatch {
     const counts = [...info.matchAll(/^pubsub(?:shard)?_(?:channels|patterns):(\d+)/gm)];
     const count = counts.reduce((sum, [, each]) => sum + Number(each), 0);
     if (count === 0) return;
-    const channels = (count > CHANNELS_MAX ? null : await this.#node.ask("PUBSUB", "CHANNELS")) as
-      | string[]
-      | null;
+    const channels = count > CHANNELS_MAX ? null : await this.#node.ask(BYTES_LIST, "PUBSUB", "CHANNELS");
     const ofTools = channels?.filter((channel) => !lacks(["subscribe", channel])) ?? [];
     this.#seen.add("subscribe");
     if (ofTools.length < count)
@@ -157,14 +158,12 @@ export class ServerWatch {
 
   /** Whether Redis counts a command as one for operators and replicas, such as `BGSAVE` or `PSYNC`. */
   async #isAdministrative(name: string): Promise<boolean> {
-    const reply = (await this.#node.ask("COMMAND", "INFO", name)) as
-      | ([string, number, string[]] | null)[]
-      | null;
-    return reply?.[0]?.[2].includes("admin") === true;
+    const reply = await this.#node.ask(COMMAND_INFO, "COMMAND", "INFO", name);
+    return reply?.[0]?.[2].some((flag) => flag.equals(Buffer.from("admin"))) === true;
   }
 }
 
-function lacks(words: readonly string[]): boolean {
+function lacks(words: readonly (string | Buffer)[]): boolean {
   return isMissing(words.map((word) => Buffer.from(word)));
 }
 

@@ -29,6 +29,10 @@ export function respOf(key: Buffer, value: Value): Buffer[] {
     value.type === "string"
       ? setCommand(key, value)
       : ["RESTORE", key, String(value.expiryMs), encodePayload(value), "REPLACE", "ABSTTL"];
+  return respCommand(command);
+}
+
+export function respCommand(command: readonly (string | Uint8Array)[]): Buffer[] {
   const words = command.map((word) => Buffer.from(word));
   return [
     Buffer.from(`*${words.length}\r\n`),

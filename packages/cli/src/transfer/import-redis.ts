@@ -33,9 +33,10 @@ export interface ImportOptions {
   readonly json?: boolean;
 }
 
-/** The read batch size, and the limit on tracked changed keys. Beyond that limit, a new full copy uses less memory. */
+/** The read batch size, and the limits on tracked changed keys. Beyond these limits, a new full copy uses less memory. */
 const READ_KEYS = 100;
 const CHANGED_MAX = 2_000_000;
+const CHANGED_BYTES_MAX = 500 * 1024 * 1024;
 const POLL_INTERVAL_MS = 20;
 const PING_EVERY_MS = 1_000;
 const UNSUPPORTED = "have an unsupported type or exceed the collection size limit";
@@ -240,11 +241,16 @@ class Copier {
 
   async #followNodes(nodes: readonly RedisNode[], stop: StopSignal): Promise<void> {
     const changed = new Map(nodes.map((node) => [node, new Set<string>()]));
-    const state = { isLost: false };
+    const state = { isLost: false, bytes: 0 };
     for (const [node, keys] of changed)
       await node.watch((some) => {
         if (some === null || keys.size > CHANGED_MAX) state.isLost = true;
-        else for (const key of some) keys.add(key.toString("latin1"));
+        for (const key of some ?? []) {
+          state.isLost ||= state.bytes + key.length > CHANGED_BYTES_MAX;
+          if (state.isLost) return;
+          const { size } = keys;
+          if (keys.add(key.toString("latin1")).size > size) state.bytes += key.length;
+        }
       });
     await this.#removeVanished(nodes);
     this.#omitted.clear();
@@ -262,6 +268,7 @@ class Copier {
           "SOURCE",
           "change tracking was interrupted: Redis was flushed, a connection was closed, or keys changed faster than they could be copied",
         );
+      state.bytes = 0;
       await allOf(nodes, (node) => {
         const keys = [...(changed.get(node) ?? [])].map((key) => Buffer.from(key, "latin1"));
         changed.get(node)?.clear();

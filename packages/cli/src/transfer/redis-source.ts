@@ -9,10 +9,12 @@ import {
   encodeItems,
   slotOf,
 } from "@kvorum/core";
-import { Redis } from "ioredis";
+import { z } from "zod";
+import type { Words } from "../client/connection.ts";
 import { EXIT, Failure, usage, errorMessageOf } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import type { KeyState, Value } from "./key-writer.ts";
+import { ErrorReply, InvalidReply, RedisConnection } from "./redis-connection.ts";
 
 export interface RedisAddress {
   readonly host: string;
@@ -49,8 +51,27 @@ export function parseRedisUrl(text: string, env: Terminal["env"]): RedisAddress 
 
 /** Errors of a Redis Cluster whose slots move, and of a server that is starting or failing over. */
 const TRANSIENT = /^(MOVED|ASK|TRYAGAIN|CLUSTERDOWN|LOADING|MASTERDOWN|BUSY) /;
-const COMMAND_MS = 30_000;
 const SCAN_KEYS = 500;
+/** A scan may take this many pages more than its keys explain, which covers ten million expired keys. */
+const SPARE_PAGES = 20_000;
+/** A scan may return this many keys more than twice the size of the database, which changes while it is scanned. */
+const SPARE_KEYS = 100_000;
+const TYPE_CHANGES_MAX = 100;
+const TEXT_BYTES_MAX = 1024 * 1024;
+
+/** The shapes of replies. Lists of keys or items are checked as a whole, because an error for each item would take too much memory. */
+const BYTES = z.custom<Buffer>((reply) => Buffer.isBuffer(reply));
+export const BYTES_LIST = z.custom<Buffer[]>(
+  (reply) => Array.isArray(reply) && reply.every((item) => Buffer.isBuffer(item)),
+);
+const TEXT = BYTES.refine(({ length }) => length <= TEXT_BYTES_MAX).transform(String);
+export const COUNT = z.int().min(0);
+const TIME = z.number();
+const TYPE = TEXT.pipe(z.string().regex(/^[\w-]{1,32}$/));
+const SCAN_PAGE = z.tuple([TEXT, BYTES_LIST.refine(({ length }) => length <= SPARE_KEYS)]);
+const HOST = TEXT.pipe(z.string().regex(/^[\w.:%?-]{0,255}$/)).nullable();
+const SLOT_RANGE = z.tuple([COUNT, COUNT, z.tuple([HOST, COUNT.max(65_535)], z.unknown())], z.unknown());
+const SLOT_RANGES = z.array(z.unknown()).max(SLOTS).pipe(z.array(SLOT_RANGE));
 
 /** The commands that measure and that read a value of each type. The reply of the latter has the items of the stored form. */
 const COMMANDS = {
@@ -78,11 +99,10 @@ function withShortScores(items: readonly Buffer[]): Buffer[] {
 export class RedisNode {
   readonly #address: RedisAddress;
   readonly #slots: SlotRange[];
-  readonly #redis: Redis;
-  #listener: Redis | null = null;
+  readonly #redis: RedisConnection;
+  #listener: RedisConnection | null = null;
   /** Redis before 7 reports only the remaining TTL. */
   #hasExpireTime = false;
-  #reason = "";
 
   /** Connects to the server, and if that is part of a cluster, to all masters instead. */
   static async allAt(address: RedisAddress): Promise<RedisNode[]> {
@@ -91,11 +111,7 @@ export class RedisNode {
       const [seed] = nodes as [RedisNode];
       await seed.#open();
       if (!(await seed.info("cluster")).includes("cluster_enabled:1")) return nodes.splice(0);
-      const slots = (await seed.#guarded(seed.#redis.call("CLUSTER", "SLOTS"))) as [
-        number,
-        number,
-        [string | null, number],
-      ][];
+      const slots = await seed.#call(SLOT_RANGES, ["CLUSTER", "SLOTS"]);
       if (slots.reduce((sum, [first, last]) => sum + last + 1 - first, 0) < SLOTS)
         throw new Failure(
           EXIT.unreachable,
@@ -121,7 +137,7 @@ export class RedisNode {
   private constructor(address: RedisAddress, slots: SlotRange[]) {
     this.#slots = slots;
     this.#address = address;
-    this.#redis = this.#newConnection();
+    this.#redis = new RedisConnection(address);
   }
 
   get title(): string {
@@ -134,52 +150,62 @@ export class RedisNode {
   }
 
   size(): Promise<number> {
-    return this.#guarded(this.#redis.dbsize());
+    return this.#call(COUNT, ["DBSIZE"]);
   }
 
   info(section: string): Promise<string> {
-    return this.#guarded(this.#redis.info(section));
+    return this.#call(TEXT, ["INFO", section]);
   }
 
   async select(database: number): Promise<void> {
-    await this.#guarded(this.#redis.select(database));
+    await this.#call(TEXT, ["SELECT", String(database)]);
   }
 
   /** Sends an optional command. Resolves to null if Redis lacks or forbids it. */
-  ask(name: string, ...words: (string | Buffer)[]): Promise<unknown> {
-    return this.#redis.call(name, ...words).catch((error: unknown) => {
-      const failure = this.#failure(error);
-      if (failure.code === "SOURCE") throw failure;
-      return null;
-    });
+  async ask<Result>(shape: z.ZodType<Result>, ...command: Words): Promise<Result | null> {
+    try {
+      return await this.#call(shape.nullable(), command);
+    } catch (error) {
+      if (error instanceof Failure && error.code === "REDIS") return null;
+      throw error;
+    }
   }
 
   /** Opens a second connection and logs in. From then on, only the caller reads it. `close` closes it too. */
   async openSocket(): Promise<Duplex> {
-    const listener = (this.#listener = this.#newConnection());
-    await this.#guarded(listener.connect());
-    // Any reply to the login has been read once a later command is answered.
-    await this.#guarded(listener.info("cluster"));
-    return listener.stream.removeAllListeners("data").pause();
+    return (await this.#openListener()).detach();
   }
 
+  /** Scans the database. Rejects if the scan goes on for much longer than the database's size explains. */
   async *keys(): AsyncGenerator<Buffer[]> {
-    for (let cursor: string | null = null; cursor !== "0";) {
-      const [next, keys] = (await this.#guarded(
-        this.#redis.callBuffer("SCAN", cursor ?? "0", "COUNT", SCAN_KEYS),
-      )) as [Buffer, Buffer[]];
-      cursor = next.toString();
+    let size = await this.#reportedSize();
+    let found = 0;
+    for (let cursor = "0", pages = 1; ; pages++) {
+      const [next, keys] = await this.#call(SCAN_PAGE, ["SCAN", cursor, "COUNT", String(SCAN_KEYS)]);
       if (keys.length > 0) yield keys;
+      if (next === "0") return;
+      found += keys.length;
+      if (found > 2 * size + SPARE_KEYS) size = await this.#reportedSize();
+      if (next === cursor || found > 2 * size + SPARE_KEYS || pages > Math.min(found, size) + SPARE_PAGES)
+        throw this.#invalid(
+          `SCAN does not end (${found} keys in ${pages} pages, for a database of ${size} keys)`,
+        );
+      cursor = next;
     }
   }
 
   /** The type of each key, `none` if it has gone, and its length: the bytes of a string, or the entries of a collection. */
   async describe(keys: readonly Buffer[]): Promise<{ type: string; length: number }[]> {
-    const types = (await this.#pipeline(keys.map((key) => ["TYPE", key]))).map(String);
+    const types = (await this.#pipeline(keys.map((key) => ["TYPE", key]))).map((reply) =>
+      this.#parsed(TYPE, reply, "TYPE"),
+    );
     const lengths = await this.#pipeline(
       keys.map((key, at) => [COMMANDS[supportedType(types[at]) ?? "string"].length, key]),
     );
-    return types.map((type, at) => ({ type, length: Number(lengths[at] ?? 0) }));
+    return types.map((type, at) => ({
+      type,
+      length: this.#parsed(COUNT, lengths[at] ?? 0, "a length query"),
+    }));
   }
 
   /**
@@ -193,7 +219,9 @@ export class RedisNode {
   ): Promise<{ states: KeyState[]; others: Buffer[] }> {
     const [states, others] = [new Array<KeyState>(), new Array<Buffer>()];
     // Most keys are strings, so that is tried first. A key is read again whenever its type is not the expected one.
-    for (let due = keys.map((key): [Buffer, ValueType] => [key, "string"]); due.length > 0;) {
+    let due = keys.map((key): [Buffer, ValueType] => [key, "string"]);
+    for (let changes = 0; due.length > 0; changes++) {
+      if (changes > TYPE_CHANGES_MAX) throw this.#invalid("a key never has the type that TYPE reports");
       const values = await this.#values(due, nowMs);
       const mistaken: Buffer[] = [];
       for (const [at, [key, type]] of due.entries()) {
@@ -220,26 +248,22 @@ export class RedisNode {
    * This uses the invalidation messages of client-side caching, which unlike keyspace events need no setting at the server.
    */
   async watch(onChanged: (keys: readonly Buffer[] | null) => void): Promise<void> {
-    const listener = (this.#listener = this.#newConnection());
-    await this.#guarded(listener.connect());
-    const id = String(await this.#guarded(listener.call("CLIENT", "ID")));
-    listener.on("messageBuffer", (_channel: Buffer, keys: unknown) =>
-      onChanged(Array.isArray(keys) ? (keys as Buffer[]) : null),
-    );
-    for (const redis of [listener, this.#redis]) redis.on("end", () => onChanged(null));
-    await this.#guarded(listener.subscribe("__redis__:invalidate"));
-    await this.#guarded(this.#redis.call("CLIENT", "TRACKING", "ON", "REDIRECT", id, "BCAST"));
+    const listener = await this.#openListener();
+    const id = String(await this.#call(COUNT, ["CLIENT", "ID"], listener));
+    listener.onMessage = (keys) => onChanged(BYTES_LIST.safeParse(keys).data ?? null);
+    await this.#call(z.unknown(), ["SUBSCRIBE", "__redis__:invalidate"], listener);
+    await this.#call(TEXT, ["CLIENT", "TRACKING", "ON", "REDIRECT", id, "BCAST"]);
   }
 
-  /** Resolves when `watch` has reported every change before this call. */
+  /** Resolves when `watch` has reported every change before this call. Rejects if either connection was lost. */
   async catchUp(): Promise<void> {
-    await this.#guarded(this.#redis.ping());
-    await this.#guarded(this.#listener?.ping() ?? Promise.resolve(""));
+    await this.#call(TEXT, ["PING"]);
+    if (this.#listener !== null) await this.#call(z.unknown(), ["PING"], this.#listener);
   }
 
   close(): void {
-    this.#redis.disconnect();
-    this.#listener?.disconnect();
+    this.#redis.close();
+    this.#listener?.close();
   }
 
   /** Reads keys of expected types. A value is null if the key has gone, and undefined if it has another type. */
@@ -257,61 +281,82 @@ export class RedisNode {
       ),
     );
     return keys.map(([, type], at) => {
-      const [reply, time] = [
-        replies[2 * at] as Buffer | Buffer[] | null | undefined,
-        Number(replies[2 * at + 1]),
-      ];
+      const reply = replies[2 * at];
       if (reply === undefined) return undefined;
-      if (reply === null || time === -2 || (type !== "string" && reply.length === 0)) return null;
-      const value = Buffer.isBuffer(reply)
-        ? reply
-        : Buffer.from(encodeItems(type === "zset" ? withShortScores(reply) : reply));
+      const time = this.#parsed(TIME, replies[2 * at + 1], "a TTL query");
+      if (reply === null || time === -2) return null;
+      const content = this.#parsed<Buffer | Buffer[]>(
+        type === "string" ? BYTES : BYTES_LIST,
+        reply,
+        COMMANDS[type].value,
+      );
+      if (type !== "string" && content.length === 0) return null;
+      const value = Buffer.isBuffer(content)
+        ? content
+        : Buffer.from(encodeItems(type === "zset" ? withShortScores(content) : content));
       return { type, value, expiryMs: time < 0 ? 0 : this.#hasExpireTime ? time : nowMs + time };
     });
   }
 
   async #open(): Promise<void> {
-    await this.#guarded(this.#redis.connect());
-    if (this.#address.db !== 0) await this.#guarded(this.#redis.select(this.#address.db));
+    await this.#logIn(this.#redis);
+    if (this.#address.db !== 0) await this.select(this.#address.db);
     this.#hasExpireTime = Number(/redis_version:(\d+)/.exec(await this.info("server"))?.[1]) >= 7;
   }
 
-  #newConnection(): Redis {
-    const { host, port, username, password, isSecure } = this.#address;
-    const credentials = {
-      ...(username === "" ? {} : { username }),
-      ...(password === "" ? {} : { password }),
-    };
-    const once = {
-      lazyConnect: true,
-      retryStrategy: () => null,
-      maxRetriesPerRequest: 0,
-      enableOfflineQueue: false,
-      enableReadyCheck: false,
-    };
-    const redis = new Redis({
-      host,
-      port,
-      family: 0,
-      protocol: 2,
-      commandTimeout: COMMAND_MS,
-      disconnectTimeout: 50,
-      disableClientInfo: true,
-      ...credentials,
-      ...once,
-      ...(isSecure ? { tls: {} } : {}),
-    });
-    return redis.on("error", (error) => (this.#reason = errorMessageOf(error)));
+  async #openListener(): Promise<RedisConnection> {
+    const listener = (this.#listener = new RedisConnection(this.#address));
+    await this.#logIn(listener);
+    await this.#call(TEXT, ["INFO", "cluster"], listener);
+    return listener;
+  }
+
+  async #logIn(connection: RedisConnection): Promise<void> {
+    const { username, password } = this.#address;
+    if (username === "" && password === "") return;
+    const command: Words = username === "" ? ["AUTH", password] : ["AUTH", username, password];
+    const [reply] = await this.#guarded(connection.send([command]));
+    // REDISCLI_AUTH may be set for another server, so a password that is not needed is no error.
+    if (reply instanceof ErrorReply && !/no password is set|without any password/.test(reply.message))
+      throw this.#failure(reply);
+  }
+
+  /** The size of the database or, if `DBSIZE` is not allowed, of all databases. */
+  async #reportedSize(): Promise<number> {
+    const size = await this.ask(COUNT, "DBSIZE");
+    if (size !== null) return size;
+    const lines = [...(await this.info("keyspace")).matchAll(/^db\d+:keys=(\d+)/gm)];
+    return lines.reduce((sum, [, keys]) => sum + Number(keys), 0);
+  }
+
+  async #call<Result>(shape: z.ZodType<Result>, command: Words, connection = this.#redis): Promise<Result> {
+    const [reply] = await this.#guarded(connection.send([command]));
+    if (reply instanceof ErrorReply) throw this.#failure(reply);
+    return this.#parsed(shape, reply, command[0]);
   }
 
   /** The reply to a command on a key of the wrong type is undefined. */
-  async #pipeline(commands: readonly (readonly [string, Buffer, ...string[]])[]): Promise<unknown[]> {
-    const pipeline = this.#redis.pipeline();
-    for (const [name, ...args] of commands) pipeline.callBuffer(name, ...args);
-    return ((await this.#guarded(pipeline.exec())) ?? []).map(([error, reply]) => {
-      if (error !== null && !error.message.startsWith("WRONGTYPE")) throw this.#failure(error);
-      return error === null ? reply : undefined;
+  async #pipeline(commands: readonly Words[]): Promise<unknown[]> {
+    return (await this.#guarded(this.#redis.send(commands))).map((reply) => {
+      if (!(reply instanceof ErrorReply)) return reply;
+      if (reply.message.startsWith("WRONGTYPE")) return undefined;
+      throw this.#failure(reply);
     });
+  }
+
+  #parsed<Result>(shape: z.ZodType<Result>, reply: unknown, command: string): Result {
+    const result = shape.safeParse(reply);
+    if (!result.success) throw this.#invalid(`the result of ${command} has the wrong format`);
+    return result.data;
+  }
+
+  #invalid(reason: string): Failure {
+    return new Failure(
+      EXIT.refused,
+      "REPLY",
+      `the server at ${this.title} sent an unusable reply: ${reason}`,
+      "check that the URL points directly to a Redis server that you trust",
+    );
   }
 
   #guarded<Result>(promise: Promise<Result>): Promise<Result> {
@@ -319,12 +364,9 @@ export class RedisNode {
   }
 
   #failure(error: unknown): Failure {
-    const isReply = error instanceof Error && error.name === "ReplyError";
+    if (error instanceof InvalidReply) return this.#invalid(error.message);
     // The error for an unknown command quotes its arguments, which for AUTH are the password.
-    const text = (isReply || this.#reason === "" ? errorMessageOf(error) : this.#reason).replace(
-      /, with args .*/s,
-      "",
-    );
+    const text = errorMessageOf(error).replace(/, with args .*/s, "");
     if (/^(NOAUTH|WRONGPASS)/.test(text))
       return new Failure(
         EXIT.refused,
@@ -332,7 +374,7 @@ export class RedisNode {
         `Redis at ${this.title} returned an error: ${text}`,
         "set the Redis password in REDISCLI_AUTH",
       );
-    if (isReply && !TRANSIENT.test(text))
+    if (error instanceof ErrorReply && !TRANSIENT.test(text))
       return new Failure(EXIT.refused, "REDIS", `Redis at ${this.title} returned an error: ${text}`);
     return new Failure(
       EXIT.unreachable,
