@@ -59,10 +59,8 @@ export class VirtualCluster {
     for (const id of members) sim.member(id).boot();
     if (!sim.passUntil(120_000, () => sim.isFullyUp(members)))
       throw new Error(`members ${members.join()} do not serve`);
-    for (const id of members) {
-      this.site.serve(id);
-      this.#lines[id - 1] = this.site.connect(id);
-    }
+    this.site.serve(members);
+    for (const id of members) this.#lines[id - 1] = this.site.connect(id);
     sim.pass(1_500);
   }
 

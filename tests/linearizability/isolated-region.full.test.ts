@@ -1,14 +1,7 @@
 /** Checks that what applications need besides their keys, such as scripts and logins, does not depend on another region. */
-import { join } from "node:path";
-import { setImmediate as nextTurn } from "node:timers/promises";
-import { describe, expect, test } from "vitest";
-import { newAccount } from "../../packages/server/src/access/account.ts";
-import { CommandCatalog } from "../../packages/server/src/access/command-catalog.ts";
-import { Users } from "../../packages/server/src/access/users.ts";
+import { expect, test } from "vitest";
 import { readiness } from "../../packages/server/src/observability/readiness.ts";
 import { digestOf } from "../../packages/server/src/programs/lua/engine.ts";
-import { COMMANDS } from "../../packages/server/src/registry/table.ts";
-import { temporaryDirectory } from "../../packages/server/src/storage/temporary-directory.fixture.ts";
 import type { Reply } from "../processes/raw-replies.fixture.ts";
 import { VirtualCluster } from "./cluster.fixture.ts";
 
@@ -136,57 +129,3 @@ test.each([4, 6])(
     expect(cluster.ask(id, "INCR n")).toBe(2);
   },
 );
-
-describe("a member that starts during a partition", () => {
-  /** Lets virtual time pass until `work` has ended. */
-  async function finish(cluster: VirtualCluster, id: number, work: () => Promise<void>): Promise<void> {
-    const ended = work().then(() => true);
-    do {
-      // Requests that promises have made are sent at the end of an event-loop iteration.
-      cluster.site.inProcess(id, () => undefined);
-      cluster.site.sim.pass(20);
-    } while (!(await Promise.race([ended, nextTurn(false)])));
-  }
-
-  async function usersAt(cluster: VirtualCluster, id: number, file: string | null): Promise<Users> {
-    const catalog = new CommandCatalog(COMMANDS.commands);
-    const users = new Users({ ...processOf(cluster, id), catalog, initialPassword: null, file });
-    await finish(cluster, id, () => users.start());
-    users.stop();
-    return users;
-  }
-
-  async function namesAfterStart(cluster: VirtualCluster, file: string): Promise<string[]> {
-    return (await usersAt(cluster, 4, file)).all().map(({ name }) => name);
-  }
-
-  async function setUser(
-    cluster: VirtualCluster,
-    name: string,
-    exists: boolean,
-    file: string | null,
-  ): Promise<void> {
-    const users = await usersAt(cluster, 1, file);
-    await finish(cluster, 1, () =>
-      users.change(name, () => Promise.resolve(exists ? newAccount(name) : null)),
-    );
-    cluster.site.sim.pass(1_000);
-  }
-
-  test("gets the user changes that it missed from its own region", async () => {
-    const [cluster, file] = [newCluster(), join(temporaryDirectory(), "users.json")];
-    await setUser(cluster, "old", true, file);
-    await setUser(cluster, "old", false, null);
-    await setUser(cluster, "new", true, null);
-    cluster.cutOff(REGION);
-    expect(await namesAfterStart(cluster, file)).toEqual(["default", "new"]);
-  });
-
-  test("does not restore a deleted user from a region whose user list is older than its own", async () => {
-    const [cluster, file] = [newCluster(), join(temporaryDirectory(), "users.json")];
-    await setUser(cluster, "old", true, file);
-    cluster.cutOff(REGION);
-    await setUser(cluster, "old", false, file);
-    expect(await namesAfterStart(cluster, file)).toEqual(["default"]);
-  });
-});

@@ -132,7 +132,7 @@ export class VirtualSite implements Site {
     this.sim.boot();
     if (!this.sim.passUntil(60_000, () => this.sim.isFullyUp(this.sim.ids)))
       throw new Error("the cluster does not form");
-    for (const id of this.sim.ids) this.serve(id);
+    this.serve(this.sim.ids);
   }
 
   /** Kills members, and runs the cluster until they serve again and have met each other. Their connections are lost. */
@@ -148,7 +148,7 @@ export class VirtualSite implements Site {
     };
     if (!this.sim.passUntil(60_000, () => ids.every(isBack)))
       throw new Error("the members do not serve again");
-    for (const id of ids) this.serve(id);
+    this.serve(ids);
   }
 
   connect(member: number): TestConnection {
@@ -210,8 +210,14 @@ export class VirtualSite implements Site {
     return [...this.#servers.values()].reduce((sum, { stats }) => sum + stats.bytesOut, 0);
   }
 
-  /** Starts the RESP server of a member. Call it again after a restart. */
-  serve(id: number): void {
+  /** Starts the RESP servers of members, and waits until they know the users. Call it again after a restart. */
+  serve(ids: readonly number[]): void {
+    for (const id of ids) this.#startServer(id);
+    if (!this.sim.passUntil(60_000, () => ids.every((id) => this.#servers.get(id)?.users.areKnown === true)))
+      throw new Error("the members do not learn the users");
+  }
+
+  #startServer(id: number): void {
     const { process } = this.sim.member(id);
     const member = process?.api ?? null;
     if (process === null || member === null) throw new Error(`member ${id} is not running`);

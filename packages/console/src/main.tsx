@@ -59,7 +59,7 @@ function headlineOf({ data, error, ageMs }: Polled<Overview>): {
     return {
       severity: "warning",
       text: "You do not have permission to view the cluster.",
-      detail: `The overview requires permission to run KV.ADMIN (+kv.admin). You may still be able to view keys. The error was: ${error.message}`,
+      detail: `The overview requires the monitoring role (+@monitoring). You may still be able to view keys. The error was: ${error.message}`,
     };
   if (error !== null) {
     const other = data?.members.find((member) => !member.self && member.condition === "serving");

@@ -69,7 +69,6 @@ export {
   SCRIPTS_PREFIX,
   SYSTEM_NAMESPACE,
   WARM_UP_PREFIX,
-  USERS_KEY,
 } from "./model/namespace.ts";
 export type { Epoch, PreferenceList, Topology } from "./model/topology.ts";
 export type { BudgetStatus } from "./control/budget.ts";
@@ -100,7 +99,7 @@ export {
   seenBy,
   systemNamespaceOf,
 } from "./algorithms/ring/regions.ts";
-export { votersOf } from "./cluster/topology/voters.ts";
+export { votersAwaited, votersOf } from "./cluster/topology/voters.ts";
 export type { ConflictStatus } from "./replication/ledger/conflict-ledger.ts";
 export { SLOTS, slotOf } from "./algorithms/ring/slot.ts";
 export { WEIGHT_MAX } from "./algorithms/ring/topology-problems.ts";
@@ -137,14 +136,21 @@ export type {
   ConditionalHandler,
 } from "./coordinator/request/conditional.ts";
 export { xxh3Hex } from "./base/xxh3.ts";
-export { CAS_MEMBER, addressText, unknownAddresses } from "./model/member.ts";
+export { CAS_MEMBER, addressText, isActive, unknownAddresses } from "./model/member.ts";
 export { Prng } from "./base/prng.ts";
 export { decodeAcceptorRow } from "./algorithms/paxos/acceptor-row.ts";
 export type { Alarm, Clock } from "./ports/clock.ts";
 export type { Engine, EngineError, EngineHandler } from "./ports/engine.ts";
 export type { FileError, FileHandle, Files, FileHandler, OpenMode } from "./ports/files.ts";
 export type { Random } from "./ports/random.ts";
-export type { LinkChannel, LinkId, LinkInputs, LinkWriter, Transport } from "./ports/transport.ts";
+export type {
+  LinkChannel,
+  LinkId,
+  LinkInputs,
+  LinkWriter,
+  PeerCertificate,
+  Transport,
+} from "./ports/transport.ts";
 export { formTopology, type FormedTopology } from "./algorithms/ring/form-topology.ts";
 export { readTopology } from "./algorithms/ring/read-topology.ts";
 export { topologyViolation } from "./algorithms/ring/topology-violation.ts";
@@ -235,3 +241,4 @@ export { putsOf } from "./algorithms/merge/effects.ts";
 export { TOY_PROGRAMS, toyChange } from "./ports/toy-programs.ts";
 export { fingerprintOf } from "./algorithms/version/fingerprint.ts";
 export { isTokenOfJoin, tagOfToken } from "./algorithms/version/context-token.ts";
+export type { UserListHost } from "./access/user-list.ts";

@@ -12,6 +12,7 @@ export type { PeerEvents } from "./cluster/peers/links-deps.ts";
 export { topologyOf } from "./cluster/peers/topology.fixture.ts";
 export { AddressBook } from "./cluster/topology/address-book.ts";
 export { LiveTopology } from "./cluster/topology/live-topology.ts";
+export { Revocations } from "./cluster/topology/revocations.ts";
 export { contextWith } from "./algorithms/version/causal-context.ts";
 export { encodeRecord } from "./algorithms/version/record.ts";
 export { encodeConflict } from "./storage/conflict-row.ts";
@@ -34,3 +35,5 @@ export { join } from "./algorithms/merge/join.ts";
 export { mergeRecords } from "./algorithms/version/reconcile.ts";
 /** Exports for tests of the commands that read archives. */
 export { archiveOf, written } from "./backup/archive.fixture.ts";
+/** Exports for tests that attack a peer port. */
+export { forgedHandshake } from "./cluster/peers/intruder.fixture.ts";

@@ -70,7 +70,13 @@ export class Frontends {
     const tlsAcceptorFor = (listener: "redis" | "http"): TlsAcceptorFactory | null =>
       certificates === null || config.tls === null
         ? null
-        : clientTlsAcceptor(certificates, config.tls, refusals(log, listener), connections.handshakes);
+        : clientTlsAcceptor(
+            certificates,
+            config.tls,
+            refusals(log, listener),
+            connections.handshakes,
+            listener === "redis",
+          );
     const common = {
       member,
       programs,
@@ -87,6 +93,7 @@ export class Frontends {
       recentEvents: () => log.recent.list(),
       limits: { ...limits, maxConnections: connections.clients, rejectingMax: connections.rejecting },
       tlsAcceptor: tlsAcceptorFor("redis"),
+      acceptsUserCertificates: config.tls !== null && config.tls.clientCertificates !== "none",
       initialPassword,
       usersFile: join(config.dir, USERS_FILE),
     });
@@ -117,11 +124,6 @@ export class Frontends {
   /** Whether another member of this region takes clients. */
   get hasAlternatives(): boolean {
     return this.#resp.cluster.alternatives().length > 0;
-  }
-
-  /** Must come before `listenResp`: the copy on disk may list users that were deleted while this member was down. */
-  refreshUsers(): Promise<void> {
-    return this.#resp.users.start();
   }
 
   async warmUp(log: Log, isStopRequested: () => boolean): Promise<void> {

@@ -218,7 +218,6 @@ async function openPorts(
   booted.start();
   iteration.arm();
   if (!awaitsInit(booted)) await untilTrue(QUORUM_WAIT_MS, () => canServe() || isStopRequested());
-  await frontends.refreshUsers();
   if (warmsUp && canServe()) {
     // A peer says whether it takes clients just after the handshake. If none does, waiting would prolong an outage.
     await untilTrue(FIRST_PING_MS, () => frontends.hasAlternatives);

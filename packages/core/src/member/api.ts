@@ -1,5 +1,7 @@
 /** The interface of a member for frontends and the command line. `Member` implements it. */
 import type { Bytes } from "../base/bytes.ts";
+import type { UserList } from "../access/user-list.ts";
+import type { Revocations } from "../cluster/topology/revocations.ts";
 import type { Reports } from "../replication/calls/reports.ts";
 import type { Changes } from "../backup/changes/changes.ts";
 import type { ReadersStatus } from "../backup/changes/journal-server.ts";
@@ -45,6 +47,9 @@ export interface MemberApi {
   /** Backups, feeds and exports. */
   readonly changes: Changes;
   readonly reports: Reports;
+  readonly users: Readonly<Pick<UserList, "value" | "isKnown" | "watch" | "read" | "replace">>;
+  /** The certificates of removed members. */
+  readonly revocations: Pick<Revocations, "has">;
   /** Reads a key. Like `put`, it calls the handler exactly once, by the request's deadline and possibly before returning. */
   get(request: GetRequest, handler: GetHandler, tag: number): void;
   put(request: PutRequest, handler: PutHandler, tag: number): void;

@@ -2,6 +2,8 @@
  * Builds the parts of a member that work in the background, from the bottom up: anti-entropy, tombstone GC, recovery, moves.
  * Each part gets exactly the dependencies that are listed here.
  */
+import { shareRevocations } from "../access/revocations-call.ts";
+import { UserList } from "../access/user-list.ts";
 import { copyAcceptors } from "../repair/antientropy/acceptor-fetch.ts";
 import { Exchange } from "../repair/antientropy/exchange.ts";
 import { ActorFloor } from "../repair/antientropy/actor-floor.ts";
@@ -69,8 +71,8 @@ export function backgroundOf(
   const servers = { gcServer, expiredServer, holdings, planner, actorFloor, ...changes.voting };
   const { freeDiskBytes } = coordination;
   const journalServer = new JournalServer({ ...common, ...stores, links, isRecovering, freeDiskBytes });
-  const reports = reportsOver(calls);
-  calls.serve(CALLS, { ...sharing, ...delivering, ledger, placement, ...servers, journalServer, reports });
+  const forHost = hostServicesOf(coordination, links, coordinator);
+  calls.serve(CALLS, { ...sharing, ...delivering, ledger, placement, ...servers, journalServer, ...forHost });
 
   const cleanup = new NamespaceCleanup({ ...common, ...stores, changes, budget, ledger, hints, regions });
   const checked = { hashTrees, hints, log, gcServer, holdings, cleanup };
@@ -88,7 +90,7 @@ export function backgroundOf(
   return {
     ...exposed,
     joins,
-    reports,
+    ...forHost,
     recovery,
     planner,
     holdings,
@@ -104,7 +106,23 @@ export function backgroundOf(
     },
     /** Called when a peer is reachable again. */
     onPeerUp(peer: MemberId): void {
-      for (const part of [hints, regions]) part.onPeerUp(peer);
+      for (const part of [hints, regions, forHost]) part.onPeerUp(peer);
+    },
+  };
+}
+
+/** The parts that serve the process around core: its reports, its users, and the certificates that it must reject. */
+function hostServicesOf(coordination: Coordination, links: PeerLinks, coordinator: Coordinator) {
+  const { self, topology, timers, calls, isRecovering } = coordination;
+  const users = new UserList({ self, topology, timers, calls, links, coordinator, isRecovering });
+  return {
+    reports: reportsOver(calls),
+    users,
+    links,
+    onPeerUp(peer: MemberId): void {
+      const revoked = links.revocationsFor(peer);
+      if (revoked.length > 0) calls.call(peer, shareRevocations, revoked, () => undefined);
+      users.refresh();
     },
   };
 }

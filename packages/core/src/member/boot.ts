@@ -15,6 +15,7 @@ import {
   loadAddresses,
   loadDirectoryState,
   loadLatestTopologyText,
+  loadRevocations,
   loadTopologyText,
   saveDirectoryState,
   saveTopologyText,
@@ -32,7 +33,7 @@ import { REMOVED } from "../membership/moves/topology-changes.ts";
 
 export interface BootDeps extends Omit<
   MemberDeps,
-  "memory" | "startCommit" | "topology" | "addresses" | "treeRows"
+  "memory" | "startCommit" | "topology" | "addresses" | "revocations" | "treeRows"
 > {
   /** The topology described by the configuration. */
   readonly topology: Topology;
@@ -57,6 +58,7 @@ export function bootMember(deps: BootDeps, handler: BootHandler): void {
   loadTopologyText(deps.storage, boot, TOPOLOGY);
   loadLatestTopologyText(deps.storage, boot, LATEST);
   loadAddresses(deps.storage, boot, ADDRESSES);
+  loadRevocations(deps.storage, boot, REVOCATIONS);
 }
 
 /**
@@ -79,6 +81,7 @@ const FLUSHED = 2;
 const LATEST = 3;
 const ADDRESSES = 4;
 const TREES = 5;
+const REVOCATIONS = 6;
 
 class Boot implements StorageHandler {
   readonly #deps: BootDeps;
@@ -95,6 +98,8 @@ class Boot implements StorageHandler {
   #topology: Topology | null = null;
   /** The stored address book. Null if it is missing or unreadable, undefined until it is read. */
   #addresses: Bytes | null | undefined;
+  /** The stored revocation list, with null and undefined as for the addresses. Peers send it again on every connection. */
+  #revocations: Bytes | null | undefined;
   /** The rows of the hash trees, once all are read. */
   #treeRows: Row[] | null = null;
   /** True once the directory ID and the start counter are on disk. Peers must not learn them earlier: a crash could undo them. */
@@ -133,6 +138,7 @@ class Boot implements StorageHandler {
     const stored = values[0] ?? null;
     if (tag === DIRECTORY_STATE) this.#onDirectoryState(error, stored);
     else if (tag === ADDRESSES) this.#addresses = stored;
+    else if (tag === REVOCATIONS) this.#revocations = stored;
     else if (error !== null)
       this.#deps.events.fatal(
         "topology-unreadable",
@@ -159,12 +165,19 @@ class Boot implements StorageHandler {
     const isOpen = this.#state.clusterId === 0 && this.#latest === null;
     if (!this.#hasChosenTopology) this.#chooseTopology(isOpen ? null : this.#initialText, this.#latest);
     if (!this.#isIdPersisted || this.#topology === null || this.#addresses === undefined) return;
-    const treeRows = this.#treeRows;
-    if (treeRows === null) return;
+    const [treeRows, revocations] = [this.#treeRows, this.#revocations];
+    if (treeRows === null || revocations === undefined) return;
     this.#treeRows = null;
     const topology = new LiveTopology(this.#topology, this.#deps.self);
     const startCommit = this.#startCommit;
-    const known = { topology, memory: this.#state, addresses: this.#addresses, startCommit, treeRows };
+    const known = {
+      topology,
+      memory: this.#state,
+      addresses: this.#addresses,
+      revocations,
+      startCommit,
+      treeRows,
+    };
     this.#handler.onBooted(new Member({ ...this.#deps, ...known }));
   }
 

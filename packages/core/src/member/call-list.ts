@@ -1,4 +1,6 @@
 /** Every background call that a member answers. A new call is added here; `npm run protocol` then raises the protocol number. */
+import { shareRevocations } from "../access/revocations-call.ts";
+import { fetchUsers } from "../access/user-list.ts";
 import { fetchAcceptors } from "../repair/antientropy/acceptor-fetch.ts";
 import { compareRecords } from "../repair/antientropy/range-sync.ts";
 import { childDigests, partitionDigests, slotDigests } from "../repair/antientropy/digest-calls.ts";
@@ -38,4 +40,6 @@ export const CALLS = [
   askForReport,
   voteOnTopology,
   proposeTopology,
+  fetchUsers,
+  shareRevocations,
 ] as const;

@@ -30,7 +30,7 @@ import { PeerLinks } from "../cluster/peers/links.ts";
 import type { PeerEvents } from "../cluster/peers/links-deps.ts";
 import type { MemberId } from "../model/member.ts";
 import type { NamespaceId } from "../model/namespace.ts";
-import type { LinkChannel, LinkId, LinkInputs } from "../ports/transport.ts";
+import type { LinkChannel, LinkId, LinkInputs, PeerCertificate } from "../ports/transport.ts";
 import { ConflictLedger } from "../replication/ledger/conflict-ledger.ts";
 import { TimestampIssuer } from "../replication/replica/timestamp-issuer.ts";
 import type { AnyOperation } from "../replication/replica/operation.ts";
@@ -38,11 +38,12 @@ import type { Probes } from "../replication/replica/probes.ts";
 import { Replica } from "../replication/replica/replica.ts";
 import { KeyPlacement } from "../cluster/topology/key-placement.ts";
 import { AddressBook } from "../cluster/topology/address-book.ts";
+import { Revocations } from "../cluster/topology/revocations.ts";
 import type { MovePlan } from "../cluster/topology/balance.ts";
 import type { LiveTopology } from "../cluster/topology/live-topology.ts";
 import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
 import type { TopologyRelation } from "../cluster/topology/succession.ts";
-import { type DirectoryState, saveAddresses } from "../storage/metadata-store.ts";
+import { type DirectoryState, saveAddresses, saveRevocations } from "../storage/metadata-store.ts";
 import { RecordStore } from "../storage/records/record-store.ts";
 import { HybridClock } from "../algorithms/version/hlc.ts";
 import type { MessageHandler } from "../wire/messages.ts";
@@ -68,12 +69,12 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly limits: Limits;
   readonly hotRequests: HotRequests;
   readonly changes: Changes;
+  readonly revocations: Revocations;
   /** The handler for messages from peers. */
   readonly messages: MessageHandler;
   readonly #deps: MemberDeps;
   readonly #clock: HybridClock;
   readonly #timers: Timers;
-  readonly #addresses: AddressBook;
   readonly #links: PeerLinks;
   readonly #placement: KeyPlacement;
   readonly #ledger: ConflictLedger;
@@ -113,8 +114,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       coordinator: this.#coordinator,
       calls: coordination.calls,
     }));
-    const save = (rows: Bytes): void => saveAddresses(storage, rows);
-    this.#addresses = new AddressBook({ self, topology, stored: deps.addresses, save });
+    this.revocations = new Revocations(topology, deps.revocations, (rows) => saveRevocations(storage, rows));
     this.#links = this.#newLinks();
     this.#placement = new KeyPlacement(topology);
     this.#ledger = this.#newLedger();
@@ -184,11 +184,13 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   #newLinks(): PeerLinks {
+    const { self, topology, storage, addresses: stored } = this.#deps;
     return new PeerLinks({
       ...this.#deps,
       hlc: this.#clock,
       timers: this.#timers,
-      addresses: this.#addresses,
+      addresses: new AddressBook({ self, topology, stored, save: (rows) => saveAddresses(storage, rows) }),
+      revocations: this.revocations,
       syncedCommit: () => this.#deps.storage.syncedCommit,
       disk: this.#disk,
       handler: this.messages,
@@ -215,6 +217,10 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     return this.#background.reports;
   }
 
+  get users(): MemberApi["users"] {
+    return this.#background.users;
+  }
+
   leave(): void {
     this.#state = "stopping";
     this.#links.leave();
@@ -234,6 +240,10 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     if (this.#state === "serving") this.#state = "recovering";
   }
 
+  onRemoved(): void {
+    this.#changes.onRemoved();
+  }
+
   #onAdopted(): void {
     this.#background.onTopology();
     this.#operations.forEach((operation) => operation.onTopology());
@@ -247,6 +257,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   #serve(): void {
     if (this.#state === "stopping") return;
     this.#state = "serving";
+    this.#background.users.refresh();
     this.#deps.events.event("info", "serving", "the member is serving requests", { id: this.id });
   }
 
@@ -379,8 +390,8 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#links.onIterationEnd();
   }
 
-  onLinkUp(link: LinkId, peer: MemberId, channel: LinkChannel | null, certified?: readonly string[]): void {
-    this.#links.onLinkUp(link, peer, channel, certified);
+  onLinkUp(link: LinkId, peer: MemberId, channel: LinkChannel | null, certificate?: PeerCertificate): void {
+    this.#links.onLinkUp(link, peer, channel, certificate);
   }
 
   onDialFailed(peer: MemberId, channel: LinkChannel, reason: string): void {

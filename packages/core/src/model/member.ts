@@ -59,6 +59,11 @@ export interface MemberInfo extends MemberAddresses {
   readonly state?: MemberRemovalState;
 }
 
+/** Whether a member is listed and has not been removed. A member that is still handing its data over is active. */
+export function isActive(member: MemberInfo | undefined): boolean {
+  return member !== undefined && member.state !== "left" && member.state !== "lost";
+}
+
 /** Finds a member by binary search, because this runs on the request path with up to a thousand members. `members` are sorted by ID. */
 export function memberOf(
   { members }: { readonly members: readonly MemberInfo[] },

@@ -36,13 +36,23 @@ export interface Transport {
   close(link: LinkId): void;
 }
 
+/** The verified TLS certificate of the other end of a connection. */
+export interface PeerCertificate {
+  /** The members that the certificate names. */
+  readonly names: readonly string[];
+  /** When the certificate was issued, as Unix time in ms. */
+  readonly issuedMs: number;
+  /** The `host:port` that presented the certificate, for the log. */
+  readonly address: string;
+}
+
 /** Callbacks through which the host reports link events to core. */
 export interface LinkInputs {
   /**
    * A link is connected. For a dialed link, `peer` and `channel` are as dialed; for an accepted link, `peer` is 0 until the other
-   * end identifies itself. `certified` lists the members named in the other end's certificate, and is absent if none was required.
+   * end identifies itself. `certificate` is absent if the other end has authenticated with the cluster secret instead.
    */
-  onLinkUp(link: LinkId, peer: MemberId, channel: LinkChannel | null, certified?: readonly string[]): void;
+  onLinkUp(link: LinkId, peer: MemberId, channel: LinkChannel | null, certificate?: PeerCertificate): void;
   onDialFailed(peer: MemberId, channel: LinkChannel, reason: string): void;
   /** Delivers received bytes, split at arbitrary points. `chunk` is valid only during the call. */
   onLinkBytes(link: LinkId, chunk: Bytes): void;

@@ -151,6 +151,8 @@ export class TestCluster {
     deliver(bytes);
   /** The member that answers when `peer` is dialed at `address`, or 0 if none does. A test may replace it. */
   route = (_from: MemberId, peer: MemberId, _address: Address): MemberId => peer;
+  /** Whether new links are authenticated by certificates instead of the cluster secret. */
+  hasCertificates = false;
   nowMs = 1_000;
   #links = 0;
 
@@ -436,8 +438,10 @@ export class TestCluster {
     near.other = far;
     owner.ends.set(near.link, near);
     other.ends.set(far.link, far);
-    owner.member?.onLinkUp(near.link, peer, channel);
-    other.member.onLinkUp(far.link, 0, null);
+    const certificateOf = ({ id }: TestMember) =>
+      this.hasCertificates ? { names: [`member-${id}`], issuedMs: 0, address: "" } : undefined;
+    owner.member?.onLinkUp(near.link, peer, channel, certificateOf(other));
+    other.member.onLinkUp(far.link, 0, null, certificateOf(owner));
   }
 }
 

@@ -18,6 +18,7 @@ import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
 import { ChangeReaders } from "./change-readers.fixture.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
 import { type ConditionalOptions, propose } from "./conditional.fixture.ts";
+import { running } from "../cluster/peers/fake-peer.fixture.ts";
 import { MessageText } from "./message-text.fixture.ts";
 import { askPage } from "./scan.fixture.ts";
 
@@ -119,6 +120,15 @@ export class Transcript {
     decide: ({ subject }) => this.#change({ kind: "decide", namespace: 1, regions: [subject] }),
     "set-weight": ({ subject, options }) =>
       this.#change({ kind: "weigh", member: atOf(options), weight: Number(subject) }),
+    lost: ({ subject }) => this.#change({ kind: "remove", member: Number(subject), state: "lost" }),
+    users: ({ subject }) => {
+      const { users } = running(this.#cluster.at(Number(subject)));
+      users.watch({
+        saved: null,
+        versionOf: () => 0,
+        onChanged: () => this.#say(`member ${subject} knows the users`),
+      });
+    },
     stored: ({ subject }) => {
       const isOfKey = (name: string): boolean => name.endsWith(subject) && isRecordKey(latin1Encode(name));
       const holders = this.#cluster.members.filter(({ storage }) => [...storage.rows.keys()].some(isOfKey));
@@ -203,6 +213,7 @@ export class Transcript {
       (options.get("policy") ?? "siblings") as ConflictPolicy,
       Number(options.get("regions") ?? 1),
     );
+    this.#cluster.hasCertificates = isOn("tls");
     if (isOn("majority")) {
       const regions = this.#cluster.topology.regions?.map(({ name }) => name) ?? [];
       this.#cluster.change(1, { kind: "decide", namespace: 1, regions });

@@ -20,7 +20,7 @@ import type { RemoteReceipt } from "./receipt.ts";
 
 /** The protocol versions this release speaks, oldest and newest. */
 export const PROTOCOL_MIN = 17;
-export const PROTOCOL_MAX = 17;
+export const PROTOCOL_MAX = 18;
 
 /** Message type numbers; never reused. Types from `FIRST_DATA_TYPE` on are accepted only after the handshake. */
 export const HELLO = 1;

@@ -1,4 +1,6 @@
 /** This member's recent authentication and permission failures, as shown by `ACL LOG`. Not shared with other members. */
+import type { AuditLog } from "./audit-log.ts";
+
 const ENTRIES_MAX = 128;
 const SAME_MS = 60_000;
 
@@ -21,16 +23,34 @@ export interface LogEntry extends RefusedAccess {
 }
 
 export class AccessLog {
+  readonly #auditLog: AuditLog;
   #entries: LogEntry[] = [];
   #lastId = 0;
+
+  constructor(auditLog: AuditLog) {
+    this.#auditLog = auditLog;
+  }
 
   /** The logged refusals, newest first. */
   get entries(): readonly LogEntry[] {
     return this.#entries;
   }
 
-  /** Records a refusal. A repeat within `SAME_MS` increments the existing entry's count instead of adding an entry. */
-  add(refused: RefusedAccess): void {
+  /**
+   * Records a refusal. A repeat within `SAME_MS` increments the existing entry's count instead of adding an entry. The audit log gets
+   * `what` instead of the object, because a key can be a secret.
+   */
+  add(refused: RefusedAccess, what: string): void {
+    const entry = { user: refused.username, address: refused.address, what };
+    this.#auditLog.record(
+      refused.reason === "auth"
+        ? { ...entry, action: "login", error: "WRONGPASS wrong password, or the user is disabled" }
+        : { ...entry, action: "denial", error: `NOPERM no permission for the ${refused.reason}` },
+    );
+    this.#keep(refused);
+  }
+
+  #keep(refused: RefusedAccess): void {
     const nowMs = Date.now();
     const same = this.#entries.find(
       ({ reason, context, object, username, updatedMs }) =>

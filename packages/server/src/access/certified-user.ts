@@ -1,16 +1,99 @@
-/** Logs in users by TLS client certificate, without a password. */
+/** Authenticates clients by their TLS certificates: users without a password, and members that connect to a client port. */
 import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
-import { certifiedNames } from "../tls/certified-name.ts";
-import type { User, Users } from "./users.ts";
+import { type MemberApi, type PeerCertificate, entryOf, isActive } from "@kvorum/core";
+import { certifiedNames, memberCertificateOf } from "../tls/certified-name.ts";
+import { newAccount } from "./account.ts";
+import type { AuditLog } from "./audit-log.ts";
+import { Permissions } from "./permissions.ts";
+import { CERTIFICATE, type User, type Users } from "./users.ts";
 
-/**
- * Returns the user named in the client's verified certificate. Null if there is no such certificate, or the user is
- * unknown or disabled.
- */
-export function certifiedUser(socket: Socket, cluster: string, users: Users): User | null {
-  if (!(socket instanceof TLSSocket && socket.authorized)) return null;
+export const CERTIFICATE_REVOKED =
+  "NOPERM this certificate was revoked when its member was removed; to add the machine again, issue a new certificate for it";
+
+/** A member that has lost its disk asks for its ID with `ADD-MEMBER`, which lets a member name only itself. `INIT` is harmless in a running cluster. */
+const MEMBER_RULES = ["+@monitoring", "+kv.admin|add-member", "+kv.admin|init"];
+
+interface CertifiedUserDeps {
+  readonly member: MemberApi;
+  readonly users: Users;
+  readonly auditLog: AuditLog;
+  /** Whether `tls.clientCertificates` lets users log in with a certificate. */
+  readonly acceptsUserCertificates: boolean;
+}
+
+/** Returns the user that a client is before it sends a password: the one named by its verified certificate, or else the guest. */
+export function certifiedUser(socket: Socket, deps: CertifiedUserDeps): User {
+  const { member, users, auditLog, acceptsUserCertificates } = deps;
+  if (!(socket instanceof TLSSocket && socket.authorized) || socket.destroyed) return users.guest;
+  const { cluster } = member.topology;
+  const certificate = memberCertificateOf(socket, cluster);
   const [name] = certifiedNames(socket.getPeerCertificate().subjectaltname, cluster, "user");
-  const user = name === undefined ? null : users.find(name);
-  return user?.account.isOn === true ? user : null;
+  const record = (user: string, error: string): void =>
+    auditLog.record({ action: "login", user, address: certificate.address, what: "certificate", error });
+  if (name !== undefined && acceptsUserCertificates) {
+    if (!users.areKnown) return untilUsersAreKnown(users);
+    const user = users.logIn(name, CERTIFICATE);
+    record(name, user === null ? "WRONGPASS the user does not exist or is disabled" : "");
+    return user ?? users.guest;
+  }
+  if (certificate.names.length === 0) return users.guest;
+  const login = new MemberLogin(certificate, deps);
+  if (login.isRevoked) record(login.name, CERTIFICATE_REVOKED);
+  else if (login.permissions !== users.nobody) record(login.name, "");
+  return login;
+}
+
+/** A certificate is checked only when a client connects. This login is revoked once the check is possible, so the client reconnects. */
+function untilUsersAreKnown(users: Users): User {
+  return {
+    ...users.guest,
+    permissions: users.nobody,
+    get isRevoked() {
+      return users.areKnown;
+    },
+  };
+}
+
+/** A client with a member's certificate. Its permissions are computed for each command, so they end when the member is removed. */
+class MemberLogin implements User {
+  readonly name: string;
+  readonly certificate: PeerCertificate;
+  readonly #deps: CertifiedUserDeps;
+  readonly #permissions: Permissions;
+
+  constructor(certificate: PeerCertificate, deps: CertifiedUserDeps) {
+    this.name = `member:${certificate.names[0]}`;
+    this.certificate = certificate;
+    this.#deps = deps;
+    this.#permissions = new Permissions(
+      { ...newAccount(this.name), commands: MEMBER_RULES },
+      deps.users.catalog,
+    );
+  }
+
+  get account(): User["account"] {
+    return this.#deps.users.guest.account;
+  }
+
+  get isRevoked(): boolean {
+    return this.#validNames().length === 0;
+  }
+
+  get permissions(): Permissions | null {
+    const { member, users } = this.#deps;
+    const names = this.#validNames();
+    if (names.length > 0 && !users.isClosed) return users.guest.permissions;
+    const named = member.topology.members.filter(
+      (each) => isActive(each) && names.includes(entryOf(each.name)),
+    );
+    if (users.areKnown) return named.length > 0 ? this.#permissions : users.nobody;
+    // A member that does not know the users may also have missed removals, so it trusts only its own certificate.
+    return named.some(({ id }) => id === member.id) ? users.repairer : users.nobody;
+  }
+
+  #validNames(): string[] {
+    const { names, issuedMs } = this.certificate;
+    return names.filter((name) => !this.#deps.member.revocations.has(name, issuedMs));
+  }
 }

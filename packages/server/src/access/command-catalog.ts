@@ -1,5 +1,6 @@
 /** Index of all commands by name and by category, for resolving ACL rules such as `+get` or `-@write`. */
 import { type Categorized, categoriesOf } from "./categories.ts";
+import { rolesOf } from "./roles.ts";
 
 export interface ListedCommand extends Categorized {
   /** The command's unique index in per-command tables, counted from 1. */
@@ -29,7 +30,7 @@ export class CommandCatalog {
       );
       // A container command such as `CONFIG` does nothing itself, so only its subcommands get categories.
       if (own.length > 0) continue;
-      for (const category of categoriesOf(each)) {
+      for (const category of [...categoriesOf(each), ...rolesOf(each)]) {
         const names = this.#byCategory.get(category);
         if (names === undefined) this.#byCategory.set(category, [each.name]);
         else names.push(each.name);

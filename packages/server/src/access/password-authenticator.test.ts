@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { AccessLog } from "./access-log.ts";
 import { OPEN_ACCOUNT } from "./account.ts";
+import { AuditLog } from "./audit-log.ts";
 import { PasswordAuthenticator } from "./password-authenticator.ts";
 
 const CHECK_MS = 50;
@@ -16,17 +17,23 @@ function makeLogins() {
   const user = { name: "ann", account, permissions: null };
   const checked: string[] = [];
   const answers: string[] = [];
+  const auditLog = new AuditLog({ event: () => undefined, fatal: () => undefined });
   const authenticator = new PasswordAuthenticator({
-    users: { find: () => user, all: () => [user] },
-    events: { event: () => undefined, fatal: () => undefined },
-    log: new AccessLog(),
+    users: {
+      areKnown: true,
+      find: () => user,
+      all: () => [user],
+      logIn: (_name, credential) => (user.account.passwords.includes(credential) ? user : null),
+    },
+    auditLog,
+    log: new AccessLog(auditLog),
     isPassword: (password, kept) => {
       checked.push(password);
       return new Promise((resolve) => setTimeout(() => resolve(password === kept), CHECK_MS));
     },
   });
-  const logIn = async (password: string, host = "10.0.0.1"): Promise<void> => {
-    const answer = await authenticator.check("ann", password, `${host}:1234`);
+  const logIn = async (password: string, host = "10.0.0.1", name = "ann"): Promise<void> => {
+    const answer = await authenticator.check(name, password, `${host}:1234`);
     answers.push(typeof answer === "string" ? (answer.split(" ")[0] ?? "") : "OK");
   };
   const setPasswords = (...passwords: string[]): void => void (user.account = { ...account, passwords });
@@ -52,8 +59,8 @@ test("a host that guesses passwords is limited to a tenth of a core and does not
   const { logIn, checked, answers } = makeLogins();
   for (let guess = 0; guess < 100; guess++) void logIn(`guess-${guess}`);
   await vi.advanceTimersByTimeAsync(5_000);
-  // The first two checks started at full speed, before a wrong password made the host a suspect.
-  expect(checked.length).toBe(2 + (0.1 * 5_000) / CHECK_MS);
+  // The first four checks ran at full speed, before their wrong passwords made the host a suspect.
+  expect(checked.length).toBe(4 + (0.1 * 5_000) / CHECK_MS);
   void logIn("right", "10.0.0.2");
   await vi.advanceTimersByTimeAsync(CHECK_MS);
   expect(new Set(answers)).toEqual(new Set(["OVERLOADED", "WRONGPASS", "OK"]));
@@ -61,7 +68,7 @@ test("a host that guesses passwords is limited to a tenth of a core and does not
 
 test("a password rejected because the queue was full is checked on the next attempt", async () => {
   const { logIn, answers } = makeLogins();
-  for (let guess = 0; guess < 100; guess++) void logIn(`guess-${guess}`);
+  for (let guess = 0; guess < 50; guess++) void logIn(`guess-${guess}`);
   void logIn("right");
   await vi.advanceTimersByTimeAsync(ANSWERED_MS);
   expect(answers).not.toContain("OK");
@@ -114,12 +121,14 @@ test.each([
 
 test("a host with too many wrong guesses is blocked temporarily, and other hosts are unaffected", async () => {
   const { logIn, answers } = await afterFirstLogin();
-  for (let guess = 0; guess < 100; guess++) void logIn(`guess-${guess}`);
-  await Promise.all([logIn("right"), logIn("right", "10.0.0.2")]);
-  expect(answers).toEqual(["OVERLOADED", "OK"]);
-  await vi.advanceTimersByTimeAsync(1_000);
+  for (let guess = 0; guess < 200; guess++) void logIn(`guess-${guess}`);
+  void logIn("right");
+  await vi.advanceTimersByTimeAsync(ANSWERED_MS);
+  expect(answers).not.toContain("OK");
+  await logIn("right", "10.0.0.2");
+  await vi.advanceTimersByTimeAsync(10 * ANSWERED_MS);
   await logIn("right");
-  expect(answers.at(-1)).toBe("OK");
+  expect([answers.indexOf("OK") < answers.length - 1, answers.at(-1)]).toEqual([true, "OK"]);
 });
 
 test("clients with an outdated password do not lock out the others on their host", async () => {
@@ -127,4 +136,16 @@ test("clients with an outdated password do not lock out the others on their host
   for (let client = 0; client < 1_000; client++) void logIn("outdated");
   await logIn("right");
   expect(answers).toEqual(["OK"]);
+});
+
+test.each([
+  [120, 0],
+  [1_000, 0],
+  [120, 2],
+])("%d users log in at once from one host, beside %d outdated passwords", async (count, outdated) => {
+  const { logIn, answers } = makeLogins();
+  for (let at = 0; at < 50 * outdated; at++) void logIn(`outdated-${at % outdated}`);
+  for (let at = 0; at < count; at++) void logIn("right", "10.0.0.1", `user-${at}`);
+  await vi.advanceTimersByTimeAsync(count * CHECK_MS);
+  expect(answers.filter((answer) => answer === "OK")).toHaveLength(count);
 });

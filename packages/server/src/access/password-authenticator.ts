@@ -1,20 +1,21 @@
 /**
  * Checks passwords. A check costs tens of milliseconds of CPU, so identical attempts share one check and its result is cached.
- * Hosts that have sent a wrong password ("suspects") share a tenth of a core, and each further refusal is delayed longer.
+ * Hosts that have sent several wrong passwords ("suspects") share a tenth of a core, and each further refusal is delayed longer.
  * `GuessLimiter` bounds how many passwords a host can try, also against the cache.
  */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
-import type { Events } from "@kvorum/core";
-import { EventThrottle } from "../observability/event-throttle.ts";
 import type { AccessLog } from "./access-log.ts";
+import type { AuditLog } from "./audit-log.ts";
 import { CheckQueue } from "./check-queue.ts";
 import { GuessLimiter } from "./guess-limiter.ts";
 import { isPassword, hashPassword } from "./password.ts";
-import type { User, Users } from "./users.ts";
+import { NO_PASSWORD, USERS_UNKNOWN, type User, type Users } from "./users.ts";
 
 /** Few checks run concurrently, because each occupies a thread of the pool that file reads and fsyncs also need. */
 const CHECKS = { runningMax: 2, waitingMax: 1_024, restFactor: 0 };
 const SUSPECT_CHECKS = { runningMax: 1, waitingMax: 16, restFactor: 9 };
+/** A host may send this many wrong passwords in a row without becoming a suspect: some of its clients may have outdated ones. */
+const WRONG_TOLERATED = 3;
 const ATTEMPTS_MAX = 2_048;
 const FIRST_DELAY_MS = 100;
 const DELAY_MS_MAX = 5_000;
@@ -26,8 +27,8 @@ const TOO_MANY_WRONG =
   "OVERLOADED too many failed authentication attempts from this IP address; try again in a second";
 
 interface PasswordAuthenticatorDeps {
-  readonly users: Pick<Users, "find" | "all">;
-  readonly events: Events;
+  readonly users: Pick<Users, "areKnown" | "find" | "all" | "logIn">;
+  readonly auditLog: AuditLog;
   readonly log: AccessLog;
   /** Replaces the password check, so that tests can count calls. */
   readonly isPassword?: typeof isPassword;
@@ -44,8 +45,9 @@ export class PasswordAuthenticator {
   readonly #verifiedHmacs = new Map<string, Buffer>();
   /** Number of consecutive wrong passwords from each client host. */
   readonly #failures = new Map<string, number>();
+  /** Like `#failures`, but a password that a client keeps retrying counts once. */
+  readonly #wrongChecks = new Map<string, number>();
   readonly #guesses = new GuessLimiter();
-  readonly #throttle = new EventThrottle();
   /** Recent and running checks, keyed by an HMAC of the user name, the stored hashes and the offered password. */
   readonly #attempts = new Map<string, Promise<PasswordCheckResult>>();
   readonly #checks = new CheckQueue(CHECKS);
@@ -62,30 +64,48 @@ export class PasswordAuthenticator {
    * client's `host:port`.
    */
   async check(name: string, password: string, address: string): Promise<User | string> {
-    const user = this.#deps.users.find(name);
-    const account = user?.account.isOn === true ? user.account : null;
-    if (user !== null && account?.needsNoPassword === true) return user;
+    const { users, auditLog, log } = this.#deps;
     const host = address.slice(0, address.lastIndexOf(":"));
-    // Refuse before the password is examined, so that neither the reply nor its timing depends on it.
-    if (!this.#guesses.allows(host)) return TOO_MANY_WRONG;
-    const stored = account?.passwords ?? [];
+    const result = users.areKnown ? await this.#logIn(name, password, host) : USERS_UNKNOWN;
+    // An unknown name may be a password that was typed in the wrong place, so it is not logged.
+    const username = users.find(name) === null ? "(unknown)" : name;
+    if (result === WRONG_PASSWORD) {
+      log.add({ reason: "auth", object: "AUTH", username, address }, "password");
+      await this.#delayRefusal(host);
+    } else {
+      const error = typeof result === "string" ? result : "";
+      auditLog.record({ action: "login", user: username, address, what: "password", error });
+    }
+    return result;
+  }
+
+  async #logIn(name: string, password: string, host: string): Promise<User | string> {
+    const { users } = this.#deps;
+    const open = users.logIn(name, NO_PASSWORD);
+    if (open !== null) return open;
+    // The limit applies before the password is examined, so that neither the reply nor its timing depends on it.
+    const checkResult = await this.#guesses.admit(host, () => this.#match(name, password, host));
+    if (checkResult === null) return TOO_MANY_WRONG;
+    if (checkResult === "full") return TOO_MANY;
+    // The password may have been removed, or the user disabled, while the check ran.
+    const user = checkResult.matchedHash === null ? null : users.logIn(name, checkResult.matchedHash);
+    if (user !== null) this.#failures.delete(host);
+    return user ?? WRONG_PASSWORD;
+  }
+
+  async #match(name: string, password: string, host: string): Promise<PasswordCheckResult> {
+    const account = this.#deps.users.find(name)?.account;
+    const stored = account?.isOn === true ? account.passwords : [];
     const hmac = createHmac("sha256", this.#secret).update(password).digest();
-    const isKnown = stored.some((each) => {
+    const matchedHash = stored.find((each) => {
       const verified = this.#verifiedHmacs.get(each);
       return verified !== undefined && timingSafeEqual(verified, hmac);
     });
-    if (!isKnown) {
-      const checkResult = await this.#attempt(name, stored, password, host);
-      if (checkResult === "full") return TOO_MANY;
-      const { matchedHash } = checkResult;
-      // Look the user up again: the password may have been removed, or the user disabled, while the check ran.
-      const now = this.#deps.users.find(name)?.account;
-      if (matchedHash === null || now?.isOn !== true || !now.passwords.includes(matchedHash))
-        return this.#refuse(user === null ? null : name, host, address);
-      this.#remember(matchedHash, hmac);
-    }
-    this.#failures.delete(host);
-    return user ?? WRONG_PASSWORD;
+    if (matchedHash !== undefined) return { matchedHash };
+    const checkResult = await this.#attempt(name, stored, password, host);
+    if (checkResult !== "full" && checkResult.matchedHash !== null)
+      this.#remember(checkResult.matchedHash, hmac);
+    return checkResult;
   }
 
   #attempt(
@@ -99,25 +119,27 @@ export class PasswordAuthenticator {
       .digest("base64");
     const known = this.#attempts.get(id);
     if (known !== undefined) return known;
-    const refund = this.#guesses.charge(host);
-    const checkResult = this.#queue(host, async () => {
-      const matchedHash = await this.#find(stored, password);
-      if (matchedHash !== null) refund();
-      return { matchedHash };
-    });
+    const settle = this.#guesses.reserve(host);
+    const checkResult = this.#queue(host, async () => ({ matchedHash: await this.#find(stored, password) }));
     keepNewest(this.#attempts, id, checkResult, ATTEMPTS_MAX);
-    const forget = (): void => void this.#attempts.delete(id);
-    checkResult.then((result) => (result === "full" ? forget() : undefined), forget);
+    const onEnd = (result: PasswordCheckResult): void => {
+      if (result === "full") this.#attempts.delete(id);
+      else if (result.matchedHash !== null) this.#wrongChecks.delete(host);
+      else keepNewest(this.#wrongChecks, host, (this.#wrongChecks.get(host) ?? 0) + 1, ADDRESSES_MAX);
+      // A password that was not checked counts as a guess, because it was compared with the cache.
+      settle(result !== "full" && result.matchedHash !== null);
+    };
+    checkResult.then(onEnd, () => onEnd("full"));
     return checkResult;
   }
 
   /**
-   * Runs `check` in the normal queue, or in the slow queue if `host` has sent a wrong password, even while this check was waiting.
+   * Runs `check` in the normal queue, or in the slow queue if `host` has become a suspect, even while this check was waiting.
    */
   async #queue(host: string, check: () => Promise<PasswordCheckResult>): Promise<PasswordCheckResult> {
-    const unlessSuspect = async (): Promise<PasswordCheckResult | null> =>
-      this.#failures.has(host) ? null : check();
-    const checkResult = this.#failures.has(host) ? null : await this.#checks.run(unlessSuspect);
+    const isSuspect = (): boolean => (this.#wrongChecks.get(host) ?? 0) > WRONG_TOLERATED;
+    const unlessSuspect = async (): Promise<PasswordCheckResult | null> => (isSuspect() ? null : check());
+    const checkResult = isSuspect() ? null : await this.#checks.run(unlessSuspect);
     return checkResult ?? this.#suspectChecks.run(check);
   }
 
@@ -135,24 +157,12 @@ export class PasswordAuthenticator {
     this.#verifiedHmacs.set(stored, hmac);
   }
 
-  /**
-   * Logs a failed login and resolves to the error after a growing delay. `name` is null for an unknown user: such a
-   * name may be a password typed in the wrong place, so it is not logged.
-   */
-  async #refuse(name: string | null, host: string, address: string): Promise<string> {
-    const { events, log } = this.#deps;
+  /** Waits longer with each consecutive failure of `host`. */
+  async #delayRefusal(host: string): Promise<void> {
     const times = (this.#failures.get(host) ?? 0) + 1;
     keepNewest(this.#failures, host, times, ADDRESSES_MAX);
-    const username = name ?? "(unknown)";
-    log.add({ reason: "auth", object: "AUTH", username, address });
-    const others = this.#throttle.admit(performance.now());
-    if (others !== null) {
-      const text = `wrong password for ${name === null ? "an unknown user" : `user ${name}`} from ${address}`;
-      events.event("warn", "login-failed", text, { user: username, address, others });
-    }
     const delayMs = Math.min(DELAY_MS_MAX, FIRST_DELAY_MS * 2 ** Math.min(times - 1, 10));
     await new Promise((resolve) => setTimeout(resolve, delayMs));
-    return WRONG_PASSWORD;
   }
 }
 

@@ -3,7 +3,7 @@
  * keeps Redis's `#hash` and `!hash` rules working, which name a password by its SHA-256. scrypt is deliberately slow
  * (tens of milliseconds), so it runs in the thread pool.
  */
-import { createHash, randomBytes, scrypt, timingSafeEqual } from "node:crypto";
+import { createHash, randomBytes, scrypt, scryptSync, timingSafeEqual } from "node:crypto";
 
 const LOG2_COST = 14;
 const BLOCK = 8;
@@ -29,10 +29,20 @@ export function newScryptParams(): string {
  * Returns the stored form of the password whose `redisHash` is `hash`. Cost and salt come from `like`: the result of `newScryptParams`, or
  * another stored password. All passwords of a user share them, so that equal passwords have equal stored forms.
  */
-export async function storedFormOfHash(hash: string, like: string): Promise<string> {
-  const [name, cost, block, salt = ""] = like.split(":");
-  const derived = await derive(hash, Buffer.from(salt, "base64url"), Number(cost), Number(block));
-  return [name, cost, block, salt, derived.toString("base64url")].join(":");
+export function storedFormOfHash(hash: string, like: string): Promise<string> {
+  const { prefix, salt, options } = paramsOf(like);
+  return new Promise((resolve, reject) => {
+    scrypt(hash, salt, BYTES, options, (error, derived) => {
+      if (error === null) resolve(`${prefix}:${derived.toString("base64url")}`);
+      else reject(error);
+    });
+  });
+}
+
+/** Like `storedFormOfHash`, but blocks the event loop. Only for the initial password, which is hashed at most twice. */
+export function storedFormNow(password: string, like: string): string {
+  const { prefix, salt, options } = paramsOf(like);
+  return `${prefix}:${scryptSync(redisHash(password), salt, BYTES, options).toString("base64url")}`;
 }
 
 /** Whether a text has the form that `hashPassword` returns. Another cost could make every login fail or take minutes. */
@@ -51,12 +61,11 @@ export function passwordId(stored: string): string {
   return createHash("sha256").update(stored).digest("hex").slice(0, 16);
 }
 
-function derive(hash: string, salt: Buffer, log2Cost: number, block: number): Promise<Buffer> {
-  const options = { N: 2 ** log2Cost, r: block, p: 1, maxmem: MEMORY_BYTES_MAX };
-  return new Promise((resolve, reject) => {
-    scrypt(hash, salt, BYTES, options, (error, derived) => {
-      if (error === null) resolve(derived);
-      else reject(error);
-    });
-  });
+function paramsOf(like: string) {
+  const [name, cost, block, salt = ""] = like.split(":");
+  return {
+    prefix: [name, cost, block, salt].join(":"),
+    salt: Buffer.from(salt, "base64url"),
+    options: { N: 2 ** Number(cost), r: Number(block), p: 1, maxmem: MEMORY_BYTES_MAX },
+  };
 }

@@ -3,7 +3,7 @@
  * full permissions has no `Permissions` object and skips all checks.
  */
 import type { Bytes, NamespaceId, Topology } from "@kvorum/core";
-import { type Account, ALL_KEYS, keyRuleOf } from "./account.ts";
+import { type Account, ALL_KEYS, DEFAULT_USER, keyRuleOf } from "./account.ts";
 import type { CommandCatalog } from "./command-catalog.ts";
 import type { CommandAcl } from "./command-acl.ts";
 import { globMatchesKey } from "./glob.ts";
@@ -133,4 +133,20 @@ function patternOf(pattern: string): KeyPattern {
 
 export function mayAll({ commands, keys, namespaces }: Account): boolean {
   return commands.every((rule) => rule === "+@all") && keys.includes(ALL_KEYS) && namespaces.includes("*");
+}
+
+/**
+ * Whether the user `author` may create, change or delete `account`. An administrator, whose rules begin with `+@all`, always may. Any other
+ * user must have all permissions of that account itself, so that a category such as `@admin` does not lead to full access.
+ */
+export function mayManage(author: Account, account: Account, catalog: CommandCatalog): boolean {
+  if (author.commands[0] === "+@all" || author.name === DEFAULT_USER) return true;
+  const [own, other] = [new Permissions(author, catalog), new Permissions(account, catalog)];
+  return (
+    account.commands[0] !== "+@all" &&
+    account.name !== DEFAULT_USER &&
+    (catalog.rowsOf("@all") ?? []).every((row) => own.mayRun(row) || !other.mayRun(row)) &&
+    account.keys.every((rule) => author.keys.includes(ALL_KEYS) || author.keys.includes(rule)) &&
+    account.namespaces.every((name) => own.mayUseNamed(name))
+  );
 }

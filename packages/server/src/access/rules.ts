@@ -13,7 +13,7 @@ const PASSWORD_WORDS_MAX = 2 * PASSWORDS_MAX;
 /** Matches a rule word that adds or removes a password. Such a word must never be logged or echoed. */
 export const PASSWORD_WORD = /^[><#!]/;
 
-/** An invalid `ACL SETUSER` rule. The message is the error reply, in Redis's format. */
+/** A refused change of users, such as an invalid rule. The message is the error reply, in Redis's format. */
 export class RuleError extends Error {}
 
 /** Applies the rule words to `before` in order, and returns the resulting account. Rejects with `RuleError`. */
@@ -165,6 +165,17 @@ function withCommand(commands: readonly string[], rule: string, catalog: Command
 
 function without(list: readonly string[], ...words: readonly string[]): string[] {
   return list.filter((each) => !words.includes(each));
+}
+
+/** Returns a word of `ACL SETUSER` for the audit log. A word that is not a rule may be a password without its `>`, and is masked too. */
+export function maskedRule(word: string, catalog: CommandCatalog): string {
+  if (PASSWORD_WORD.test(word)) return `${word[0]}…`;
+  try {
+    changeOf(newAccount(""), word, catalog);
+    return word;
+  } catch {
+    return "…";
+  }
 }
 
 function wrong(word: string, text: string, code = "ERR"): RuleError {

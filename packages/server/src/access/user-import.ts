@@ -2,7 +2,7 @@
 import { type Account, newAccount } from "./account.ts";
 import { isStoredForm } from "./password.ts";
 import { PASSWORDS_MAX, RuleError, edit, wordsOf } from "./rules.ts";
-import type { Users } from "./users.ts";
+import type { Users, UsersEdit } from "./users.ts";
 
 export interface Imported {
   readonly added: string[];
@@ -10,9 +10,8 @@ export interface Imported {
   readonly problems: string[];
 }
 
-/** Throws `RuleError` before anything is written, or `StoreError`. Safe to repeat. */
-export async function importUsers(users: Users, accounts: readonly Account[]): Promise<Imported> {
-  const result: Imported = { added: [], problems: [] };
+/** Validates `accounts`, and returns the change that adds them. Throws `RuleError`. */
+export async function importOf(users: Users, accounts: readonly Account[]): Promise<UsersEdit<Imported>> {
   // The document comes from a client, so it has to pass the checks of `ACL SETUSER`.
   for (const account of accounts) {
     await edit(newAccount(account.name), wordsOf({ ...account, passwords: [] }), users.catalog);
@@ -21,23 +20,25 @@ export async function importUsers(users: Users, accounts: readonly Account[]): P
         `ERR the password hashes of user '${account.name}' are invalid; nothing was written`,
       );
   }
-  for (const account of accounts) {
-    const { name, isOn, needsNoPassword } = account;
-    let found = users.find(name)?.account ?? null;
-    if (found === null && users.needsPasswords && isOn && needsNoPassword) {
-      result.problems.push(
-        `user ${name} was not restored: it has no password, and this cluster requires one for every user`,
-      );
-      continue;
+  return async (existing) => {
+    const result: Imported = { added: [], problems: [] };
+    for (const account of accounts) {
+      const { name, isOn, needsNoPassword } = account;
+      const found = existing.get(name);
+      if (found === undefined && users.needsPasswords && isOn && needsNoPassword)
+        result.problems.push(
+          `user ${name} was not restored: it has no password, and this cluster requires one for every user`,
+        );
+      else if (found === undefined) {
+        existing.set(name, account);
+        result.added.push(name);
+      } else if (rulesOf(found) !== rulesOf(account))
+        result.problems.push(
+          `user ${name} already exists and was not changed; its rules in the backup are: ${rulesOf(account)}`,
+        );
     }
-    if (found === null) await users.change(name, async (before) => (found = before) ?? account);
-    if (found === null) result.added.push(name);
-    else if (rulesOf(found) !== rulesOf(account))
-      result.problems.push(
-        `user ${name} already exists and was not changed; its rules in the backup are: ${rulesOf(account)}`,
-      );
-  }
-  return result;
+    return result;
+  };
 }
 
 /** Hashes are salted, so they cannot show whether two passwords are equal. */

@@ -1,10 +1,17 @@
 /**
- * This member's view of the cluster's users. The member polls for changes and keeps a copy on its own disk, so that
- * after a restart it can authenticate clients even without the other members.
+ * The cluster's users and the logins at this member. Core keeps the list current (`UserList`). A login lasts only as long as the
+ * credential that it was made with (ADR 98).
  */
-import { existsSync, readFileSync } from "node:fs";
-import type { Events, MemberApi } from "@kvorum/core";
-import { writeDurably } from "../files/durable.ts";
+import {
+  type Bytes,
+  type Events,
+  type MemberApi,
+  type PeerCertificate,
+  type Task,
+  TaskError,
+  runTask,
+} from "@kvorum/core";
+import { EventThrottle } from "../observability/event-throttle.ts";
 import {
   type Account,
   type Accounts,
@@ -15,16 +22,26 @@ import {
   readAccounts,
 } from "./account.ts";
 import type { CommandCatalog } from "./command-catalog.ts";
-import { hashPassword } from "./password.ts";
+import { newScryptParams, storedFormNow } from "./password.ts";
 import { mayAll, Permissions } from "./permissions.ts";
-import { StoreError, UserStore } from "./user-store.ts";
+import { RuleError } from "./rules.ts";
+import { UsersFile } from "./users-file.ts";
 
-/** Polling interval, short enough that every member sees a change of users within a second. */
-const POLL_INTERVAL_MS = 400;
 /** Attempts of one change's compare-and-set, which fails when another client changes the users concurrently. */
 const TRIES_MAX = 20;
 const USERS_MAX = 1_000;
 const NO_ACCOUNTS: Accounts = { changedMs: 0, users: [] };
+const REPORT_EVERY_MS = 60_000;
+
+/** The credentials of logins without a password. The credential of any other login is the stored form of its password. */
+export const NO_PASSWORD = "nopass";
+export const CERTIFICATE = "certificate";
+
+export const USERS_UNKNOWN =
+  "LOADING this member is not serving requests yet: it is waiting for the other members to tell it the cluster's users, or for 'kvorum init'; nothing was done. Try another member, or start the members that are down";
+
+/** What an operator needs to diagnose and repair a member that cannot fetch the users. */
+const REPAIR_RULES = ["+@monitoring", "+kv.admin|init", "+kv.admin|keep-copy", "+kv.admin|abandon-members"];
 
 /** The user of a connection. The object is updated in place when the user's rules change. */
 export interface User {
@@ -32,10 +49,18 @@ export interface User {
   readonly account: Account;
   /** Null if the user has full permissions. */
   readonly permissions: Permissions | null;
+  /** Whether the credential of this login is no longer valid. That is permanent, and the login has no permissions. */
+  readonly isRevoked?: boolean;
+  /** Set if the client has presented a member's certificate. */
+  readonly certificate?: PeerCertificate;
 }
 
 /** Users are mutated in place, so that a change applies immediately to the connections that hold them. */
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
+
+interface Login extends Writable<User> {
+  credential: string;
+}
 
 export interface UsersDeps {
   readonly member: MemberApi;
@@ -45,34 +70,51 @@ export interface UsersDeps {
   readonly initialPassword: string | null;
   /** Path of the local copy of the users, or null to keep no copy. */
   readonly file: string | null;
+  /** Schedules the end of the event-loop iteration, at which the member sends its requests. */
+  readonly arm: () => void;
+  /** Called when logins have been revoked. */
+  readonly onRevoked: () => void;
 }
 
-/** Callback that maps a user's account (null if there is none) to the new account, or to null to delete the user. */
-export type UserEdit = (before: Account | null) => Promise<Account | null>;
+/** Changes the accounts, which are keyed by name. It runs again if another client has changed them concurrently. */
+export type UsersEdit<Result> = (accounts: Map<string, Account>) => Promise<Result>;
 
 export class Users {
   readonly catalog: CommandCatalog;
   /** The user of connections that have not logged in. Has the permissions of `default` if that needs no password, otherwise none. */
   readonly guest: Writable<User>;
+  readonly nobody: Permissions;
+  readonly repairer: Permissions;
   readonly #deps: UsersDeps;
-  readonly #store: UserStore;
-  readonly #nobody: Permissions;
-  readonly #users = new Map<string, Writable<User>>();
+  readonly #file: UsersFile | null;
+  readonly #throttle = new EventThrottle(REPORT_EVERY_MS);
+  #users = new Map<string, User>();
+  /** The logins of each user. Connections that used the same credential share one. */
+  readonly #logins = new Map<string, Login[]>();
   /** The accounts stored in the cluster, without the implicit `default` user. */
   #accounts = NO_ACCOUNTS;
-  #default: Account = OPEN_ACCOUNT;
-  #timer: NodeJS.Timeout | null = null;
-  #isPolling = false;
+  readonly #default: Account = OPEN_ACCOUNT;
 
   constructor(deps: UsersDeps) {
+    const { catalog, file, member } = deps;
     this.#deps = deps;
-    this.catalog = deps.catalog;
-    this.#store = new UserStore(deps.member);
-    this.#nobody = new Permissions(null, deps.catalog);
-    // Lock `default` for now: no password matches until `start` has hashed the initial password.
-    if (deps.initialPassword !== null) this.#default = { ...OPEN_ACCOUNT, needsNoPassword: false };
-    this.guest = { name: DEFAULT_USER, account: OPEN_ACCOUNT, permissions: null };
-    this.#use(this.#readLocalCopy());
+    this.catalog = catalog;
+    this.nobody = new Permissions(null, catalog);
+    this.repairer = new Permissions({ ...OPEN_ACCOUNT, commands: REPAIR_RULES }, catalog);
+    this.guest = { name: DEFAULT_USER, account: OPEN_ACCOUNT, permissions: this.nobody };
+    if (this.needsPasswords)
+      this.#default = {
+        ...OPEN_ACCOUNT,
+        needsNoPassword: false,
+        passwords: [this.#initialPassword(newScryptParams())],
+      };
+    this.#file = file === null ? null : new UsersFile(file, (text) => this.#report(text));
+    member.users.watch({
+      saved: this.#file?.saved ?? null,
+      versionOf: (value) => this.#versionOf(value),
+      onChanged: () => this.#update(),
+    });
+    this.#update();
   }
 
   /**
@@ -82,24 +124,17 @@ export class Users {
     return this.#deps.initialPassword !== null;
   }
 
-  /** Hashes the initial password and starts polling for changes of users. Resolves after the first poll. */
-  async start(): Promise<void> {
-    const { initialPassword } = this.#deps;
-    if (initialPassword !== null) {
-      this.#default = {
-        ...this.#default,
-        passwords: [await hashPassword(Buffer.from(initialPassword).toString("latin1"))],
-      };
-      this.#use(this.#accounts);
-    }
-    this.#timer = setInterval(() => void this.#poll(), POLL_INTERVAL_MS).unref();
-    await this.#poll();
+  /** False until this member has fetched the users after its start. Nobody can log in until then. */
+  get areKnown(): boolean {
+    return this.#deps.member.users.isKnown;
   }
 
-  stop(): void {
-    if (this.#timer !== null) clearInterval(this.#timer);
+  /** Whether clients must log in. */
+  get isClosed(): boolean {
+    return this.guest.permissions === this.nobody;
   }
 
+  /** Returns a user's current rules. Unlike the result of `logIn`, the object is not updated. */
   find(name: string): User | null {
     return this.#users.get(name) ?? null;
   }
@@ -109,116 +144,128 @@ export class Users {
     return [...this.#users.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  /** Whether clients must log in. */
-  get isClosed(): boolean {
-    return this.guest.permissions === this.#nobody;
+  /** Returns the user for a connection that has proven `credential`, or null if the user does not accept it now. */
+  logIn(name: string, credential: string): User | null {
+    const user = this.find(name);
+    if (!this.areKnown || user === null || !accepts(user.account, credential)) return null;
+    const logins = this.#logins.get(name) ?? [];
+    const login = logins.find((each) => each.credential === credential) ?? { ...user, credential };
+    if (!logins.includes(login)) this.#logins.set(name, [...logins, login]);
+    return login;
   }
 
   /**
-   * Applies `edit` to the user `name`. Resolves once a majority has stored the change and this member uses it. Throws
-   * `StoreError`, or any error from `edit`.
+   * Applies `edit` to the latest users, atomically. Resolves once a majority has stored the change and this member uses it. Throws
+   * `TaskError`, `RuleError`, or any error from `edit`.
    */
-  async change(name: string, edit: UserEdit): Promise<void> {
+  async change<Result>(edit: UsersEdit<Result>): Promise<Result> {
+    const { member } = this.#deps;
     for (let tries = 0; tries < TRIES_MAX; tries++) {
-      const before = await this.#store.read();
-      const known = before === null ? this.#accounts : readAccounts(Buffer.from(before).toString());
-      if (known === null)
-        throw new StoreError(
-          "UNSUPPORTED the user list was written by a different kvorum release; change users through a member that runs that release",
-        );
-      const old =
-        known.users.find((account) => account.name === name) ??
-        (name === DEFAULT_USER ? this.#default : null);
-      const account = await edit(old);
-      if (old === null && account === null) return;
-      const others = known.users.filter((each) => each.name !== name);
-      const next = account === null ? others : [...others, account];
-      if (next.length > USERS_MAX)
-        throw new StoreError(`LIMIT a cluster can have at most ${USERS_MAX} users`);
-      const changedMs = Math.max(known.changedMs + 1, this.#deps.member.nowMs());
-      if (!(await this.#store.replace(before, Buffer.from(accountsText(next, changedMs))))) continue;
-      this.#adopt({ changedMs, users: next });
-      return;
+      const stored = await this.#read();
+      const known = this.#accounts;
+      const accounts = new Map([...this.#users].map(([name, { account }]) => [name, account]));
+      const result = await edit(accounts);
+      const next = [...accounts.values()].filter((account) => account !== this.#default);
+      if (accountsText(next) === accountsText(known.users)) return result;
+      if (next.length > USERS_MAX) throw new RuleError(`LIMIT a cluster can have at most ${USERS_MAX} users`);
+      const changedMs = Math.floor(Math.max(known.changedMs + 1, member.nowMs()));
+      if (await this.#run(member.users.replace(stored, Buffer.from(accountsText(next, changedMs)))))
+        return result;
     }
-    throw new StoreError(
+    throw new RuleError(
       "OVERLOADED other clients are changing users concurrently; nothing was written; try again",
     );
   }
 
-  /** The stored users with their password hashes, as a document for a backup. Throws `StoreError`. */
+  /** The latest users with their password hashes, as a document for a backup. Throws like `change`. */
   async document(): Promise<Uint8Array> {
-    return (await this.#store.read()) ?? Buffer.from(accountsText([]));
+    await this.#read();
+    return Buffer.from(accountsText(this.#accounts.users, this.#accounts.changedMs));
   }
 
-  async #poll(): Promise<void> {
-    if (this.#isPolling) return;
-    this.#isPolling = true;
-    const update = await this.#store.readIfChanged();
-    this.#isPolling = false;
-    if (update === null) return;
-    const accounts = readAccounts(Buffer.from(update.value).toString());
-    if (accounts === null)
-      this.#report(
-        "the cluster's user list was written by a different kvorum release and cannot be read; this member keeps using its previous copy",
-      );
-    else if (!update.mayBeStale || accounts.changedMs >= this.#accounts.changedMs) this.#adopt(accounts);
+  /** Resolves when the local copy is up to date, or could not be written. */
+  async save(): Promise<void> {
+    if (this.areKnown) await this.#file?.save(accountsText(this.#accounts.users, this.#accounts.changedMs));
   }
 
-  #adopt(accounts: Accounts): void {
-    this.#use(accounts);
-    const { file } = this.#deps;
-    if (file === null) return;
-    try {
-      writeDurably(file, () => accountsText(accounts.users, accounts.changedMs));
-    } catch (error) {
-      this.#report(`cannot write the local copy of the user list: ${String(error)}`);
-    }
-  }
-
-  /**
-   * Reads the local copy of the users. A copy that exists and cannot be read may have given `default` a password, so that user is
-   * locked until the cluster's users have been read.
-   */
-  #readLocalCopy(): Accounts {
-    const { file, initialPassword } = this.#deps;
-    if (file === null || !existsSync(file)) return NO_ACCOUNTS;
-    try {
-      const accounts = readAccounts(readFileSync(file, "utf8"));
-      if (accounts !== null) return accounts;
-    } catch {
-      // Reported below, in the same way as a malformed file.
-    }
-    this.#report(
-      `${file} cannot be read; clients may be refused until this member has fetched the user list from other members`,
+  async #read(): Promise<Bytes | null> {
+    const stored = await this.#run(this.#deps.member.users.read());
+    if (stored === null || this.#versionOf(stored) !== null) return stored;
+    throw new RuleError(
+      "UNSUPPORTED the user list was written by a different kvorum release; use a member that runs that release",
     );
-    return initialPassword === null ? { changedMs: 0, users: [newAccount(DEFAULT_USER)] } : NO_ACCOUNTS;
   }
 
-  #use(accounts: Accounts): void {
-    this.#accounts = accounts;
-    const isThere = accounts.users.some(({ name }) => name === DEFAULT_USER);
-    const all = isThere ? accounts.users : [this.#default, ...accounts.users];
-    const names = new Set(all.map(({ name }) => name));
-    for (const [name, user] of this.#users) {
-      if (names.has(name)) continue;
-      user.account = newAccount(name);
-      user.permissions = this.#nobody;
-      this.#users.delete(name);
+  #run<Result>(task: Task<Result>): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      runTask(task, (outcome) => (outcome instanceof TaskError ? reject(outcome) : resolve(outcome)));
+      this.#deps.arm();
+    });
+  }
+
+  #versionOf(value: Bytes): number | null {
+    const version = Math.floor(readAccounts(Buffer.from(value).toString())?.changedMs ?? NaN);
+    if (Number.isSafeInteger(version)) return version;
+    this.#report(
+      "the cluster's user list was written by a different kvorum release and cannot be read; this member keeps using its previous copy",
+    );
+    return null;
+  }
+
+  #initialPassword(like: string): string {
+    return storedFormNow(Buffer.from(this.#deps.initialPassword ?? "").toString("latin1"), like);
+  }
+
+  #update(): void {
+    this.#accounts = readAccounts(Buffer.from(this.#deps.member.users.value).toString()) ?? NO_ACCOUNTS;
+    const { users } = this.#accounts;
+    const all = users.some(({ name }) => name === DEFAULT_USER) ? users : [this.#default, ...users];
+    const userOf = (account: Account): User => ({
+      name: account.name,
+      account,
+      permissions: mayAll(account) ? null : new Permissions(account, this.catalog),
+    });
+    this.#users = new Map(all.map((account) => [account.name, userOf(account)]));
+    this.#updateGuest();
+    this.#updateLogins();
+    void this.save();
+  }
+
+  #updateGuest(): void {
+    const user = this.find(DEFAULT_USER);
+    const isOpen = !this.needsPasswords && user !== null && accepts(user.account, NO_PASSWORD);
+    this.guest.account = isOpen ? user.account : OPEN_ACCOUNT;
+    if (!isOpen) this.guest.permissions = this.nobody;
+    else if (this.areKnown) this.guest.permissions = user.permissions;
+    // The cluster may require a password that this member has not heard of yet.
+    else this.guest.permissions = this.#file?.isDamaged === true ? this.nobody : this.repairer;
+  }
+
+  #updateLogins(): void {
+    for (const [name, logins] of this.#logins) {
+      const user = this.find(name);
+      const [like] = user?.account.passwords ?? [];
+      for (const login of logins) {
+        // Each member salts the initial password differently. The cluster stores the form of the member that first changed `default`.
+        if (login.account === this.#default && user?.account !== this.#default && like !== undefined)
+          if (this.#default.passwords.includes(login.credential))
+            login.credential = this.#initialPassword(like);
+        if (user !== null && accepts(user.account, login.credential)) Object.assign(login, user);
+        else Object.assign(login, { account: newAccount(name), permissions: this.nobody, isRevoked: true });
+      }
+      const valid = logins.filter(({ isRevoked }) => isRevoked !== true);
+      if (valid.length === 0) this.#logins.delete(name);
+      else this.#logins.set(name, valid);
+      if (valid.length < logins.length) this.#deps.onRevoked();
     }
-    for (const account of all) {
-      const permissions = mayAll(account) ? null : new Permissions(account, this.catalog);
-      const user = this.#users.get(account.name);
-      if (user === undefined) this.#users.set(account.name, { name: account.name, account, permissions });
-      else if (user.account !== account) Object.assign(user, { account, permissions });
-    }
-    const defaultUser = this.#users.get(DEFAULT_USER);
-    const isOpen =
-      !this.needsPasswords && defaultUser?.account.isOn === true && defaultUser.account.needsNoPassword;
-    this.guest.account = isOpen ? defaultUser.account : OPEN_ACCOUNT;
-    this.guest.permissions = isOpen ? defaultUser.permissions : this.#nobody;
   }
 
   #report(text: string): void {
-    this.#deps.events.event("warn", "users-unreadable", text, {});
+    if (this.#throttle.admit(performance.now()) !== null)
+      this.#deps.events.event("warn", "users-unreadable", text, {});
   }
+}
+
+function accepts({ isOn, needsNoPassword, passwords }: Account, credential: string): boolean {
+  return isOn && (needsNoPassword || credential === CERTIFICATE || passwords.includes(credential));
 }

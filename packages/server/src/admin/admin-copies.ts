@@ -41,10 +41,10 @@ export function hintsOf(member: MemberApi): AdminAnswers["HINTS"] {
 export function replyPartitions(
   { frontend: { member } }: Session,
   slot: ReplySlot,
-  word: Bytes | null,
+  [word]: readonly Bytes[],
 ): void {
   const count = member.topology.preferenceLists.length;
-  const first = word === null ? 0 : wholeNumber(word, 0, count - 1);
+  const first = word === undefined ? 0 : wholeNumber(word, 0, count - 1);
   if (Number.isNaN(first)) {
     slot.error(`ERR the first partition must be a number from 0 to ${count - 1}`);
     return;
@@ -65,7 +65,6 @@ export function replyPartitions(
 export function replyVerified(
   { frontend: { member }, namespace }: Session,
   slot: ReplySlot,
-  _word: Bytes | null,
   words: readonly Bytes[],
 ): void {
   const [first = 0, last = SLOTS - 1] =

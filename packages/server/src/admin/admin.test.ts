@@ -161,11 +161,11 @@ test("a dry run reports the effect of adding a member, including replacing anoth
 
 test("every subcommand replies, whatever its arguments", async () => {
   const frontend = await startFrontend();
-  const verbs = ADMIN_COMMAND.summary.replace(/^.*: /, "").split(", ");
-  expect(verbs).toContain("STATUS");
+  const verbs = ADMIN_COMMAND.subcommands?.commands.map(({ name }) => name.replace("kv.admin|", "")) ?? [];
+  expect(verbs).toContain("status");
   const endings = [[], ["x"], ["x", "y"], ["member-2"], ["member-2", "y"], new Array<string>(12).fill("1")];
   for (const words of verbs.flatMap((verb) => endings.map((ending) => [verb, ...ending])))
-    expect(await repliesTo(frontend, ["KV.ADMIN", ...words])).toMatch(/^[-$]/);
+    expect(await repliesTo(frontend, ["KV.ADMIN", ...words])).toMatch(/^[-$+*]/);
 });
 
 test("the ring can be shown in full or for one key", async () => {

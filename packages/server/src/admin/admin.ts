@@ -19,17 +19,18 @@ import {
 } from "@kvorum/core";
 import type { HostStatus } from "../observability/host-status.ts";
 import type { RefusedCommand } from "../observability/refused.ts";
-import { argument, latin1, utf8 } from "../protocol/arguments.ts";
+import { argument, utf8 } from "../protocol/arguments.ts";
 import { audit } from "../commands/session/audit.ts";
 import { defaultNamespace } from "../commands/session/cluster-view.ts";
-import { command, type Command } from "../commands/session/command.ts";
+import type { Command } from "../commands/session/command.ts";
+import { type Subcommand, container } from "../commands/session/subcommands.ts";
 import { wrongArity } from "../programs/commands/key-command.ts";
 import type { ReplySlot } from "../commands/session/reply-slot.ts";
 import type { ServerContext, Session } from "../commands/session/session.ts";
 import type { FrontendStats } from "../commands/session/frontend-stats.ts";
 import { adminBudget } from "./admin-budget.ts";
-import type { AdminAnswers } from "./answers.ts";
-import { changeReader, replyNote, topologyOf } from "./backup.ts";
+import type { AdminAnswers, AdminVerb } from "./answers.ts";
+import { auditRestore, changeReader, replyNote, topologyOf } from "./backup.ts";
 import { addMember, changeMembers, moves } from "./change-members.ts";
 import { createNamespace } from "./create-namespace.ts";
 import { membersOf } from "./members-of.ts";
@@ -51,224 +52,155 @@ type AdminStatus = MemberStatus & {
 
 type AdminPartitionRange = AdminAnswers["RING"]["ranges"][number];
 
-const NO_BYTES: Bytes = new Uint8Array();
+/** The handler of a subcommand. `words` are the arguments after the subcommand's name. */
+type Run = (session: Session, slot: ReplySlot, words: readonly Bytes[]) => void;
 
-const CHANGING = new Set([
-  "CREATE-NAMESPACE",
-  "DECIDE-NAMESPACE",
-  "PLACE-NAMESPACE",
-  "SET-NAMESPACE",
-  "ADD-REGION",
-  "REMOVE-REGION",
-  "ADD-MEMBER",
-  "SET-WEIGHT",
-  "REMOVE-MEMBER",
-  "ABANDON-MEMBERS",
-  "CANCEL-REMOVAL",
-  "SPLIT-PARTITIONS",
-  "PAUSE-MOVES",
-  "RESUME-MOVES",
-  "ADD-BACKUP",
-  "REMOVE-BACKUP",
-]);
-
-interface AdminSubcommand {
-  /** Whether the subcommand takes one argument: never, optionally or always. With `many`, the subcommand parses its arguments itself. */
-  readonly word: "never" | "maybe" | "always" | "many";
-  run(session: Session, slot: ReplySlot, word: Bytes | null, words: readonly Bytes[]): void;
+/** `wordsMax` is the number of arguments that the subcommand may have. Without it, the handler checks them. */
+function subcommand(verb: string, summary: string, run: Run, wordsMin = 0, wordsMax = Infinity): Subcommand {
+  const name = verb.toLowerCase();
+  return {
+    name,
+    arity: (wordsMin === wordsMax ? 1 : -1) * (2 + wordsMin),
+    summary,
+    run: (session, slot, args) =>
+      args.length > 2 + wordsMax
+        ? slot.error(wrongArity(`kv.admin|${name}`))
+        : run(session, slot, args.slice(2)),
+  };
 }
 
-const VERBS: ReadonlyMap<string, AdminSubcommand> = new Map<string, AdminSubcommand>([
-  [
-    "STATUS",
-    {
-      word: "never",
-      run: ({ frontend, user }, slot) => replyAnswer(slot, "STATUS", statusOf(frontend, user)),
-    },
-  ],
-  ["INIT", { word: "never", run: init }],
-  ["KEEP-COPY", { word: "never", run: keepCopy }],
-  [
-    "MEMBERS",
-    { word: "never", run: ({ frontend }, slot) => replyAnswer(slot, "MEMBERS", membersOf(frontend.member)) },
-  ],
-  [
-    "NAMESPACES",
-    {
-      word: "never",
-      run: ({ frontend }, slot) => replyAnswer(slot, "NAMESPACES", namespacesOf(frontend.member)),
-    },
-  ],
-  [
-    "CREATE-NAMESPACE",
-    {
-      word: "many",
-      run: ({ frontend }, slot, _word, words) => createNamespace(frontend.member, slot, words),
-    },
-  ],
-  ...(["DECIDE-NAMESPACE", "PLACE-NAMESPACE", "SET-NAMESPACE"] as const).map(
-    (name): [string, AdminSubcommand] => [
-      name,
-      {
-        word: "many",
-        run: ({ frontend }, slot, _, words) => changeNamespace(frontend.member, slot, name, words),
-      },
-    ],
-  ),
-  [
-    "DECIDERS",
-    {
-      word: "never",
-      run: ({ frontend }, slot) => replyAnswer(slot, "DECIDERS", decidersOf(frontend.member)),
-    },
-  ],
-  [
-    "REGIONS",
-    { word: "never", run: ({ frontend }, slot) => replyAnswer(slot, "REGIONS", regionsOf(frontend.member)) },
-  ],
-  ...(["ADD-REGION", "REMOVE-REGION"] as const).map((name): [string, AdminSubcommand] => [
-    name,
-    {
-      word: "many",
-      run: ({ frontend }, slot, _, words) => changeRegions(frontend.member, slot, name, words),
-    },
-  ]),
-  [
-    "ADD-MEMBER",
-    { word: "many", run: ({ frontend }, slot, _word, words) => addMember(frontend.member, slot, words) },
-  ],
-  ...[
-    "SET-WEIGHT",
-    "REMOVE-MEMBER",
-    "ABANDON-MEMBERS",
-    "CANCEL-REMOVAL",
-    "SPLIT-PARTITIONS",
-    "PAUSE-MOVES",
-    "RESUME-MOVES",
-  ].map((name): [string, AdminSubcommand] => [
-    name,
-    {
-      word: "many",
-      run: ({ frontend }, slot, _, words) => changeMembers(frontend.member, slot, name, words),
-    },
-  ]),
-  ["MOVES", { word: "many", run: ({ frontend }, slot, _, words) => moves(frontend.member, slot, words) }],
-  [
-    "ADVICE",
-    { word: "never", run: ({ frontend }, slot) => replyAnswer(slot, "ADVICE", frontend.member.advice()) },
-  ],
-  [
-    "RING",
-    { word: "never", run: ({ frontend }, slot) => replyAnswer(slot, "RING", ringOf(frontend.member)) },
-  ],
-  [
-    "PLACE",
-    {
-      word: "always",
-      run: ({ frontend, namespace }, slot, key) =>
-        replyAnswer(slot, "PLACE", placementOf(frontend.member, namespace, key ?? NO_BYTES)),
-    },
-  ],
-  ["EXPLAIN", { word: "always", run: explain }],
-  [
-    "EXCHANGES",
-    {
-      word: "never",
-      run: ({ frontend }, slot) => replyAnswer(slot, "EXCHANGES", exchangesOf(frontend.member)),
-    },
-  ],
-  [
-    "HINTS",
-    { word: "never", run: ({ frontend }, slot) => replyAnswer(slot, "HINTS", hintsOf(frontend.member)) },
-  ],
-  [
-    "RESTART-SAFE",
-    { word: "many", run: ({ frontend }, slot, _, words) => restartSafe(frontend, slot, words) },
-  ],
-  [
-    "RESTART-LEASE",
-    { word: "many", run: ({ frontend }, slot, _, words) => leaseRestart(frontend, slot, words) },
-  ],
-  ["PARTITIONS", { word: "maybe", run: replyPartitions }],
-  ["VERIFY", { word: "many", run: replyVerified }],
-  [
-    "BUDGET",
-    { word: "many", run: ({ frontend }, slot, _word, words) => budget(frontend.member, slot, words) },
-  ],
-  [
-    "TOPOLOGY",
-    {
-      word: "never",
-      run: ({ frontend }, slot) => replyAnswer(slot, "TOPOLOGY", topologyOf(frontend.member)),
-    },
-  ],
-  ...(["ADD-BACKUP", "REMOVE-BACKUP"] as const).map((name): [string, AdminSubcommand] => [
-    name,
-    { word: "many", run: ({ frontend }, slot, _, words) => changeReader(frontend.member, slot, name, words) },
-  ]),
-  ["NOTE", { word: "many", run: ({ frontend }, slot, _, words) => replyNote(frontend.member, slot, words) }],
-  ["OVERVIEW", { word: "never", run: replyOverview }],
-  ["HISTORY", { word: "always", run: replyHistory }],
-  ["COMPACT", { word: "never", run: compact }],
-  [
-    "COMPACTION",
-    { word: "never", run: ({ frontend }, slot) => replyAnswer(slot, "COMPACTION", frontend.space.status) },
-  ],
-]);
+/** A subcommand without arguments that reports this member's state. */
+function report<Verb extends AdminVerb>(
+  verb: Verb,
+  subject: string,
+  answerOf: (member: MemberApi, session: Session) => Parameters<typeof replyAnswer<Verb>>[2],
+): Subcommand {
+  const run: Run = (session, slot) => replyAnswer(slot, verb, answerOf(session.frontend.member, session));
+  return subcommand(verb, `Report ${subject}`, run, 0, 0);
+}
 
-export const ADMIN_COMMAND: Command = command({
+/** A subcommand that changes the cluster or this member, and is written to the audit log. */
+function change(verb: string, summary: string, run: Run, wordsMax = Infinity): Subcommand {
+  const audited: Run = (session, slot, words) => {
+    auditChange(session, slot, verb, words);
+    run(session, slot, words);
+  };
+  return subcommand(verb, summary, audited, 0, wordsMax);
+}
+
+/** Changes that share a handler. `summaries` is keyed by their names. */
+function changes<Verb extends string>(
+  run: (member: MemberApi, slot: ReplySlot, verb: NoInfer<Verb>, words: readonly Bytes[]) => void,
+  summaries: Record<Verb, string>,
+): Subcommand[] {
+  return (Object.keys(summaries) as Verb[]).map((verb) =>
+    change(verb, summaries[verb], ({ frontend }, slot, words) => run(frontend.member, slot, verb, words)),
+  );
+}
+
+function auditChange(session: Session, slot: ReplySlot, verb: string, words: readonly Bytes[]): void {
+  audit(session, slot, "cluster-change", ["KV.ADMIN", verb, ...words.map(utf8)].join(" "));
+}
+
+const REPORTS: readonly Subcommand[] = [
+  report("STATUS", "this member's status", (_, { frontend, user }) => statusOf(frontend, user)),
+  report("MEMBERS", "the members", membersOf),
+  report("NAMESPACES", "the namespaces", namespacesOf),
+  report("DECIDERS", "the regions that decide conditional writes", decidersOf),
+  report("REGIONS", "the regions", regionsOf),
+  report("ADVICE", "what an operator has to do", (member) => member.advice()),
+  report("RING", "the replicas of each partition", ringOf),
+  report("EXCHANGES", "the progress of anti-entropy", exchangesOf),
+  report("HINTS", "the hints that this member holds", hintsOf),
+  report("TOPOLOGY", "the topology, for backups", topologyOf),
+  report("COMPACTION", "the state of the last compaction", (_, { frontend }) => frontend.space.status),
+  subcommand(
+    "MOVES",
+    "Report pending moves, or those that a change would cause",
+    ({ frontend }, slot, words) => moves(frontend.member, slot, words),
+  ),
+  subcommand("RESTART-SAFE", "Report whether a member can be restarted", ({ frontend }, slot, words) =>
+    restartSafe(frontend, slot, words),
+  ),
+  subcommand("PLACE", "Report the replicas of a key", place, 1, 1),
+  subcommand("EXPLAIN", "Report each replica's versions of a key", explain, 1, 1),
+  subcommand("PARTITIONS", "Report this member's partitions", replyPartitions, 0, 1),
+  subcommand("VERIFY", "Compare the replicas of a range of keys", replyVerified),
+  subcommand("OVERVIEW", "Report the whole cluster, for the console", replyOverview, 0, 0),
+  subcommand("HISTORY", "Report recent traffic, for the console", replyHistory, 1, 1),
+];
+
+const CHANGES: readonly Subcommand[] = [
+  change("INIT", "Initialize a new cluster", init, 0),
+  change("KEEP-COPY", "Keep the data of a restored directory", keepCopy, 0),
+  change("COMPACT", "Start a compaction", compact, 0),
+  change("ADD-MEMBER", "Add a member", addMember),
+  change("CREATE-NAMESPACE", "Create a namespace", ({ frontend }, slot, words) =>
+    createNamespace(frontend.member, slot, words),
+  ),
+  ...changes(changeNamespace, {
+    "DECIDE-NAMESPACE": "Choose the regions that decide a namespace's conditional writes",
+    "PLACE-NAMESPACE": "Choose the regions that store a namespace",
+    "SET-NAMESPACE": "Change a namespace's settings",
+  }),
+  ...changes(changeRegions, { "ADD-REGION": "Add a region", "REMOVE-REGION": "Remove a region" }),
+  ...changes(changeMembers, {
+    "SET-WEIGHT": "Change a member's share of the data",
+    "REMOVE-MEMBER": "Remove a member",
+    "ABANDON-MEMBERS": "Remove lost members without a quorum",
+    "CANCEL-REMOVAL": "Keep a member that is leaving",
+    "SPLIT-PARTITIONS": "Increase the number of partitions",
+    "PAUSE-MOVES": "Pause rebalancing",
+    "RESUME-MOVES": "Resume rebalancing",
+  }),
+  ...changes(changeReader, { "ADD-BACKUP": "Register a backup", "REMOVE-BACKUP": "Unregister a backup" }),
+  change("RESTART-LEASE", "Announce a restart of this member", ({ frontend }, slot, words) =>
+    leaseRestart(frontend, slot, words),
+  ),
+  subcommand("BUDGET", "Show or limit background work", budget),
+  subcommand("NOTE", "Read or save the progress of a restore", ({ frontend }, slot, words) =>
+    replyNote(frontend.member, slot, words),
+  ),
+  subcommand("AUDIT", "Add a restore or an import to the audit log", auditRestore, 1, 2),
+];
+
+export const ADMIN_COMMAND: Command = container({
   name: "kv.admin",
   arity: -2,
   flags: ["admin"],
   group: "kvorum",
-  summary: `Administrative subcommands used by the kvorum CLI, with JSON replies: ${[...VERBS.keys()].join(", ")}`,
-  run: admin,
+  since: "1.0.0",
+  summary: "Administrative subcommands used by the kvorum CLI, with JSON replies",
+  subcommands: [...REPORTS, ...CHANGES],
   acl: { deniedWith: ["cluster", "config"] },
 });
 
-function admin(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
-  const name = latin1(argument(args, 1).subarray(0, 64)).toUpperCase();
-  const verb = VERBS.get(name);
-  const word = args[2] ?? null;
-  if (verb === undefined) {
-    slot.error(`ERR unknown KV.ADMIN subcommand '${name}'; expected one of ${[...VERBS.keys()].join(", ")}`);
-  } else if (verb.word === "many") {
-    if (CHANGING.has(name))
-      audit(session, ["KV.ADMIN", name, ...args.slice(2).map(utf8)].join(" ").slice(0, 256));
-    verb.run(session, slot, null, args.slice(2));
-  } else if (args.length > 3 || (verb.word === "never" && word !== null)) {
-    slot.error(wrongArity(`kv.admin|${name.toLowerCase()}`));
-  } else if (verb.word === "always" && word === null) {
-    slot.error(wrongArity(`kv.admin|${name.toLowerCase()}`));
-  } else {
-    verb.run(session, slot, word, []);
-  }
+function keepCopy({ frontend }: Session, slot: ReplySlot): void {
+  replyAnswer(slot, "KEEP-COPY", { partitions: frontend.member.keepCopy() });
 }
 
-function keepCopy(session: Session, slot: ReplySlot): void {
-  const partitions = session.frontend.member.keepCopy();
-  if (partitions > 0) audit(session, "KV.ADMIN KEEP-COPY");
-  replyAnswer(slot, "KEEP-COPY", { partitions });
-}
-
-function init(session: Session, slot: ReplySlot): void {
-  const error = session.frontend.member.bootstrap();
-  if (error === "") audit(session, "KV.ADMIN INIT");
+function init({ frontend }: Session, slot: ReplySlot): void {
+  const error = frontend.member.bootstrap();
+  slot.report(error);
   replyAnswer(slot, "INIT", { error });
 }
 
 /** `KV.ADMIN BUDGET`: replies with the background budget, in the same form as in `KV.ADMIN STATUS`. */
-function budget(member: MemberApi, slot: ReplySlot, words: readonly Bytes[]): void {
-  const { error, status } = adminBudget(member, words);
+function budget(session: Session, slot: ReplySlot, words: readonly Bytes[]): void {
+  if (words.length > 0) auditChange(session, slot, "BUDGET", words);
+  const { error, status } = adminBudget(session.frontend.member, words);
   if (status === null) slot.error(error);
   else replyAnswer(slot, "BUDGET", status);
 }
 
 /** `KV.ADMIN COMPACT`: starts a compaction and replies immediately. `KV.ADMIN COMPACTION` reports when it has ended. */
-function compact(session: Session, slot: ReplySlot): void {
-  audit(session, "KV.ADMIN COMPACT");
-  session.frontend.space.compactAll();
-  replyAnswer(slot, "COMPACT", session.frontend.space.status);
+function compact({ frontend }: Session, slot: ReplySlot): void {
+  frontend.space.compactAll();
+  replyAnswer(slot, "COMPACT", frontend.space.status);
+}
+
+function place({ frontend, namespace }: Session, slot: ReplySlot, words: readonly Bytes[]): void {
+  replyAnswer(slot, "PLACE", placementOf(frontend.member, namespace, argument(words, 0)));
 }
 
 export function statusOf(frontend: ServerContext, user: Session["user"] | null = null): AdminStatus {
@@ -337,9 +269,9 @@ function placementOf(member: MemberApi, namespace: NamespaceId, key: Bytes): Adm
   return { key: utf8(key), slot, partition, replicas, fallbacks, coordinator, epoch: topology.epoch };
 }
 
-function explain({ frontend, namespace }: Session, slot: ReplySlot, key: Bytes | null): void {
+function explain({ frontend, namespace }: Session, slot: ReplySlot, words: readonly Bytes[]): void {
   const { member } = frontend;
-  if (key === null) return;
+  const key = argument(words, 0);
   if (key.length > member.limits.keyBytesMax) {
     slot.error(
       `TOOLARGE key is ${key.length} bytes, the limit is ${member.limits.keyBytesMax} (keyBytesMax)`,

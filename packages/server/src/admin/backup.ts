@@ -16,8 +16,10 @@ import {
 } from "@kvorum/core";
 import { maxCollectionBytes } from "../programs/commands/stored-form.ts";
 import { argument, utf8 } from "../protocol/arguments.ts";
+import { auditExport } from "../commands/session/audit.ts";
 import { type Command, command } from "../commands/session/command.ts";
 import type { ReplySlot } from "../commands/session/reply-slot.ts";
+import type { Session } from "../commands/session/session.ts";
 import { replyAnswer } from "./admin-copies.ts";
 import type { AdminAnswers } from "./answers.ts";
 import { changeTimeoutMs } from "../commands/session/change-timeout.ts";
@@ -58,8 +60,21 @@ function pageCommand<Request, Reply>(
     summary,
     effect: "read",
     carriesValues: true,
-    run({ frontend: { member }, user, namespace }, slot, args) {
+    run(session, slot, args) {
+      const {
+        frontend: { member },
+        user,
+        namespace,
+      } = session;
       const request = decode(format.request, Uint8Array.from(argument(args, 1)));
+      const read = member.topology.namespaces.find(
+        ({ id }) => request !== null && id === source.namespaceOf(request),
+      );
+      auditExport(
+        session,
+        slot,
+        `${name.toUpperCase()} of ${read === undefined ? "all namespaces" : `namespace ${read.name}`}`,
+      );
       if (request === null)
         slot.error(
           `ERR ${name.toUpperCase()} requires a request encoded by the kvorum CLI of the same release`,
@@ -108,6 +123,20 @@ export function changeReader(
       ),
     () => replyAnswer(slot, verb, member.topology.readers ?? []),
   );
+}
+
+/**
+ * `KV.ADMIN AUDIT what [error]` adds a restore or an import to the audit log. Those commands write with ordinary requests, so only they
+ * know when they begin and how they end.
+ */
+export function auditRestore(
+  { frontend, user, address }: Session,
+  slot: ReplySlot,
+  words: readonly Bytes[],
+): void {
+  const [what = "", error = ""] = words.map(utf8);
+  frontend.auditLog.record({ action: "restore", user: user.name, address, what, error });
+  slot.ok();
 }
 
 const NOTE_BYTES_MAX = 1_024;

@@ -8,12 +8,16 @@ import {
   type TopologyRequest,
   type MemberId,
   type MemberInfo,
+  entryOf,
+  isActive,
   membersNamed,
   topologyText,
   EMPTY_BYTES,
   SLOTS,
   WEIGHT_MAX,
 } from "@kvorum/core";
+import { CERTIFICATE_REVOKED } from "../access/certified-user.ts";
+import type { Session } from "../commands/session/session.ts";
 import { parseAddress } from "../config/address.ts";
 import { argument, latin1, utf8, wholeNumber } from "../protocol/arguments.ts";
 import { isWord } from "../protocol/command-table.ts";
@@ -24,10 +28,13 @@ import { membersOf } from "./members-of.ts";
 import { changeTimeoutMs } from "../commands/session/change-timeout.ts";
 
 /** `KV.ADMIN ADD-MEMBER`. Adding an existing member at the same address succeeds, so that a joining member can retry. */
-export function addMember(member: MemberApi, slot: ReplySlot, words: readonly Bytes[]): void {
+export function addMember(session: Session, slot: ReplySlot, words: readonly Bytes[]): void {
+  const { member } = session.frontend;
   const change = changeOf(member, slot, ADD, words);
   const spec = change === null ? null : newMemberOf(change);
   if (change === null || spec === null) return;
+  const error = additionDenial(session, change, entryOf(spec.name));
+  if (error !== "") return slot.error(error);
   slot.change(
     (ended) => member.changeMembers(change, changeTimeoutMs(member), ended),
     () => {
@@ -36,6 +43,20 @@ export function addMember(member: MemberApi, slot: ReplySlot, words: readonly By
       replyAnswer(slot, ADD, { id, topology, members: membersOf(member) });
     },
   );
+}
+
+/** Returns the error reply if the client may not add a process of the machine `entry`, or "". */
+function additionDenial({ frontend, user, guest }: Session, change: TopologyRequest, entry: string): string {
+  const { member, users, host } = frontend;
+  const { names = [], issuedMs = 0 } = guest.certificate ?? {};
+  const isOwn = names.includes(entry);
+  // A removed machine still has its password file, so the password alone must not bring it back.
+  if (host().certificate !== null && member.revocations.has(entry, isOwn ? issuedMs : 0))
+    return CERTIFICATE_REVOKED;
+  if (user.certificate === undefined || !users.isClosed) return "";
+  const isMember = member.topology.members.some((each) => isActive(each) && entryOf(each.name) === entry);
+  if (isOwn && isMember && change.kind === "add" && change.replaces === null) return "";
+  return "NOPERM only an administrator can add a machine to the cluster; nothing was changed";
 }
 
 const ADD = "ADD-MEMBER";

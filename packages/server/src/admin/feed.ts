@@ -3,7 +3,7 @@ import { type Bytes, EMPTY_BYTES, type FeedPage, SLOTS } from "@kvorum/core";
 import { PATTERN_CHARS_MAX, globMatchesKey } from "../access/glob.ts";
 import type { ReplyValue } from "../protocol/reply-writer.ts";
 import { argument, latin1, wholeNumber } from "../protocol/arguments.ts";
-import { audit } from "../commands/session/audit.ts";
+import { audit, auditExport } from "../commands/session/audit.ts";
 import type { Command } from "../commands/session/command.ts";
 import type { ReplySlot } from "../commands/session/reply-slot.ts";
 import type { Session } from "../commands/session/session.ts";
@@ -70,7 +70,7 @@ function forOwner(run: Command["run"]): Command["run"] {
     const [dropRow = 0] = frontend.users.catalog.rowsOf("kv.feed|drop") ?? [];
     if (name.replace(/\.[^.]*$/, "") === user.name || user.permissions?.mayRun(dropRow) !== false)
       return run(session, slot, args);
-    frontend.accessLog.add({ reason: "key", object: name, username: user.name, address });
+    frontend.accessLog.add({ reason: "key", object: name, username: user.name, address }, "KV.FEED");
     slot.error(
       `NOPERM User ${user.name} has no permissions to access the feed '${name}'; this user can access only feeds named ${user.name} or ${user.name}.SUFFIX`,
     );
@@ -88,14 +88,16 @@ function create(session: Session, slot: ReplySlot, args: readonly Bytes[]): void
   if (pattern.length > PATTERN_CHARS_MAX)
     return slot.error(`ERR a pattern can have at most ${PATTERN_CHARS_MAX} bytes`);
   const scope = { namespace: session.namespace, pattern: Uint8Array.from(pattern), slots: { first, last } };
-  audit(session, `KV.FEED CREATE ${wordAt(args, 2)}`);
+  audit(session, slot, "cluster-change", `KV.FEED CREATE ${wordAt(args, 2)}`);
   slot.task(
     session.frontend.member.changes.feeds.create(wordAt(args, 2), scope, options.has("SNAPSHOT")),
     () => slot.ok(),
   );
 }
 
-function read({ frontend, namespace }: Session, slot: ReplySlot, args: readonly Bytes[]): void {
+function read(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
+  const { frontend, namespace } = session;
+  auditExport(session, slot, `KV.FEED READ ${wordAt(args, 2)}`);
   const options = optionsOf(args, { CURSOR: 1, COUNT: 1, BLOCK: 1 });
   if (typeof options === "string") return slot.error(options);
   const [count = COUNT_DEFAULT] = (options.get("COUNT") ?? []).map((word) => wholeNumber(word, 1, COUNT_MAX));
@@ -116,7 +118,7 @@ function acknowledge({ frontend, namespace }: Session, slot: ReplySlot, args: re
 }
 
 function drop(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
-  audit(session, `KV.FEED DROP ${wordAt(args, 2)}`);
+  audit(session, slot, "cluster-change", `KV.FEED DROP ${wordAt(args, 2)}`);
   slot.task(session.frontend.member.changes.feeds.drop(wordAt(args, 2), session.namespace), (existed) =>
     slot.integer(existed ? 1 : 0),
   );

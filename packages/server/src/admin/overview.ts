@@ -20,7 +20,7 @@ export function replyOverview(session: Session, slot: ReplySlot): void {
   });
 }
 
-export function replyHistory({ frontend }: Session, slot: ReplySlot, word: Bytes | null): void {
+export function replyHistory({ frontend }: Session, slot: ReplySlot, [word]: readonly Bytes[]): void {
   const seconds = wholeNumber(word ?? EMPTY_BYTES, 1, SPAN_SECONDS_MAX);
   if (Number.isNaN(seconds))
     slot.error(`ERR the time span must be between 1 and ${SPAN_SECONDS_MAX} seconds`);

@@ -11,6 +11,7 @@ export const CLOSE_REASONS = [
   "http",
   "kill",
   "unauthenticated",
+  "revoked",
   "totalInputBuffer",
   "clientOutputBuffer",
   "totalOutputBuffer",

@@ -35,7 +35,6 @@ test("replies are parsed correctly wherever they are split", () => {
 
 test("each request is checked against its user's current permissions", async () => {
   const { port, resp } = await startHttp({}, { initialPassword: "secret" });
-  await resp.users.start();
   const admin = await TestClient.connect(resp.port);
   const setUser = (rules: string): Promise<string> => admin.ask(`ACL SETUSER ann ${rules}\r\n`, "+OK\r\n");
   await admin.ask("AUTH secret\r\n", "+OK\r\n");
@@ -65,7 +64,6 @@ test("each request is checked against its user's current permissions", async () 
 
 test("an unknown Host is rejected once passwords are disabled, even on an existing connection", async () => {
   const { port, resp } = await startHttp();
-  await resp.users.start();
   const admin = await TestClient.connect(resp.port);
   await admin.ask("ACL SETUSER default >secret\r\n", "+OK\r\n");
   await admin.ask("AUTH secret\r\n", "+OK\r\n");

@@ -4,7 +4,8 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { RequestAge } from "@kvorum/core";
 import type { Account } from "../access/account.ts";
-import type { User } from "../access/users.ts";
+import { certifiedUser } from "../access/certified-user.ts";
+import { USERS_UNKNOWN, type User } from "../access/users.ts";
 import { type Frontend, HttpSession } from "./http-session.ts";
 import { HttpProblem } from "./problem.ts";
 
@@ -55,6 +56,14 @@ export class HttpAuthenticator {
     // A pipelined request may have been read before a pause of this process, and waited through it.
     this.onRead(age, false);
     client.begin(response, age);
+    if (session.guest.isRevoked === true) {
+      response.setHeader("connection", "close");
+      throw this.#denial(
+        "(unauthenticated)",
+        session.address,
+        "NOAUTH the client certificate is no longer valid for this connection",
+      );
+    }
     const header = headers.authorization;
     if (login === null || header !== login.header || session.user.account !== login.account) {
       admitted.login = null;
@@ -62,10 +71,18 @@ export class HttpAuthenticator {
       admitted.login = { header, account: session.user.account };
     }
     const { permissions, account } = session.user;
-    if (permissions?.isKnown === false || !account.isOn)
-      throw HttpProblem.of(
-        "NOAUTH authentication required; send a username and password (Authorization: Basic)",
-      );
+    if (permissions?.isKnown !== false && account.isOn) return;
+    if (!this.#frontend.users.areKnown) throw HttpProblem.of(USERS_UNKNOWN);
+    throw this.#denial(
+      "(unauthenticated)",
+      session.address,
+      "NOAUTH authentication required; send a username and password (Authorization: Basic)",
+    );
+  }
+
+  #denial(user: string, address: string, error: string): HttpProblem {
+    this.#frontend.auditLog.record({ action: "denial", user, address, what: "HTTP request", error });
+    return HttpProblem.of(error);
   }
 
   /** The client of a request that was admitted. Throws `HttpProblem` if it has disconnected. */
@@ -80,15 +97,28 @@ export class HttpAuthenticator {
   }
 
   /**
-   * Whether a request may read metrics and the details of readiness, as `INFO` would show them. It does not count against the client limit,
-   * so that monitoring works while the member is full, starting or leaving.
+   * Rejects with `HttpProblem` unless a request may read metrics and the details of readiness, as `INFO` would show them. It does not
+   * count against the client limit, so that monitoring works while the member is full, starting or leaving.
    */
-  async mayMonitor({ socket, headers: { authorization } }: IncomingMessage): Promise<boolean> {
-    if (!this.isClosed) return true;
-    if (authorization === undefined) return false;
-    const user = await this.#logIn(authorization, `${socket.remoteAddress ?? ""}:http`).catch(() => null);
+  async admitMonitor({ socket, headers: { authorization } }: IncomingMessage): Promise<void> {
+    if (!this.isClosed) return;
+    const address = `${socket.remoteAddress ?? ""}:${socket.remotePort ?? 0}`;
+    const error =
+      "NOAUTH this endpoint requires the username and password of a user with permission to run INFO";
+    if (authorization === undefined || certifiedUser(socket, this.#frontend).isRevoked === true)
+      throw this.#denial("(unauthenticated)", address, error);
+    const user = await this.#logIn(authorization, address);
     const [row = 0] = this.#frontend.users.catalog.rowsOf("info") ?? [];
-    return user !== null && user.permissions?.mayRun(row) !== false;
+    if (user.permissions?.mayRun(row) === false) throw this.#denial(user.name, address, error);
+  }
+
+  /** Like `admitMonitor`, for an endpoint that also answers probes without credentials. Those are not logged as denials. */
+  async mayMonitor(request: IncomingMessage): Promise<boolean> {
+    if (request.headers.authorization === undefined) return !this.isClosed;
+    return this.admitMonitor(request).then(
+      () => true,
+      () => false,
+    );
   }
 
   /** Drains clients before a planned stop: admits no new ones, and closes each connection with a response. Waits at most `msMax`. */

@@ -30,7 +30,6 @@ test("console files need no authentication, cannot be framed, and are cacheable"
 
 test("console endpoints require permission for the underlying commands", async () => {
   const { port, resp, member } = await startHttp({}, { initialPassword: "secret" });
-  await resp.users.start();
   member.hotKeys.reads = [{ namespace: 1, key: Buffer.from("private"), perSecond: 9 }];
   const admin = await TestClient.connect(resp.port);
   admin.send(request("AUTH", "secret"));

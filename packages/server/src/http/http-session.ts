@@ -6,6 +6,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { type Bytes, type MemberApi, PAUSED, RequestAge } from "@kvorum/core";
+import type { AuditLog } from "../access/audit-log.ts";
 import type { PasswordAuthenticator } from "../access/password-authenticator.ts";
 import type { User, Users } from "../access/users.ts";
 import { BudgetAccounts, type MemoryBudgets, type BudgetHolder } from "../admission/budget.ts";
@@ -20,6 +21,8 @@ export interface Frontend {
   readonly release: string;
   readonly budgets: MemoryBudgets;
   readonly users: Users;
+  readonly auditLog: AuditLog;
+  readonly acceptsUserCertificates: boolean;
   readonly authenticator: PasswordAuthenticator;
   readonly nowMs: () => number;
   openLocal(pipe: Duplex, socket: Socket, holder: BudgetHolder): LocalSession | string;

@@ -123,11 +123,8 @@ export class HttpServer {
       this.#sendReadiness(request, reply, await this.#auth.mayMonitor(request.raw)),
     );
     app.get("/metrics", async (request, reply) => {
-      if (await this.#auth.mayMonitor(request.raw))
-        return reply.type(EXPOSITION_TYPE).send(await this.#page());
-      throw HttpProblem.of(
-        "NOAUTH this endpoint requires the username and password of a user with permission to run INFO",
-      );
+      await this.#auth.admitMonitor(request.raw);
+      return reply.type(EXPOSITION_TYPE).send(await this.#page());
     });
     return app;
   }

@@ -136,7 +136,6 @@ test("the size of hash fields in a batch response is limited", async () => {
 
 test("ACL rules written for Redis also apply to these updates", async () => {
   const { ask, resp } = await start();
-  await resp.users.start();
   const admin = await TestClient.connect(resp.port);
   const login = { authorization: `Basic ${btoa("ann:pw")}` };
   for (const [rules, ...statuses] of [

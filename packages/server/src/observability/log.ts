@@ -42,7 +42,7 @@ export interface LogOptions {
 export class Log implements Events {
   readonly recent = new RecentEvents();
   readonly #logger: Logger;
-  readonly #lifecycle: Logger;
+  readonly #unfiltered: Logger;
   readonly #onFatal: (code: string, text: string) => void;
 
   constructor(options: LogOptions) {
@@ -55,19 +55,19 @@ export class Log implements Events {
       },
       new LineFile(options.file),
     );
-    // Start and stop events use their own logger, so that they are logged whatever level is configured.
-    this.#lifecycle = this.#logger.child({}, { level: "info" });
+    // Audit, start and stop events use their own logger, so that they are logged whatever level is configured.
+    this.#unfiltered = this.#logger.child({}, { level: "info" });
     this.#onFatal = options.onFatal;
   }
 
   event(level: EventLevel, name: string, text: string, fields: EventFields): void {
     this.recent.add(level, name, text);
-    this.#logger[level]({ event: name, ...fields }, text);
+    (name === "audit" ? this.#unfiltered : this.#logger)[level]({ event: name, ...fields }, text);
   }
 
   lifecycle(name: string, text: string, fields: EventFields): void {
     this.recent.add("info", name, text);
-    this.#lifecycle.info({ event: name, ...fields }, text);
+    this.#unfiltered.info({ event: name, ...fields }, text);
   }
 
   fatal(code: string, text: string): void {

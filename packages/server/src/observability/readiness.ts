@@ -80,6 +80,8 @@ export function readiness(
   const gone = wanted === "restart" ? stopping : null;
   if (gone === member.id && certificate !== null) missing.push(...certificateBlockers(name, certificate));
   missing.push(...shortNamespaces(member, gone, leaving).map((text) => ({ code: "quorum" as const, text })));
+  if (wanted === "traffic" && !member.users.isKnown && missing.every(({ code }) => code === "warm-up"))
+    missing.push({ code: "state", text: "the member has not fetched the cluster's users yet" });
   if (gone !== null)
     missing.push(
       ...catchUpBlockers(member, name, maintenance, gone).map((text) => ({ code: "behind" as const, text })),

@@ -283,8 +283,7 @@ test("connections beyond the limit receive an error, a limited number at a time"
 });
 
 test("at the limit, a new connection evicts the oldest unauthenticated connection", async () => {
-  const { server, port } = await startFrontend({ resp: { maxConnections: 3 }, initialPassword: "secret" });
-  await server.users.start();
+  const { port } = await startFrontend({ resp: { maxConnections: 3 }, initialPassword: "secret" });
   const logIn = async (): Promise<TestClient> => {
     const client = await TestClient.connect(port);
     expect(await client.ask(request("AUTH", "secret"), "+OK\r\n")).toBe("+OK\r\n");

@@ -42,7 +42,6 @@ import {
   type ScanRequest,
   slotCursor,
   slotOf,
-  SCRIPTS_PREFIX,
   SYSTEM_NAMESPACE,
   type Topology,
   type TopologyRequest,
@@ -56,7 +55,7 @@ import {
 import { changeOf, conditionHolds, running, TestCluster } from "@kvorum/core/testing";
 
 import { RedisPrograms } from "../programs/programs.ts";
-import { AgreedValue } from "./agreed-value.fixture.ts";
+import { MemoryUserList } from "./user-list.fixture.ts";
 import { TEST_MAINTENANCE } from "./canned-status.fixture.ts";
 import { NO_CHANGES } from "./no-changes.fixture.ts";
 
@@ -80,6 +79,8 @@ interface Failure {
 const IDLE_STATUS = running(new TestCluster(1).at(1)).status();
 
 export class MemoryMember implements MemberApi {
+  readonly users = new MemoryUserList();
+  readonly revocations = { has: (): boolean => false };
   readonly changes = NO_CHANGES;
   /** Every member answers as this one does. */
   readonly reports: MemberApi["reports"] = {
@@ -118,7 +119,6 @@ export class MemoryMember implements MemberApi {
     hottest: (kind: "reads" | "writes", most: number): HotKey[] => this.hotKeys[kind].slice(0, most),
   };
   readonly #programs: RedisPrograms;
-  readonly #agreed = new AgreedValue();
   readonly #records = new Map<string, Version[]>();
   readonly #held: (() => void)[] = [];
   #clock = 0;
@@ -132,8 +132,7 @@ export class MemoryMember implements MemberApi {
 
   get(request: GetRequest, handler: GetHandler, tag: number): void {
     if (request.namespace === SYSTEM_NAMESPACE) {
-      if (textOf(request.key).startsWith(SCRIPTS_PREFIX)) handler.onGet(tag, this.#result(request));
-      else this.#agreed.get(request, this.topology, handler, tag);
+      handler.onGet(tag, this.#result(request));
       return;
     }
     this.requestLog.push(`get ${textOf(request.key)}`);
@@ -155,10 +154,6 @@ export class MemoryMember implements MemberApi {
 
   /** Fake conditional write, without Paxos. */
   conditional(request: ConditionalRequest, handler: ConditionalHandler, tag: number): void {
-    if (request.namespace === SYSTEM_NAMESPACE) {
-      this.#agreed.conditional(request, handler, tag);
-      return;
-    }
     this.requestLog.push(`conditional ${request.condition} ${request.change} ${textOf(request.key)}`);
     const result = this.#decide(request);
     this.#answer(() => handler.onConditional(tag, result));

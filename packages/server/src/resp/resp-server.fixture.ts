@@ -61,6 +61,7 @@ export function makeFrontend(deps: FrontendDeps = {}): Omit<TestFrontend, "port"
     allowFlush: deps.allowFlush ?? false,
     limits: deps.resp ?? {},
     tlsAcceptor: deps.tlsAcceptor ?? null,
+    acceptsUserCertificates: true,
     initialPassword: deps.initialPassword ?? null,
     usersFile: deps.usersFile ?? null,
     ...(deps.nowMs === undefined ? {} : { nowMs: deps.nowMs }),

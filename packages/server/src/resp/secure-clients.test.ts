@@ -101,7 +101,9 @@ test.each([
 test("a certificate that names a user authenticates as that user", async () => {
   const { authority, ca, tlsAcceptor } = await setUp({ ...REQUIRED, clientCertificates: "optional" });
   const { port, server, member } = await startFrontend({ tlsAcceptor, initialPassword: "not needed here" });
-  await server.users.change("joe", async () => ({ ...newAccount("joe"), isOn: true, commands: ["+@all"] }));
+  await server.users.change(async (accounts) =>
+    accounts.set("joe", { ...newAccount("joe"), isOn: true, commands: ["+@all"] }),
+  );
   for (const name of ["joe", "ann"]) await authority.certifyUser(name);
   expect(member.topology.cluster).toBe(authority.cluster);
   const whoAmI = (stem: string): Promise<string> => {

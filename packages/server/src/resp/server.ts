@@ -9,6 +9,7 @@ import { systemClock } from "../environment/system-clock.ts";
 import type { HostStatus } from "../observability/host-status.ts";
 import type { RecentEvent } from "../observability/recent-events.ts";
 import { AccessLog } from "../access/access-log.ts";
+import { AuditLog } from "../access/audit-log.ts";
 import { CommandCatalog } from "../access/command-catalog.ts";
 import { certifiedUser } from "../access/certified-user.ts";
 import { PasswordAuthenticator } from "../access/password-authenticator.ts";
@@ -74,6 +75,8 @@ export interface RespServerOptions {
   readonly usersFile?: string | null;
   /** Wraps accepted sockets, for TLS. Null for plain TCP. */
   readonly tlsAcceptor?: TlsAcceptorFactory | null;
+  /** Whether users may log in with a client certificate. */
+  readonly acceptsUserCertificates?: boolean;
   readonly limits?: Partial<RespLimits>;
   /** Test overrides for the monotonic clock and for the event loop's total idle time. */
   readonly nowMs?: () => number;
@@ -91,7 +94,9 @@ export class RespServer implements CommandContext {
   readonly commands = COMMANDS;
   readonly users: Users;
   readonly authenticator: PasswordAuthenticator;
-  readonly accessLog = new AccessLog();
+  readonly auditLog: AuditLog;
+  readonly accessLog: AccessLog;
+  readonly acceptsUserCertificates: boolean;
   readonly cluster: ClusterView;
   readonly slotMasters: SlotMasters;
   readonly events: Events;
@@ -156,10 +161,16 @@ export class RespServer implements CommandContext {
     this.space = options.space;
     this.limits = respLimits(options.member.limits, options.limits);
     this.unauthenticatedLimits = unauthenticatedLimits(this.limits);
-    const { member, events, initialPassword = null, usersFile: file = null } = options;
-    const catalog = new CommandCatalog(COMMANDS.commands);
-    this.users = new Users({ member, events, catalog, initialPassword, file });
-    this.authenticator = new PasswordAuthenticator({ users: this.users, events, log: this.accessLog });
+    const { member, events } = options;
+    this.users = this.#newUsers(options);
+    this.auditLog = new AuditLog(events);
+    this.accessLog = new AccessLog(this.auditLog);
+    this.acceptsUserCertificates = options.acceptsUserCertificates ?? false;
+    this.authenticator = new PasswordAuthenticator({
+      users: this.users,
+      auditLog: this.auditLog,
+      log: this.accessLog,
+    });
     this.nowMs = options.nowMs ?? (() => systemClock.monoMs());
     this.fairShare = new FairShare(this.limits, options.idleMs);
     this.shares = new IterationShares(this.limits, this.nowMs);
@@ -206,6 +217,13 @@ export class RespServer implements CommandContext {
     );
   }
 
+  #newUsers({ member, events, initialPassword = null, usersFile: file = null }: RespServerOptions): Users {
+    const catalog = new CommandCatalog(COMMANDS.commands);
+    // Connections are closed after core's callback has returned.
+    const onRevoked = (): void => queueMicrotask(() => this.#closeRevoked());
+    return new Users({ member, events, catalog, initialPassword, file, onRevoked, arm: () => this.arm() });
+  }
+
   /** Starts listening and resolves to the bound port. Port 0 picks a free port. */
   async listen(host: string, port: number): Promise<number> {
     this.port = await this.#listener.listen(host, port, this.events);
@@ -248,8 +266,8 @@ export class RespServer implements CommandContext {
         clearTimeout(timer);
         if (this.#sweeper !== null) clearInterval(this.#sweeper);
         this.#traffic.stop();
-        this.users.stop();
-        resolve();
+        this.auditLog.flush();
+        resolve(this.users.save());
       });
     });
   }
@@ -326,6 +344,7 @@ export class RespServer implements CommandContext {
     this.reads.sweep(nowMs);
     this.fairShare.sweep();
     this.statistics.sweep(nowMs);
+    this.#closeRevoked();
     for (const connection of this.#connections) {
       connection.sweep();
       const limit = connection.overdue(nowMs);
@@ -338,6 +357,19 @@ export class RespServer implements CommandContext {
       } else {
         connection.closeNow(limit, `client has been idle for ${passed}`);
       }
+    }
+  }
+
+  /** Closes the connections whose password or certificate was revoked, so that their clients reconnect with a current one. */
+  #closeRevoked(): void {
+    for (const connection of this.#connections) {
+      const { user, guest, isSuspended } = connection;
+      // HTTP authenticates each request anew. A suspended client may be changing its own password, and must get the reply.
+      if (isSuspended || this.#local.has(connection)) continue;
+      // A revoked member certificate has no permissions. Unless it has logged in, its connection stays open to be told the reason.
+      if (user.certificate !== undefined) continue;
+      if (user.isRevoked === true || guest.isRevoked === true)
+        connection.closeNow("revoked", `the login of user ${user.name} is no longer valid`);
     }
   }
 
@@ -381,7 +413,7 @@ export class RespServer implements CommandContext {
     stream: Duplex,
     socket: Socket,
     namespace = defaultNamespace(this.member.topology).id,
-    guest = certifiedUser(socket, this.member.topology.cluster, this.users) ?? this.users.guest,
+    guest = certifiedUser(socket, this),
   ): Connection {
     const onGone = (gone: Connection): void => this.#onGone(gone);
     const connection = new Connection(this, stream, socket, this.#nextId++, namespace, guest, onGone);

@@ -183,7 +183,10 @@ export class VirtualLoad {
   /** Stores a user that has all permissions, no password, and the ACL rule `rule`. */
   setUser(name: string, rule: string): Promise<void> {
     const { users } = this.#server;
-    return users.change(name, () => edit({ ...OPEN_ACCOUNT, name }, [rule], users.catalog));
+    return users.change(
+      async (accounts) =>
+        void accounts.set(name, await edit({ ...OPEN_ACCOUNT, name }, [rule], users.catalog)),
+    );
   }
 
   /** Completes the `AUTH` commands of new clients, which are asynchronous. */

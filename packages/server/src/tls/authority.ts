@@ -94,6 +94,7 @@ async function extensionsOf(
     { type: "url", value: uriOf(cluster, use, name) },
     ...all.map((host) => ({ type: isIP(host) === 0 ? ("dns" as const) : ("ip" as const), value: host })),
   ];
+  if (use === "member") names.push({ type: "url", value: uriOf(cluster, "issued", String(Date.now())) });
   const usages = [ExtendedKeyUsage.clientAuth, ...(use === "member" ? [ExtendedKeyUsage.serverAuth] : [])];
   return [
     new BasicConstraintsExtension(false, undefined, true),

@@ -1,7 +1,7 @@
 /** Reads the certificate files of a member, and checks that other members could accept them. */
 import { X509Certificate, constants } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
+import { createSecureContext, type SecureContext, type SecureContextOptions, type TLSSocket } from "node:tls";
 import type { TlsConfig } from "../config/tls-config.ts";
 import { unreadableFile } from "../config/unreadable-file.ts";
 import { certifiedNames, uriOf } from "./certified-name.ts";
@@ -79,6 +79,21 @@ export async function checkPems(
 /** Whether a member that trusts the CA certificates `ca` would accept the certificate in `pems`. */
 export async function isTrusted(pems: Pems, ca: Buffer): Promise<boolean> {
   return (await tryHandshake(optionsOf({ ...pems, ca }))).ok;
+}
+
+export function authoritiesIn(ca: Buffer): X509Certificate[] {
+  const pems = ca.toString().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
+  return pems.map((pem) => new X509Certificate(pem));
+}
+
+/** Whether the certificate of an open connection is signed by one of `authorities`, directly or through intermediate certificates. */
+export function isSignedBy(socket: TLSSocket, authorities: readonly X509Certificate[]): boolean {
+  for (let link = socket.getPeerCertificate(true); ; link = link.issuerCertificate) {
+    const certificate = new X509Certificate(link.raw);
+    if (authorities.some(({ publicKey }) => certificate.verify(publicKey))) return true;
+    if (!Object.hasOwn(link, "issuerCertificate") || link.issuerCertificate === link) return false;
+    if (!certificate.verify(new X509Certificate(link.issuerCertificate.raw).publicKey)) return false;
+  }
 }
 
 function optionsOf(pems: Pems): SecureContextOptions {

@@ -1,14 +1,25 @@
 /**
- * This member's certificates, reloaded when their files change. Existing connections continue, and new ones use the new
- * certificates. Files that would make peers reject this member are never put into use.
+ * This member's certificates, reloaded when their files change. New connections use the new certificates, and existing ones
+ * continue unless their CA was removed. Files that would make peers reject this member are never put into use.
  */
 import { statSync } from "node:fs";
-import type { SecureContext, SecureContextOptions } from "node:tls";
+import type { SecureContext, SecureContextOptions, TLSSocket } from "node:tls";
 import type { Events } from "@kvorum/core";
 import type { TlsConfig } from "../config/tls-config.ts";
-import { type Checked, checkPems, type Identity, isTrusted, readPems, RENEW } from "./certificate-check.ts";
+import {
+  authoritiesIn,
+  type Checked,
+  checkPems,
+  type Identity,
+  isSignedBy,
+  isTrusted,
+  readPems,
+  RENEW,
+} from "./certificate-check.ts";
 
 const POLL_INTERVAL_MS = 1_000;
+/** Connections from a removed CA are closed one after the other within this time, so that a member keeps most of its peer links. */
+const CLOSE_WITHIN_MS = 3_000;
 const DAY_MS = 24 * 3600 * 1_000;
 /** From this many days before the certificate expires, a warning is logged daily. */
 const LAST_DAYS = 14;
@@ -26,6 +37,8 @@ export class Certificates {
   readonly identity: Identity;
   readonly #files: TlsConfig;
   readonly #onChanged = new Set<() => void>();
+  /** The open connections whose other end has presented a valid certificate. */
+  readonly #sockets = new Set<TLSSocket>();
   #inUse: Checked;
   #problem = "";
   /** Fingerprints of the files (see `stampOf`): `#stamp` from the last full check, `#seen` from the last poll. */
@@ -67,6 +80,13 @@ export class Certificates {
   /** Registers a callback that runs whenever new certificates are put into use. */
   onChanged(listener: () => void): void {
     this.#onChanged.add(listener);
+  }
+
+  /** Registers a connection, which is closed if the CA of the other end's certificate is removed. */
+  track(socket: TLSSocket): void {
+    if (!socket.authorized) return;
+    this.#sockets.add(socket);
+    socket.once("close", () => this.#sockets.delete(socket));
   }
 
   /** Starts polling the files for changes. */
@@ -128,8 +148,16 @@ export class Certificates {
   }
 
   #use(checked: Checked): void {
+    const authorities = checked.pems.ca.equals(this.#inUse.pems.ca) ? null : authoritiesIn(checked.pems.ca);
     this.#inUse = checked;
     for (const listener of this.#onChanged) listener();
+    if (authorities === null) return;
+    for (const [at, socket] of [...this.#sockets].entries()) {
+      const check = (): void => {
+        if (!socket.destroyed && !isSignedBy(socket, authorities)) socket.destroy();
+      };
+      setTimeout(check, (at * CLOSE_WITHIN_MS) / this.#sockets.size).unref();
+    }
   }
 
   #warn(events: Events): void {

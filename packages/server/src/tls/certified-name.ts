@@ -1,13 +1,17 @@
 /**
  * The identity in a certificate is a subject alternative name: `kvorum://CLUSTER/member/NAME` or
  * `kvorum://CLUSTER/user/NAME`. The other alternative names are addresses, for clients that verify host names.
+ * The certificates that kvorum creates are backdated, so a member's also has its time of issue, as `kvorum://CLUSTER/issued/UNIX_MS`.
  */
+import type { TLSSocket } from "node:tls";
+import type { PeerCertificate } from "@kvorum/core";
+
 export type CertificateUse = "member" | "user";
 
 /** Matches one `KIND:value` entry of Node's list of alternative names. Node quotes a value with special characters as JSON. */
 const NAME = /([^:,]+):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/gy;
 
-export function uriOf(cluster: string, use: CertificateUse, name: string): string {
+export function uriOf(cluster: string, use: CertificateUse | "issued", name: string): string {
   return `kvorum://${cluster}/${use}/${name}`;
 }
 
@@ -15,9 +19,24 @@ export function uriOf(cluster: string, use: CertificateUse, name: string): strin
  * Returns the names of all members or users of `cluster` in a certificate. A certificate may name several members, as
  * when all share one Kubernetes secret. `names` is Node's string of subject alternative names.
  */
-export function certifiedNames(names: string | undefined, cluster: string, use: CertificateUse): string[] {
+export function certifiedNames(
+  names: string | undefined,
+  cluster: string,
+  use: CertificateUse | "issued",
+): string[] {
   const start = uriOf(cluster, use, "");
   return [...(names ?? "").matchAll(NAME)].flatMap(([, kind, value = ""]) =>
     kind === "URI" && value.startsWith(start) ? [value.slice(start.length)] : [],
   );
+}
+
+/** Describes the verified certificate of the other end of `socket`. Its `names` are empty unless it belongs to a member of `cluster`. */
+export function memberCertificateOf(socket: TLSSocket, cluster: string): PeerCertificate {
+  const { subjectaltname, valid_from: validFrom } = socket.getPeerCertificate();
+  const [issued] = certifiedNames(subjectaltname, cluster, "issued");
+  return {
+    names: certifiedNames(subjectaltname, cluster, "member"),
+    issuedMs: Number(issued) || Date.parse(validFrom) || 0,
+    address: `${socket.remoteAddress ?? ""}:${socket.remotePort ?? 0}`,
+  };
 }

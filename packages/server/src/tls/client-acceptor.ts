@@ -14,23 +14,28 @@ export type TlsAcceptorFactory = (
   onClient: (socket: Socket) => void,
 ) => Pick<TlsAcceptor, "accept" | "close">;
 
+/** With `asksMembers`, a certificate is requested even if clients need none, so that members can identify themselves. */
 export function clientTlsAcceptor(
   certificates: Certificates,
   { mode, clientCertificates }: Pick<TlsConfig, "mode" | "clientCertificates">,
   onRefused: (reason: string, address: string) => void,
   pendingMax = HANDSHAKES_MAX,
+  asksMembers = false,
 ): TlsAcceptorFactory {
-  const requestCert = clientCertificates !== "none";
+  const checksClients = clientCertificates !== "none";
   return (onClient) =>
     new TlsAcceptor({
       certificates,
-      options: { requestCert, rejectUnauthorized: clientCertificates === "require" },
+      options: {
+        requestCert: checksClients || asksMembers,
+        rejectUnauthorized: clientCertificates === "require",
+      },
       pendingMax,
       handshakeMsMax: HANDSHAKE_MS_MAX,
       onRefused,
       onPlain: mode === "prefer" ? onClient : null,
       onSecure(socket) {
-        if (!requestCert || socket.authorized || !hasCertificate(socket)) {
+        if (!checksClients || socket.authorized || !hasCertificate(socket)) {
           onClient(socket);
           return;
         }

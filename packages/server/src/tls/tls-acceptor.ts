@@ -41,6 +41,7 @@ export class TlsAcceptor {
     certificates.onChanged(() => server.setSecureContext(tlsOptions()));
     server.on("secureConnection", (socket) => {
       this.#pending.delete(endsOf(socket));
+      certificates.track(socket);
       deps.onSecure(socket);
     });
     server.on("tlsClientError", (error, socket) => {

@@ -4,8 +4,8 @@
  */
 import { connect, type TLSSocket } from "node:tls";
 import type { LookupFunction } from "node:net";
-import { addressText, type Address } from "@kvorum/core";
-import { certifiedNames } from "../tls/certified-name.ts";
+import { addressText, type Address, type PeerCertificate } from "@kvorum/core";
+import { certifiedNames, memberCertificateOf } from "../tls/certified-name.ts";
 import type { Certificates } from "../tls/certificates.ts";
 import { reasonOf, rejectionOf } from "../tls/reasons.ts";
 
@@ -14,7 +14,7 @@ export interface TlsDialOptions {
   readonly address: Address;
   readonly lookup: LookupFunction;
   readonly msMax: number;
-  readonly onUp: (socket: TLSSocket, certified: readonly string[]) => void;
+  readonly onUp: (socket: TLSSocket, certificate: PeerCertificate) => void;
   /** Called once if the connection fails. `isPlain` means that the peer reset the connection, as a member without TLS does. */
   readonly onFailed: (reason: string, isPlain: boolean) => void;
 }
@@ -53,7 +53,8 @@ export function dialTls(options: TlsDialOptions): TLSSocket {
   socket.once("secureConnect", () => {
     isUp = true;
     clearTimeout(timer);
-    onUp(socket, certifiedNames(socket.getPeerCertificate().subjectaltname, cluster, "member"));
+    certificates.track(socket);
+    onUp(socket, memberCertificateOf(socket, cluster));
   });
   socket.once("close", () => {
     clearTimeout(timer);

@@ -1,6 +1,7 @@
 /** Authenticates incoming peer connections: by TLS certificate or, where plaintext is allowed, by proof of the cluster secret. */
 import type { Socket } from "node:net";
-import { certifiedNames } from "../tls/certified-name.ts";
+import type { PeerCertificate } from "@kvorum/core";
+import { memberCertificateOf } from "../tls/certified-name.ts";
 import type { Certificates } from "../tls/certificates.ts";
 import { TlsAcceptor } from "../tls/tls-acceptor.ts";
 import { SecretProof } from "./secret-proof.ts";
@@ -13,10 +14,10 @@ export interface PeerAuthenticatorDeps {
   readonly unauthenticatedMax: number;
   readonly handshakeMsMax: number;
   /**
-   * Receives an authenticated connection. `rest` holds bytes that arrived after the proof. `certified` lists the
-   * members named in the peer's certificate, and is undefined without TLS.
+   * Receives an authenticated connection. `rest` holds bytes that arrived after the proof. `certificate`
+   * is undefined without TLS.
    */
-  readonly onMember: (socket: Socket, rest: Uint8Array, certified: readonly string[] | undefined) => void;
+  readonly onMember: (socket: Socket, rest: Uint8Array, certificate: PeerCertificate | undefined) => void;
   readonly onRefused: (reason: string, address: string) => void;
 }
 
@@ -58,10 +59,9 @@ export class PeerAuthenticator {
       onRefused,
       onPlain: secret === null ? null : (socket) => this.#prove(socket, secret),
       onSecure: (socket) => {
-        const names = socket.getPeerCertificate().subjectaltname;
-        const certified = certifiedNames(names, certificates.identity.cluster, "member");
-        if (certified.length > 0) {
-          onMember(socket, NO_BYTES, certified);
+        const certificate = memberCertificateOf(socket, certificates.identity.cluster);
+        if (certificate.names.length > 0) {
+          onMember(socket, NO_BYTES, certificate);
           return;
         }
         onRefused(

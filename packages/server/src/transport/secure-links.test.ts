@@ -1,5 +1,5 @@
 /** Tests peer links that are authenticated by certificates, and the rejection of other connections. */
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
@@ -36,10 +36,27 @@ test("members with certificates connect, and stay connected when their certifica
   await eventually(() => expect(a.peerEvents).toEqual(["up 2", "down 2", "up 2"]));
 });
 
+test("an open link is closed when the CA of the peer's certificate is removed", async () => {
+  const authority = await TestAuthority.make(NAMES);
+  const own = await onlyTls(authority, "member-1");
+  const [a] = await linkedPair(own, await onlyTls(authority, "member-2"));
+  let changed = 0;
+  own.certificates.onChanged(() => void changed++);
+  own.certificates.watch({ event: () => undefined, fatal: () => undefined }, 10);
+  onTestFinished(() => own.certificates.stop());
+  await authority.certify([], true);
+  await eventually(() => expect(changed).toBe(1));
+  await authority.certify(["member-1"]);
+  await eventually(() => expect(changed).toBe(2));
+  const { ca } = authority.filesOf("member-1");
+  writeFileSync(ca, readFileSync(ca, "utf8").replace(/(?<=END CERTIFICATE-----\n).*/s, ""));
+  await a.waitFor("down", 2);
+});
+
 test("a member's certificate cannot be used to impersonate another member", async () => {
   const authority = await TestAuthority.make([...NAMES, "plum"]);
   const [a, b] = await startPair(await onlyTls(authority, "member-1"), await onlyTls(authority, "plum"));
-  await eventually(() => expect(a.links.reason(2)).toContain('"plum" is not valid for member "member-2"'));
+  await eventually(() => expect(a.links.reason(2)).toContain('"plum" does not belong to a current member'));
   expect([a.peerEvents, b.peerEvents]).toEqual([[], []]);
 });
 

@@ -11,6 +11,7 @@ import {
   newRecorder,
   type PeerEvents,
   PeerLinks,
+  Revocations,
   Timers,
   topologyOf,
 } from "@kvorum/core/testing";
@@ -63,6 +64,7 @@ export class TcpMember implements PeerEvents {
   readonly texts: string[] = [];
   readonly failures: unknown[] = [];
   readonly onBehind = nothing;
+  readonly onRemoved = nothing;
   readonly onTopology = (): "other" => "other";
   readonly onPeerLostData = nothing;
   readonly onBulkDown = nothing;
@@ -99,6 +101,7 @@ export class TcpMember implements PeerEvents {
       random: new SystemRandom(),
       transport: this.#byAddress(),
       addresses: new AddressBook({ self: id, topology: live, stored: null, save: nothing }),
+      revocations: new Revocations(live, null, nothing),
       events: {
         event: (_level, name, text) => void this.texts.push(`${name}: ${text}`),
         fatal: (code: string, text: string) => void this.texts.push(`fatal ${code}: ${text}`),

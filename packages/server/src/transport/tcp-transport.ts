@@ -12,6 +12,7 @@ import {
   type LinkInputs,
   type LinkWriter,
   type MemberId,
+  type PeerCertificate,
   type Transport,
 } from "@kvorum/core";
 import type { Certificates } from "../tls/certificates.ts";
@@ -105,7 +106,7 @@ export class TcpTransport implements Transport {
       certificates: deps.certificates ?? null,
       unauthenticatedMax: this.#limits.unauthenticatedMax,
       handshakeMsMax: this.#limits.dialMsMax,
-      onMember: (socket, rest, certified) => this.#admit(socket, rest, certified),
+      onMember: (socket, rest, certificate) => this.#admit(socket, rest, certificate),
       onRefused: deps.onRefused ?? (() => undefined),
     });
     this.#server = createServer(options, (socket) => {
@@ -234,10 +235,10 @@ export class TcpTransport implements Transport {
       address,
       lookup: this.#names.lookup,
       msMax: this.#limits.dialMsMax,
-      onUp: (_socket, certified) => {
+      onUp: (_socket, certificate) => {
         this.#dialing.delete(socket);
         socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS);
-        this.#read(this.#add(socket, peer, channel, certified));
+        this.#read(this.#add(socket, peer, channel, certificate));
       },
       onFailed: (reason, isPlain) => {
         this.#dialing.delete(socket);
@@ -305,14 +306,14 @@ export class TcpTransport implements Transport {
   }
 
   /** Hands an authenticated incoming connection to core, which then finds out which member is calling. */
-  #admit(socket: Socket, rest: Uint8Array, certified: readonly string[] | undefined): void {
+  #admit(socket: Socket, rest: Uint8Array, certificate: PeerCertificate | undefined): void {
     for (const oldest of this.#unidentified) {
       if (this.#unidentified.size < this.#limits.unauthenticatedMax) break;
       this.#unidentified.delete(oldest);
       oldest.reason = "too many unidentified connections";
       oldest.socket.destroy();
     }
-    const link = this.#add(socket, 0, null, certified);
+    const link = this.#add(socket, 0, null, certificate);
     if (rest.length > 0) this.#onRawBytes(link, rest);
     this.#read(link);
   }
@@ -337,7 +338,7 @@ export class TcpTransport implements Transport {
     else this.#received(link, chunk);
   }
 
-  #add(socket: Socket, peer: MemberId, channel: LinkChannel | null, certified?: readonly string[]): TcpLink {
+  #add(socket: Socket, peer: MemberId, channel: LinkChannel | null, certificate?: PeerCertificate): TcpLink {
     const link = new TcpLink(++this.#lastId, peer, socket, this.#pool);
     this.#links.set(link.id, link);
     const isCompressed = channel === "bulk" && this.#deps.isRemoteRegion?.(peer) === true;
@@ -353,7 +354,7 @@ export class TcpTransport implements Transport {
       link.closing = true;
       this.#input((inputs) => inputs.onLinkDown(link.id, link.reason));
     });
-    this.#input((inputs) => inputs.onLinkUp(link.id, peer, channel, certified));
+    this.#input((inputs) => inputs.onLinkUp(link.id, peer, channel, certificate));
     return link;
   }
 

@@ -371,6 +371,7 @@ function drawNetwork(random: Prng): NetworkOptions {
     giveUpUsMin: 500_000,
     giveUpUsMax: pick(random, [2_000_000, 20_000_000]),
     dialTimeoutUs: pick(random, [1_000_000, 5_000_000]),
+    hasCertificates: oneIn(random, 2),
   };
 }
 

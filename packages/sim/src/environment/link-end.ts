@@ -5,6 +5,7 @@ import {
   type LinkId,
   type LinkWriter,
   type MemberId,
+  type PeerCertificate,
   transientCopy,
 } from "@kvorum/core";
 import type { EventLog } from "./event-log.ts";
@@ -47,6 +48,8 @@ class SimWriter implements LinkWriter {
 export class LinkEnd implements ScheduledTarget {
   readonly host: ProcessHost;
   readonly link: LinkId;
+  /** The certificate that the other end has presented, if the cluster uses TLS. */
+  certificate: PeerCertificate | undefined;
   readonly writer = new SimWriter();
   /** The member that this end dialed; 0 at the accepting end, which learns the peer from the handshake. */
   readonly #dialled: MemberId;
@@ -108,7 +111,7 @@ export class LinkEnd implements ScheduledTarget {
         const other = this.#dialled === 0 ? "accepted" : `to ${this.#dialled} ${this.#channel ?? ""}`;
         this.#log.trace(nowUs, member, "link-up", `link ${this.link} ${other}`);
       }
-      links.onLinkUp(this.link, this.#dialled, this.#channel);
+      links.onLinkUp(this.link, this.#dialled, this.#channel, this.certificate);
     } else {
       this.#log.note(nowUs, member, "link-down", this.link);
       if (this.#log.tracing) {

@@ -9,6 +9,7 @@ import {
   type LinkId,
   type LinkInputs,
   type MemberId,
+  type PeerCertificate,
   type Random,
   addressText,
 } from "@kvorum/core";
@@ -26,6 +27,8 @@ export interface NetworkOptions extends StreamOptions {
   readonly dialTimeoutUs: number;
   /** Extra one-way delay between members of different regions. Defaults to 0. */
   readonly farUs?: number;
+  /** Whether members authenticate with certificates instead of the cluster secret. */
+  readonly hasCertificates?: boolean;
 }
 
 /** Holds the links of one process. */
@@ -167,15 +170,29 @@ export class Network implements Route {
     const acceptor = this.#listeners[to] ?? null;
     if (greeting === null || acceptor === null || this.#isLost(from, to)) return;
     this.#log.note(this.#scheduler.nowUs, from, "ghost", to);
+    const isComplete = this.#random.u32() % 4 !== 0;
+    this.intrude(from, to, isComplete ? greeting : greeting.subarray(0, greeting.length >> 1), forUs);
+  }
+
+  /** Sends `bytes` to `to` on a new connection with the certificate of `from`, and hangs up after `forUs`. `onReply` gets the response. */
+  intrude(
+    from: MemberId,
+    to: MemberId,
+    bytes: Bytes,
+    forUs: number,
+    onReply: (chunk: Bytes) => void = () => undefined,
+  ): void {
+    const acceptor = this.#listeners[to] ?? null;
+    if (acceptor === null) return;
     const nowUs = this.#scheduler.nowUs;
-    const near = new LinkEnd(new Ghost(from), 0, to, "foreground", this.#scheduler, this.#log);
+    const near = new LinkEnd(new Ghost(from, onReply), 0, to, "foreground", this.#scheduler, this.#log);
     const link = acceptor.transport.nextLink();
     const far = new LinkEnd(acceptor.host, link, 0, null, this.#scheduler, this.#log);
+    far.certificate = this.#certificateOf(from);
     const outward = this.#pipe(near, far, nowUs + 1);
     acceptor.transport.adopt(far, this.#pipe(far, near, nowUs + 1));
     far.announce(nowUs);
-    const isComplete = this.#random.u32() % 4 !== 0;
-    outward.send(isComplete ? greeting.slice() : greeting.slice(0, greeting.length >> 1));
+    outward.send(bytes.slice());
     const hangUp = (): void => {
       outward.end("closed by peer");
       near.shut("closed");
@@ -228,6 +245,11 @@ export class Network implements Route {
     }
   }
 
+  #certificateOf(member: MemberId): PeerCertificate | undefined {
+    if (this.#options.hasCertificates !== true) return undefined;
+    return { names: [`member-${member}`], issuedMs: 0, address: `machine-${member}` };
+  }
+
   /** Creates the connection after the peer has answered `dial`. Returns false if the peer has stopped listening meanwhile. */
   connect(dial: Dial): boolean {
     const { from, peer, channel } = dial;
@@ -244,6 +266,8 @@ export class Network implements Route {
       this.#scheduler,
       this.#log,
     );
+    near.certificate = this.#certificateOf(acceptor.host.member);
+    far.certificate = this.#certificateOf(from.host.member);
     // Start both pipes after `acceptedUs`, so that bytes never arrive before the link-up event.
     const outward = this.#pipe(near, far, acceptedUs + 1);
     const inward = this.#pipe(far, near, acceptedUs + 1);
@@ -365,11 +389,13 @@ class Ghost implements ProcessHost {
   readonly links: LinkInputs = {
     onLinkUp: () => undefined,
     onDialFailed: () => undefined,
-    onLinkBytes: () => undefined,
+    onLinkBytes: (_link, chunk) => this.#onReply(chunk),
     onLinkDown: () => undefined,
   };
+  readonly #onReply: (chunk: Bytes) => void;
 
-  constructor(member: MemberId) {
+  constructor(member: MemberId, onReply: (chunk: Bytes) => void) {
+    this.#onReply = onReply;
     this.member = member;
   }
 

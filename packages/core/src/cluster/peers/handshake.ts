@@ -5,12 +5,16 @@
  * If only the topologies differ, the two sides exchange them and report the difference. A side that rejects sends
  * REFUSE and closes; the dialer retries later. A dialer with the higher ID gets no link but is called back, because
  * it may have moved to another address.
+ *
+ * A peer with a certificate must pass the `PeerAuthorizer` before it is sent a topology or addresses, and before anything that it says
+ * takes effect. The cluster secret does not identify a member, so everyone who has it is trusted.
  */
+import { assert } from "../../base/assert.ts";
 import { type Bytes, bytesEqual } from "../../base/bytes.ts";
 import { utf8Decode } from "../../base/utf8.ts";
 import type { Limits } from "../../model/limits.ts";
 import type { Timers } from "../../control/timers.ts";
-import type { MemberId } from "../../model/member.ts";
+import { type MemberId, isActive, memberOf } from "../../model/member.ts";
 import type { Topology } from "../../model/topology.ts";
 import { describeDifference, topologyText } from "../../algorithms/ring/topology-text.ts";
 import { relationOf } from "../topology/succession.ts";
@@ -21,6 +25,7 @@ import type { LinkHandshakeHandler, PeerLink } from "./link.ts";
 import type { PeerEvents } from "./links-deps.ts";
 import type { PersistedPeerState } from "./peer-state-store.ts";
 import type { Notices } from "./notices.ts";
+import type { PeerAuthorizer } from "./peer-authorizer.ts";
 import type { Peer } from "./peer.ts";
 
 /** Frame size limit for a connection that has not identified itself. A HELLO takes a few hundred bytes. */
@@ -33,6 +38,8 @@ const TOPOLOGY_TRANSFERS_MAX = 2;
 /** Control and format characters. They are masked in a peer's text, because a terminal would interpret them. */
 const UNPRINTABLE = /[\p{Cc}\p{Cf}]/gu;
 
+const UNCONFIRMED = "waiting for other members to confirm that it still belongs to the cluster";
+
 export interface HandshakeHandler {
   /** Merges the current frame's clock into ours. Returns false, after closing the link, if that clock is rejected. */
   adoptClock(link: PeerLink): boolean;
@@ -44,15 +51,18 @@ export interface HandshakeHandler {
   callBack(link: PeerLink, addresses: Bytes): void;
   /** The encoded text of the current topology. */
   topologyBytes(): Bytes;
+  dial(peer: MemberId): void;
   drop(link: PeerLink, reason: string): void;
   violation(link: PeerLink, reason: string): void;
 }
 
 export interface HandshakeDeps {
+  readonly self: MemberId;
   readonly topology: Topology;
   readonly limits: Limits;
   readonly timers: Timers;
   readonly check: HelloCheck;
+  readonly authorizer: PeerAuthorizer;
   readonly memory: PersistedPeerState;
   readonly notices: Notices;
   readonly peers: ReadonlyMap<MemberId, Peer>;
@@ -64,6 +74,8 @@ export class Handshake implements LinkHandshakeHandler {
   readonly #deps: HandshakeDeps;
   /** Accepted links that may still be in phase `comparing`, waiting for the other side's topology. */
   readonly #comparing = new Set<PeerLink>();
+  /** Peers whose handshake was ended because they were not confirmed yet. */
+  readonly #postponed = new Set<Peer>();
   /** Text and time of the latest rejection of a caller that is missing from our topology, although its topology lists us. */
   unlistedCaller = { text: "", atMs: -Infinity };
 
@@ -73,10 +85,29 @@ export class Handshake implements LinkHandshakeHandler {
 
   /** Starts the handshake on a new connection. */
   begin(link: PeerLink): void {
-    const { timers, limits } = this.#deps;
+    const { timers, limits, topology, authorizer } = this.#deps;
+    const { certificate } = link;
     timers.after(link, limits.handshakeMsMax);
     link.setPayloadLimit(link.dialed ? TOPOLOGY_FRAME_BYTES_MAX : UNAUTHENTICATED_BYTES_MAX);
-    if (link.dialed) this.#sendHello(link);
+    if (!link.dialed) return;
+    if (certificate === null || topology.members.some((each) => authorizer.certifies(certificate, each)))
+      this.#sendHello(link);
+    else
+      this.refuse(
+        link,
+        "MEMBER",
+        `the certificate of ${JSON.stringify(certificate.names.join(", "))} does not belong to a current member`,
+      );
+  }
+
+  /** Dials the postponed peers that have been confirmed since, so that their links need not wait for a backoff. */
+  resumeConfirmed(): void {
+    for (const peer of this.#postponed) {
+      this.#postponed.delete(peer);
+      // Most peers are confirmed at the same moment, so checking the rest would be wasted. The next call begins with another peer.
+      if (!this.#deps.authorizer.isConfirmed(peer.id)) return void this.#postponed.add(peer);
+      if (peer.links.foreground === null) this.#deps.handler.dial(peer.id);
+    }
   }
 
   /** Completes the handshake of an accepted link: the dialer's first ping shows that it agrees too. */
@@ -98,14 +129,9 @@ export class Handshake implements LinkHandshakeHandler {
       handler.violation(link, "it sent a second HELLO on the same connection");
       return;
     }
+    if (!this.#authorize(link, hello)) return;
     const { epoch, digest } = link.sentTopology ?? this.#deps.topology;
-    const checkResult = check.evaluate(
-      hello,
-      link.dialed ? link.peer : 0,
-      link.channel,
-      link.certified,
-      digest,
-    );
+    const checkResult = check.evaluate(hello, link.dialed ? link.peer : 0, link.channel, digest);
     if (!link.dialed) {
       link.peer = peers.has(hello.member) ? hello.member : 0;
       link.channel = hello.channel;
@@ -120,7 +146,7 @@ export class Handshake implements LinkHandshakeHandler {
         return;
       case "differs":
         link.hasTopologyConflict = hello.epoch === epoch;
-        this.#sendTopology(link);
+        this.#compare(link, true);
         return;
       case "call-back":
       case "agreed":
@@ -131,6 +157,66 @@ export class Handshake implements LinkHandshakeHandler {
         if (checkResult.outcome === "agreed") this.#agree(link);
         else handler.callBack(link, hello.addresses);
     }
+  }
+
+  /** Whether the other end of `link` is known to be a current member. */
+  isTrusted({ certificate, peer }: PeerLink): boolean {
+    const { authorizer, topology } = this.#deps;
+    if (certificate === null) return true;
+    return authorizer.certifies(certificate, memberOf(topology, peer)) && authorizer.isConfirmed(peer);
+  }
+
+  /** Returns whether the handshake may continue. Otherwise the link is closed, or only waits for the peer's newer topology. */
+  #authorize(link: PeerLink, hello: Hello): boolean {
+    const { self, authorizer, peers, topology } = this.#deps;
+    if (link.certificate === null) return true;
+    const refusal = authorizer.refusal(link.certificate, hello);
+    if (refusal !== null) {
+      this.refuse(link, refusal.code, refusal.text);
+      return false;
+    }
+    // `HelloCheck` explains a duplicate ID or a wrong address.
+    if (!peers.has(hello.member) || (link.dialed && hello.member !== link.peer)) return true;
+    link.peer = hello.member;
+    if (!link.dialed) link.channel = hello.channel;
+    link.clusterId = hello.clusterId;
+    const isNewer = hello.epoch > topology.epoch;
+    if (!isNewer) this.#onHeard(link, null);
+    if (this.isTrusted(link)) return true;
+    if (isNewer && (link.dialed || link.peer < self)) this.#compare(link, false);
+    else this.#postpone(link);
+    return false;
+  }
+
+  #onHeard({ peer }: PeerLink, removed: readonly MemberId[] | null): void {
+    this.#deps.authorizer.onHeard(peer, removed);
+    this.resumeConfirmed();
+  }
+
+  #postpone(link: PeerLink): void {
+    const peer = this.#deps.peers.get(link.peer);
+    if (peer !== undefined) this.#postponed.add(peer);
+    this.#deps.handler.drop(link, UNCONFIRMED);
+  }
+
+  /** Whether a topology from `link` may be used. That of an unconfirmed peer only shows which members the peer considers removed. */
+  #acceptsTopology(link: PeerLink, text: string): boolean {
+    const { topology } = this.#deps;
+    if (link.up) return link.certificate === null || isActive(memberOf(topology, link.peer));
+    // An unlisted caller gets this far only if the authorizer has made an exception for it, which ends with the next topology.
+    if (link.peer === 0) return link.certificate === null || link.sentTopology?.epoch === topology.epoch;
+    if (this.isTrusted(link)) return true;
+    const relation = relationOf(topology, text);
+    if (relation.kind === "newer") {
+      const removed = topology.members.filter(({ id }) => !isActive(memberOf(relation.topology, id)));
+      this.#onHeard(
+        link,
+        removed.map(({ id }) => id),
+      );
+    }
+    if (this.isTrusted(link)) return true;
+    this.#postpone(link);
+    return false;
   }
 
   onOtherProtocol(link: PeerLink, protocol: number): void {
@@ -146,10 +232,11 @@ export class Handshake implements LinkHandshakeHandler {
     // Several peers announce each epoch, so most texts describe an epoch that this member has adopted already.
     if (link.up && link.epoch <= topology.epoch && bytesEqual(bytes, handler.topologyBytes())) return;
     const text = utf8Decode(bytes);
+    if (!this.#acceptsTopology(link, text)) return;
     // Compare but never adopt the topology of a peer without a cluster ID: it may have learned it from another cluster
     // of the same name.
-    const isTrusted = link.up || link.clusterId !== 0 || memory.clusterId === 0;
-    const relation = isTrusted ? peerEvents.onTopology(text) : relationOf(topology, text).kind;
+    const mayAdopt = link.up || link.clusterId !== 0 || memory.clusterId === 0;
+    const relation = mayAdopt ? peerEvents.onTopology(text) : relationOf(topology, text).kind;
     // Equal texts are an error only if the HELLOs named the same epoch. Otherwise one side has adopted the other's
     // topology meanwhile.
     if (
@@ -175,10 +262,19 @@ export class Handshake implements LinkHandshakeHandler {
   }
 
   onRefuse(link: PeerLink, code: string, text: string): void {
-    const { handler } = this.#deps;
+    const { self, handler, peerEvents, authorizer, topology } = this.#deps;
+    const { certificate, peer } = link;
+    if (
+      code === "REMOVED" &&
+      certificate !== null &&
+      authorizer.certifies(certificate, memberOf(topology, peer))
+    ) {
+      this.#onHeard(link, [self]);
+      if (this.isTrusted(link)) peerEvents.onRemoved();
+    }
     const sanitized = text.replaceAll(UNPRINTABLE, "?");
     // Record the peer's clock although it rejected us: this is our only sample, and the wrong clock may be ours.
-    if (code === "CLOCK") handler.noteClock(link);
+    if (code === "CLOCK" && this.isTrusted(link)) handler.noteClock(link);
     this.#noteRefusal(
       link,
       `the peer rejected the connection: ${sanitized}`,
@@ -233,7 +329,11 @@ export class Handshake implements LinkHandshakeHandler {
   }
 
   #up(link: PeerLink): void {
-    const { timers, limits, handler } = this.#deps;
+    const { timers, limits, handler, authorizer, topology } = this.#deps;
+    assert(
+      link.certificate === null || authorizer.certifies(link.certificate, memberOf(topology, link.peer)),
+      "a link comes up only with the valid certificate of an active member",
+    );
     timers.cancel(link);
     link.phase = "up";
     link.setPayloadLimit(limits.frameBytesMax);
@@ -252,10 +352,11 @@ export class Handshake implements LinkHandshakeHandler {
     encodeHello(writer, hello);
   }
 
-  #sendTopology(link: PeerLink): void {
+  /** Waits for the peer's topology, after sending ours if `sendsOwn`. */
+  #compare(link: PeerLink, sendsOwn: boolean): void {
     link.phase = "comparing";
     if (!link.dialed) this.#sendHello(link);
-    const writer = link.writer();
+    const writer = sendsOwn ? link.writer() : null;
     if (writer !== null) encodeTopology(writer, this.#deps.handler.topologyBytes());
     if (!link.dialed && !this.#reserveTopologyTransfer(link))
       this.refuse(link, "TOPOLOGY", "the topologies differ");
@@ -278,9 +379,11 @@ export class Handshake implements LinkHandshakeHandler {
     const peer = peers.get(link.peer);
     const nowMs = timers.nowMs();
     if (peer !== undefined) peer.refusal = text;
-    else if (code === "TOPOLOGY") this.unlistedCaller = { text, atMs: nowMs };
+    else if (code === "TOPOLOGY" || code === "UNLISTED") this.unlistedCaller = { text, atMs: nowMs };
     const who = peer?.title ?? "an unauthenticated peer";
-    const fields = { peer: link.peer, code, reason: text };
+    const { names, address = "" } = link.certificate ?? {};
+    const presented = names === undefined ? {} : { certificate: names.join(), address };
+    const fields = { peer: link.peer, code, reason: text, ...presented };
     notices.note(nowMs, "error", "peer-refused", link.peer, `handshake with ${who} failed: ${text}`, fields);
   }
 }

@@ -146,17 +146,6 @@ describe("checking a HELLO against the local directory", () => {
     expect(outcome(directoryIdOf(1), { known: OTHER, digest: new Uint8Array(16) })).toBe("differs");
   });
 
-  it("requires the member name to match the certificate", () => {
-    const evaluate = (certified: readonly string[] | null): string =>
-      member2(0).evaluate(helloOf1({}), 0, "foreground", certified).outcome;
-    expect([null, ["member-1"], ["member-2"], ["member-3", "member-1"]].map(evaluate)).toEqual([
-      "agreed",
-      "agreed",
-      "refused",
-      "agreed",
-    ]);
-  });
-
   it("explains why the local directory is out of date", () => {
     expect(member2(0).evaluate(helloOf1({ known: OTHER }), 0, "foreground")).toEqual({
       outcome: "behind",

@@ -4,7 +4,6 @@
  */
 import { type Bytes, bytesEqual } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
-import { entryOf } from "../../model/processes.ts";
 import type { Topology } from "../../model/topology.ts";
 import type { LinkChannel } from "../../ports/transport.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
@@ -12,7 +11,16 @@ import { type Hello, PROTOCOL_MAX, PROTOCOL_MIN } from "../../wire/messages.ts";
 import type { PeerStateStore } from "./peer-state-store.ts";
 
 /** The reason codes of a REFUSE message. They must stay stable. */
-export type RefuseCode = "CLUSTER" | "PROTOCOL" | "SAMEID" | "MEMBER" | "TOPOLOGY" | "EPOCH" | "CLOCK";
+export type RefuseCode =
+  | "CLUSTER"
+  | "PROTOCOL"
+  | "SAMEID"
+  | "MEMBER"
+  | "REMOVED"
+  | "UNLISTED"
+  | "TOPOLOGY"
+  | "EPOCH"
+  | "CLOCK";
 
 /**
  * The result of checking a HELLO.
@@ -87,7 +95,6 @@ export class HelloCheck {
    *
    * - `dialed`: the member that we dialed; 0 if the peer dialed us.
    * - `channel`: the channel that we dialed.
-   * - `certified`: the member names in the peer's certificate; null if it needs no certificate.
    * - `sentDigest`: the topology digest in our HELLO, if that was sent already. Both sides thus compare the same two digests,
    *   even if one has adopted a later topology since.
    */
@@ -95,7 +102,6 @@ export class HelloCheck {
     hello: Hello,
     dialed: MemberId,
     channel: LinkChannel,
-    certified: readonly string[] | null = null,
     sentDigest = this.#deps.topology.digest,
   ): HelloCheckResult {
     const { self, topology, memory } = this.#deps;
@@ -107,13 +113,6 @@ export class HelloCheck {
     }
     if (hello.protocolMax < PROTOCOL_MIN || hello.protocolMin > PROTOCOL_MAX) {
       return refused("PROTOCOL", otherProtocolText(hello.protocolMax));
-    }
-    const name = topology.members.find(({ id }) => id === hello.member)?.name;
-    if (certified !== null && name !== undefined && !certified.includes(entryOf(name))) {
-      return refused(
-        "MEMBER",
-        `certificate mismatch: the certificate of member ${JSON.stringify(certified.join(", "))} is not valid for member ${JSON.stringify(name)}`,
-      );
     }
     if (hello.clusterId !== 0 && memory.clusterId !== 0 && hello.clusterId !== memory.clusterId)
       return refused("CLUSTER", this.#twoClustersText(self, hello.member));

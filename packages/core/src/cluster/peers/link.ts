@@ -12,7 +12,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { Timer } from "../../base/timer-wheel.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Epoch, Topology } from "../../model/topology.ts";
-import type { LinkChannel, LinkId, LinkWriter, Transport } from "../../ports/transport.ts";
+import type { LinkChannel, LinkId, LinkWriter, PeerCertificate, Transport } from "../../ports/transport.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import { FrameBuilder } from "../../wire/frame-builder.ts";
 import type { FrameHeader } from "../../wire/frame.ts";
@@ -67,8 +67,8 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   peer: MemberId;
   channel: LinkChannel;
   phase: LinkPhase = "hello";
-  /** The member names in the peer's certificate; null if it needed no certificate. */
-  certified: readonly string[] | null = null;
+  /** The peer's certificate; null if it has authenticated with the cluster secret. */
+  certificate: PeerCertificate | null = null;
   /** Random ID of the peer's process, from its HELLO. */
   session = 0;
   /** The peer's cluster ID, from its HELLO; 0 if it has not joined a cluster yet. */

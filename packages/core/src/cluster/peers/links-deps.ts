@@ -11,6 +11,7 @@ import type { Transport } from "../../ports/transport.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import type { MessageHandler } from "../../wire/messages.ts";
 import type { AddressBook } from "../topology/address-book.ts";
+import type { Revocations } from "../topology/revocations.ts";
 import type { TopologyRelation } from "../topology/succession.ts";
 import type { PersistedPeerState } from "./peer-state-store.ts";
 
@@ -29,6 +30,8 @@ export interface PeerEvents {
   onTopology(text: string): TopologyRelation["kind"];
   /** A peer remembers a later state of this member than its data directory holds. `why` explains this to the operator. */
   onBehind(why: string): void;
+  /** A trusted peer says that this member was removed from the cluster. */
+  onRemoved(): void;
 }
 
 export interface PeerLinksDeps {
@@ -41,6 +44,7 @@ export interface PeerLinksDeps {
   readonly random: Random;
   readonly transport: Transport;
   readonly addresses: AddressBook;
+  readonly revocations: Revocations;
   readonly events: Events;
   /** The persistent state as read from storage at startup. */
   readonly memory: PersistedPeerState;

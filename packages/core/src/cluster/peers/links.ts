@@ -4,12 +4,12 @@
  * no such call, for example because its address changed, dials the other and asks to be called back.
  */
 import { assert } from "../../base/assert.ts";
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { utf8Encode } from "../../base/utf8.ts";
 import { type MemberId, type MemberInfo, addressText, memberOf } from "../../model/member.ts";
 import type { Epoch } from "../../model/topology.ts";
 import type { EventLevel } from "../../ports/events.ts";
-import type { LinkChannel, LinkId, LinkInputs } from "../../ports/transport.ts";
+import type { LinkChannel, LinkId, LinkInputs, PeerCertificate } from "../../ports/transport.ts";
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
 import { partnersOf } from "../../algorithms/ring/placement.ts";
 import { localMembers } from "../../algorithms/ring/regions.ts";
@@ -33,6 +33,7 @@ import { HelloCheck } from "./hello-check.ts";
 import { type LinkOwner, type LinkDeps, PeerLink } from "./link.ts";
 import { Notices } from "./notices.ts";
 import type { PeerLinksDeps } from "./links-deps.ts";
+import { PeerAuthorizer } from "./peer-authorizer.ts";
 import { PeerClocks } from "./peer-clocks.ts";
 import { type PersistedPeerState, PeerStateStore } from "./peer-state-store.ts";
 import { PeerTable } from "./peer-table.ts";
@@ -66,6 +67,7 @@ export class PeerLinks
   readonly #memory: PeerStateStore;
   readonly #linkDeps: LinkDeps;
   readonly #handshake: Handshake;
+  readonly #authorizer: PeerAuthorizer;
   readonly #heartbeat: Heartbeat;
   readonly #notices: Notices;
   readonly #clocks: PeerClocks;
@@ -91,7 +93,14 @@ export class PeerLinks
     const neighbors = (): MemberId[] => localMembers(topology).flatMap(({ id }) => (id === self ? [] : [id]));
     this.#clocks = new PeerClocks(deps, () => this.peers.size, neighbors);
     this.#heartbeat = new Heartbeat(limits, timers, { [Symbol.iterator]: () => this.peers.values() }, this);
+    this.#authorizer = new PeerAuthorizer({
+      ...deps,
+      memory: this.#memory,
+      isReachable: (id) => this.reachable(id),
+    });
     this.#handshake = new Handshake({
+      self,
+      authorizer: this.#authorizer,
       topology,
       limits,
       timers,
@@ -140,7 +149,7 @@ export class PeerLinks
     }
     dialers.foreground = new Dialer(this.#deps, id, "foreground");
     dialers.bulk = new Dialer(this.#deps, id, "bulk");
-    if (delayMs === 0) this.#dial(id);
+    if (delayMs === 0) this.dial(id);
     else for (const dialer of [dialers.foreground, dialers.bulk]) timers.after(dialer, delayMs);
   }
 
@@ -200,6 +209,11 @@ export class PeerLinks
   unlistedCallerSince(sinceMs: number): string {
     const { text, atMs } = this.#handshake.unlistedCaller;
     return atMs >= sinceMs ? text : "";
+  }
+
+  /** Whether every running peer has had time to connect since this member started. */
+  get hasWaitedForPeers(): boolean {
+    return this.#authorizer.hasWaitedForPeers((peer) => this.linked(peer));
   }
 
   /** Sets the ID of the cluster that this member bootstraps. Peers learn it on the next `reconnect`. */
@@ -281,10 +295,38 @@ export class PeerLinks
   onAdopted(text: Bytes | null = null): void {
     this.#text = text;
     this.#adoptedMs = this.#nowMs();
-    // Announce before dropping links: a removed member must get the topology too, because that makes it stop.
+    this.#authorizer.onAdopted();
+    this.#deps.revocations.onTopology(this.#deps.topology, this.#deps.hlc.nowMs());
+    this.#dropRevoked();
+    // Announce before dropping the other links: a removed member that is still connected stops when it gets the topology.
     this.announceTopology();
     this.#matchPeers();
     this.#heartbeat.pingClosest();
+  }
+
+  /** Closes the links whose certificates are no longer valid. A member that has left gets `STOPPING_MS` to answer its last clients. */
+  #dropRevoked(): void {
+    for (const link of this.#links.values()) {
+      const peer = this.peers.get(link.peer);
+      const member = memberOf(this.#deps.topology, link.peer);
+      if (peer === undefined || link.certificate === null || link.phase === "hello") continue;
+      if (this.#authorizer.certifies(link.certificate, member)) continue;
+      if (link.up && member?.state === "left") peer.stoppingMs = Math.min(peer.stoppingMs, this.#nowMs());
+      else this.drop(link, "it is no longer a member");
+    }
+  }
+
+  /** The encoded revocation list to send to `peer`. Empty if its link does not use certificates. */
+  revocationsFor(peer: MemberId): Bytes {
+    const { certificate = null } = this.peers.get(peer)?.links.foreground ?? {};
+    return certificate === null ? EMPTY_BYTES : this.#deps.revocations.encoded();
+  }
+
+  /** Merges a peer's revocation list. Returns false if it is malformed. */
+  learnRevocations(rows: Bytes): boolean {
+    const isValid = this.#deps.revocations.learn(rows);
+    this.#dropRevoked();
+    return isValid;
   }
 
   /** Pings all peers now, without waiting for the next heartbeat. */
@@ -331,13 +373,13 @@ export class PeerLinks
     this.#written.length = 0;
   }
 
-  onLinkUp(id: LinkId, peer: MemberId, channel: LinkChannel | null, certified?: readonly string[]): void {
+  onLinkUp(id: LinkId, peer: MemberId, channel: LinkChannel | null, certificate?: PeerCertificate): void {
     if (this.#stopped) {
       this.#deps.transport.close(id);
       return;
     }
     const link = new PeerLink(this.#linkDeps, id, peer !== 0, peer, channel ?? "foreground", this.#nowMs());
-    link.certified = certified ?? null;
+    link.certificate = certificate ?? null;
     this.#links.set(id, link);
     this.#handshake.begin(link);
   }
@@ -444,8 +486,8 @@ export class PeerLinks
    * that will call back first sends the addresses it knows, including ours.
    */
   onLinkAddresses(link: PeerLink, rows: Bytes): void {
-    if (link.up || (link.dialed && link.phase === "hello")) this.#learnAddresses(link, rows);
-    else this.violation(link, "unexpected addresses");
+    if (!link.up && !(link.dialed && link.phase === "hello")) this.violation(link, "unexpected addresses");
+    else if (link.up || this.#handshake.isTrusted(link)) this.#learnAddresses(link, rows);
   }
 
   callBack(link: PeerLink, addresses: Bytes): void {
@@ -454,7 +496,7 @@ export class PeerLinks
     const writer = link.writer();
     if (writer !== null) encodeAddresses(writer, this.#addressesFor(peer));
     this.drop(link, "this member will dial the peer back");
-    this.#dial(peer);
+    this.dial(peer);
   }
 
   /** A peer's own addresses are included, because it may have lost the directory that stored their version number. */
@@ -567,10 +609,13 @@ export class PeerLinks
   onBeat(nowMs: number): void {
     this.#deps.disk.onBeat();
     for (const peer of this.peers.values()) {
-      const { foreground } = peer.links;
-      if (foreground !== null && nowMs - peer.stoppingMs > STOPPING_MS)
-        this.drop(foreground, "it announced a shutdown but is still running");
+      if (nowMs - peer.stoppingMs <= STOPPING_MS) continue;
+      for (const link of [peer.links.foreground, peer.links.bulk])
+        if (link !== null && link.openedMs <= peer.stoppingMs)
+          this.drop(link, "it announced a shutdown but is still running");
     }
+    this.#authorizer.onBeat();
+    this.#handshake.resumeConfirmed();
     this.#clocks.onBeat(this.peers.values());
     this.#deps.addresses.saveIfDirty();
     this.announceTopology(Math.max(this.#adoptedMs, nowMs - 2 * this.#deps.limits.pingEveryMs));
@@ -605,7 +650,7 @@ export class PeerLinks
     }
     for (const id of changed) {
       this.#logAddressChange(id, before);
-      this.#dial(id);
+      this.dial(id);
     }
   }
 
@@ -620,7 +665,8 @@ export class PeerLinks
   }
 
   /** Dials the peer on each channel that has no link yet. */
-  #dial(id: MemberId): void {
+  dial(id: MemberId): void {
+    if (this.#stopped) return;
     const dialers = this.peers.get(id)?.dialers;
     dialers?.foreground?.dial();
     dialers?.bulk?.dial();

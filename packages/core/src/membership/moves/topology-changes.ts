@@ -12,6 +12,7 @@ import type { Epoch, Topology } from "../../model/topology.ts";
 import type { Events } from "../../ports/events.ts";
 import { hasQuorum } from "../../algorithms/quorum/regions.ts";
 import { holdsForMost, namesOfRegions } from "../../algorithms/ring/regions.ts";
+import { topologyText } from "../../algorithms/ring/topology-text.ts";
 import { saveLatestTopologyText } from "../../storage/metadata-store.ts";
 import { decisionsOf } from "../../cluster/topology/handovers.ts";
 import type { RegionalNamespaceSpec } from "../../cluster/topology/namespace-regions.ts";
@@ -24,6 +25,7 @@ import {
   type MemberSpec,
   type NextTopology,
   type TopologyRelation,
+  followedBy,
   matchesSpec,
   isGone,
   relationOf,
@@ -306,6 +308,16 @@ export class TopologyChanges {
       events.event("error", "topology-invalid", message, {});
     }
     return relation.kind;
+  }
+
+  /** Stops this member for good. Peers do not send their topology to a removed member, so it saves one that records its own removal. */
+  onRemoved(): void {
+    const { self, topology } = this.deps;
+    const members = topology.members.map((each) =>
+      each.id === self ? { ...each, state: "lost" as const } : each,
+    );
+    const next = followedBy(topology.current, { members });
+    this.#adopt(next, topologyText(next));
   }
 
   #adopt(next: Topology, text: string): void {

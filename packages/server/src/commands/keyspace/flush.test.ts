@@ -37,7 +37,7 @@ test("deletes every key, page by page, and replies when all are deleted", async 
   expect(await repliesTo(frontend, "FLUSHALL")).toBe(OK);
   expect(left(frontend, 2_500)).toBe(0);
   expect(frontend.member.requestLog.filter((each) => each.startsWith("scan"))).toHaveLength(3);
-  expect(frontend.events).toEqual(["flush: a client is deleting all keys in namespace default"]);
+  expect(frontend.events).toContain("flush: a client is deleting all keys in namespace default");
 });
 
 test("limits concurrent deletes like other multi-key commands", async () => {

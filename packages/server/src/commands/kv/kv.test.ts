@@ -146,10 +146,7 @@ test("invalid options are rejected before any request is sent", async () => {
     ["kv.put k", "ERR wrong number of arguments for 'kv.put' command"],
     ["kv.get", "ERR wrong number of arguments for 'kv.get' command"],
     ["kv.explain k r 1", "ERR unknown option 'r'; expected one of TIMEOUT"],
-    [
-      "kv.admin nosuch",
-      "ERR unknown KV.ADMIN subcommand 'NOSUCH'; expected one of STATUS, INIT, KEEP-COPY, MEMBERS, NAMESPACES, CREATE-NAMESPACE, DECIDE-NAMESPACE, PLACE-NAMESPACE, SET-NAMESPACE, DECIDERS, REGIONS, ADD-REGION, REMOVE-REGION, ADD-MEMBER, SET-WEIGHT, REMOVE-MEMBER, ABANDON-MEMBERS, CANCEL-REMOVAL, SPLIT-PARTITIONS, PAUSE-MOVES, RESUME-MOVES, MOVES, ADVICE, RING, PLACE, EXPLAIN, EXCHANGES, HINTS, RESTART-SAFE, RESTART-LEASE, PARTITIONS, VERIFY, BUDGET, TOPOLOGY, ADD-BACKUP, REMOVE-BACKUP, NOTE, OVERVIEW, HISTORY, COMPACT, COMPACTION",
-    ],
+    ["kv.admin nosuch", "ERR unknown subcommand 'nosuch'. Try KV.ADMIN HELP."],
     ["kv.admin status k", "ERR wrong number of arguments for 'kv.admin|status' command"],
     ["kv.admin explain", "ERR wrong number of arguments for 'kv.admin|explain' command"],
     ["kv.admin ring k l", "ERR wrong number of arguments for 'kv.admin|ring' command"],

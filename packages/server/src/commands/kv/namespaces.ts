@@ -4,12 +4,14 @@ import {
   isIn,
   regionOf,
   replicasOf,
+  votersAwaited,
   type Bytes,
   type MemberApi,
   type NamespaceId,
   type NamespaceInfo,
   type Topology,
 } from "@kvorum/core";
+import { USERS_UNKNOWN } from "../../access/users.ts";
 import { utf8 } from "../../protocol/arguments.ts";
 import type { Session } from "../session/session.ts";
 
@@ -20,7 +22,7 @@ const LISTED_MAX = 20;
  * Looks up a namespace for the session's user. Returns an error reply if it is unknown or forbidden. The error lists
  * the existing names only if the user may access all namespaces.
  */
-export function namespaceNamed({ frontend, user }: Session, name: Bytes): NamespaceInfo | string {
+export function namespaceNamed({ frontend, user, address }: Session, name: Bytes): NamespaceInfo | string {
   const { topology } = frontend.member;
   const { namespaces } = topology;
   const wanted = utf8(name);
@@ -28,8 +30,15 @@ export function namespaceNamed({ frontend, user }: Session, name: Bytes): Namesp
   const found = namespaces.find((namespace) => namespace.name === wanted);
   if (found !== undefined && isOpen(found)) return found;
   const shown = utf8(name.subarray(0, ECHO_BYTES_MAX));
-  if (!namespaces.every(isOpen))
+  if (!frontend.users.areKnown) return USERS_UNKNOWN;
+  const isCutOff = votersAwaited(topology, (id) => frontend.member.reachable(id)).length > 0;
+  if (isCutOff && user.permissions?.mayUseNamed(wanted) !== false)
+    return `QUORUM this member knows no namespace '${shown}', but it is cut off and may have missed its creation; nothing was done; try another member`;
+  if (!namespaces.every(isOpen)) {
+    const what = `access to namespace ${found?.name ?? "(unknown)"}`;
+    frontend.accessLog.add({ reason: "namespace", object: shown, username: user.name, address }, what);
     return `NOPERM User ${user.name} has no permissions to access namespace '${shown}'`;
+  }
   const listed = namespaces.slice(0, LISTED_MAX).map((namespace) => namespace.name);
   const more = namespaces.length > LISTED_MAX ? ` and ${namespaces.length - LISTED_MAX} more` : "";
   return `ERR no namespace '${shown}'; this cluster has ${listed.join(", ")}${more}`;

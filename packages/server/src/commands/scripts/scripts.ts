@@ -9,6 +9,7 @@ import { type Command, command } from "../session/command.ts";
 import { callerOf, runProgram } from "../session/conditional-call.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { Session } from "../session/session.ts";
+import { audit } from "../session/audit.ts";
 import { container } from "../session/subcommands.ts";
 
 const group = "scripting";
@@ -108,13 +109,14 @@ function exists({ frontend }: Session, slot: ReplySlot, args: readonly Bytes[]):
     });
 }
 
-function flush({ frontend }: Session, slot: ReplySlot, args: readonly Bytes[]): void {
+function flush(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
+  audit(session, slot, "flush", "SCRIPT FLUSH");
   const how = args[2];
   if (args.length > 3 || (how !== undefined && !isWord(how, "async") && !isWord(how, "sync"))) {
     slot.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
     return;
   }
-  frontend.scripts.flush(({ code, text }) => {
+  session.frontend.scripts.flush(({ code, text }) => {
     if (!slot.wanted()) return;
     if (code === "OK") slot.ok();
     else slot.fail(code, text);

@@ -2,11 +2,11 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "@kvorum/testkit";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, test } from "vitest";
 import { accountsText, newAccount } from "../../access/account.ts";
 import { wordsOf } from "../../access/rules.ts";
-import { UserStore } from "../../access/user-store.ts";
 import { temporaryDirectory } from "../../storage/temporary-directory.fixture.ts";
+import { MemoryMember } from "../../resp/memory-member.fixture.ts";
 import { digestOf } from "../../programs/lua/engine.ts";
 import { array, expectConversation, NULL, OK, repliesTo } from "../../resp/conversation.fixture.ts";
 import {
@@ -22,10 +22,8 @@ const WRONG = "-WRONGPASS invalid username-password pair or user is disabled.\r\
 const NO_AUTH = "-NOAUTH Authentication required.\r\n";
 
 /** Starts a frontend that requires a login, with `PASSWORD` for the default user. */
-async function closed(usersFile: string | null = null): Promise<TestFrontend> {
-  const frontend = await startFrontend({ initialPassword: PASSWORD, usersFile });
-  await frontend.server.users.start();
-  return frontend;
+function closed(usersFile: string | null = null): Promise<TestFrontend> {
+  return startFrontend({ initialPassword: PASSWORD, usersFile });
 }
 
 const login = ["auth", PASSWORD] as const;
@@ -44,7 +42,6 @@ test("an unauthenticated client can only authenticate", async () => {
     ["reset", "+RESET\r\n"],
     ["get a", NO_AUTH],
   ]);
-  expect(frontend.events[0]).toMatch(/^login-failed: wrong password for user default/);
   expect(frontend.events.join()).not.toContain("nobody");
 });
 
@@ -123,16 +120,14 @@ test("permission changes apply to open connections, and deleting a user revokes 
   await admin.ask(request("acl", "setuser", "joe", "-get"), OK);
   expect(await joe.ask(request("get", "a"), "-NOPERM")).toContain("-NOPERM User joe");
   expect(await admin.ask(request("acl", "deluser", "joe"), ":1\r\n")).toBe(":1\r\n");
-  expect(await joe.ask(request("get", "a"), NO_AUTH)).toBe(NO_AUTH);
+  expect(await joe.ask(request("get", "a"), NULL)).toBe("");
 });
 
 test("a user can be deleted before it has replicated to this member", async () => {
   const frontend = await closed();
-  frontend.server.users.stop();
-  const store = new UserStore(frontend.member);
-  await store.replace(null, Buffer.from(accountsText([newAccount("joe")], 1)));
+  frontend.member.users.stored = Buffer.from(accountsText([newAccount("joe")], 1));
   expect(await repliesTo(frontend, login, "acl deluser joe")).toBe(`${OK}:1\r\n`);
-  expect(Buffer.from((await store.read()) ?? []).toString()).not.toContain("joe");
+  expect(Buffer.from(frontend.member.users.stored).toString()).not.toContain("joe");
 });
 
 test("invalid rules are reported and change nothing, and passwords are never echoed", async () => {
@@ -169,7 +164,7 @@ test("denying a Redis command also denies its kvorum equivalent and calls from s
   await expectConversation(await startFrontend(), [
     ["acl setuser joe on >pw ~* +@all -acl -config -cluster -del +acl|dryrun", OK],
     ["acl dryrun joe kv.del a", bulk(denied("kv.del"))],
-    ["acl dryrun joe kv.admin status", bulk(denied("kv.admin"))],
+    ["acl dryrun joe kv.admin status", bulk(denied("kv.admin|status"))],
     ["acl dryrun joe kv.put a 1", OK],
     ["acl setuser joe +kv.del", OK],
     ["acl dryrun joe kv.del a", OK],
@@ -253,6 +248,7 @@ test("plaintext passwords appear in no reply and no file", async () => {
   const commandLine = await repliesTo(frontend, login, "acl list", "acl getuser joe", "acl genpass");
   expect(commandLine).toMatch(/[0-9a-f]{64}\r\n$/);
   expect(commandLine).toMatch(/user joe on #[0-9a-f]{16} ~\* resetnamespaces namespace:default \+@all/);
+  await frontend.server.users.save();
   const kept = readFileSync(file, "utf8");
   expect(kept).toContain("scrypt:");
   for (const text of [commandLine, kept, frontend.events.join()]) expect(text).not.toContain("tell-nobody");
@@ -267,20 +263,24 @@ test("plaintext passwords appear in no reply and no file", async () => {
 test("a corrupt users file does not allow unauthenticated access", async () => {
   const usersFile = join(temporaryDirectory(), "users.json");
   writeFileSync(usersFile, '[{"name":"default","isO');
-  const frontend = await startFrontend({ usersFile });
-  expect(await repliesTo(frontend, "get key")).toMatch(/^-NOAUTH/);
+  const member = new MemoryMember();
+  member.users.isKnown = false;
+  const frontend = await startFrontend({ usersFile, member });
+  expect(await repliesTo(frontend, "info")).toMatch(/^-LOADING/);
   expect(frontend.events.join()).toContain("users-unreadable");
 });
 
 test("user changes reach other members automatically", async () => {
   const first = await closed();
   const second = await startFrontend({ member: first.member });
-  await second.server.users.start();
-  onTestFinished(() => second.server.users.stop());
   await expectConversation(first, [
     [login, OK],
-    ["acl setuser default off", OK],
+    [
+      "acl setuser default off",
+      "-UNSUPPORTED this would lock out the last administrator; nothing was written; create another administrator first\r\n",
+    ],
     ["acl setuser joe on >pw +@all allkeys allnamespaces", OK],
+    ["acl setuser default off", OK],
   ]);
   const { users } = second.server;
   await eventually(() => expect([users.isClosed, users.find("joe") !== null]).toEqual([true, true]));

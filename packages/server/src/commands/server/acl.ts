@@ -3,22 +3,23 @@
  * members know of it within a second.
  */
 import { randomBytes } from "node:crypto";
-import type { Bytes } from "@kvorum/core";
+import { type Bytes, TaskError } from "@kvorum/core";
 import { DEFAULT_USER, newAccount, readAccounts, type Account } from "../../access/account.ts";
 import type { LogEntry } from "../../access/access-log.ts";
 import { passwordId } from "../../access/password.ts";
-import { edit, PASSWORD_WORD, RuleError, wordsOf } from "../../access/rules.ts";
-import { importUsers } from "../../access/user-import.ts";
-import { StoreError } from "../../access/user-store.ts";
-import type { User } from "../../access/users.ts";
+import { Permissions, mayManage } from "../../access/permissions.ts";
+import { edit, maskedRule, PASSWORD_WORD, RuleError, wordsOf } from "../../access/rules.ts";
+import { importOf } from "../../access/user-import.ts";
+import { NO_PASSWORD, type User, type UsersEdit } from "../../access/users.ts";
+import { fitsArity, wrongArity } from "../../programs/commands/key-command.ts";
 import { argument, latin1, wholeNumber } from "../../protocol/arguments.ts";
-import { audit } from "../session/audit.ts";
+import { audit, auditExport } from "../session/audit.ts";
 import type { Command } from "../session/command.ts";
 import { isWord } from "../../protocol/command-table.ts";
 import { decimalOf } from "../../protocol/decimal.ts";
 import { NOT_AN_INTEGER } from "../../programs/commands/expiry-time.ts";
 import { denialText, findCommand } from "../session/dispatch.ts";
-import type { ReplySlot } from "../session/reply-slot.ts";
+import { type ReplySlot, taskErrorText } from "../session/reply-slot.ts";
 import type { Session } from "../session/session.ts";
 import { container } from "../session/subcommands.ts";
 
@@ -50,7 +51,7 @@ export const ACL_COMMAND: Command = container({
       name: "deluser",
       arity: -3,
       since,
-      summary: "Delete users; their connections lose all permissions",
+      summary: "Delete users and close their connections",
       run: delUser,
     },
     {
@@ -136,85 +137,120 @@ export const ACL_COMMAND: Command = container({
 });
 
 function setUser(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
-  const name = latin1(argument(args, 2));
-  if (!USER_NAME.test(name)) {
-    slot.error(BAD_NAME);
-    return;
-  }
   const { users } = session.frontend;
-  const words = args.slice(3).map(latin1);
-  const change = users.change(name, async (before) => {
-    const account = await edit(before ?? newAccount(name), words, users.catalog);
+  const [name = "", ...words] = args.slice(2).map(latin1);
+  const shown = words.map((word) => maskedRule(word, users.catalog));
+  audit(session, slot, "user-change", ["ACL SETUSER", shownName(name), ...shown].join(" "));
+  if (!USER_NAME.test(name)) return slot.error(BAD_NAME);
+  const change = changeAs(session, "setuser", async (accounts) => {
+    const account = await edit(accounts.get(name) ?? newAccount(name), words, users.catalog);
     if (users.needsPasswords && account.isOn && account.needsNoPassword)
       throw new RuleError(
         "UNSUPPORTED every user needs a password because passwordFile is set; use >password instead of nopass",
       );
+    accounts.set(name, account);
     return account;
   });
-  const shown = words.map((word) => (PASSWORD_WORD.test(word) ? `${word[0]}…` : word));
-  answer(session, slot, change, `ACL SETUSER ${[name, ...shown].join(" ")}`, () => slot.ok());
+  answer(session, slot, change, ({ passwords }) => {
+    // A client that has replaced its own password stays logged in, as if it had used the new one.
+    if (session.user.name === name && session.user.isRevoked === true)
+      session.become(users.logIn(name, passwords.at(-1) ?? NO_PASSWORD) ?? session.user);
+    slot.ok();
+  });
 }
 
 function delUser(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
-  const { users } = session.frontend;
   const names = args.slice(2).map(latin1);
-  if (names.includes(DEFAULT_USER)) {
-    slot.error("ERR The 'default' user cannot be removed");
-    return;
-  }
-  // This member's copy of the users may be outdated, so only the stored users show which exist.
-  const removed = new Set<string>();
-  const remove = async (): Promise<void> => {
-    for (const name of new Set(names))
-      await users.change(name, async (old) => {
-        if (old !== null) removed.add(name);
-        return null;
-      });
-  };
-  answer(
-    session,
-    slot,
-    remove(),
-    `ACL DELUSER ${names.filter((name) => USER_NAME.test(name)).join(" ")}`,
-    () => slot.integer(removed.size),
+  audit(session, slot, "user-change", `ACL DELUSER ${names.map(shownName).join(" ")}`);
+  if (names.includes(DEFAULT_USER)) return slot.error("ERR The 'default' user cannot be removed");
+  const change = changeAs(session, "deluser", async (accounts) =>
+    names.filter((name) => accounts.delete(name)),
   );
+  answer(session, slot, change, (deleted) => slot.integer(deleted.length));
 }
 
 function exportUsers(session: Session, slot: ReplySlot): void {
-  answer(session, slot, session.frontend.users.document(), null, (document) => slot.value(document));
+  auditExport(session, slot, "ACL EXPORT");
+  answer(null, slot, session.frontend.users.document(), (document) => slot.value(document));
 }
 
 function addUsers(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const accounts = readAccounts(Buffer.from(argument(args, 2)).toString())?.users ?? null;
-  if (accounts === null || !accounts.every(({ name }) => USER_NAME.test(name))) {
-    slot.error("ERR ACL IMPORT requires the output of ACL EXPORT from the same release; nothing was written");
-    return;
-  }
-  const what = `ACL IMPORT ${accounts.map(({ name }) => name).join(" ")}`;
-  answer(session, slot, importUsers(session.frontend.users, accounts), what, ({ added, problems }) =>
-    slot.value([added, problems]),
+  audit(
+    session,
+    slot,
+    "user-change",
+    ["ACL IMPORT", ...(accounts ?? []).map(({ name }) => shownName(name))].join(" "),
+  );
+  if (accounts === null || !accounts.every(({ name }) => USER_NAME.test(name)))
+    return slot.error(
+      "ERR ACL IMPORT requires the output of ACL EXPORT from the same release; nothing was written",
+    );
+  const change = importOf(session.frontend.users, accounts).then((add) => changeAs(session, "import", add));
+  answer(session, slot, change, ({ added, problems }) => slot.value([added, problems]));
+}
+
+/** If the name was left out by mistake, a password takes its place. */
+function shownName(name: string): string {
+  return USER_NAME.test(name) && !PASSWORD_WORD.test(name) ? name : "…";
+}
+
+/**
+ * Changes users on behalf of a client. Its permissions are checked again against the users that are about to be replaced, because this
+ * member may have just learned that they were revoked. Otherwise the client could undo its own revocation.
+ */
+function changeAs<Result>(
+  { frontend, user }: Session,
+  subcommand: string,
+  apply: UsersEdit<Result>,
+): Promise<Result> {
+  const { catalog } = frontend.users;
+  const [row = 0] = catalog.rowsOf(`acl|${subcommand}`) ?? [];
+  return frontend.users.change(async (accounts) => {
+    if (user.permissions?.mayRun(row) === false)
+      throw new RuleError(`NOPERM ${denialText("command", user.name, `acl|${subcommand}`)}`);
+    const [author, before] = [user.account, new Map(accounts)];
+    const result = await apply(accounts);
+    const forbidden = [...before.values(), ...accounts.values()].find(
+      (each) => before.get(each.name) !== accounts.get(each.name) && !mayManage(author, each, catalog),
+    );
+    if (forbidden !== undefined)
+      throw new RuleError(
+        `NOPERM User ${user.name} cannot grant permissions that it lacks, or change a user that has them; nothing was written; log in as a user with +@all`,
+      );
+    const isAdministrator = (each: Account): boolean =>
+      each.isOn && new Permissions(each, catalog).mayRun(row);
+    // Redis would keep this connection open, so its client may intend to create another administrator next.
+    if (accounts.get(user.name)?.isOn !== true && ![...accounts.values()].some(isAdministrator))
+      throw new RuleError(
+        "UNSUPPORTED this would lock out the last administrator; nothing was written; create another administrator first",
+      );
+    return result;
+  });
+}
+
+/** Replies when `work` has finished. With `session`, that connection's later commands wait, because its own permissions may change. */
+function answer<Result>(
+  session: Session | null,
+  slot: ReplySlot,
+  work: Promise<Result>,
+  reply: (result: Result) => void,
+): void {
+  if (session !== null) session.isSuspended = true;
+  const end = (error: string, write: () => void): void => {
+    if (session !== null) session.isSuspended = false;
+    slot.report(error);
+    if (slot.wanted()) write();
+  };
+  work.then(
+    (result) => end("", () => reply(result)),
+    (error: unknown) => end(errorText(error), () => slot.error(errorText(error))),
   );
 }
 
-/** Replies when `change` has finished. On success, also writes `what` to the audit log, unless it is null. */
-function answer<Result>(
-  session: Session,
-  slot: ReplySlot,
-  change: Promise<Result>,
-  what: string | null,
-  reply: (result: Result) => void,
-): void {
-  change.then(
-    (result) => {
-      if (what !== null) audit(session, what);
-      if (slot.wanted()) reply(result);
-    },
-    (error: unknown) => {
-      if (!slot.wanted()) return;
-      const isKnown = error instanceof RuleError || error instanceof StoreError;
-      slot.error(isKnown ? error.message : `ERR the users could not be changed: ${String(error)}`);
-    },
-  );
+function errorText(error: unknown): string {
+  if (error instanceof TaskError) return taskErrorText(error);
+  return error instanceof RuleError ? error.message : `ERR the users could not be changed: ${String(error)}`;
 }
 
 function getUser({ frontend }: Session, slot: ReplySlot, args: readonly Bytes[]): void {
@@ -254,7 +290,9 @@ function dryRun({ frontend, namespace }: Session, slot: ReplySlot, args: readonl
   const words = args.slice(3);
   const found = findCommand(frontend.commands, words);
   if (user === null) slot.error(`ERR User '${latin1(argument(args, 2)).slice(0, 64)}' not found`);
-  else if (found === null) slot.error(`ERR Command '${latin1(argument(words, 0)).slice(0, 64)}' not found`);
+  else if (found === null || (found.subcommands !== null && words.length > 1))
+    slot.error(`ERR Command '${latin1(argument(words, 0)).slice(0, 64)}' not found`);
+  else if (!fitsArity(found, words.length)) slot.error(wrongArity(found.name));
   else {
     const reason = user.permissions?.denial(found, words, namespace, frontend.member.topology) ?? null;
     if (reason === null) slot.ok();
@@ -262,9 +300,11 @@ function dryRun({ frontend, namespace }: Session, slot: ReplySlot, args: readonl
   }
 }
 
-function log({ frontend }: Session, slot: ReplySlot, args: readonly Bytes[]): void {
+function log(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
+  const { frontend } = session;
   const [, , word] = args;
   if (word !== undefined && isWord(word, "reset")) {
+    audit(session, slot, "user-change", "ACL LOG RESET");
     frontend.accessLog.clear();
     slot.ok();
     return;

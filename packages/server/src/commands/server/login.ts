@@ -1,6 +1,7 @@
 /** AUTH, and the AUTH option of HELLO. No other command of the connection starts while its password is being checked. */
 import type { Bytes } from "@kvorum/core";
 import { DEFAULT_USER } from "../../access/account.ts";
+import { CERTIFICATE_REVOKED } from "../../access/certified-user.ts";
 import { argument, latin1 } from "../../protocol/arguments.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { Session } from "../session/session.ts";
@@ -15,8 +16,8 @@ export function auth(session: Session, slot: ReplySlot, args: readonly Bytes[]):
     return;
   }
   const isNamed = args.length === 3;
-  const defaultUser = session.frontend.users.find(DEFAULT_USER);
-  if (!isNamed && defaultUser?.account.needsNoPassword === true) {
+  const { users } = session.frontend;
+  if (!isNamed && users.areKnown && users.find(DEFAULT_USER)?.account.needsNoPassword === true) {
     slot.error(NO_PASSWORD);
     return;
   }
@@ -35,6 +36,8 @@ export function logIn(
   password: string,
   reply: () => void,
 ): void {
+  if (session.guest.certificate !== undefined && session.guest.isRevoked === true)
+    return slot.error(CERTIFICATE_REVOKED);
   session.isSuspended = true;
   const end = (answer: () => void): void => {
     session.isSuspended = false;

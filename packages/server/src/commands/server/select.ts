@@ -3,7 +3,6 @@ import { type Bytes, DATABASE_MAX, type NamespaceId, OUTCOMES } from "@kvorum/co
 import { NOT_AN_INTEGER } from "../../programs/commands/expiry-time.ts";
 import { argument } from "../../protocol/arguments.ts";
 import { decimalOf } from "../../protocol/decimal.ts";
-import { audit } from "../session/audit.ts";
 import { defaultNamespace } from "../session/cluster-view.ts";
 import { AUTOMATIC_DATABASE_MAX } from "../session/new-databases.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
@@ -44,11 +43,13 @@ function retry(session: Session, database: number): void {
 
 /** `ended` gets the error reply to give if the database still does not exist. */
 function create(session: Session, database: number, ended: (error: string) => void): void {
-  const { member, newDatabases } = session.frontend;
+  const { member, newDatabases, auditLog } = session.frontend;
+  const { user, address } = session;
+  const what = `SELECT ${database}, which created the namespace db${database}`;
   const isFirst = !newDatabases.isCreating(database);
   newDatabases.create(member, database, changeTimeoutMs(member), (code, text) => {
     if (code === "OK" && isFirst)
-      audit(session, `SELECT ${database}, which created the namespace db${database}`);
+      auditLog.record({ action: "cluster-change", user: user.name, address, what, error: "" });
     const { retriable, resp, text: usual } = OUTCOMES[code];
     ended(`${retriable ? resp : "UNSUPPORTED"} database ${database} could not be created: ${text || usual}`);
   });
@@ -71,7 +72,10 @@ function lookUp(session: Session, database: number): NamespaceId | string | null
   const found = topology.namespaces.find((each) => each.database === database);
   const name = found?.name ?? `db${database}`;
   if (user.permissions?.mayUseNamed(name) === false) {
-    frontend.accessLog.add({ reason: "namespace", object: name, username: user.name, address });
+    frontend.accessLog.add(
+      { reason: "namespace", object: name, username: user.name, address },
+      `SELECT ${database}`,
+    );
     // The name of an existing namespace is not revealed to a user who may not use it.
     const rule = `namespace:${name === `db${database}` ? name : "NAME"}`;
     return `NOPERM User ${user.name} has no permissions to access database ${database}; to grant access, run: ACL SETUSER ${user.name} ${rule}`;

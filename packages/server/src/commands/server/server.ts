@@ -1,6 +1,7 @@
 /** FLUSHALL and FLUSHDB. */
 import type { Bytes } from "@kvorum/core";
 import { argument } from "../../protocol/arguments.ts";
+import { audit } from "../session/audit.ts";
 import { command, type Command } from "../session/command.ts";
 import { isWord } from "../../protocol/command-table.ts";
 import { Flush } from "../keyspace/flush.ts";
@@ -25,6 +26,8 @@ export const SERVER_COMMANDS: readonly Command[] = ["flushall", "flushdb"].map((
 /** Runs FLUSHALL or FLUSHDB. `ASYNC` and `SYNC` are accepted and ignored: the reply always comes after the keys are deleted. */
 function flush(session: Session, slot: ReplySlot, args: readonly Bytes[], name: string): void {
   const { frontend, namespace, address } = session;
+  const { name: what = "" } = frontend.member.topology.namespaces.find(({ id }) => id === namespace) ?? {};
+  audit(session, slot, "flush", `${name} in namespace ${what}`);
   if (!frontend.allowFlush) {
     slot.error(
       `UNSUPPORTED ${name} is disabled because it deletes every key; to enable it, set allowFlush: true in this member's configuration`,
@@ -35,7 +38,6 @@ function flush(session: Session, slot: ReplySlot, args: readonly Bytes[], name: 
     slot.error("ERR syntax error");
     return;
   }
-  const { name: what = "" } = frontend.member.topology.namespaces.find(({ id }) => id === namespace) ?? {};
   const text = `a client is deleting all keys in namespace ${what}`;
   frontend.events.event("warn", "flush", text, { command: name, namespace: what, address });
   new Flush(session, slot).resume();

@@ -1,8 +1,30 @@
-/** Audit log of changes to users, members and namespaces. */
+/** Writes commands to the audit log, together with their outcome. */
+import type { AuditEntry } from "../../access/audit-log.ts";
+import type { ReplySlot } from "./reply-slot.ts";
 import type { Session } from "./session.ts";
 
-/** Logs an audit event with the user and client address. `what` is the command's text, and must contain no passwords. */
-export function audit({ frontend, user, address }: Session, what: string): void {
-  const text = `${user.name} from ${address}: ${what}`;
-  frontend.events.event("warn", "audit", text, { user: user.name, address, what });
+/** Logs the command of `slot` when it ends. `what` is the command's text, and must contain no password, key or value. */
+export function audit(
+  { frontend, user, address }: Session,
+  slot: ReplySlot,
+  action: AuditEntry["action"],
+  what: string,
+): void {
+  slot.onOutcome = (error) => frontend.auditLog.record({ action, user: user.name, address, what, error });
+}
+
+/** The exports that each connection has begun. */
+const EXPORTS = new WeakMap<Session, Set<string>>();
+
+/** Like `audit` for a page of an export. A backup reads pages continuously, so a connection's pages are logged until one succeeds. */
+export function auditExport(session: Session, slot: ReplySlot, what: string): void {
+  const { frontend, user, address } = session;
+  const begun = EXPORTS.get(session) ?? new Set();
+  EXPORTS.set(session, begun);
+  const id = `${user.name} ${what}`;
+  slot.onOutcome = (error) => {
+    if (begun.has(id)) return;
+    if (error === "") begun.add(id);
+    frontend.auditLog.record({ action: "export", user: user.name, address, what, error });
+  };
 }

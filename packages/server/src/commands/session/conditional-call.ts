@@ -72,13 +72,16 @@ function record(
   if (kind === "full") frontend.largeCollections.onWritten(namespace, key, Number(object));
   else if (kind === "refused") frontend.refused.add("script-command", object);
   else if (kind === "denied")
-    frontend.accessLog.add({
-      reason: "command",
-      context: "lua",
-      object,
-      username: caller?.user ?? "",
-      address,
-    });
+    frontend.accessLog.add(
+      {
+        reason: "command",
+        context: "lua",
+        object,
+        username: caller?.user ?? "",
+        address,
+      },
+      `${object.toUpperCase()} in a script`,
+    );
 }
 
 /** Stands in for the result of a program that has no key, and so needs no request. */

@@ -4,6 +4,7 @@ import { keyCount, keysAmong, usedKeyCount } from "../../access/key-flags.ts";
 import { fitsArity, wrongArity } from "../../programs/commands/key-command.ts";
 import { isRedisOnly } from "../../access/redis-only.ts";
 import type { Denial, Permissions } from "../../access/permissions.ts";
+import { USERS_UNKNOWN } from "../../access/users.ts";
 import { latin1 } from "../../protocol/arguments.ts";
 import type { MemoryBudget } from "../../admission/budget.ts";
 import type { CommandAccess, KeyAccess, CommandInfo } from "./command-info.ts";
@@ -68,7 +69,7 @@ function countRejected(
 
 type RequestOrigin = Pick<Session, "frontend" | "user" | "namespace" | "address" | "choice" | "transaction">;
 
-/** Checks the user's permissions. Returns the `NOAUTH` or `NOPERM` error reply, or "" if the command is allowed. */
+/** Checks the user's permissions. Returns the error reply, or "" if the command is allowed. */
 export function denial(
   { frontend, user, namespace, address, transaction }: RequestOrigin,
   permissions: Permissions,
@@ -77,11 +78,17 @@ export function denial(
 ): string {
   const reason = permissions.denial(found, args, namespace, frontend.member.topology);
   if (reason === null) return "";
-  if (reason === "auth") return "NOAUTH Authentication required.";
+  if (!frontend.users.areKnown) return USERS_UNKNOWN;
+  const what = found.name.toUpperCase().replace("|", " ");
+  if (reason === "auth") {
+    const error = "NOAUTH Authentication required.";
+    frontend.auditLog.record({ action: "denial", user: "(unauthenticated)", address, what, error });
+    return error;
+  }
   const key = reason === "key" ? permissions.deniedKey(found, args) : null;
   const object = key === null ? found.name : latin1(key);
   const context = transaction.isOpen ? "multi" : "toplevel";
-  frontend.accessLog.add({ reason, context, object, username: user.name, address });
+  frontend.accessLog.add({ reason, context, object, username: user.name, address }, what);
   return `NOPERM ${denialText(reason, user.name, found.name)}`;
 }
 

@@ -157,6 +157,8 @@ export class ReplySlot
   page: Page | null = null;
   from = 0;
   to = 0;
+  /** Set for an audited command. Called once, with the error reply or with "" on success. */
+  onOutcome: ((error: string) => void) | null = null;
   #owner: SlotOwner | null = null;
   #tag = 0;
   #onGet: GetReply = ignore;
@@ -241,6 +243,7 @@ export class ReplySlot
   change(run: (ended: ChangeEnded) => void, reply: () => void): void {
     const tag = this.#tag;
     run((code, text) => {
+      this.report(code === "OK" ? "" : failureText(code, text));
       if (!this.#answers(tag)) return;
       if (code === "OK") reply();
       else this.fail(code, text);
@@ -251,10 +254,11 @@ export class ReplySlot
   task<Result>(task: Task<Result>, reply: (result: Result) => void): void {
     const tag = this.#tag;
     runTask(task, (outcome) => {
+      const error = outcome instanceof TaskError ? taskErrorText(outcome) : "";
+      this.report(error);
       if (!this.#answers(tag)) return;
-      if (!(outcome instanceof TaskError)) reply(outcome);
-      else if (outcome.code in OUTCOMES) this.fail(outcome.code as OutcomeCode, outcome.message);
-      else this.error(`${outcome.code} ${outcome.message}`);
+      if (outcome instanceof TaskError) this.error(error);
+      else reply(outcome);
     });
   }
 
@@ -299,6 +303,7 @@ export class ReplySlot
   }
 
   onNamespaceCreated(tag: number, code: OutcomeCode, text: string, created: NamespaceInfo | null): void {
+    this.report(created === null ? failureText(code, text) : "");
     if (!this.#answers(tag)) return;
     if (created === null) this.fail(code, text);
     else this.#onCreated(this, created);
@@ -309,7 +314,15 @@ export class ReplySlot
     return this.#ownerNow().writer.begin(this.protocol);
   }
 
+  /** Passes the outcome to `onOutcome`. Call it before `wanted` if the outcome is known even though the client has disconnected. */
+  report(error: string): void {
+    if (this.onOutcome === null) return;
+    this.onOutcome(error);
+    this.onOutcome = null;
+  }
+
   end(): void {
+    this.report("");
     const owner = this.#ownerNow();
     owner.writer.finish();
     owner.settled(this);
@@ -356,6 +369,7 @@ export class ReplySlot
 
   /** Replies with an error. `text` starts with the error code, such as `ERR`. */
   error(text: string): void {
+    this.report(text);
     this.column = columnOfError(text);
     this.begin().error(text);
     this.end();
@@ -381,6 +395,7 @@ export class ReplySlot
   wanted(): boolean {
     const owner = this.#ownerNow();
     if (!owner.closed) return true;
+    this.report("UNKNOWN the client disconnected before the command had finished");
     owner.abandoned(this);
     return false;
   }
@@ -407,6 +422,10 @@ export function failureText(code: OutcomeCode, text: string): string {
   if (code === "INVALID" && isElsewhereText(text)) return `UNSUPPORTED ${text}`;
   const outcome = OUTCOMES[code];
   return `${outcome.resp} ${text === "" ? outcome.text : text}`;
+}
+
+export function taskErrorText({ code, message }: TaskError): string {
+  return code in OUTCOMES ? failureText(code as OutcomeCode, message) : `${code} ${message}`;
 }
 
 export class SlotPool {

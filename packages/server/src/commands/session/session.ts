@@ -3,6 +3,7 @@ import type { Events, MemberApi, NamespaceId } from "@kvorum/core";
 import type { HostStatus } from "../../observability/host-status.ts";
 import type { LargeCollections } from "../../observability/large-collections.ts";
 import type { AccessLog } from "../../access/access-log.ts";
+import type { AuditLog } from "../../access/audit-log.ts";
 import type { PasswordAuthenticator } from "../../access/password-authenticator.ts";
 import type { User, Users } from "../../access/users.ts";
 import type { BlockPool } from "../../admission/block-pool.ts";
@@ -44,7 +45,7 @@ export interface Session {
   readonly user: User;
   /** The user of the connection before a login. */
   readonly guest: User;
-  /** Whether a password check or the creation of a database is in progress. No further command starts until it ends. */
+  /** Whether a password check, a change of users or the creation of a database is in progress. No further command starts until it ends. */
   isSuspended: boolean;
   /** Switches the connection to `user`, and applies that user's limits. */
   become(user: User): void;
@@ -153,6 +154,7 @@ export interface ServerContext extends IterationEnd {
   readonly scripts: KnownScripts;
   readonly users: Users;
   readonly authenticator: PasswordAuthenticator;
+  readonly auditLog: AuditLog;
   readonly accessLog: AccessLog;
   readonly readAhead: ReadAhead;
   /** Release version of kvorum. */

@@ -1,0 +1,145 @@
+/**
+ * Decides whether the holder of a certificate may act as a member (ADR 99). A removed member keeps its certificate, so the CA's
+ * signature is not enough: the topology must list the holder as active.
+ *
+ * A member that has just started may have missed a removal. It therefore trusts no peer until most members of its region have
+ * confirmed that peer, or until it has waited long enough to conclude that they are down.
+ */
+import type { Limits } from "../../model/limits.ts";
+import { type MemberId, type MemberInfo, isActive, memberOf } from "../../model/member.ts";
+import { entryOf } from "../../model/processes.ts";
+import type { Topology } from "../../model/topology.ts";
+import type { PeerCertificate } from "../../ports/transport.ts";
+import { lastIdOf } from "../../algorithms/ring/topology-text.ts";
+import type { Hello } from "../../wire/messages.ts";
+import type { Revocations } from "../topology/revocations.ts";
+import { votersAwaited } from "../topology/voters.ts";
+import type { PersistedPeerState } from "./peer-state-store.ts";
+
+export interface PeerAuthorizerDeps {
+  readonly self: MemberId;
+  readonly topology: Topology;
+  readonly limits: Limits;
+  readonly memory: PersistedPeerState;
+  readonly revocations: Revocations;
+  readonly isReachable: (peer: MemberId) => boolean;
+}
+
+export interface PeerRefusal {
+  /** `REMOVED` makes the peer stop. After the other codes it tries again. */
+  readonly code: "REMOVED" | "UNLISTED" | "MEMBER";
+  readonly text: string;
+}
+
+/** How long a starting member waits for confirmations, in periods of `redialMsMax`. Every running peer calls within two. */
+const REDIALS_AWAITED = 3;
+
+export class PeerAuthorizer {
+  readonly #deps: PeerAuthorizerDeps;
+  /** The peers that have connected since the start. For those with a newer topology, the members that it has removed. */
+  readonly #heard = new Map<MemberId, readonly MemberId[] | null>();
+  /** The time since the start, counted in heartbeats so that a pause of this process does not count as waiting. */
+  #waitedMs = 0;
+  #hasAdopted = false;
+
+  constructor(deps: PeerAuthorizerDeps) {
+    this.#deps = deps;
+  }
+
+  onBeat(): void {
+    this.#waitedMs += this.#deps.limits.pingEveryMs;
+  }
+
+  /** Called when a topology is adopted. It came from a trusted peer, so there is nothing more to wait for. */
+  onAdopted(): void {
+    this.#hasAdopted = true;
+  }
+
+  /** Whether `member` is active, and `certificate` is valid for it. */
+  certifies({ names, issuedMs }: PeerCertificate, member: MemberInfo | undefined): boolean {
+    const name = entryOf(member?.name ?? "");
+    return isActive(member) && names.includes(name) && !this.#deps.revocations.has(name, issuedMs);
+  }
+
+  /** Returns why the sender of `hello` is refused, or null. The text reveals nothing about the cluster. */
+  refusal(certificate: PeerCertificate, hello: Hello): PeerRefusal | null {
+    const { topology, memory, revocations } = this.#deps;
+    const member = memberOf(topology, hello.member);
+    if (this.certifies(certificate, member)) return null;
+    const { names, issuedMs } = certificate;
+    const subject = `the certificate of ${JSON.stringify(names.join(", "))}`;
+    const isOurs = topology.epoch > 1 && [0, memory.clusterId].includes(hello.clusterId);
+    if (isOurs && !isActive(member) && hello.member <= lastIdOf(topology))
+      return { code: "REMOVED", text: `member ${hello.member} was removed from the cluster` };
+    if (names.every((name) => revocations.has(name, issuedMs)))
+      return { code: "MEMBER", text: `${subject} was revoked when that member was removed` };
+    if (member !== undefined)
+      return {
+        code: "MEMBER",
+        text: `certificate mismatch: ${subject} is not valid for member ${member.id}`,
+      };
+    if (this.#mayHaveMissed(hello)) return null;
+    return { code: "UNLISTED", text: `member ${hello.member}, with ${subject}, is not in the member list` };
+  }
+
+  /** Records what a listed peer knows: the members that its newer topology has `removed`, or null if its topology is not newer. */
+  onHeard(peer: MemberId, removed: readonly MemberId[] | null): void {
+    this.#heard.set(peer, removed);
+  }
+
+  /** Whether the other members have given enough reason to believe that the listed `peer` has not been removed. */
+  isConfirmed(peer: MemberId): boolean {
+    const { self, topology, memory } = this.#deps;
+    const name = entryOf(memberOf(topology, peer)?.name ?? "");
+    const active = topology.members.filter(isActive);
+    const heard = active.filter(({ id }) => this.#heard.has(id));
+    const objects = ({ id }: MemberInfo): boolean => this.#heard.get(id)?.includes(peer) === true;
+    // A removed member can claim that all others were removed, so an objection holds only if it outnumbers the other newer topologies.
+    const others = heard.filter((each) => entryOf(each.name) !== name);
+    const informed = others.filter(({ id }) => this.#heard.get(id) !== null);
+    if (2 * certificatesOf(informed.filter(objects)) > certificatesOf(informed)) return false;
+    if (this.#hasAdopted || this.#hasWaited(REDIALS_AWAITED)) return true;
+    // Other regions can remove a member while no other member of its own region is running.
+    if ((topology.regions ?? []).length > 0 && others.length === 0) return false;
+    const isIntact = !memory.isRecovering && !memory.isEmpty;
+    const region = memberOf(topology, self)?.region;
+    const witnesses = active.filter(({ id }) => id !== self || isIntact);
+    const local = witnesses.filter((each) => each.region === region);
+    const asked = local.length > 0 ? local : witnesses;
+    const confirming = asked.filter(
+      (each) => each.id === self || (this.#heard.has(each.id) && !objects(each)),
+    );
+    return 2 * certificatesOf(confirming) > certificatesOf(asked);
+  }
+
+  /** Whether every running peer has had time to connect since the start. One that is waiting for its confirmation needs longer. */
+  hasWaitedForPeers(isLinked: (peer: MemberId) => boolean): boolean {
+    const isAnyPending = [...this.#heard.keys()].some((peer) => !isLinked(peer));
+    return this.#hasWaited(isAnyPending ? 3 * REDIALS_AWAITED : REDIALS_AWAITED + 1);
+  }
+
+  #hasWaited(redials: number): boolean {
+    return this.#waitedMs >= redials * this.#deps.limits.redialMsMax;
+  }
+
+  /**
+   * Whether an unlisted caller may have joined without this member's knowledge, and no listed member could say so. If all members that
+   * this one knows are gone, such a caller is its only way back into the cluster.
+   */
+  #mayHaveMissed({ clusterId, known, epoch }: Hello): boolean {
+    const { self, topology, memory, isReachable } = this.#deps;
+    // A listed peer that is confirmed only by the end of the wait must get its turn first.
+    if (!this.#hasWaited(this.#heard.size === 0 ? REDIALS_AWAITED : 2 * REDIALS_AWAITED)) return false;
+    if (memory.clusterId === 0) return !this.#hasAdopted;
+    if (clusterId !== memory.clusterId || epoch <= topology.epoch) return false;
+    // Members that were all restored from early copies have a quorum among themselves, and know none of the later members.
+    const mayBeRolledBack = memory.recoveredLastId === lastIdOf(topology) || topology.members.length === 1;
+    if (mayBeRolledBack && [memory.directoryId, ...memory.formerDirectoryIds].includes(known)) return true;
+    return votersAwaited(topology, (id) => (id === self ? !memory.isRecovering : isReachable(id))).length > 0;
+  }
+}
+
+/** The processes of one machine share a certificate, and so count once. */
+function certificatesOf(members: readonly MemberInfo[]): number {
+  return new Set(members.map(({ name }) => entryOf(name))).size;
+}

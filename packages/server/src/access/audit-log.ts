@@ -1,0 +1,95 @@
+/**
+ * The audit log: who did what, from where, and with which outcome. Its entries are `audit` events in the member's log. Every change
+ * is written. Logins, denials and exports can be repeated very fast, so their repetitions are counted and written as a summary.
+ */
+import type { Events } from "@kvorum/core";
+
+export interface AuditEntry {
+  readonly action: "login" | "denial" | "export" | "user-change" | "cluster-change" | "flush" | "restore";
+  readonly user: string;
+  /** The client's `host:port`. */
+  readonly address: string;
+  /** The command or the kind of credential. Must contain no password, key or value. */
+  readonly what: string;
+  /** The error reply, or "" on success. */
+  readonly error: string;
+}
+
+const SUMMARIZED: ReadonlySet<AuditEntry["action"]> = new Set(["login", "denial", "export"]);
+const WINDOW_MS = 10_000;
+/** In each window, this many equal entries from one host are written, and the rest are counted. */
+const REPEATS_WRITTEN = 5;
+/** Limit on the different entries of a group in each window. Further ones are counted by user. */
+const DISTINCT_MAX = 100;
+const TEXT_CHARS_MAX = 4_096;
+
+interface Tally {
+  readonly entry: AuditEntry;
+  written: number;
+  omitted: number;
+}
+
+export class AuditLog {
+  readonly #events: Events;
+  /** The entries of this window by group. Each user has groups of its own, so a flood cannot hide the entries of another user. */
+  readonly #groups = new Map<string, Map<string, Tally>>();
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(events: Events) {
+    this.#events = events;
+  }
+
+  record(entry: AuditEntry): void {
+    if (!SUMMARIZED.has(entry.action)) return this.#write(entry, 1);
+    this.#timer ??= setTimeout(() => this.flush(), WINDOW_MS).unref();
+    const tally = this.#tallyOf(entry);
+    if (tally.written === REPEATS_WRITTEN) tally.omitted++;
+    else {
+      tally.written++;
+      this.#write(entry, 1);
+    }
+  }
+
+  /** Writes the summaries, and begins a new window. */
+  flush(): void {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    for (const group of this.#groups.values())
+      for (const { entry, omitted } of group.values()) if (omitted > 0) this.#write(entry, omitted);
+    this.#groups.clear();
+  }
+
+  #tallyOf(entry: AuditEntry): Tally {
+    const { action, user, address, what, error } = entry;
+    // Anyone can fail to log in under any name, so all failed logins share one group.
+    const name = `${action} ${outcomeOf(error)} ${action === "login" && error !== "" ? "" : user}`;
+    const group = this.#groups.get(name) ?? new Map<string, Tally>();
+    this.#groups.set(name, group);
+    const host = address.slice(0, address.lastIndexOf(":"));
+    const own = `${user} ${host} ${what}`;
+    const key = group.has(own) || group.size < DISTINCT_MAX ? own : user;
+    const tally =
+      group.get(key) ??
+      (key === own
+        ? { entry: { ...entry, address: host }, written: 0, omitted: 0 }
+        : { entry: { ...entry, address: "various", what: "various" }, written: REPEATS_WRITTEN, omitted: 0 });
+    group.set(key, tally);
+    return tally;
+  }
+
+  #write({ action, user, address, what: whole, error }: AuditEntry, count: number): void {
+    const what = whole.length > TEXT_CHARS_MAX ? `${whole.slice(0, TEXT_CHARS_MAX)}… (truncated)` : whole;
+    const outcome = outcomeOf(error);
+    const subject = action === "login" ? `login (${what})` : what;
+    const text = `${user} from ${address}: ${subject}: ${outcome}${count === 1 ? "" : ` (${count} times)`}`;
+    const fields = { action, user, address, what, outcome, count };
+    if (error === "") this.#events.event("info", "audit", text, fields);
+    else this.#events.event("warn", "audit", text, { ...fields, error: error.slice(0, TEXT_CHARS_MAX) });
+  }
+}
+
+function outcomeOf(error: string): "success" | "denied" | "unknown" | "failure" {
+  if (error === "") return "success";
+  if (/^(NOAUTH|NOPERM|WRONGPASS)\b/.test(error)) return "denied";
+  return /^(UNKNOWN|TIMEOUT)\b/.test(error) ? "unknown" : "failure";
+}
