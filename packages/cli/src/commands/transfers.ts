@@ -1,10 +1,13 @@
 /** `kvorum restore`, `import`, `export` and `feed`. See docs/backup.md. */
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { ADMIN_MS } from "../client/each-member.ts";
+import type { RegionLink } from "../client/region-link.ts";
 import type { ImportOptions } from "../transfer/import-redis.ts";
 import type { FeedOptions } from "../transfer/print-feed.ts";
 import type { RestoreOptions } from "../transfer/restore.ts";
+import { exactText } from "../output/printable.ts";
 import { withConfirmation } from "../shell/confirmation.ts";
-import { type ExitCode, usage } from "../shell/failure.ts";
+import { EXIT, type ExitCode, Failure, usage } from "../shell/failure.ts";
 import {
   type CommonOptions,
   instant,
@@ -42,14 +45,22 @@ export function addTransfers(program: Command, terminal: Terminal, done: (code: 
         if (options.follow === true || options.skipUnsupported === true)
           throw usage("--follow and --skip-unsupported require a redis:// source");
         const { importFile } = await import("../transfer/files.ts");
-        return done(await withLink(options, terminal, (link) => importFile(link, source, options, terminal)));
+        return done(
+          await audited(`import from ${source}`, options, terminal, (link) =>
+            importFile(link, source, options, terminal),
+          ),
+        );
       }
       const [{ importRedis }, { parseRedisUrl }] = await Promise.all([
         import("../transfer/import-redis.ts"),
         import("../transfer/redis-source.ts"),
       ]);
       const address = parseRedisUrl(source, terminal.env);
-      done(await withLink(options, terminal, (link) => importRedis(link, address, options, terminal)));
+      done(
+        await audited(`import from ${new URL(source).host}`, options, terminal, (link) =>
+          importRedis(link, address, options, terminal),
+        ),
+      );
     });
   withKeyOptions(program.command("export"))
     .summary("export keys and values to standard output")
@@ -142,13 +153,45 @@ function addRestore(program: Command, terminal: Terminal, done: (code: ExitCode)
         import("../transfer/undo.ts"),
       ]);
       done(
-        await withLink(options, terminal, (link) =>
+        await audited(restoreText(options), options, terminal, (link) =>
           period === undefined
             ? restore(link, archive, at ?? "latest", options, terminal)
             : undo(link, archive, period, options, terminal),
         ),
       );
     });
+}
+
+function restoreText({ from, at, undo, namespace, into, yes }: RestoreChoices): string {
+  const time =
+    undo === undefined
+      ? `--at ${typeof at === "number" ? exactText(at) : "latest"}`
+      : `--undo ${exactText(undo.fromMs)}..${exactText(undo.toMs)}${yes === true ? " --yes" : ""}`;
+  return `restore --from ${from} ${time}${namespace === undefined ? "" : ` --namespace ${namespace}`}${into === undefined ? "" : ` --into ${into}`}`;
+}
+
+/** Runs a restore or an import, and reports its start and its outcome to the cluster's audit log. */
+function audited(
+  what: string,
+  options: CommonOptions,
+  terminal: Terminal,
+  run: (link: RegionLink) => Promise<ExitCode>,
+): Promise<ExitCode> {
+  return withLink(options, terminal, async (link) => {
+    // A member of 1.0.0-beta.2 rejects the report, and that must not prevent a restore.
+    const report = (...words: string[]): Promise<unknown> =>
+      link.atAny((connection) => connection.call(ADMIN_MS, "KV.ADMIN", "AUDIT", ...words)).catch(() => null);
+    await report(`start of ${what}`);
+    try {
+      const code = await run(link);
+      await report(what, code === EXIT.yes ? "" : `exit code ${code}`);
+      return code;
+    } catch (error) {
+      // Only the code is reported, because the message may contain a key.
+      await report(what, error instanceof Failure ? error.code : "ERR");
+      throw error;
+    }
+  });
 }
 
 function periodOf(text: string): { readonly fromMs: number; readonly toMs: number } {

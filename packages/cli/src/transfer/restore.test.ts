@@ -48,7 +48,7 @@ class Cluster {
   pipelines = 0;
   /** How long each export of a page takes. */
   exportMs = 0;
-  importUsers = async (...words: Words) => [words.slice(-1), []];
+  importUsers = async (...words: Words) => [/alice/.exec(words.join()), []];
   /** By namespace and key, as in `default:k`. */
   readonly keys = new Map<string, Version[]>();
   readonly #notes = new Map<string, string>();

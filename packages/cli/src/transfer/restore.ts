@@ -1,6 +1,5 @@
 /** `kvorum restore --at`: runs core's restore against a cluster, and then adds the archive's users. */
 import {
-  type BackupCatalog,
   type FollowedNamespace,
   LATEST,
   Omissions,
@@ -9,18 +8,18 @@ import {
   type SlotRange,
   type TargetNamespace,
   readCatalog,
-  usersAt,
 } from "@kvorum/core";
 import { durationText } from "@kvorum/server/findings/units";
 import { withSpill } from "../archive/host.ts";
 import { type OpenArchive, mustBeReadable } from "../archive/open-archive.ts";
 import { ALL_SLOTS, choiceOf } from "../archive/periods.ts";
-import { CALL_MS, type RegionLink } from "../client/region-link.ts";
+import type { RegionLink } from "../client/region-link.ts";
 import { awaited, bufferOf, plainBytes, promised } from "../client/tasks.ts";
 import { exactText, shownBytes } from "../output/printable.ts";
 import { EXIT, type ExitCode, Failure, usage } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { keyCount } from "../output/key-count.ts";
+import { readUsers, restoreUsers } from "./restore-users.ts";
 import { conclude } from "./conclude.ts";
 import { KeyWriter, valueOf } from "./key-writer.ts";
 import { type Namespace, readNote, replaceNote } from "./target.ts";
@@ -189,38 +188,6 @@ function targetOf(link: RegionLink, writers: Map<number, KeyWriter>, omissions: 
     note: (name) => awaited(readNote(link, name)),
     replaceNote: (name, before, after) => awaited(replaceNote(link, name, before, after)),
   };
-}
-
-/** Resolves to null if the list is missing, because the keys can be restored without it. */
-async function readUsers(
-  archive: OpenArchive,
-  catalog: BackupCatalog,
-  instant: number,
-  omissions: Omissions,
-): Promise<Uint8Array | null> {
-  try {
-    return await promised(usersAt(archive, catalog, instant));
-  } catch (error) {
-    if (!(error instanceof Failure) || error.code !== "MISSING") throw error;
-    omissions.addWarning(`the users were not restored: ${error.message}`);
-    return null;
-  }
-}
-
-/** Adds the users that the cluster lacks, and returns their names. Existing users stay as they are, so nobody is locked out. */
-async function restoreUsers(link: RegionLink, document: Uint8Array, omissions: Omissions): Promise<string[]> {
-  try {
-    const reply = await link.withRetries(() =>
-      link.atAny((connection) => connection.call(CALL_MS, "ACL", "IMPORT", bufferOf(document))),
-    );
-    const [added, problems] = reply as [Buffer[], Buffer[]];
-    for (const problem of problems) omissions.addWarning(problem.toString());
-    return added.map(String);
-  } catch (error) {
-    if (!(error instanceof Failure)) throw error;
-    omissions.addWarning(`the users were not restored: ${error.message}`);
-    return [];
-  }
 }
 
 /** Creates the target namespace like its source, if it does not exist. */

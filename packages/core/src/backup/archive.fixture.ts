@@ -16,6 +16,8 @@ import { encodeRecord } from "../algorithms/version/record.ts";
 import { type Archive, snapshotPages, chunkHeader, chunkName, partName, usersName } from "./archive.ts";
 
 export const STREAM = { region: "a", slots: { first: 0, last: SLOTS - 1 } };
+const USERS =
+  '{"format":1,"users":[{"name":"alice","isOn":true,"needsNoPassword":true,"passwords":[],"commands":[],"keys":[],"namespaces":[]}]}';
 export const momentAt = (ms: number) => ({ stamp: ms * HLC_TICKS, ms });
 export const atOnce = <Value>(value: Value): Task<Value> => wait((resume) => resume(value));
 
@@ -70,7 +72,7 @@ export function archiveOf(
   const objects = new Map<string, Uint8Array[]>([
     [partName(STREAM, snapshot), [EMPTY_BYTES, pages]],
     [chunkName(STREAM, chunk), [encode(chunkHeader, header), log.view()]],
-    [usersName(STREAM, { ...momentAt(500), prior: 0 }), [EMPTY_BYTES, latin1Encode("alice")]],
+    [usersName(STREAM, { ...momentAt(500), prior: 0 }), [EMPTY_BYTES, latin1Encode(USERS)]],
   ]);
   return {
     shards: 1,
