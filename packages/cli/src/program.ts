@@ -29,9 +29,10 @@ import { addSetup } from "./commands/setup.ts";
 import { addStart } from "./commands/start.ts";
 import { addStatus } from "./commands/status.ts";
 import { addTransfers } from "./commands/transfers.ts";
+import { addUser } from "./commands/user.ts";
 import { addValues } from "./commands/values.ts";
 import { addVerify } from "./commands/verify.ts";
-import { accessOf, useAccess } from "./client/access.ts";
+import { accessOf, memberAccessOf, useAccess } from "./client/access.ts";
 import { EXIT, Failure, type ExitCode, withConfigErrors } from "./shell/failure.ts";
 import type { CommonOptions } from "./shell/options.ts";
 import { explainErrors } from "./shell/suggestions.ts";
@@ -82,6 +83,9 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
   }
 }
 
+/** The commands that an operator needs at a member that cannot fetch the users, and so cannot check a password. */
+const REPAIRS = new Set(["init", "status", "members", "abandon", "lost", "keep"]);
+
 /**
  * Sets up TLS, authentication, and servers for the command. With `--config`, that file supplies whatever options and environment
  * variables omit.
@@ -93,7 +97,10 @@ async function chooseAccess(command: Command, env: Terminal["env"]): Promise<voi
     config !== undefined && asksCluster(command)
       ? await clientSettings(choiceOf(config, {}, env))
       : undefined;
-  useAccess(accessOf(options, env, settings));
+  const access = accessOf(options, env, settings);
+  useAccess(
+    REPAIRS.has(command.name()) ? { ...access, repair: memberAccessOf(options, env, settings) } : access,
+  );
   // The file's members take precedence over `KVORUM_SERVER`, which may point at another cluster.
   if (settings !== undefined && server === undefined)
     command.setOptionValue("server", settings.servers.join(","));
@@ -128,6 +135,7 @@ function build(terminal: Terminal, done: (code: ExitCode) => void): Command {
   addStatus(program, terminal, done);
   addMembers(program, terminal);
   addMember(program, terminal);
+  addUser(program, terminal);
   addRecovery(program, terminal);
   addRegion(program, terminal);
   addMoves(program, terminal, done);

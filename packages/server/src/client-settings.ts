@@ -14,8 +14,11 @@ export interface ClientSettings {
   readonly servers: readonly string[];
   /** Reads the CA certificates (PEM). Undefined if the configuration has no `tls` section. */
   readonly ca: () => Buffer | undefined;
-  /** Reads a local member's certificate and key (PEM) for use as a client certificate. Undefined if none is required. */
-  readonly identity: () => { readonly cert: Buffer; readonly key: Buffer } | undefined;
+  /** Whether the members require a client certificate. */
+  readonly needsCertificate: boolean;
+  /** Reads a member's certificate and key (PEM): those of `server` if they are on this machine. Undefined without TLS. */
+  readonly identity: (server: string) => { readonly cert: Buffer; readonly key: Buffer } | undefined;
+  readonly passwordFile: string | undefined;
   /** Reads the password of the user `default`. Undefined if none is configured. */
   readonly password: () => string | undefined;
 }
@@ -38,8 +41,12 @@ export function clientSettingsOf(config: string, self: SelfChoice | null): Clien
   return {
     servers,
     ca: () => (own === undefined ? undefined : read(own.ca)),
-    identity: () =>
-      own?.clientCertificates === "require" ? { cert: read(own.cert), key: read(own.key) } : undefined,
+    needsCertificate: own?.clientCertificates === "require",
+    identity: (server) => {
+      const files = tls.find((each) => each.server === server && existsSync(each.key)) ?? own;
+      return files && { cert: read(files.cert), key: read(files.key) };
+    },
+    passwordFile: initialPassword !== null && "file" in initialPassword ? initialPassword.file : undefined,
     password: () => {
       try {
         return initialPassword === null ? undefined : passwordOf(initialPassword);

@@ -11,7 +11,9 @@ export interface Access {
   /** Null to connect without authenticating. */
   readonly credentials: { readonly user: string; readonly password: string } | null;
   /** Returns the same settings with the current contents of their files. Throws if a file is unusable. */
-  readonly reload?: () => Access;
+  readonly reload?: (server: string) => Access;
+  /** The settings for a member that cannot check passwords yet, but accepts its own certificate. Set only for commands that repair it. */
+  readonly repair?: Access;
 }
 
 type Env = Readonly<Record<string, string | undefined>>;
@@ -37,9 +39,9 @@ export function usesTls(): boolean {
 }
 
 /** Reads the settings for a new connection, so that a long-running command uses rotated credentials. Throws if a file is unusable. */
-export function currentAccess(): Access {
-  const { tls, credentials } = chosen.reload?.() ?? chosen;
-  const fallback = defaults.reload?.() ?? defaults;
+export function currentAccess(server = ""): Access {
+  const { tls, credentials } = chosen.reload?.(server) ?? chosen;
+  const fallback = defaults.reload?.(server) ?? defaults;
   return { tls: tls ?? fallback.tls, credentials: credentials ?? fallback.credentials };
 }
 
@@ -58,14 +60,35 @@ export function accessOf(options: AccessOptions, env: Env, settings?: ClientSett
     contents.set(path, current);
     return current;
   };
-  const reload = (): Access => readAccess(read, options, env, settings);
-  return { ...reload(), reload };
+  const reload = (server: string): Access => readAccess(read, options, env, server, settings);
+  return { ...reload(""), reload };
+}
+
+/** Like `accessOf`, but authenticates only with the certificate of a member. The files are not read before they are needed. */
+export function memberAccessOf(options: AccessOptions, env: Env, settings?: ClientSettings): Access {
+  const withCertificate = settings && { ...settings, needsCertificate: true, password: () => undefined };
+  const reload = (server: string): Access => ({
+    ...readAccess((path) => readFileSync(path), options, env, server, withCertificate),
+    credentials: null,
+  });
+  return { tls: {}, credentials: null, reload };
+}
+
+/** Returns the `repair` settings for `server`, or null if this command has none or this machine has no member's private key. */
+export function repairAccess(server: string): Access | null {
+  try {
+    const access = chosen.repair?.reload?.(server);
+    return access?.tls?.cert === undefined ? null : access;
+  } catch {
+    return null;
+  }
 }
 
 function readAccess(
   read: (path: string) => Buffer,
   options: AccessOptions,
   env: Env,
+  server: string,
   settings?: ClientSettings,
 ): Access {
   const file = (option: "ca" | "cert" | "key" | "passwordFile", variable: string): Buffer | undefined => {
@@ -85,7 +108,10 @@ function readAccess(
     );
   const ca = namedCa ?? settings?.ca();
   const named = { cert: file("cert", "KVORUM_CERT"), key: file("key", "KVORUM_KEY") };
-  const { cert, key } = named.cert === undefined ? (settings?.identity() ?? named) : named;
+  const { cert, key } =
+    named.cert === undefined && settings?.needsCertificate === true
+      ? (settings.identity(server) ?? named)
+      : named;
   const isSecure = options.tls === true || (env["KVORUM_TLS"] ?? "") !== "" || ca !== undefined;
   const given = file("passwordFile", "KVORUM_PASSWORD_FILE")
     ?.toString()

@@ -4,7 +4,7 @@ import { OUTCOMES } from "@kvorum/core/terms";
 import { parseAddress } from "@kvorum/server";
 import type { Redis } from "ioredis";
 import { EXIT, Failure, errorMessageOf, type ExitCode } from "../shell/failure.ts";
-import { type Access, currentAccess } from "./access.ts";
+import { type Access, currentAccess, repairAccess } from "./access.ts";
 
 /** Any RESP reply other than an error. */
 export type Reply = null | number | Buffer | readonly Reply[];
@@ -57,10 +57,25 @@ export class Connection {
    * `Unanswered`, or with a `Failure` if access is denied.
    */
   static async open(server: string, pingMs = PING_MS, authTimeoutMs = AUTH_TIMEOUT_MS): Promise<Connection> {
+    try {
+      return await Connection.#open(server, accessFor(server), pingMs, authTimeoutMs);
+    } catch (error) {
+      const repair =
+        error instanceof Unanswered && error.reason.startsWith("LOADING") ? repairAccess(server) : null;
+      if (repair === null) throw error;
+      return Connection.#open(server, repair, pingMs, authTimeoutMs).catch(() => Promise.reject(error));
+    }
+  }
+
+  static async #open(
+    server: string,
+    { tls, credentials }: Access,
+    pingMs: number,
+    authTimeoutMs: number,
+  ): Promise<Connection> {
     const address = parseAddress(server);
     if (address === null) throw new Unanswered(server, "invalid address", false);
     const { Redis } = (await import("ioredis")).default;
-    const { tls, credentials } = accessFor(server);
     const redis = new Redis({
       ...address,
       ...(tls === null ? {} : { tls }),
@@ -145,7 +160,7 @@ export class Connection {
 /** An unusable file fails only this connection, because the file may be complete by the next attempt. */
 function accessFor(server: string): Access {
   try {
-    const access = currentAccess();
+    const access = currentAccess(server);
     // The files are parsed here, because OpenSSL's errors do not say what they are about.
     if (access.tls?.cert !== undefined || access.tls?.key !== undefined) createSecureContext(access.tls);
     return access;
@@ -184,7 +199,7 @@ export function failureOf(message: string): Failure {
 }
 
 const AUTH_ADVICE =
-  "specify the user with --user NAME, and the password with --password-file FILE, KVORUM_PASSWORD_FILE, KVORUM_PASSWORD, or --config FILE; the first of these that is set is used";
+  "specify the user with --user NAME, and the password with --password-file FILE, KVORUM_PASSWORD_FILE, KVORUM_PASSWORD, or --config FILE; the first of these that is set is used. If the password was changed, write the new one to the password file";
 
 function nextOf(exitCode: ExitCode): string {
   return exitCode === EXIT.unknown

@@ -3,7 +3,7 @@ import { clientSettings, joiningMember, type ConfigChoice } from "@kvorum/server
 import { abandonWarning, unconfirmed } from "../shell/confirmation.ts";
 import { EXIT, Failure, withConfigErrors } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
-import { accessOf, useAccess } from "./access.ts";
+import { accessOf, memberAccessOf, usesTls, useAccess } from "./access.ts";
 import { askAdmin, Unreachable, type AdminReply } from "./ask.ts";
 import { ADMIN_MS } from "./each-member.ts";
 
@@ -57,15 +57,27 @@ function replacing({ replace }: JoinOptions): readonly string[] {
   return replace === undefined ? [] : ["REPLACES", replace];
 }
 
-/** Asks the cluster with the TLS files and the password of the joining member's own configuration. */
+/**
+ * Asks the cluster with the certificate and the password of the joining member's own configuration. Only a new machine needs the
+ * password, so a member that has lost its disk can rejoin after the password has changed.
+ */
 async function asMember<T>(choice: ConfigChoice, { env }: JoinOptions, ask: () => Promise<T>): Promise<T> {
-  useAccess(accessOf({}, env, await clientSettings(choice)));
+  const settings = await clientSettings(choice);
+  useAccess(accessOf({}, env, { ...settings, needsCertificate: true }));
   try {
-    return await ask();
+    return await ask().catch((error: unknown) => {
+      if (!isDenial(error) || !usesTls()) throw error;
+      useAccess(memberAccessOf({}, env, settings));
+      return ask().catch((second: unknown) => Promise.reject(isDenial(second) ? error : second));
+    });
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
     throw new Failure(error.exitCode, error.code, error.message, nextStep(error, choice.config));
   }
+}
+
+function isDenial(error: unknown): boolean {
+  return error instanceof Failure && ["NOAUTH", "WRONGPASS", "NOPERM"].includes(error.code);
 }
 
 /** Advice for a failed join. The usual advice does not fit, because it names options such as `--ca` that `kvorum start` lacks. */
@@ -75,7 +87,9 @@ function nextStep(failure: Failure, config: string): string {
   if (failure.code === "NOAUTH")
     return `copy the password file from another member, and set passwordFile in ${config}`;
   if (failure.code === "WRONGPASS")
-    return `copy the password file from another member; if ACL SETUSER has changed that password, ${asAdmin}`;
+    return `put the current password of the user default in this member's password file (with kvorum setup: in the cluster's directory, then repeat kvorum setup and the installer); or, ${asAdmin}`;
+  if (failure.message.includes("certificate was revoked"))
+    return "on the machine that has ca.key, run 'kvorum setup CLUSTER MACHINE' and the new installer; or run 'kvorum certs create --renew' with this member's configuration, and copy the new files here";
   if (failure.code === "NOPERM") return asAdmin;
   if (!(failure instanceof Unreachable)) return failure.next;
   if (failure.cause === "needs-tls")

@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import { fragileDecisions } from "@kvorum/server/findings/deciders";
 import { SYSTEM_NAME, takeoversOf } from "@kvorum/server/findings/region-handovers";
+import { currentAccess } from "../client/access.ts";
 import { adviceOnMoves } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
@@ -37,6 +38,15 @@ export async function changeMembers(
   const next = isMoved(value) ? "" : WATCH;
   const advice = isDryRun ? [] : await adviceOnMoves(servers);
   terminal.out(`${movesText(value, advice)}${isDryRun ? "Nothing was changed.\n" : next}`);
+  if (verb === "REMOVE-MEMBER" && !isDryRun) remindOfPassword(terminal);
+}
+
+/** A removal revokes a machine's certificate, but not the password in its password file. */
+function remindOfPassword(terminal: Terminal): void {
+  if (currentAccess().credentials !== null)
+    terminal.out(
+      "A removed machine still has the password. Unless you erase its disks, run: kvorum user change-password\n",
+    );
 }
 
 /** Abandons members or whole regions, and waits for the takeovers that this starts. */
@@ -55,4 +65,5 @@ export async function abandonMembers(
   if (options.json === true) return printJson(terminal, json);
   terminal.out(`${movesText(value, await adviceOnMoves(servers))}${isMoved(value) ? "" : WATCH}`);
   for (const text of fragileDecisions(placement)) terminal.out(`Note: ${text}\n`);
+  remindOfPassword(terminal);
 }

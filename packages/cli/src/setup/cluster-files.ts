@@ -83,6 +83,9 @@ export async function setUp(options: ClusterFilesOptions): Promise<SetUpMember[]
 
   makeDirectoryDurably(dir);
   await certify(options, [...known, ...added.map(({ name, address }) => ({ name, hosts: [address] }))]);
+  // Naming a machine again invites it again: its certificate was revoked if it has been removed since.
+  const invited = known.filter(({ name, joins }) => joins && machines.some((each) => each.name === name));
+  if (invited.length > 0) await certify({ ...options, renew: true }, invited);
   if (!existsSync(join(dir, "password")))
     writeAtomically(join(dir, "password"), `${randomBytes(16).toString("hex")}\n`);
   // Write configurations last, so that an interrupted run can be repeated.

@@ -134,7 +134,7 @@ export interface ClientConfig {
   /** `HOST:PORT` of each entry under `members`, followed by the addresses under `join`. */
   readonly servers: readonly string[];
   /** TLS files of the chosen member, or of every member if none is chosen. Empty without TLS. */
-  readonly tls: readonly TlsConfig[];
+  readonly tls: readonly (TlsConfig & { readonly server: string })[];
   readonly initialPassword: MemberConfig["initialPassword"];
 }
 
@@ -145,9 +145,14 @@ export function clientConfig(input: ConfigText): ClientConfig {
   const self = selfOf(read);
   const candidates = "text" in self ? shape.members : [self];
   const listed = shape.members.map(({ resp, announce }) => announce ?? resp);
+  const servers = [...listed, ...(shape.join ?? [])].map(addressText);
   return {
-    servers: [...listed, ...(shape.join ?? [])].map(addressText),
-    tls: candidates.flatMap(({ name }) => tlsConfigOf(shape, name, input.baseDir) ?? []),
+    servers,
+    tls: candidates.flatMap(({ name }) => {
+      const files = tlsConfigOf(shape, name, input.baseDir);
+      const server = servers[shape.members.findIndex((each) => each.name === name)] ?? "";
+      return files === null ? [] : { ...files, server };
+    }),
     initialPassword: initialPasswordOf(input, shape),
   };
 }

@@ -1,0 +1,172 @@
+/** `kvorum user`: creates users with the predefined roles, and rotates passwords. See docs/security.md. */
+import { randomBytes } from "node:crypto";
+import { existsSync, readFileSync, readdirSync, realpathSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { certificateNeeds, clientSettings } from "@kvorum/server";
+import { type Command, Option } from "commander";
+import { currentAccess, useAccess } from "../client/access.ts";
+import { ask } from "../client/ask.ts";
+import { ADMIN_MS } from "../client/each-member.ts";
+import { writeAtomically } from "../dev/dev-directory.ts";
+import { EXIT, Failure, errorMessageOf, systemCodeOf, usage, withConfigErrors } from "../shell/failure.ts";
+import { type CommonOptions, withCommonOptions } from "../shell/options.ts";
+import { printJson, type Terminal } from "../shell/terminal.ts";
+import { CERTIFICATE_DAYS } from "./certs.ts";
+import { serversToAsk } from "./servers.ts";
+
+const ROLES = {
+  application: ["~*", "+@application"],
+  monitoring: ["+@monitoring"],
+  backup: ["~*", "allnamespaces", "+@backup"],
+  administrator: ["~*", "allnamespaces", "+@all"],
+};
+
+interface SetOptions extends CommonOptions {
+  readonly role: keyof typeof ROLES;
+  readonly newPasswordFile: string;
+  readonly namespaces?: string;
+}
+
+export function addUser(program: Command, terminal: Terminal): void {
+  const user = program.command("user").description("create users and change passwords");
+  withCommonOptions(user.command("set"))
+    .summary("create a user with a predefined role")
+    .description(
+      "Create a user with a predefined role. If the user exists, its permissions and passwords are replaced. For other permissions, use ACL SETUSER.",
+    )
+    .argument("<name>")
+    .addOption(
+      new Option("--role <role>", "the user's permissions").choices(Object.keys(ROLES)).makeOptionMandatory(),
+    )
+    .requiredOption("--new-password-file <file>", "the user's password; generated if the file does not exist")
+    .option("--namespaces <names>", "comma-separated namespaces of an application (default: default)")
+    .action((name: string, options: SetOptions) => withFileErrors(setUser(name, options, terminal)));
+  withCommonOptions(user.command("change-password"))
+    .summary("replace your password in the cluster and in its file")
+    .description(
+      "Replace all passwords of the administrator that you log in as with a generated one, and write it to your password file. Connections that used an old password are closed. If the file is in a directory of kvorum setup, the installers are updated too. If the command is interrupted, run it again.",
+    )
+    .action((options: CommonOptions) => withFileErrors(changePassword(options, terminal)));
+}
+
+async function setUser(name: string, options: SetOptions, terminal: Terminal): Promise<void> {
+  const { role, newPasswordFile: passwordFile, namespaces } = options;
+  const servers = serversOf(options, terminal);
+  if (name === (currentAccess().credentials?.user ?? "default"))
+    throw usage(
+      `you are logged in as ${name}, and could lock yourself out`,
+      "to change your password, run: kvorum user change-password",
+    );
+  if (namespaces !== undefined && role !== "application")
+    throw usage("--namespaces applies only to --role application");
+  const limited =
+    namespaces === undefined
+      ? []
+      : ["resetnamespaces", ...namespaces.split(",").map((each) => `namespace:${each}`)];
+  const rules = [...ROLES[role], ...limited];
+  await applyRules(servers, name, ["reset", "on", `>${passwordIn(passwordFile)}`, ...rules]);
+  if (options.json === true) printJson(terminal, { user: name, rules, passwordFile });
+  else
+    terminal.out(`${name} has the ${role} role (${rules.join(" ")}), and the password in ${passwordFile}\n`);
+}
+
+/** The new password is saved under another name first, so that an interruption never leaves the cluster with a password that nobody has. */
+async function changePassword(options: CommonOptions, terminal: Terminal): Promise<void> {
+  const servers = serversOf(options, terminal);
+  const { tls, credentials } = currentAccess();
+  const user = credentials?.user ?? "default";
+  const passwordFile = await passwordFileOf(user, options, terminal);
+  // Fail now if the file cannot be written.
+  writeFileSync(passwordFile, "", { flag: "r+" });
+  const pending = `${passwordFile}.new`;
+  const password = passwordIn(pending);
+  const change = (): Promise<void> => applyRules(servers, user, ["resetpass", `>${password}`]);
+  await change().catch((error: unknown) => {
+    if (!(error instanceof Failure) || error.code !== "WRONGPASS") throw error;
+    // An earlier attempt may have succeeded without getting its reply.
+    useAccess({ tls, credentials: { user, password } });
+    return change();
+  });
+  // The file is overwritten in place, so that it keeps its owner.
+  writeFileSync(passwordFile, `${password}\n`, { flush: true });
+  rmSync(pending);
+  const installers = await updateInstallers(dirname(passwordFile));
+  if (options.json === true) return printJson(terminal, { user, passwordFile, installers });
+  terminal.out(
+    `The password of ${user} was changed, and saved in ${passwordFile}. The members need no restart.\n`,
+  );
+  if (installers.length > 0)
+    terminal.out(
+      "The installers were updated. Run one again only if you use kvorum commands on that machine.\n",
+    );
+}
+
+async function passwordFileOf(
+  user: string,
+  { passwordFile, config }: CommonOptions,
+  { env }: Terminal,
+): Promise<string> {
+  const configured =
+    config !== undefined && user === "default" ? await clientSettings({ config, self: null }) : null;
+  const path = passwordFile ?? env["KVORUM_PASSWORD_FILE"] ?? configured?.passwordFile;
+  if (path !== undefined) return realpathSync(path);
+  throw usage(
+    "there is no password file to update; nothing was changed",
+    "specify --config FILE or --password-file FILE",
+  );
+}
+
+/** Regenerates the installers if `dir` was created by `kvorum setup`, and returns their paths. */
+async function updateInstallers(dir: string): Promise<string[]> {
+  const config = join(dir, "kvorum.yaml");
+  const isInstaller = (name: string): boolean =>
+    name.endsWith(".sh") && readFileSync(join(dir, name), "utf8").includes("Generated by kvorum setup");
+  if (!existsSync(config) || !readdirSync(dir).some(isInstaller)) return [];
+  const { setUp } = await import("../setup/cluster-files.ts");
+  return withConfigErrors(async () => {
+    const { cluster } = await certificateNeeds(config);
+    const members = await setUp({
+      cluster,
+      dir,
+      machines: [],
+      days: CERTIFICATE_DAYS,
+      renew: false,
+      policy: null,
+    });
+    return members.map(({ installer }) => installer);
+  });
+}
+
+/** Reads the password in a file, after generating the file if it does not exist. */
+function passwordIn(path: string): string {
+  if (!existsSync(path)) writeAtomically(path, `${randomBytes(16).toString("hex")}\n`);
+  return readFileSync(path, "utf8").replace(/\r?\n$/, "");
+}
+
+async function applyRules(servers: readonly string[], name: string, rules: readonly string[]): Promise<void> {
+  try {
+    await ask(servers, {
+      name: "ACL",
+      words: ["SETUSER", name, ...rules],
+      timeoutMs: ADMIN_MS,
+      repeatable: true,
+    });
+  } catch (error) {
+    if (!(error instanceof Failure) || error.exitCode !== EXIT.unknown) throw error;
+    throw new Failure(error.exitCode, error.code, error.message, "run the same command again");
+  }
+}
+
+function serversOf({ server, dir }: CommonOptions, { env }: Terminal): string[] {
+  return serversToAsk({ server: server ?? null, dir, env });
+}
+
+async function withFileErrors(work: Promise<void>): Promise<void> {
+  try {
+    await work;
+  } catch (error) {
+    if (error instanceof Failure || systemCodeOf(error) === "") throw error;
+    const next = "make the file and its directory writable, and run the same command again";
+    throw new Failure(EXIT.refused, "FILES", errorMessageOf(error), next);
+  }
+}
