@@ -247,9 +247,9 @@ describe("the chart on three Kubernetes nodes", requirements, () => {
       "backup.to=/backup/shop,backup.keySecret=kvorum-backup-key,backup.claim=archive,backup.args={--every,1s}",
     );
     await soon(() => shell(block("backup verify").replace("s3://backups", "/backup")));
-    await kvorum(
-      "restore --from /backup/shop --at latest --namespace default --into copy",
-      "deploy/kvorum-backup",
+    await expect(kvorum("put key value", "deploy/kvorum-backup")).rejects.toThrow("NOPERM");
+    await shell(
+      block("kvorum restore").replace("s3://backups/shop", "/backup/shop --namespace default --into copy"),
     );
     await expectKeys("kvorum-0", "copy");
     await upgrade("backup.to=");

@@ -127,7 +127,7 @@ extraVolumeMounts: []
 monitoring:
   # Create a ServiceMonitor and a PrometheusRule for the Prometheus Operator.
   enabled: false
-  # A Secret with the `username` and `password` of a user that has permission to run INFO.
+  # A Secret with the `username` and `password` of a user with the monitoring role (+@monitoring).
   authSecret: ""
   # The labels that your Prometheus uses to select these objects.
   labels: {}

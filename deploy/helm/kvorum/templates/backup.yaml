@@ -4,6 +4,7 @@
   {{- fail "backup.to is a directory, so set backup.claim to the PersistentVolumeClaim that contains it" }}
 {{- end }}
 {{- $labels := include "kvorum.labels" (list $ "backup") }}
+{{- $user := print (include "kvorum.name" $) "-backup" }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -18,9 +19,19 @@ spec:
   template:
     {{- include "kvorum.pod" (list $ "backup") | nindent 4 }}
       serviceAccountName: {{ include "kvorum.serviceAccount" $ }}
+      # Only this container gets the administrator's password. It gives the backup a user of its own, with a new password for each pod.
+      initContainers:
+        - name: user
+          {{- include "kvorum.container" $ | nindent 10 }}
+          args: [user, set, {{ $user }}, --role, backup, --new-password-file, /run/kvorum-user/password]
+          resources: {{ toJson .resources }}
+          volumeMounts:
+            - { name: secrets, mountPath: /run/kvorum, readOnly: true }
+            - { name: user, mountPath: /run/kvorum-user }
       containers:
         - name: backup
-          {{- include "kvorum.container" $ | nindent 10 }}
+          {{- include "kvorum.container" $ | replace "/run/kvorum/password" "/run/kvorum-user/password" | nindent 10 }}
+            - { name: KVORUM_USER, value: {{ $user }} }
           {{- if .keySecret }}
             - { name: KVORUM_IDENTITY, value: /run/kvorum-key/backup.key }
           {{- end }}
@@ -30,7 +41,8 @@ spec:
           args: {{ concat (list "backup" "run" "--to" .to) .args | toJson }}
           resources: {{ toJson .resources }}
           volumeMounts:
-            - { name: secrets, mountPath: /run/kvorum, readOnly: true }
+            - { name: ca, mountPath: /run/kvorum, readOnly: true }
+            - { name: user, mountPath: /run/kvorum-user, readOnly: true }
             - { name: tmp, mountPath: /tmp }
             {{- if .keySecret }}
             - { name: key, mountPath: /run/kvorum-key, readOnly: true }
@@ -41,6 +53,9 @@ spec:
       volumes:
         - name: secrets
           {{- include "kvorum.secrets" (list $ "ca.crt") | nindent 10 }}
+        - name: ca
+          secret: { secretName: {{ include "kvorum.tlsSecret" $ | quote }}, items: [{ key: ca.crt, path: ca.crt }] }
+        - { name: user, emptyDir: { medium: Memory, sizeLimit: 1Mi } }
         # Scratch space for restores and restore tests.
         - { name: tmp, emptyDir: {} }
         {{- with .keySecret }}
