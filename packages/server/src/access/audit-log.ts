@@ -1,6 +1,6 @@
 /**
- * The audit log: who did what, from where, and with which outcome. Its entries are `audit` events in the member's log. Every change
- * is written. Logins, denials and exports can be repeated very fast, so their repetitions are counted and written as a summary.
+ * The audit log: who did what, from where, and with which outcome. Its entries are `audit` events in the member's log. Every change that may
+ * have taken effect is written. Other entries can be repeated very fast, so their repetitions are counted and written as a summary.
  */
 import type { Events } from "@kvorum/core";
 
@@ -19,9 +19,14 @@ const SUMMARIZED: ReadonlySet<AuditEntry["action"]> = new Set(["login", "denial"
 const WINDOW_MS = 10_000;
 /** In each window, this many equal entries from one host are written, and the rest are counted. */
 const REPEATS_WRITTEN = 5;
-/** Limit on the different entries of a group in each window. Further ones are counted by user. */
+/**
+ * Limit on the different entries of a group in each window. As many again are counted by host, and the rest by user. Denials have room
+ * for every command, so that a client cannot hide one behind others.
+ */
 const DISTINCT_MAX = 100;
-const TEXT_CHARS_MAX = 4_096;
+const DISTINCT_DENIALS_MAX = 500;
+const REFUSED_CHARS_MAX = 300;
+const TEXT_CHARS_MAX = 65_536;
 
 interface Tally {
   readonly entry: AuditEntry;
@@ -39,8 +44,13 @@ export class AuditLog {
     this.#events = events;
   }
 
-  record(entry: AuditEntry): void {
-    if (!SUMMARIZED.has(entry.action)) return this.#write(entry, 1);
+  record(whole: AuditEntry): void {
+    const mayHaveRun = ["success", "unknown"].includes(outcomeOf(whole.error));
+    const what = shortened(whole.what, mayHaveRun ? TEXT_CHARS_MAX : REFUSED_CHARS_MAX);
+    // An invalid ACL rule may be a mistyped password.
+    const error = shortened(whole.error.replace(/modifier '.*':/s, "modifier:"), REFUSED_CHARS_MAX);
+    const entry = { ...whole, what, error };
+    if (mayHaveRun && !SUMMARIZED.has(entry.action)) return this.#write(entry, 1);
     this.#timer ??= setTimeout(() => this.flush(), WINDOW_MS).unref();
     const tally = this.#tallyOf(entry);
     if (tally.written === REPEATS_WRITTEN) tally.omitted++;
@@ -66,26 +76,28 @@ export class AuditLog {
     const group = this.#groups.get(name) ?? new Map<string, Tally>();
     this.#groups.set(name, group);
     const host = address.slice(0, address.lastIndexOf(":"));
-    const own = `${user} ${host} ${what}`;
-    const key = group.has(own) || group.size < DISTINCT_MAX ? own : user;
-    const tally =
-      group.get(key) ??
-      (key === own
-        ? { entry: { ...entry, address: host }, written: 0, omitted: 0 }
-        : { entry: { ...entry, address: "various", what: "various" }, written: REPEATS_WRITTEN, omitted: 0 });
+    const distinctMax = action === "denial" ? DISTINCT_DENIALS_MAX : DISTINCT_MAX;
+    const isExact = group.has(`${user} ${host} ${what}`) || group.size < distinctMax;
+    const hasHost = isExact || group.has(`${user} ${host} various`) || group.size < 2 * distinctMax;
+    const summary = { ...entry, address: hasHost ? host : "various", what: isExact ? what : "various" };
+    const key = `${user} ${summary.address} ${summary.what}`;
+    const tally = group.get(key) ?? { entry: summary, written: isExact ? 0 : REPEATS_WRITTEN, omitted: 0 };
     group.set(key, tally);
     return tally;
   }
 
-  #write({ action, user, address, what: whole, error }: AuditEntry, count: number): void {
-    const what = whole.length > TEXT_CHARS_MAX ? `${whole.slice(0, TEXT_CHARS_MAX)}… (truncated)` : whole;
+  #write({ action, user, address, what, error }: AuditEntry, count: number): void {
     const outcome = outcomeOf(error);
     const subject = action === "login" ? `login (${what})` : what;
     const text = `${user} from ${address}: ${subject}: ${outcome}${count === 1 ? "" : ` (${count} times)`}`;
     const fields = { action, user, address, what, outcome, count };
     if (error === "") this.#events.event("info", "audit", text, fields);
-    else this.#events.event("warn", "audit", text, { ...fields, error: error.slice(0, TEXT_CHARS_MAX) });
+    else this.#events.event("warn", "audit", text, { ...fields, error });
   }
+}
+
+function shortened(text: string, charsMax: number): string {
+  return text.length > charsMax ? `${text.slice(0, charsMax)}… (truncated)` : text;
 }
 
 function outcomeOf(error: string): "success" | "denied" | "unknown" | "failure" {

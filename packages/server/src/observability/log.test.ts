@@ -1,4 +1,7 @@
-import { closeSync, openSync, readFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { Socket } from "node:net";
+import { eventually } from "@kvorum/testkit";
+import { closeSync, constants, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { temporaryDirectory } from "../storage/temporary-directory.fixture.ts";
@@ -53,12 +56,31 @@ test("a failure to write the log does not stop the member", () => {
   expect(fatal).toBe(1);
 });
 
+test("a slow reader gets whole lines, and every audited change even if other lines are dropped", async () => {
+  const path = join(temporaryDirectory(), "pipe");
+  execFileSync("mkfifo", [path]);
+  const file = openSync(path, constants.O_RDWR | constants.O_NONBLOCK);
+  const log = new Log({ member: "member-1", level: "error", file, onFatal: () => undefined });
+  for (let i = 0; i < 500; i++) {
+    log.event("warn", "audit", "x".repeat(10_000), { action: "login" });
+    log.event("info", "audit", "", { action: "flush" });
+  }
+  let text = "";
+  const reader = new Socket({ fd: file }).on("data", (chunk) => (text += String(chunk)));
+  onTestFinished(() => void reader.destroy());
+  await eventually(() => expect(text.slice(-100)).toContain("log-dropped"));
+  const lines = text
+    .trim()
+    .split("\n")
+    .map((line) => JSON.parse(line) as { action?: string });
+  expect(lines.filter(({ action }) => action === "flush")).toHaveLength(500);
+});
+
 test("recent events ignore the log level, and exclude fields and events about clients", () => {
   const { log } = logged("error");
   log.lifecycle("ready", "started", {});
   log.event("warn", "peer-down", "gone", { detail: "secret" });
-  for (const name of ["audit", "slow-request", "login-failed", "unknown"])
-    log.event("error", name, "secret", {});
+  for (const name of ["audit", "slow-request", "unknown"]) log.event("error", name, "secret", {});
   expect(log.recent.list().map(({ text }) => text)).toEqual(["started", "gone"]);
   expect(JSON.stringify(log.recent.list())).not.toContain("secret");
 });

@@ -1,6 +1,6 @@
 /**
- * Writes JSON log lines, synchronously: lines are rare, and the last one before a crash matters most. A line that
- * cannot be written is dropped and counted, so that a member never waits for its log.
+ * Writes JSON log lines, synchronously: lines are rare, and the last one before a crash matters most. Lines that cannot
+ * be written wait in memory, so that a member never waits for its log. If too many wait, further ones are dropped and counted.
  */
 import { writeSync } from "node:fs";
 import { pino, type Logger } from "pino";
@@ -8,24 +8,50 @@ import type { EventFields, EventLevel, Events } from "@kvorum/core";
 import type { LogLevel } from "../config/member-config.ts";
 import { RecentEvents } from "./recent-events.ts";
 
+/** Limits on the lines that wait for a slow reader or a full disk. The rest of the memory is reserved for the changes in the audit log. */
+const BACKLOG_BYTES_MAX = 4 * 1024 * 1024;
+const RESERVED_BYTES = 12 * 1024 * 1024;
+const AUDITED_CHANGE = /"event":"audit","action":"(?!login|denial|export)/;
+const RETRY_MS = 50;
+
 class LineFile {
   readonly #file: number;
+  readonly #backlog: Buffer[] = [];
+  #backlogBytes = 0;
   #dropped = 0;
+  #retry: NodeJS.Timeout | undefined;
 
   constructor(file: number) {
     this.#file = file;
   }
 
   write(line: string): void {
+    if (this.#backlogBytes < BACKLOG_BYTES_MAX + (AUDITED_CHANGE.test(line) ? RESERVED_BYTES : 0)) {
+      this.#backlog.push(Buffer.from(line));
+      this.#backlogBytes += Buffer.byteLength(line);
+    } else this.#dropped++;
+    this.#drain();
+  }
+
+  #drain(): void {
+    clearTimeout(this.#retry);
     try {
-      writeSync(this.#file, line);
-      if (this.#dropped === 0) return;
-      const dropped = this.#dropped;
-      this.#dropped = 0;
-      writeSync(this.#file, `${JSON.stringify({ level: "warn", event: "log-dropped", lines: dropped })}\n`);
-    } catch {
-      this.#dropped++;
+      for (let [first] = this.#backlog; first !== undefined; [first] = this.#backlog) {
+        // A pipe may accept only a part of a line.
+        const written = writeSync(this.#file, first);
+        this.#backlogBytes -= written;
+        if (written < first.length) this.#backlog[0] = first.subarray(written);
+        else this.#backlog.shift();
+      }
+    } catch (error) {
+      // After other errors, such as a full disk, the next line triggers the next attempt.
+      if (error instanceof Error && "code" in error && error.code === "EAGAIN")
+        this.#retry = setTimeout(() => this.#drain(), RETRY_MS).unref();
+      return;
     }
+    const lines = this.#dropped;
+    this.#dropped = 0;
+    if (lines > 0) this.write(`${JSON.stringify({ level: "warn", event: "log-dropped", lines })}\n`);
   }
 }
 
