@@ -1,6 +1,6 @@
 /** Checks what `kvorum setup` writes and refuses. tests/processes/production-page.nightly.test.ts runs the installers. */
 import { X509Certificate } from "node:crypto";
-import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseConfigText } from "@kvorum/server";
@@ -131,4 +131,17 @@ test("a later run keeps all files, and never creates a second CA or password", a
   expect((await setup("orchard", "a", "c=west")).text).toContain("c will join orchard");
   expect(files()).toMatchObject(before);
   expect(read("join-c.yaml")).toContain('join: ["a:7401","b:7401"]');
+});
+
+test("an added machine requires client certificates like the others, and gets a new certificate when it is added again", async () => {
+  await setup("orchard", "db-1");
+  writeFileSync(
+    join(dir, "kvorum.yaml"),
+    read("kvorum.yaml").replace("tls: {}", "tls: { clientCertificates: require }"),
+  );
+  await setup("orchard", "db-2");
+  expect(read("db-2.sh")).toContain("clientCertificates: require");
+  const first = read("certs/db-2.pem");
+  await setup("orchard", "db-2");
+  expect(read("db-2.sh")).not.toContain(first);
 });

@@ -44,6 +44,7 @@ interface Listed {
   readonly region: string;
   readonly resp: { readonly host: string; readonly port: number };
   readonly httpPort: number;
+  readonly clientCertificates: string;
   readonly hosts: readonly string[];
   readonly joins: boolean;
   /** The name of the configuration file that lists the member. */
@@ -128,7 +129,7 @@ async function listedIn({ cluster, dir, policy }: ClusterFilesOptions): Promise<
     const text = readFileSync(source, "utf8").trimEnd();
     for (const { name, hosts } of needs.members) {
       const config = `${text}\n# Installed by ${name}.sh. Make changes in ${file}, where kvorum setup ran.\nself: "${name}"\n`;
-      const { topology, self } = await parseConfigText({ source, text: config, baseDir: resolve(dir) });
+      const { topology, self, tls } = await parseConfigText({ source, text: config, baseDir: resolve(dir) });
       const fixed = topology.namespaces.find((each) => each.name === "default")?.policy;
       if (file === INITIAL_CONFIG && policy !== null && policy !== fixed)
         throw usage(
@@ -143,6 +144,7 @@ async function listedIn({ cluster, dir, policy }: ClusterFilesOptions): Promise<
           file,
           resp,
           httpPort: http.port,
+          clientCertificates: tls?.clientCertificates ?? "none",
           hosts,
           joins: needs.joins,
           config,
@@ -228,6 +230,10 @@ function joinFiles(
     .toSorted((a, b) => a.rank - b.rank);
   const serversFor = (name: string): string[] =>
     roundRobin.flatMap(({ each }) => (each.name === name ? [] : [each.server]));
+  // A new machine must not admit clients that the others refuse.
+  const { clientCertificates = "none" } = known[0] ?? {};
+  const tls =
+    clientCertificates === "none" ? "tls: {}" : `tls: { clientCertificates: ${clientCertificates} }`;
   const earlier = newRegions(added, known).length === 0 ? [] : known.filter(({ joins }) => joins);
   return [
     ...earlier.map(({ name, file }) => ({
@@ -236,7 +242,7 @@ function joinFiles(
     })),
     ...added.map((each) => ({
       name: `join-${each.name}.yaml`,
-      text: configText(cluster, [each], serversFor(each.name)),
+      text: configText(cluster, [each], serversFor(each.name)).replace("tls: {}", tls),
     })),
   ];
 }
