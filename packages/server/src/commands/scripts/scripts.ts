@@ -102,10 +102,14 @@ function running(name: string, summary: string): Command {
 function exists({ frontend }: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const found: number[] = [];
   let open = args.length - 2;
+  let error = "";
   for (const [index, digest] of args.slice(2).entries())
     frontend.scripts.find(latin1(digest), (script) => {
       found[index] = typeof script === "string" ? 0 : 1;
-      if (--open === 0 && slot.wanted()) slot.value(found);
+      if (typeof script === "string" && script.startsWith("LOADING")) error = script;
+      if (--open > 0 || !slot.wanted()) return;
+      if (error === "") slot.value(found);
+      else slot.error(error);
     });
 }
 

@@ -85,9 +85,11 @@ export class KnownScripts {
       done(cached?.text ?? NO_SCRIPT);
       return;
     }
-    this.#store.find(digest, (text) => {
+    this.#store.find(digest, (text, outcome) => {
       if (text !== null) this.remember(text);
-      done(this.#cache.get(digest)?.text ?? NO_SCRIPT);
+      // After any other failure, NOSCRIPT is the better reply: the client sends the text, and the script can run without the store.
+      const error = outcome.code === "LOADING" ? `LOADING ${outcome.text}` : NO_SCRIPT;
+      done(this.#cache.get(digest)?.text ?? error);
     });
   }
 

@@ -67,9 +67,9 @@ export class ScriptStore {
   }
 
   /** Calls `done` with the script's text, or with null if it is not stored or cannot be read. */
-  find(digest: string, done: (text: Bytes | null) => void): void {
+  find(digest: string, done: (text: Bytes | null, outcome: StoreOutcome) => void): void {
     this.#join(bucketOf(digest), ({ waiters }) =>
-      waiters.push((_outcome, scripts) => done(scripts.get(digest)?.text ?? null)),
+      waiters.push((outcome, scripts) => done(scripts.get(digest)?.text ?? null, outcome)),
     );
   }
 
