@@ -199,7 +199,7 @@ export function failureOf(message: string): Failure {
 }
 
 const AUTH_ADVICE =
-  "specify the user with --user NAME, and the password with --password-file FILE, KVORUM_PASSWORD_FILE, KVORUM_PASSWORD, or --config FILE; the first of these that is set is used. If the password was changed, write the new one to the password file";
+  "specify the user with --user NAME, and the password with --password-file FILE, KVORUM_PASSWORD_FILE, KVORUM_PASSWORD, or --config FILE; the first of these that is set is used. If the password was changed, write the current one to the password file; if it is lost, run: kvorum user change-password --reset";
 
 function nextOf(exitCode: ExitCode): string {
   return exitCode === EXIT.unknown

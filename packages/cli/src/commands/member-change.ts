@@ -5,9 +5,11 @@ import { SYSTEM_NAME, takeoversOf } from "@kvorum/server/findings/region-handove
 import { currentAccess } from "../client/access.ts";
 import { adviceOnMoves } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
+import { isLoginFailure } from "../client/connection.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
 import { askPlacement, takenOver } from "../client/takeovers.ts";
 import { isMoved, movesText } from "../output/moves.ts";
+import { EXIT, Failure } from "../shell/failure.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { serversToAsk } from "./servers.ts";
@@ -60,6 +62,23 @@ export async function abandonMembers(
   const servers = [(await askAdmin(given, CHANGE_MS, "ABANDON-MEMBERS", names)).server, ...given];
   // The success is confirmed first, because the wait may be long, and the report may be bad news.
   if (options.json !== true) terminal.out(`Abandoned: ${names.join(", ")}.\n`);
+  await reportAbandoned(terminal, options, servers, earlier).catch((error: unknown) => {
+    if (!(error instanceof Failure) || !isLoginFailure(error)) throw error;
+    throw new Failure(
+      EXIT.incomplete,
+      error.code,
+      "the members were abandoned, but the remaining ones have an older list of users: your password does not work, and revoked ones may work again",
+      'keep clients away, and follow "Recover a lost password" in docs/security.md',
+    );
+  });
+}
+
+async function reportAbandoned(
+  terminal: Terminal,
+  options: CommonOptions,
+  servers: readonly string[],
+  earlier: ReadonlySet<string>,
+): Promise<void> {
   const placement = await takenOver(terminal, servers, (name) => name === SYSTEM_NAME || !earlier.has(name));
   const { value, json } = await askAdmin(servers, ADMIN_MS, "MOVES");
   if (options.json === true) return printJson(terminal, json);

@@ -4,7 +4,7 @@ import { existsSync, readFileSync, readdirSync, realpathSync, rmSync, writeFileS
 import { dirname, join } from "node:path";
 import { certificateNeeds, clientSettings } from "@kvorum/server";
 import { type Command, Option } from "commander";
-import { currentAccess, useAccess } from "../client/access.ts";
+import { currentAccess, memberAccessOf, useAccess } from "../client/access.ts";
 import { ask } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
 import { writeAtomically } from "../dev/dev-directory.ts";
@@ -27,6 +27,10 @@ interface SetOptions extends CommonOptions {
   readonly namespaces?: string;
 }
 
+interface ChangeOptions extends CommonOptions {
+  readonly reset?: true;
+}
+
 export function addUser(program: Command, terminal: Terminal): void {
   const user = program.command("user").description("create users and change passwords");
   withCommonOptions(user.command("set"))
@@ -46,7 +50,11 @@ export function addUser(program: Command, terminal: Terminal): void {
     .description(
       "Replace all passwords of the administrator that you log in as with a generated one, and write it to your password file. Connections that used an old password are closed. If the file is in a directory of kvorum setup, the installers are updated too. If the command is interrupted, run it again.",
     )
-    .action((options: CommonOptions) => withFileErrors(changePassword(options, terminal)));
+    .option(
+      "--reset",
+      "replace a lost password of the user default, by using a member's private key from --config",
+    )
+    .action((options: ChangeOptions) => withFileErrors(changePassword(options, terminal)));
 }
 
 async function setUser(name: string, options: SetOptions, terminal: Terminal): Promise<void> {
@@ -71,25 +79,35 @@ async function setUser(name: string, options: SetOptions, terminal: Terminal): P
 }
 
 /** The new password is saved under another name first, so that an interruption never leaves the cluster with a password that nobody has. */
-async function changePassword(options: CommonOptions, terminal: Terminal): Promise<void> {
+async function changePassword(options: ChangeOptions, terminal: Terminal): Promise<void> {
   const servers = serversOf(options, terminal);
   const { tls, credentials } = currentAccess();
   const user = credentials?.user ?? "default";
   const passwordFile = await passwordFileOf(user, options, terminal);
+  if (options.reset === true && (user !== "default" || tls === null))
+    throw usage("--reset needs TLS, and applies only to the user default; nothing was changed");
   // Fail now if the file cannot be written.
   writeFileSync(passwordFile, "", { flag: "r+" });
   const pending = `${passwordFile}.new`;
   const password = passwordIn(pending);
   const change = (): Promise<void> => applyRules(servers, user, ["resetpass", `>${password}`]);
-  await change().catch((error: unknown) => {
-    if (!(error instanceof Failure) || error.code !== "WRONGPASS") throw error;
-    // An earlier attempt may have succeeded without getting its reply.
-    useAccess({ tls, credentials: { user, password } });
-    return change();
+  if (options.reset === true) await resetPassword(servers, password, options, terminal);
+  else
+    await change().catch((error: unknown) => {
+      if (!(error instanceof Failure) || error.code !== "WRONGPASS") throw error;
+      // An earlier attempt may have succeeded without getting its reply.
+      useAccess({ tls, credentials: { user, password } });
+      return change();
+    });
+  // A cluster that is rebuilt from old copies of its data directories needs the password of that time.
+  writeFileSync(`${passwordFile}.old`, `${passwordIn(passwordFile)}\n`, {
+    flag: "a",
+    mode: 0o600,
+    flush: true,
   });
   // The file is overwritten in place, so that it keeps its owner.
   writeFileSync(passwordFile, `${password}\n`, { flush: true });
-  rmSync(pending);
+  rmSync(pending, { force: true });
   const installers = await updateInstallers(dirname(passwordFile));
   if (options.json === true) return printJson(terminal, { user, passwordFile, installers });
   terminal.out(
@@ -99,6 +117,46 @@ async function changePassword(options: CommonOptions, terminal: Terminal): Promi
     terminal.out(
       "The installers were updated. Run one again only if you use kvorum commands on that machine.\n",
     );
+}
+
+/** A member accepts the reset only with its own certificate, so the members are tried until one is found whose private key is here. */
+async function resetPassword(
+  servers: readonly string[],
+  password: string,
+  options: CommonOptions,
+  { env }: Terminal,
+): Promise<void> {
+  const { config } = options;
+  useAccess(
+    memberAccessOf(
+      options,
+      env,
+      config === undefined ? undefined : await clientSettings({ config, self: null }),
+    ),
+  );
+  const request = {
+    name: "KV.ADMIN",
+    words: ["RESET-PASSWORD", password],
+    timeoutMs: ADMIN_MS,
+    repeatable: true,
+  };
+  const failures: Failure[] = [];
+  for (const server of servers) {
+    try {
+      return void (await ask([server], request));
+    } catch (error) {
+      if (!(error instanceof Failure)) throw error;
+      failures.push(error);
+    }
+  }
+  const exitCode = failures.some((each) => each.exitCode === EXIT.unknown) ? EXIT.unknown : EXIT.refused;
+  const text = `no member confirmed the reset (${failures.map(({ message }) => message).join("; ")})`;
+  throw new Failure(
+    exitCode,
+    "RESET",
+    text,
+    "run the command again with the --config of a running member, once the cluster has a quorum",
+  );
 }
 
 async function passwordFileOf(

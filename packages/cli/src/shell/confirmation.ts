@@ -23,5 +23,5 @@ export function unconfirmed(loss: readonly string[]): Failure {
 
 /** The consequence of abandoning members, regardless of what they store. */
 export function abandonWarning(names: readonly string[]): string {
-  return `${names.join(", ")} would be permanently barred from rejoining, even with intact disks. Acknowledged writes that no other member has would be lost.`;
+  return `${names.join(", ")} would be permanently barred from rejoining, even with intact disks. Acknowledged writes that no other member has would be lost, including changes of users and passwords.`;
 }

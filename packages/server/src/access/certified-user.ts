@@ -60,16 +60,11 @@ class MemberLogin implements User {
   readonly name: string;
   readonly certificate: PeerCertificate;
   readonly #deps: CertifiedUserDeps;
-  readonly #permissions: Permissions;
 
   constructor(certificate: PeerCertificate, deps: CertifiedUserDeps) {
     this.name = `member:${certificate.names[0]}`;
     this.certificate = certificate;
     this.#deps = deps;
-    this.#permissions = new Permissions(
-      { ...newAccount(this.name), commands: MEMBER_RULES },
-      deps.users.catalog,
-    );
   }
 
   get account(): User["account"] {
@@ -87,9 +82,12 @@ class MemberLogin implements User {
     const named = member.topology.members.filter(
       (each) => isActive(each) && names.includes(entryOf(each.name)),
     );
-    if (users.areKnown) return named.length > 0 ? this.#permissions : users.nobody;
+    const isOwn = named.some(({ id }) => id === member.id);
     // A member that does not know the users may also have missed removals, so it trusts only its own certificate.
-    return named.some(({ id }) => id === member.id) ? users.repairer : users.nobody;
+    if (!users.areKnown) return isOwn ? users.repairer : users.nobody;
+    if (named.length === 0) return users.nobody;
+    const commands = isOwn ? [...MEMBER_RULES, "+kv.admin|reset-password"] : MEMBER_RULES;
+    return new Permissions({ ...newAccount(this.name), commands }, users.catalog);
   }
 
   #validNames(): string[] {

@@ -20,6 +20,7 @@ import {
 import type { HostStatus } from "../observability/host-status.ts";
 import type { RefusedCommand } from "../observability/refused.ts";
 import { argument, utf8 } from "../protocol/arguments.ts";
+import { resetPassword } from "../commands/server/acl.ts";
 import { audit } from "../commands/session/audit.ts";
 import { defaultNamespace } from "../commands/session/cluster-view.ts";
 import type { Command } from "../commands/session/command.ts";
@@ -114,11 +115,7 @@ const REPORTS: readonly Subcommand[] = [
   report("HINTS", "the hints that this member holds", hintsOf),
   report("TOPOLOGY", "the topology, for backups", topologyOf),
   report("COMPACTION", "the state of the last compaction", (_, { frontend }) => frontend.space.status),
-  subcommand(
-    "MOVES",
-    "Report pending moves, or those that a change would cause",
-    ({ frontend }, slot, words) => moves(frontend.member, slot, words),
-  ),
+  subcommand("MOVES", "Report pending moves, or those that a change would cause", moves),
   subcommand("RESTART-SAFE", "Report whether a member can be restarted", ({ frontend }, slot, words) =>
     restartSafe(frontend, slot, words),
   ),
@@ -157,6 +154,7 @@ const CHANGES: readonly Subcommand[] = [
   change("RESTART-LEASE", "Announce a restart of this member", ({ frontend }, slot, words) =>
     leaseRestart(frontend, slot, words),
   ),
+  subcommand("RESET-PASSWORD", "Replace a lost password of the user default", resetPassword, 1, 1),
   subcommand("BUDGET", "Show or limit background work", budget),
   subcommand("NOTE", "Read or save the progress of a restore", ({ frontend }, slot, words) =>
     replyNote(frontend.member, slot, words),

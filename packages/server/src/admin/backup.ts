@@ -4,10 +4,12 @@
  */
 import {
   BACKUP_PREFIX,
+  FEED_PREFIX,
   type Bytes,
   type Codec,
   type MemberApi,
   type Task,
+  TaskError,
   decode,
   encode,
   exportFormat,
@@ -27,7 +29,12 @@ import { changeTimeoutMs } from "../commands/session/change-timeout.ts";
 export const BACKUP_COMMANDS: readonly Command[] = [
   pageCommand("kv.journal", "Read a page of this member's journal, for kvorum backup", readJournal, {
     namespaceOf: (request) => request.keysOf,
-    read: ({ changes }, request) => changes.journal(request),
+    *read({ changes }, request) {
+      // A request also acknowledges what its reader has saved, which must not discard the changes of a feed.
+      if (request.reader.startsWith(FEED_PREFIX))
+        throw new TaskError("NOPERM", "a feed can be read only with KV.FEED");
+      return yield* changes.journal(request);
+    },
   }),
   pageCommand(
     "kv.export",
@@ -114,6 +121,12 @@ export function changeReader(
     return slot.error(
       `ERR KV.ADMIN ${verb} takes a name and a region; the name must begin with '${BACKUP_PREFIX}'`,
     );
+  const { members, readers = [] } = member.topology;
+  if (verb === "ADD-BACKUP" && !members.some((each) => each.region === region))
+    return slot.error("ERR the cluster has no such region; nothing was changed");
+  // A backup repeats its registration, which changes nothing and must not fill the audit log.
+  if (verb === "ADD-BACKUP" && readers.some((each) => each.name === name && each.region === region))
+    slot.onOutcome = null;
   slot.change(
     (ended) =>
       member.changeMembers(

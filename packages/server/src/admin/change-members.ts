@@ -21,6 +21,7 @@ import type { Session } from "../commands/session/session.ts";
 import { parseAddress } from "../config/address.ts";
 import { argument, latin1, utf8, wholeNumber } from "../protocol/arguments.ts";
 import { isWord } from "../protocol/command-table.ts";
+import { denial, findCommand } from "../commands/session/dispatch.ts";
 import type { ReplySlot } from "../commands/session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";
 import type { AdminAnswers } from "./answers.ts";
@@ -184,9 +185,15 @@ export function changeMembers(
  * `KV.ADMIN MOVES [verb word …]`: reports the pending partition moves or, as a dry run, the moves that the given change
  * would cause.
  */
-export function moves(member: MemberApi, slot: ReplySlot, words: readonly Bytes[]): void {
+export function moves(session: Session, slot: ReplySlot, words: readonly Bytes[]): void {
+  const { member, commands } = session.frontend;
   if (words.length === 0) return replyMoves(member, slot, null);
   const verb = latin1(argument(words, 0).subarray(0, 64)).toUpperCase();
+  // Planning a change can occupy the member for seconds, so a dry run needs the permission for the change itself.
+  const previewed = findCommand(commands, [Buffer.from("kv.admin"), ...words]);
+  const { permissions } = session.user;
+  const error = previewed === null || permissions === null ? "" : denial(session, permissions, previewed, []);
+  if (error !== "") return slot.error(error);
   const change = changeOf(member, slot, CHANGES[verb] === undefined ? "MOVES" : verb, words.slice(1));
   if (change !== null) replyMoves(member, slot, change);
 }

@@ -105,9 +105,12 @@ export class HttpAuthenticator {
     const address = `${socket.remoteAddress ?? ""}:${socket.remotePort ?? 0}`;
     const error =
       "NOAUTH this endpoint requires the username and password of a user with permission to run INFO";
-    if (authorization === undefined || certifiedUser(socket, this.#frontend).isRevoked === true)
-      throw this.#denial("(unauthenticated)", address, error);
-    const user = await this.#logIn(authorization, address);
+    const certified = certifiedUser(socket, this.#frontend);
+    const user =
+      authorization === undefined || certified.isRevoked === true
+        ? certified
+        : await this.#logIn(authorization, address);
+    if (user.permissions?.isKnown === false) throw this.#denial("(unauthenticated)", address, error);
     const [row = 0] = this.#frontend.users.catalog.rowsOf("info") ?? [];
     if (user.permissions?.mayRun(row) === false) throw this.#denial(user.name, address, error);
   }
@@ -149,7 +152,11 @@ export class HttpAuthenticator {
     const text = Buffer.from(encoded, "base64").toString("latin1");
     const colon = text.indexOf(":");
     if (colon < 0)
-      throw HttpProblem.of("NOAUTH the Authorization header must be Basic, with NAME:PASSWORD in base64");
+      throw this.#denial(
+        "(unauthenticated)",
+        address,
+        "NOAUTH the Authorization header must be Basic, with NAME:PASSWORD in base64",
+      );
     // An empty name means `default`, as in the address of a Redis server.
     const user = await this.#frontend.authenticator.check(
       text.slice(0, colon) || "default",

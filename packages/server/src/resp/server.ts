@@ -83,6 +83,7 @@ export interface RespServerOptions {
   readonly idleMs?: () => number;
 }
 
+const REVOKED_GRACE_MS = 5_000;
 const CLOSE_GRACE_MS = 300;
 /** Interval of the timeout sweep, and so the most by which a timeout is noticed late. */
 const SWEEP_MS = 500;
@@ -366,8 +367,8 @@ export class RespServer implements CommandContext {
       const { user, guest, isSuspended } = connection;
       // HTTP authenticates each request anew. A suspended client may be changing its own password, and must get the reply.
       if (isSuspended || this.#local.has(connection)) continue;
-      // A revoked member certificate has no permissions. Unless it has logged in, its connection stays open to be told the reason.
-      if (user.certificate !== undefined) continue;
+      // A revoked member certificate has no permissions. A new connection stays open briefly, to be told the reason.
+      if (user.certificate !== undefined && Date.now() - connection.connectedMs < REVOKED_GRACE_MS) continue;
       if (user.isRevoked === true || guest.isRevoked === true)
         connection.closeNow("revoked", `the login of user ${user.name} is no longer valid`);
     }

@@ -1,5 +1,5 @@
 /** Tests revocation, the predefined roles and the audit log of one member, over real sockets. */
-import { TaskError } from "@kvorum/core";
+import { TaskError, encode, readJournal } from "@kvorum/core";
 import { eventually } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { OPEN_ACCOUNT, accountsText } from "../../access/account.ts";
@@ -96,11 +96,30 @@ test.each(["+@monitoring", "+@backup", "+@application", "+@admin +@read"])(
       "acl setuser writer >pw",
       "acl setuser default >pw",
       "acl deluser writer",
+      "kv.admin reset-password pw",
       imported,
     ])
       expect(await repliesTo(frontend, "auth joe pw", line)).toMatch(/^\+OK\r\n-NOPERM /);
   },
 );
+
+test("monitoring cannot plan changes, and a backup cannot move a feed or register in an unknown region", async () => {
+  const frontend = await startFrontend();
+  await repliesTo(frontend, "acl setuser joe on >pw ~* allnamespaces +@monitoring +@backup");
+  const asJoe = (line: string | string[]): Promise<string> => repliesTo(frontend, "auth joe pw", line);
+  expect(await asJoe("kv.admin moves split-partitions 16384")).toContain("-NOPERM");
+  expect(await asJoe("kv.admin add-backup backup:a nowhere")).toContain("no such region");
+  const request = encode(readJournal.request, {
+    reader: "feed:search",
+    from: null,
+    saved: null,
+    slots: { first: 0, last: 1 },
+    keysOf: 0,
+    completeMs: 0,
+    restoreTestedMs: 0,
+  });
+  expect(await asJoe(["kv.journal", Buffer.from(request).toString("latin1")])).toContain("-NOPERM a feed");
+});
 
 test("monitoring uses no keys, a backup writes none, and an application administers nothing", async () => {
   const { catalog } = (await startFrontend()).server.users;
@@ -124,6 +143,7 @@ test("the audit log has the user, the address and the outcome, and no password o
     ["acl log reset", "default", "ACL LOG RESET: success"],
     ["kv.admin remove-member nobody", "default", "KV.ADMIN REMOVE-MEMBER nobody: failure"],
     ["kv.admin budget rate 5", "default", "KV.ADMIN BUDGET rate 5: success"],
+    ["client kill id 999", "default", "CLIENT KILL id 999: success"],
     ["acl setuser joe on secret", "default", "ACL SETUSER joe on …: failure"],
     ["acl setuser joe on >secret +get", "default", "ACL SETUSER joe on >… +get: success"],
     ["hello 2 auth joe secret", "joe", "login (password): success"],

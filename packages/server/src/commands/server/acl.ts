@@ -4,7 +4,7 @@
  */
 import { randomBytes } from "node:crypto";
 import { type Bytes, TaskError } from "@kvorum/core";
-import { DEFAULT_USER, newAccount, readAccounts, type Account } from "../../access/account.ts";
+import { DEFAULT_USER, OPEN_ACCOUNT, newAccount, readAccounts, type Account } from "../../access/account.ts";
 import type { LogEntry } from "../../access/access-log.ts";
 import { passwordId } from "../../access/password.ts";
 import { Permissions, mayManage } from "../../access/permissions.ts";
@@ -157,6 +157,21 @@ function setUser(session: Session, slot: ReplySlot, args: readonly Bytes[]): voi
       session.become(users.logIn(name, passwords.at(-1) ?? NO_PASSWORD) ?? session.user);
     slot.ok();
   });
+}
+
+/** `KV.ADMIN RESET-PASSWORD password` enables `default` with a new password. It is for an operator who has only the member's private key. */
+export function resetPassword(session: Session, slot: ReplySlot, words: readonly Bytes[]): void {
+  const { users } = session.frontend;
+  audit(session, slot, "user-change", "KV.ADMIN RESET-PASSWORD");
+  if (session.user.certificate === undefined)
+    return slot.error(
+      "NOPERM resetting the password requires this member's own certificate; use ACL SETUSER instead",
+    );
+  const rules = ["on", "resetpass", `>${latin1(argument(words, 0))}`];
+  const change = users.change(async (accounts) =>
+    accounts.set(DEFAULT_USER, await edit(accounts.get(DEFAULT_USER) ?? OPEN_ACCOUNT, rules, users.catalog)),
+  );
+  answer(session, slot, change, () => slot.ok());
 }
 
 function delUser(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {

@@ -3,6 +3,7 @@ import type { Bytes } from "@kvorum/core";
 import { argument, latin1, wholeNumber } from "../../protocol/arguments.ts";
 import { isWord } from "../../protocol/command-table.ts";
 import { decimalOf } from "../../protocol/decimal.ts";
+import { audit } from "../session/audit.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { Session } from "../session/session.ts";
 
@@ -92,6 +93,7 @@ function typeTest(type: Bytes): Test | string {
  * of closed connections.
  */
 export function clientKill(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
+  audit(session, slot, "user-change", ["CLIENT KILL", ...args.slice(2).map(latin1)].join(" "));
   const isOld = args.length === 3;
   const test = isOld ? addressTest(argument(args, 2)) : killTest(session, args);
   if (typeof test === "string") {

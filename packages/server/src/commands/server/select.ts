@@ -72,10 +72,7 @@ function lookUp(session: Session, database: number): NamespaceId | string | null
   const found = topology.namespaces.find((each) => each.database === database);
   const name = found?.name ?? `db${database}`;
   if (user.permissions?.mayUseNamed(name) === false) {
-    frontend.accessLog.add(
-      { reason: "namespace", object: name, username: user.name, address },
-      `SELECT ${database}`,
-    );
+    frontend.accessLog.add({ reason: "namespace", object: name, username: user.name, address }, "SELECT");
     // The name of an existing namespace is not revealed to a user who may not use it.
     const rule = `namespace:${name === `db${database}` ? name : "NAME"}`;
     return `NOPERM User ${user.name} has no permissions to access database ${database}; to grant access, run: ACL SETUSER ${user.name} ${rule}`;
