@@ -84,14 +84,15 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
 }
 
 /** The commands that an operator needs at a member that cannot fetch the users, and so cannot check a password. */
-const REPAIRS = new Set(["init", "status", "members", "abandon", "lost", "keep"]);
+const REPAIRS = new Set(["init", "status", "abandon", "lost", "keep"]);
 
 /**
  * Sets up TLS, authentication, and servers for the command. With `--config`, that file supplies whatever options and environment
  * variables omit.
  */
 async function chooseAccess(command: Command, env: Terminal["env"]): Promise<void> {
-  const options = command.opts<CommonOptions>();
+  // In `moves pause --user NAME`, the option is parsed by `moves`, which has it too.
+  const options = command.optsWithGlobals<CommonOptions>();
   const { config, server } = options;
   const settings =
     config !== undefined && asksCluster(command)

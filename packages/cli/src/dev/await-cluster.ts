@@ -19,15 +19,16 @@ export async function bootstrapIfNew(servers: readonly string[]): Promise<void> 
   if (!answers.includes(true)) await bootstrapCluster(servers, BOOTSTRAP_TIMEOUT_MS, 0);
 }
 
-/** Retries after a timeout, because a new process can be slow on a busy machine. Fails immediately if the member has exited. */
+/** Retries while a new process is slow or cannot check passwords yet. Fails immediately if the member has exited. */
 async function isBootstrapped(server: string): Promise<boolean> {
   const untilMs = performance.now() + BOOTSTRAP_TIMEOUT_MS;
   for (;;) {
     try {
       return (await askAdmin([server], ADMIN_MS, "STATUS")).value.isBootstrapped;
     } catch (error) {
-      const isTimeout = error instanceof Unreachable && error.message.includes("no response within");
-      if (!isTimeout || performance.now() >= untilMs) throw error;
+      const isStarting = error instanceof Unreachable && /no response within|LOADING/.test(error.message);
+      if (!isStarting || performance.now() >= untilMs) throw error;
+      await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
     }
   }
 }
