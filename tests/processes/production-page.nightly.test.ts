@@ -123,6 +123,16 @@ describe("on machines", needs("network-namespaces"), () => {
     await untilHealthy();
   });
 
+  test("after a change of the password, a machine that joined later can be reinstalled, even by its old script", async () => {
+    const [change = ""] = /kvorum user change-password [^`]+/.exec(page) ?? [];
+    await follow("cp orchard/db-4.sh old.sh", change);
+    await follow("grep -qFf orchard/password orchard/db-4.sh", "! grep -qFf orchard/password old.sh");
+    await on("db-4", "kill -9 $(cat /var/lib/pid); rm -rf /var/lib/pid /var/lib/kvorum /etc/kvorum");
+    await follow("ssh root@db-4 sh < old.sh");
+    await eventually(async () => expect(await follow(readAt("db-4"))).toBe("hello"));
+    await untilHealthy();
+  });
+
   test("a lost machine can be reinstalled or removed", async () => {
     const lose = (): Promise<string> =>
       on("db-2", "kill -9 $(cat /var/lib/pid); rm -rf /var/lib/pid /var/lib/kvorum /etc/kvorum /opt/kvorum");

@@ -6,7 +6,7 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { type TLSSocket, connect } from "node:tls";
 import { readTopology, unknownAddresses } from "@kvorum/core";
 import { forgedHandshake } from "@kvorum/core/testing";
-import { claimPorts, eventually, launcherOfSet, pause, until } from "@kvorum/testkit";
+import { claimPorts, eventually, launcherOfSet, until } from "@kvorum/testkit";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Running, CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
 
@@ -137,16 +137,18 @@ async function accepted(id: number, withPeerPort = true): Promise<string[]> {
   );
 }
 
-/** Attacks a member continuously, from before its ports open until the current password gets `reply`, and once more. */
+/**
+ * Tries the old password from before a member's ports open until the current one gets `reply`, and then tries all credentials. The
+ * simulator attacks the peer port during those first seconds, because the result here would depend on the speed of the peers.
+ */
 async function expectAllRefused(id: number, reply = "+PONG", withPeerPort = true): Promise<void> {
-  const rounds: Promise<string[]>[] = [];
+  const early: Promise<string>[] = [];
   await until(`the current password gets ${reply}`, async () => {
-    // The simulator tests the peer port during the first seconds, because the result here would depend on the speed of the peers.
-    rounds.push(accepted(id, false));
-    await pause(700);
+    early.push(resp(id, `AUTH ${OLD_PASSWORD}\nPING`), http(id, "/metrics", `default:${OLD_PASSWORD}`));
     return (await asAdmin(id, "PING")).includes(reply);
   });
-  expect((await Promise.all([...rounds, accepted(id, withPeerPort)])).flat()).toEqual([]);
+  expect(await accepted(id, withPeerPort)).toEqual([]);
+  expect((await Promise.all(early)).join()).not.toMatch(/PONG|200 OK/);
   expect(await asAdmin(id, "KV.ADMIN NAMESPACES")).not.toContain("forged");
 }
 
@@ -227,7 +229,16 @@ test("a removed machine needs a new certificate to join again, and its old one s
   await expectAllRefused(6);
 });
 
+test("a lost password can be reset with a member's own certificate, and with no other", async () => {
+  for (const stem of ["m1", "m3"])
+    expect(await resp(2, "KV.ADMIN RESET-PASSWORD stolen", stem)).toMatch(/^-NO/);
+  writeFileSync(sandbox.path("password"), "forgotten");
+  await kvorum("user change-password --reset");
+  await kvorum("namespace list", TARGET);
+});
+
 test("a member that restarts while it is cut off refuses them, and accepts the current password", async () => {
+  await members.get(TARGET)?.stop();
   await stop(...members.keys());
   start(TARGET);
   await expectAllRefused(TARGET);
@@ -244,13 +255,14 @@ test.each([
     start(TARGET);
     // Until it reaches a peer, this member cannot know that m1 was removed. docs/security.md says so.
     await expectAllRefused(TARGET, "-LOADING", false);
-    expect(await kvorum("members", TARGET)).toContain("m5");
+    expect((await sandbox.run("status", "--config", "kvorum.yaml")).out).toContain("recovering");
 
     await replaceDisk(TARGET, copy);
     for (const id of [2, 3, 4]) start(id);
     for (const id of [2, 3, 4]) await kvorum("namespace list", id);
     start(TARGET);
     await expectAllRefused(TARGET);
+    expect(await asAdmin(TARGET, `SCRIPT EXISTS ${"a".repeat(40)}`)).toContain("-LOADING");
     expect(await asAdmin(TARGET, "KV.ADMIN STATUS")).toContain('"state":"recovering"');
   },
 );
