@@ -141,7 +141,7 @@ test("a member joins with the files that its configuration names, and each error
   rmSync(sandbox.path("kiwi", "password"));
   expect(await refusal()).toContain("all members need the same password, so copy it from another member");
   writeFileSync(sandbox.path("kiwi", "password"), "a password of its own\n");
-  expect(await refusal()).toMatch(/WRONGPASS[^]*copy the password file from another member/);
+  expect(await refusal()).toMatch(/WRONGPASS[^]*put the current password/);
   cpSync(sandbox.path("password"), sandbox.path("kiwi", "password"));
   // The failed attempts must not have registered a member that the cluster would wait for.
   expect((await ask("members")).out).not.toContain("kiwi");
@@ -156,12 +156,10 @@ test("a member joins with the files that its configuration names, and each error
 test("a member rejoins after losing its disk, even if its password file is outdated", async () => {
   const { ca, password } = access();
   const admin = new Redis(ports.base + 1, "127.0.0.1", { tls: { ca }, password });
-  await admin.call("ACL", "SETUSER", "root", "on", ">of-root", "~*", "allnamespaces", "+@all");
   await admin.call("ACL", "SETUSER", "default", ">another", `<${password}`);
   await kiwi.stop();
   rmSync(sandbox.path("kiwi.data"), { recursive: true });
-  expect(await refusal()).toContain("first start this member, set KVORUM_USER and KVORUM_PASSWORD");
-  kiwi = startKiwi({ shell: "export KVORUM_USER=root KVORUM_PASSWORD=of-root" });
+  kiwi = startKiwi();
   await kiwi.says("is ready");
   await admin.call("ACL", "SETUSER", "default", `>${password}`);
   admin.disconnect();

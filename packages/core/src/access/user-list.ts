@@ -75,6 +75,8 @@ export class UserList extends Timer {
   #isPolling = false;
   #isDueAgain = false;
   #asked = 0;
+  /** Whether this member has a list to fall back on: from its disk, or from the replicas of its isolated region. */
+  #hasFallback = false;
   /** The result of the last quorum read. Polls compare only the clock, so that an unchanged list is not transferred. */
   #lastRead = { clock: 0, value: EMPTY_BYTES };
 
@@ -87,6 +89,7 @@ export class UserList extends Timer {
   watch(host: UserListHost): void {
     assert(this.#host === null, "the user list has only one host");
     this.#host = host;
+    this.#hasFallback = host.saved !== null;
     this.#adopt(host.saved ?? EMPTY_BYTES);
     this.refresh();
   }
@@ -130,7 +133,7 @@ export class UserList extends Timer {
     const stored = isRecovering() ? null : yield* this.#readStored();
     if (stored === null || this.#versionOf(stored) === null) {
       if (this.isKnown) yield* this.#askPeers(PEERS_ASKED);
-      else if (hasWaited && !isRecovering() && this.#host?.saved !== null) this.#setKnown();
+      else if (hasWaited && !isRecovering() && this.#hasFallback) this.#setKnown();
       return;
     }
     this.#adopt(stored);
@@ -142,11 +145,16 @@ export class UserList extends Timer {
 
   /** Returns the stored list, or null if no quorum that has every acknowledged change can be reached. */
   *#readStored(): Task<Bytes | null> {
-    if ((this.#deps.topology.regions ?? []).length === 0) return yield* this.#readInRegion();
+    const { regions = [], region } = this.#deps.topology;
+    if (regions.length === 0) return yield* this.#readInRegion();
     const stored = yield* attempt(this.read());
     if (!(stored instanceof TaskError)) return stored ?? EMPTY_BYTES;
     // The replicas of this region may be outdated, but still newer than this member's copy.
-    this.#adopt((yield* this.#readInRegion()) ?? EMPTY_BYTES);
+    const regional = yield* this.#readInRegion();
+    this.#adopt(regional ?? EMPTY_BYTES);
+    // A region that is still being filled may not have received the list at all.
+    this.#hasFallback ||=
+      regional !== null && regions.some(({ id, change }) => id === region && change === undefined);
     return null;
   }
 

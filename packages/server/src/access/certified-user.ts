@@ -44,8 +44,8 @@ export function certifiedUser(socket: Socket, deps: CertifiedUserDeps): User {
   return login;
 }
 
-/** A certificate is checked only when a client connects. This login is revoked once the check is possible, so the client reconnects. */
-function untilUsersAreKnown(users: Users): User {
+/** Most clients log in only when they connect. This login is revoked once the users are known, so that its client reconnects. */
+export function untilUsersAreKnown(users: Users): User {
   return {
     ...users.guest,
     permissions: users.nobody,

@@ -40,8 +40,16 @@ export const CERTIFICATE = "certificate";
 export const USERS_UNKNOWN =
   "LOADING this member is not serving requests yet: it is waiting for the other members to tell it the cluster's users, or for 'kvorum init'; nothing was done. Try another member, or start the members that are down";
 
-/** What an operator needs to diagnose and repair a member that cannot fetch the users. */
-const REPAIR_RULES = ["+@monitoring", "+kv.admin|init", "+kv.admin|keep-copy", "+kv.admin|abandon-members"];
+/** The commands that set up a connection, and those that an operator needs to diagnose and repair a member that cannot fetch the users. */
+const REPAIR_RULES = [
+  "+@connection",
+  "-@dangerous",
+  "+kv.defaults",
+  "+@monitoring",
+  "+kv.admin|init",
+  "+kv.admin|keep-copy",
+  "+kv.admin|abandon-members",
+];
 
 /** The user of a connection. The object is updated in place when the user's rules change. */
 export interface User {

@@ -401,7 +401,7 @@ testPlanted([
   {
     bug: "an older user list is used in place of a lost one",
     problem: /without list/,
-    patches: [patch("backup/restore-selection.ts", " || isOutdated", "")],
+    patches: [patch("backup/restore-selection.ts", " || missing.length > 0", "")],
     run: lostUsers,
   },
   {

@@ -50,6 +50,15 @@ test.each([
   expect(await repliesTo(await startFrontend({ member }), line)).toMatch(/^-LOADING /);
 });
 
+test("a client whose login came too early is disconnected once it could log in", async () => {
+  const member = new MemoryMember();
+  member.users.isKnown = false;
+  const client = await TestClient.connect((await startFrontend({ member, initialPassword: "right" })).port);
+  await client.ask("AUTH right\r\n", "-LOADING");
+  member.users.poll();
+  expect(await client.untilEnd()).toMatch(/^-LOADING /);
+});
+
 test("a member that is cut off does not claim that a namespace does not exist", async () => {
   const frontend = await startFrontend();
   for (const id of [2, 3]) frontend.member.unreachable.add(id);

@@ -1,7 +1,8 @@
 /** AUTH, and the AUTH option of HELLO. No other command of the connection starts while its password is being checked. */
 import type { Bytes } from "@kvorum/core";
 import { DEFAULT_USER } from "../../access/account.ts";
-import { CERTIFICATE_REVOKED } from "../../access/certified-user.ts";
+import { CERTIFICATE_REVOKED, untilUsersAreKnown } from "../../access/certified-user.ts";
+import { USERS_UNKNOWN } from "../../access/users.ts";
 import { argument, latin1 } from "../../protocol/arguments.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { Session } from "../session/session.ts";
@@ -47,6 +48,7 @@ export function logIn(
     (user) =>
       end(() => {
         if (typeof user === "string") {
+          if (user === USERS_UNKNOWN) session.become(untilUsersAreKnown(session.frontend.users));
           slot.error(user);
           return;
         }

@@ -1,5 +1,6 @@
 /** SELECT. A database is a namespace that has a number, and those from 1 to 15 are created on first use (ADR 96). */
 import { type Bytes, DATABASE_MAX, type NamespaceId, OUTCOMES } from "@kvorum/core";
+import { USERS_UNKNOWN } from "../../access/users.ts";
 import { NOT_AN_INTEGER } from "../../programs/commands/expiry-time.ts";
 import { argument } from "../../protocol/arguments.ts";
 import { decimalOf } from "../../protocol/decimal.ts";
@@ -18,6 +19,7 @@ export function select(session: Session, slot: ReplySlot, args: readonly Bytes[]
     slot.ok();
   };
   const found = lookUp(session, database);
+  if (found === USERS_UNKNOWN) session.choice.retry = () => retry(session, database);
   if (found !== null) return answer(found);
   session.isSuspended = true;
   create(session, database, (error) => {
@@ -69,6 +71,7 @@ function lookUp(session: Session, database: number): NamespaceId | string | null
   if (database === 0) return choice.home ?? session.namespace;
   if (Number.isNaN(database)) return NOT_AN_INTEGER;
   if (database < 0 || database > DATABASE_MAX) return "ERR DB index is out of range";
+  if (!frontend.users.areKnown) return USERS_UNKNOWN;
   const found = topology.namespaces.find((each) => each.database === database);
   const name = found?.name ?? `db${database}`;
   if (user.permissions?.mayUseNamed(name) === false) {
