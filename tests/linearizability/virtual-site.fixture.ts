@@ -1,10 +1,14 @@
 /** Runs the real RESP server (parser, connections, commands) on each member of a simulated cluster, in virtual time. */
 import { EventEmitter } from "node:events";
+import { writeFileSync } from "node:fs";
 import type { Socket } from "node:net";
+import { join } from "node:path";
 import * as core from "@kvorum/core";
+import { accountsText } from "../../packages/server/src/access/account.ts";
 import { hostStatus } from "../../packages/server/src/observability/host-status.ts";
 import { RedisPrograms } from "../../packages/server/src/programs/programs.ts";
 import { RespServer } from "../../packages/server/src/resp/server.ts";
+import { temporaryDirectory } from "../../packages/server/src/storage/temporary-directory.fixture.ts";
 import { composeWith } from "../../packages/sim/src/environment/compose.ts";
 import type { CoreCode } from "../../packages/sim/src/environment/core-code.ts";
 import { between } from "../../packages/sim/src/environment/draws.ts";
@@ -148,7 +152,10 @@ export class VirtualSite implements Site {
     };
     if (!this.sim.passUntil(60_000, () => ids.every(isBack)))
       throw new Error("the members do not serve again");
-    this.serve(ids);
+    // A real member has saved the users, and needs that copy if it cannot reach any peer.
+    const usersFile = join(temporaryDirectory(), "users.json");
+    writeFileSync(usersFile, accountsText([], 0));
+    this.serve(ids, usersFile);
   }
 
   connect(member: number): TestConnection {
@@ -211,13 +218,13 @@ export class VirtualSite implements Site {
   }
 
   /** Starts the RESP servers of members, and waits until they know the users. Call it again after a restart. */
-  serve(ids: readonly number[]): void {
-    for (const id of ids) this.#startServer(id);
+  serve(ids: readonly number[], usersFile: string | null = null): void {
+    for (const id of ids) this.#startServer(id, usersFile);
     if (!this.sim.passUntil(60_000, () => ids.every((id) => this.#servers.get(id)?.users.areKnown === true)))
       throw new Error("the members do not learn the users");
   }
 
-  #startServer(id: number): void {
+  #startServer(id: number, usersFile: string | null): void {
     const { process } = this.sim.member(id);
     const member = process?.api ?? null;
     if (process === null || member === null) throw new Error(`member ${id} is not running`);
@@ -236,6 +243,7 @@ export class VirtualSite implements Site {
       },
       slowRequestMs: 0,
       allowFlush: true,
+      usersFile,
       nowMs,
       // Commands take no virtual time, so the event loop's idle time equals the elapsed time.
       idleMs: nowMs,
