@@ -11,7 +11,10 @@ import { CERTIFICATE, type User, type Users } from "./users.ts";
 export const CERTIFICATE_REVOKED =
   "NOPERM this certificate was revoked when its member was removed; to add the machine again, issue a new certificate for it";
 
-/** A member that has lost its disk asks for its ID with `ADD-MEMBER`, which lets a member name only itself. `INIT` is harmless in a running cluster. */
+/**
+ * The permissions of a member's certificate. A member that has lost its disk asks for its ID with
+ * `ADD-MEMBER`, which lets a member name only itself. `INIT` is harmless in a running cluster.
+ */
 const MEMBER_RULES = ["+@monitoring", "+kv.admin|add-member", "+kv.admin|init"];
 
 interface CertifiedUserDeps {

@@ -40,7 +40,10 @@ export const CERTIFICATE = "certificate";
 export const USERS_UNKNOWN =
   "LOADING this member is not serving requests yet: it is waiting for the other members to tell it the cluster's users, or for 'kvorum init'; nothing was done. Try another member, or start the members that are down";
 
-/** The commands that set up a connection, and those that an operator needs to diagnose and repair a member that cannot fetch the users. */
+/**
+ * The commands that set up a connection, and those that an operator needs to diagnose and repair a
+ * member that cannot fetch the users.
+ */
 const REPAIR_RULES = [
   "+@connection",
   "-@dangerous",
