@@ -164,6 +164,7 @@ test("a member rejoins after losing its disk, even if its password file is outda
   await admin.call("ACL", "SETUSER", "default", `>${password}`);
   admin.disconnect();
   await untilHealthy();
+  expect(await sandbox.run("get", "greeting", "--config", "kiwi/kiwi.yaml")).toMatchObject({ code: 0 });
 });
 
 test("a renewal that cannot work shows in status, restart-safe and metrics, until it is corrected", async () => {
