@@ -93,6 +93,15 @@ describe("errors", () => {
     expect(healthOf([gone(1, "LOADING")]).errors).toEqual(["m1 returned an error: LOADING"]);
   });
 
+  test("a certificate error is reported from the peers' side if they reject the member too", () => {
+    const expired = gone(1, "certificate has expired");
+    const rejecting = seen(2, { peers: [{ ...down(1), reason: "rejected the remote certificate" }] });
+    expect(healthOf([expired, rejecting]).errors).toEqual([
+      "m1 is not responding at 10.0.0.1:7400; m2 reports: rejected the remote certificate",
+    ]);
+    expect(healthOf([expired, seen(2)]).errors).toEqual(["m1 returned an error: certificate has expired"]);
+  });
+
   test("each broken link is reported once", () => {
     const alone = [
       seen(1, { peers: [peer(2), down(3)] }),

@@ -103,7 +103,8 @@ export function serves({ status }: ObservedMember): boolean {
 
 function memberErrors({ member, status, error }: ObservedMember, views: readonly View[]): string[] {
   if (status === null) {
-    return [error === "" ? silence(member, views) : `${member.name} returned an error: ${error}`];
+    if (error === "" || views.some(rejectsCertificate)) return [silence(member, views)];
+    return [`${member.name} returned an error: ${error}`];
   }
   const found: string[] = [];
   const { state, recovery, disk } = status;
@@ -150,13 +151,17 @@ export function isPlaceholder(address: string): boolean {
   return /\.invalid:\d+$/.test(address);
 }
 
+function rejectsCertificate({ state, reason }: View): boolean {
+  return state !== "up" && reason.includes("certificate");
+}
+
 /** Describes a member that does not answer. Its peers' view distinguishes a dead member from one that only the CLI cannot reach. */
 function silence({ name, resp }: MemberRow, views: readonly View[]): string {
   if (isPlaceholder(resp)) return `${name} was added, but has not connected yet`;
   const text = `${name} is not responding at ${resp}`;
   const reachedBy = views.filter(({ state }) => state === "up").map(({ by }) => by);
   if (reachedBy.length > 0) return `${text}, but ${reachedBy.join(", ")} can reach it`;
-  const rejecting = views.find(({ reason }) => reason.includes("certificate"));
+  const rejecting = views.find(rejectsCertificate);
   if (rejecting !== undefined) return `${text}; ${rejecting.by} reports: ${rejecting.reason}`;
   return views.length === 0 ? text : `${text}, and its peers cannot reach it`;
 }
