@@ -79,16 +79,8 @@ test("every supported command is documented", async () => {
   const isThere = (name: string): boolean =>
     said.some((words) => words === name || words.startsWith(`${name} `));
   expect(names.length).toBeGreaterThan(60);
+  expect(names).toContain("kv.admin|status");
   expect(names.map(shown).filter((name) => !isThere(name))).toEqual([]);
-});
-
-test("every KV.ADMIN subcommand is documented", async () => {
-  const client = await cluster.connected(1);
-  const message = await client.call("KV.ADMIN", "NOSUCH").then(String, (error: Error) => error.message);
-  const verbs = message.replace(/^.*expected one of /, "").split(", ");
-  const [, rows = ""] = text.split("### KV.ADMIN");
-  expect(verbs.length).toBeGreaterThan(20);
-  expect(verbs.filter((verb) => !new RegExp(`[ \`]${verb}[ \`]`).test(rows))).toEqual([]);
 });
 
 test("every example returns the documented reply", async () => {
