@@ -25,8 +25,7 @@ test("backup, restore, undo, import, export and feed", needs("redis-server", "re
   reader.substitutions.set("old:6379", `127.0.0.1:${redis.port}`).set("-h old -p 6379", `-p ${redis.port}`);
   await store.mset({ "user:42": "ann", "user:43": "bob", visits: 7 });
   await store.set("session", "x", "EX", 86_400);
-  const [, permissions = ""] = /the permissions\s`([^`]+)`/.exec(page) ?? [];
-  await store.call("ACL", "SETUSER", "keeper", "on", ">keeps", ...permissions.split(" "));
+  await store.call("ACL", "SETUSER", "keeper", "on", ">keeps", "~*", "allnamespaces", "+@backup");
   await reader.run("backup key");
   await reader.begin("backup run").says("test-restored slots");
   await site.backedUp(1);
@@ -37,8 +36,8 @@ test("backup, restore, undo, import, export and feed", needs("redis-server", "re
   reader.substitutions.set("2026-03-01T14:00:00Z", await quietInstant());
   await store.flushall();
   await site.backedUp(1);
-  await store.call("ACL", "SETUSER", "keeper", "+@write");
-  // The keeper had no permission to write at that instant, and a restore changes no user that exists.
+  await store.call("ACL", "SETUSER", "keeper", "+@all");
+  // The keeper was no administrator at that instant, and a restore changes no user that exists.
   expect(errorOutputOf(await reader.begin("--at").ended, 6)).toMatch(
     /incomplete:\n {2}user keeper already exists.*\n$/,
   );

@@ -347,7 +347,7 @@ describe("the console", needs("chromium"), () => {
     await page.getByRole("alert").getByText("Incorrect username or password").waitFor();
     await expectAccessible(page);
     await logIn("app", "pässword");
-    await page.getByText("requires permission to run KV.ADMIN").waitFor();
+    await page.getByText("requires the monitoring role").waitFor();
     await page.getByRole("link", { name: "Keys" }).click();
     await page
       .getByRole("alert")

@@ -22,9 +22,10 @@ const MONITORING = new Set([
   "slowlog|len",
 ]);
 
+/** The backup role includes monitoring, because a backup is checked with `kvorum status`. */
 const BACKUP = new Set([
-  ...CONNECTING,
-  ...admin("topology", "members", "namespaces", "add-backup"),
+  ...MONITORING,
+  ...admin("topology", "add-backup"),
   "kv.journal",
   "kv.export",
   "acl|export",
