@@ -56,5 +56,6 @@ test("CLIENT KILL closes clients and logs an event", async () => {
   await second.untilEnd();
   expect(await killer.ask(request("client", "kill", "skipme", "no", "id", "1"), ":1\r\n")).toBe(":1\r\n");
   await killer.untilEnd();
-  expect(frontend.events[0]).toContain("client was closed by CLIENT KILL from 127.0.0.1:");
+  expect(frontend.events[0]).toContain(`CLIENT KILL ${address}: success`);
+  expect(frontend.events[1]).toContain("client was closed by CLIENT KILL from 127.0.0.1:");
 });
