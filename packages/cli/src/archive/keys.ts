@@ -22,7 +22,7 @@ export interface KeyFile {
   readonly path: string;
   /** The age identities by their recipients. Empty for a writer key. */
   readonly identities: ReadonlyMap<string, string>;
-  /** Null for plain age identities, which 1.0.0-beta.2 generated. */
+  /** The key that authenticates archives. Null for plain age identities, which 1.0.0-beta.2 generated. */
   readonly writer: WriterKey | null;
 }
 

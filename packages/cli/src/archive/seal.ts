@@ -4,9 +4,9 @@ import { createHash, createHmac, timingSafeEqual } from "node:crypto";
 const NAME_TAG_CHARS = 32;
 
 export interface Seal {
-  /** The 32 bytes that end an object. */
+  /** Computes the 32-byte checksum or authentication tag that is appended to an object. */
   digest(pieces: readonly Uint8Array[]): Buffer;
-  /** What it means if an object ends with other bytes. */
+  /** The error text for a wrong digest. Each seal has its own, because only a key can detect forgery. */
   readonly mismatch: string;
   storedName(name: string): string;
   /** Reverses `storedName`. A forged name becomes one that core cannot parse, and therefore reports as foreign. */

@@ -126,7 +126,7 @@ export class UserList extends Timer {
 
   *#poll(): Task {
     const { isRecovering, links } = this.#deps;
-    // This is read first, so that the peers are asked once more after the wait.
+    // `hasWaited` is read first, so that the peers are asked once more after the wait.
     const hasWaited = links.hasWaitedForPeers;
     // Peers come first, because they remember a list that the cluster has lost together with its replicas.
     if (!this.isKnown) yield* this.#askPeers(Infinity);

@@ -62,7 +62,7 @@ export interface User {
   readonly permissions: Permissions | null;
   /** Whether the credential of this login is no longer valid. That is permanent, and the login has no permissions. */
   readonly isRevoked?: boolean;
-  /** Set if the client has presented a member's certificate. */
+  /** The member certificate that the client presented, if any. */
   readonly certificate?: PeerCertificate;
 }
 

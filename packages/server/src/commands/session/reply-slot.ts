@@ -157,7 +157,7 @@ export class ReplySlot
   page: Page | null = null;
   from = 0;
   to = 0;
-  /** Set for an audited command. Called once, with the error reply or with "" on success. */
+  /** The callback that audits a command's outcome. Called once, with the error reply or with "" on success. */
   onOutcome: ((error: string) => void) | null = null;
   #owner: SlotOwner | null = null;
   #tag = 0;
