@@ -1,32 +1,27 @@
-// A vitest runner that repeats each test with the mutations that the plan assigns to it, in the same process. Most trials pass, so
-// several mutations are switched on together, and a group that fails is halved until one mutation fails alone (Dorfman, 1943).
+// A vitest runner that repeats each test with the mutations that the plan assigns to it, in the same process. A test catches a mutation
+// if it fails with it, passes without it, and fails with it again. So neither a flaky test nor a busy machine raises the score.
 import { relative } from "node:path";
+import { performance } from "node:perf_hooks";
 import { TestRunner } from "vitest";
-import { ROOT } from "./guards.mjs";
-import { PLAN, readJson, record } from "./results.mjs";
+import { ROOT } from "./mutations.mjs";
+import { readPlan, record } from "./results.mjs";
+import { Switches } from "./switches.mjs";
 
 /** @typedef {import("vitest").RunnerTestCase} Test */
 
-const { guards, trials, groupSize } = /** @type {import("./results.mjs").Plan} */ (readJson(PLAN));
-const { setTimeout: setRealTimeout, clearTimeout: clearRealTimeout } = globalThis;
-const values = guards.map(({ value }) => value);
-const active = new Uint8Array(guards.length);
-const differs = new Uint8Array(guards.length);
+const { mutations, trials, directory } = readPlan();
+const { setInterval: setRealInterval, clearInterval: clearRealInterval } = globalThis;
 /** A test that takes this many times as long as usual counts as hanging, which the gate would notice too. */
-const HANG_FACTOR = 30;
+const HANG_FACTOR = 20;
 /** @type {Set<string>} */
 const caught = new Set();
-let [calls, callsMax] = [0, Infinity];
+const switches = new Switches();
+Object.assign(globalThis, { kvorumSwitches: switches });
 
-Object.assign(globalThis, {
-  /** @param {number} index @param {unknown} value */
-  kvorumGuard(index, value) {
-    if (++calls > callsMax) throw new Error("the mutation causes an endless loop");
-    if (Boolean(value) === values[index]) return value;
-    differs[index] = 1;
-    return active[index] === 1 ? values[index] : value;
-  },
-});
+/** A clock that runs while this process computes or has nothing to do, but not while it waits for a CPU. */
+function usedMs() {
+  return process.cpuUsage().user / 1_000 + performance.eventLoopUtilization().idle;
+}
 
 /** @param {Test} test */
 function namesOf(test) {
@@ -34,41 +29,40 @@ function namesOf(test) {
   return { file, name: `${file} > ${test.fullTestName}` };
 }
 
-/** @param {Test} test @param {number} hangMs */
-async function passes(test, hangMs) {
-  /** @type {NodeJS.Timeout | undefined} */
-  let timer;
-  const hang = new Promise((_, reject) => (timer = setRealTimeout(reject, hangMs)));
+/** Returns why the test fails, or null if it passes. @param {Test} test @param {number} hangMs */
+async function failureOf(test, hangMs) {
+  const endMs = usedMs() + hangMs;
+  /** @type {(error: unknown) => void} */
+  let fail = String;
+  const failed = new Promise((_, reject) => (fail = reject));
+  const timer = setRealInterval(() => usedMs() > endMs && fail("the test hangs"), 200);
+  process.on("uncaughtException", fail).on("unhandledRejection", fail);
   try {
-    await Promise.race([TestRunner.getTestFn(test)(), hang]);
-    return true;
-  } catch {
-    return false;
+    await Promise.race([TestRunner.getTestFn(test)(), failed]);
+    return null;
+  } catch (error) {
+    return String(error).slice(0, 200);
   } finally {
-    clearRealTimeout(timer);
-    active.fill(0);
-    callsMax = Infinity;
+    clearRealInterval(timer);
+    process.off("uncaughtException", fail).off("unhandledRejection", fail);
+    switches.active = -1;
+    switches.stepsMax = Infinity;
   }
 }
 
-/** Deals the keys into `count` groups. That separates neighboring guards, which could hide each other. @param {string[]} keys @param {number} count */
-function dealt(keys, count) {
-  return Array.from({ length: count }, (_, group) => keys.filter((__, index) => index % count === group));
-}
-
 export default class MutationRunner extends TestRunner {
-  /** The mutations under which the current test has failed. @type {string[]} */
-  suspects = [];
-  /** The mutations that the current test has yet to run with. @type {string[][]} */
-  groups = [];
+  /** The mutations that the current test has yet to run with. @type {string[]} */
+  keys = [];
+  /** How many of its three runs the first of them has had. */
+  runs = 0;
 
   /** @override @param {Test} test */
   onBeforeRunTask(test) {
     if (trials !== null) {
-      const keys = (trials[namesOf(test).name]?.keys ?? []).filter((key) => !caught.has(key));
-      this.groups = dealt(keys, Math.ceil(keys.length / groupSize));
-      if (keys.length === 0) test.mode = "skip";
-      else test.repeats = 2 * keys.length - this.groups.length;
+      this.keys = (trials[namesOf(test).name]?.keys ?? []).filter((key) => !caught.has(key));
+      this.runs = 0;
+      if (this.keys.length === 0) test.mode = "skip";
+      else test.repeats = 3 * this.keys.length - 1;
     }
     return super.onBeforeRunTask(test);
   }
@@ -77,40 +71,33 @@ export default class MutationRunner extends TestRunner {
   async runTask(test) {
     const { file, name } = namesOf(test);
     const trial = trials?.[name];
-    calls = 0;
+    switches.steps = 0;
     if (trial === undefined) {
-      differs.fill(0);
-      const before = process.cpuUsage();
+      switches.reached.clear();
+      const before = usedMs();
       await TestRunner.getTestFn(test)();
-      const ms = Math.ceil(process.cpuUsage(before).user / 1_000);
-      const keys = guards.filter((_, index) => differs[index] === 1).map(({ key }) => key);
-      return record(file, { kind: "measured", test: name, ms, calls, keys });
+      const ms = Math.ceil(usedMs() - before) + 1;
+      const keys = mutations.filter((_, index) => switches.reached.has(index)).map(({ key }) => key);
+      return record(directory, file, { kind: "measured", test: name, ms, steps: switches.steps, keys });
     }
-    const group = this.groups.pop();
-    const hangMs = HANG_FACTOR * (trial.ms + 300);
-    if (group === undefined) {
-      // The last repetition has no mutation. A test that cannot be repeated would otherwise seem to catch everything.
-      const isCaught = this.suspects.length > 0 && (await passes(test, hangMs));
-      for (const suspect of this.suspects.splice(0)) {
-        record(file, { kind: "tried", test: name, key: suspect, isCaught });
-        if (isCaught) caught.add(suspect);
-      }
-      return;
-    }
-    active.set(guards.map(({ key }) => Number(group.includes(key))));
-    // A group times out early, because a false timeout only splits it into smaller groups.
-    callsMax = (group.length === 1 ? HANG_FACTOR : 1.5) * (trial.calls + 30_000);
-    if (await passes(test, hangMs))
-      for (const key of group)
-        record(file, { kind: "tried", test: name, key, isCaught: false, isGrouped: group.length > 1 });
-    else if (group.length === 1) this.suspects.push(...group);
-    else this.groups.push(...dealt(group, 2));
+    const [key] = this.keys;
+    if (key === undefined) return;
+    const isMutated = ++this.runs !== 2;
+    if (isMutated) switches.active = mutations.findIndex((mutation) => mutation.key === key);
+    switches.stepsMax = HANG_FACTOR * (trial.steps + 100_000);
+    const failure = await failureOf(test, HANG_FACTOR * (trial.ms + 300));
+    const isCaught = isMutated === (failure !== null);
+    if (isCaught && this.runs < 3) return;
+    record(directory, file, { kind: "tried", test: name, key, isCaught, failure });
+    if (isCaught) caught.add(key);
+    this.keys.shift();
+    this.runs = 0;
   }
 
   /** @override @param {import("vitest").RunnerTestSuite} suite */
   onAfterRunSuite(suite) {
     if (trials === null && suite === suite.file && suite.result?.state !== "fail")
-      record(relative(ROOT, suite.file.filepath), { kind: "complete" });
+      record(directory, relative(ROOT, suite.file.filepath), { kind: "complete" });
     return super.onAfterRunSuite(suite);
   }
 }

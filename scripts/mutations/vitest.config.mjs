@@ -2,13 +2,13 @@
 import { join, relative } from "node:path";
 import { defineConfig } from "vitest/config";
 import { project } from "../../vitest.config.ts";
-import { ROOT, hashOf, instrumented } from "./guards.mjs";
-import { PLAN, STATE, readJson } from "./results.mjs";
+import { ROOT, instrumented } from "./mutations.mjs";
+import { readPlan } from "./results.mjs";
 
-const { guards, files } = /** @type {import("./results.mjs").Plan} */ (readJson(PLAN));
+const { mutations, files, directory } = readPlan();
 const { test, ...rest } = project("mutations", files, { cases: 100 });
-// Instrumented code has the indexes of its guards, so each list of guards needs its own cache.
-const fsModuleCachePath = join(STATE, `modules-${hashOf(guards.map(({ key }) => key).join())}`);
+// Instrumented code has the indexes of its mutations, so each list of mutations needs its own cache.
+const fsModuleCachePath = join(directory, "modules");
 
 export default defineConfig({
   ...rest,
@@ -16,9 +16,10 @@ export default defineConfig({
   plugins: [
     ...rest.plugins,
     {
-      name: "guards",
+      name: "mutations",
       enforce: "pre",
-      transform: (text, path) => instrumented(guards, relative(ROOT, path), text),
+      transform: (text, path) =>
+        path.endsWith(".ts") ? instrumented(mutations, relative(ROOT, path), text) : null,
     },
   ],
   test: {
