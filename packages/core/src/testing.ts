@@ -37,3 +37,5 @@ export { mergeRecords } from "./algorithms/version/reconcile.ts";
 export { archiveOf, written } from "./backup/archive.fixture.ts";
 /** Exports for tests that attack a peer port. */
 export { forgedHandshake } from "./cluster/peers/intruder.fixture.ts";
+/** Exports for the simulator's check that a power failure breaks no promise of a message. */
+export { type DiskCheck, DurableState, MessagePromises } from "./scenarios/message-promises.fixture.ts";

@@ -157,6 +157,11 @@ export class SimDisk implements FileCalls {
     return { files: this.#files.remains(KEEP_EVERYTHING), rows: this.#engine.remains(Infinity) };
   }
 
+  /** Takes a snapshot of what would remain if the power failed now and destroyed all unsynced data. */
+  syncedCopy(): DiskCopy {
+    return { files: this.#files.remains(LOSE_EVERYTHING), rows: this.durableRows() };
+  }
+
   /** Restores the whole disk from a snapshot. The process must be dead. */
   restoreSnapshot({ files, rows }: DiskCopy): void {
     this.afterKill();
