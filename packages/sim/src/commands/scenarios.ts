@@ -1,6 +1,7 @@
 /** Runs many seeds of a stress scenario, which constantly injects the random faults that matter to one mechanism. */
 import * as core from "@kvorum/core";
 import { backupScenario } from "../scenarios/backups.ts";
+import { duelScenario } from "../scenarios/duels.ts";
 import { tombstoneGcScenario } from "../scenarios/tombstone-gc.ts";
 import { majorityScenario } from "../scenarios/majority.ts";
 import { membershipScenario } from "../scenarios/members.ts";
@@ -13,6 +14,7 @@ import { print } from "./print.ts";
 export const STRESS_SCENARIOS: Readonly<Record<string, (seed: number, code: CoreCode) => readonly string[]>> =
   {
     backups: backupScenario,
+    duels: duelScenario,
     "tombstone-gc": tombstoneGcScenario,
     majority: majorityScenario,
     members: membershipScenario,
