@@ -28,6 +28,8 @@ const SHAPES: readonly (readonly [number, readonly number[]])[] = [
   [1, [2, 2, 2]],
   [1, [1, 1, 2, 1, 1]],
   [2, [2, 3, 2]],
+  [2, [2, 2, 2, 2]],
+  [4, [4, 4]],
 ];
 const SPARES = 12;
 const STEPS = 16;
@@ -188,6 +190,20 @@ class Scenario {
       "heal all but the region of": () => {
         this.#endFaults();
         sim.isolate(here);
+      },
+      "split the regions in half at": () => {
+        this.#endFaults();
+        const others = shuffled(random, this.#regions)
+          .map((name) => this.#membersOf(name))
+          .filter((ids) => !ids.includes(member.id));
+        const half = [here, ...others].slice(0, Math.ceil(this.#regions.length / 2)).flat();
+        sim.isolate(half);
+        sim.pass(RESUMES_MS);
+        for (const isInHalf of [true, false])
+          this.#request(
+            this.#otherWeight(),
+            sim.memberIds.filter((id) => half.includes(id) === isInHalf),
+          );
       },
       "cut one way from the region of": () => {
         for (const a of here) for (const b of there) if (!here.includes(b)) sim.network.cut(a, b);

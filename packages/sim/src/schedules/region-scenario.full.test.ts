@@ -14,7 +14,8 @@ test.each(Array.from({ length: SEEDS }, (_, i) => i + 1))(
   },
 );
 
-test.each(Array.from({ length: SEEDS }, (_, i) => i + 12))(
+// The first seed has four regions, and the second has two.
+test.each(Array.from({ length: IS_NIGHTLY ? 10 : 2 }, (_, i) => i + 13))(
   "a majority of regions keeps deciding in scenario %i",
   (seed) => {
     expect(majorityScenario(seed, core)).toEqual([]);
