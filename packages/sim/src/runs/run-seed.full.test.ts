@@ -28,11 +28,9 @@ test("a two-member region keeps its members until the cluster has started", () =
   expect(runSeed(603_519, { code: core }).violations).toEqual([]);
 });
 
-// In the gate, a script of `conditional-dispatch.test.ts` checks this.
-if (IS_NIGHTLY)
-  test("a timeout at one of two proposers does not say that nothing was written", () => {
-    expect(runSeed(1_042, { code: core }).violations).toEqual([]);
-  });
+test("a timeout at one of two proposers does not say that nothing was written", () => {
+  expect(runSeed(1_042, { code: core }).violations).toEqual([]);
+});
 
 test("a seed produces the same run with or without tracing, and different seeds produce different runs", () => {
   const first = runSeed(3, { code: core });

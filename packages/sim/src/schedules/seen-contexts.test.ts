@@ -32,18 +32,19 @@ function without({ sim }: FormedCluster, ...dead: readonly number[]): void {
  * the old one must not stay as a sibling.
  */
 function replaceUnknown(code: CoreCode): readonly string[] {
-  const cluster = formed(code, { limits: LIMITS });
+  const cluster = formed(code, { members: 6, limits: { ...LIMITS, maxFallbacks: 0 } });
   const { script, sim, key } = cluster;
   without(cluster, 1, 2);
   // Write with a token, so that the receipt's token names this write's dot and covers nothing more than the earlier read.
   const nothing = script.ok(script.get(3, key, { replicas: 1 }));
   const old = script.ok(script.put(3, key, { replicas: 1, contextOf: nothing }));
-  without(cluster);
-  // Make all members purge another key, so that the old write could plausibly have been purged too.
-  script.ok(script.put(1, "other", { replicas: 3 }));
-  script.ok(script.remove(1, "other", { replicas: 3 }));
-  sim.pass(8 * LIMITS.recordAgeMsMax);
   without(cluster, 3);
+  // Make member 1 purge a key that member 3 does not store, so that the old write could plausibly have been purged too.
+  const lists = sim.topology.preferenceLists.map(({ replicas }) => replicas);
+  const other = script.keyAt(...(lists.find((ids) => ids.includes(1) && !ids.includes(3)) ?? []));
+  script.ok(script.put(1, other, { replicas: 3 }));
+  script.ok(script.remove(1, other, { replicas: 3 }));
+  sim.pass(5 * LIMITS.recordAgeMsMax);
   const write = script.ended(script.put(1, key, { contextOf: old }));
   without(cluster);
   const isSibling = write.ending === "ok" && script.valuesAt(1, key).includes(old.id);
@@ -102,12 +103,6 @@ testPlanted([
         "coordinator/write/put-operation.ts",
         "this.#contextReplies < this.where.replicas.length ||",
         "this.#contextReplies === 0 ||",
-      ),
-      // Tombstone GC repairs the old write first, which would hide this bug. Without the bug the write is safe either way.
-      patch(
-        "repair/tombstone-gc/gc-server.ts",
-        "!this.#deps.isRepairedWithin(waitedMs, partitions, members)",
-        "false",
       ),
     ],
     run: replaceUnknown,
