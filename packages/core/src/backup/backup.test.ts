@@ -67,6 +67,14 @@ test.each<[string, Setting, string]>([
   expect(namesOf(pass(4_000, NO_HOLES).pass(3_000, { faults: {} }).events)).toBe(names);
 });
 
+test("after a gap, a backup is not reported as complete before the log reaches the end of the new snapshot", () => {
+  const { pass } = started({}).pass(2_000);
+  pass(400, { journal: (member) => ({ isHole: member > 1 }), faults: { export: "DOWN" } });
+  pass(4_000, NO_HOLES);
+  const { events } = pass(3_000, { faults: {}, export: () => ({ endedMs: clocksAt(200_000).ms }) });
+  expect(namesOf(events)).toBe("complete hole hole gap retrying resumed");
+});
+
 test("gaps are remembered while there is no snapshot", () => {
   const { stream } = started({ faults: { export: "DOWN" } }).pass(11_000);
   expect(stream()?.chains[0]?.header.coverage.gaps).toHaveLength(1);

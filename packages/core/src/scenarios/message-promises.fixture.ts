@@ -35,10 +35,12 @@ import type { MessageHandler } from "../wire/messages.ts";
 
 /** The rows that a member finds when it starts after a power failure. */
 export class DurableState {
+  readonly commitGroups: number;
   readonly #rows: ReadonlyMap<string, Bytes>;
   #epoch: number | null = null;
 
-  constructor(rows: readonly (readonly [Bytes, Bytes])[]) {
+  constructor(rows: readonly (readonly [Bytes, Bytes])[], commitGroups: number) {
+    this.commitGroups = commitGroups;
     this.#rows = new Map(rows.map(([key, value]) => [latin1Decode(key), value]));
   }
 
@@ -140,6 +142,9 @@ const CALL_PROMISES = new Map([
   ),
 ]);
 
+/** The replies to these calls also promise that data is gone. Removals are not synced, so each such call needs a sync of its own. */
+const BARRIERS = new Set([hasNoOrphanedData.name]);
+
 const CALLS_WITHOUT_PROMISES = new Set([
   // These calls only read.
   "PartitionDigests",
@@ -174,6 +179,7 @@ export interface SentMessage {
 
 /** Decodes the traffic of a cluster, and matches replies with their requests. */
 export class MessagePromises {
+  readonly #diskOf: (member: MemberId) => DurableState;
   readonly #decoder: MessageDecoder;
   readonly #callbacks: Callbacks;
   /** By sender, receiver and ID of a request: the check for its successful reply. */
@@ -207,12 +213,15 @@ export class MessagePromises {
       if (!CALL_PROMISES.has(name) && !CALLS_WITHOUT_PROMISES.has(name))
         throw new Error(`list what the reply to ${name} promises in message-promises.fixture.ts`);
       this.#current.type = name;
+      const before = BARRIERS.has(name) ? this.#diskOf(this.#to).commitGroups : -1;
+      this.#await(id, ({ commitGroups }) => commitGroups > before);
       this.#calls.set([this.#from, this.#to, id].join(), { name, body });
     },
     onCallReply: (_peer, id, code, reply) => {
       const caller = this.#to;
       const call = this.#calls.get([caller, this.#from, id].join());
       if (call === undefined || code !== "OK") return;
+      this.#answer(id, true);
       const check = CALL_PROMISES.get(call.name);
       this.#current.type = `${call.name} reply`;
       if (check !== undefined) this.#require((disk) => check(disk, call.body, reply, caller));
@@ -239,7 +248,8 @@ export class MessagePromises {
     onConditional: null,
   };
 
-  constructor() {
+  constructor(diskOf: (member: MemberId) => DurableState) {
+    this.#diskOf = diskOf;
     const entries = Object.entries<((...args: never[]) => void) | null>(this.#promises).map(
       ([name, promise]) => [
         name,

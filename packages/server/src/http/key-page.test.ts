@@ -15,3 +15,10 @@ test("a sorted set is ordered by score and then by member before it is truncated
 test("a list keeps its order", () => {
   expect(preview("list", ["b", "2", "a", "1"])).toEqual(["b", "2", "a", "1"]);
 });
+
+test("the previews of all items together stay within 2 KiB", () => {
+  for (let length = 1; length <= 16; length++) {
+    const items = Array.from({ length }, () => "x".repeat(3_000));
+    expect(preview("list", items).join("").length).toBeLessThanOrEqual(2_048);
+  }
+});

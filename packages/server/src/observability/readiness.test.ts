@@ -30,6 +30,11 @@ test.each([
   },
 );
 
+test("one of two replicas is not ready for traffic alone", () => {
+  expect(readiness(member([], 2), "traffic").ready).toBe(true);
+  expect(readiness(member([2], 2), "traffic").ready).toBe(false);
+});
+
 test("a restart is unsafe while another member is rebuilding its hash trees or missing writes", () => {
   const { maintenance } = new MemoryMember().status();
   const reasons = (change: Partial<typeof maintenance>, stopping: number): string[] =>

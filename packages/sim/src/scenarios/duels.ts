@@ -33,6 +33,7 @@ export const DUELS: readonly Duel[] = [
 /** A contest is a series of rounds for one epoch or key. A key has many values, so each of its contests tests more. */
 const CONTESTS = { topology: 25, key: 15, "system key": 8 };
 const ROUNDS = 6;
+const STEPS = 6;
 const ROUND_MS = 30;
 /** Members reconnect at once, and do not suspect a stalled link. */
 const LIMITS = {
@@ -130,11 +131,13 @@ class Scenario {
     sim.passUntil(1_000, () => links.every((link) => sim.isFullyUp(link)));
     const stallOneIn = pick(random, [2, 4, 8]);
     const starts = proposers.map(() => random.below(3));
-    for (let step = 0; step < 6; step++) {
+    for (let step = 0; step < STEPS; step++) {
       // A new rule releases the stalled messages, and may stall them again.
       for (const [a, b] of this.#pairs)
         if (step === 0 || oneIn(random, 4))
           sim.network.hold(a, b, () => this.#knowsResult(a) || oneIn(random, stallOneIn));
+      // A slow disk lets the reply to one ballot arrive during the next, even from the proposer's own acceptor.
+      for (const { disk } of sim.members) disk.holdSyncs(step < STEPS - 1 && oneIn(random, 8));
       for (const [at, proposer] of proposers.entries()) if (starts[at] === step) this.#propose(proposer);
       sim.pass(pick(random, [0.3, 1, 5]));
     }

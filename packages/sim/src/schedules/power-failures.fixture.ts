@@ -50,12 +50,16 @@ function durableStateOf(code: CoreCode, sim: SimCluster, member: MemberId): Dura
   const [files, engine] = [new MemoryFiles(defer, copy.files), new MemoryEngine(defer, copy.rows)];
   const names = { cluster: sim.topology.cluster, member, createdBy: "simulator", directoryPath: "copy" };
   const limits = { ...code.DEFAULT_JOURNAL_LIMITS, segmentBytesMax: sim.options.segmentBytes };
+  let commitGroups = 0;
   code.openJournaledStorage(
     { ...names, files, engine, limits, events: { event: ignore, fatal: ignore } },
-    { onStorageOpened: ignore, onStorageRefused: ({ text }) => code.unreachable(text) },
+    {
+      onStorageOpened: (storage) => (commitGroups = storage.syncedCommit),
+      onStorageRefused: ({ text }) => code.unreachable(text),
+    },
   );
   for (const call of calls) call();
-  return new DurableState(engine.remains(Infinity));
+  return new DurableState(engine.remains(Infinity), commitGroups);
 }
 
 class Run {
@@ -63,7 +67,7 @@ class Run {
   readonly #code: CoreCode;
   readonly #script: Script;
   readonly #sim: SimCluster;
-  readonly #promises = new MessagePromises();
+  readonly #promises = new MessagePromises((member) => durableStateOf(this.#code, this.#sim, member));
   readonly #unsent = new Set(this.#promises.types);
   /** The last recovered copy of each process's disk. Most promises are old, and need no new copy. */
   readonly #states = new WeakMap<object, DurableState>();
@@ -111,6 +115,7 @@ class Run {
     );
     this.#repeat(["FreeExpired reply"], () => this.#expireDuringOutage());
     this.#repeat(["Purge reply"], () => this.#purge());
+    if (this.problems.size > 0) return;
     this.#removeMember();
     this.#repeat(["Refuse", "ShareRevocations reply"], () => this.#restart(4, 5));
     for (const key of this.#acknowledged) this.#requireMajority(key, "in the end");

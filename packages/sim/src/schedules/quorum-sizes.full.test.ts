@@ -68,7 +68,7 @@ function start(code: CoreCode, shape: Partial<SimConfig>): MajorityFixture {
   const limits = { ...LIMITS, timeoutMsMax: 10_000 };
   const cluster = new MajorityFixture(code, { ...shape, limits, network: { ...CALM_NETWORK, farUs: 1_000 } });
   const { regions = 1 } = shape;
-  if (regions > 1) cluster.decidedBy(cluster.sim.ids.slice(0, regions), 1);
+  if (regions > 2) cluster.decidedBy(cluster.sim.ids.slice(0, regions), 1);
   while (cluster.replicasAt(1)[0] !== 1) cluster.key += "+";
   return cluster;
 }
@@ -140,6 +140,30 @@ describe.each<[string, Partial<SimConfig>, number[], Record<string, Phase>]>([
     (__, phase) => {
       expect(oneTooFew(start(core, shape), phase, quorum, true)).toEqual([]);
     },
+  );
+});
+
+test.each([false, true])(
+  "a write from another region needs three of four replicas (one loses its disk: %s)",
+  (losesDisk) => {
+    const cluster = start(core, { members: 8, regions: 2, replicas: 4, policy: "siblings" });
+    const begin: Phase["begin"] = ({ script, key }) => {
+      const write = script.put(5, key, { replicas: core.EACH_QUORUM, timeoutMs: 10_000 });
+      return () => write.ending === "ok";
+    };
+    cluster.separate([2, 3, 4], [5, 6, 7, 8]);
+    expect(oneTooFew(cluster, { begin, message: /StoreRecords/ }, [2, 3], losesDisk)).toEqual([]);
+  },
+);
+
+test.each([
+  ["half of the regions", singles(4), [3, 4], "region-1"],
+  ["half of the new region's members", { members: 4, regions: 2, replicas: 2 }, [4], "region-2"],
+])("a takeover does not begin without %s", (_, shape, absent, region) => {
+  const cluster = start(core, shape);
+  cluster.isolate(absent);
+  expect(cluster.codeOf(cluster.request(1, { kind: "decide", namespace: 1, regions: [region] }))).toBe(
+    "INVALID",
   );
 });
 

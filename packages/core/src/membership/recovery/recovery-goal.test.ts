@@ -48,7 +48,16 @@ test("the first pass copies once from each local replica, verifies nothing, and 
   expect(goal.isDue(2, 0)).toBe(true);
 });
 
-test("a recovery is lossy only if one of the member's own partitions has no intact replica", () => {
-  const goals = [goalOf({}, [], [2, 3]), goalOf({}, [2], [3]), goalOf(placedOn([2, 3]), [])];
-  expect(goals.map(({ isLossy }) => isLossy)).toEqual([true, false, false]);
+test.each([
+  { when: "all other replicas recover too", intact: [], recovering: [2, 3], placement: {}, isLossy: true },
+  { when: "one replica is intact", intact: [2], recovering: [3], placement: {}, isLossy: false },
+  {
+    when: "the member has no partitions",
+    intact: [],
+    recovering: [],
+    placement: placedOn([2, 3]),
+    isLossy: false,
+  },
+])("if $when, a recovery may have lost data: $isLossy", ({ placement, intact, recovering, isLossy }) => {
+  expect(goalOf(placement, intact, recovering).isLossy).toBe(isLossy);
 });

@@ -1,12 +1,9 @@
 import { expect, test, vi } from "vitest";
-import { GcHistory } from "../../repair/tombstone-gc/gc-history.ts";
-import { NAMESPACE, OneReplica, lists, twoRegions } from "../../repair/tombstone-gc/one-replica.fixture.ts";
-import type { Topology } from "../../model/topology.ts";
+import { OneReplica, lists, twoRegions } from "../../repair/tombstone-gc/one-replica.fixture.ts";
 import type { PersistedPeerState } from "../../cluster/peers/peer-state-store.ts";
 import { topologyOf } from "../../cluster/peers/topology.fixture.ts";
 import { TestCluster } from "../../scenarios/cluster.fixture.ts";
 import { classifyEmptyDirectory } from "./bootstrap.ts";
-import { isKeptElsewhere } from "./last-copy.ts";
 import { LEAVES, placedOn } from "./placement.fixture.ts";
 import { Recovery } from "./recovery.ts";
 
@@ -14,38 +11,11 @@ const THREE = topologyOf([1, 2, 3]);
 const filling = (...ready: number[]) =>
   twoRegions({ change: { kind: "syncing", other: 1, since: 1, ready } });
 
-/** A history with one purge request for all partitions, in which the GC prepares up to `answered` were answered. */
-function history(order: number, answered: number): GcHistory {
-  const result = Object.assign(new GcHistory(), { intactEpoch: 1 });
-  result.recordPurge(0, "local", order);
-  result.noteAnswered(0, answered);
-  return result.splitInto(16);
-}
-
 test("an empty directory in a region that is being filled counts as data loss only if its member had reported ready", () => {
   const known = { clusterId: 1, directoryId: 1, directoryIds: new Map() };
   const far = { epoch: 2, region: 2, preferenceLists: lists(4) };
   const seen = (...ready: number[]) => ({ ...THREE, ...filling(...ready), ...far });
   expect([seen(), seen(4)].map((each) => classifyEmptyDirectory(each, 4, known))).toEqual(["new", "lost"]);
-});
-
-test("an outdated copy is not superseded by a region that lacks the data, or by another outdated copy", () => {
-  const own = { region: "local", history: history(8, 0) };
-  const far = (id: number) => (id > 3 ? { history: history(9, 9), isIntact: true } : null);
-  const isKept = (two: Partial<Topology>, ...regions: number[]) =>
-    isKeptElsewhere({ ...THREE, ...two }, { ...NAMESPACE, regions }, 0, own, far);
-  expect(isKept(twoRegions(), 1, 2)).toBe(true);
-  expect([isKept(twoRegions(), 1), isKept(filling(), 1, 2)]).toEqual([false, false]);
-  const isKeptBy = (answered: number, order = 9) =>
-    isKeptElsewhere(THREE, NAMESPACE, 0, own, () => ({ history: history(order, answered), isIntact: false }));
-  expect([isKeptBy(9), isKeptBy(7), isKeptBy(9, 0)]).toEqual([true, false, false]);
-});
-
-test("an outdated copy is not superseded by a copy from before the last move, or by a minority of another region", () => {
-  const own = { region: "local", history: history(8, 0) };
-  const moved = { ...THREE, ...twoRegions(), preferenceLists: [{ replicas: [2], fallbacks: [], since: 2 }] };
-  const reportOfPeer = (id: number) => (id > 4 ? null : { history: history(9, 9), isIntact: id === 4 });
-  expect(isKeptElsewhere(moved, NAMESPACE, 0, own, reportOfPeer)).toBe(false);
 });
 
 test.each([

@@ -17,6 +17,7 @@ import { over } from "../../storage/records/record-store.fixture.ts";
 import { RecordStore } from "../../storage/records/record-store.ts";
 import { ManualClock } from "../../algorithms/version/manual-clock.fixture.ts";
 import { HashTrees } from "./hash-trees.ts";
+import { healRecord } from "./heal-record.ts";
 import { SlotTree } from "./slot-tree.ts";
 import { SlotTrees } from "./slot-trees.ts";
 
@@ -392,4 +393,25 @@ test("system records are counted even while the cluster has few members", () => 
   trees.install(slotOf(name), null);
   trees.apply(trees.describe(recordKey(slotOf(name), SYSTEM_NAMESPACE, name), null, over(null, "text")));
   expect(trees.of(slotOf(name)).records).toBe(1);
+});
+
+test.each(SLOTS_USED)("slot %i is known to be empty after its removal and a restart", (slot) => {
+  const harness = settled(KEYS);
+  harness.remove(slot);
+  harness.settle();
+  harness.storage.keepUnsynced();
+  const next = harness.next();
+  expect(next.hashTrees.unknown).toBe(0);
+  expectRight(next);
+});
+
+test("a record that is healed from memory survives a power failure as soon as that is reported", () => {
+  const harness = settled();
+  const { store, storage } = harness;
+  const intact = storage.rows.get(latin1Decode(FIRST_KEY));
+  corrupt(harness, FIRST_KEY);
+  const handler = { onHealed: () => storage.lose(), resume: () => undefined };
+  healRecord({ store, repairer: { repair: () => undefined } }, FIRST_KEY, handler);
+  while (storage.pump());
+  expect(storage.rows.get(latin1Decode(FIRST_KEY))).toEqual(intact);
 });

@@ -31,11 +31,25 @@ class Harness extends AmongPeers {
 
 test("a new fallback takes copies once a reachable replica has seen it listed, and needs that only once", () => {
   const harness = new Harness().place(FALLBACK);
-  const mayKeep = (peerEpoch: number, ...away: number[]) =>
-    Object.assign(harness, { peerEpoch, away }).pass(1).holdings.mayKeep(KEY);
-  expect([mayKeep(2), mayKeep(3, 2, 3), mayKeep(3, 2)]).toEqual([false, false, true]);
+  const mayKeepWith = (peers: { peerEpoch: number; away: number[] }) =>
+    Object.assign(harness, peers).pass(1).holdings.mayKeep(KEY);
+  const listedIn = harness.topology.epoch;
+  expect(mayKeepWith({ peerEpoch: listedIn - 1, away: [] })).toBe(false);
+  expect(mayKeepWith({ peerEpoch: listedIn, away: [2, 3] })).toBe(false);
+  expect(mayKeepWith({ peerEpoch: listedIn, away: [2] })).toBe(true);
+  // The next epoch lists the member again, which needs neither a witness nor a sync.
   const { syncedCommit } = harness.place(FALLBACK).storage;
-  expect([mayKeep(3), mayKeep(4), harness.pass(10).storage.syncedCommit]).toEqual([true, true, syncedCommit]);
+  expect(mayKeepWith({ peerEpoch: listedIn, away: [] })).toBe(true);
+  expect(mayKeepWith({ peerEpoch: listedIn + 1, away: [] })).toBe(true);
+  expect(harness.pass(10).storage.syncedCommit).toBe(syncedCommit);
+});
+
+test("a former replica reports that it has no data only after a sync, so that a power failure cannot bring the data back", () => {
+  const harness = new Harness().place({}).place({ ...OUTSIDE, formers: [1] });
+  harness.storage.held = true;
+  expect(harness.pass(15).holdings.vacated()).toEqual([]);
+  harness.storage.held = false;
+  expect(harness.pass(1).holdings.vacated()).not.toEqual([]);
 });
 
 test("a fallback of the first epoch needs no replica to see it", () => {

@@ -24,6 +24,7 @@ type CorruptionName = "none" | "flip" | "lose" | "age" | "error";
 type Step =
   | { kind: "read"; key: number; whole: boolean }
   | { kind: "write"; key: number; whole: boolean; bytes: number; durability: Durability }
+  | { kind: "delete"; key: number; whole: boolean }
   | { kind: "complete"; durability: Durability }
   | { kind: "answer"; index: number; late: number; harm: CorruptionName }
   | { kind: "repair"; key: number; absent: boolean }
@@ -88,6 +89,7 @@ class Request implements RecordHandler {
     }
     this.#check(entry, step.kind !== "repair" && step.whole);
     if (step.kind === "write") this.#write(entry, "x".repeat(step.bytes), step.durability);
+    if (step.kind === "delete") this.#write(entry, null, "os");
   }
 
   onCommitted(_tag: number, durability: Durability): void {
@@ -105,14 +107,15 @@ class Request implements RecordHandler {
       expectRecord(entry.committed, committed, whole);
   }
 
-  #write(entry: KeyEntry, value: string, durability: Durability): void {
+  #write(entry: KeyEntry, value: string | null, durability: Durability): void {
     const { puts } = this.#model;
     const syncing = puts.some((put) => !put.done && put.durability === "fsync");
-    const record = over(entry.latest, value);
+    const record = value === null ? null : over(entry.latest, value);
     const mayBeSynced = puts.some((put) => !put.done && put.mayBeSynced === true);
     this.#put = { record, durability: syncing ? "fsync" : durability, mayBeSynced, done: false };
     puts.push(this.#put);
-    this.#harness.store.put(entry, record, durability, this, 0);
+    if (record === null) this.#harness.store.remove(entry, this, 0);
+    else this.#harness.store.put(entry, record, durability, this, 0);
   }
 
   #replace(entry: KeyEntry, absent: boolean): void {
@@ -239,6 +242,7 @@ function stepOf<const Kind, Fields>(weight: number, kind: Kind, fields: fc.Arbit
 const step: fc.Arbitrary<Step> = fc.oneof(
   stepOf(4, "read", fc.record({ key, whole: fc.boolean() })),
   stepOf(4, "write", fc.record({ key, whole: fc.boolean(), bytes: fc.nat(VALUE_BYTES_MAX), durability })),
+  stepOf(2, "delete", fc.record({ key, whole: fc.boolean() })),
   stepOf(4, "complete", fc.record({ durability })),
   stepOf(5, "answer", fc.record({ index: fc.nat(3), late: fc.nat(3), harm: harms })),
   stepOf(1, "repair", fc.record({ key, absent: fc.boolean() })),

@@ -32,6 +32,12 @@ test("if no replica is reachable, the first is listed as master and the slot doe
   expect(view.slotsOk()).toBe(0);
 });
 
+test("a slot with half of its replicas does not count as ok", () => {
+  const member = new MemoryMember({ members: [testMember(1), testMember(2)] });
+  member.unreachable.add(2);
+  expect(new ClusterView(member).slotsOk()).toBe(0);
+});
+
 test("a new topology is seen immediately", () => {
   const member = new MemoryMember();
   const view = new ClusterView(member);
