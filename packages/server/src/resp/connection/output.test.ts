@@ -114,16 +114,21 @@ test("output is written in bounded batches, and each batch counts as progress", 
   expect([sink.written.length, output.takenMs, output.isHandedOver]).toEqual([1, 5, false]);
   clock.nowMs = 10;
   sink.take();
-  expect([sink.written.length, output.takenMs, output.unsent, drained()]).toEqual([
-    2,
-    10,
-    WRITE_BATCH_BYTES + 1,
-    1,
-  ]);
+  expect([sink.written.length, output.takenMs, drained()]).toEqual([2, 10, 1]);
   sink.take();
   expect([sink.written.length, output.isHandedOver]).toEqual([3, true]);
   sink.take();
   expect([output.unsent, drained()]).toEqual([0, 3]);
+});
+
+test("a partly sent reply counts in full, because its whole buffer stays in memory", () => {
+  const { sink, output } = setUp();
+  output.adopt(Buffer.alloc(WRITE_BATCH_BYTES + 1));
+  output.flush();
+  sink.take();
+  expect(output.unsent).toBe(WRITE_BATCH_BYTES + 1);
+  sink.take();
+  expect(output.unsent).toBe(0);
 });
 
 test("a closed connection returns its blocks to the pool", () => {

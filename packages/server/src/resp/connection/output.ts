@@ -20,6 +20,8 @@ type DirectWrite = Pick<DirectWriter, "write">;
 interface Segment {
   readonly bytes: Bytes;
   readonly block: Buffer | null;
+  /** The memory that this write releases. The pieces of a large reply share one buffer, which only the last piece releases. */
+  readonly releasedBytes: number;
 }
 
 const SHORT_BYTES = 32;
@@ -27,7 +29,7 @@ const SHORT_BYTES = 32;
 export const WRITE_BATCH_BYTES = 256 * 1024;
 
 export class Output {
-  /** Bytes that the kernel has not accepted yet. */
+  /** Bytes of output in memory. A large reply counts in full until the kernel has accepted its last byte. */
   unsent = 0;
   /** When the output last made progress: the buffer became non-empty, or a batch of writes completed. */
   takenMs = 0;
@@ -45,7 +47,7 @@ export class Output {
   readonly #onWritten = (): void => {
     const segment = this.#writing.shift();
     if (segment === undefined) return;
-    this.unsent -= segment.bytes.length;
+    this.unsent -= segment.releasedBytes;
     if (segment.block !== null) this.#pool.give(segment.block);
     if (this.#writing.length > 0) return;
     this.takenMs = this.#nowMs();
@@ -87,7 +89,9 @@ export class Output {
     this.#grow(bytes.length);
     this.#seal();
     for (let at = 0; at < bytes.length; at += WRITE_BATCH_BYTES) {
-      this.#segments.push({ bytes: bytes.subarray(at, at + WRITE_BATCH_BYTES), block: null });
+      const end = at + WRITE_BATCH_BYTES;
+      const releasedBytes = end < bytes.length ? 0 : bytes.length;
+      this.#segments.push({ bytes: bytes.subarray(at, end), block: null, releasedBytes });
     }
   }
 
@@ -124,8 +128,8 @@ export class Output {
   /** Drops the output that has not been handed to the socket. Called when the connection closes. */
   discard(): void {
     this.#seal();
-    for (const { bytes, block } of this.#segments) {
-      this.unsent -= bytes.length;
+    for (const { releasedBytes, block } of this.#segments) {
+      this.unsent -= releasedBytes;
       if (block !== null) this.#pool.give(block);
     }
     this.#segments = [];
@@ -159,7 +163,7 @@ export class Output {
   #seal(): void {
     const block = this.#block;
     if (block === null) return;
-    this.#segments.push({ bytes: block.subarray(0, this.#end), block });
+    this.#segments.push({ bytes: block.subarray(0, this.#end), block, releasedBytes: this.#end });
     this.#block = null;
     this.#end = 0;
   }
