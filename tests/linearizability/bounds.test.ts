@@ -18,6 +18,12 @@ function ask(site: VirtualSite, member: number, ...commands: string[][]): Reply 
 
 function fillDisks(site: VirtualSite, members = site.sim.memberIds): void {
   for (const id of members) site.sim.member(id).isAtReserve = true;
+  awaitHeartbeat(site);
+}
+
+/** Members report the state of their disks in their heartbeats. */
+function awaitHeartbeat(site: VirtualSite): void {
+  site.run<void>((done) => site.after(1_500 * site.sim.options.limits.pingEveryMs, done));
 }
 
 describe.each([
@@ -28,6 +34,7 @@ describe.each([
   beforeAll(() => void (site = new VirtualSite({ seed: 1, ...choices })));
   beforeEach(() => {
     for (const member of site.sim.members) member.isAtReserve = false;
+    awaitHeartbeat(site);
     ask(site, 1, ["SET", "s", "7", "EX", "600"], ["HSET", "h", "a", "1", "b", "2"], ["SADD", "t", "a", "b"]);
     site.run<void>((done) => site.after(1_000_000, done));
     fillDisks(site);

@@ -152,6 +152,7 @@ export function coordinationOf(shared: SharedDeps): Coordination {
     lateMs,
     isRecovering,
     disk,
+    isDiskFull: (member) => (member === self ? admission.isDiskFull : links.isDiskFull(member)),
     lastPurgeClock,
     writable: (mayUseReserve) => admission.writable(mayUseReserve),
     storable,

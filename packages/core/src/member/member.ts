@@ -193,6 +193,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       revocations: this.revocations,
       syncedCommit: () => this.#deps.storage.syncedCommit,
       disk: this.#disk,
+      isDiskFull: () => this.#admission.isDiskFull,
       handler: this.messages,
       peerEvents: this,
     });

@@ -143,6 +143,10 @@ export class Transcript {
       this.#cluster.run(3_000);
     },
     empty: ({ subject }) => this.#cluster.at(Number(subject)).storage.rows.clear(),
+    "fill-disk": ({ subject }) => {
+      this.#cluster.at(Number(subject)).freeBytes = DEFAULT_LIMITS.diskReserveBytes;
+      this.#cluster.run(2 * DEFAULT_LIMITS.pingEveryMs);
+    },
     corrupt: ({ subject, options }) => this.#cluster.at(atOf(options)).corrupt(subject),
     cut: ({ subject }) => {
       const [a = 0, b = 0] = subject.split("-").map(Number);

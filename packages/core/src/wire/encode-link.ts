@@ -91,18 +91,19 @@ export function encodeAddresses(writer: LinkWriter, rows: Bytes): void {
   putBytes(writer, rows);
 }
 
-/** Echo u64, issued u64, flags u8 (1: stalled, 2: warming up). */
+/** Echo u64, issued u64, flags u8 (1: stalled, 2: warming up, 4: disk full, since protocol 18). */
 export function encodePing(
   writer: LinkWriter,
   echo: number,
   issued: number,
   isStalled = false,
   isWarmingUp = false,
+  isDiskFull = false,
 ): void {
   beginMessage(writer, PING, 17);
   putU64(writer, echo);
   putU64(writer, issued);
-  putU8(writer, (isStalled ? 1 : 0) | (isWarmingUp ? 2 : 0));
+  putU8(writer, (isStalled ? 1 : 0) | (isWarmingUp ? 2 : 0) | (isDiskFull ? 4 : 0));
 }
 
 /** Echo u64, issued u64. */

@@ -31,11 +31,16 @@ function parse(bytes: Uint8Array): { frames: GoldenFrame[]; failure: string } {
   return { frames, failure: parser.failure };
 }
 
+/** The vectors of a released protocol never change, so they lack the flags that were added later. */
+function decoded({ name, fields }: PlainMessage): PlainMessage {
+  return { name, fields: name === "ping" ? { isDiskFull: false, ...fields } : fields };
+}
+
 test.each(golden.messages.map((message, index) => ({ message, title: `${index} ${message.name}` })))(
   "message $title encodes to and decodes from its golden bytes",
   ({ message }) => {
     expect(encoded(message)).toBe(message.hex);
-    expect(decodeOne(unhex(message.hex))).toEqual([{ name: message.name, fields: message.fields }]);
+    expect(decodeOne(unhex(message.hex))).toEqual([decoded(message)]);
   },
 );
 
@@ -43,7 +48,7 @@ test("a message with any byte changed is rejected or decodes differently", () =>
   for (const message of golden.messages) {
     const bytes = unhex(message.hex);
     for (let at = 0; at < bytes.length; at++) {
-      expect(decodeOne(flipBit(bytes, 8 * at))).not.toEqual([{ name: message.name, fields: message.fields }]);
+      expect(decodeOne(flipBit(bytes, 8 * at))).not.toEqual([decoded(message)]);
     }
   }
 });

@@ -25,10 +25,10 @@ export interface LinkHandler {
   onAddresses(rows: Bytes): void;
   /**
    * A heartbeat. `echo` is to be returned unchanged in the PONG. `issued` is the highest clock that the sender has
-   * issued since it started, or 0. `isStalled` says that the sender's disk does not answer, and `isWarmingUp` that it
-   * takes no clients yet.
+   * issued since it started, or 0. `isStalled` says that the sender's disk does not answer, `isWarmingUp` that it
+   * takes no clients yet, and `isDiskFull` that its disk is down to its reserve.
    */
-  onPing(echo: number, issued: number, isStalled: boolean, isWarmingUp: boolean): void;
+  onPing(echo: number, issued: number, isStalled: boolean, isWarmingUp: boolean, isDiskFull: boolean): void;
   onPong(echo: number, issued: number): void;
   /** The peer is about to stop, and should get no new requests. */
   onLeave(): void;

@@ -134,8 +134,8 @@ function ping(reader: ByteReader, link: LinkHandler): boolean {
   const echo = reader.u64();
   const issued = reader.u64();
   const flags = reader.u8();
-  if (!reader.complete || flags > 3) return false;
-  link.onPing(echo, issued, (flags & 1) !== 0, (flags & 2) !== 0);
+  if (!reader.complete || flags > 7) return false;
+  link.onPing(echo, issued, (flags & 1) !== 0, (flags & 2) !== 0, (flags & 4) !== 0);
   return true;
 }
 

@@ -109,6 +109,7 @@ export class TcpMember implements PeerEvents {
       memory: { ...NEW_DIRECTORY_STATE, directoryId: id, clusterId: 1, isRecovering: false, isEmpty: false },
       startCommit: 0,
       syncedCommit: () => 0,
+      isDiskFull: () => false,
       disk: { isStalled: false, onBeat: () => undefined },
       handler: {
         ...newRecorder(),

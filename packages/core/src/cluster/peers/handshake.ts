@@ -151,6 +151,7 @@ export class Handshake implements LinkHandshakeHandler {
       case "call-back":
       case "agreed":
         link.session = hello.session;
+        link.protocolMax = hello.protocolMax;
         link.directoryId = hello.directoryId;
         link.isRecovering = hello.isRecovering;
         if (this.#rejectIfDuplicate(link)) return;

@@ -27,7 +27,14 @@ export type LinkPhase = "hello" | "comparing" | "confirming" | "up" | "closed";
 export interface LinkOwner {
   /** Called when a whole frame has arrived, before its messages are decoded. Return false to discard the frame. */
   onLinkFrame(link: PeerLink, header: Readonly<FrameHeader>): boolean;
-  onLinkPing(link: PeerLink, echo: number, issued: number, isStalled: boolean, isWarmingUp: boolean): void;
+  onLinkPing(
+    link: PeerLink,
+    echo: number,
+    issued: number,
+    isStalled: boolean,
+    isWarmingUp: boolean,
+    isDiskFull: boolean,
+  ): void;
   onLinkPong(link: PeerLink, echo: number, issued: number): void;
   onLinkLeave(link: PeerLink): void;
   onLinkAddresses(link: PeerLink, rows: Bytes): void;
@@ -71,6 +78,8 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   certificate: PeerCertificate | null = null;
   /** Random ID of the peer's process, from its HELLO. */
   session = 0;
+  /** The newest protocol version that the peer speaks, from its HELLO. */
+  protocolMax = 0;
   /** The peer's cluster ID, from its HELLO; 0 if it has not joined a cluster yet. */
   clusterId = 0;
   /** The ID of the peer's data directory, from its HELLO. */
@@ -236,8 +245,8 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
     this.#deps.owner.onLinkAddresses(this, rows);
   }
 
-  onPing(echo: number, issued: number, isStalled: boolean, isWarmingUp: boolean): void {
-    this.#deps.owner.onLinkPing(this, echo, issued, isStalled, isWarmingUp);
+  onPing(echo: number, issued: number, isStalled: boolean, isWarmingUp: boolean, isDiskFull: boolean): void {
+    this.#deps.owner.onLinkPing(this, echo, issued, isStalled, isWarmingUp, isDiskFull);
   }
 
   onPong(echo: number, issued: number): void {

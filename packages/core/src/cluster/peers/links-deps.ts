@@ -53,6 +53,7 @@ export interface PeerLinksDeps {
   readonly syncedCommit: () => number;
   /** Checks this member's disk for a stall at every heartbeat. Pings report the result to peers. */
   readonly disk: Pick<DiskWatch, "isStalled" | "onBeat">;
+  readonly isDiskFull: () => boolean;
   readonly handler: MessageHandler;
   readonly peerEvents: PeerEvents;
 }

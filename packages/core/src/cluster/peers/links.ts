@@ -58,6 +58,9 @@ const DIAL_BATCH_SIZE = 32;
 /** Addresses are passed on to this many members on each side in the order of IDs. Each member also sends its own addresses to all peers. */
 const NEIGHBORS = 8;
 
+/** Members with an older protocol version reject a ping that reports a full disk. */
+const DISK_FULL_PROTOCOL = 18;
+
 export class PeerLinks
   extends PeerTable
   implements LinkInputs, LinkOwner, HandshakeHandler, HeartbeatHandler
@@ -425,7 +428,14 @@ export class PeerLinks
     return true;
   }
 
-  onLinkPing(link: PeerLink, echo: number, issued: number, isStalled: boolean, isWarmingUp: boolean): void {
+  onLinkPing(
+    link: PeerLink,
+    echo: number,
+    issued: number,
+    isStalled: boolean,
+    isWarmingUp: boolean,
+    isDiskFull: boolean,
+  ): void {
     if (link.phase === "confirming") this.#handshake.confirm(link);
     if (!this.#noteIssued(link, issued)) return;
     const writer = link.writer();
@@ -434,6 +444,7 @@ export class PeerLinks
     // Take the flags only from the foreground link: a ping on the bulk link may be older than the last foreground ping.
     if (peer?.links.foreground !== link) return;
     peer.isWarmingUp = isWarmingUp;
+    peer.isDiskFull = isDiskFull;
     if (peer.isStalled === isStalled) return;
     peer.isStalled = isStalled;
     if (isStalled)
@@ -590,9 +601,17 @@ export class PeerLinks
   ping(link: PeerLink): void {
     const writer = link.writer();
     const { hlc, disk } = this.#deps;
+    const isDiskFull = link.protocolMax >= DISK_FULL_PROTOCOL && this.#deps.isDiskFull();
     link.isPinged = true;
     if (writer !== null)
-      encodePing(writer, Math.floor(this.#nowMs() * 1000), hlc.issued, disk.isStalled, this.isWarmingUp);
+      encodePing(
+        writer,
+        Math.floor(this.#nowMs() * 1000),
+        hlc.issued,
+        disk.isStalled,
+        this.isWarmingUp,
+        isDiskFull,
+      );
   }
 
   onSilent(peer: Peer): void {

@@ -10,6 +10,7 @@ import { decodeToken } from "../../algorithms/version/context-token.ts";
 import { isRecord, latestClock } from "../../algorithms/version/record.ts";
 import type { ConditionalEnvelope, ForwardedConditional } from "../../wire/conditional.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
+import { isQuorumOutOfSpace } from "../operation/disk-space.ts";
 import { NO_REPLICAS, type Refusal, type RequestChecks } from "../operation/request-checks.ts";
 import type { ConditionalRequest, ConditionalHandler } from "../request/conditional.ts";
 import {
@@ -41,10 +42,13 @@ const QUEUE_FULL: Refusal = {
 
 /**
  * Whether a request may be proposed while the disk is down to its reserve (see `replication/replica/admission.ts`). A program's
- * effect is known only after it has run, so programs are checked during evaluation.
+ * effect is known only after it has run, and a refusal at that point is final. So this member leaves a program to the other replicas,
+ * unless they lack space too.
  */
-function mayUseReserve({ namespace, key, change }: ConditionalRequest): boolean {
-  return change !== "put" || isClusterState(namespace, key);
+function mayUseReserve(deps: CoordinatorDeps, { request, storageKey }: Proposable): boolean {
+  if (isClusterState(request.namespace, request.key)) return true;
+  if (request.change !== "apply") return request.change !== "put";
+  return isQuorumOutOfSpace(deps, deps.placement.acceptorsOf(storageKey));
 }
 
 export class Conditionals implements ConditionalDispatchHost {
@@ -218,8 +222,8 @@ export class Conditionals implements ConditionalDispatchHost {
 
   #propose(asked: Proposable): void {
     const deps = this.#deps;
-    const { request, storageKey, handler } = asked;
-    const writable = deps.writable(mayUseReserve(request));
+    const { storageKey, handler } = asked;
+    const writable = deps.writable(deps.isDiskFull(deps.self) && mayUseReserve(deps, asked));
     if (writable !== "OK") this.#refuse(handler, { code: writable, text: "" });
     else if (!deps.placement.decidersOfRecordKey(storageKey).includes(deps.self))
       this.#refuse(handler, { code: "EPOCH", text: "" });

@@ -51,7 +51,7 @@ export interface BatchRules extends MergeRules {
   readonly region: RegionId;
   /** Requests with an ID (a hybrid clock value) below this are too old to be decided. */
   readonly oldest: number;
-  /** Whether the proposer's disk is down to its reserve. A program may then only delete or shrink a value, or change its expiry. */
+  /** Whether too few acceptors have disk space for a quorum. A write may then only delete or shrink a value, or change its expiry. */
   readonly isDiskFull: boolean;
 }
 
@@ -65,6 +65,9 @@ export interface ConditionalEvaluation extends RecordedOutcome {
 
 /** Bytes of a record that are copied and checksummed in a microsecond, at a low estimate. */
 const BYTES_PER_US = 500;
+
+const OUT_OF_SPACE =
+  "too few replicas of this key have free disk space; nothing was written; free up space or add capacity";
 
 /**
  * Evaluates `request` against `record`, which must include its values. Returns null if no timestamp could be issued for the write.
@@ -119,8 +122,7 @@ export function evaluate(
   const { after, reply, costUs } = applied;
   if (after === "same" || (after === null && live === null))
     return { ...unwritten, bytes: change === "apply" ? reply : found(record, request, live), costUs };
-  if (rules.isDiskFull && change === "apply" && storesMore(after, live))
-    return { ...refused("DISKFULL"), costUs };
+  if (rules.isDiskFull && storesMore(after, live)) return { ...refused("DISKFULL", OUT_OF_SPACE), costUs };
   if (applied.isExpiryOnly === true && after !== null)
     return touched(record, after.expiryMs, { ...unwritten, bytes: reply, costUs }, rules);
   const clock = rules.issue(latestClock(record));
@@ -157,7 +159,7 @@ function evaluateMerge(
   const written = writeEffects(record, write, rules, holder);
   if (written === null) return null;
   const isGrowth = storesMore(write.after, live) || storedBytesOf(written.version) > storedBytesOf(live);
-  if (rules.isDiskFull && isGrowth) return { ...unwritten, code: "DISKFULL", costUs };
+  if (rules.isDiskFull && isGrowth) return { ...unwritten, code: "DISKFULL", text: OUT_OF_SPACE, costUs };
   // A join may exceed the limits, and it must remain possible to shrink or delete it.
   const limitError = isGrowth ? written.limitError(rules.limits) : null;
   if (limitError !== null) return { ...unwritten, ...limitError, costUs };

@@ -1,6 +1,7 @@
 /** State that all phases of a proposal share: replicas, jobs, deadline, answers. */
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
+import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import type { Electorate, Epoch } from "../../model/topology.ts";
 import { type Ballot, NO_BALLOT } from "../../algorithms/paxos/ballot.ts";
 import { QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
@@ -14,6 +15,7 @@ import { farthestMs, unreachableText } from "./deciding-regions.ts";
 import { type ProposalPlan, planOf } from "./plan.ts";
 import type { ConditionalJob } from "./conditional-job.ts";
 import { type CoordinatorDeps, CoordinatorOperation } from "../operation/coordination.ts";
+import { isQuorumOutOfSpace } from "../operation/disk-space.ts";
 import type { WritePlacement } from "../write/write-placement.ts";
 
 const BACKOFF_MS_MIN = 2;
@@ -167,7 +169,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
       actorFloor,
       region: sharedActorRegionOf(topology),
       oldest: clock.reading() - limits.recordAgeMsMax * HLC_TICKS,
-      isDiskFull: this.deps.writable(false) === "DISKFULL",
+      isDiskFull: namespace !== SYSTEM_NAMESPACE && isQuorumOutOfSpace(this.deps, this.regions),
       issue: (floor: number) => (clock.tooFarAhead(floor) ? 0 : issuer.issue(floor)),
     });
   }

@@ -112,6 +112,7 @@ class ScriptedMember {
     clock: this.#clock,
     topology: this.#topology as object,
     disk: this.#disk,
+    isDiskFull: (member) => member === 1 && this.#settings["puts"] === "DISKFULL",
     timers: new Timers(this.#time, { wakeAt: () => undefined }),
     operations: new SlotTable<AnyOperation>(),
     limits: { ...DEFAULT_LIMITS, bulkBytesMin: 500, maxValueBytes: 1_000, proposersMax: 1 },

@@ -82,6 +82,8 @@ export interface CoordinatorDeps extends OperationDeps {
   /** True while this member recovers lost data and serves no requests. */
   readonly isRecovering: () => boolean;
   readonly disk: { readonly isStalled: boolean };
+  /** Whether the disk of this member, or of a connected peer, is down to its reserve. Such a replica misses new writes. */
+  readonly isDiskFull: (member: MemberId) => boolean;
   /** Hybrid clock value of the last purge request (tombstone GC, ADR 27) that this member received. */
   readonly lastPurgeClock: () => number;
   /** Returns `OK`, or the reason why this member cannot store a record now. */

@@ -10,6 +10,7 @@ import { WATCH_AFTER_MS } from "../../replication/replica/probes.ts";
 import { replicasOf } from "../../algorithms/ring/placement.ts";
 import { encodeCount } from "../../wire/encode.ts";
 import { type CoordinatorDeps, CoordinatorOperation, type KeyCounts } from "../operation/coordination.ts";
+import { fullDisksLast } from "../operation/disk-space.ts";
 import type { CountHandler } from "../request/request.ts";
 
 export interface CountRequest {
@@ -149,7 +150,7 @@ export class CountOperation extends CoordinatorOperation {
 
   #nextReplica(partition: number): MemberId | undefined {
     const { topology, peers, probes, self } = this.deps;
-    const able = replicasOf(topology, this.#request.n, partition).filter(
+    const able = fullDisksLast(this.deps, replicasOf(topology, this.#request.n, partition)).filter(
       (member) => !this.#passedOver.has(member) && (member === self || peers.reachable(member)),
     );
     return able.find((member) => !probes.isSlow(member)) ?? able[0];
