@@ -1,6 +1,6 @@
 /** `npm run bench -- members` and `availability`: the real core in the simulator, in a large cluster and under single faults. */
 import type { Command } from "commander";
-import { availabilityRows } from "../members/availability.ts";
+import { AVAILABILITY_HEADS, availabilityRows } from "../members/availability.ts";
 import { memberRows } from "../members/growth.ts";
 import { OUTAGE_HEADS, outageRows } from "../faults/region-outages.ts";
 import { progress } from "../processes/progress.ts";
@@ -44,10 +44,9 @@ export function addAvailability(program: Command): void {
     )
     .option("--write", "write the table into docs/guarantees.md")
     .action((_own: unknown, command: Command) => {
-      const heads = ["fault", "requests", "failed", "acknowledged writes lost"];
       const flags = command.optsWithGlobals<MembersFlags>();
       if (flags.outages === true) print("outages", OUTAGE_HEADS, outageRows(), flags);
-      else print("availability", heads, availabilityRows(), flags);
+      else print("availability", AVAILABILITY_HEADS, availabilityRows(), flags);
     });
 }
 

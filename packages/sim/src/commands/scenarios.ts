@@ -2,6 +2,7 @@
 import * as core from "@kvorum/core";
 import { backupScenario } from "../scenarios/backups.ts";
 import { tombstoneGcScenario } from "../scenarios/tombstone-gc.ts";
+import { grayFailureScenario } from "../scenarios/gray-failures.ts";
 import { majorityScenario } from "../scenarios/majority.ts";
 import { membershipScenario } from "../scenarios/members.ts";
 import { mergeScenario } from "../scenarios/merge.ts";
@@ -13,6 +14,7 @@ import { print } from "./print.ts";
 export const STRESS_SCENARIOS: Readonly<Record<string, (seed: number, code: CoreCode) => readonly string[]>> =
   {
     backups: backupScenario,
+    "gray-failures": grayFailureScenario,
     "tombstone-gc": tombstoneGcScenario,
     majority: majorityScenario,
     members: membershipScenario,

@@ -13,6 +13,8 @@ export class ReadFailure {
   /** Keys whose read failed and which the member has not overwritten yet. */
   #unread: Bytes[] = [];
   #failures = 0;
+  /** When set, every read that finds a row fails, as on a disk that is dying. */
+  failsAll = false;
 
   get failures(): number {
     return this.#failures;
@@ -35,6 +37,7 @@ export class ReadFailure {
 
   /** Disarms the planted failure. */
   clear(): void {
+    this.failsAll = false;
     this.#key = null;
     this.#value = null;
   }
@@ -52,11 +55,12 @@ export class ReadFailure {
 
   /** Wraps `handler` so that the planted failure can replace a read's result. Returns `handler` itself if nothing is planted. */
   between(handler: EngineHandler): EngineHandler {
-    return this.#key === null ? handler : new FailingReadHandler(this, handler);
+    return this.#key === null && !this.failsAll ? handler : new FailingReadHandler(this, handler);
   }
 
   /** Whether the read that returned these rows must fail. Also updates the state of the planted failure. */
   takes(keys: readonly Bytes[], values: readonly (Bytes | null)[]): boolean {
+    if (this.failsAll) return values.some((value) => value !== null);
     const planted = this.#key;
     const wanted = this.#value;
     if (planted === null || wanted === null) return false;

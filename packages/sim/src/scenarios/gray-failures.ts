@@ -1,0 +1,254 @@
+/**
+ * Checks that a sick member, zone or region is no worse than a dead one. The same load runs twice: once while that part of the cluster
+ * has a gray failure (it runs, but not correctly), and once while it is switched off. In each namespace and for each kind of request, the
+ * healthy members must not fail more requests in the first run than in the second, and no acknowledged write may be lost.
+ */
+import { DEFAULT_LIMITS, type MemberId, Prng } from "@kvorum/core";
+import type { CoreCode } from "../environment/core-code.ts";
+import type { DiskCopy } from "../environment/disk.ts";
+import { pickFrom } from "../environment/draws.ts";
+import type { SimCluster } from "../environment/sim-cluster.ts";
+import type { SimMember } from "../environment/sim-member.ts";
+import { infoOf } from "../environment/topology.ts";
+import { type LoadRequest, MixedLoad, REQUEST_KINDS, describeRequest } from "./mixed-load.ts";
+import { CALM_NETWORK, Script } from "./script.ts";
+
+interface FaultContext {
+  readonly sim: SimCluster;
+  readonly healthy: readonly MemberId[];
+  /** A snapshot of the member's disk that lacks its latest writes. */
+  readonly snapshot: DiskCopy;
+}
+
+type Fault = (member: SimMember, context: FaultContext) => void;
+
+const [MINUTE_MS, HOUR_MS] = [60_000, 3_600_000];
+
+/** Applies `change` while the member is stopped. */
+function restarted(change: Fault): Fault {
+  return (member, context) => {
+    member.kill();
+    change(member, context);
+    member.boot();
+  };
+}
+
+/** Each fault ends after `SICK_MS` while the load continues, so the correction of a wrong clock is checked as well. */
+const GRAY_FAILURES = {
+  "the process hangs": (member) => member.pause(),
+  "the disk is down to its reserve": (member) => (member.isAtReserve = true),
+  "the disk is completely full": ({ disk }) => (disk.isFull = true),
+  "the disk hangs": ({ disk }) => disk.hang("all"),
+  "fsyncs hang": ({ disk }) => disk.hang("syncs"),
+  "disk reads hang": ({ disk }) => disk.hang("reads"),
+  "the disk is very slow": ({ disk }) => (disk.slowness = 3_000),
+  "disk reads fail": ({ disk }) => (disk.misread.failsAll = true),
+  "fsyncs fail, and the process keeps restarting": (member, { sim }) => {
+    const onDue = (): void => (member.process === null ? member.boot() : member.disk.failNext("datasync"));
+    for (let ms = 0; ms < SICK_MS; ms += 500) sim.scheduler.after(1_000 * ms, { onDue }, 0);
+  },
+  "the disk is rolled back to a snapshot": restarted(({ disk }, { snapshot }) =>
+    disk.restoreSnapshot(snapshot),
+  ),
+  "the disk is rolled back, and the network returns later": restarted(
+    ({ id, disk }, { sim, healthy, snapshot }) => {
+      disk.restoreSnapshot(snapshot);
+      for (const other of healthy) sim.cut(id, other);
+    },
+  ),
+  "the disk is replaced by an empty one": restarted(({ disk }) => disk.lose()),
+  "the clock is a minute slow at startup": restarted((member) => member.stepClock(-MINUTE_MS)),
+  "the clock is a minute fast at startup": restarted((member) => member.stepClock(MINUTE_MS)),
+  "the clock is 8 seconds fast at startup": restarted((member) => member.stepClock(8_000)),
+  "the clock jumps back an hour": (member) => member.stepClock(-HOUR_MS),
+  "the clock jumps ahead an hour": (member) => member.stepClock(HOUR_MS),
+  "outgoing packets are lost": ({ id }, { sim, healthy }) => {
+    for (const other of healthy) sim.network.cut(id, other);
+  },
+  "packets to every second member are lost": ({ id }, { sim, healthy }) => {
+    for (const other of healthy.filter((_, at) => at % 2 === 0)) sim.network.cut(id, other);
+  },
+  "incoming packets are lost": ({ id }, { sim, healthy }) => {
+    for (const other of healthy) sim.network.cut(other, id);
+  },
+} satisfies Record<string, Fault>;
+
+export type GrayFailure = keyof typeof GRAY_FAILURES;
+export const GRAY_FAILURE_NAMES = Object.keys(GRAY_FAILURES) as GrayFailure[];
+
+/** A cluster, and the part of it that fails. */
+export interface GraySetup {
+  readonly seed: number;
+  readonly regions: number;
+  readonly membersPerRegion: number;
+  readonly part: "member" | "zone" | "region";
+  /** A member of the failing part. The region of member 1 decides the conditional writes under `siblings` and `lww`. */
+  readonly member: MemberId;
+}
+
+/** The setups of the availability table in docs/guarantees.md. */
+export const GRAY_SETUPS = {
+  "a member": { seed: 1, regions: 1, membersPerRegion: 3, part: "member", member: 1 },
+  "a zone": { seed: 2, regions: 1, membersPerRegion: 6, part: "zone", member: 2 },
+  "one of two regions": { seed: 3, regions: 2, membersPerRegion: 3, part: "region", member: 4 },
+  "the deciding region of three": { seed: 4, regions: 3, membersPerRegion: 3, part: "region", member: 1 },
+} satisfies Record<string, GraySetup>;
+
+export interface GrayResult {
+  /** The requests that were sent to healthy members after the fault began. */
+  readonly requests: readonly LoadRequest[];
+  readonly lostWrites: readonly string[];
+  /** Every violation of the property, including the lost writes. */
+  readonly problems: readonly string[];
+}
+
+/** A fault outlasts the requests that begin with it. */
+const SICK_MS = DEFAULT_LIMITS.requestTimeoutMs + 1_500;
+const RECOVERY_MS = 2_500;
+const REPLICATION_MS = 1_000;
+/** Longer than a clock that was a minute fast needs for real time to catch up. */
+const SETTLING_MS_MAX = 90_000;
+
+const POLICIES = ["siblings", "lww", "merge", "strong"] as const;
+/** The record cache is small, so that requests read from the disk. */
+const LIMITS = {
+  ...DEFAULT_LIMITS,
+  scrubIntervalMs: 0,
+  valueCacheBytesMax: 8_192,
+  contextCacheEntriesMax: 32,
+};
+
+class GrayRun {
+  readonly sim: SimCluster;
+  readonly load: MixedLoad;
+  readonly #sick: readonly MemberId[];
+  readonly #healthy: readonly MemberId[];
+  #beganUs = 0;
+
+  constructor(code: CoreCode, { seed, regions, membersPerRegion, part, member }: GraySetup) {
+    const namespaces = POLICIES.slice(1).map((policy) => ({ name: policy, policy, n: 3 }));
+    const network = { ...CALM_NETWORK, farUs: 20_000 };
+    const change = {
+      regions,
+      replicas: 3,
+      partitions: 16,
+      namespaces,
+      network,
+      limits: LIMITS,
+      segmentBytes: 1 << 18,
+    };
+    const script = new Script({ members: regions * membersPerRegion, seed, code, change });
+    const { sim } = script;
+    const zoneOf = (id: MemberId): string => infoOf(sim.options, id).zone;
+    const region = sim.regionOf(member);
+    this.#sick = { member: [member], zone: region.filter((id) => zoneOf(id) === zoneOf(member)), region }[
+      part
+    ];
+    this.#healthy = sim.ids.filter((id) => !this.#sick.includes(id));
+    this.sim = sim;
+    this.load = new MixedLoad(sim, seed);
+    script.form();
+    if (regions > 2) this.#decideByMajority();
+  }
+
+  #decideByMajority(): void {
+    const { sim } = this;
+    const regions = (sim.topology.regions ?? []).map(({ name }) => name);
+    const request = { kind: "decide", namespace: POLICIES.indexOf("strong") + 1, regions } as const;
+    let code = "";
+    sim.pass(REPLICATION_MS);
+    sim.member(1).process?.api?.changeMembers(request, 5_000, (ended) => (code = ended));
+    if (!sim.passUntil(SETTLING_MS_MAX, () => code === "OK" && sim.isSettled(sim.ids)))
+      throw new Error(`a majority of the regions did not take over: ${code}`);
+  }
+
+  /** Writes all keys, injects `fault` once they are replicated, and runs the load. */
+  runWith(fault: Fault): void {
+    const { sim, load } = this;
+    load.createSessions(this.#healthy[0] ?? 1);
+    load.writeAll(this.#sick);
+    sim.pass(REPLICATION_MS);
+    const snapshots = this.#sick.map((id) => [sim.member(id), sim.member(id).disk.copy()] as const);
+    load.writeAll(this.#sick);
+    sim.pass(REPLICATION_MS);
+    this.#beganUs = sim.scheduler.nowUs;
+    for (const [member, snapshot] of snapshots) fault(member, { sim, healthy: this.#healthy, snapshot });
+    load.run(SICK_MS);
+  }
+
+  /** Runs the rest of the load, and returns the requests that healthy members have received since the fault began. */
+  finish(): LoadRequest[] {
+    this.load.run(RECOVERY_MS);
+    const requests = this.load.requests.filter(
+      ({ member, sentUs }) => sentUs >= this.#beganUs && this.#healthy.includes(member),
+    );
+    this.sim.passUntil(SICK_MS, () => requests.every(({ code }) => code !== null));
+    return requests;
+  }
+
+  /** Checks the keys at a healthy member and at a sick one, until repair has had time to deliver every write. */
+  lostWrites(mayConflict: boolean): string[] {
+    const { sim, load } = this;
+    const endUs = sim.scheduler.nowUs + 1_000 * SETTLING_MS_MAX;
+    const readers = [this.#healthy[0] ?? 1, this.#sick[0] ?? 1];
+    if (!sim.passUntil(SETTLING_MS_MAX, () => sim.isFullyUp(sim.ids))) return ["the cluster did not recover"];
+    for (;;) {
+      sim.pass(REPLICATION_MS);
+      const lost = readers.flatMap((member) => load.lostWrites(member, mayConflict));
+      if (lost.length === 0 || sim.scheduler.nowUs > endUs) return lost;
+    }
+  }
+}
+
+/** Returns the requests that healthy members receive while the failing part is switched off. */
+export function runSwitchedOff(code: CoreCode, setup: GraySetup): readonly LoadRequest[] {
+  const run = new GrayRun(code, setup);
+  run.runWith((member) => member.powerCut());
+  return run.finish();
+}
+
+/** `baseline` is the result of `runSwitchedOff`, which several failures of one setup can share. */
+export function runGrayFailure(
+  code: CoreCode,
+  setup: GraySetup,
+  failure: GrayFailure,
+  baseline = runSwitchedOff(code, setup),
+): GrayResult {
+  const run = new GrayRun(code, setup);
+  run.runWith(GRAY_FAILURES[failure]);
+  run.sim.healAll();
+  for (const member of run.sim.members) member.isAtReserve = false;
+  const requests = run.finish();
+  const worse = POLICIES.flatMap((policy, index) =>
+    REQUEST_KINDS.flatMap((kind) => {
+      const [failed = [], allowed = []] = [requests, baseline].map((all) =>
+        all.filter((each) => each.namespace === index + 1 && each.kind === kind && each.failure !== ""),
+      );
+      const [example] = failed;
+      if (example === undefined || failed.length <= allowed.length) return [];
+      const counts = `${failed.length} ${kind} requests failed under ${policy}, but ${allowed.length} with the ${setup.part} switched off`;
+      return [`${counts}; for example, ${describeRequest(example)}`];
+    }),
+  );
+  // Writes can conflict only if a whole region is out of touch with the others.
+  const lostWrites = run.lostWrites(setup.part === "region");
+  return { requests, lostWrites, problems: [...worse, ...lostWrites] };
+}
+
+/** Runs one gray failure in a random cluster, and returns a description of each problem. Consecutive seeds cover all failures. */
+export function grayFailureScenario(seed: number, code: CoreCode): readonly string[] {
+  const random = new Prng(seed);
+  const part = pickFrom(random, ["member", "zone", "region"] as const);
+  const regions = pickFrom(random, part === "region" ? [2, 2, 3, 3, 4] : [1, 1, 2, 3]);
+  const membersPerRegion = part === "zone" ? 6 : pickFrom(random, [3, 3, 4]);
+  const setup = {
+    seed,
+    regions,
+    membersPerRegion,
+    part,
+    member: 1 + random.below(regions * membersPerRegion),
+  };
+  const failure = GRAY_FAILURE_NAMES[seed % GRAY_FAILURE_NAMES.length] ?? "the disk hangs";
+  const { problems } = runGrayFailure(code, setup, failure);
+  return problems.length === 0 ? [] : [`${failure}: ${JSON.stringify(setup)}`, ...problems];
+}

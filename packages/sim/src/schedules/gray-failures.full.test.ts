@@ -1,0 +1,43 @@
+/** A sick member, zone or region is no worse than a dead one. `scenarios/gray-failures.ts` defines the property. */
+import * as core from "@kvorum/core";
+import { IS_NIGHTLY } from "@kvorum/testkit";
+import { describe, expect, test } from "vitest";
+import {
+  GRAY_FAILURE_NAMES,
+  GRAY_SETUPS,
+  type GrayFailure,
+  runGrayFailure,
+  runSwitchedOff,
+} from "../scenarios/gray-failures.ts";
+import type { LoadRequest } from "../scenarios/mixed-load.ts";
+
+/** The nightly set runs every failure in every setup. */
+const IN_GATE: Readonly<Record<string, readonly GrayFailure[]>> = {
+  "a member": GRAY_FAILURE_NAMES,
+  "a zone": ["fsyncs hang"],
+  "one of two regions": ["the clock is a minute slow at startup", "the clock jumps ahead an hour"],
+  "the deciding region of three": [
+    "the disk is down to its reserve",
+    "the disk is rolled back, and the network returns later",
+  ],
+};
+
+describe.each(Object.entries(GRAY_SETUPS))(
+  "%s does no more harm than if it were switched off",
+  (name, setup) => {
+    let baseline: readonly LoadRequest[] | undefined;
+    test.each(IS_NIGHTLY ? GRAY_FAILURE_NAMES : (IN_GATE[name] ?? []))("when %s", (failure) => {
+      baseline ??= runSwitchedOff(core, setup);
+      // Without this check, a fault that also breaks the baseline would go unnoticed.
+      expect(baseline.filter((each) => each.failure !== "" && !mayFail(setup.part, each))).toEqual([]);
+      expect(runGrayFailure(core, setup, failure, baseline).problems).toEqual([]);
+    });
+  },
+);
+
+/** Only a request that needs a particular region may fail: a write to each region, or one that a single region decides. */
+function mayFail(part: string, { command, kind, namespace }: LoadRequest): boolean {
+  const isDecidedByOneRegion =
+    namespace <= 2 && (kind !== "plain" || command === "DEL") && kind !== "scanning";
+  return part === "region" && (command === "PUT to each region" || isDecidedByOneRegion);
+}
