@@ -3,6 +3,7 @@ import * as core from "@kvorum/core";
 import { backupScenario } from "../scenarios/backups.ts";
 import { duelScenario } from "../scenarios/duels.ts";
 import { tombstoneGcScenario } from "../scenarios/tombstone-gc.ts";
+import { grayFailureScenario } from "../scenarios/gray-failures.ts";
 import { majorityScenario } from "../scenarios/majority.ts";
 import { membershipScenario } from "../scenarios/members.ts";
 import { mergeScenario } from "../scenarios/merge.ts";
@@ -15,6 +16,7 @@ export const STRESS_SCENARIOS: Readonly<Record<string, (seed: number, code: Core
   {
     backups: backupScenario,
     duels: duelScenario,
+    "gray-failures": grayFailureScenario,
     "tombstone-gc": tombstoneGcScenario,
     majority: majorityScenario,
     members: membershipScenario,
