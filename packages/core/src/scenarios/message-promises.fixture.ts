@@ -161,6 +161,8 @@ const CALLS_WITHOUT_PROMISES = new Set([
   "FreeExpired",
   "ReportReady",
   "ShareRevocations",
+  // The reply is about connections, which a power failure closes too.
+  "FencePeers",
   // The reply rests on the votes, which are checked.
   "ProposeTopology",
 ]);

@@ -113,6 +113,7 @@ class Run {
     this.#repeat(["ChildDigests reply", "HasNoOrphanedData reply", "FetchUsers reply"], () =>
       this.#restoreOldCopy(),
     );
+    this.#repeat(["FencePeers reply"], () => this.#wipeInIsolatedRegion());
     this.#repeat(["FreeExpired reply"], () => this.#expireDuringOutage());
     this.#repeat(["Purge reply"], () => this.#purge());
     if (this.problems.size > 0) return;
@@ -261,6 +262,19 @@ class Run {
     // A recovering member has no quorum, so it asks its peers for the users.
     this.#api(6)?.users.watch({ saved: null, versionOf: () => 0, onChanged: ignore });
     this.#sim.pass(3_000);
+  }
+
+  /** The new disk is slow, so that the member could reconnect before the end of its recovery is synced. */
+  #wipeInIsolatedRegion(): void {
+    const member = this.#sim.member(7);
+    this.#sim.isolate(FAR);
+    member.restore(null);
+    member.boot();
+    member.disk.slowness = 20;
+    this.#sim.pass(3_000);
+    this.#sim.healLinks(this.#sim.ids);
+    this.#settle();
+    member.disk.heal();
   }
 
   /** Expired values are freed separately only while tombstone GC waits for a member. */

@@ -80,5 +80,16 @@ testPlanted(
       problem: /(Hello|Probed|Prepare) promises/,
       patches: [patch(METADATA, 'writer.copy(), "fsync"', 'writer.copy(), "os"')],
     },
+    {
+      bug: "a recovery ends before its fsync",
+      problem: /serves before the end of its recovery/,
+      patches: [
+        patch(
+          "membership/recovery/recovery.ts",
+          "issuer.saveNow(() => this.#onEndSaved());",
+          "issuer.saveNow(() => {}); this.#onEndSaved();",
+        ),
+      ],
+    },
   ].map((planted) => ({ ...planted, run })),
 );
