@@ -40,7 +40,7 @@ export class Switches {
   /** @param {number} index @param {string} original @param {string} mutated @param {number} a @param {number} b */
   operator(index, original, mutated, a, b) {
     // Dividing a bigint by zero would throw, even while the mutation is switched off.
-    const other = mutated === "/" && Number(b) === 0 ? Infinity : OPERATORS[mutated]?.(a, b);
+    const other = mutated === "/" && String(b) === "0" ? Infinity : OPERATORS[mutated]?.(a, b);
     return this.value(index, other, OPERATORS[original]?.(a, b));
   }
 

@@ -193,7 +193,9 @@ export class MessagePromises {
   #to = 0;
 
   readonly #promises: Promises = {
-    onHello: ({ directoryId }) => this.#require(({ directory }) => directory.directoryId === directoryId),
+    // A recovering member may announce its new ID early: after a power failure, it detects its loss again.
+    onHello: ({ directoryId, isRecovering }) =>
+      this.#require(({ directory }) => isRecovering || directory.directoryId === directoryId),
     onPing: (_echo, issued) => this.#requireCeiling(issued),
     onPong: (_echo, issued) => this.#requireCeiling(issued),
     onProbed: (_peer, _frame, _counts, ceiling) => this.#requireCeiling(ceiling),
