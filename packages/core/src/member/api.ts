@@ -1,4 +1,5 @@
 /** The interface of a member for frontends and the command line. `Member` implements it. */
+import type { RegionSkew } from "../cluster/peers/wall-clocks.ts";
 import type { Bytes } from "../base/bytes.ts";
 import type { UserList } from "../access/user-list.ts";
 import type { Revocations } from "../cluster/topology/revocations.ts";
@@ -179,8 +180,10 @@ export interface ClockStatus {
   /** How far the hybrid clock, which orders writes, is ahead of `nowMs`. It follows the member whose clock is furthest ahead. */
   readonly aheadMs: number;
   readonly driftRejections: number;
-  /** True while this member coordinates no writes because its clock is too far ahead of its peers' clocks. */
+  /** True while this member coordinates no writes because its clock is too far ahead of most clocks in its region. */
   readonly suspended: boolean;
+  /** The other regions whose wall clocks differ from those of this region by a second or more. */
+  readonly skews: readonly RegionSkew[];
 }
 
 export interface MemberCounters {

@@ -26,6 +26,7 @@ import type {
 } from "../coordinator/request/request.ts";
 import type { VerifyRequest, VerifyHandler } from "../coordinator/request/verify.ts";
 import type { ChangeEnded } from "../membership/moves/proposal.ts";
+import { RELAY_SLACK_MS } from "../cluster/peers/peer-clocks.ts";
 import { PeerLinks } from "../cluster/peers/links.ts";
 import type { PeerEvents } from "../cluster/peers/links-deps.ts";
 import type { MemberId } from "../model/member.ts";
@@ -102,7 +103,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.topology = topology;
     this.limits = limits;
     this.#deps = deps;
-    this.#clock = new HybridClock(deps.clock, limits.maxClockDriftMs, deps.memory.ceiling);
+    this.#clock = new HybridClock(deps.clock, limits.maxClockDriftMs + RELAY_SLACK_MS, deps.memory.ceiling);
     this.#timers = new Timers(deps.clock, deps.alarm);
     this.#stalls = new StallWatch(deps.clock.monoMs(), deps.limits.pingEveryMs);
     this.#disk = new DiskWatch({ ...deps, onChange: (isStalled) => this.#onDisk(isStalled) });
@@ -113,6 +114,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       probes: this.#probes,
       coordinator: this.#coordinator,
       calls: coordination.calls,
+      clocks: this.#links.clocks,
     }));
     this.revocations = new Revocations(topology, deps.revocations, (rows) => saveRevocations(storage, rows));
     this.#links = this.#newLinks();

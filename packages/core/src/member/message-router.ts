@@ -3,6 +3,7 @@
  * wait for them.
  */
 import type { SlotTable } from "../base/slot-table.ts";
+import type { PeerClocks } from "../cluster/peers/peer-clocks.ts";
 import type { Calls } from "../replication/calls/calls.ts";
 import type { Coordinator } from "../coordinator/coordinator.ts";
 import type { CasAcceptor } from "../replication/replica/cas-acceptor.ts";
@@ -24,6 +25,7 @@ export interface Receivers {
   readonly probes: Probes;
   readonly coordinator: Coordinator;
   readonly calls: Calls;
+  readonly clocks: PeerClocks;
 }
 
 /**
@@ -31,6 +33,7 @@ export interface Receivers {
  * links, which need this handler.
  */
 export function routeMessages(operations: SlotTable<AnyOperation>, deps: () => Receivers): MessageHandler {
+  const local = (deadline: number): number => deps().clocks.localDeadline(deadline);
   return {
     // A replicated record is merged even if it arrives a little after its deadline: another replica has it already, so
     // this one will need it too.
@@ -43,11 +46,11 @@ export function routeMessages(operations: SlotTable<AnyOperation>, deps: () => R
     onProbe: (peer, frame) => deps().probes.onProbe(peer, frame),
     onProbed: (peer, frame, counts, ceiling) => deps().probes.onProbed(peer, frame, counts, ceiling),
     onRead: (peer, id, deadline, metadataOnly, latest, storageKey) =>
-      deps().replica.onRead(peer, id, deadline, metadataOnly, latest, storageKey),
+      deps().replica.onRead(peer, id, local(deadline), metadataOnly, latest, storageKey),
     onReadReply: (peer, id, code, metadataOnly, bytes) =>
       operations.get(id)?.onReadReply(peer, code, metadataOnly, bytes),
     onWrite: (peer, id, deadline, flags, namespace, w, expiryMs, key, value, token) =>
-      deps().coordinator.onWrite(peer, id, deadline, {
+      deps().coordinator.onWrite(peer, id, local(deadline), {
         kind: (flags & WRITE_DELETE) === 0 ? "put" : "delete",
         namespace,
         key,
@@ -64,20 +67,21 @@ export function routeMessages(operations: SlotTable<AnyOperation>, deps: () => R
     onWritten: (peer, id, code, existed, text, receipt) =>
       operations.get(id)?.onWritten(peer, code, existed, text, receipt),
     onCount: (peer, id, deadline, namespace, partitions) =>
-      deps().coordinator.onCount(peer, id, deadline, namespace, partitions),
+      deps().coordinator.onCount(peer, id, local(deadline), namespace, partitions),
     onCounted: (peer, id, code, keys) => operations.get(id)?.onCounted(peer, code, keys),
     onScan: (peer, id, deadline, namespace, rows, slotEnd, from) =>
-      deps().replica.onScan(peer, id, deadline, namespace, rows, slotEnd, from),
+      deps().replica.onScan(peer, id, local(deadline), namespace, rows, slotEnd, from),
     onScanned: (peer, id, code, next, rows) => operations.get(id)?.onScanned(peer, code, next, rows),
     onCall: (...message) => deps().calls.onCall(...message),
     onCallReply: (peer, id, code, body) => operations.get(id)?.onCallReply(peer, code, body),
     onPrepare: (peer, id, deadline, ballot, storageKey, metadata) =>
-      deps().acceptor.onPrepare(peer, id, deadline, ballot, storageKey, metadata),
+      deps().acceptor.onPrepare(peer, id, local(deadline), ballot, storageKey, metadata),
     onPrepared: (peer, id, code, reply) => operations.get(id)?.onPrepared(peer, code, reply),
     onAccept: (peer, id, deadline, flags, storageKey, proposal) =>
-      deps().acceptor.onAccept(peer, id, deadline, flags, storageKey, proposal),
+      deps().acceptor.onAccept(peer, id, local(deadline), flags, storageKey, proposal),
     onAccepted: (peer, id, code, promised) => operations.get(id)?.onAccepted(peer, code, promised),
-    onConditional: (...message) => deps().coordinator.onConditional(...message),
+    onConditional: (peer, id, deadline, request, envelope) =>
+      deps().coordinator.onConditional(peer, id, local(deadline), request, envelope),
     onConditionalDone: (peer, id, outcome) => operations.get(id)?.onConditionalDone(peer, outcome),
   };
 }

@@ -51,7 +51,7 @@ export function memberStatus(sources: StatusSources): MemberStatus {
       .map((member) => peerStatus(links, member.id, member.name)),
     storage,
     disk: sources.disk,
-    clock: clockStatus(clock, links.clockSuspended()),
+    clock: clockStatus(clock, links),
     counters: {
       ...counters,
       failures: Object.fromEntries(counters.failures),
@@ -76,9 +76,15 @@ export function memberStatus(sources: StatusSources): MemberStatus {
   };
 }
 
-function clockStatus(clock: HybridClock, suspended: boolean): ClockStatus {
+function clockStatus(clock: HybridClock, { clocks }: PeerLinks): ClockStatus {
   const nowMs = clock.nowMs();
-  return { nowMs, aheadMs: clock.readingMs() - nowMs, driftRejections: clock.driftRejections, suspended };
+  return {
+    nowMs,
+    aheadMs: clock.readingMs() - nowMs,
+    driftRejections: clock.driftRejections,
+    suspended: clocks.isSuspended,
+    skews: clocks.skews(),
+  };
 }
 
 function peerStatus(links: PeerLinks, id: MemberId, name: string): PeerStatus {
@@ -88,6 +94,6 @@ function peerStatus(links: PeerLinks, id: MemberId, name: string): PeerStatus {
     state: links.state(id),
     reason: links.reason(id),
     roundTripMs: links.roundTripMs(id),
-    clockOffsetMs: links.clockOffsetMs(id),
+    clockOffsetMs: links.clocks.offsetMs(id),
   };
 }

@@ -218,7 +218,12 @@ const status = z.object({
   storage: z.object({ journalBytes: number }),
   /** `stall` describes the operation that the member's disk has not completed. Empty unless the disk has stalled. */
   disk: z.object({ stall: text }),
-  clock: z.object({ suspended: z.boolean(), nowMs: number }),
+  clock: z.object({
+    suspended: z.boolean(),
+    nowMs: number,
+    /** Other regions whose clocks differ from those of the member's region (`RegionSkew` in core). Absent in 1.0.0-beta.2. */
+    skews: list(z.object({ region: text, offsetMs: number, changed: text })).optional(),
+  }),
   counters: z.object({
     gets: number,
     puts: number,

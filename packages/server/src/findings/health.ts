@@ -1,5 +1,6 @@
 /** Finds problems in the status of all members, the most urgent first. */
 import type { AdminAnswers, MemberRow } from "../admin/answers.ts";
+import { clockErrors, clockWarnings, isClockRefusal } from "./clocks.ts";
 import { groupedBy, levelOf } from "./member-groups.ts";
 import { readersOf } from "./readers.ts";
 import { bytesText, durationText } from "./units.ts";
@@ -30,8 +31,6 @@ export interface Health {
 /** Warn if free disk space is below this fraction of the disk, or below `FREE_BYTES_MIN`. */
 const FREE_SHARE_MIN = 0.1;
 const FREE_BYTES_MIN = 1024 ** 3;
-/** Warn at this clock offset, a tenth of the default offset at which members refuse each other. */
-const CLOCK_OFFSET_MS = 1_000;
 
 /** Warn if an unavailable member has blocked tombstone GC for longer than this. */
 const BLOCKED_MS_MAX = 86_400_000;
@@ -55,6 +54,7 @@ export function healthOf(seen: readonly ObservedMember[]): Health {
   const effects = [
     ...texts,
     ...seen.flatMap((one) => (silent.has(one) ? [] : memberErrors(one, views.get(one.member.name) ?? []))),
+    ...clockErrors(seen),
     ...refusedLinks(seen),
     ...silentLinks(seen),
   ];
@@ -67,6 +67,7 @@ export function healthOf(seen: readonly ObservedMember[]): Health {
   return {
     errors: [...effects.filter((text) => !isNamed || !text.includes(TOPOLOGIES_DIFFER)), ...cause],
     warnings: [
+      ...clockWarnings(seen, Date.now()),
       ...seen.flatMap(memberWarnings),
       ...backlogs(seen),
       ...readers.warnings,
@@ -172,7 +173,8 @@ function refusedLinks(seen: readonly ObservedMember[]): string[] {
   for (const { member, status } of seen) {
     for (const { name, state, reason } of status?.peers ?? []) {
       const key = `${name}\0${reason}`;
-      if (state === "refused" && known.has(name)) by.set(key, [...(by.get(key) ?? []), member.name]);
+      if (state === "refused" && known.has(name) && !isClockRefusal(reason))
+        by.set(key, [...(by.get(key) ?? []), member.name]);
     }
   }
   return [...by].map(([key, names]) => {
@@ -272,7 +274,6 @@ function memberWarnings({ member: { name, arriving, leaving }, status }: Observe
         ]
       : [];
   const found: string[] = [];
-  const { peers } = status;
   const { diskFreeBytes: free, diskTotalBytes: total } = status.process;
   const { corruptRecords } = status.counters;
   const { overflowed } = status.conflicts;
@@ -294,10 +295,6 @@ function memberWarnings({ member: { name, arriving, leaving }, status }: Observe
         "is permanently lost, remove it: kvorum member remove NAME --lost",
     );
   found.push(...goalsOf(name, status), ...notVerified(name, status), ...certificateEnd(name, status));
-  for (const { name: peer, state, clockOffsetMs } of peers) {
-    if (state === "up" && clockOffsetMs >= CLOCK_OFFSET_MS)
-      found.push(`the clock on ${peer} is ${durationText(clockOffsetMs)} ahead of the clock on ${name}`);
-  }
   return found;
 }
 

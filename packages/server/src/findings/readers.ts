@@ -29,12 +29,12 @@ export function readersOf(
   readonly warnings: string[];
   readonly ok: string[];
 } {
-  const nowMs = Math.max(...results.map(({ status }) => status.clock.nowMs));
-  const ago = (ms: number): string => `${durationText(Math.max(0, nowMs - ms))} ago`;
   const [warnings, ok]: [string[], string[]] = [[], []];
   for (const region of regions) {
     const where = regions.length === 1 ? "" : ` of ${region}`;
     const statuses = results.filter((each) => each.region === region).map(({ status }) => status);
+    const nowMs = Math.max(...statuses.map(({ clock }) => clock.nowMs));
+    const ago = (ms: number): string => `${durationText(Math.max(0, nowMs - ms))} ago`;
     const backups = statuses.flatMap((status) => status.backups);
     for (const baseName of new Set(backups.map(({ name }) => PART.exec(name)?.[1] ?? name))) {
       const own = backups.filter(({ name }) => (PART.exec(name)?.[1] ?? name) === baseName);

@@ -54,7 +54,7 @@ export function trimmed(status: StatusRow, missed: readonly string[]): StatusRow
     ...[
       ...exchanges,
       ...first(peers.filter(({ name }) => !up.has(name))),
-      ...peers.toSorted((a, b) => b.clockOffsetMs - a.clockOffsetMs).slice(0, 2),
+      ...peers.toSorted((a, b) => Math.abs(b.clockOffsetMs) - Math.abs(a.clockOffsetMs)).slice(0, 2),
     ].map(({ name }) => name),
   ]);
   const goals = maintenance.goals.map((goal) => ({

@@ -93,6 +93,13 @@ export class Outcomes {
     return this.#members.get(requester)?.byId.get(id) ?? null;
   }
 
+  /** The member whose client made the write with this clock; null if its outcome has been dropped. */
+  requesterOf(clock: number): MemberId | null {
+    for (const [requester, { byId }] of this.#members)
+      for (const outcome of byId.values()) if (outcome.clock === clock) return requester;
+    return null;
+  }
+
   /** Whether a request that the member has sent after `id` has changed the key. */
   hasWriteAfter(requester: MemberId, id: number): boolean {
     return [...(this.#members.get(requester)?.byId ?? [])].some(

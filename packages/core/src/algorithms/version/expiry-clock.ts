@@ -1,16 +1,30 @@
 /**
- * The clock by which values expire: this member's wall clock, clamped to the range in which most members' wall clocks
- * lie. So a single wrong clock changes no time to live, not even at its own member. The hybrid clock would not work
+ * The clock by which values expire: this member's wall clock, clamped to the range in which most of its region's wall
+ * clocks lie. So a single wrong clock changes no time to live, not even at its own member. The hybrid clock would not work
  * here, because it follows the member that is furthest ahead.
  *
  * A value that has expired at one member must not be live at another. So every frame carries the sender's latest
  * reading, and the receiver advances to it. This applies up to `EXPIRY_AHEAD_MS`; beyond that, one of the two clocks
  * must be wrong.
+ *
+ * If the region's clocks are stepped away from those of another region, the step is ignored, and the time continues by the
+ * monotonic clock (ADR 101).
  */
+import type { MemberId } from "../../model/member.ts";
 import type { Clock } from "../../ports/clock.ts";
 
 /** How far the expiry clock may run ahead of the majority's wall-clock time. */
 export const EXPIRY_AHEAD_MS = 500;
+
+/** The clocks of the other members, as far as this member knows them. */
+export interface OtherClocks {
+  /** Whether a step of this region's time is a mistake. Both arguments are offsets from the monotonic clock. */
+  contradict(fromMs: number, toMs: number): boolean;
+  /** The expiry clock of a member in another region minus ours, in ms. 0 for other members, or within `EXPIRY_AHEAD_MS`. */
+  regionOffsetMs(member: MemberId): number;
+  /** The time of the slowest region minus ours, in ms; never positive. */
+  slowestOffsetMs(): number;
+}
 
 export class ExpiryClock {
   readonly #clock: Clock;
@@ -18,11 +32,28 @@ export class ExpiryClock {
   #lowMs = -Infinity;
   #highMs = Infinity;
   #latestMs = 0;
+  /** The region's time, and the median that was last found to be a mistake, as offsets from the monotonic clock. */
+  #acceptedMs: number;
+  #ignoredMs = Infinity;
+  #others: OtherClocks = { contradict: () => false, regionOffsetMs: () => 0, slowestOffsetMs: () => 0 };
   /** Number of wall clocks that the bounds are based on, including this member's. */
   clocks = 1;
 
   constructor(clock: Clock) {
     this.#clock = clock;
+    this.#acceptedMs = clock.wallMs() - clock.monoMs();
+  }
+
+  compareWith(others: OtherClocks): void {
+    this.#others = others;
+  }
+
+  /** See `OtherClocks.regionOffsetMs`. */
+  readonly regionOffsetMs = (member: MemberId): number => this.#others.regionOffsetMs(member);
+
+  /** The time of the region that is furthest behind, in whole ms since 1970. */
+  slowestRegionMs(): number {
+    return this.nowMs() + this.#others.slowestOffsetMs();
   }
 
   /**
@@ -52,11 +83,24 @@ export class ExpiryClock {
     this.clocks = clocks;
     this.#lowMs = lowMs;
     this.#highMs = highMs;
+    this.#ignoredMs = Infinity;
   }
 
   #majorityMs(): number {
     const monoMs = this.#clock.monoMs();
     const atLeast = Math.max(this.#clock.wallMs(), monoMs + this.#lowMs);
-    return Math.floor(Math.min(atLeast, monoMs + this.#highMs));
+    const medianMs = Math.min(atLeast, monoMs + this.#highMs);
+    if (this.#isMistake(medianMs - monoMs)) return Math.floor(monoMs + this.#acceptedMs);
+    this.#acceptedMs = medianMs - monoMs;
+    return Math.floor(medianMs);
+  }
+
+  #isMistake(offsetMs: number): boolean {
+    if (Math.abs(offsetMs - this.#acceptedMs) <= EXPIRY_AHEAD_MS) return false;
+    // Every request reads this clock, so the verdict is kept until there is news of the other clocks.
+    if (Math.abs(offsetMs - this.#ignoredMs) <= EXPIRY_AHEAD_MS) return true;
+    const isMistake = this.#others.contradict(this.#acceptedMs, offsetMs);
+    this.#ignoredMs = isMistake ? offsetMs : Infinity;
+    return isMistake;
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Hybrid logical clock: one safe integer, `(ms since 2020) * 4096 + counter`, good until 2089 as a double.
- * It follows the machine's monotonic time from where the wall clock stood at start, so steps of the wall clock
- * change nothing while a member runs, and every timestamp it issues is above every timestamp it has seen.
+ * It follows the machine's monotonic time from where the wall clock stood at start, so a step of the wall clock changes
+ * nothing unless `adjust` is called. Every timestamp it issues is above every timestamp it has seen.
  * Kulkarni, Demirbas et al., "Logical Physical Clocks", OPODIS 2014.
  *
  * Over restarts it is kept increasing by a *ceiling*: nothing is issued above the persisted ceiling, and a restart
@@ -35,7 +35,7 @@ export class HybridClock {
   readonly expiry: ExpiryClock;
   readonly #clock: Clock;
   readonly #driftMs: number;
-  readonly #anchorMs: number;
+  #anchorMs: number;
   readonly #bootMs: number;
   #last: number;
   #ceiling: number;
@@ -67,6 +67,18 @@ export class HybridClock {
   /** `reading()` in whole ms since 1970, for computing the age of data that is stamped with a hybrid clock. */
   readingMs(): number {
     return msOfHlc(this.reading());
+  }
+
+  /** This member's own time, without adopted clocks, in ms since 1970. */
+  physicalMs(): number {
+    return this.#anchorMs + this.#clock.monoMs();
+  }
+
+  /** Moves this member's own time. After a move back, the reading stands still until that time has caught up. */
+  adjust(byMs: number): void {
+    assert(Number.isFinite(byMs), "a clock is adjusted by a finite amount");
+    this.#last = this.reading();
+    this.#anchorMs += byMs;
   }
 
   /** The highest timestamp issued since this process started; 0 if none was. */
@@ -112,6 +124,11 @@ export class HybridClock {
     return msOfHlc(clock) - Math.max(this.#clock.wallMs(), msOfHlc(this.#physical()), this.#bootMs);
   }
 
+  /** Counts a clock that the caller has rejected by a stricter rule than that of `observe`. */
+  countRejection(): void {
+    this.#refusals++;
+  }
+
   /** Adopts a clock received from a peer or client. Returns false, and adopts nothing, if it is too far ahead. */
   observe(clock: number): boolean {
     if (clock <= this.#last) return true;
@@ -144,6 +161,6 @@ export class HybridClock {
   }
 
   #physical(): number {
-    return hlcOfMs(this.#anchorMs + this.#clock.monoMs());
+    return hlcOfMs(this.physicalMs());
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Detects that this member's own clock is wrong: it is far ahead of most of its peers. The member then stops
- * coordinating writes until the clocks agree again, because its dots would win over everything that others write.
+ * Tracks the peers' hybrid clocks, and detects that this member's own is wrong: it is far ahead of most of its region. The member then
+ * stops coordinating writes until the clocks agree again, because its dots would win over everything that others write.
  */
 import type { MemberId } from "../../model/member.ts";
 
@@ -8,34 +8,50 @@ import type { MemberId } from "../../model/member.ts";
 const VALID_MS = 60_000;
 
 export class ClockWatch {
-  readonly #peers: () => number;
-  readonly #neighbors: () => readonly MemberId[];
   readonly #maxClockDriftMs: number;
+  #neighbors: ReadonlySet<MemberId> = new Set();
   /** The peers whose clock was far behind ours in their last sample, with the time of that sample. */
   readonly #behindMs = new Map<MemberId, number>();
+  /** Each peer's latest reading, minus our monotonic clock at its arrival. */
+  readonly #readingsMs = new Map<MemberId, number>();
 
-  /** `peers` returns the number of other members, and `neighbors` those of them that are in this region. */
-  constructor(peers: () => number, neighbors: () => readonly MemberId[], maxClockDriftMs: number) {
-    this.#peers = peers;
-    this.#neighbors = neighbors;
+  constructor(maxClockDriftMs: number) {
     this.#maxClockDriftMs = maxClockDriftMs;
   }
 
-  /** Records a sample of a peer's clock. `offsetMs` is the peer's clock minus ours. */
-  note(peer: MemberId, offsetMs: number, nowMs: number): void {
+  /** Sets the active peers in this region and in other regions, and forgets the clocks of all other members. */
+  setPeers(neighbors: ReadonlySet<MemberId>, remote: ReadonlySet<MemberId>): void {
+    this.#neighbors = neighbors;
+    for (const samples of [this.#behindMs, this.#readingsMs])
+      for (const id of samples.keys()) if (!neighbors.has(id) && !remote.has(id)) samples.delete(id);
+  }
+
+  /** Records that a peer's clock read `readingMs` (since 1970). `offsetMs` is the peer's clock minus ours. */
+  note(peer: MemberId, readingMs: number, offsetMs: number, nowMs: number): void {
+    this.#readingsMs.set(peer, readingMs - nowMs);
     if (-offsetMs > this.#maxClockDriftMs) this.#behindMs.set(peer, nowMs);
     else this.#behindMs.delete(peer);
   }
 
   /**
-   * Whether our clock is more than `maxClockDriftMs` ahead of a majority of the other members. A majority of this region suffices,
-   * because other regions may be partitioned. A single neighbor does not, because its own clock may be the wrong one.
+   * Whether our clock is more than `maxClockDriftMs` ahead of a majority of this region's members. Other regions have no vote,
+   * because the clocks of a region share a time source and fail together.
    */
   ahead(nowMs: number): boolean {
     if (this.#behindMs.size === 0) return false;
-    const isBehind = (peer: MemberId): boolean => nowMs - (this.#behindMs.get(peer) ?? -Infinity) <= VALID_MS;
-    if ([...this.#behindMs.keys()].filter(isBehind).length * 2 > this.#peers()) return true;
-    const neighbors = this.#neighbors();
-    return neighbors.length > 1 && neighbors.filter(isBehind).length * 2 > neighbors.length;
+    const behind = [...this.#behindMs].filter(
+      ([id, atMs]) => this.#neighbors.has(id) && nowMs - atMs <= VALID_MS,
+    );
+    return behind.length * 2 > this.#neighbors.size + 1;
+  }
+
+  /** Whether any peer's clock was more than `maxClockDriftMs` behind ours in its last sample. */
+  get isAnyBehind(): boolean {
+    return this.#behindMs.size > 0;
+  }
+
+  /** The time that the fastest peer's clock should show by now, in ms since 1970; `-Infinity` before the first sample. */
+  fastestMs(nowMs: number): number {
+    return Math.max(...this.#readingsMs.values()) + nowMs;
   }
 }

@@ -110,6 +110,8 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   /** Epoch of the last topology that we announced to the peer. */
   announcedEpoch: Epoch = 0;
   frameWallMs = 0;
+  /** The sender's expiry clock in that frame, in ms since 1970. */
+  frameExpiryMs = 0;
   /** Serial number of this link's latest outgoing frame, counted across all links of this member. */
   openFrame = 0;
   readonly #deps: LinkDeps;

@@ -12,7 +12,6 @@ import type { EventLevel } from "../../ports/events.ts";
 import type { LinkChannel, LinkId, LinkInputs, PeerCertificate } from "../../ports/transport.ts";
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
 import { partnersOf } from "../../algorithms/ring/placement.ts";
-import { localMembers } from "../../algorithms/ring/regions.ts";
 import { lastIdOf, topologyText } from "../../algorithms/ring/topology-text.ts";
 import { lostAmong } from "../topology/lost-replicas.ts";
 import {
@@ -70,7 +69,7 @@ export class PeerLinks
   readonly #authorizer: PeerAuthorizer;
   readonly #heartbeat: Heartbeat;
   readonly #notices: Notices;
-  readonly #clocks: PeerClocks;
+  readonly clocks: PeerClocks;
   /** Links with a frame that was opened in this event-loop iteration. */
   readonly #written: PeerLink[] = [];
   /** The current topology's text, encoded; null until it is needed. */
@@ -88,10 +87,9 @@ export class PeerLinks
     const { self, topology, limits, hlc, timers, transport, events, memory, handler, random } = deps;
     this.#deps = deps;
     this.#memory = new PeerStateStore(memory);
+    this.clocks = new PeerClocks(deps);
     this.#matchPeers();
     this.#notices = new Notices(events);
-    const neighbors = (): MemberId[] => localMembers(topology).flatMap(({ id }) => (id === self ? [] : [id]));
-    this.#clocks = new PeerClocks(deps, () => this.peers.size, neighbors);
     this.#heartbeat = new Heartbeat(limits, timers, { [Symbol.iterator]: () => this.peers.values() }, this);
     this.#authorizer = new PeerAuthorizer({
       ...deps,
@@ -242,14 +240,9 @@ export class PeerLinks
       .map(({ id }) => id);
   }
 
-  /** The peer's wall clock minus ours, in ms; 0 when unknown. */
-  clockOffsetMs(peer: MemberId): number {
-    return this.#clocks.offsetMs(peer);
-  }
-
-  /** Whether our clock is far ahead of most other members' clocks. While it is, this member must not coordinate writes. */
+  /** Whether our clock is far ahead of most clocks in this region. While it is, this member must not coordinate writes. */
   clockSuspended(): boolean {
-    return this.#clocks.isSuspended;
+    return this.clocks.isSuspended;
   }
 
   /** Links to peers that are not known to have adopted our topology yet. */
@@ -339,6 +332,7 @@ export class PeerLinks
     const { self, topology } = this.#deps;
     const ids = new Set(topology.members.map(({ id }) => id));
     this.lost = lostAmong(topology.members);
+    this.clocks.setMembers(topology.members);
     for (const { id, links, dialers } of this.peers.values()) {
       if (ids.has(id)) continue;
       for (const link of [links.foreground, links.bulk])
@@ -415,11 +409,12 @@ export class PeerLinks
     this.frameEpoch = epoch;
     link.frameClock = clock;
     link.frameWallMs = header.wallMs;
+    link.frameExpiryMs = header.judgedMs;
     link.frameCommit = round;
     link.frameAheadMs = (clock - hlc.reading()) / HLC_TICKS;
     if (link.phase === "hello" || link.phase === "comparing") return true;
     this.peers.get(link.peer)?.recordCommit(link.session, round);
-    this.#clocks.onFrame(link);
+    this.clocks.onFrame(link);
     if (!this.adoptClock(link)) return false;
     hlc.expiry.observe(header.judgedMs);
     return true;
@@ -458,7 +453,7 @@ export class PeerLinks
     if (peer === undefined || link.channel !== "foreground" || roundTripMs < 0) return;
     peer.roundTripMs.add(roundTripMs);
     peer.fastestMs = Math.min(peer.fastestMs, roundTripMs);
-    this.#clocks.onAnswer(link, roundTripMs);
+    this.clocks.onAnswer(link, roundTripMs);
     // A long-delayed pong does not clear the suspicion: the peer may have died since sending it.
     if (!peer.suspect || roundTripMs > this.#deps.limits.suspectAfterMs) return;
     peer.suspect = false;
@@ -522,11 +517,11 @@ export class PeerLinks
     const peer = this.peers.get(link.peer);
     if (peer === undefined) return false;
     if (link.phase === "hello") this.noteClock(link);
-    if (!this.#deps.hlc.observe(link.frameClock)) {
-      this.#clocks.onAhead(peer.id, link.frameAheadMs);
-      const aheadMs = Math.round(this.#deps.hlc.aheadMs(link.frameClock) / 100) * 100;
+    const rejectedMs = this.clocks.adopt(link);
+    if (rejectedMs > 0) {
+      const aheadMs = Math.round(rejectedMs / 100) * 100;
       const { maxClockDriftMs } = this.#deps.limits;
-      const text = `the clock of ${peer.title} is ${aheadMs} ms ahead of this member's clock (the limit is ${maxClockDriftMs} ms): check time synchronization. If the peer's clock is already correct, the cause is future timestamps in the peer's stored data: either wait for real time to catch up or restart the peer with an empty directory`;
+      const text = `the clock of ${peer.title} is ${aheadMs} ms ahead of this member's clock (the limit is ${maxClockDriftMs} ms): check time synchronization on both machines, and keep their data directories. They reconnect automatically once their clocks and timestamps agree`;
       const fields = { peer: peer.id, aheadMs };
       this.#notices.note(this.#nowMs(), "error", "clock-drift", peer.id, text, fields);
       this.#handshake.refuse(link, "CLOCK", text);
@@ -536,7 +531,7 @@ export class PeerLinks
   }
 
   noteClock(link: PeerLink): void {
-    if (this.peers.has(link.peer)) this.#clocks.onFirstFrame(link);
+    if (this.peers.has(link.peer)) this.clocks.onFirstFrame(link);
   }
 
   attach(link: PeerLink): void {
@@ -616,7 +611,7 @@ export class PeerLinks
     }
     this.#authorizer.onBeat();
     this.#handshake.resumeConfirmed();
-    this.#clocks.onBeat(this.peers.values());
+    this.clocks.onBeat(this.peers.values());
     this.#deps.addresses.saveIfDirty();
     this.announceTopology(Math.max(this.#adoptedMs, nowMs - 2 * this.#deps.limits.pingEveryMs));
   }

@@ -1,18 +1,33 @@
 /**
  * Collects samples of peers' clocks from the links, to detect that this member's hybrid clock is wrong (`ClockWatch`)
- * and to find the median wall clock (`WallClocks`).
+ * and to find the median wall clock (`WallClocks`). Decides which clocks to adopt, and when the hybrid clock follows a
+ * correction of the wall clock (ADR 101).
  */
-import type { Limits } from "../../model/limits.ts";
-import type { MemberId } from "../../model/member.ts";
+import { type Limits, marginMsOf } from "../../model/limits.ts";
+import { type MemberId, type MemberInfo, isActive, memberOf } from "../../model/member.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Events } from "../../ports/events.ts";
-import type { HybridClock } from "../../algorithms/version/hlc.ts";
+import { HLC_TICKS, type HybridClock, hlcOfMs, msOfHlc } from "../../algorithms/version/hlc.ts";
 import { ClockWatch } from "./clock-watch.ts";
 import type { PeerLink } from "./link.ts";
 import type { Peer } from "./peer.ts";
-import { WallClocks } from "./wall-clocks.ts";
+import { type RegionSkew, WallClocks } from "./wall-clocks.ts";
+
+/**
+ * How far beyond `maxClockDriftMs` a timestamp may be if its sender only passes it on. Without this slack, a member that has just
+ * accepted a clock near the limit would be rejected by a neighbor whose own clock is a millisecond slower.
+ */
+export const RELAY_SLACK_MS = 1_000;
+
+/** The hybrid clock is not adjusted while it is within this distance of the wall clock. */
+const TOLERANCE_MS = 500;
+
+/** Adopting a clock that is further ahead than this is a leap, which peers are given `LEAP_SPREAD_MS` to learn of. */
+const LEAP_MS_MIN = 500;
+const LEAP_SPREAD_MS = 1_000;
 
 interface PeerClocksDeps {
+  readonly self: MemberId;
   readonly clock: Clock;
   readonly hlc: HybridClock;
   readonly limits: Limits;
@@ -20,18 +35,40 @@ interface PeerClocksDeps {
 }
 
 export class PeerClocks {
-  /** True while our clock is far ahead of most other members' clocks. This member must then not coordinate writes. */
+  /** True while our clock is far ahead of most clocks in this region. This member must then not coordinate writes. */
   isSuspended = false;
   readonly #deps: PeerClocksDeps;
   readonly #watch: ClockWatch;
   readonly #wallClocks: WallClocks;
+  /** The active peers in this region, and in other regions. */
+  #neighbors: ReadonlySet<MemberId> = new Set();
+  #remote: ReadonlySet<MemberId> = new Set();
+  /** The size of the hybrid clock's recent leaps, and the monotonic time until which they extend deadlines. */
+  #leapMs = 0;
+  #leapEndsMs = -Infinity;
+  /** The hybrid clock of the frame that is being handled. */
+  #frameClock = 0;
 
-  /** `ClockWatch` describes `peers` and `neighbors`. */
-  constructor(deps: PeerClocksDeps, peers: () => number, neighbors: () => readonly MemberId[]) {
+  constructor(deps: PeerClocksDeps) {
     const { clock, hlc, limits, events } = deps;
     this.#deps = deps;
-    this.#watch = new ClockWatch(peers, neighbors, limits.maxClockDriftMs);
-    this.#wallClocks = new WallClocks(clock, hlc.expiry, events);
+    this.#watch = new ClockWatch(limits.maxClockDriftMs);
+    this.#wallClocks = new WallClocks(clock, hlc.expiry, events, limits.maxClockDriftMs);
+  }
+
+  /** Must be called with the members of each new topology. The clocks of members that have left or are lost no longer count. */
+  setMembers(members: readonly MemberInfo[]): void {
+    const { self } = this.#deps;
+    const here = memberOf({ members }, self)?.region ?? "";
+    const peers = members.filter((member) => member.id !== self && isActive(member));
+    this.#neighbors = new Set(peers.filter(({ region }) => region === here).map(({ id }) => id));
+    this.#remote = new Set(peers.filter(({ region }) => region !== here).map(({ id }) => id));
+    this.#watch.setPeers(this.#neighbors, this.#remote);
+    this.#wallClocks.setPeers(here, new Map(peers.map(({ id, region }) => [id, region])));
+  }
+
+  skews(): RegionSkew[] {
+    return this.#wallClocks.skews();
   }
 
   /** A peer's wall clock minus ours, in ms; 0 when unknown. */
@@ -39,32 +76,103 @@ export class PeerClocks {
     return this.#wallClocks.offsetMs(peer);
   }
 
-  onFrame(link: PeerLink): void {
-    this.#wallClocks.note(link.peer, link.frameWallMs, link.openedMs);
+  /** Samples the peer's clocks from the current frame, which was sent after the monotonic time `sinceMs`. */
+  onFrame(link: PeerLink, sinceMs = link.openedMs): void {
+    this.#wallClocks.note(link.peer, link.frameWallMs, link.frameExpiryMs, sinceMs);
   }
 
   /** Samples the peer's clocks from the first frame of a link. */
   onFirstFrame(link: PeerLink): void {
-    this.onAhead(link.peer, link.frameAheadMs);
+    this.#noteHybridClock(link, 0);
     // On an accepted link the age of this sample is unbounded: the caller's first frame may have waited long before we read it.
-    this.#wallClocks.note(link.peer, link.frameWallMs, link.dialed ? link.openedMs : -Infinity);
+    this.onFrame(link, link.dialed ? link.openedMs : -Infinity);
   }
 
   /** Samples the peer's clocks from the current frame, which answers a ping sent `roundTripMs` ago. */
   onAnswer(link: PeerLink, roundTripMs: number): void {
-    this.#wallClocks.note(link.peer, link.frameWallMs, this.#deps.clock.monoMs() - roundTripMs);
-    this.onAhead(link.peer, link.frameAheadMs + roundTripMs / 2);
+    this.onFrame(link, this.#deps.clock.monoMs() - roundTripMs);
+    this.#noteHybridClock(link, roundTripMs / 2);
   }
 
-  /** Records a sample: `aheadMs` is the peer's hybrid clock minus ours. */
-  onAhead(peer: MemberId, aheadMs: number): void {
-    this.#watch.note(peer, aheadMs, this.#deps.clock.monoMs());
-    this.#checkOwnClock();
+  /** Adopts the hybrid clock of the current frame and returns 0. If the peer must be rejected, returns how many ms it is ahead. */
+  adopt(link: PeerLink): number {
+    const { hlc, limits } = this.#deps;
+    const aheadMs = this.#ownAheadMs(link);
+    if (aheadMs > limits.maxClockDriftMs) hlc.countRejection();
+    else if (hlc.observe(link.frameClock)) {
+      this.#frameClock = link.frameClock;
+      if (link.frameAheadMs > LEAP_MS_MIN) this.#noteLeap(link.frameAheadMs);
+      return 0;
+    }
+    this.#noteHybridClock(link, 0);
+    return Math.max(aheadMs, hlc.aheadMs(link.frameClock));
+  }
+
+  /**
+   * Converts a deadline in the current frame to our hybrid clock. If that clock has just leaped and the sender's has not, the
+   * deadline moves with it. Otherwise a member that joins with a fast clock would end the requests in flight between all others.
+   */
+  localDeadline(deadline: number): number {
+    const { clock, hlc } = this.#deps;
+    if (this.#leapMs === 0 || clock.monoMs() > this.#leapEndsMs) return deadline;
+    return deadline + Math.min(this.#leapMs * HLC_TICKS, hlc.reading() - this.#frameClock);
   }
 
   onBeat(peers: Iterable<Peer>): void {
+    if (this.#deps.clock.monoMs() > this.#leapEndsMs) this.#leapMs = 0;
     this.#checkOwnClock();
     this.#wallClocks.compare(peers);
+    this.#followCorrection();
+  }
+
+  /** How far the sender of the current frame is ahead by its own time, as opposed to a timestamp that it has adopted from others. */
+  #ownAheadMs({ peer, phase, frameClock, frameAheadMs, frameWallMs, frameExpiryMs }: PeerLink): number {
+    const { hlc } = this.#deps;
+    const isNew = phase === "hello";
+    // Connected neighbors settle on one expiry clock by themselves, but regions do not.
+    const expiryAheadMs = isNew || this.#remote.has(peer) ? frameExpiryMs - hlc.expiry.nowMs() : 0;
+    if (frameAheadMs <= 0) return expiryAheadMs;
+    return Math.max(
+      expiryAheadMs,
+      hlc.aheadMs(isNew ? frameClock : Math.min(frameClock, hlcOfMs(frameWallMs))),
+    );
+  }
+
+  #noteLeap(byMs: number): void {
+    const { clock, limits } = this.#deps;
+    // Backups and tombstone GC allow a write only this much longer than its timeout.
+    this.#leapMs = Math.min(this.#leapMs + Math.ceil(byMs), marginMsOf(limits) - limits.timeoutMsMax);
+    this.#leapEndsMs = clock.monoMs() + LEAP_SPREAD_MS;
+  }
+
+  #noteHybridClock({ peer, frameClock, frameAheadMs }: PeerLink, delayMs: number): void {
+    this.#watch.note(peer, msOfHlc(frameClock), frameAheadMs + delayMs, this.#deps.clock.monoMs());
+    this.#checkOwnClock();
+  }
+
+  /**
+   * Moves the hybrid clock toward the wall clock, as far as the region's time agrees. A timestamp cannot be taken back, so a step
+   * that may be a mistake is not followed: the clock advances only to a time that a peer has reached.
+   */
+  #followCorrection(): void {
+    const { clock, hlc, limits } = this.#deps;
+    const [wallMs, regionMs, physicalMs] = [clock.wallMs(), hlc.expiry.nowMs(), hlc.physicalMs()];
+    const behindMs = Math.min(wallMs, regionMs) - physicalMs;
+    const aheadMs = physicalMs - Math.max(wallMs, regionMs);
+    if (behindMs > TOLERANCE_MS) {
+      const confirmedMs = this.#hasStartedIsolated
+        ? behindMs
+        : this.#watch.fastestMs(clock.monoMs()) - physicalMs;
+      if (confirmedMs > TOLERANCE_MS) hlc.adjust(Math.min(behindMs, confirmedMs));
+    } else if (aheadMs > TOLERANCE_MS && (aheadMs <= 2 * limits.maxClockDriftMs || this.#watch.isAnyBehind))
+      // Deadlines depend on this clock, so it runs at half speed instead of standing still.
+      hlc.adjust(-Math.min(aheadMs, limits.pingEveryMs / 2));
+  }
+
+  /** Whether only this region has been heard from since the start. Its current time is then as credible as its time at the start. */
+  get #hasStartedIsolated(): boolean {
+    const knowsMostNeighbors = this.#deps.hlc.expiry.clocks * 2 > this.#neighbors.size + 1;
+    return this.#remote.size > 0 && !this.#wallClocks.knowsOtherRegion && knowsMostNeighbors;
   }
 
   #checkOwnClock(): void {
@@ -73,8 +181,8 @@ export class PeerClocks {
     if (isAhead === this.isSuspended) return;
     this.isSuspended = isAhead;
     const text = isAhead
-      ? `this member's clock is more than ${limits.maxClockDriftMs} ms ahead of most other members, so the member has stopped coordinating writes; correct the clock and restart the member`
-      : "this member's clock is back in sync with most other members";
+      ? `this member's clock is more than ${limits.maxClockDriftMs} ms ahead of most members of its region, so the member has stopped coordinating writes; correct the clock and restart the member`
+      : "this member's clock is back in sync with most members of its region";
     events.event(isAhead ? "error" : "info", isAhead ? "clock-suspended" : "clock-resumed", text, {});
   }
 }

@@ -12,15 +12,30 @@ class Clocks {
   readonly clock = new ManualClock(NOON, 10_000);
   readonly expiry = new ExpiryClock(this.clock);
   readonly told: (readonly [string, unknown])[] = [];
-  readonly walls = new WallClocks(this.clock, this.expiry, {
-    event: (_level, name, _text, fields: EventFields) => void this.told.push([name, fields["offsetMs"]]),
-    fatal: () => undefined,
-  });
+  readonly walls = new WallClocks(
+    this.clock,
+    this.expiry,
+    {
+      event: (_level, name, _text, fields: EventFields) => void this.told.push([name, fields["offsetMs"]]),
+      fatal: () => undefined,
+    },
+    10_000,
+  );
+
+  constructor() {
+    this.place(...PEERS.map(() => "here"));
+  }
+
+  /** Sets the regions of the active peers, from member 2 on. */
+  place(...regions: readonly string[]): void {
+    this.walls.setPeers("here", new Map(regions.map((region, at) => [at + 2, region])));
+  }
 
   /** Simulates a reply from a peer whose clock is `aheadMs` ahead, read halfway through a round trip of `roundTripMs`. */
   answers(peer: number, aheadMs: number, roundTripMs = 0): void {
     const { wall, mono } = this.clock;
-    this.walls.note(peer, Math.floor(wall + aheadMs - roundTripMs / 2), mono - roundTripMs);
+    const readingMs = Math.floor(wall + aheadMs - roundTripMs / 2);
+    this.walls.note(peer, readingMs, readingMs, mono - roundTripMs);
   }
 
   get offsetMs(): number {
@@ -45,6 +60,40 @@ test.each([
   for (const [i, aheadMs] of offsets.entries()) clocks.answers(i + 2, aheadMs);
   expect(clocks.offsetMs).toBe(expected);
 });
+
+test("a larger region has no say in this region's time", () => {
+  const clocks = new Clocks();
+  clocks.place("there", "there", "there");
+  for (const peer of [2, 3, 4]) clocks.answers(peer, -8_000);
+  expect(clocks.offsetMs).toBe(0);
+});
+
+test("departed members have no say in the time", () => {
+  const clocks = new Clocks();
+  for (const peer of [3, 4]) clocks.answers(peer, 8_000);
+  expect(clocks.offsetMs).toBe(8_000);
+  clocks.place("here");
+  for (const peer of [3, 4]) clocks.answers(peer, 8_000);
+  expect(clocks.offsetMs).toBe(0);
+});
+
+test.each(["here", "there", ""])(
+  "skew between regions is blamed on the one that has changed: %j",
+  (changed) => {
+    const clocks = new Clocks();
+    clocks.place("there");
+    if (changed !== "") clocks.answers(2, 0);
+    clocks.walls.compare(PEERS);
+    if (changed === "here") clocks.clock.wall -= 60_000;
+    clocks.answers(2, 60_000);
+    for (let i = 0; i < 2; i++) clocks.walls.compare(PEERS);
+    expect(clocks.walls.skews()).toEqual([{ region: "there", offsetMs: 60_000, changed }]);
+    expect(clocks.told).toEqual([["clock-skew", 60_000]]);
+    expect(clocks.expiry.nowMs()).toBe(NOON);
+    clocks.place();
+    expect(clocks.walls.skews()).toEqual([]);
+  },
+);
 
 test("an imprecise slow response does not override the estimate from a fast one", () => {
   const clocks = new Clocks();
@@ -88,14 +137,14 @@ test("drift is tracked without ever falling back to the local clock alone", () =
   for (const peer of [2, 3]) clocks.answers(peer, -8_000);
   // A frame on an hour-old link gives only a vague reading: it may have been sent at any time in that hour.
   const { wall, mono } = clocks.clock;
-  clocks.walls.note(2, wall - 8_000 + 2, mono - 3_600_000);
+  clocks.walls.note(2, wall - 8_000 + 2, wall, mono - 3_600_000);
   expect(clocks.walls.offsetMs(2)).toBeCloseTo(-7_950, -2);
   expect(clocks.offsetMs).toBeLessThan(-7_800);
 });
 
 test("a dialer's first frame does not affect expiry, because it may be stale", () => {
   const clocks = new Clocks();
-  for (const peer of [2, 3]) clocks.walls.note(peer, clocks.clock.wall - 8_000, -Infinity);
+  for (const peer of [2, 3]) clocks.walls.note(peer, clocks.clock.wall - 8_000, NOON, -Infinity);
   expect(clocks.offsetMs).toBe(0);
   expect(clocks.walls.offsetMs(2)).toBe(-8_000);
   for (const peer of [2, 3]) clocks.answers(peer, -3_000);

@@ -1,129 +1,242 @@
 /**
- * Estimates the other members' wall clocks (ADR 23). If a peer read its clock between two instants of our monotonic
- * clock, its offset is known to within that interval, however slow the network is. Every frame brings such a reading.
+ * Tracks the other members' wall clocks and expiry clocks, of which every frame brings a reading. The wall clocks of this region
+ * set its time (ADR 23). Those of other regions never move it, and only show whether a step was a mistake (ADR 101).
  */
 import type { MemberId } from "../../model/member.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { Events } from "../../ports/events.ts";
-import type { ExpiryClock } from "../../algorithms/version/expiry-clock.ts";
+import type { EventFields, Events } from "../../ports/events.ts";
+import {
+  EXPIRY_AHEAD_MS,
+  type ExpiryClock,
+  type OtherClocks,
+} from "../../algorithms/version/expiry-clock.ts";
+import {
+  type ClockBounds,
+  ClockEstimate,
+  certainOffsetMs,
+  exactly,
+  likelyMs,
+  rankedClock,
+} from "./clock-estimate.ts";
 import type { Peer } from "./peer.ts";
 
 /**
- * A peer's wall clock that differs by this much is reported. Synchronized clocks differ by milliseconds; at
- * `maxClockDriftMs` members reject each other.
+ * A wall clock that differs by this much is reported. Synchronized clocks differ by milliseconds; at `maxClockDriftMs` members
+ * reject each other.
  */
 const SKEW_WARNING_MS = 1_000;
-
-/** Allowance for clock drift: an estimate is widened by this much when a new reading contradicts it. */
-const DRIFT_MS = 100;
 
 /** With more peers than this, the median is updated at the next heartbeat: one reading hardly moves it, and sorting takes long. */
 const FEW_PEERS = 32;
 
-/** Bounds on the peer's wall clock minus our monotonic clock, in ms. */
-interface ClockEstimate {
-  lowMs: number;
-  /** `Infinity` while the only reading is from a caller's first frame, which may have waited long if this process was paused. */
-  highMs: number;
-  /** True while the peer's clock is reported as `SKEW_WARNING_MS` or more from ours. */
+/** Another region whose wall clocks differ from those of this region by a second or more. */
+export interface RegionSkew {
+  readonly region: string;
+  /** The median wall clock of that region minus that of this one, in ms. */
+  readonly offsetMs: number;
+  /** The name of the region whose clocks have changed since the two last agreed. Empty if this process never saw them agree. */
+  readonly changed: string;
+}
+
+interface PeerClock {
+  readonly region: string;
+  readonly wall: ClockEstimate;
+  readonly expiry: ClockEstimate;
+  /** True while the clock of a peer in this region is reported as skewed. */
   isSkewed: boolean;
 }
 
-export class WallClocks {
+interface OtherRegion {
+  /** Bounds on the medians of its members' clocks. */
+  readonly wall: ClockBounds;
+  readonly expiry: ClockBounds;
+  /** The median wall clock of our region, minus the monotonic clock, when the two regions last agreed. */
+  agreedMs: number | null;
+  skew: RegionSkew | null;
+}
+
+export class WallClocks implements OtherClocks {
   readonly #clock: Clock;
   readonly #expiry: ExpiryClock;
   readonly #events: Events;
-  readonly #estimates = new Map<MemberId, ClockEstimate>();
+  readonly #maxDriftMs: number;
+  #region = "";
+  #regionsOfPeers: ReadonlyMap<MemberId, string> = new Map();
+  /** The peers and other regions from which this process has had a reading. */
+  readonly #peers = new Map<MemberId, PeerClock>();
+  #regions = new Map<string, OtherRegion>();
   #isMedianStale = false;
 
-  constructor(clock: Clock, expiry: ExpiryClock, events: Events) {
+  constructor(clock: Clock, expiry: ExpiryClock, events: Events, maxClockDriftMs: number) {
     this.#clock = clock;
     this.#expiry = expiry;
     this.#events = events;
+    this.#maxDriftMs = maxClockDriftMs;
+    expiry.compareWith(this);
   }
 
-  /**
-   * Records that the peer's wall clock showed `wallMs` (whole ms) at some time between `sinceMs` and now, by our
-   * monotonic clock.
-   *
-   * A reading that contradicts the estimate replaces it, since a clock was set or has drifted. The new estimate stays
-   * about as narrow as the old one, because with a wide one this member would briefly expire values by its own clock
-   * alone.
-   */
-  note(peer: MemberId, wallMs: number, sinceMs: number): void {
-    const lowMs = wallMs - this.#clock.monoMs();
-    const highMs = wallMs + 1 - sinceMs;
-    const known = this.#estimates.get(peer);
-    if (known === undefined) this.#estimates.set(peer, { lowMs, highMs, isSkewed: false });
-    else if (lowMs > known.highMs || highMs < known.lowMs) {
-      const widthMs = known.highMs - known.lowMs + DRIFT_MS;
-      const isLater = lowMs > known.highMs;
-      known.lowMs = isLater ? lowMs : Math.max(lowMs, highMs - widthMs);
-      known.highMs = isLater ? Math.min(highMs, lowMs + widthMs) : highMs;
-    } else if (lowMs > known.lowMs || highMs < known.highMs) {
-      known.lowMs = Math.max(known.lowMs, lowMs);
-      known.highMs = Math.min(known.highMs, highMs);
-    } else return;
-    this.#isMedianStale = true;
-    if (this.#estimates.size <= FEW_PEERS) this.#keepExpiryWithin();
+  /** Sets this member's region and those of its active peers, and forgets the clocks of all other members. */
+  setPeers(region: string, regionsOfPeers: ReadonlyMap<MemberId, string>): void {
+    this.#region = region;
+    this.#regionsOfPeers = regionsOfPeers;
+    for (const id of this.#peers.keys()) if (!regionsOfPeers.has(id)) this.#peers.delete(id);
+    this.#updateMedians();
+  }
+
+  /** Records what a peer's two clocks showed, in whole ms since 1970, at some monotonic time between `sinceMs` and now. */
+  note(peer: MemberId, wallMs: number, expiryMs: number, sinceMs: number): void {
+    let known = this.#peers.get(peer);
+    if (known === undefined) {
+      const region = this.#regionsOfPeers.get(peer);
+      if (region === undefined) return;
+      known = { region, wall: new ClockEstimate(), expiry: new ClockEstimate(), isSkewed: false };
+      this.#peers.set(peer, known);
+    }
+    const nowMs = this.#clock.monoMs();
+    const hasWallChanged = known.wall.note(wallMs, sinceMs, nowMs);
+    const hasExpiryChanged = known.expiry.note(expiryMs, sinceMs, nowMs);
+    this.#isMedianStale ||= hasWallChanged || hasExpiryChanged;
+    if (hasWallChanged && this.#peers.size <= FEW_PEERS) this.#updateMedians();
   }
 
   /** Best estimate of the peer's wall clock minus ours, in ms; 0 when unknown. */
   offsetMs(peer: MemberId): number {
-    const known = this.#estimates.get(peer);
-    if (known === undefined) return 0;
-    const { lowMs, highMs } = known;
-    return (highMs === Infinity ? lowMs : (lowMs + highMs) / 2) - this.#ownMs();
+    const known = this.#peers.get(peer);
+    return known === undefined ? 0 : likelyMs(known.wall) - this.#ownMs();
   }
 
-  /** Called at each heartbeat. Logs an event for each peer whose wall clock has diverged from ours, or agrees again. */
+  get knowsOtherRegion(): boolean {
+    return this.#regions.size > 0;
+  }
+
+  skews(): RegionSkew[] {
+    return [...this.#regions.values()].flatMap(({ skew }) => skew ?? []);
+  }
+
+  contradict(fromMs: number, toMs: number): boolean {
+    const stepMs = Math.abs(toMs - fromMs);
+    const isNear = (clock: ClockBounds, ms: number): boolean =>
+      Math.abs(likelyMs(clock) - ms) < Math.min(stepMs / 2, this.#maxDriftMs);
+    // A tie normally goes to the slower half of a region, which must not let half of the clocks set the time far back.
+    const walls = [exactly(this.#ownMs()), ...this.#neighborWalls()];
+    const unchanged = walls.filter((wall) => isNear(wall, fromMs)).length;
+    if (stepMs > this.#maxDriftMs && unchanged * 2 >= walls.length) return true;
+    // A step toward a time that another member already uses is a correction.
+    if ([...this.#peers.values()].some(({ expiry }) => isNear(expiry, toMs))) return false;
+    return [...this.#regions.values()].some(({ wall }) => isNear(wall, fromMs));
+  }
+
+  regionOffsetMs(member: MemberId): number {
+    const known = this.#peers.get(member);
+    return known === undefined || known.region === this.#region ? 0 : this.#expiryOffsetMs(known.expiry);
+  }
+
+  slowestOffsetMs(): number {
+    return Math.min(0, ...[...this.#regions.values()].map(({ expiry }) => this.#expiryOffsetMs(expiry)));
+  }
+
+  /** Called at each heartbeat. Logs an event for each neighbor or other region whose clocks have diverged from ours, or agree again. */
   compare(peers: Iterable<Peer>): void {
-    if (this.#isMedianStale) this.#keepExpiryWithin();
-    const ownMs = this.#ownMs();
+    if (this.#isMedianStale) this.#updateMedians();
+    const own = exactly(this.#ownMs());
     for (const peer of peers) {
-      const { id, name } = peer;
-      const known = this.#estimates.get(id);
-      if (known === undefined) continue;
-      // Use the smallest offset that the bounds allow, so that uncertainty alone raises no warning.
-      const skewMs = Math.round(Math.max(0, known.lowMs - ownMs) + Math.min(0, known.highMs - ownMs));
-      const isSkewed = Math.abs(skewMs) >= SKEW_WARNING_MS;
+      const known = this.#peers.get(peer.id);
+      if (known?.region !== this.#region) continue;
+      const offsetMs = certainOffsetMs(known.wall, own);
+      const isSkewed = Math.abs(offsetMs) >= SKEW_WARNING_MS;
       if (isSkewed === known.isSkewed) continue;
       known.isSkewed = isSkewed;
-      const fields = { peer: id, name, offsetMs: skewMs };
-      const how = `${Math.abs(skewMs)} ms ${skewMs > 0 ? "ahead of" : "behind"} this member's clock`;
-      if (isSkewed)
-        this.#events.event(
-          "warn",
-          "clock-skew",
-          `the clock of ${peer.title} is ${how}: check time synchronization on both machines`,
-          fields,
-        );
-      else
-        this.#events.event(
-          "info",
-          "clock-skew-resolved",
-          `the clock of ${peer.title} is back in sync with this member's clock`,
-          fields,
-        );
+      const text = isSkewed
+        ? `${offsetText(offsetMs)} this member's clock: check time synchronization on ${this.#suspect(peer, offsetMs)}`
+        : "back in sync with this member's clock";
+      this.#report(isSkewed, `the clock of ${peer.title} is ${text}`, {
+        peer: peer.id,
+        name: peer.name,
+        offsetMs,
+      });
+    }
+    if (this.knowsOtherRegion) this.#compareRegions(rankedClock([own, ...this.#neighborWalls()]));
+  }
+
+  /** Names the one of two neighbors whose clock is further from the region's time. */
+  #suspect({ name }: Peer, offsetMs: number): string {
+    if (this.#expiry.clocks < 3) return "both machines";
+    const ownOffsetMs = this.#clock.wallMs() - this.#expiry.nowMs();
+    return Math.abs(ownOffsetMs) > Math.abs(ownOffsetMs + offsetMs) ? "this machine" : name;
+  }
+
+  #compareRegions(here: ClockBounds): void {
+    for (const [region, other] of this.#regions) {
+      const offsetMs = certainOffsetMs(other.wall, here);
+      const wasSkewed = other.skew !== null;
+      const subject = `the clocks of region ${region} are`;
+      if (Math.abs(offsetMs) < SKEW_WARNING_MS) {
+        if (Math.abs(likelyMs(other.wall) - likelyMs(here)) < SKEW_WARNING_MS)
+          other.agreedMs = likelyMs(here);
+        other.skew = null;
+        if (wasSkewed) this.#report(false, `${subject} back in sync with this region`, { region, offsetMs });
+        continue;
+      }
+      let changed = "";
+      if (other.agreedMs !== null)
+        changed = Math.abs(likelyMs(here) - other.agreedMs) > Math.abs(offsetMs) / 2 ? this.#region : region;
+      other.skew = { region, offsetMs, changed };
+      if (wasSkewed) continue;
+      const where = changed === "" ? "both regions" : `${changed}, whose clocks have changed`;
+      const text = `${subject} ${offsetText(offsetMs)} those of this region: check time synchronization in ${where}`;
+      this.#report(true, text, { region, offsetMs });
     }
   }
 
+  #report(isSkewed: boolean, text: string, fields: EventFields): void {
+    if (isSkewed) this.#events.event("warn", "clock-skew", text, fields);
+    else this.#events.event("info", "clock-skew-resolved", text, fields);
+  }
+
   /**
-   * Keeps the expiry clock at the median of all wall clocks, ours included. With an even count the slower middle clock
+   * Keeps the expiry clock at the median of this region's wall clocks, ours included. With an even count the slower middle clock
    * is used: a value that lives too long does less harm than a lock that two clients hold.
    */
-  #keepExpiryWithin(): void {
+  #updateMedians(): void {
     this.#isMedianStale = false;
-    const estimates = [...this.#estimates.values()].filter(({ highMs }) => highMs < Infinity);
-    const lows = estimates.map(({ lowMs }) => lowMs).toSorted((a, b) => a - b);
-    const highs = estimates.map(({ highMs }) => highMs).toSorted((a, b) => a - b);
-    const below = Math.floor(estimates.length / 2);
-    const clocks = estimates.length + 1;
-    this.#expiry.keepWithin(lows[below - 1] ?? -Infinity, highs[below] ?? Infinity, clocks);
+    const before = this.#regions;
+    const peers = [...this.#peers.values()];
+    this.#regions = new Map();
+    for (const { region } of peers) {
+      if (region === this.#region || this.#regions.has(region)) continue;
+      const members = peers.filter((peer) => peer.region === region);
+      const { agreedMs = null, skew = null } = before.get(region) ?? {};
+      const wall = rankedClock(members.map((member) => member.wall));
+      const expiry = rankedClock(members.map((member) => member.expiry));
+      this.#regions.set(region, { wall, expiry, agreedMs, skew });
+    }
+    const walls = this.#neighborWalls();
+    const below = Math.floor(walls.length / 2);
+    this.#expiry.keepWithin(
+      rankedClock(walls, below - 1).lowMs,
+      rankedClock(walls, below).highMs,
+      walls.length + 1,
+    );
+  }
+
+  #neighborWalls(): ClockBounds[] {
+    return [...this.#peers.values()]
+      .filter(({ region, wall }) => region === this.#region && wall.highMs < Infinity)
+      .map(({ wall }) => wall);
+  }
+
+  /** Small offsets count as 0, because expiry clocks that are this close advance each other with every frame. */
+  #expiryOffsetMs(expiry: ClockBounds): number {
+    const offsetMs = certainOffsetMs(expiry, exactly(this.#expiry.nowMs() - this.#clock.monoMs()));
+    return Math.abs(offsetMs) > EXPIRY_AHEAD_MS ? offsetMs : 0;
   }
 
   /** Our wall clock minus our monotonic clock. */
   #ownMs(): number {
     return this.#clock.wallMs() - this.#clock.monoMs();
   }
+}
+
+function offsetText(offsetMs: number): string {
+  return `${Math.abs(offsetMs)} ms ${offsetMs > 0 ? "ahead of" : "behind"}`;
 }

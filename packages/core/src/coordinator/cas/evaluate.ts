@@ -7,7 +7,7 @@ import type { OutcomeCode } from "../../base/outcome.ts";
 import { latin1Decode } from "../../base/utf8.ts";
 import type { Limits } from "../../model/limits.ts";
 import { hasEffects } from "../../algorithms/merge/effects.ts";
-import { CAS_MEMBER } from "../../model/member.ts";
+import { CAS_MEMBER, type MemberId } from "../../model/member.ts";
 import type { ConflictPolicy } from "../../model/namespace.ts";
 import type { Epoch, RegionId } from "../../model/topology.ts";
 import type { Ballot } from "../../algorithms/paxos/ballot.ts";
@@ -45,6 +45,8 @@ export interface BatchRules extends MergeRules {
   readonly programs: Programs;
   readonly policy: ConflictPolicy;
   readonly scope: TokenScope;
+  /** The time in a member's region minus `nowMs`. Null in a cluster of one region. */
+  readonly regionOffsetMs: ((member: MemberId) => number) | null;
   /** Epoch in which the current actor of conditional writes began. The actor is part of their dots (`algorithms/version/cas-actor.ts`). */
   readonly actorEpoch: Epoch;
   /** The deciding region (as `sharedActorRegionOf` numbers it). */

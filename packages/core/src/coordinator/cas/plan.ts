@@ -18,6 +18,7 @@ import type { Replication } from "../write/replication.ts";
 import { receiptFor } from "../write/write-outcome.ts";
 import type { ConditionalJob } from "./conditional-job.ts";
 import { actorClockIn, writeJoin } from "./merge-write.ts";
+import { atRequestTime } from "./request-time.ts";
 import { type BatchRules, type ConditionalEvaluation, evaluate } from "./evaluate.ts";
 
 /** The results of a batch of jobs, valid if Paxos chooses `record` and `outcomes`. */
@@ -35,8 +36,9 @@ export interface ProposalPlan {
    * False if nothing changes. The jobs can then be answered without an accept phase, once a majority is known to hold the record.
    */
   readonly needsRound: boolean;
-  /** The time used to judge expiry, in ms since 1970. */
+  /** The proposer's time, and the time at which each of the `evaluations` judged expiry, in ms since 1970. */
   readonly nowMs: number;
+  readonly timesMs: readonly number[];
 }
 
 /** A batch is decided without yielding to the event loop, so it ends after this much CPU time, in µs. */
@@ -62,6 +64,7 @@ export function planOf(
 ): ProposalPlan {
   const outcomes = new Outcomes(agreed, rules.oldest);
   const evaluations: ConditionalEvaluation[] = [];
+  const timesMs: number[] = [];
   // A recovery can save an acceptor row but not its record. Continuing the actor would then drop writes that another region has.
   if (actorClockIn(base, outcomes) < outcomes.actorClock) outcomes.actor = null;
   let record = base;
@@ -83,12 +86,14 @@ export function planOf(
       record = joined.record;
     }
     const known = job.isRead ? null : knownResult(job, outcomes, rules);
+    const timed = atRequestTime(rules, job.requester, record, outcomes);
     const evaluation =
       known === REFUSAL_NOT_RECORDED
-        ? reevaluate(record, job, outcomes, rules)
-        : (known ?? evaluate(record, job.request, rules, outcomes));
+        ? reevaluate(record, job, outcomes, timed)
+        : (known ?? evaluate(record, job.request, timed, outcomes));
     if (evaluation === null) break;
     evaluations.push(evaluation);
+    timesMs.push(timed.nowMs);
     costUs += evaluation.costUs ?? 0;
     needsRound ||= mustRecord || job.isProposed || evaluation.clock !== 0;
     if (known !== null || job.isRead) continue;
@@ -97,7 +102,7 @@ export function planOf(
   }
   needsRound ||= record !== base;
   outcomes.actorClock = actorClockIn(record, outcomes);
-  return { jobs, evaluations, isFull, record, outcomes, losers, needsRound, nowMs: rules.nowMs };
+  return { jobs, evaluations, isFull, record, outcomes, losers, needsRound, nowMs: rules.nowMs, timesMs };
 }
 
 /**
@@ -192,7 +197,8 @@ export function answerAll(deps: CoordinatorDeps, plan: ProposalPlan, replication
       : null;
     const record = job.envelope.carried === null ? EMPTY_BYTES : (plan.record ?? EMPTY_BYTES);
     const decisionStatus = decisionStatusOf(evaluation, replication !== null);
-    job.end({ code, text, existed, bytes, nowMs: plan.nowMs, receipt, decisionStatus, record });
+    const nowMs = plan.timesMs[i] ?? plan.nowMs;
+    job.end({ code, text, existed, bytes, nowMs, receipt, decisionStatus, record });
   }
 }
 

@@ -163,6 +163,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
       scope: { cluster: clusterHash, namespace },
       // This time is no earlier than that of any replica that answered: clocks are adopted from incoming frames.
       nowMs: clock.nowMs(),
+      regionOffsetMs: topology.regions === undefined ? null : clock.expiry.regionOffsetMs,
       actorEpoch,
       actorFloor,
       region: sharedActorRegionOf(topology),

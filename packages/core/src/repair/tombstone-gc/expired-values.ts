@@ -5,7 +5,8 @@
  * cannot bring it back.
  *
  * The change cannot be undone, so no single clock decides it. The expiry clock must be based on the clocks of most
- * members of the region, and must have shown the value as expired for an hour (`LaggedClock`).
+ * members of the region, and must have shown the value as expired for an hour (`LaggedClock`). The tombstones reach other
+ * regions, so the time of the slowest region counts.
  *
  * The first reachable replica of a slot finds the values and asks all other reachable replicas to replace them at the same
  * time, so that their hash trees stay equal. A slot is read only when values have expired in it, and at most once an
@@ -66,7 +67,7 @@ export class ExpiredValues extends Timer {
   override onTimer(nowMs: number): void {
     const { timers, clock, isRecovering } = this.#deps;
     timers.after(this, SWEEP_EVERY_MS);
-    this.#laggedClock.note(this.#knowsMostClocks() ? clock.nowMs() : 0, nowMs);
+    this.#laggedClock.note(this.#knowsMostClocks() ? clock.expiry.slowestRegionMs() : 0, nowMs);
     this.#blockers.onTick(nowMs);
     if (this.#sweep.isReading || this.#laggedClock.instantMs === 0 || isRecovering()) return;
     if (this.#blockers.longest().sinceMs === 0) return;

@@ -1,0 +1,133 @@
+/** Reports wrong clocks, and names the member or region that has them wherever the evidence allows. */
+import type { AdminAnswers, MemberRow } from "../admin/answers.ts";
+import { durationText } from "./units.ts";
+
+/** The parts of an observed member that concern clocks. */
+export interface MemberClocks {
+  readonly member: Pick<MemberRow, "name" | "region" | "state">;
+  readonly status: Pick<AdminAnswers["STATUS"], "clock" | "peers"> | null;
+}
+
+/** Warn at this clock offset, a tenth of the default offset at which members refuse each other. */
+const CLOCK_OFFSET_MS = 1_000;
+
+/** A status may be this old when it is judged, so the local clock cannot settle a smaller difference. */
+const STATUS_AGE_MS_MAX = 10_000;
+
+/** For each member or region, how far its clock is ahead of each other one that it disagrees with, in ms. */
+class Disagreements extends Map<string, Map<string, number>> {
+  add(name: string, other: string, aheadMs: number): void {
+    this.set(name, (this.get(name) ?? new Map<string, number>()).set(other, aheadMs));
+    this.set(other, (this.get(other) ?? new Map<string, number>()).set(name, -aheadMs));
+  }
+
+  /** Positive if `name` disagrees with more clocks than `other` does, and negative if with fewer. */
+  compare(name: string, other: string): number {
+    return (this.get(name)?.size ?? 0) - (this.get(other)?.size ?? 0);
+  }
+}
+
+/** Whether a link was rejected because of a clock. Release 1.0.0-beta.2 adds unsafe advice to this reason, so it is never shown. */
+export function isClockRefusal(reason: string): boolean {
+  return reason.includes("ms ahead of this member's clock");
+}
+
+/** Reports the members, or the regions, that reject each other because of their clocks. */
+export function clockErrors(seen: readonly MemberClocks[]): string[] {
+  const regions = regionsOf(seen);
+  const links = new Disagreements();
+  for (const { member, status } of seen)
+    for (const { name, state, reason } of status?.peers ?? [])
+      if (state === "refused" && isClockRefusal(reason) && regions.has(name)) links.add(member.name, name, 0);
+  const pairs = new Set<string>();
+  for (const [name, others] of links) {
+    const rest = [...others.keys()].filter(
+      (other) => (links.compare(name, other) || other.localeCompare(name)) > 0,
+    );
+    const isWholeRegion = [...regions].every(
+      ([other, region]) => region !== regions.get(name) || (links.has(other) && !others.has(other)),
+    );
+    if (isWholeRegion)
+      for (const other of rest)
+        pairs.add(
+          [name, other]
+            .map((each) => regions.get(each) ?? "")
+            .toSorted()
+            .join(" and "),
+        );
+    else if (rest.length > 0) pairs.add(`${name} and ${rest.join(", ")}`);
+  }
+  return [...pairs].map(
+    (pair) =>
+      `${pair} are disconnected because their clocks or timestamps differ by more than maxClockDriftMs; correct the wrong ` +
+      "clocks, and keep all data directories. Replication then resumes automatically. If a clock was ahead, that takes up to twice as long as it was ahead by",
+  );
+}
+
+/** Reports clocks that differ by a second or more. `nowMs` is the wall clock of the machine that has collected `seen`. */
+export function clockWarnings(seen: readonly MemberClocks[], nowMs: number): string[] {
+  return [...regionWarnings(seen, nowMs), ...memberWarnings(seen)];
+}
+
+function regionsOf(seen: readonly MemberClocks[]): Map<string, string> {
+  const active = seen.filter(({ member }) => member.state !== "lost" && member.state !== "left");
+  return new Map(active.map(({ member }) => [member.name, member.region]));
+}
+
+/** Of two members of a region, names the one that disagrees with more of the others, or else the one that is ahead. */
+function memberWarnings(seen: readonly MemberClocks[]): string[] {
+  const regions = regionsOf(seen);
+  const clocks = new Disagreements();
+  for (const { member, status } of seen)
+    for (const { name, state, clockOffsetMs } of status?.peers ?? []) {
+      // A member of an earlier release does not compare regions, so all of its peers count.
+      const isCompared = status?.clock.skews === undefined || regions.get(name) === member.region;
+      if (isCompared && (state === "up" || state === "refused") && Math.abs(clockOffsetMs) >= CLOCK_OFFSET_MS)
+        clocks.add(name, member.name, clockOffsetMs);
+    }
+  return [...clocks].flatMap(([name, others]) => {
+    const [other, aheadMs = 0] =
+      [...others].find(([each, ms]) => (clocks.compare(name, each) || ms) > 0) ?? [];
+    if (other === undefined) return [];
+    const advice = clocks.compare(name, other) > 0 ? `; check time synchronization on ${name}` : "";
+    return `the clock on ${name} is ${offsetText(aheadMs)} the clock on ${other}${advice}`;
+  });
+}
+
+function regionWarnings(seen: readonly MemberClocks[], nowMs: number): string[] {
+  const skews = seen.flatMap(({ member, status }) =>
+    (status?.clock.skews ?? []).map((skew) => ({
+      ...skew,
+      by: member.region,
+      byMs: status?.clock.nowMs ?? 0,
+    })),
+  );
+  const clocks = new Disagreements();
+  for (const { region, by, offsetMs } of skews) clocks.add(region, by, offsetMs);
+  const found = new Map<string, string>();
+  for (const { region, by, offsetMs, byMs } of skews) {
+    const pair = [region, by].toSorted();
+    if (found.has(pair.join())) continue;
+    const hasChanged = (name: string): boolean =>
+      skews.some((each) => each.changed === name && pair.includes(each.region) && pair.includes(each.by));
+    const furtherMs = Math.abs(byMs + offsetMs - nowMs) - Math.abs(byMs - nowMs);
+    // The strongest evidence comes first. A positive number speaks against `region`, and a negative one against `by`.
+    const evidence: [number, string][] = [
+      [Number(hasChanged(region)) - Number(hasChanged(by)), "have changed"],
+      [Math.abs(furtherMs) > 2 * STATUS_AGE_MS_MAX ? furtherMs : 0, "also differ from that of this machine"],
+      [clocks.compare(region, by), "also differ from those of other regions"],
+    ];
+    const [verdict = 0, why] = evidence.find(([against]) => against !== 0) ?? [];
+    const [wrong, right, aheadMs] = verdict < 0 ? [by, region, -offsetMs] : [region, by, offsetMs];
+    const where = why === undefined ? "both regions" : `${wrong}, whose clocks ${why}`;
+    found.set(
+      pair.join(),
+      `the clocks in ${wrong} are ${offsetText(aheadMs)} those in ${right}; check time synchronization in ${where}`,
+    );
+  }
+  return [...found.values()];
+}
+
+function offsetText(aheadMs: number): string {
+  return `${durationText(Math.round(Math.abs(aheadMs) / 1_000) * 1_000)} ${aheadMs > 0 ? "ahead of" : "behind"}`;
+}
