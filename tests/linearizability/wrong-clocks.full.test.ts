@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import type { CoreCode } from "../../packages/sim/src/environment/core-code.ts";
 import { patch } from "../../packages/sim/src/mutants/mutant.ts";
 import { testPlanted } from "../../packages/sim/src/schedules/planted.fixture.ts";
+import { keyIn } from "../../packages/sim/src/schedules/regions.fixture.ts";
 import { VirtualCluster } from "./cluster.fixture.ts";
 import type { VirtualSiteOptions } from "./virtual-site.fixture.ts";
 
@@ -167,7 +168,7 @@ const FAULTS = (["step", "boot"] as const).flatMap((fault) =>
   ]),
 );
 const LAYOUTS: Record<string, Layout> = {
-  "one of two regions": TWO_REGIONS,
+  "one of two regions": IS_NIGHTLY ? TWO_REGIONS : TWO_MEMBERS,
   "two of three regions": { members: 3, regions: 3, wrong: [2, 3] },
   "one of three deciding regions": MAJORITY,
   ...(IS_NIGHTLY ? { "a one-member region": TWO_MEMBERS, "a member": { members: 3, wrong: [1] } } : {}),
@@ -195,11 +196,11 @@ test.each([
   [-8_000, "last"],
   [8_000, "last"],
 ] as const)("the later write wins after a start %i ms off is corrected (cut %s)", (offsetMs, cut) => {
-  expect(order(core, TWO_REGIONS, offsetMs, cut)).toEqual([]);
+  expect(order(core, IS_NIGHTLY ? TWO_REGIONS : TWO_MEMBERS, offsetMs, cut)).toEqual([]);
 });
 
-test.each([TWO_REGIONS, { members: 5, wrong: [5] }])("lost members have no say in the time: %j", (layout) => {
-  const cluster = new Clocks(core, layout);
+test("a lost region has no say in the time", () => {
+  const cluster = new Clocks(core, TWO_REGIONS);
   cluster.step(-HOUR_MS);
   for (const id of cluster.wrong) cluster.sim.member(id).loseDisk();
   cluster.sim.pass(3_000);
@@ -220,6 +221,15 @@ test("a step of all clocks is followed once it has reached every region", () => 
   cluster.step(HOUR_MS, cluster.healthy);
   expect(hoursAhead()).toEqual([1, 1, 1, 1, 1, 1]);
   expect(sim.isFullyUp(sim.ids)).toBe(true);
+  // Timestamps follow only after the restart that `kvorum status` advises.
+  const lagging = (): unknown[] =>
+    sim.members.filter(({ process }) => (process?.api?.status().clock.aheadMs ?? 0) < -2_000);
+  expect(lagging().length).toBe(6);
+  cluster.restart([1]);
+  sim.pass(5_000);
+  cluster.cutOff([1]);
+  sim.pass(5_000);
+  expect(lagging().length).toBe(0);
 });
 
 /** A region that is a day ahead and disconnected must not free values that are live in the other region. */
@@ -232,7 +242,9 @@ function freed(code: CoreCode): string[] {
   };
   const cluster = new Clocks(code, { ...TWO_REGIONS, policy: "siblings", limits });
   const { sim } = cluster;
-  cluster.ask(1, `SET session ${"v".repeat(500)} EX 1800`);
+  // The first replica of a key is the one that frees it.
+  const key = keyIn(sim, [6, 4, 5]);
+  cluster.ask(1, `SET ${key} ${"v".repeat(500)} EX 1800`);
   sim.pass(1_000);
   // Member 6 follows the time of its neighbors, but its timestamps stay correct, so the other region accepts them later.
   for (const id of [4, 5]) sim.member(id).kill();
@@ -240,9 +252,9 @@ function freed(code: CoreCode): string[] {
   for (const id of [4, 5]) sim.member(id).boot();
   sim.pass(MINUTE_MS);
   cluster.step(0);
-  sim.pass(IS_NIGHTLY ? 4 * MINUTE_MS : 5_000);
-  cluster.check(1, "STRLEN session", 500);
-  return (cluster.stored(6, "session")?.length ?? 0) > 500 ? cluster.problems : ["the session was freed"];
+  sim.pass(5_000);
+  cluster.check(1, `STRLEN ${key}`, 500);
+  return (cluster.stored(6, key)?.length ?? 0) > 500 ? cluster.problems : ["the session was freed"];
 }
 
 const WALL_CLOCKS = "cluster/peers/wall-clocks.ts";

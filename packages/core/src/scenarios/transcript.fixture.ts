@@ -136,6 +136,10 @@ export class Transcript {
         holders.length === 0 ? "on no disk" : `on the disks of ${holders.map(({ id }) => id).join(" ")}`,
       );
     },
+    clock: ({ subject, options }) => {
+      this.#cluster.at(atOf(options)).wallOffsetMs = Number(subject.replace("h", "")) * (DAY_MS / 24);
+      this.#cluster.run(1_000);
+    },
     kill: ({ subject }) => this.#cluster.at(Number(subject)).kill(),
     leave: ({ subject }) => this.#cluster.at(Number(subject)).member?.leave(),
     start: ({ subject }) => {

@@ -221,6 +221,8 @@ const status = z.object({
   clock: z.object({
     suspended: z.boolean(),
     nowMs: number,
+    /** How far the member's timestamps are ahead of `nowMs`. */
+    aheadMs: number.optional(),
     /** Other regions whose clocks differ from those of the member's region (`RegionSkew` in core). Absent in 1.0.0-beta.2. */
     skews: list(z.object({ region: text, offsetMs: number, changed: text })).optional(),
   }),

@@ -60,13 +60,23 @@ export function clockErrors(seen: readonly MemberClocks[]): string[] {
   return [...pairs].map(
     (pair) =>
       `${pair} are disconnected because their clocks or timestamps differ by more than maxClockDriftMs; correct the wrong ` +
-      "clocks, and keep all data directories. Replication then resumes automatically. If a clock was ahead, that takes up to twice as long as it was ahead by",
+      "clocks, and keep all data directories. Replication then resumes automatically. If a clock was ahead, allow two minutes for each minute that it was ahead",
   );
 }
 
 /** Reports clocks that differ by a second or more. `nowMs` is the wall clock of the machine that has collected `seen`. */
 export function clockWarnings(seen: readonly MemberClocks[], nowMs: number): string[] {
-  return [...regionWarnings(seen, nowMs), ...memberWarnings(seen)];
+  const found = [...regionWarnings(seen, nowMs), ...memberWarnings(seen)];
+  return found.length > 0 ? found : laggingTimestamps(seen);
+}
+
+/** Timestamps do not follow a step of all clocks. A region that restarted during a partition would then win every conflict. */
+function laggingTimestamps(seen: readonly MemberClocks[]): string[] {
+  const aheadMs = Math.min(...seen.map(({ status }) => status?.clock.aheadMs ?? 0));
+  if (aheadMs > -2 * CLOCK_OFFSET_MS || new Set(regionsOf(seen).values()).size < 2) return [];
+  return [
+    `the timestamps of writes are ${offsetText(aheadMs)} the members' clocks, which were set forward; if the clocks are correct now, restart any one member`,
+  ];
 }
 
 function regionsOf(seen: readonly MemberClocks[]): Map<string, string> {

@@ -253,6 +253,7 @@ export class SimMember {
 
   stepClock(offsetMs: number): void {
     this.#note("clock", offsetMs);
+    this.process?.beforeClockStep();
     this.clock.offsetMs = offsetMs;
   }
 
@@ -285,7 +286,7 @@ export class SimProcess implements ProcessHost, ScheduledTarget, Events {
   readonly #core: CoreProcess;
   readonly #transport: SimTransport;
   readonly #clock: ProcessClock;
-  readonly #bootMs: number;
+  #bootMs: number;
   #isAlive = true;
   #isPaused = false;
   #pauses = 0;
@@ -338,7 +339,12 @@ export class SimProcess implements ProcessHost, ScheduledTarget, Events {
     return member;
   }
 
-  /** The wall-clock time at process start plus the monotonic time since. Later clock steps do not affect it. */
+  /** A member may have followed its wall clock, and then keeps counting from there even if the clock is set back. */
+  beforeClockStep(): void {
+    this.#bootMs = Math.max(this.#bootMs, this.#clock.wallMs() - this.#clock.monoMs());
+  }
+
+  /** The time that the wall clock would show if it had never been set back since the process started. */
   get countedMs(): number {
     return this.#bootMs + this.#clock.monoMs();
   }

@@ -192,10 +192,8 @@ class Scenario {
       "cut one way from the region of": () => {
         for (const a of here) for (const b of there) if (!here.includes(b)) sim.network.cut(a, b);
       },
-      "set the clock wrong at": () => {
-        if (sim.members.every(({ clock }) => Math.abs(clock.offsetMs) < 1_000))
-          member.stepClock(pick(random, [-3_600_000, -3_000, 3_000, 3_600_000]));
-      },
+      "set the clock wrong at": () => this.#stepClocks([member.id]),
+      "set all clocks wrong in the region of": () => this.#stepClocks(here),
     };
     const what = random.below(12);
     if (what < 3) this.#endFaults();
@@ -207,6 +205,22 @@ class Scenario {
       this.#note(`${name} ${member.id}`);
       injectFault();
     }
+  }
+
+  /** Steps the clocks of these members of one region, unless a clock is wrong already. */
+  #stepClocks(ids: readonly MemberId[]): void {
+    const sim = this.#sim;
+    if (sim.members.some(({ clock }) => Math.abs(clock.offsetMs) >= 1_000)) return;
+    const offsetMs = pick(this.#random, [-3_600_000, -3_000, 3_000, 3_600_000]);
+    const region = sim.regionOf(ids[0] ?? 0);
+    const isUnaware = (id: MemberId): boolean =>
+      sim
+        .member(id)
+        .process?.api?.status()
+        .peers.some((peer) => !region.includes(peer.id) && peer.roundTripMs > 0) !== true;
+    // A region that has not met another since its start trusts its clocks, and would be rejected for two hours (docs/operating.md).
+    if (offsetMs > LIMITS.maxClockDriftMs && ids.length === region.length && ids.some(isUnaware)) return;
+    for (const id of ids) sim.member(id).stepClock(offsetMs);
   }
 
   /** Requests a change, and returns the first member that uses the next topology, before another region can learn of that. */
@@ -256,7 +270,8 @@ class Scenario {
       if (this.#doomed.length > 0) continue;
       member.restore(how === "wipe" ? null : (this.#copies.get(member.id) ?? null));
       // A process that starts with a clock far ahead is refused by the others even after the correction (docs/operating.md).
-      if (member.clock.offsetMs > LIMITS.maxClockDriftMs) member.stepClock(0);
+      if (member.clock.offsetMs > LIMITS.maxClockDriftMs)
+        for (const id of sim.regionOf(member.id)) sim.member(id).stepClock(0);
       member.boot();
     }
     if (informed === "") return;

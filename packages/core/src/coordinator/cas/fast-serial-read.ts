@@ -176,7 +176,7 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
       if (this.poll.isAwaited(replica)) this.deps.probes.onOvertaken(replica, this.#askedMs);
     const plan = this.decided(this.#own);
     if (plan.needsRound) this.#giveUp();
-    else if (!this.atMajority(this.#own, plan.nowMs)) this.#askMajority();
+    else if (!this.atMajority(this.#own, plan)) this.#askMajority();
     else {
       this.#end();
       answerAll(this.deps, plan, null);

@@ -174,12 +174,13 @@ export abstract class ProposalFrame extends CoordinatorOperation {
   }
 
   /**
-   * Whether the replicas that answered would agree on which versions of `record` have expired by `nowMs`. False if a version
+   * Whether the replicas that answered would agree on which versions of `record` have expired in the plan. False if a version
    * expired between request and reply. Only this member's clock may say so, and a later read could then find the version live
    * again; or a new expiry may have been acknowledged meanwhile. The caller must ask again, which passes on this member's clock.
    */
-  protected atMajority(record: Bytes | null, nowMs: number): boolean {
-    return !expiresWithin(record, this.#askedClockMs, nowMs);
+  protected atMajority(record: Bytes | null, { nowMs, timesMs }: ProposalPlan): boolean {
+    const elapsedMs = nowMs - this.#askedClockMs;
+    return !timesMs.some((ms) => expiresWithin(record, ms - elapsedMs, ms));
   }
 
   /**

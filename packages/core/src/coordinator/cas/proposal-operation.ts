@@ -374,7 +374,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
     const plan = this.decided(base, outcomes, ballot, this.#promises.actorFloor);
     if (plan.isFull) this.#proposer.queue.unshift(...this.jobs.splice(plan.evaluations.length));
     if (plan.evaluations.length < this.jobs.length) this.#postpone(plan);
-    else if (!this.atMajority(base, plan.nowMs)) this.#open();
+    else if (!this.atMajority(base, plan)) this.#open();
     else if (!plan.needsRound && this.#promises.isClean) this.#answer(plan);
     else if (isBallot(ballot)) this.#propose(plan, ballot);
     else this.#prepare();
