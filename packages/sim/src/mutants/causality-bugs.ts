@@ -120,6 +120,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     description: "one clock that is an hour ahead pulls all other clocks forward",
     patches: [
       patch("algorithms/version/hlc.ts", "return this.aheadMs(clock) > this.#driftMs;", "return false;"),
+      patch("cluster/peers/peer-clocks.ts", "aheadMs > limits.maxClockDriftMs", "false"),
     ],
     checkers: ["expiry"],
     configSeed: 9,

@@ -126,7 +126,7 @@ testPlanted([
     bug: "one member's wall clock determines when a value is freed",
     problem: /a value was freed on members/,
     patches: [
-      patch("repair/tombstone-gc/expired-values.ts", "? clock.nowMs() : 0", "? clock.expiry.wallMs() : 0"),
+      patch("repair/tombstone-gc/expired-values.ts", "expiry.slowestRegionMs()", "expiry.wallMs()"),
       patch(
         "repair/tombstone-gc/expired-values.ts",
         "const atMs = clock.nowMs()",
