@@ -46,8 +46,9 @@ class Clocks extends VirtualCluster {
 
   change(request: core.TopologyRequest): void {
     const { api } = this.sim.member(this.here).process ?? {};
-    expect(this.site.run((done) => api?.changeMembers(request, 5_000, done))).toBe("OK");
-    expect(this.sim.passUntil(MINUTE_MS, () => this.sim.isSettled(this.healthy))).toBe(true);
+    const code = this.site.run((done) => api?.changeMembers(request, 5_000, done));
+    if (code !== "OK" || !this.sim.passUntil(MINUTE_MS, () => this.sim.isSettled(this.healthy)))
+      throw new Error(`${request.kind} did not complete`);
   }
 
   step(offsetMs: number, members = this.wrong): void {
@@ -147,7 +148,7 @@ function inFlight(code: CoreCode, offsetMs: number): string[] {
   const { sim, wrong } = cluster;
   for (const id of wrong) sim.member(id).kill();
   // Even correct clocks differ a little, so members disagree on whether a clock near the limit is acceptable.
-  sim.member(1).stepClock(-300);
+  for (const id of [2, 3]) sim.member(id).stepClock(300);
   cluster.step(offsetMs);
   for (const id of wrong) sim.member(id).boot();
   const requests = Array.from({ length: 500 }, (_, i) => [1 + (i % 3), `INCR n${i}`, i * 6_000] as const);
@@ -312,7 +313,7 @@ testPlanted([
   {
     bug: "members reject each other for passing on a clock that is near the limit",
     patches: [patch(PEER_CLOCKS, "RELAY_SLACK_MS = 1_000", "RELAY_SLACK_MS = 0")],
-    run: (code) => inFlight(code, 9_900),
+    run: (code) => inFlight(code, 10_250),
     problem: /QUORUM|UNKNOWN/,
   },
   {
