@@ -165,6 +165,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
       scope: { cluster: clusterHash, namespace },
       // This time is no earlier than that of any replica that answered: clocks are adopted from incoming frames.
       nowMs: clock.nowMs(),
+      regionOffsetMs: topology.regions === undefined ? null : clock.expiry.regionOffsetMs,
       actorEpoch,
       actorFloor,
       region: sharedActorRegionOf(topology),
@@ -175,12 +176,13 @@ export abstract class ProposalFrame extends CoordinatorOperation {
   }
 
   /**
-   * Whether the replicas that answered would agree on which versions of `record` have expired by `nowMs`. False if a version
+   * Whether the replicas that answered would agree on which versions of `record` have expired in the plan. False if a version
    * expired between request and reply. Only this member's clock may say so, and a later read could then find the version live
    * again; or a new expiry may have been acknowledged meanwhile. The caller must ask again, which passes on this member's clock.
    */
-  protected atMajority(record: Bytes | null, nowMs: number): boolean {
-    return !expiresWithin(record, this.#askedClockMs, nowMs);
+  protected atMajority(record: Bytes | null, { nowMs, timesMs }: ProposalPlan): boolean {
+    const elapsedMs = nowMs - this.#askedClockMs;
+    return !timesMs.some((ms) => expiresWithin(record, ms - elapsedMs, ms));
   }
 
   /**
