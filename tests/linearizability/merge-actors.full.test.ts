@@ -289,7 +289,7 @@ const NIGHTLY = [
   {
     bug: "a request runs again after its outcome was lost",
     run: repeatedAfterLoss,
-    patches: [patch("coordinator/cas/plan.ts", "id <= rules.actorFloor", "false")],
+    patches: [patch("coordinator/cas/plan.ts", "id <= rules.outcomesFloor", "false")],
     problem: /the counter is "21"/,
   },
 ];

@@ -90,6 +90,7 @@ export function backgroundOf(
   return {
     ...exposed,
     joins,
+    actorFloor,
     ...forHost,
     recovery,
     planner,
@@ -133,7 +134,8 @@ function actorFloorOf(coordination: Coordination, links: PeerLinks): ActorFloor 
     links.rememberActorFloor(actorFloor);
     issuer.saveNow(saved);
   };
-  return new ActorFloor({ self, topology, clock, acceptors, isRecovering, save });
+  const unconfirmedFloor = (): number => links.rollbacks.floorOf(self);
+  return new ActorFloor({ self, topology, clock, acceptors, isRecovering, unconfirmedFloor, save });
 }
 
 function antiEntropyOf(

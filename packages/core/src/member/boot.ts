@@ -20,6 +20,7 @@ import {
   saveDirectoryState,
   saveTopologyText,
 } from "../storage/metadata-store.ts";
+import { type Start, decodeStarts, loadStarts, saveStarts } from "../storage/start-history.ts";
 import { treeSpace } from "../storage/keyspace.ts";
 import { RowScan } from "../storage/row-scan.ts";
 import { LiveTopology } from "../cluster/topology/live-topology.ts";
@@ -33,7 +34,7 @@ import { REMOVED } from "../membership/moves/topology-changes.ts";
 
 export interface BootDeps extends Omit<
   MemberDeps,
-  "memory" | "startCommit" | "topology" | "addresses" | "revocations" | "treeRows"
+  "memory" | "session" | "starts" | "topology" | "addresses" | "revocations" | "treeRows"
 > {
   /** The topology described by the configuration. */
   readonly topology: Topology;
@@ -55,6 +56,7 @@ export function bootMember(deps: BootDeps, handler: BootHandler): void {
   const boot = new Boot(deps, handler);
   boot.loadTrees();
   loadDirectoryState(deps.storage, boot, DIRECTORY_STATE);
+  loadStarts(deps.storage, boot, STARTS);
   loadTopologyText(deps.storage, boot, TOPOLOGY);
   loadLatestTopologyText(deps.storage, boot, LATEST);
   loadAddresses(deps.storage, boot, ADDRESSES);
@@ -82,13 +84,20 @@ const LATEST = 3;
 const ADDRESSES = 4;
 const TREES = 5;
 const REVOCATIONS = 6;
+const STARTS = 7;
 
 class Boot implements StorageHandler {
   readonly #deps: BootDeps;
   readonly #handler: BootHandler;
   /** The last synced commit group when the storage was opened. This boot's own appends are in later commit groups. */
   readonly #startCommit: number;
+  /** The directory state as it was stored, and as this start has changed it. */
+  #storedState: DirectoryState | null = null;
   #state: DirectoryState | null = null;
+  /** The stored start history. Null if it is missing or unreadable, undefined until it is read. */
+  #startsRow: Bytes | null | undefined;
+  #starts: readonly Start[] = [];
+  #session = 0;
   /** Text of the topology that the directory was first configured with. Null if none is stored, undefined until it is read. */
   #initialText: string | null | undefined;
   /** Text of the latest topology that the member has adopted. Null if none is stored, undefined until it is read. */
@@ -137,6 +146,7 @@ class Boot implements StorageHandler {
   ): void {
     const stored = values[0] ?? null;
     if (tag === DIRECTORY_STATE) this.#onDirectoryState(error, stored);
+    else if (tag === STARTS) this.#startsRow = stored;
     else if (tag === ADDRESSES) this.#addresses = stored;
     else if (tag === REVOCATIONS) this.#revocations = stored;
     else if (error !== null)
@@ -160,6 +170,8 @@ class Boot implements StorageHandler {
   }
 
   #finish(): void {
+    if (this.#state === null && this.#storedState !== null && this.#startsRow !== undefined)
+      this.#saveState(this.#storedState, this.#startsRow);
     if (this.#state === null || this.#initialText === undefined || this.#latest === undefined) return;
     // Until the cluster is bootstrapped no data is placed, so the configured member list may still be corrected.
     const isOpen = this.#state.clusterId === 0 && this.#latest === null;
@@ -169,13 +181,13 @@ class Boot implements StorageHandler {
     if (treeRows === null || revocations === undefined) return;
     this.#treeRows = null;
     const topology = new LiveTopology(this.#topology, this.#deps.self);
-    const startCommit = this.#startCommit;
     const known = {
       topology,
       memory: this.#state,
       addresses: this.#addresses,
       revocations,
-      startCommit,
+      session: this.#session,
+      starts: this.#starts,
       treeRows,
     };
     this.#handler.onBooted(new Member({ ...this.#deps, ...known }));
@@ -184,7 +196,7 @@ class Boot implements StorageHandler {
   #onDirectoryState(error: StorageError | null, stored: Bytes | null): void {
     const memory = stored === null ? NEW_DIRECTORY_STATE : decodeDirectoryState(stored);
     if (error === null && memory !== null) {
-      this.#saveState(memory);
+      this.#storedState = memory;
       return;
     }
     const why = error === null ? "it cannot be decoded" : error.text;
@@ -194,7 +206,7 @@ class Boot implements StorageHandler {
     );
   }
 
-  #saveState(memory: DirectoryState): void {
+  #saveState(memory: DirectoryState, startsRow: Bytes | null): void {
     const { random, storage, suspectedLoss } = this.#deps;
     const { directoryId, formerDirectoryIds } = memory;
     // A directory that belongs to no cluster holds no data, so it has nothing to recover even if it is a copy.
@@ -213,6 +225,12 @@ class Boot implements StorageHandler {
       isRecovering,
       isEmpty: isUninitialized || (memory.isEmpty && !isRecovering),
     };
+    this.#session = randomId(random);
+    this.#starts = [
+      ...decodeStarts(startsRow, memory.startCount),
+      { session: this.#session, commit: this.#startCommit },
+    ];
+    saveStarts(storage, this.#starts, this.#state.startCount);
     saveDirectoryState(storage, this.#state, this, DIRECTORY_STATE);
   }
 

@@ -130,6 +130,7 @@ export function coordinationOf(shared: SharedDeps): Coordination {
     storage,
     store,
     peers: links,
+    rollbacks: links.rollbacks,
     calls,
     probes: new Probes({ ...shared, peers: links, isServing: () => !isRecovering() && !disk.isStalled }),
     repairer,

@@ -10,6 +10,7 @@ import type { Row, Storage } from "../ports/storage.ts";
 import type { Transport } from "../ports/transport.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
 import type { LiveTopology } from "../cluster/topology/live-topology.ts";
+import type { Start } from "../storage/start-history.ts";
 import type { DirectoryState } from "../storage/metadata-store.ts";
 
 export interface MemberDeps {
@@ -31,8 +32,10 @@ export interface MemberDeps {
   readonly revocations: Bytes | null;
   /** The stored hash trees: all rows of `treeSpace`. The member takes them out of this array. */
   readonly treeRows: Row[];
-  /** The last commit group that the storage held when it was opened. */
-  readonly startCommit: number;
+  /** Random ID of this process. */
+  readonly session: number;
+  /** The latest starts of the directory, oldest first. The last one is that of this process. */
+  readonly starts: readonly Start[];
   /** A reason to suspect that the directory lacks acknowledged data, or null if the environment sees none. */
   readonly suspectedLoss: SuspectedDataLoss | null;
   /** Free bytes on the disk that holds the data, as last measured. */

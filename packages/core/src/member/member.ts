@@ -421,6 +421,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   onPeerLostData(peer: MemberId): void {
+    this.#background.actorFloor.onPeerLostData(peer);
     this.#operations.forEach((operation) => operation.onPeerLostData(peer));
   }
 

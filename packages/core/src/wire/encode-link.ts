@@ -19,6 +19,8 @@ import {
   REFUSE,
   REFUSE_CODE_BYTES_MAX,
   REFUSE_TEXT_BYTES_MAX,
+  START_STATES,
+  type StartState,
   TOPOLOGY,
   TOPOLOGY_TEXT_BYTES_MAX,
 } from "./messages.ts";
@@ -98,11 +100,12 @@ export function encodePing(
   issued: number,
   isStalled = false,
   isWarmingUp = false,
+  startState: StartState = "confirmed",
 ): void {
   beginMessage(writer, PING, 17);
   putU64(writer, echo);
   putU64(writer, issued);
-  putU8(writer, (isStalled ? 1 : 0) | (isWarmingUp ? 2 : 0));
+  putU8(writer, (isStalled ? 1 : 0) | (isWarmingUp ? 2 : 0) | (START_STATES.indexOf(startState) << 6));
 }
 
 /** Echo u64, issued u64. */

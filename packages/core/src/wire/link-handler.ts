@@ -1,7 +1,7 @@
 /** Callbacks for the messages that manage a link, such as handshake and heartbeats. */
 import type { Bytes } from "../base/bytes.ts";
 import type { MemberId } from "../model/member.ts";
-import type { Hello } from "./messages.ts";
+import type { Hello, StartState } from "./messages.ts";
 
 /** A link as the decoder sees it: the peer's identity, the link's state, and callbacks for link management messages. */
 export interface LinkHandler {
@@ -28,7 +28,13 @@ export interface LinkHandler {
    * issued since it started, or 0. `isStalled` says that the sender's disk does not answer, and `isWarmingUp` that it
    * takes no clients yet.
    */
-  onPing(echo: number, issued: number, isStalled: boolean, isWarmingUp: boolean): void;
+  onPing(
+    echo: number,
+    issued: number,
+    isStalled: boolean,
+    isWarmingUp: boolean,
+    startState: StartState,
+  ): void;
   onPong(echo: number, issued: number): void;
   /** The peer is about to stop, and should get no new requests. */
   onLeave(): void;

@@ -19,6 +19,7 @@ import {
   REFUSE,
   REFUSE_CODE_BYTES_MAX,
   REFUSE_TEXT_BYTES_MAX,
+  START_STATES,
   TOPOLOGY,
   TOPOLOGY_TEXT_BYTES_MAX,
 } from "./messages.ts";
@@ -134,8 +135,9 @@ function ping(reader: ByteReader, link: LinkHandler): boolean {
   const echo = reader.u64();
   const issued = reader.u64();
   const flags = reader.u8();
-  if (!reader.complete || flags > 3) return false;
-  link.onPing(echo, issued, (flags & 1) !== 0, (flags & 2) !== 0);
+  const startState = START_STATES[flags >> 6];
+  if (!reader.complete || (flags & 0x3f) > 3 || startState === undefined) return false;
+  link.onPing(echo, issued, (flags & 1) !== 0, (flags & 2) !== 0, startState);
   return true;
 }
 

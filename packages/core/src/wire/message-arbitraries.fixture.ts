@@ -121,7 +121,13 @@ export const anyMessage: fc.Arbitrary<PlainMessage> = fc.oneof(
   named("addresses" as const, fc.record({ rows: bytes })),
   named(
     "ping" as const,
-    fc.record({ echo: u64, issued: u64, isStalled: fc.boolean(), isWarmingUp: fc.boolean() }),
+    fc.record({
+      echo: u64,
+      issued: u64,
+      isStalled: fc.boolean(),
+      isWarmingUp: fc.boolean(),
+      startState: fc.constantFrom("confirmed", "met", "meeting"),
+    }),
   ),
   named("pong" as const, fc.record({ echo: u64, issued: u64 })),
   named("leave" as const, fc.constant({})),

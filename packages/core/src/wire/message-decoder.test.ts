@@ -44,7 +44,10 @@ test("requests and replies require an established link", () => {
   recorder.up = false;
   expect(decode(writer, recorder)).toBe("a message of type 18 is malformed, unknown or unexpected");
   expect(recorder.messages).toEqual([
-    { name: "ping", fields: { echo: 1, issued: 2, isStalled: false, isWarmingUp: false } },
+    {
+      name: "ping",
+      fields: { echo: 1, issued: 2, isStalled: false, isWarmingUp: false, startState: "confirmed" },
+    },
   ]);
 });
 

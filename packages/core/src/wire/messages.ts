@@ -22,6 +22,10 @@ import type { RemoteReceipt } from "./receipt.ts";
 export const PROTOCOL_MIN = 17;
 export const PROTOCOL_MAX = 18;
 
+/** How far a member has ruled out that it started from a rolled-back volume (`cluster/peers/rollback-check.ts`), in wire order. */
+export const START_STATES = ["confirmed", "met", "meeting"] as const;
+export type StartState = (typeof START_STATES)[number];
+
 /** Message type numbers; never reused. Types from `FIRST_DATA_TYPE` on are accepted only after the handshake. */
 export const HELLO = 1;
 export const TOPOLOGY = 2;

@@ -110,7 +110,7 @@ type Encoder = (writer: LinkWriter, ...words: never[]) => void;
 const MESSAGES: Readonly<Record<string, readonly [Encoder, string]>> = {
   refuse: [link.encodeRefuse, "code text"],
   addresses: [link.encodeAddresses, "rows"],
-  ping: [link.encodePing, "echo issued isStalled isWarmingUp"],
+  ping: [link.encodePing, "echo issued isStalled isWarmingUp startState"],
   pong: [link.encodePong, "echo issued"],
   leave: [link.encodeLeave, ""],
   leaveReply: [link.encodeLeaveReply, ""],

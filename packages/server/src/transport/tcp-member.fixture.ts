@@ -1,4 +1,5 @@
 /** A test member that has only the peer links, over real sockets, and records the messages and events that it receives. */
+import { randomInt } from "node:crypto";
 import { eventually } from "@kvorum/testkit";
 import { type Address, DEFAULT_LIMITS, type MemberId, type Transport } from "@kvorum/core";
 import {
@@ -107,7 +108,8 @@ export class TcpMember implements PeerEvents {
         fatal: (code: string, text: string) => void this.texts.push(`fatal ${code}: ${text}`),
       },
       memory: { ...NEW_DIRECTORY_STATE, directoryId: id, clusterId: 1, isRecovering: false, isEmpty: false },
-      startCommit: 0,
+      session: randomInt(1, 2 ** 48),
+      starts: [],
       syncedCommit: () => 0,
       disk: { isStalled: false, onBeat: () => undefined },
       handler: {

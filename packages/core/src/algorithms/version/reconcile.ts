@@ -12,6 +12,7 @@
  * converge, because TTL updates only rise.
  */
 import type { Bytes } from "../../base/bytes.ts";
+import { SHARED_MEMBER } from "../../model/member.ts";
 import {
   vectorEntryForActorOf,
   coveredClockOf,
@@ -21,7 +22,16 @@ import {
   contextUpTo,
   contextWith,
 } from "./causal-context.ts";
-import { type Dot, type Stamp, type Version, compareStamps, sameDot, sharedDot, termOf } from "./dot.ts";
+import {
+  type Dot,
+  type Stamp,
+  type Version,
+  compareStamps,
+  regionOfStart,
+  sameDot,
+  sharedDot,
+  termOf,
+} from "./dot.ts";
 import { msOfHlc } from "./hlc.ts";
 import { type SeenContext, hasSeen } from "./seen-context.ts";
 import { contextOf, encodeRecord, isLiveVersion, isMergeRecord, isOvertaken, versionsOf } from "./record.ts";
@@ -187,6 +197,24 @@ export function displacedIn(merged: Bytes, side: Bytes | null): { version: Versi
     // which follows the fastest member.
     return clock <= dot.clock ? [{ version, by: sharedDot(base.region, member, clock) }] : [];
   });
+}
+
+/**
+ * Returns the versions of `side` that a merge hides behind a newer conditional write, although the deciding region should have ordered
+ * the two. That happens after the region has lost writes (ADR 102). The versions remain as siblings, but a Redis client cannot see them,
+ * so they are logged without waiting for the next write. Both records may be metadata-only.
+ */
+export function forkedIn(merged: Bytes, side: Bytes | null): { version: Version; by: Dot }[] {
+  if (versionCount(merged) < 2 || annexLength(merged) === 0) return [];
+  const newest = versionsOf(merged).at(-1);
+  if (newest?.base === undefined || newest.kind !== "value" || covers(contextOf(side), newest.dot)) return [];
+  const { region } = newest.base;
+  const isOrdered = ({ dot, base }: Version): boolean =>
+    base !== undefined || (dot.member === SHARED_MEMBER && regionOfStart(dot.start) === region);
+  return versionsOf(side)
+    .filter((version) => isOrdered(version) && isLiveVersion(version, msOfHlc(newest.dot.clock)))
+    .filter(({ dot }) => hasDot(merged, dot.member, dot.start, dot.clock))
+    .map((version) => ({ version, by: newest.dot }));
 }
 
 /**

@@ -153,6 +153,7 @@ export class Handshake implements LinkHandshakeHandler {
         link.session = hello.session;
         link.directoryId = hello.directoryId;
         link.isRecovering = hello.isRecovering;
+        link.protocol = hello.protocolMax;
         if (this.#rejectIfDuplicate(link)) return;
         if (checkResult.outcome === "agreed") this.#agree(link);
         else handler.callBack(link, hello.addresses);

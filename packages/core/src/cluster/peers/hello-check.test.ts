@@ -47,7 +47,7 @@ function depsOf2(): Omit<HelloCheckDeps, "memory"> {
     topology: topologyOf([1, 2]),
     hlc: new HybridClock(new ManualClock(NOON, 0), DEFAULT_LIMITS.maxClockDriftMs, CEILING),
     session: 9,
-    startCommit: START_COMMIT,
+    starts: [{ session: 9, commit: START_COMMIT }],
     addresses: () => EMPTY_BYTES,
   };
 }

@@ -8,6 +8,7 @@ import type { Topology } from "../../model/topology.ts";
 import type { LinkChannel } from "../../ports/transport.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import { type Hello, PROTOCOL_MAX, PROTOCOL_MIN } from "../../wire/messages.ts";
+import { type Start, lastCommitOf } from "../../storage/start-history.ts";
 import type { PeerStateStore } from "./peer-state-store.ts";
 
 /** The reason codes of a REFUSE message. They must stay stable. */
@@ -50,8 +51,8 @@ export interface HelloCheckDeps {
   readonly hlc: HybridClock;
   /** Random ID of this process, generated at startup. */
   readonly session: number;
-  /** The last commit group that the directory held when this process started. */
-  readonly startCommit: number;
+  /** The latest starts of the directory, oldest first. The last one is that of this process. */
+  readonly starts: readonly Start[];
   /** Persistent state. Every field except `ceiling` changes as peers are met or as this member recovers. */
   readonly memory: PeerStateStore;
 }
@@ -195,13 +196,14 @@ export class HelloCheck {
    * commit group from an earlier process, or a clock that is above our stored ceiling and was not issued by this process.
    */
   #checkDirectoryFreshness({ heard, member, seenCommit, seenSession }: Hello): HelloCheckResult {
-    const { self, hlc, memory, session, startCommit } = this.#deps;
+    const { self, hlc, memory, starts } = this.#deps;
     if (memory.isRecovering) {
       hlc.observe(heard);
       return { outcome: "agreed" };
     }
-    if (seenSession !== session && seenCommit > startCommit) {
-      const text = `${this.#nameOf(self)} is missing acknowledged writes: either its data directory was restored from an older copy, or its disk has lost writes. Its journal ends at write batch ${startCommit}, but ${this.#nameOf(member)} saw it acknowledge batch ${seenCommit}`;
+    const startCommit = lastCommitOf(starts, seenSession);
+    if (seenCommit > startCommit) {
+      const text = `${this.#nameOf(self)} is missing acknowledged writes: either its data directory was restored from an older copy, or its disk has lost writes. Its journal ended at write batch ${startCommit}, but ${this.#nameOf(member)} saw it acknowledge batch ${seenCommit}`;
       return { outcome: "behind", text };
     }
     const issuedSince = heard >= this.#boot && heard <= hlc.issued;

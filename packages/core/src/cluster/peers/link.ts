@@ -19,7 +19,7 @@ import type { FrameHeader } from "../../wire/frame.ts";
 import { FrameParser, type FrameHandler } from "../../wire/frame-parser.ts";
 import type { MessageDecoder } from "../../wire/message-decoder.ts";
 import type { LinkHandler } from "../../wire/link-handler.ts";
-import type { Hello } from "../../wire/messages.ts";
+import type { Hello, StartState } from "../../wire/messages.ts";
 
 export type LinkPhase = "hello" | "comparing" | "confirming" | "up" | "closed";
 
@@ -27,7 +27,14 @@ export type LinkPhase = "hello" | "comparing" | "confirming" | "up" | "closed";
 export interface LinkOwner {
   /** Called when a whole frame has arrived, before its messages are decoded. Return false to discard the frame. */
   onLinkFrame(link: PeerLink, header: Readonly<FrameHeader>): boolean;
-  onLinkPing(link: PeerLink, echo: number, issued: number, isStalled: boolean, isWarmingUp: boolean): void;
+  onLinkPing(
+    link: PeerLink,
+    echo: number,
+    issued: number,
+    isStalled: boolean,
+    isWarmingUp: boolean,
+    startState: StartState,
+  ): void;
   onLinkPong(link: PeerLink, echo: number, issued: number): void;
   onLinkLeave(link: PeerLink): void;
   onLinkAddresses(link: PeerLink, rows: Bytes): void;
@@ -83,6 +90,8 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   hasTopologyConflict = false;
   /** True if the peer's HELLO said that it is recovering lost data. */
   isRecovering = false;
+  /** The newest protocol version that the peer speaks, from its HELLO. */
+  protocol = 0;
   /** True once the peer has acknowledged that this member is shutting down. The peer then sends no new requests. */
   isLeaveAcked = false;
   /** When the connection was established, in monotonic ms. */
@@ -236,8 +245,14 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
     this.#deps.owner.onLinkAddresses(this, rows);
   }
 
-  onPing(echo: number, issued: number, isStalled: boolean, isWarmingUp: boolean): void {
-    this.#deps.owner.onLinkPing(this, echo, issued, isStalled, isWarmingUp);
+  onPing(
+    echo: number,
+    issued: number,
+    isStalled: boolean,
+    isWarmingUp: boolean,
+    startState: StartState,
+  ): void {
+    this.#deps.owner.onLinkPing(this, echo, issued, isStalled, isWarmingUp, startState);
   }
 
   onPong(echo: number, issued: number): void {

@@ -10,6 +10,7 @@ import type { Random } from "../../ports/random.ts";
 import type { Transport } from "../../ports/transport.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import type { MessageHandler } from "../../wire/messages.ts";
+import type { Start } from "../../storage/start-history.ts";
 import type { AddressBook } from "../topology/address-book.ts";
 import type { Revocations } from "../topology/revocations.ts";
 import type { TopologyRelation } from "../topology/succession.ts";
@@ -48,8 +49,11 @@ export interface PeerLinksDeps {
   readonly events: Events;
   /** The persistent state as read from storage at startup. */
   readonly memory: PersistedPeerState;
-  /** The last commit group in the directory at startup. `syncedCommit` returns the last one synced by now. */
-  readonly startCommit: number;
+  /** Random ID of this process. */
+  readonly session: number;
+  /** The latest starts of the directory, oldest first. The last one is that of this process. */
+  readonly starts: readonly Start[];
+  /** Returns the last commit group that has been synced. */
   readonly syncedCommit: () => number;
   /** Checks this member's disk for a stall at every heartbeat. Pings report the result to peers. */
   readonly disk: Pick<DiskWatch, "isStalled" | "onBeat">;

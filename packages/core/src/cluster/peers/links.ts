@@ -25,6 +25,7 @@ import {
 } from "../../wire/encode-link.ts";
 import type { FrameHeader } from "../../wire/frame.ts";
 import { MessageDecoder } from "../../wire/message-decoder.ts";
+import type { StartState } from "../../wire/messages.ts";
 import { Dialer } from "./dialer.ts";
 import { randomId } from "./random-id.ts";
 import { Handshake, type HandshakeHandler } from "./handshake.ts";
@@ -38,6 +39,7 @@ import { PeerClocks } from "./peer-clocks.ts";
 import { type PersistedPeerState, PeerStateStore } from "./peer-state-store.ts";
 import { PeerTable } from "./peer-table.ts";
 import { Peer } from "./peer.ts";
+import { RollbackCheck } from "./rollback-check.ts";
 import { spread } from "./spread.ts";
 
 /**
@@ -58,10 +60,14 @@ const DIAL_BATCH_SIZE = 32;
 /** Addresses are passed on to this many members on each side in the order of IDs. Each member also sends its own addresses to all peers. */
 const NEIGHBORS = 8;
 
+/** The first protocol whose pings may carry a `StartState`. Older members reject the bits. */
+const START_STATE_PROTOCOL = 18;
+
 export class PeerLinks
   extends PeerTable
   implements LinkInputs, LinkOwner, HandshakeHandler, HeartbeatHandler
 {
+  readonly rollbacks: RollbackCheck;
   readonly #deps: PeerLinksDeps;
   readonly #links = new Map<LinkId, PeerLink>();
   readonly #memory: PeerStateStore;
@@ -85,10 +91,11 @@ export class PeerLinks
 
   constructor(deps: PeerLinksDeps) {
     super();
-    const { self, topology, limits, hlc, timers, transport, events, memory, handler, random } = deps;
+    const { self, topology, limits, hlc, timers, transport, events, memory, handler } = deps;
     this.#deps = deps;
     this.#memory = new PeerStateStore(memory);
     this.#matchPeers();
+    this.rollbacks = new RollbackCheck({ ...deps, peers: this.peers }, memory.isEmpty);
     this.#notices = new Notices(events);
     const neighbors = (): MemberId[] => localMembers(topology).flatMap(({ id }) => (id === self ? [] : [id]));
     this.#clocks = new PeerClocks(deps, () => this.peers.size, neighbors);
@@ -109,8 +116,8 @@ export class PeerLinks
         topology,
         addresses: () => deps.addresses.of([self]),
         hlc,
-        session: randomId(random),
-        startCommit: deps.startCommit,
+        session: deps.session,
+        starts: deps.starts,
         memory: this.#memory,
       }),
       memory: this.#memory,
@@ -425,7 +432,14 @@ export class PeerLinks
     return true;
   }
 
-  onLinkPing(link: PeerLink, echo: number, issued: number, isStalled: boolean, isWarmingUp: boolean): void {
+  onLinkPing(
+    link: PeerLink,
+    echo: number,
+    issued: number,
+    isStalled: boolean,
+    isWarmingUp: boolean,
+    startState: StartState,
+  ): void {
     if (link.phase === "confirming") this.#handshake.confirm(link);
     if (!this.#noteIssued(link, issued)) return;
     const writer = link.writer();
@@ -434,6 +448,7 @@ export class PeerLinks
     // Take the flags only from the foreground link: a ping on the bulk link may be older than the last foreground ping.
     if (peer?.links.foreground !== link) return;
     peer.isWarmingUp = isWarmingUp;
+    peer.startState = startState;
     if (peer.isStalled === isStalled) return;
     peer.isStalled = isStalled;
     if (isStalled)
@@ -564,6 +579,7 @@ export class PeerLinks
     if (peer.session !== link.session) {
       peer.seenCommit = { session: link.session, round: link.frameCommit };
       this.#memory.seenCommits.set(peer.id, peer.seenCommit);
+      this.rollbacks.onNewSession(peer);
     }
     const other = peer.links[channel === "bulk" ? "foreground" : "bulk"];
     if (other !== null && other.session !== link.session) this.drop(other, `${peer.title} has restarted`);
@@ -591,8 +607,16 @@ export class PeerLinks
     const writer = link.writer();
     const { hlc, disk } = this.#deps;
     link.isPinged = true;
+    const startState = link.protocol >= START_STATE_PROTOCOL ? this.rollbacks.state : "confirmed";
     if (writer !== null)
-      encodePing(writer, Math.floor(this.#nowMs() * 1000), hlc.issued, disk.isStalled, this.isWarmingUp);
+      encodePing(
+        writer,
+        Math.floor(this.#nowMs() * 1000),
+        hlc.issued,
+        disk.isStalled,
+        this.isWarmingUp,
+        startState,
+      );
   }
 
   onSilent(peer: Peer): void {
@@ -615,6 +639,7 @@ export class PeerLinks
           this.drop(link, "it announced a shutdown but is still running");
     }
     this.#authorizer.onBeat();
+    this.rollbacks.update();
     this.#handshake.resumeConfirmed();
     this.#clocks.onBeat(this.peers.values());
     this.#deps.addresses.saveIfDirty();

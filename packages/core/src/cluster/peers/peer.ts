@@ -2,6 +2,7 @@
 import { Ewma } from "../../base/ewma.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { LinkChannel } from "../../ports/transport.ts";
+import type { StartState } from "../../wire/messages.ts";
 import type { Dialer } from "./dialer.ts";
 import type { PeerLink } from "./link.ts";
 
@@ -56,6 +57,9 @@ export class Peer {
    * reported. Both are 0 before the first link.
    */
   seenCommit: { readonly session: number; round: number } = { session: 0, round: 0 };
+  /** The state that the peer's process last reported, and our hybrid clock when we met that process. See `rollback-check.ts`. */
+  startState: StartState = "meeting";
+  startFloor = 0;
   readonly roundTripMs = new Ewma(ROUND_TRIP_HALF_LIFE);
   /** The shortest round trip on any link to this peer; Infinity before the first. */
   fastestMs = Infinity;

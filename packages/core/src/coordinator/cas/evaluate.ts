@@ -47,6 +47,8 @@ export interface BatchRules extends MergeRules {
   readonly scope: TokenScope;
   /** Epoch in which the current actor of conditional writes began. The actor is part of their dots (`algorithms/version/cas-actor.ts`). */
   readonly actorEpoch: Epoch;
+  /** The outcomes of requests with an ID up to this clock may have been lost. Unlike `actorFloor`, a mere restart does not raise it. */
+  readonly outcomesFloor: number;
   /** The deciding region (as `sharedActorRegionOf` numbers it). */
   readonly region: RegionId;
   /** Requests with an ID (a hybrid clock value) below this are too old to be decided. */
@@ -123,14 +125,14 @@ export function evaluate(
     return { ...refused("DISKFULL"), costUs };
   if (applied.isExpiryOnly === true && after !== null)
     return touched(record, after.expiryMs, { ...unwritten, bytes: reply, costUs }, rules);
-  const clock = rules.issue(latestClock(record));
+  const clock = rules.issue(Math.max(latestClock(record), rules.actorEpoch + rules.actorFloor));
   if (clock === 0) return null;
   // A fingerprint covers the expiry, so the write has read it, and must not undo a TTL update that it has not seen.
   const keepsLife = applied.keepsLife || condition === "fingerprint";
   const version = versionOf(
     after,
     keepsLife ? live : null,
-    casDot(clock, rules.actorEpoch),
+    casDot(clock, rules.actorEpoch, rules.actorFloor),
     baseOf(record, clock, rules),
   );
   const written = writeOver(record, EMPTY_BYTES, version, nowMs);

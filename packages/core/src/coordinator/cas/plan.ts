@@ -8,7 +8,8 @@ import { BLANK_STATE, needsJoin } from "../../algorithms/merge/join.ts";
 import { type RecordedOutcome, Outcomes } from "../../algorithms/paxos/outcomes.ts";
 import { NO_BALLOT } from "../../algorithms/paxos/ballot.ts";
 import { type Dot, type Version, compareStamps } from "../../algorithms/version/dot.ts";
-import { casDot } from "../../algorithms/version/cas-actor.ts";
+import { casActorAt } from "../../algorithms/version/cas-actor.ts";
+import { contextOf } from "../../algorithms/version/record.ts";
 import { mergeRecords } from "../../algorithms/version/reconcile.ts";
 import { seenOf, seenWith } from "../../algorithms/version/seen-context.ts";
 import type { DecisionStatus } from "../../wire/conditional.ts";
@@ -119,7 +120,7 @@ function knownResult(
   const outcome = outcomes.find(requester, id);
   if (outcome !== null) return repeated(job, outcome);
   // The first copy of the request may have reached another region before this one lost its outcome.
-  if (rules.policy === "merge" && envelope.mustRecord && id <= rules.actorFloor) return OVER;
+  if (rules.policy === "merge" && envelope.mustRecord && id <= rules.outcomesFloor) return OVER;
   return after === 0 || outcomes.isOver(requester, after) || outcomes.find(requester, after) !== null
     ? null
     : EARLY;
@@ -183,12 +184,7 @@ export function answerAll(deps: CoordinatorDeps, plan: ProposalPlan, replication
     const { code, text, existed, bytes, clock } = evaluation;
     const wantsReceipt = clock !== 0 && replication !== null && job.request.wantReceipt;
     const receipt = wantsReceipt
-      ? receiptFor(
-          deps,
-          job.request,
-          evaluation.written ?? writtenElsewhere(deps, plan, job, clock),
-          replication,
-        )
+      ? receiptFor(deps, job.request, evaluation.written ?? writtenElsewhere(plan, job, clock), replication)
       : null;
     const record = job.envelope.carried === null ? EMPTY_BYTES : (plan.record ?? EMPTY_BYTES);
     const decisionStatus = decisionStatusOf(evaluation, replication !== null);
@@ -208,13 +204,11 @@ function decisionStatusOf(evaluation: ConditionalEvaluation, isChosen: boolean):
  * covers only the write's own dot. Under `merge` it is made from the value in the request.
  */
 function writtenElsewhere(
-  { placement }: CoordinatorDeps,
-  { outcomes: { actor } }: ProposalPlan,
+  { outcomes: { actor }, record }: ProposalPlan,
   { request }: ConditionalJob,
   clock: number,
 ): Pick<BuiltWrite, "version" | "seen"> {
-  const dot =
-    actor === null ? casDot(clock, placement.decisionOf(request.namespace).actorEpoch) : { ...actor, clock };
+  const dot = { ...(actor ?? casActorAt(contextOf(record), clock)), clock };
   const kind = request.change === "delete" ? "tombstone" : "value";
   const version = { dot, kind, expiryMs: 0, value: EMPTY_BYTES } as const;
   const seen = seenWith(seenOf(null), version);

@@ -10,6 +10,8 @@ import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
 import { sharedActorRegionOf } from "../../cluster/topology/namespace-regions.ts";
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
 import { expiresWithin, metadataOf } from "../../algorithms/version/record.ts";
+import { contextCount } from "../../algorithms/version/record-layout.ts";
+import { VECTOR_ENTRIES_TOLERATED } from "../../repair/tombstone-gc/gc-queue.ts";
 import { farthestMs, unreachableText } from "./deciding-regions.ts";
 import { type ProposalPlan, planOf } from "./plan.ts";
 import type { ConditionalJob } from "./conditional-job.ts";
@@ -23,6 +25,9 @@ const BACKOFF_MS_MAX = 100;
  * proposers ends only if one of them backs off for a whole round of the other, which takes two answers.
  */
 const BACKOFF_ANSWERS_MAX = 16;
+
+/** A restarted member whose peers are all running is confirmed within this many periods of `redialMsMax` and `pingEveryMs`. */
+const CONFIRMATION_PERIODS = 3;
 
 export abstract class ProposalFrame extends CoordinatorOperation {
   /** The replicas in this region. */
@@ -143,13 +148,13 @@ export abstract class ProposalFrame extends CoordinatorOperation {
 
   /**
    * Decides the current jobs on top of `base`, for a proposal at `ballot`. `outcomes` is the encoded `Outcomes` accepted with
-   * `base`.
+   * `base`, and `reportedFloor` is the highest actor floor in the acceptors' answers.
    */
   protected decided(
     base: Bytes | null,
     outcomes: Bytes = EMPTY_BYTES,
     ballot = NO_BALLOT,
-    actorFloor = 0,
+    reportedFloor = 0,
   ): ProposalPlan {
     const { self, limits, programs, placement, topology, clusterHash, clock, issuer } = this.deps;
     const namespace = namespaceOfRecordKey(this.where.storageKey);
@@ -164,12 +169,51 @@ export abstract class ProposalFrame extends CoordinatorOperation {
       // This time is no earlier than that of any replica that answered: clocks are adopted from incoming frames.
       nowMs: clock.nowMs(),
       actorEpoch,
-      actorFloor,
+      actorFloor: this.actorFloorOf(reportedFloor),
+      outcomesFloor: reportedFloor,
       region: sharedActorRegionOf(topology),
       oldest: clock.reading() - limits.recordAgeMsMax * HLC_TICKS,
       isDiskFull: this.deps.writable(false) === "DISKFULL",
       issue: (floor: number) => (clock.tooFarAhead(floor) ? 0 : issuer.issue(floor)),
     });
+  }
+
+  /**
+   * Raises the floor that the acceptors have `reported` if they may have been rolled back (ADR 102). The result is the lowest clock
+   * since which a quorum of those that answered has certainly lost nothing.
+   */
+  protected actorFloorOf(reported: number): number {
+    const { rollbacks } = this.deps;
+    if (this.acceptors.every((id) => rollbacks.floorOf(id) <= reported)) return reported;
+    const isEnough = (floor: number): boolean =>
+      hasQuorum(this.regions, (id) => this.poll.hasPositiveReply(id) && rollbacks.floorOf(id) <= floor);
+    const floors = this.acceptors.map((id) => rollbacks.floorOf(id)).toSorted((a, b) => a - b);
+    return Math.max(reported, floors.find(isEnough) ?? Math.max(...floors));
+  }
+
+  /**
+   * Whether to delay `plan`, because it adds an actor to `base` only for acceptors that have just restarted. Another answer or their
+   * confirmation usually makes that unnecessary. Without the delay, a key that is written constantly would grow with every restart.
+   * A batch that began at `beganMs` waits for at most a quarter of its time.
+   */
+  protected awaitsConfirmation(
+    base: Bytes | null,
+    { record, outcomes }: ProposalPlan,
+    reported: number,
+    beganMs: number,
+  ): boolean {
+    const { clock, limits, timers } = this.deps;
+    if (base === null || record === null) return false;
+    // Only `merge` keys have an actor in their outcomes. Tombstone GC cannot trim those keys, so every actor counts.
+    const tolerated = outcomes.actor === null ? VECTOR_ENTRIES_TOLERATED : 0;
+    if (contextCount(record) <= Math.max(tolerated, contextCount(base))) return false;
+    const floor = this.actorFloorOf(reported);
+    const expectedMs = CONFIRMATION_PERIODS * (limits.redialMsMax + limits.pingEveryMs);
+    const isRecent = clock.reading() - floor < expectedMs * HLC_TICKS;
+    const hasTime = this.jobs.every(
+      ({ deadlineMs }) => timers.nowMs() - beganMs < (deadlineMs - beganMs) / 4,
+    );
+    return floor > reported && isRecent && hasTime;
   }
 
   /**

@@ -60,6 +60,8 @@ const PHASES = [
 type Phase = (typeof PHASES)[number];
 
 const BATCH_MAX = 256;
+/** Interval at which a batch is decided again while it waits for restarted acceptors to be confirmed. */
+const CONFIRMATION_POLL_MS = 50;
 
 /**
  * Error text for requests that were never proposed. A proposed request ends in UNKNOWN, because the new deciding region
@@ -247,6 +249,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
     }
     this.watch();
     if (this.#phase === "backoff" || this.#isContested) this.#open();
+    else if (this.#phase === "reading" || this.#phase === "preparing") this.#settle();
   }
 
   /**
@@ -376,8 +379,10 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
     if (plan.evaluations.length < this.jobs.length) this.#postpone(plan);
     else if (!this.atMajority(base, plan.nowMs)) this.#open();
     else if (!plan.needsRound && this.#promises.isClean) this.#answer(plan);
-    else if (isBallot(ballot)) this.#propose(plan, ballot);
-    else this.#prepare();
+    else if (!isBallot(ballot)) this.#prepare();
+    else if (this.awaitsConfirmation(base, plan, this.#promises.actorFloor, this.#beganMs))
+      this.watch(CONFIRMATION_POLL_MS);
+    else this.#propose(plan, ballot);
   }
 
   /**
@@ -403,16 +408,17 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
   #tombstone({ nowMs, outcomes }: ProposalPlan): Bytes | null {
     const { self, placement, issuer, topology } = this.deps;
     const namespace = namespaceOfRecordKey(this.where.storageKey);
+    const actorFloor = this.actorFloorOf(this.#promises.actorFloor);
     if (placement.policyOf(namespace) === "merge") {
-      const rules = { self, nowMs, actorFloor: this.#promises.actorFloor, issue: issuer.issue.bind(issuer) };
+      const rules = { self, nowMs, actorFloor, issue: issuer.issue.bind(issuer) };
       const write = { after: null, effects: NO_EFFECTS, isChange: false };
       return writeEffects(null, write, rules, outcomes)?.record ?? null;
     }
-    const clock = issuer.issue(0);
     const { actorEpoch } = placement.decisionOf(namespace);
+    const clock = issuer.issue(actorEpoch + actorFloor);
     const base = { clock: 0, member: 0, region: sharedActorRegionOf(topology) };
     const version = {
-      dot: casDot(clock, actorEpoch),
+      dot: casDot(clock, actorEpoch, actorFloor),
       kind: "tombstone",
       expiryMs: 0,
       value: EMPTY_BYTES,

@@ -149,6 +149,7 @@ class ScriptedMember {
       passOver: (id) => this.#notes.push(["overtaken", id]),
       onOvertaken: (id) => this.#notes.push(["overtaken", id]),
     },
+    rollbacks: { floorOf: () => 0 },
     peers: {
       reachable: (id) => !this.#unreachable.has(id),
       linked: (id) => !this.#unreachable.has(id),

@@ -19,6 +19,7 @@ import type { Random } from "../../ports/random.ts";
 import type { CasAcceptor } from "../../replication/replica/cas-acceptor.ts";
 import type { TimestampIssuer } from "../../replication/replica/timestamp-issuer.ts";
 import { Operation, type OperationDeps } from "../../replication/replica/operation.ts";
+import type { RollbackCheck } from "../../cluster/peers/rollback-check.ts";
 import type { Peers } from "../../replication/replica/peers.ts";
 import type { Probes } from "../../replication/replica/probes.ts";
 import type { RegionKeeper } from "../../replication/replica/region-keeper.ts";
@@ -55,6 +56,7 @@ export interface CoordinatorDeps extends OperationDeps {
   readonly storage: Storage;
   readonly store: RecordStore;
   readonly peers: Peers;
+  readonly rollbacks: Pick<RollbackCheck, "floorOf">;
   readonly calls: Calls;
   readonly probes: Probes;
   readonly repairer: RecordRepairer;

@@ -33,6 +33,7 @@ import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import type { GcServer } from "../../repair/tombstone-gc/gc-server.ts";
 import type { HashTrees } from "../../repair/hashtree/hash-trees.ts";
 import { type DirectoryReport, isKeptElsewhere } from "./last-copy.ts";
+import { logWritesSince } from "./discarded-writes.ts";
 import { fetchGcHistory } from "../../repair/tombstone-gc/gc-history-call.ts";
 import { isAskedIn } from "../../repair/tombstone-gc/gc-scope.ts";
 import type { Holdings } from "../../repair/tombstone-gc/holdings.ts";
@@ -100,6 +101,8 @@ export class RestoreCheck extends Timer {
    */
   #awaitsAll = false;
   #beganClock = 0;
+  /** Upper bound of the clocks of all records that the directory held when the recovery began. */
+  #beganCeiling = 0;
   #held: readonly number[] = [];
   /**
    * The namespaces that the region has not stored at some time during the check, and whether their data has been handled. Purge
@@ -136,6 +139,7 @@ export class RestoreCheck extends Timer {
     this.#givenUp.clear();
     this.#witnesses = null;
     this.#beganClock = this.#deps.clock.reading();
+    this.#beganCeiling = this.#deps.clock.ceiling;
     this.#deps.timers.after(this, POLL_MS);
   }
 
@@ -400,7 +404,22 @@ export class RestoreCheck extends Timer {
     // Save `intactEpoch = 0` before removing anything. Otherwise another outdated member could remove its own data
     // because this directory still seems to have it.
     if (partitions.length + returned.length > 0) gcServer.history.intactEpoch = 0;
-    gcServer.save(next);
+    const missed = this.#lastPurgeIn(partitions);
+    // The copy is older than the purge request that it missed, so any newer version was written after a rollback.
+    if (missed > 0 && this.#beganCeiling > missed)
+      logWritesSince(this.#deps, ranges, missed, () => gcServer.save(next));
+    else gcServer.save(next);
+  }
+
+  /** The clock of the latest purge request about any of `partitions` that the peers have reported; 0 if there is none. */
+  #lastPurgeIn(partitions: readonly number[]): number {
+    let last = 0;
+    for (const report of this.#reports.values()) {
+      const history = report.history.splitInto(this.#deps.gcServer.history.count);
+      for (const partition of partitions)
+        last = Math.max(last, history.purgeClockOf(partition, this.#region));
+    }
+    return last;
   }
 }
 

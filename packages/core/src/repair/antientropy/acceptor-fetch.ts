@@ -245,8 +245,7 @@ export function copyAcceptors(
     acceptors.withState(key, handler);
   };
   const onCopied = (code: OutcomeCode): void => {
-    // A takeover copies no rows of `merge` keys, so the other region's floor does not matter here.
-    if (code === "OK" && wanted.decisions.length === 0) deps.actorFloor.adopt(reported, () => ended(code));
+    if (code === "OK") deps.actorFloor.adopt(reported, () => ended(code));
     else ended(code);
   };
   new RowFetch(budget, isRecovering() ? "recovery" : "exchange", ranges, learn, onCopied).start();

@@ -1,5 +1,5 @@
 /**
- * Ends the actors of `merge` keys when this region may have lost their latest writes (ADR 89).
+ * Ends the actors of conditional writes when this region may have lost their latest writes (ADRs 89 and 102).
  *
  * A write replaces all earlier writes of its actor. If a majority of a key's replicas has lost data, an old acceptor row may still
  * name an actor whose last writes only another region has, and continuing that actor would silently drop them. So a member that notices
@@ -9,6 +9,7 @@
 import type { MemberId } from "../../model/member.ts";
 import type { Topology } from "../../model/topology.ts";
 import { QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
+import { partnersOf } from "../../algorithms/ring/placement.ts";
 import type { AcceptorStore } from "../../storage/acceptor-store.ts";
 import { lostAmong } from "../../cluster/topology/lost-replicas.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
@@ -19,6 +20,8 @@ export interface ActorFloorDeps {
   readonly clock: Pick<HybridClock, "reading">;
   readonly acceptors: Pick<AcceptorStore, "actorFloor">;
   readonly isRecovering: () => boolean;
+  /** The floor that applies until a rollback of this member is ruled out, and 0 afterwards (`cluster/peers/rollback-check.ts`). */
+  readonly unconfirmedFloor: () => number;
   /** Stores the floor, and calls `saved` when it is on disk. */
   readonly save: (actorFloor: number, saved: () => void) => void;
 }
@@ -53,15 +56,23 @@ export class ActorFloor {
     this.onTopology();
   }
 
+  /** An unconfirmed member may have been rolled back together with its partner, even if no peer can tell. */
+  onPeerLostData(peer: MemberId): void {
+    const { self, topology } = this.#deps;
+    const floor = this.#deps.unconfirmedFloor();
+    if (floor > 0 && partnersOf(topology, self).has(peer)) this.#raise(floor, () => undefined);
+  }
+
   report(): ActorFloorReport {
     this.onTopology();
-    return { actorFloor: this.#deps.acceptors.actorFloor, isRecovering: this.#deps.isRecovering() };
+    const { acceptors, unconfirmedFloor, isRecovering } = this.#deps;
+    return { actorFloor: Math.max(acceptors.actorFloor, unconfirmedFloor()), isRecovering: isRecovering() };
   }
 
   /** Adopts the floor of a peer whose rows this member copies. Two replicas that recover concurrently may be a majority. */
   adopt(peer: ActorFloorReport, saved: () => void): void {
     const { clock, isRecovering } = this.#deps;
-    const isSharedLoss = peer.isRecovering && isRecovering() && this.#replicaCounts().length > 0;
+    const isSharedLoss = peer.isRecovering && isRecovering();
     const floor = Math.max(peer.actorFloor, isSharedLoss ? clock.reading() : 0);
     if (floor === 0) saved();
     else this.#raise(floor, saved);
@@ -87,7 +98,6 @@ export class ActorFloor {
   }
 
   #replicaCounts(): number[] {
-    const merged = this.#deps.topology.namespaces.filter(({ policy }) => policy === "merge");
-    return [...new Set(merged.map(({ n }) => n))];
+    return [...new Set(this.#deps.topology.namespaces.map(({ n }) => n))];
   }
 }

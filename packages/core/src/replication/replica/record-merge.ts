@@ -16,6 +16,7 @@ import type { RecordStore } from "../../storage/records/record-store.ts";
 import { HLC_TICKS, type HybridClock } from "../../algorithms/version/hlc.ts";
 import {
   displacedIn,
+  forkedIn,
   mergeIntoMetadata,
   mergeRecords,
   supersedes,
@@ -119,6 +120,7 @@ export abstract class RecordMerge implements RecordHandler, Resumable {
     const isWhole = tag === WHOLE;
     const merged = !isMerge ? record : isWhole ? mergeRecords(held, record) : mergeIntoMetadata(held, record);
     const displaced = merged === null ? [] : displacedIn(merged, held);
+    if (merged !== null) displaced.push(...forkedIn(merged, held));
     // The conflict ledger needs the values of siblings and of displaced writes.
     const hasSiblings = this.isOverwrite && held !== null && versionCount(held) > 1;
     if (merged === null || (!isWhole && (displaced.length > 0 || hasSiblings))) {
