@@ -306,7 +306,7 @@ test(
     const cluster = new VirtualCluster({ policy: "merge", members: 9, regions: 3 });
     const { sim } = cluster.site;
     const pipeline = new Array<string>(DEPTH).fill("INCR k").join(" ; ");
-    /** The size of the joined record, without the digits of the sum and of the three shares. */
+    /** The size of the joined record, without the digits of the sum and of each region's earlier increments. */
     const overheadAt = async (count: number): Promise<number> => {
       sim.pass(1_000);
       expect(cluster.ask(1, "SET k 0 NX GET")).toBe(String(count));
@@ -314,10 +314,10 @@ test(
       const record = cluster.stored(1, "k");
       expect(versionsOf(record).map(({ merge }) => merge?.seen.length)).toEqual([3]);
       await annotate(`${record?.length} bytes after ${count} changes`);
-      return (record?.length ?? 0) - String(count).length - 3 * String(count / 3).length;
+      return (record?.length ?? 0) - String(count).length - 3 * String(count / 3 - 1).length;
     };
-    for (const member of [1, 4, 7]) cluster.ask(member, "INCR k");
-    const early = await overheadAt(3);
+    for (const member of [1, 4, 7]) cluster.ask(member, "INCR k ; INCR k");
+    const early = await overheadAt(6);
     for (let round = 0; round < ROUNDS; round++) {
       const members = [1, 4, 7].map((first) => first + (round % 3));
       const restarted = round % 2 === 0 ? sim.ids : members;
@@ -327,6 +327,6 @@ test(
       for (let sent = 0; sent < PIPELINES; sent++)
         for (const member of members) cluster.ask(member, pipeline);
     }
-    expect(await overheadAt(3 + CHANGES)).toBe(early);
+    expect(await overheadAt(6 + CHANGES)).toBe(early);
   },
 );

@@ -11,6 +11,9 @@ type Row = [title: string, shared: string, apart: string, read: string, reply: R
 
 const FAR = 4_000_000_000;
 const HASH_F = "\0\0\0\u0001f\0\0\0\u0001";
+const SET_F = "\0\0\0\u0001f";
+/** The key expires in region b, while region a keeps it alive. The command that follows runs in b. */
+const STALE = "b PEXPIRE k 1 | a EXPIRE k 900 | b";
 const ROWS: Row[] = [
   ["increments add up", "SET k 10", "a INCR k | b INCRBY k 5 | c DECRBY k 2 | a INCR k", "GET k", "15"],
   ["increments add up on a key that all regions create", "", "a INCR k | b INCR k | c INCR k", "GET k", "3"],
@@ -128,12 +131,102 @@ const ROWS: Row[] = [
   ["the newer SET wins", "SET k 0", "c SET k x | a SET k y", "GET k", "y", ["x"]],
   ["APPEND counts as SET", "SET k a", "a APPEND k b | b APPEND k c", "GET k", "ac", ["ab"]],
   [
-    "a reset discards a count that continues in another region",
+    "a reset keeps only the latest increment of a count that continues in another region",
     "INCRBY k 7",
-    "b SET k 0 | a INCR k",
+    "b SET k 0 | a INCR k ; INCRBY k 2",
     "GET k",
-    "0",
+    "2",
     ["8"],
+  ],
+  ["an increment survives an earlier DEL", "INCR k ; INCR k", "b DEL k | a INCRBY k 5", "GET k", "5"],
+  [
+    "an increment survives HDEL",
+    "HINCRBY k f 1 ; HINCRBY k f 2",
+    "b HDEL k f | a HINCRBY k f 5",
+    "HGET k f",
+    "5",
+  ],
+  ["an increment survives ZREM", "ZINCRBY k 1 f", "b ZREM k f | a ZINCRBY k 5 f", "ZSCORE k f", "5"],
+  ["an increment survives HSET", "HINCRBY k f 1", "b HSET k f 10 | a HINCRBY k f 5", "HGET k f", "15"],
+  [
+    "a field outlives an earlier expiry",
+    "HSET k f 1",
+    "a PEXPIRE k 1 | b HSET k g 2",
+    "HGETALL k",
+    { g: "2" },
+    [`${HASH_F}1`],
+  ],
+  [
+    "a member outlives an earlier expiry",
+    "SADD k f",
+    "a PEXPIRE k 1 | b SADD k g",
+    "SMEMBERS k",
+    ["g"],
+    [SET_F],
+  ],
+  [
+    "a score outlives an earlier expiry",
+    "ZADD k 1 f",
+    "a PEXPIRE k 1 | b ZADD k 2 g",
+    "ZRANGE k 0 -1",
+    ["g"],
+    [`${HASH_F}1`],
+  ],
+  ["an increment outlives an earlier expiry", "INCRBY k 7", "b PEXPIRE k 1 | a INCR k", "GET k", "1", ["7"]],
+  [
+    "a field that was set before the expiry ends with it",
+    "HSET k e 0",
+    "b HSET k f 1 ; HDEL k e | a PEXPIRE k 1 | b HSET k g 2",
+    "HGETALL k",
+    { g: "2" },
+    [`${HASH_F}1`],
+  ],
+  [
+    "a later push restores an expired list",
+    "RPUSH k x",
+    "a PEXPIRE k 1 | b RPUSH k z",
+    "LRANGE k 0 -1",
+    ["x", "z"],
+  ],
+  [
+    "a later push restores a deleted list",
+    "RPUSH k x y",
+    "a DEL k | b RPUSH k z",
+    "LRANGE k 0 -1",
+    ["x", "y", "z"],
+  ],
+  ["a later APPEND restores a deleted string", "SET k x", "a DEL k | b APPEND k z", "GET k", "xz"],
+  [
+    "fields that expired in one region only are logged",
+    "HSET k f 1",
+    `${STALE} HSET k g 2`,
+    "HGETALL k",
+    { g: "2" },
+    [`${HASH_F}1`],
+  ],
+  [
+    "members that expired in one region only are logged",
+    "SADD k f",
+    `${STALE} SADD k g ; SREM k g | a SADD k h`,
+    "SMEMBERS k",
+    ["h"],
+    [SET_F],
+  ],
+  ["a count that expired in one region only is logged", "INCRBY k 7", `${STALE} INCR k`, "GET k", "1", ["7"]],
+  [
+    "a list that expired in one region only is logged",
+    "RPUSH k f",
+    `${STALE} RPUSH k g`,
+    "LRANGE k 0 -1",
+    ["g"],
+    [SET_F],
+  ],
+  [
+    "a removal from an extended key is no conflict",
+    "HSET k f 1 g 2",
+    "a EXPIRE k 900 | b HDEL k f",
+    "HGETALL k",
+    { g: "2" },
   ],
   ["a count that begins after a reset is kept", "SET k 7", "b SET k 0 | a INCR k", "GET k", "1"],
   ["increments lose to a non-numeric value", "", "a SET k x | b INCR k", "GET k", "x", ["1"]],
@@ -219,4 +312,32 @@ test("a scan of keys with siblings lists those whose join has a value", () => {
   const existing = ROWS.map((row) => named("k", row)).filter((key) => cluster.ask(1, `EXISTS ${key}`) === 1);
   expect(existing).toHaveLength(ROWS.length - 3);
   expect((scanned as string[]).toSorted()).toEqual(existing.toSorted());
+});
+
+test("GET and DECRBY collect every increment of other regions", () => {
+  const regions = new VirtualCluster({ members: 2, regions: 2, policy: "merge" });
+  let collected = 0;
+  for (let step = 0; step < 60; step++) {
+    if (step < 40) regions.ask(2, "INCR n");
+    regions.site.sim.pass(20);
+    const count = Number(regions.ask(1, "GET n"));
+    regions.ask(1, `DECRBY n ${count}`);
+    collected += count;
+  }
+  expect([collected, regions.ask(2, "GET n")]).toEqual([40, "0"]);
+});
+
+test("a key that is copied, verified in the other region and then deleted survives the loss of its region", () => {
+  const regions = new VirtualCluster({ members: 2, regions: 2, policy: "merge" });
+  const { sim } = regions.site;
+  for (const member of [1, 2]) regions.ask(member, "INCRBY {k}old 5");
+  sim.pass(1_000);
+  expect([1, 2].map((member) => regions.ask(member, "GET {k}old"))).toEqual(["10", "10"]);
+  expect(regions.ask(1, "SET {k}new 10")).toBe("OK");
+  sim.pass(1_000);
+  expect(regions.ask(2, "GET {k}new")).toBe("10");
+  regions.ask(1, "DEL {k}old");
+  sim.pass(1_000);
+  sim.member(1).loseDisk();
+  expect(regions.ask(2, "MGET {k}old {k}new")).toEqual([null, "10"]);
 });

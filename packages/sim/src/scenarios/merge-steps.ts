@@ -73,6 +73,8 @@ export class MergeSteps {
   /** The rows of conflict ledgers that are in the history already. */
   readonly #ledgerRows = new Set<Bytes>();
   readonly #problems: string[] = [];
+  /** The number of restarts during other faults. */
+  restarts = 0;
 
   constructor(code: CoreCode, members: number, change: Partial<SimConfig> = {}) {
     const network = { ...CALM_NETWORK, farUs: 20_000 };
@@ -334,12 +336,13 @@ export class MergeSteps {
   }
 
   /**
-   * A key has one actor per region. After a loss, each recovering replica may replace the region's actor once. A key that is
+   * A key has one actor per region. After a loss, each recovering replica may replace the region's actor once, and so may each
+   * restart while other members are unreachable. A key that is
    * written while it is being purged also keeps its earlier actors.
    */
   #checkActors(): void {
     const { history, sim } = this;
-    const most = 3 + history.losses.length * sim.options.replicas;
+    const most = 3 + history.losses.length * sim.options.replicas + this.restarts;
     for (const [key, [record = null]] of this.records()) {
       const actors = Math.max(...versionsOf(record).map(({ merge }) => merge?.seen.length ?? 0));
       const isLasting =

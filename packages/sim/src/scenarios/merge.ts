@@ -36,9 +36,9 @@ const SHAPES = [
   [4, 3],
 ] as const;
 
-/** The first round has one of these. The other has a restore or an absence, because there are spare machines for one region only. */
+/** The first round has one of these. The other has a restore, a rollback or an absence, because there are spare machines for one region only. */
 const EVENTS = ["restore", "absence", "removal", "restore", "loss", "departure"] as const;
-type Event = (typeof EVENTS)[number];
+type Event = (typeof EVENTS)[number] | "rollback";
 
 export class MergeScenario {
   readonly merges: MergeSteps;
@@ -75,7 +75,7 @@ export class MergeScenario {
       for (let i = 0; i < KEYS_PER_MIX; i++) this.#runClient(`${name}-${i}`, [...mix, ...mix, "GET"]);
     this.#round(this.#firstEvent);
     this.#victims = sim.regionOf(pickFrom(random, sim.memberIds));
-    this.#round(pickFrom(random, ["restore", "restore", "absence"] as const));
+    this.#round(pickFrom(random, ["restore", "rollback", "absence"] as const));
     this.merges.purgeAll();
     return this.merges.judge();
   }
@@ -110,6 +110,7 @@ export class MergeScenario {
       sim.pass(random.below(pickFrom(random, [100, 3_000])));
     }
     if (event === "restore") this.#restore();
+    else if (event === "rollback") this.#rollBack();
     else if (event === "absence") this.#keepDown();
     else this.#changeRegions(event);
     this.#endFaults();
@@ -132,6 +133,7 @@ export class MergeScenario {
       sim.pass(random.below(12) / 4);
       if (what === 4) victim.kill();
       else victim.powerCut();
+      merges.restarts++;
     } else if (what === 6) victim.disk.slowness = between(random, 1, 200);
     else if (what === 7) victim.stepClock(random.below(SKEW_MS));
     else if (what === 8) {
@@ -140,6 +142,7 @@ export class MergeScenario {
     } else if (what === 9) {
       // A region that starts while isolated has no readings of other clocks, so it expires values by its own clock.
       merges.isolate(victim.id);
+      merges.restarts += this.#victims.length;
       for (const id of this.#victims) sim.member(id).kill();
       for (const id of this.#victims) sim.member(id).boot();
     } else this.#endFaults();
@@ -181,6 +184,22 @@ export class MergeScenario {
       members.map((id) => [id, random.below(100) < wipedPercent ? null : (this.#copies.get(id) ?? null)]),
     );
     sim.pass(isHardest ? 15_000 : between(random, 1_000, 12_000));
+  }
+
+  /** Rolls the region back to recent volume snapshots, which its members cannot tell from a restart. */
+  #rollBack(): void {
+    const [merges, sim, random] = [this.merges, this.#sim, this.#random];
+    this.#endFaults();
+    const snapshots = this.#victims.map((id) => merges.restores.copy(id));
+    sim.pass(between(random, 200, 4_000));
+    merges.noteLoss(this.#victims);
+    if (random.below(3) > 0) merges.isolate(pickFrom(random, this.#victims));
+    for (const [id, snapshot] of snapshots) {
+      sim.member(id).kill();
+      sim.member(id).disk.restoreSnapshot(snapshot);
+    }
+    for (const id of this.#victims) sim.member(id).boot();
+    sim.pass(between(random, 1_000, 12_000));
   }
 
   /** Lets the last writes of the region miss its member `stale` and reach only one other region, which is then isolated. */

@@ -137,6 +137,19 @@ const counterRemoved = schedule((regions) => {
   regions.run(2, "HINCR", "f");
   regions.part();
   regions.run(1, "HDEL", "f");
+  for (let i = 0; i < 2; i++) regions.run(2, "HINCR", "f");
+});
+
+/** An increment survives the removal at first. Its region, which has not learned of the removal, then adds it to the removed share. */
+const survivorSummed = schedule((regions) => {
+  regions.run(2, "HINCR", "f");
+  regions.converge();
+  regions.isolate(1);
+  regions.run(1, "HDEL", "f");
+  regions.run(2, "HINCR", "f");
+  regions.reconnect();
+  regions.isolate(2);
+  regions.sim.pass(15_000);
   regions.run(2, "HINCR", "f");
 });
 
@@ -359,9 +372,15 @@ testPlanted([
   },
   {
     bug: "a share gets a new dot with each increment",
-    patches: [inEffects("own?.dot ?? dot", "dot")],
+    patches: [inEffects("{ ...older, last:", "{ ...newer, last:")],
     run: counterRemoved,
     problem: /^returned: /,
+  },
+  {
+    bug: "an increment that is added to a removed share is not logged",
+    patches: [inJoin("part.sibling === other && includes(copy, part, field)", "false")],
+    run: survivorSummed,
+    problem: /^not logged: /,
   },
   {
     bug: "creating a key erases earlier writes",

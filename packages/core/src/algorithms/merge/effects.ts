@@ -54,7 +54,8 @@ export function nextVersion(before: Version | null, write: MergeWrite): MergeVer
   const reset = effects.isReset ? dot : old.reset;
   const changed = isChange ? dot.clock : old.changed;
   if (after === null) {
-    const merge = { ...BLANK_STATE, seen, reset, changed };
+    const createdMs = effects.isCreated ? nowMs : Math.min(old.createdMs, nowMs);
+    const merge = { ...BLANK_STATE, seen, reset, changed, createdMs };
     return { dot, kind: "tombstone", expiryMs: 0, value: EMPTY_BYTES, merge };
   }
   const { isCreated, isExpirySet, edits } = effects;
@@ -109,16 +110,41 @@ class EditedFields {
         entries = kind === "put" ? [{ dot, isShare: false, last: dot.clock, value }] : [];
         continue;
       }
-      const own = entries.find((entry) => entry.isShare && sameActor(entry.dot, dot));
-      const total = addDecimals(own?.value ?? ZERO, value);
+      const own = entries.filter((entry) => entry.isShare && sameActor(entry.dot, dot));
+      const shares = withIncrement(own, dot, value);
       // A share can leave the range of numbers while the counter stays within it. The increment then counts as a new value.
-      if (typeof total === "string" || !isInRange(total))
-        return [{ dot, isShare: false, last: dot.clock, value: result }];
-      const share = { dot: own?.dot ?? dot, isShare: true, last: dot.clock, value: total };
-      entries = [...entries.filter((entry) => entry !== own), share];
+      if (shares === null) return [{ dot, isShare: false, last: dot.clock, value: result }];
+      entries = [...entries.filter((entry) => !own.includes(entry)), ...shares];
     }
     return entries;
   }
+}
+
+/**
+ * Returns an actor's shares after its write `dot` has added `amount`, or null if a sum is out of range. The latest write has a share
+ * of its own, so that it survives a concurrent removal of the earlier ones. Those are summed, which keeps the size constant.
+ */
+function withIncrement(own: readonly Entry[], dot: Dot, amount: Bytes): Entry[] | null {
+  const current = own.find((share) => share.dot.clock === dot.clock);
+  const latest = sumInRange(current?.value ?? ZERO, amount);
+  if (latest === null) return null;
+  let earlier: Entry | null = null;
+  for (const share of own.filter((each) => each !== current).sort((a, b) => a.dot.clock - b.dot.clock)) {
+    earlier = earlier === null ? share : combined(earlier, share, dot);
+    if (earlier === null) return null;
+  }
+  return [...(earlier === null ? [] : [earlier]), { dot, isShare: true, last: dot.clock, value: latest }];
+}
+
+function combined(older: Entry, newer: Entry, dot: Dot): Entry | null {
+  const value = sumInRange(older.value, newer.value);
+  // A join prefers the copy with the highest `last`, so it must rise even if release 1.0.0-beta.2 has added to the older share.
+  return value === null ? null : { ...older, last: newer.last > older.last ? newer.last : dot.clock, value };
+}
+
+function sumInRange(a: Bytes, b: Bytes): Bytes | null {
+  const sum = addDecimals(a, b);
+  return typeof sum === "string" || !isInRange(sum) ? null : sum;
 }
 
 /** Room for the entries that a typical write adds to the table. */

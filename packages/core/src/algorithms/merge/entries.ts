@@ -19,7 +19,7 @@ import { type Dot, type Version, sameActor, typeOf } from "../version/dot.ts";
 import { readU16, readU32, readU64 } from "../version/record-layout.ts";
 
 /**
- * A value that a write has put into a field, or a *share*: the sum of one actor's increments of the field. A counter is its value,
+ * A value that a write has put into a field, or a *share*: a sum of consecutive increments by one actor. A counter is its value,
  * if it has one, plus all its shares.
  */
 export interface Entry {

@@ -3,7 +3,7 @@
  * written concurrently. Reads show their join, and the next write stores it.
  *
  * Fields form an observed-remove map without tombstones: an entry stays unless some sibling has seen it and no longer has it
- * (Bieniusa et al., "An Optimized Conflict-free Replicated Set", 2012). A counter has a share for each actor, like a G-Counter
+ * (Bieniusa et al., "An Optimized Conflict-free Replicated Set", 2012). A counter has shares for each actor, like a G-Counter
  * (Shapiro et al., "Conflict-free Replicated Data Types", 2011). `DEL` and an overwriting `SET` are ordered by their clocks instead,
  * so that they also erase earlier writes that they have not seen.
  */
@@ -24,6 +24,7 @@ import {
   sameActor,
   typeOf,
 } from "../version/dot.ts";
+import { msOfHlc } from "../version/hlc.ts";
 import { isLiveVersion, isMergeRecord, versionsOf } from "../version/record.ts";
 import { versionCount } from "../version/record-layout.ts";
 import { type Entry, EntryCursor, withSeen, writeEntries } from "./entries.ts";
@@ -43,6 +44,11 @@ interface Sibling extends MergeVersion {
   /** The sibling whose expiry applies to this one. */
   readonly expirySource: MergeVersion;
   readonly isExpired: boolean;
+  /**
+   * If only another sibling's expiry has ended this one, that time, and otherwise Infinity. Entries written from then on survive,
+   * because they would have created the key again if their region had known of the expiry.
+   */
+  readonly recreatedMs: number;
 }
 
 /** An entry as one sibling has it. */
@@ -94,7 +100,9 @@ export function join(versions: readonly Version[], localMs: number): Join {
   const nowMs = Math.max(localMs, ...all.map(({ merge }) => merge.createdMs));
   const siblings = all.map((version): Sibling => {
     const expirySource = expirySourceOf(version, all);
-    return { ...version, expirySource, isExpired: endOf(expirySource) <= nowMs };
+    const isExpired = endOf(expirySource) <= nowMs;
+    const recreatedMs = isExpired && isLiveVersion(version, nowMs) ? endOf(expirySource) : Infinity;
+    return { ...version, expirySource, isExpired, recreatedMs };
   });
   // Expired siblings come last, so that the order of the fields is the same in an archive, which still has purged siblings.
   const fields = fieldsOf(siblings.toSorted((a, b) => Number(a.isExpired) - Number(b.isExpired)));
@@ -165,12 +173,19 @@ function isLatest(copy: Copy, copies: readonly Copy[]): boolean {
   return latest === copy;
 }
 
-/** Whether no sibling has removed an entry. An expired sibling counts as empty, so it removes all that it has seen. */
+/** Whether a sibling has an entry, and the entry has not expired with it. */
+function keeps(sibling: Sibling, entry: Entry, field: Field): boolean {
+  return (
+    (!sibling.isExpired || msOfHlc(entry.dot.clock) >= sibling.recreatedMs) && has(sibling, entry, field)
+  );
+}
+
+/** Whether no sibling has removed an entry, either explicitly or by expiring. */
 function survives(copy: Copy, field: Field, siblings: readonly Sibling[]): boolean {
   const { dot } = copy;
   const removes = (sibling: Sibling): boolean =>
     compareStamps(dot, sibling.merge.reset) < 0 ||
-    (hasSeen(sibling, dot, dot.clock) && (sibling.isExpired || !has(sibling, copy, field)));
+    (hasSeen(sibling, dot, dot.clock) && !keeps(sibling, copy, field));
   return isLatest(copy, field.copies) && !siblings.some(removes);
 }
 
@@ -234,8 +249,16 @@ function versionOf(
     return { dot, kind: "tombstone", expiryMs: ended?.expiryMs ?? 0, value: EMPTY_BYTES, merge };
   }
   const live = siblings.filter(({ kind, isExpired }) => kind === "value" && !isExpired);
-  const last = live.map(({ expirySource }) => expirySource).reduce(laterSetOf);
-  const createdMs = Math.min(...live.map(({ merge }) => merge.createdMs));
+  // A recreated key has its own expiry, and a lifetime that does not overlap the one that has ended.
+  const recreated = siblings.filter(
+    (sibling) =>
+      sibling.isExpired && fields.some((field) => field.kept.some((copy) => keeps(sibling, copy, field))),
+  );
+  const last = [...live.map(({ expirySource }) => expirySource), ...recreated].reduce(laterSetOf);
+  const createdMs = Math.min(
+    ...live.map(({ merge }) => merge.createdMs),
+    ...recreated.map(({ recreatedMs }) => recreatedMs),
+  );
   const table = new ByteWriter();
   for (const { kept } of fields) writeEntries(table, kept, common.seen);
   return {
@@ -268,5 +291,35 @@ function isLost(copy: Copy, field: Field, siblings: readonly Sibling[]): boolean
   const isEqual = ({ isShare, sibling, value }: Copy): boolean =>
     !isShare && !copy.isShare && sibling.type === copy.sibling.type && bytesEqual(value, copy.value);
   if (field.kept.some((entry) => sameEntry(entry, copy) || isEqual(entry))) return false;
-  return !siblings.some((other) => hasSeen(other, copy.dot, copy.last) && !has(other, copy, field));
+  // An increment that has since been added to an earlier share is kept or logged with that share.
+  if (field.copies.some((share) => includes(share, copy, field))) return false;
+  return !siblings.some((other) => hasSeen(other, copy.dot, copy.last) && hasRemoved(other, copy, field));
+}
+
+/** Whether `share` contains the increments of the later share `part`. */
+function includes(share: Copy, part: Copy, field: Field): boolean {
+  const isOwn = share.isShare && part.isShare && sameActor(share.dot, part.dot);
+  return (
+    isOwn && share.dot.clock < part.dot.clock && part.last <= share.last && !has(share.sibling, part, field)
+  );
+}
+
+/** Whether a command has removed all of an entry that `other` has seen, as opposed to an expiry that another region had extended. */
+function hasRemoved(other: Sibling, copy: Copy, field: Field): boolean {
+  if (
+    has(other, copy, field) ||
+    field.copies.some((part) => part.sibling === other && includes(copy, part, field))
+  )
+    return false;
+  if (compareStamps(copy.dot, other.merge.reset) < 0) return true;
+  const { expirySet, createdMs } = copy.sibling.merge;
+  const knowsExpiry =
+    expirySet.clock === 0 ||
+    other.merge.seen.some(
+      ({ member, start, clock }) =>
+        member === expirySet.member && start <= expirySet.clock && expirySet.clock <= clock,
+    );
+  const mayHaveExpired =
+    other.merge.createdMs > createdMs || (other.kind === "tombstone" && !isRemoval(other));
+  return knowsExpiry || !mayHaveExpired;
 }
