@@ -19,6 +19,7 @@ const BASICS = {
   self: 1,
   region: 1,
   actorEpoch: 0,
+  actorFloor: 0,
   nowMs: 5,
   ballot: NO_BALLOT,
   limits: DEFAULT_LIMITS,
