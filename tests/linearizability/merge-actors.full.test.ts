@@ -220,6 +220,12 @@ function repeatedAfterLoss(code: CoreCode): string[] {
 }
 
 const FLOOR = "repair/antientropy/actor-floor.ts";
+/** These schedules restart members while one is isolated, so the guard against rollbacks would hide the bugs. */
+const TRUSTS_RESTARTS = patch(
+  "cluster/peers/rollback-check.ts",
+  'isEmpty ? "confirmed" : "meeting"',
+  '"confirmed"',
+);
 
 function dropsTen(
   bug: string,
@@ -228,7 +234,12 @@ function dropsTen(
   find: string,
   replace: string,
 ): PlantedSchedule {
-  return { bug, run, patches: [patch(file, find, replace)], problem: /the counter is "101"/ };
+  return {
+    bug,
+    run,
+    patches: [patch(file, find, replace), TRUSTS_RESTARTS],
+    problem: /the counter is "101"/,
+  };
 }
 
 const GATE = [
@@ -276,6 +287,7 @@ const NIGHTLY = [
     run: wipedInTurn,
     // The last two patches remove further guards: a copied row has its value, and rows are copied again from a recovering peer.
     patches: [
+      TRUSTS_RESTARTS,
       patch("coordinator/cas/plan.ts", "< outcomes.actorClock", "< 0"),
       patch("repair/antientropy/acceptor-fetch.ts", "state?.record.length !== 0", "true"),
       patch(

@@ -108,6 +108,11 @@ function startIsolated(cluster: Rollback): () => void {
   return rollBack;
 }
 
+/** Delays the second region's messages to the first, from the first chunk that matches. Null releases them. */
+function holdFromFar({ sim }: Rollback, matches: ((chunk: Uint8Array) => boolean) | null): void {
+  for (const near of HOME) for (const far of [4, 5, 6]) sim.network.hold(far, near, matches);
+}
+
 const isolated: Steps = (cluster) => {
   startIsolated(cluster);
   cluster.write(1, 1, "after");
@@ -125,16 +130,15 @@ const twice: Steps = (cluster) => {
 
 /** The snapshot is taken of stopped members, and the write comes before the other region's handshakes arrive. */
 const slowLink: Steps = (cluster) => {
-  const { network } = cluster.sim;
   cluster.kill(HOME);
   const rollBack = cluster.snapshot(HOME);
   cluster.start(HOME);
   cluster.write(1, 50, "between");
   rollBack();
-  for (const near of HOME) for (const far of [4, 5, 6]) network.hold(far, near, () => true);
+  holdFromFar(cluster, () => true);
   cluster.start(HOME);
   cluster.write(1, 1, "after");
-  for (const near of HOME) for (const far of [4, 5, 6]) network.hold(far, near, null);
+  holdFromFar(cluster, null);
 };
 
 /** By its second start, the region's journals and clocks have passed those that the other region remembers. */
@@ -162,9 +166,12 @@ const oneDetected: Steps = (cluster) => {
   expect(cluster.ask(4, "GET n")).toBe("150");
   rollBack();
   sim.healLinks(sim.ids);
+  // Anti-entropy runs once after a start, and must not repair the keys yet.
+  holdFromFar(cluster, (chunk) => Buffer.from(chunk).includes("{n}"));
   cluster.start(HOME);
   sim.pass(3_000);
   cluster.write(2, 1, "after");
+  holdFromFar(cluster, null);
 };
 
 /** Only `rolled` and `informed` learn of a write. Then `rolled` forms a quorum with the members that have missed it. */

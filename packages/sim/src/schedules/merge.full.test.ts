@@ -149,7 +149,8 @@ const survivorSummed = schedule((regions) => {
   regions.run(2, "HINCR", "f");
   regions.reconnect();
   regions.isolate(2);
-  regions.sim.pass(15_000);
+  regions.until(() => core.hasLive(regions.records([1]).get("key")?.[0] ?? null, 0));
+  regions.run(1, "IDLE");
   regions.run(2, "HINCR", "f");
 });
 
