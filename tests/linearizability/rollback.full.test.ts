@@ -57,14 +57,18 @@ class Rollback extends VirtualCluster {
 
   /** Increments the counter, adds `word` to the other keys, and waits for replication. */
   write(member: number, amount: number, word: string, waitMs = 500): void {
-    const count = this.ask(member, `INCRBY n ${amount}`);
-    expect(count).toBeTypeOf("number");
-    this.#counts.push(JSON.stringify(count));
+    const count = this.#numberFrom(member, `INCRBY n ${amount}`);
+    this.#counts.push(String(count));
     this.#sum += amount;
     this.#words.push(word);
-    for (const [, command] of TYPES)
-      expect(this.ask(member, command.replace("$", word))).toBeTypeOf("number");
+    for (const [, command] of TYPES) this.#numberFrom(member, command.replace("$", word));
     this.sim.pass(waitMs);
+  }
+
+  #numberFrom(member: number, command: string): number {
+    const reply = this.ask(member, command);
+    if (typeof reply !== "number") throw new Error(`${command} answers ${JSON.stringify(reply)}`);
+    return reply;
   }
 
   /** Heals the network. Every write must then be part of its key's value, or in the ledger if it cannot be merged. */
@@ -161,6 +165,8 @@ const oneDetected: Steps = (cluster) => {
     core.slotOf(Buffer.from("n")),
   );
   for (const near of replicas.slice(1)) for (const far of [4, 5, 6]) sim.cut(near, far);
+  // The cut connections must time out, or their messages would arrive after the healing.
+  sim.pass(25_000);
   const rollBack = cluster.snapshot(HOME);
   cluster.write(1, 50, "between");
   expect(cluster.ask(4, "GET n")).toBe("150");
@@ -170,7 +176,7 @@ const oneDetected: Steps = (cluster) => {
   holdFromFar(cluster, (chunk) => Buffer.from(chunk).includes("{n}"));
   cluster.start(HOME);
   sim.pass(3_000);
-  cluster.write(2, 1, "after");
+  cluster.write(replicas[1] ?? 0, 1, "after");
   holdFromFar(cluster, null);
 };
 

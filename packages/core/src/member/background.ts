@@ -69,8 +69,7 @@ export function backgroundOf(
   const holdings = new Holdings({ ...common, calls, links, hashTrees, hints, gcServer, isRecovering });
   const planner = new Planner({ ...common, topology: changes.deps.topology, links, changes, hashTrees });
   const servers = { gcServer, expiredServer, holdings, planner, actorFloor, ...changes.voting };
-  const { freeDiskBytes } = coordination;
-  const journalServer = new JournalServer({ ...common, ...stores, links, isRecovering, freeDiskBytes });
+  const journalServer = new JournalServer({ ...coordination, links });
   const forHost = hostServicesOf(coordination, links, coordinator);
   calls.serve(CALLS, { ...sharing, ...delivering, ledger, placement, ...servers, journalServer, ...forHost });
 
@@ -90,11 +89,11 @@ export function backgroundOf(
   return {
     ...exposed,
     joins,
-    actorFloor,
     ...forHost,
     recovery,
     planner,
     holdings,
+    actorFloor,
     start(): void {
       for (const part of steppers) part.onTopology();
       for (const part of [hashTrees, gcServer, sync, hints, regions, scrub, tombstoneGc, expiredValues])

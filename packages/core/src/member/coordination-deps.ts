@@ -100,12 +100,11 @@ export function coordinationOf(shared: SharedDeps): Coordination {
   const records = { store, repairer };
   const hints = new Hints({ ...shipping, self, events, storable, records, isRecovering, mayKeep });
   const regions = new RegionBacklog({ ...shipping, events, topology, records, isRecovering });
-  const { acceptorCacheBytesMax } = limits;
   const epochs = {
     sinceOf: (key: Bytes): number => placement.ballotEpochOf(key),
     actorEpochOf: (key: Bytes): number => placement.decisionOf(namespaceOfRecordKey(key)).actorEpoch,
   };
-  const acceptors = new AcceptorStore(storage, acceptorCacheBytesMax, epochs, memory.acceptorFloor);
+  const acceptors = new AcceptorStore(storage, limits.acceptorCacheBytesMax, epochs, memory.acceptorFloor);
   acceptors.actorFloor = memory.actorFloor;
   const deps: CoordinatorDeps = {
     self,
