@@ -220,6 +220,12 @@ function repeatedAfterLoss(code: CoreCode): string[] {
 }
 
 const FLOOR = "repair/antientropy/actor-floor.ts";
+/** These schedules restart members while one is isolated, so the guard against rollbacks would hide the bugs. */
+const TRUSTS_RESTARTS = patch(
+  "cluster/peers/rollback-check.ts",
+  'isEmpty ? "confirmed" : "meeting"',
+  '"confirmed"',
+);
 
 function dropsTen(
   bug: string,
@@ -228,7 +234,12 @@ function dropsTen(
   find: string,
   replace: string,
 ): PlantedSchedule {
-  return { bug, run, patches: [patch(file, find, replace)], problem: /the counter is "101"/ };
+  return {
+    bug,
+    run,
+    patches: [patch(file, find, replace), TRUSTS_RESTARTS],
+    problem: /the counter is "101"/,
+  };
 }
 
 const GATE = [
@@ -276,6 +287,7 @@ const NIGHTLY = [
     run: wipedInTurn,
     // The last two patches remove further guards: a copied row has its value, and rows are copied again from a recovering peer.
     patches: [
+      TRUSTS_RESTARTS,
       patch("coordinator/cas/plan.ts", "< outcomes.actorClock", "< 0"),
       patch("repair/antientropy/acceptor-fetch.ts", "state?.record.length !== 0", "true"),
       patch(
@@ -289,7 +301,7 @@ const NIGHTLY = [
   {
     bug: "a request runs again after its outcome was lost",
     run: repeatedAfterLoss,
-    patches: [patch("coordinator/cas/plan.ts", "id <= rules.actorFloor", "false")],
+    patches: [patch("coordinator/cas/plan.ts", "id <= rules.outcomesFloor", "false")],
     problem: /the counter is "21"/,
   },
 ];
@@ -306,7 +318,7 @@ test(
     const cluster = new VirtualCluster({ policy: "merge", members: 9, regions: 3 });
     const { sim } = cluster.site;
     const pipeline = new Array<string>(DEPTH).fill("INCR k").join(" ; ");
-    /** The size of the joined record, without the digits of the sum and of the three shares. */
+    /** The size of the joined record, without the digits of the sum and of each region's earlier increments. */
     const overheadAt = async (count: number): Promise<number> => {
       sim.pass(1_000);
       expect(cluster.ask(1, "SET k 0 NX GET")).toBe(String(count));
@@ -314,10 +326,10 @@ test(
       const record = cluster.stored(1, "k");
       expect(versionsOf(record).map(({ merge }) => merge?.seen.length)).toEqual([3]);
       await annotate(`${record?.length} bytes after ${count} changes`);
-      return (record?.length ?? 0) - String(count).length - 3 * String(count / 3).length;
+      return (record?.length ?? 0) - String(count).length - 3 * String(count / 3 - 1).length;
     };
-    for (const member of [1, 4, 7]) cluster.ask(member, "INCR k");
-    const early = await overheadAt(3);
+    for (const member of [1, 4, 7]) cluster.ask(member, "INCR k ; INCR k");
+    const early = await overheadAt(6);
     for (let round = 0; round < ROUNDS; round++) {
       const members = [1, 4, 7].map((first) => first + (round % 3));
       const restarted = round % 2 === 0 ? sim.ids : members;
@@ -327,6 +339,6 @@ test(
       for (let sent = 0; sent < PIPELINES; sent++)
         for (const member of members) cluster.ask(member, pipeline);
     }
-    expect(await overheadAt(3 + CHANGES)).toBe(early);
+    expect(await overheadAt(6 + CHANGES)).toBe(early);
   },
 );

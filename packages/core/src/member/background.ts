@@ -69,8 +69,7 @@ export function backgroundOf(
   const holdings = new Holdings({ ...common, calls, links, hashTrees, hints, gcServer, isRecovering });
   const planner = new Planner({ ...common, topology: changes.deps.topology, links, changes, hashTrees });
   const servers = { gcServer, expiredServer, holdings, planner, actorFloor, ...changes.voting };
-  const { freeDiskBytes } = coordination;
-  const journalServer = new JournalServer({ ...common, ...stores, links, isRecovering, freeDiskBytes });
+  const journalServer = new JournalServer({ ...coordination, links });
   const forHost = hostServicesOf(coordination, links, coordinator);
   calls.serve(CALLS, { ...sharing, ...delivering, ledger, placement, ...servers, journalServer, ...forHost });
 
@@ -94,6 +93,7 @@ export function backgroundOf(
     recovery,
     planner,
     holdings,
+    actorFloor,
     start(): void {
       for (const part of steppers) part.onTopology();
       for (const part of [hashTrees, gcServer, sync, hints, regions, scrub, tombstoneGc, expiredValues])
@@ -133,7 +133,8 @@ function actorFloorOf(coordination: Coordination, links: PeerLinks): ActorFloor 
     links.rememberActorFloor(actorFloor);
     issuer.saveNow(saved);
   };
-  return new ActorFloor({ self, topology, clock, acceptors, isRecovering, save });
+  const unconfirmedFloor = (): number => links.rollbacks.floorOf(self);
+  return new ActorFloor({ self, topology, clock, acceptors, isRecovering, unconfirmedFloor, save });
 }
 
 function antiEntropyOf(

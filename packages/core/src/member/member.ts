@@ -424,6 +424,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   onPeerLostData(peer: MemberId): void {
+    this.#background.actorFloor.onPeerLostData(peer);
     this.#operations.forEach((operation) => operation.onPeerLostData(peer));
   }
 

@@ -19,6 +19,8 @@ import {
   REFUSE,
   REFUSE_CODE_BYTES_MAX,
   REFUSE_TEXT_BYTES_MAX,
+  START_STATES,
+  type StartState,
   TOPOLOGY,
   TOPOLOGY_TEXT_BYTES_MAX,
 } from "./messages.ts";
@@ -91,7 +93,7 @@ export function encodeAddresses(writer: LinkWriter, rows: Bytes): void {
   putBytes(writer, rows);
 }
 
-/** Echo u64, issued u64, flags u8 (1: stalled, 2: warming up, 4: disk full, since protocol 18). */
+/** Echo u64, issued u64, flags u8 (1: stalled, 2: warming up; since protocol 18, 4: disk full, and the `StartState` in the top two bits). */
 export function encodePing(
   writer: LinkWriter,
   echo: number,
@@ -99,11 +101,18 @@ export function encodePing(
   isStalled = false,
   isWarmingUp = false,
   isDiskFull = false,
+  startState: StartState = "confirmed",
 ): void {
   beginMessage(writer, PING, 17);
   putU64(writer, echo);
   putU64(writer, issued);
-  putU8(writer, (isStalled ? 1 : 0) | (isWarmingUp ? 2 : 0) | (isDiskFull ? 4 : 0));
+  putU8(
+    writer,
+    (isStalled ? 1 : 0) |
+      (isWarmingUp ? 2 : 0) |
+      (isDiskFull ? 4 : 0) |
+      (START_STATES.indexOf(startState) << 6),
+  );
 }
 
 /** Echo u64, issued u64. */

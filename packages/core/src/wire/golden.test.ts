@@ -33,7 +33,10 @@ function parse(bytes: Uint8Array): { frames: GoldenFrame[]; failure: string } {
 
 /** The vectors of a released protocol never change, so they lack the flags that were added later. */
 function decoded({ name, fields }: PlainMessage): PlainMessage {
-  return { name, fields: name === "ping" ? { isDiskFull: false, ...fields } : fields };
+  return {
+    name,
+    fields: name === "ping" ? { isDiskFull: false, startState: "confirmed", ...fields } : fields,
+  };
 }
 
 test.each(golden.messages.map((message, index) => ({ message, title: `${index} ${message.name}` })))(

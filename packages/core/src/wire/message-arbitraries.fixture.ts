@@ -127,6 +127,7 @@ export const anyMessage: fc.Arbitrary<PlainMessage> = fc.oneof(
       isStalled: fc.boolean(),
       isWarmingUp: fc.boolean(),
       isDiskFull: fc.boolean(),
+      startState: fc.constantFrom("confirmed", "met", "meeting"),
     }),
   ),
   named("pong" as const, fc.record({ echo: u64, issued: u64 })),

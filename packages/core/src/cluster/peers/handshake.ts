@@ -151,9 +151,9 @@ export class Handshake implements LinkHandshakeHandler {
       case "call-back":
       case "agreed":
         link.session = hello.session;
-        link.protocolMax = hello.protocolMax;
         link.directoryId = hello.directoryId;
         link.isRecovering = hello.isRecovering;
+        link.protocol = hello.protocolMax;
         if (this.#rejectIfDuplicate(link)) return;
         if (checkResult.outcome === "agreed") this.#agree(link);
         else handler.callBack(link, hello.addresses);

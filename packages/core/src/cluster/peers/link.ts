@@ -19,7 +19,7 @@ import type { FrameHeader } from "../../wire/frame.ts";
 import { FrameParser, type FrameHandler } from "../../wire/frame-parser.ts";
 import type { MessageDecoder } from "../../wire/message-decoder.ts";
 import type { LinkHandler } from "../../wire/link-handler.ts";
-import type { Hello } from "../../wire/messages.ts";
+import type { Hello, StartState } from "../../wire/messages.ts";
 
 export type LinkPhase = "hello" | "comparing" | "confirming" | "up" | "closed";
 
@@ -34,6 +34,7 @@ export interface LinkOwner {
     isStalled: boolean,
     isWarmingUp: boolean,
     isDiskFull: boolean,
+    startState: StartState,
   ): void;
   onLinkPong(link: PeerLink, echo: number, issued: number): void;
   onLinkLeave(link: PeerLink): void;
@@ -78,8 +79,6 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   certificate: PeerCertificate | null = null;
   /** Random ID of the peer's process, from its HELLO. */
   session = 0;
-  /** The newest protocol version that the peer speaks, from its HELLO. */
-  protocolMax = 0;
   /** The peer's cluster ID, from its HELLO; 0 if it has not joined a cluster yet. */
   clusterId = 0;
   /** The ID of the peer's data directory, from its HELLO. */
@@ -92,6 +91,8 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   hasTopologyConflict = false;
   /** True if the peer's HELLO said that it is recovering lost data. */
   isRecovering = false;
+  /** The newest protocol version that the peer speaks, from its HELLO. */
+  protocol = 0;
   /** True once the peer has acknowledged that this member is shutting down. The peer then sends no new requests. */
   isLeaveAcked = false;
   /** When the connection was established, in monotonic ms. */
@@ -247,8 +248,15 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
     this.#deps.owner.onLinkAddresses(this, rows);
   }
 
-  onPing(echo: number, issued: number, isStalled: boolean, isWarmingUp: boolean, isDiskFull: boolean): void {
-    this.#deps.owner.onLinkPing(this, echo, issued, isStalled, isWarmingUp, isDiskFull);
+  onPing(
+    echo: number,
+    issued: number,
+    isStalled: boolean,
+    isWarmingUp: boolean,
+    isDiskFull: boolean,
+    startState: StartState,
+  ): void {
+    this.#deps.owner.onLinkPing(this, echo, issued, isStalled, isWarmingUp, isDiskFull, startState);
   }
 
   onPong(echo: number, issued: number): void {

@@ -24,6 +24,7 @@ import {
 } from "../../wire/encode-link.ts";
 import type { FrameHeader } from "../../wire/frame.ts";
 import { MessageDecoder } from "../../wire/message-decoder.ts";
+import type { StartState } from "../../wire/messages.ts";
 import { Dialer } from "./dialer.ts";
 import { randomId } from "./random-id.ts";
 import { Handshake, type HandshakeHandler } from "./handshake.ts";
@@ -37,6 +38,7 @@ import { PeerClocks } from "./peer-clocks.ts";
 import { type PersistedPeerState, PeerStateStore } from "./peer-state-store.ts";
 import { PeerTable } from "./peer-table.ts";
 import { Peer } from "./peer.ts";
+import { RollbackCheck } from "./rollback-check.ts";
 import { spread } from "./spread.ts";
 
 /**
@@ -57,13 +59,14 @@ const DIAL_BATCH_SIZE = 32;
 /** Addresses are passed on to this many members on each side in the order of IDs. Each member also sends its own addresses to all peers. */
 const NEIGHBORS = 8;
 
-/** Members with an older protocol version reject a ping that reports a full disk. */
-const DISK_FULL_PROTOCOL = 18;
+/** The first protocol whose pings may report a full disk and a `StartState`. Older members reject those bits. */
+const EXTENDED_PING_PROTOCOL = 18;
 
 export class PeerLinks
   extends PeerTable
   implements LinkInputs, LinkOwner, HandshakeHandler, HeartbeatHandler
 {
+  readonly rollbacks: RollbackCheck;
   readonly #deps: PeerLinksDeps;
   readonly #links = new Map<LinkId, PeerLink>();
   readonly #memory: PeerStateStore;
@@ -87,11 +90,12 @@ export class PeerLinks
 
   constructor(deps: PeerLinksDeps) {
     super();
-    const { self, topology, limits, hlc, timers, transport, events, memory, handler, random } = deps;
+    const { self, topology, limits, hlc, timers, transport, events, memory, handler } = deps;
     this.#deps = deps;
     this.#memory = new PeerStateStore(memory);
     this.clocks = new PeerClocks(deps);
     this.#matchPeers();
+    this.rollbacks = new RollbackCheck({ ...deps, peers: this.peers }, memory.isEmpty);
     this.#notices = new Notices(events);
     this.#heartbeat = new Heartbeat(limits, timers, { [Symbol.iterator]: () => this.peers.values() }, this);
     this.#authorizer = new PeerAuthorizer({
@@ -110,8 +114,8 @@ export class PeerLinks
         topology,
         addresses: () => deps.addresses.of([self]),
         hlc,
-        session: randomId(random),
-        startCommit: deps.startCommit,
+        session: deps.session,
+        starts: deps.starts,
         memory: this.#memory,
       }),
       memory: this.#memory,
@@ -430,6 +434,7 @@ export class PeerLinks
     isStalled: boolean,
     isWarmingUp: boolean,
     isDiskFull: boolean,
+    startState: StartState,
   ): void {
     if (link.phase === "confirming") this.#handshake.confirm(link);
     if (!this.#noteIssued(link, issued)) return;
@@ -440,6 +445,7 @@ export class PeerLinks
     if (peer?.links.foreground !== link) return;
     peer.isWarmingUp = isWarmingUp;
     peer.isDiskFull = isDiskFull;
+    peer.startState = startState;
     if (peer.isStalled === isStalled) return;
     peer.isStalled = isStalled;
     if (isStalled)
@@ -570,6 +576,7 @@ export class PeerLinks
     if (peer.session !== link.session) {
       peer.seenCommit = { session: link.session, round: link.frameCommit };
       this.#memory.seenCommits.set(peer.id, peer.seenCommit);
+      this.rollbacks.onNewSession(peer);
     }
     const other = peer.links[channel === "bulk" ? "foreground" : "bulk"];
     if (other !== null && other.session !== link.session) this.drop(other, `${peer.title} has restarted`);
@@ -596,8 +603,10 @@ export class PeerLinks
   ping(link: PeerLink): void {
     const writer = link.writer();
     const { hlc, disk } = this.#deps;
-    const isDiskFull = link.protocolMax >= DISK_FULL_PROTOCOL && this.#deps.isDiskFull();
+    const isExtended = link.protocol >= EXTENDED_PING_PROTOCOL;
+    const isDiskFull = isExtended && this.#deps.isDiskFull();
     link.isPinged = true;
+    const startState = isExtended ? this.rollbacks.state : "confirmed";
     if (writer !== null)
       encodePing(
         writer,
@@ -606,6 +615,7 @@ export class PeerLinks
         disk.isStalled,
         this.isWarmingUp,
         isDiskFull,
+        startState,
       );
   }
 
@@ -629,6 +639,7 @@ export class PeerLinks
           this.drop(link, "it announced a shutdown but is still running");
     }
     this.#authorizer.onBeat();
+    this.rollbacks.update();
     this.#handshake.resumeConfirmed();
     this.clocks.onBeat(this.peers.values());
     this.#deps.addresses.saveIfDirty();
