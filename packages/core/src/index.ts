@@ -92,6 +92,7 @@ export {
   isElsewhereText,
   fromAll,
   isIn,
+  isReadAcrossRegions,
   localMembers,
   regionNames,
   regionOf,

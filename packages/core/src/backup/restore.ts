@@ -255,7 +255,7 @@ export class Restore {
 
   *#pairsOf(
     { keys, positionEnd }: Replayed,
-    reader: TargetReader,
+    reader: Pick<TargetReader, "next">,
     isResumed: boolean,
     phase: "comparing" | "writing",
   ): Task<Pair[]> {
@@ -320,10 +320,24 @@ export class Restore {
     return pairs;
   }
 
-  #readerOf(sourceIds: readonly number[]): TargetReader {
+  /** Each `strong` namespace is read separately, because only such a request asks its deciding regions. */
+  #readerOf(sourceIds: readonly number[]): Pick<TargetReader, "next"> {
     const { target, slots } = this.#deps;
-    const ids = sourceIds.flatMap((id) => this.#targets.get(id)?.id ?? []);
-    return new TargetReader((request) => target.export(request), ids, slots);
+    const namespaces = sourceIds.flatMap((id) => this.#targets.get(id) ?? []);
+    const strong = namespaces.flatMap(({ id, policy }) => (policy === "strong" ? [[id]] : []));
+    const others = namespaces.flatMap(({ id, policy }) => (policy === "strong" ? [] : id));
+    const readers = [others, ...strong]
+      .filter((ids) => ids.length > 0)
+      .map((ids) => new TargetReader((request) => target.export(request), ids, slots));
+    return {
+      *next(positionEnd) {
+        for (const reader of readers) {
+          const rows = yield* reader.next(positionEnd);
+          if (rows !== null) return rows;
+        }
+        return null;
+      },
+    };
   }
 
   #accepts(storageKey: Bytes): boolean {

@@ -223,7 +223,7 @@ export class Coordinator {
     const info = this.#deps.placement.namespace(request.namespace);
     const refusal = this.#checks.namespaceRefusal(request.namespace) ?? this.#checks.overload();
     if (info !== null && refusal === null && scanning.count < limits.scansMax) {
-      new ScanOperation(this.#deps, request, info.n, handler, tag).start();
+      new ScanOperation(this.#deps, request, this.get.bind(this), handler, tag).start();
       return;
     }
     const { code, text } = refusal ?? { code: "OVERLOADED", text: "" };

@@ -5,7 +5,7 @@ export const SCAN_BUGS: readonly Mutant[] = [
   {
     name: "scan asks one replica",
     description: "a scan relies on a single replica, which may have missed writes",
-    patches: [patch("coordinator/scan/scan-plan.ts", "replicasNeeded(QUORUM, replicas.length, extra)", "1")],
+    patches: [patch("coordinator/scan/scan-plan.ts", "of quorum)", "of quorum.slice(0, 1))")],
     checkers: ["scans"],
     configSeed: 16,
   },

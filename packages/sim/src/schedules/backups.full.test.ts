@@ -335,7 +335,7 @@ testPlanted([
   {
     bug: "a snapshot is read from one replica",
     problem: /restored: a read missed an acknowledged write/,
-    patches: [patch(EXPORT, "replicasNeeded(QUORUM, members.length, extra)", "1")],
+    patches: [patch(EXPORT, "of quorum)", "of quorum.slice(0, 1))")],
     run: snapshotAtStaleReplica,
   },
   {

@@ -25,6 +25,27 @@ export function hasQuorum(regions: readonly Electorate[], counts: (member: Membe
   );
 }
 
+/**
+ * Chooses a quorum of these regions to read from, or returns null if there is none. Members that are `chosen` already come first,
+ * and then those with the lowest `cost`. A cost of Infinity excludes a member.
+ */
+export function cheapestQuorum(
+  regions: readonly Electorate[],
+  chosen: ReadonlySet<MemberId>,
+  cost: (member: MemberId) => number,
+): MemberId[] | null {
+  const isAble = (member: MemberId): boolean => cost(member) < Infinity;
+  if (!hasQuorum(regions, isAble)) return null;
+  const byPreference = (a: MemberId, b: MemberId): number =>
+    Number(chosen.has(b)) - Number(chosen.has(a)) || cost(a) - cost(b);
+  return regions
+    .filter((region) => hasQuorum([region], isAble))
+    .map((region) => region.members.filter(isAble).sort(byPreference).slice(0, majorityOf(region)))
+    .sort((a, b) => byPreference(a.at(-1) ?? 0, b.at(-1) ?? 0))
+    .slice(0, Math.floor(regions.length / 2) + 1)
+    .flat();
+}
+
 export function tallyOf(regions: readonly Electorate[]): QuorumTally {
   const polls = regions.map((region) => new QuorumPoll(region.members, majorityOf(region)));
   return polls.length === 1 && polls[0] !== undefined ? polls[0] : new RegionsPoll(polls);

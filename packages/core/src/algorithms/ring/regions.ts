@@ -175,6 +175,17 @@ export function decisionOf(
   );
 }
 
+/**
+ * Whether reads of a namespace need other regions: it is `strong`, and the region that the topology is seen from does not decide it
+ * alone. The local replicas may then lack acknowledged writes.
+ */
+export function isReadAcrossRegions(topology: Topology, namespace: NamespaceInfo["id"]): boolean {
+  const info = topology.namespaces.find(({ id }) => id === namespace);
+  if (info?.policy !== "strong" || (topology.regions ?? []).length < 2) return false;
+  const { regions, from = [] } = decisionOf(topology, info);
+  return [...regions, ...from].some((region) => region !== topology.region);
+}
+
 /** Whether `region` decides, is taking over, or is being taken over from. */
 export function involves({ regions, from = [] }: DecidingRegions, region: RegionId): boolean {
   return regions.includes(region) || from.includes(region);

@@ -2,7 +2,6 @@
  * Reads a page of whole records, merged from a majority of their replicas, for the snapshot of a backup and for `kvorum export`. Pages
  * include tombstones: a restore merges journal entries from shortly before the page, which may still have the deleted value.
  */
-import { assert } from "../../base/assert.ts";
 import { type Bytes, EMPTY_BYTES, compareBytes } from "../../base/bytes.ts";
 import { OUTCOMES } from "../../base/outcome.ts";
 import { type Task, TaskError, all, wait } from "../../base/task.ts";
@@ -16,13 +15,14 @@ import { bytes, checked, fields, list, u16, u64 } from "../../replication/calls/
 import { type Limits, marginMsOf } from "../../model/limits.ts";
 import type { MemberId } from "../../model/member.ts";
 import { type NamespaceId, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
-import type { Topology } from "../../model/topology.ts";
+import type { Electorate, Topology } from "../../model/topology.ts";
 import type { JournalTime } from "../../ports/journal-tail.ts";
 import type { Row } from "../../ports/storage.ts";
-import { QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
+import { cheapestQuorum } from "../../algorithms/quorum/regions.ts";
+import { shortageText } from "../../coordinator/scan/scan-plan.ts";
 import type { Peers } from "../../replication/replica/peers.ts";
 import { slotsOfPartition } from "../../algorithms/ring/placement.ts";
-import { isServedIn } from "../../algorithms/ring/regions.ts";
+import { isServedIn, regionOf } from "../../algorithms/ring/regions.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
 import {
   type KeySpace,
@@ -41,7 +41,10 @@ export interface ExportRequest {
   /** The storage key at which the page begins: `bucketStart(slot, 0, 0)`, or `next` of the page before. */
   readonly from: Bytes;
   readonly lastSlot: number;
-  /** 0 for all namespaces that the region serves. */
+  /**
+   * One namespace is read from the same quorum as its keys, which may include other regions. 0 reads this region's copy of all
+   * namespaces that it serves, so that its backup continues while it is cut off.
+   */
   readonly namespace: NamespaceId;
 }
 
@@ -117,7 +120,7 @@ export interface ExportDeps {
   readonly limits: Limits;
   readonly clock: HybridClock;
   readonly calls: Calls;
-  readonly peers: Pick<Peers, "reachable">;
+  readonly peers: Pick<Peers, "reachable" | "roundTripMs">;
   readonly placement: KeyPlacement;
   readonly isRecovering: () => boolean;
 }
@@ -139,7 +142,7 @@ export function* exportPage(
     );
     const range = { from, to: slotStart(last + 1) };
     const electorates = electoratesOf(deps, namespace, slot);
-    const asked = majorityOf(deps, [...electorates.values()], failed, slot);
+    const asked = quorumOf(deps, electorates, failed, slot, namespace === 0);
     const began = { stamp: clock.reading(), ms: clock.nowMs() };
     const outcomes = yield* all(asked.map((member) => askReplica(deps, member, range, namespace)));
     const pages = new Map<MemberId, RowPage>();
@@ -171,10 +174,8 @@ export function* exportPage(
   }
 }
 
-type Electorates = ReadonlyMap<
-  NamespaceId,
-  { readonly members: readonly MemberId[]; readonly extra: number }
->;
+/** The replicas of each namespace, by region. */
+type Electorates = ReadonlyMap<NamespaceId, readonly Electorate[]>;
 
 function electoratesOf(
   { topology, placement }: ExportDeps,
@@ -186,33 +187,39 @@ function electoratesOf(
   );
   if (namespace !== 0 && served.length === 0)
     throw new TaskError("INVALID", "this region does not serve the namespace");
-  return new Map(served.map(({ id }) => [id, placement.electorateOf(id, slot)]));
+  return new Map(
+    served.map(({ id }) => [
+      id,
+      namespace === 0 ? [placement.electorateOf(id, slot)] : placement.readElectoratesOf(id, slot),
+    ]),
+  );
 }
 
-/** Chooses few members that include a majority of each electorate, this member first. */
-function majorityOf(
-  { self, peers }: ExportDeps,
-  electorates: readonly { readonly members: readonly MemberId[]; readonly extra: number }[],
+/** Chooses few members that include a quorum of each namespace: this member first, and then the nearest. */
+function quorumOf(
+  deps: ExportDeps,
+  electorates: Electorates,
   failed: ReadonlyMap<MemberId, string>,
   slot: number,
+  isLocal: boolean,
 ): MemberId[] {
+  const { self, topology, peers } = deps;
   const chosen = new Set<MemberId>();
-  const rank = (id: MemberId): number => (chosen.has(id) ? 0 : id === self ? 1 : 2);
-  for (const { members, extra } of electorates.toSorted((a, b) => a.members.length - b.members.length)) {
-    const needed = replicasNeeded(QUORUM, members.length, extra);
-    const able = members.filter((id) => !failed.has(id) && (id === self || peers.reachable(id)));
-    if (able.length < needed) {
+  const cost = (id: MemberId): number => {
+    if (failed.has(id) || (id !== self && !peers.reachable(id))) return Infinity;
+    if (id === self) return -1;
+    return regionOf(topology, id) === regionOf(topology, self) ? 0 : peers.roundTripMs(id);
+  };
+  const bySize = [...electorates].sort(
+    ([, [a]], [, [b]]) => (a?.members.length ?? 0) - (b?.members.length ?? 0),
+  );
+  for (const [namespace, regions] of bySize) {
+    const quorum = cheapestQuorum(regions, chosen, cost);
+    if (quorum === null) {
       const refusals = [...failed].map(([member, code]) => `; member ${member} returned ${code}`).join("");
-      throw new TaskError(
-        "QUORUM",
-        `only ${able.length} of the ${needed} replicas needed for slot ${slot} are available${refusals}`,
-      );
+      throw new TaskError("QUORUM", shortageText(deps, namespace, slot, cost, isLocal) + refusals);
     }
-    for (const id of able.sort((a, b) => rank(a) - rank(b)).slice(0, needed)) chosen.add(id);
-    assert(
-      members.filter((id) => chosen.has(id)).length >= needed,
-      "a page is read from a quorum of each namespace",
-    );
+    for (const id of quorum) chosen.add(id);
   }
   return [...chosen];
 }
@@ -236,7 +243,10 @@ function merged(pages: ReadonlyMap<MemberId, RowPage>, end: Bytes, electorates: 
   for (const [member, { rows }] of pages)
     for (const { key, value } of rows) {
       if (compareBytes(key, end) >= 0) break;
-      if (electorates.get(namespaceOfRecordKey(key))?.members.includes(member) !== true) continue;
+      if (
+        electorates.get(namespaceOfRecordKey(key))?.some(({ members }) => members.includes(member)) !== true
+      )
+        continue;
       const name = latin1Decode(key);
       records.set(name, { key, value: mergeRecords(records.get(name)?.value ?? null, value) ?? value });
     }

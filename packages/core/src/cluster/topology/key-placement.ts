@@ -11,7 +11,14 @@ import {
 } from "../../model/namespace.ts";
 import type { Electorate, Epoch, RegionChange, RegionId, Topology } from "../../model/topology.ts";
 import { electorateOf, partitionOfSlot, preferenceListOf } from "../../algorithms/ring/placement.ts";
-import { decisionOf, fromAll, isIn, otherRegions, systemNamespaceOf } from "../../algorithms/ring/regions.ts";
+import {
+  decisionOf,
+  fromAll,
+  isIn,
+  isReadAcrossRegions,
+  otherRegions,
+  systemNamespaceOf,
+} from "../../algorithms/ring/regions.ts";
 import { namespaceOfRecordKey, slotOfRecordKey } from "../../storage/keyspace.ts";
 import { lostAmong } from "./lost-replicas.ts";
 
@@ -124,8 +131,22 @@ export class KeyPlacement {
   acceptorsOf(storageKey: Bytes): readonly Electorate[] {
     const { regions } = this.decisionOfRecordKey(storageKey);
     if (regions.length === 1) return [this.electorateOfRecordKey(storageKey)];
-    const { n = 0 } = this.namespace(namespaceOfRecordKey(storageKey)) ?? {};
-    const partition = partitionOfSlot(slotOfRecordKey(storageKey), this.#topology.preferenceLists.length);
+    return this.#electoratesIn(regions, namespaceOfRecordKey(storageKey), slotOfRecordKey(storageKey));
+  }
+
+  /**
+   * Returns the replicas, by region, of which a listing of a slot needs a quorum in order to see what a read would see. Empty while
+   * a takeover suspends reads.
+   */
+  readElectoratesOf(namespace: NamespaceId, slot: number): readonly Electorate[] {
+    if (!isReadAcrossRegions(this.#topology, namespace)) return [this.electorateOf(namespace, slot)];
+    const { regions, from } = this.decisionOf(namespace);
+    return from === undefined ? this.#electoratesIn(regions, namespace, slot) : [];
+  }
+
+  #electoratesIn(regions: readonly RegionId[], namespace: NamespaceId, slot: number): readonly Electorate[] {
+    const { n = 0 } = this.namespace(namespace) ?? {};
+    const partition = partitionOfSlot(slot, this.#topology.preferenceLists.length);
     return regions.map((region) => {
       const view = this.#views.get(region);
       return view === undefined ? NO_ELECTORATE : electorateOf(view, n, partition);

@@ -2,6 +2,8 @@
  * Serves one SCAN call. Each round asks a majority of the replicas of some partitions for a page, and advances only as far as all
  * of them have read. The number of partitions doubles whenever a round exhausts its range, and rounds are limited, so a call ends
  * soon on any data. A lost or slow replica is replaced; without a replacement, the call returns the keys found so far, or fails.
+ *
+ * A `strong` namespace is scanned in its deciding regions, because the local replicas may lack acknowledged writes (ADR 103).
  */
 import { assert } from "../../base/assert.ts";
 import { type Bytes, bytesEqual, compareBytes, copyBytes } from "../../base/bytes.ts";
@@ -10,6 +12,7 @@ import type { OutcomeCode } from "../../base/outcome.ts";
 import { needsJoin } from "../../algorithms/merge/join.ts";
 import type { MemberId } from "../../model/member.ts";
 import { QUORUM } from "../../algorithms/quorum/needed.ts";
+import { isReadAcrossRegions, regionOf } from "../../algorithms/ring/regions.ts";
 import { WATCH_AFTER_MS } from "../../replication/replica/probes.ts";
 import type { ScanPageHandler } from "../../replication/replica/scan-server.ts";
 import { bucketStart, keyOfRecordKey, slotOfRecordKey, slotStart } from "../../storage/keyspace.ts";
@@ -18,9 +21,10 @@ import { liveWinnerOf } from "../../algorithms/version/last-writer.ts";
 import { hasLive, newestLive } from "../../algorithms/version/record.ts";
 import { encodeScan } from "../../wire/encode.ts";
 import { type ScanRow, readScanRows } from "../../wire/scan-rows.ts";
+import { farthestMs } from "../cas/deciding-regions.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import { type CoordinatorDeps, CoordinatorOperation, countFailure } from "../operation/coordination.ts";
-import type { GetResult, GetHandler, ScanRequest, ScanHandler } from "../request/request.ts";
+import type { GetRequest, GetResult, GetHandler, ScanRequest, ScanHandler } from "../request/request.ts";
 import { ScanCollector } from "./scan-collector.ts";
 import {
   bucketOf,
@@ -32,7 +36,7 @@ import {
 } from "./scan-cursor.ts";
 import { type ScannedKey, mergeScanned, needsRead } from "./scan-merge.ts";
 import { isValidPage } from "./scan-page.ts";
-import { type ScanPlan, planScan } from "./scan-plan.ts";
+import { type ScanPlan, planScan, shortageText } from "./scan-plan.ts";
 
 /** Rows requested beyond the wanted count, because the last bucket of a page may be incomplete and cannot be returned. */
 const SPARE_ROWS = 16;
@@ -67,10 +71,17 @@ const HEDGE_FACTOR_MAX = 8;
  * partition, this may apply to all keys.
  */
 const READS_AT_ONCE = 32;
+/** The factor by which rounds grow, instead of doubling, if each costs a round trip to another region. */
+const REMOTE_GROWTH = 8;
+
+type SerialRead = (request: GetRequest, handler: GetHandler, tag: number) => void;
 
 export class ScanOperation extends CoordinatorOperation implements ScanPageHandler, GetHandler {
   readonly #request: ScanRequest;
-  readonly #n: number;
+  readonly #serialRead: SerialRead;
+  /** Whether the current round asks other regions, and the time that it allows for the distance. */
+  #isRemote = false;
+  #distanceMs = 0;
   readonly #handler: ScanHandler;
   readonly #tag: number;
   readonly #deadlineMs: number;
@@ -114,11 +125,17 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   #isMerged = false;
   #done = false;
 
-  constructor(deps: CoordinatorDeps, request: ScanRequest, n: number, handler: ScanHandler, tag: number) {
+  constructor(
+    deps: CoordinatorDeps,
+    request: ScanRequest,
+    serialRead: SerialRead,
+    handler: ScanHandler,
+    tag: number,
+  ) {
     super(deps);
     const { limits, timers } = deps;
     this.#request = request;
-    this.#n = n;
+    this.#serialRead = serialRead;
     this.#handler = handler;
     this.#tag = tag;
     this.#deadlineMs = timers.nowMs() + request.timeoutMs;
@@ -184,9 +201,10 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
       return;
     }
     const waiting = [...this.#asked].filter((member) => this.#isAwaited(member));
-    for (const member of waiting) if (member !== this.deps.self) this.deps.probes.watch(member);
+    for (const member of waiting) if (this.#isNeighbor(member)) this.deps.probes.watch(member);
     this.#setTimer();
-    if (waiting.length > 0 && nowMs >= this.#askedMs + this.#lateMs) this.#bypass(waiting, true);
+    if (waiting.length > 0 && nowMs >= this.#askedMs + this.#distanceMs + this.#lateMs)
+      this.#bypass(waiting, true);
   }
 
   /** Receives the quorum read of a key whose record was corrupt at one of the scanned replicas, or needs a join. */
@@ -201,17 +219,29 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     return !this.#done && !this.#isMerged && this.#asked.has(member) && !this.#answers.has(member);
   }
 
+  /** Probes expect an answer within milliseconds, so they are useful only within the region. */
+  #isNeighbor(member: MemberId): boolean {
+    const { self, topology } = this.deps;
+    return member !== self && (!this.#isRemote || regionOf(topology, member) === topology.region);
+  }
+
+  #costOf(member: MemberId): number {
+    const { self, peers } = this.deps;
+    if (this.#lost.has(member)) return Infinity;
+    if (member === self) return -1;
+    return peers.reachable(member) ? peers.roundTripMs(member) : Infinity;
+  }
+
   /** `avoided` says which slow replicas are not to be asked. */
   #plan(avoided: "all" | "slowest" | "none"): ScanPlan {
-    const { topology, peers, probes, self } = this.deps;
+    const { topology, placement, probes } = this.deps;
     const slot = slotOfRecordKey(this.#from);
     const slotEnd = Math.min(this.#request.slotEnd, this.#isSkipAhead ? slot + SKIPPED_SLOTS_MAX : Infinity);
-    return planScan(topology, this.#n, slot, slotEnd, this.#partitionsPerRound, (member) => {
-      if (this.#lost.has(member) || (avoided === "slowest" && this.#slowest.includes(member)))
-        return Infinity;
+    const electoratesOf = (at: number) => placement.readElectoratesOf(this.#request.namespace, at);
+    return planScan(topology, electoratesOf, slot, slotEnd, this.#partitionsPerRound, (member) => {
+      if (avoided === "slowest" && this.#slowest.includes(member)) return Infinity;
       if (avoided === "all" && (this.#slow.has(member) || probes.isSlow(member))) return Infinity;
-      if (member === self) return -1;
-      return peers.reachable(member) ? peers.roundTripMs(member) : Infinity;
+      return this.#costOf(member);
     });
   }
 
@@ -221,8 +251,8 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     if (plan.slotEnd === slot) plan = this.#plan("slowest");
     if (plan.slotEnd === slot) plan = this.#plan("none");
     if (plan.slotEnd === slot) {
-      const { able, needed } = plan;
-      const text = `only ${able} of the ${needed} replicas needed for slot ${slot} are available; retry with the same cursor later`;
+      const shortage = shortageText(this.deps, this.#request.namespace, slot, (id) => this.#costOf(id));
+      const text = `${shortage}; retry with the same cursor later`;
       this.#giveUp(this.#lossCode, this.#lossCode === "QUORUM" ? text : "");
       return;
     }
@@ -230,6 +260,8 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     this.#planEpoch = this.deps.topology.epoch;
     this.#answers.clear();
     this.#asked = plan.members;
+    this.#isRemote = isReadAcrossRegions(this.deps.topology, this.#request.namespace);
+    this.#distanceMs = this.#isRemote ? 2 * farthestMs(this.deps.peers, [...plan.members]) : 0;
     this.#askedMs = this.deps.timers.nowMs();
     this.#slotEnd = plan.slotEnd;
     this.#end = null;
@@ -262,7 +294,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   #setTimer(): void {
     const { timers } = this.deps;
     const nowMs = timers.nowMs();
-    const lateMs = this.#askedMs + this.#lateMs;
+    const lateMs = this.#askedMs + this.#distanceMs + this.#lateMs;
     const nextMs = nowMs < lateMs ? Math.min(nowMs + WATCH_AFTER_MS, lateMs) : nowMs + this.#lateMs;
     timers.at(this, Math.min(nextMs, this.#deadlineMs));
   }
@@ -320,10 +352,15 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   }
 
   #merge(): void {
+    const { placement } = this.deps;
     this.#noteOvertaken();
     this.#isMerged = true;
     this.#found = mergeScanned(this.#answers, this.#end, (key) =>
-      this.deps.placement.replicasOfRecordKey(key),
+      this.#isRemote
+        ? placement
+            .readElectoratesOf(this.#request.namespace, slotOfRecordKey(key))
+            .flatMap(({ members }) => members)
+        : placement.replicasOfRecordKey(key),
     );
     this.#answers.clear();
     this.#reads.clear();
@@ -388,7 +425,8 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
       repair: "none",
       timeoutMs: Math.max(1, this.#deadlineMs - this.deps.timers.nowMs()),
     } as const;
-    new GetOperation(this.deps, request, storageKey, this, at).start();
+    if (this.#isRemote) this.#serialRead(request, this, at);
+    else new GetOperation(this.deps, request, storageKey, this, at).start();
   }
 
   /** After a round, either ends the call or starts the next round. */
@@ -413,13 +451,18 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     if (this.#isSkipAhead && end !== null && !isAfterGap) this.#maySkipAhead = false;
     if (end === null) {
       this.#from = bucketStart(this.#slotEnd, 0, this.#request.namespace);
-      this.#partitionsPerRound *= 2;
+      this.#partitionsPerRound *= this.#isRemote ? REMOTE_GROWTH : 2;
     } else this.#from = end;
     const rows = isAfterGap ? ROWS_AFTER_GAP : Math.max(2 * this.#rows, collector.wanted + SPARE_ROWS);
-    this.#rows = Math.min(rows, ROUND_ROWS_MAX, this.deps.limits.scanPageRowsMax);
+    this.#rows = Math.min(
+      Math.min(rows, ROUND_ROWS_MAX) * (this.#isRemote ? REMOTE_GROWTH : 1),
+      this.deps.limits.scanPageRowsMax,
+    );
     const { length } = this.#found;
     const hasEnoughRows = length >= Math.min(SPARSE_ROWS_MIN, this.deps.limits.scanPageRowsMax);
-    const isSparse = hasEnoughRows && SPARSE_RATIO * this.#live <= length;
+    // The keys of a small namespace lie between those of the large ones, which would fill many pages from another region.
+    const isAmongOthers = this.#isRemote && !this.#isSkipAhead && end !== null && length === 0;
+    const isSparse = isAmongOthers || (hasEnoughRows && SPARSE_RATIO * this.#live <= length);
     this.#isSkipAhead = this.#maySkipAhead && (isSparse || (this.#isSkipAhead && end === null));
     this.#nextRound();
   }

@@ -2,13 +2,17 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import type { Topology } from "../../model/topology.ts";
 import { replicasNeeded, QUORUM } from "../../algorithms/quorum/needed.ts";
-import { replicasOf, partitionOfSlot } from "../../algorithms/ring/placement.ts";
+import { electorateOf, replicasOf, partitionOfSlot } from "../../algorithms/ring/placement.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
 import { planScan } from "./scan-plan.ts";
 
 const MEMBERS = [1, 2, 3, 4, 5, 6];
 const PARTITIONS = 16;
 const WIDTH = SLOTS / PARTITIONS;
+
+const electoratesIn = (topology: Topology, n: number) => (slot: number) => [
+  electorateOf(topology, n, partitionOfSlot(slot, PARTITIONS)),
+];
 
 const topologies: fc.Arbitrary<Topology> = fc
   .array(fc.shuffledSubarray(MEMBERS, { minLength: 1, maxLength: 5 }), {
@@ -37,7 +41,7 @@ test("the plan includes a majority for every partition in its range, and ends be
       (topology, up, n, slot, span, partitions) => {
         const slotEnd = Math.min(SLOTS, slot + span);
         const cost = (member: number): number => (up.includes(member) ? 10 - member : Infinity);
-        const plan = planScan(topology, n, slot, slotEnd, partitions, cost);
+        const plan = planScan(topology, electoratesIn(topology, n), slot, slotEnd, partitions, cost);
         expect(plan.slotEnd).toBeGreaterThanOrEqual(slot);
         expect(plan.slotEnd).toBeLessThanOrEqual(slotEnd);
         for (const member of plan.members) expect(up).toContain(member);
@@ -47,10 +51,7 @@ test("the plan includes a majority for every partition in its range, and ends be
           const replicas = replicasOf(topology, n, first + i);
           const needed = replicasNeeded(QUORUM, replicas.length);
           const able = replicas.filter((replica) => up.includes(replica)).length;
-          if (able < needed) {
-            expect([plan.able, plan.needed]).toEqual([able, needed]);
-            break;
-          }
+          if (able < needed) break;
           expect(replicas.filter((replica) => plan.members.has(replica)).length).toBeGreaterThanOrEqual(
             needed,
           );
@@ -81,7 +82,7 @@ test("the plan prefers replicas that are already selected, and then the cheapest
     digest: new Uint8Array(16),
   };
   const plan = (partitions: number): number[] => [
-    ...planScan(topology, 3, 0, SLOTS, partitions, (member) => member).members,
+    ...planScan(topology, electoratesIn(topology, 3), 0, SLOTS, partitions, (member) => member).members,
   ];
   expect(plan(1)).toEqual([1, 2]);
   expect(plan(2)).toEqual([1, 2]);

@@ -1,17 +1,16 @@
-/** Chooses the next range of a scan and the members to ask, so that each partition in it has a majority. */
-import { assert } from "../../base/assert.ts";
+/** Chooses the next range of a scan and the members to ask, so that each partition in it has a quorum. */
 import type { MemberId } from "../../model/member.ts";
-import type { Topology } from "../../model/topology.ts";
-import { QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
-import { electorateOf, partitionOfSlot, slotsOfPartition } from "../../algorithms/ring/placement.ts";
+import type { NamespaceId } from "../../model/namespace.ts";
+import type { Electorate, Topology } from "../../model/topology.ts";
+import { cheapestQuorum, majorityOf } from "../../algorithms/quorum/regions.ts";
+import { partitionOfSlot, slotsOfPartition } from "../../algorithms/ring/placement.ts";
+import { isReadAcrossRegions, namesOfRegions } from "../../algorithms/ring/regions.ts";
+import type { KeyPlacement } from "../../cluster/topology/key-placement.ts";
 
 export interface ScanPlan {
   readonly members: ReadonlySet<MemberId>;
   /** The planned range ends before this slot. Equals the start slot if the first partition has too few usable replicas. */
   readonly slotEnd: number;
-  /** Usable and required replicas of the partition that cut the range short. Both are 0 if none did. */
-  readonly able: number;
-  readonly needed: number;
 }
 
 /**
@@ -20,7 +19,7 @@ export interface ScanPlan {
  */
 export function planScan(
   topology: Topology,
-  n: number,
+  electoratesOf: (slot: number) => readonly Electorate[],
   slot: number,
   slotEnd: number,
   partitions: number,
@@ -30,20 +29,31 @@ export function planScan(
   const members = new Set<MemberId>();
   let end = slot;
   for (let i = 0; i < partitions && end < slotEnd; i++) {
-    const partition = partitionOfSlot(end, count);
-    const { members: replicas, extra } = electorateOf(topology, n, partition);
-    const needed = replicasNeeded(QUORUM, replicas.length, extra);
-    const able = replicas.filter((replica) => cost(replica) < Infinity);
-    if (able.length < needed) return { members, slotEnd: end, able: able.length, needed };
-    let missing = needed - able.filter((replica) => members.has(replica)).length;
-    for (const replica of able.toSorted((a, b) => cost(a) - cost(b))) {
-      if (missing <= 0) break;
-      if (members.has(replica)) continue;
-      members.add(replica);
-      missing--;
-    }
-    assert(missing <= 0, "a scan asks a majority of the replicas of every partition in its range");
-    end = slotsOfPartition(partition, count).last + 1;
+    const quorum = cheapestQuorum(electoratesOf(end), members, cost);
+    if (quorum === null) break;
+    for (const member of quorum) members.add(member);
+    end = slotsOfPartition(partitionOfSlot(end, count), count).last + 1;
   }
-  return { members, slotEnd: Math.min(end, slotEnd), able: 0, needed: 0 };
+  return { members, slotEnd: Math.min(end, slotEnd) };
+}
+
+/** Explains why the replicas with a finite `cost` are too few to list a slot. `isLocal` says that other regions were not asked. */
+export function shortageText(
+  { topology, placement }: { readonly topology: Topology; readonly placement: KeyPlacement },
+  namespace: NamespaceId,
+  slot: number,
+  cost: (member: MemberId) => number,
+  isLocal = false,
+): string {
+  if (isLocal || !isReadAcrossRegions(topology, namespace)) {
+    const electorate = placement.electorateOf(namespace, slot);
+    const able = electorate.members.filter((member) => cost(member) < Infinity);
+    return `only ${able.length} of the ${majorityOf(electorate)} replicas needed for slot ${slot} are available`;
+  }
+  const { regions, from } = placement.decisionOf(namespace);
+  if (from !== undefined)
+    return "the keys of this namespace cannot be listed while its deciding regions are changing";
+  const which =
+    regions.length === 1 ? "its deciding region," : `${Math.floor(regions.length / 2) + 1} of the regions`;
+  return `too few regions are reachable: listing the keys of this namespace needs ${which} ${namesOfRegions(topology, regions).join(", ")}`;
 }

@@ -1,10 +1,17 @@
 /** SCAN, KEYS, DBSIZE, RANDOMKEY: the keys of the whole namespace, from any member. */
-import { SCAN_CURSOR_MAX, SLOTS, VALUE_TYPES, type Bytes, type ValueType } from "@kvorum/core";
+import {
+  SCAN_CURSOR_MAX,
+  SLOTS,
+  VALUE_TYPES,
+  isReadAcrossRegions,
+  type Bytes,
+  type ValueType,
+} from "@kvorum/core";
 import { argument, latin1, wholeNumber } from "../../protocol/arguments.ts";
 import { command, type Command } from "../session/command.ts";
 import { isWord } from "../../protocol/command-table.ts";
 import { globMatchesKey, patternError } from "../../access/glob.ts";
-import { replyKeyList } from "../keyspace/key-list.ts";
+import { replyKeyCount, replyKeyList } from "../keyspace/key-list.ts";
 import { replyRandomKey } from "../keyspace/random-key.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import { PagedScan, scanDeadline } from "../keyspace/paged-scan.ts";
@@ -57,8 +64,7 @@ export const SCAN_COMMANDS: readonly Command[] = [
     group: "server",
     summary: "Count the keys of the whole namespace",
     effect: "read",
-    run: (session, slot) =>
-      session.frontend.counts.ask(session, slot, (asked, count) => asked.integer(count)),
+    run: dbsize,
     acl: { categories: ["keyspace"] },
   }),
   command({
@@ -71,6 +77,19 @@ export const SCAN_COMMANDS: readonly Command[] = [
     run: (session, slot) => replyRandomKey(session, slot, FULL_SCAN_TIMEOUT_MS),
   }),
 ];
+
+/** Key counts of several regions cannot be combined, because each region may lack different writes. Such keys are counted by a scan. */
+function dbsize(session: Session, slot: ReplySlot): void {
+  const { member, counts } = session.frontend;
+  if (isReadAcrossRegions(member.topology, session.namespace))
+    replyKeyCount(
+      session,
+      slot,
+      { cursor: 0, slotEnd: SLOTS, count: FULL_SCAN_PAGE_KEYS },
+      FULL_SCAN_TIMEOUT_MS,
+    );
+  else counts.ask(session, slot, (asked, count) => asked.integer(count));
+}
 
 interface ScanOptions {
   pattern: string | null;
