@@ -1,6 +1,7 @@
 /** The client's connection to a member. It never reconnects, queues or resends, so it is always clear whether a command was sent. */
 import { Redis } from "ioredis";
 import type { Word } from "./codecs.ts";
+import { connectorTo } from "./connector.ts";
 import { KvorumError, errorOfReply, refusal } from "./errors.ts";
 import type { ConnectOptions } from "./options.ts";
 
@@ -51,7 +52,7 @@ export class Connection {
     this.#timeoutMs = Math.max(timeoutMs, GIVE_UP_MS_MIN);
     this.#neededUntilMs = performance.now() + this.#timeoutMs;
     this.#redis = new Redis({
-      ...hostAndPort(address),
+      Connector: connectorTo(hostAndPort(address), tls),
       username,
       password,
       tls,
@@ -63,7 +64,6 @@ export class Connection {
       enableReadyCheck: false,
       disableClientInfo: true,
       connectTimeout: 0,
-      disconnectTimeout: 0,
     });
     this.ended = new Promise((resolve) => this.#redis.once("end", resolve));
     this.opened = this.#open(namespace, onAnswer, checkNodes);
@@ -155,12 +155,18 @@ export class Connection {
       const cause = reason ?? (this.#isRetired ? `no response within ${this.#timeoutMs} ms` : error);
       this.close();
       // An ioredis error lists the command's arguments, and so the password. Only its text is kept.
-      const why = cause instanceof Error ? cause.message : String(cause);
+      const why = messageOf(cause);
       if (isReply(cause))
         return errorOfReply(why.startsWith("NOAUTH") ? "NOAUTH the member requires a password" : why);
       return refusal("UNAVAILABLE", `${this.address}: ${plainReason(why)}`);
     }
   }
+}
+
+function messageOf(error: unknown): string {
+  // A host name with several addresses fails with an `AggregateError` that has one error per address, and no message.
+  if (error instanceof AggregateError) return error.errors.map(messageOf).join("; ");
+  return error instanceof Error ? error.message : String(error);
 }
 
 /** Adds the likely cause to those errors of ioredis that do not name one. */

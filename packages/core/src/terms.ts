@@ -1,9 +1,10 @@
 /** Constants and formats that clients share with members. A command line that imports only these starts faster than with all of core. */
 export { decodeItems } from "./base/items.ts";
 export { OUTCOMES } from "./base/outcome.ts";
-export { DEFAULT_LIMITS, VALUE_BYTES_CEILING } from "./model/limits.ts";
+export { ADDRESS_ATTEMPT_MS, DEFAULT_LIMITS, VALUE_BYTES_CEILING } from "./model/limits.ts";
 export { CONFLICT_POLICIES, type ConflictPolicy, MULTI_KEY_MODES } from "./model/namespace.ts";
 export { olderFormatText } from "./model/older-format.ts";
+export { splitBrainText } from "./model/split-brain.ts";
 export { ITEMS_PER_FIELD, VALUE_TYPES, type ValueType } from "./model/value-type.ts";
 export { holdsForMajority } from "./algorithms/quorum/regions.ts";
 export { MAJORITY_REGIONS_MIN } from "./algorithms/ring/regions.ts";

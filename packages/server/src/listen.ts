@@ -10,6 +10,7 @@ const ON_ALL = 'to listen on all addresses, set "listen: { host: 0.0.0.0 }"';
 
 /** Transient errors that are retried: while a machine boots, DNS may not answer and its IP address may not be assigned yet. */
 const TRANSIENT_ERRORS = new Set(["EAI_AGAIN", "EADDRNOTAVAIL"]);
+const NO_IPV6 = new Set(["EAFNOSUPPORT", "EPROTONOSUPPORT", "EADDRNOTAVAIL"]);
 /** Attempts to bind a listener, one second apart. */
 const TRIES_MAX = 30;
 
@@ -31,7 +32,11 @@ export function listenWith(names: NameLookup, events: Events, isClosed: boolean)
     for (let tries = 1; ; tries++) {
       try {
         const host = await hostOf(address, where, names, events, isClosed);
-        await begin({ host, port: address.port });
+        await begin({ host, port: address.port }).catch((error: unknown) => {
+          // "::" stands for all addresses, also on a machine without IPv6.
+          if (host !== "::" || !NO_IPV6.has(codeOf(error))) throw error;
+          return begin({ host: "0.0.0.0", port: address.port });
+        });
         return;
       } catch (error) {
         if (error instanceof StartRefusal) throw error;

@@ -11,7 +11,7 @@ so a pod keeps its configuration until the rollout replaces the pod.
   {{- $_ := set $release "certificateNames" (include "kvorum.certificateNames" . | fromJsonArray) -}}
 {{- end -}}
 
-{{- $managed := dict "cluster" $cluster "dir" "/var/lib/kvorum/data" "passwordFile" "/run/kvorum/password" "listen" (dict "host" "0.0.0.0") "tls" $tls -}}
+{{- $managed := dict "cluster" $cluster "dir" "/var/lib/kvorum/data" "passwordFile" "/run/kvorum/password" "listen" (dict "host" "::") "tls" $tls -}}
 {{- range concat (keys $managed) (list "members" "self" "join" "insecure") -}}
   {{- if hasKey $.Values.config . }}{{ fail (printf "config.%s is managed by the chart; remove it from your values" .) }}{{ end -}}
 {{- end -}}

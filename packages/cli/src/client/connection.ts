@@ -1,6 +1,7 @@
 /** A RESP connection to one member. */
+import { isIP } from "node:net";
 import { createSecureContext } from "node:tls";
-import { OUTCOMES } from "@kvorum/core/terms";
+import { ADDRESS_ATTEMPT_MS, OUTCOMES } from "@kvorum/core/terms";
 import { parseAddress } from "@kvorum/server";
 import type { Redis } from "ioredis";
 import { EXIT, Failure, errorMessageOf, type ExitCode } from "../shell/failure.ts";
@@ -76,9 +77,11 @@ export class Connection {
     const address = parseAddress(server);
     if (address === null) throw new Unanswered(server, "invalid address", false);
     const { Redis } = (await import("ioredis")).default;
+    const isName = isIP(address.host) === 0;
     const redis = new Redis({
       ...address,
-      ...(tls === null ? {} : { tls }),
+      // Node sends no server name (SNI) by default, but proxies route by it.
+      ...(tls === null ? {} : { tls: { ...(isName ? { servername: address.host } : {}), ...tls } }),
       // Accept both IPv4 and IPv6 addresses for a host name.
       family: 0,
       lazyConnect: true,
@@ -97,7 +100,8 @@ export class Connection {
     redis.on("error", (error) => (reason = errorMessageOf(error)));
     const connection = new Connection(server, redis);
     try {
-      await within(pingMs, redis.connect());
+      // The first address of a name may be one that drops all packets.
+      await within(pingMs + (isName ? ADDRESS_ATTEMPT_MS : 0), redis.connect());
       if (credentials !== null)
         await within(authTimeoutMs, redis.call("AUTH", credentials.user, credentials.password));
       await within(pingMs, redis.ping());

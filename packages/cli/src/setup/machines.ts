@@ -81,7 +81,7 @@ export function configText(
     "dir: /var/lib/kvorum # the only directory that the systemd unit makes writable",
     "tls: {}",
     "passwordFile: password",
-    `listen: { host: "${machines.some(({ address }) => isIPv6(address)) ? "::" : "0.0.0.0"}" }`,
+    'listen: { host: "::" } # all IPv4 and IPv6 addresses',
     ...(policy === null ? [] : ["namespaces:", `  - { name: default, policy: ${policy} }`]),
     "members:",
     ...members,

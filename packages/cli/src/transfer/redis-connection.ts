@@ -2,7 +2,7 @@
  * A RESP2 connection to a server that is not trusted. ioredis does not fit here: it allocates whatever size a reply announces, and
  * throws uncatchable errors for replies that it does not expect.
  */
-import { type Socket, connect } from "node:net";
+import { type Socket, connect, isIP } from "node:net";
 import { connect as connectTls } from "node:tls";
 import type { Words } from "../client/connection.ts";
 import { respCommand } from "./formats.ts";
@@ -43,7 +43,9 @@ export class RedisConnection {
   constructor({ host, port, isSecure }: { host: string; port: number; isSecure: boolean }) {
     const parser = this.#readReplies();
     parser.next();
-    this.#socket = (isSecure ? connectTls({ host, port }) : connect({ host, port })).setNoDelay();
+    // Node sends no server name (SNI) by default, but hosted Redis services route by it.
+    const servername = isIP(host) === 0 ? host : "";
+    this.#socket = (isSecure ? connectTls({ host, port, servername }) : connect({ host, port })).setNoDelay();
     this.#socket.on("error", (error) => this.close(error));
     this.#socket.on("close", () => this.close());
     this.#socket.on("data", (chunk: Buffer) => {

@@ -8,6 +8,7 @@ import { certifiedUser } from "../access/certified-user.ts";
 import { USERS_UNKNOWN, type User } from "../access/users.ts";
 import { type Frontend, HttpSession } from "./http-session.ts";
 import { HttpProblem } from "./problem.ts";
+import { socketAddress } from "../tls/socket-address.ts";
 
 /** Before a planned stop, a client gets this long to send one more request, whose response closes the connection. */
 const AT_REST_MS = 100;
@@ -102,7 +103,7 @@ export class HttpAuthenticator {
    */
   async admitMonitor({ socket, headers: { authorization } }: IncomingMessage): Promise<void> {
     if (!this.isClosed) return;
-    const address = `${socket.remoteAddress ?? ""}:${socket.remotePort ?? 0}`;
+    const address = socketAddress(socket.remoteAddress, socket.remotePort);
     const error =
       "NOAUTH this endpoint requires the username and password of a user with permission to run INFO";
     const certified = certifiedUser(socket, this.#frontend);

@@ -51,6 +51,7 @@ import { ScanQueue } from "../admission/scan-queue.ts";
 import { Overviews } from "../overview/overviews.ts";
 import { TrafficRecorder } from "../overview/traffic.ts";
 import { statusOf } from "../admin/admin.ts";
+import { socketAddress } from "../tls/socket-address.ts";
 
 export interface RespServerOptions {
   readonly member: MemberApi;
@@ -435,5 +436,5 @@ export class RespServer implements CommandContext {
 }
 
 function addressOf({ remoteAddress = "", remotePort = 0 }: Socket): string {
-  return `${remoteAddress}:${remotePort}`;
+  return socketAddress(remoteAddress, remotePort);
 }

@@ -5,6 +5,7 @@
  */
 import type { TLSSocket } from "node:tls";
 import type { PeerCertificate } from "@kvorum/core";
+import { socketAddress } from "./socket-address.ts";
 
 export type CertificateUse = "member" | "user";
 
@@ -37,6 +38,6 @@ export function memberCertificateOf(socket: TLSSocket, cluster: string): PeerCer
   return {
     names: certifiedNames(subjectaltname, cluster, "member"),
     issuedMs: Number(issued) || Date.parse(validFrom) || 0,
-    address: `${socket.remoteAddress ?? ""}:${socket.remotePort ?? 0}`,
+    address: socketAddress(socket.remoteAddress, socket.remotePort),
   };
 }

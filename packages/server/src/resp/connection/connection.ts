@@ -50,6 +50,7 @@ import type { Flushable, Resumable } from "../../admission/iteration-end.ts";
 import { destroyAfter } from "../../transport/destroy-after.ts";
 import { IterationShare } from "../../admission/iteration-shares.ts";
 import { DirectWriter, READ_BYTES, readDirectly } from "../../transport/direct-socket.ts";
+import { socketAddress } from "../../tls/socket-address.ts";
 
 /** A client that has sent nothing for this long counts as idle, and can be disconnected immediately before a planned stop. */
 const AT_REST_MS = 100;
@@ -141,8 +142,8 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     this.frontend = frontend;
     this.namespace = namespace;
     this.defaults = initialDefaults(frontend.member.limits);
-    this.address = `${ends.remoteAddress ?? ""}:${ends.remotePort ?? 0}`;
-    this.localAddress = `${ends.localAddress ?? ""}:${ends.localPort ?? 0}`;
+    this.address = socketAddress(ends.remoteAddress, ends.remotePort);
+    this.localAddress = socketAddress(ends.localAddress, ends.localPort);
     this.writer = frontend.writer;
     this.#socket = socket;
     this.#onClosed = onClosed;
