@@ -241,3 +241,12 @@ tests:
         eval_time: 20m
         exp_samples:
           - { labels: '{alertname="KvorumCollectionNearLimit"}', value: 1 }
+  - name: "two regions that have declared each other lost meet again"
+    interval: 1m
+    input_series:
+      - { series: kvorum_split_brain, values: "0x5 1x5" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="KvorumSplitBrain"}', value: 1 }

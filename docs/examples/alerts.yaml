@@ -6,6 +6,10 @@
 groups:
   - name: kvorum
     rules:
+      - alert: KvorumSplitBrain
+        expr: kvorum_split_brain == 1
+        annotations:
+          summary: "{{ $labels.instance }} belongs to one of two clusters that have declared each other lost. Both accept writes. Run kvorum status."
       - alert: KvorumMemberDown
         expr: up{job="kvorum"} == 0
         for: 1m
@@ -55,7 +59,7 @@ groups:
       - alert: KvorumCorruptRecords
         expr: rate(kvorum_corrupt_records_total[1h]) > 0
         annotations:
-          summary: "{{ $labels.instance }} has read corrupt records. They are repaired automatically, but you should replace the disk."
+          summary: "{{ $labels.instance }} has read corrupt records. They are repaired from other replicas, but the disk may be failing. Run kvorum verify."
       - alert: KvorumUnreadableFiles
         expr: increase(kvorum_scrub_unreadable_ranges_total[1h]) > 0
         annotations:
@@ -124,7 +128,7 @@ groups:
       - alert: KvorumTombstoneGcBlocked
         expr: kvorum_tombstone_gc_blocked_seconds > 86400
         annotations:
-          summary: "Tombstones cannot be purged because a member has been down for over a day. Start or remove that member."
+          summary: "Tombstones cannot be purged because a member has been down for over a day. Start that member, or run kvorum status."
       - alert: KvorumScrubOverdue
         expr: time() - (kvorum_scrub_last_pass_timestamp_seconds != 0) > 30 * 86400
         for: 1h

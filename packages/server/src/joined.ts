@@ -13,6 +13,7 @@ import {
   readTopology,
   topologyViolation,
   unknownAddresses,
+  freshStartAdvice,
 } from "@kvorum/core";
 import { ADMIN_ANSWERS, type AdminAnswers } from "./admin/answers.ts";
 import { parseAddress } from "./config/address.ts";
@@ -98,7 +99,7 @@ export function withJoined(source: string, config: MemberConfig): MemberConfig {
   if (typeof topology === "string")
     throw problem(
       source,
-      `${join(config.dir, JOINED_FILE)} cannot be used: ${topology}; move the data directory aside and start with --join again`,
+      `${join(config.dir, JOINED_FILE)} cannot be used: ${topology}; restore that file, or ${freshStartAdvice(config.dir)}. An empty directory needs --join again`,
     );
   return { ...config, self: joined.id, topology };
 }

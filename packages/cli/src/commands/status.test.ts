@@ -253,7 +253,7 @@ describe("warnings", () => {
     });
     expect(healthOf([seen(1, blocked(dayMs))]).warnings).toEqual([]);
     expect(healthOf([seen(1, blocked(dayMs + 1))]).warnings).toEqual([
-      "m1 cannot purge tombstones (7 pending, 3.0 MiB) while waiting for m3; if a member is permanently lost, remove it: kvorum member remove NAME --lost",
+      "m1 cannot purge tombstones (7 pending, 3.0 MiB) while waiting for m3; start any of those members that are down",
     ]);
   });
 

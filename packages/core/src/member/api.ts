@@ -130,6 +130,8 @@ export interface MemberStatus extends ReadersStatus {
   readonly cluster: string;
   /** False while the member has an empty directory and waits for `kvorum init`, or for a member of a bootstrapped cluster to connect. */
   readonly isBootstrapped: boolean;
+  /** Whether this member is in contact with a second cluster, and the two have declared each other lost. */
+  readonly isSplitBrain: boolean;
   readonly epoch: number;
   /** The topology's digest in hex. It is equal on members that have the same topology. */
   readonly topologyDigest: string;

@@ -33,6 +33,7 @@ import type { TopologyChanges } from "../membership/moves/topology-changes.ts";
 import { MergeQueue } from "../repair/pages/merge-queue.ts";
 import type { PeerLinks } from "../cluster/peers/links.ts";
 import { Recovery } from "../membership/recovery/recovery.ts";
+import { RegionFence } from "../membership/recovery/region-fence.ts";
 import { RestoreCheck } from "../membership/recovery/restore-check.ts";
 import { Scrub } from "../repair/hashtree/scrub.ts";
 import { CALLS } from "./call-list.ts";
@@ -78,7 +79,8 @@ export function backgroundOf(
   const checked = { hashTrees, hints, log, gcServer, holdings, cleanup };
   const restoreCheck = new RestoreCheck({ ...common, ...stores, ...checked, calls, peers });
   const recovering = { links, issuer, acceptors, actorFloor, log, sync, restoreCheck, onRecovered };
-  const recovery: Recovery = new Recovery({ ...common, ...recovering, votes: changes.voting.votes });
+  const fence = new RegionFence({ ...common, calls, links });
+  const recovery: Recovery = new Recovery({ ...common, ...recovering, fence, votes: changes.voting.votes });
 
   const stepping = { ...common, links, changes, hints, log, sync, isRecovering };
   const moves = new Moves({ ...stepping, ...stores, ...servers, calls, hashTrees, handedOver });

@@ -20,6 +20,7 @@ import {
   saveDirectoryState,
   saveTopologyText,
 } from "../storage/metadata-store.ts";
+import { freshStartAdvice } from "../storage/journal/fresh-start.ts";
 import { treeSpace } from "../storage/keyspace.ts";
 import { RowScan } from "../storage/row-scan.ts";
 import { LiveTopology } from "../cluster/topology/live-topology.ts";
@@ -190,7 +191,7 @@ class Boot implements StorageHandler {
     const why = error === null ? "it cannot be decoded" : error.text;
     this.#deps.events.fatal(
       "clock-state-corrupt",
-      `this member cannot read its saved clock state (${why}), so it might reuse the timestamps of earlier writes. Move its data directory away and restart the member with an empty directory while all other members are running. The member will recover its data before it counts toward quorums`,
+      `this member cannot read its saved clock state (${why}), so it might reuse the timestamps of earlier writes; ${freshStartAdvice()}`,
     );
   }
 
@@ -243,7 +244,7 @@ class Boot implements StorageHandler {
       const why = fault ?? "it is not a later version of the topology in the configuration";
       events.fatal(
         "topology-unreadable",
-        `the latest topology in this data directory cannot be used: ${why}; move the directory away and restart this member with an empty one while all other members are running`,
+        `the latest topology in this data directory cannot be used: ${why}; ${freshStartAdvice()}`,
       );
     }
   }

@@ -15,6 +15,7 @@ import { hasNoOrphanedData } from "../repair/tombstone-gc/holdings.ts";
 import { deliverHints } from "../repair/hints/hint-delivery.ts";
 import { deliverToRegion } from "../repair/hints/region-delivery.ts";
 import { reportReady } from "../membership/moves/planner.ts";
+import { fencePeers } from "../membership/recovery/region-fence.ts";
 import { storeRecords } from "../repair/pages/merge-page.ts";
 import { proposeTopology } from "../membership/voting/topology-proposer.ts";
 import { voteOnTopology } from "../membership/voting/voter.ts";
@@ -42,4 +43,5 @@ export const CALLS = [
   proposeTopology,
   fetchUsers,
   shareRevocations,
+  fencePeers,
 ] as const;

@@ -43,7 +43,12 @@ import type { MovePlan } from "../cluster/topology/balance.ts";
 import type { LiveTopology } from "../cluster/topology/live-topology.ts";
 import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
 import type { TopologyRelation } from "../cluster/topology/succession.ts";
-import { type DirectoryState, saveAddresses, saveRevocations } from "../storage/metadata-store.ts";
+import {
+  type DirectoryState,
+  abandonedRow,
+  saveAddresses,
+  saveRevocations,
+} from "../storage/metadata-store.ts";
 import { RecordStore } from "../storage/records/record-store.ts";
 import { HybridClock } from "../algorithms/version/hlc.ts";
 import type { MessageHandler } from "../wire/messages.ts";
@@ -191,6 +196,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       timers: this.#timers,
       addresses: new AddressBook({ self, topology, stored, save: (rows) => saveAddresses(storage, rows) }),
       revocations: this.revocations,
+      abandoned: abandonedRow(storage),
       syncedCommit: () => this.#deps.storage.syncedCommit,
       disk: this.#disk,
       handler: this.messages,
@@ -324,6 +330,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       links: this.#links,
       memberLostAfterMs: this.limits.memberLostAfterMs,
       isRecovering: this.#recovery.isActive,
+      otherSide: this.#links.split.otherSide,
       held: this.#recovery.held,
       isDiskFull: this.#admission.isDiskFull,
       refusal: this.#changes.refusal,

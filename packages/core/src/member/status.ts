@@ -44,6 +44,7 @@ export function memberStatus(sources: StatusSources): MemberStatus {
     recovery: sources.recovery,
     cluster: topology.cluster,
     isBootstrapped: links.remembered().clusterId !== 0,
+    isSplitBrain: links.split.otherSide !== "",
     epoch: topology.epoch,
     topologyDigest: hex(topology.digest),
     peers: topology.members

@@ -127,9 +127,9 @@ test("declaring members lost is advised only after a long outage, and abandoning
   for (const id of [3, 4]) cluster.at(id).crash();
   const members = ["member-3", "member-4", "member-5"];
   cluster.run(3_000);
-  expect(advice()).toEqual([{ kind: "start", members }]);
+  expect(advice()).toMatchObject([{ kind: "start", members }]);
   cluster.run(3_000);
-  expect(advice()).toEqual([{ kind: "abandon", members }]);
+  expect(advice()).toMatchObject([{ kind: "abandon", members }]);
 });
 
 test("a member that does not answer cannot be asked to leave", () => {

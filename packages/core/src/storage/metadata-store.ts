@@ -20,6 +20,7 @@ const TOPOLOGY_KEY = metadataKey("topology");
 const LATEST_TOPOLOGY_KEY = metadataKey("latest-topology");
 const REVOCATIONS_KEY = metadataKey("revocations");
 const ADDRESSES_KEY = metadataKey("addresses");
+const ABANDONED_KEY = metadataKey("abandoned");
 
 export interface DirectoryState {
   /** Upper bound of every clock that this member has issued for a dot; 0 if it has never issued. */
@@ -186,6 +187,26 @@ export function loadRevocations(storage: Storage, handler: StorageHandler, tag: 
 
 export function saveRevocations(storage: Storage, rows: Bytes): void {
   storage.append(REVOCATIONS_KEY, rows, "fsync", { onStored: () => undefined, onRows: () => undefined }, 0);
+}
+
+export interface StoredRow {
+  /** Calls `loaded` unless the row is absent or unreadable. */
+  load(loaded: (row: Bytes) => void): void;
+  save(row: Bytes): void;
+}
+
+/** The row that lists the members that were removed without a vote. */
+export function abandonedRow(storage: Storage): StoredRow {
+  const ignored: StorageHandler = { onStored: () => undefined, onRows: () => undefined };
+  return {
+    load(loaded) {
+      const onRows: StorageHandler["onRows"] = (_tag, _error, _keys, [row = null]) => {
+        if (row !== null) loaded(row);
+      };
+      storage.get(ABANDONED_KEY, { ...ignored, onRows }, 0);
+    },
+    save: (row) => storage.append(ABANDONED_KEY, row, "fsync", ignored, 0),
+  };
 }
 
 function readNumbers(reader: ByteReader): Map<MemberId, number> {

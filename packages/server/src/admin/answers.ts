@@ -47,8 +47,15 @@ const advice = z.discriminatedUnion("kind", [
   z.object({
     kind: z.enum(["start", "remove-lost", "abandon", "await-repair", "resume-moves"]),
     members: list(text),
+    lastCopies: number.optional(),
   }),
-  z.object({ kind: z.literal("region-lost"), region: text, members: list(text) }),
+  z.object({
+    kind: z.literal("region-lost"),
+    region: text,
+    members: list(text),
+    lastCopies: number.optional(),
+  }),
+  z.object({ kind: z.literal("split-brain"), member: text, other: text }),
   z.object({
     kind: z.literal("repair-blocked"),
     members: list(text),

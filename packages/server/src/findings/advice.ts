@@ -1,12 +1,19 @@
 /** Renders the members' advice as text and commands for the operator. `core/src/membership/moves/advice.ts` decides what to advise. */
-import { entryOf } from "@kvorum/core/terms";
+import { entryOf, splitBrainText } from "@kvorum/core/terms";
 import type { AdminAnswers } from "../admin/answers.ts";
 
 export type AdviceRow = AdminAnswers["ADVICE"][number];
 
-/** Returns a paragraph that names the problem and the next step. */
+const HELD_ELSEWHERE =
+  "Every partition has a replica on another member, but that replica may lack the latest writes.";
+
+/** Returns a paragraph that names the problem and the next step. Giving members up is suggested only if their data has other replicas. */
 export function adviceText(advice: AdviceRow): string {
+  if ("lastCopies" in advice && advice.lastCopies !== undefined)
+    return `${startText(advice.members)} Keep the data directories: they hold the last copy of ${advice.lastCopies} ${advice.lastCopies === 1 ? "partition" : "partitions"}. If the disks are destroyed, see "When the last copy is gone" in docs/operating.md`;
   switch (advice.kind) {
+    case "split-brain":
+      return splitBrainText(advice.other);
     case "start":
       return `${startText(advice.members)} Then check again: kvorum status`;
     case "remove-lost": {
@@ -15,9 +22,9 @@ export function adviceText(advice: AdviceRow): string {
       return `${startText(members)} Replace or remove ${members.length === 1 ? "the member" : "a member"} only if it is permanently lost. To replace it, start a new member with --replace ${name}. To preview the data loss from removing it, run: kvorum member remove ${name} --lost`;
     }
     case "abandon":
-      return `Start ${advice.members.join(", ")}: too few members are available to vote on cluster changes. You can force these members out of the cluster, but do so only if all of them are permanently lost. To preview the data loss, run: kvorum member abandon ${advice.members.join(" ")}`;
+      return `Start ${advice.members.join(", ")}: too few members are available to vote on cluster changes. ${HELD_ELSEWHERE} You can force these members out of the cluster, but do so only if all of them are permanently lost. To preview the data loss, run: kvorum member abandon ${advice.members.join(" ")}`;
     case "region-lost":
-      return `All members in ${advice.region} are unreachable. Start them, or check for a network failure. Remove the region only if it is permanently lost. To preview the data loss from removing it, run: kvorum region lost ${advice.region}`;
+      return `All members in ${advice.region} are unreachable. Start them, or check for a network failure. ${HELD_ELSEWHERE} Remove the region only if it is permanently lost. To preview the data loss from removing it, run: kvorum region lost ${advice.region}`;
     case "add-members": {
       const members =
         advice.count === 1 ? "a member on another host" : `members on ${advice.count} other hosts`;

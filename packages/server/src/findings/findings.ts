@@ -20,7 +20,7 @@ export function findingsOf(
   const members = seen.map(({ member }) => member);
   const shared = sharedHosts(members, namespaces).map(
     (text) =>
-      `${text}; add a member on another host. If a member's host setting is incorrect, remove that member (kvorum member remove NAME), then rejoin it with the correct host and an empty data directory`,
+      `${text}; add a member on another host. If a member's host setting is incorrect, remove that member (kvorum member remove NAME), which first moves its data to other members, and then add it again as a new member with the correct host`,
   );
   const respondingRegions = seen.flatMap(({ member, status }) => (status === null ? [] : [member.region]));
   // Advice on unreachable members goes into `next`. Drop it if such a member answers us: it is not lost, whatever its peers see.
@@ -31,10 +31,15 @@ export function findingsOf(
   );
   return {
     errors: [
+      // Every member reports a split brain, and once is enough.
+      ...problems
+        .filter(({ kind }) => kind === "split-brain")
+        .slice(0, 1)
+        .map(adviceText),
       ...partitionFindings(seen, placement),
       ...errors,
       ...handovers.errors,
-      ...problems.map(adviceText),
+      ...problems.filter(({ kind }) => kind !== "split-brain").map(adviceText),
     ],
     next: next.map(adviceText),
     warnings: [

@@ -20,6 +20,8 @@ type HealthSummary = AdminAnswers["OVERVIEW"]["health"];
 export interface ClusterObservation {
   readonly self: MemberId;
   readonly isBootstrapped: boolean;
+  /** Whether any member is in contact with a second cluster that has declared this one lost. */
+  readonly isSplitBrain?: boolean;
   readonly answering: ReadonlySet<MemberId>;
   /** The members that answer and count in quorums. */
   readonly serving: ReadonlySet<MemberId>;
@@ -45,6 +47,11 @@ export function healthSummaryOf(topology: Topology, known: ClusterObservation): 
     return failing(
       `${name} is not part of an initialized cluster yet and is not serving keys.`,
       "If the cluster is new, start all members, then run: kvorum init",
+    );
+  if (known.isSplitBrain === true)
+    return failing(
+      "The cluster has split in two, and both sides accept writes.",
+      "The two sides have declared each other lost. For the next step, run: kvorum status",
     );
   // A region that is being added or removed serves no clients.
   const regions = fromAll(topology).filter((view) => regionIn(view)?.change === undefined);

@@ -290,8 +290,7 @@ function memberWarnings({ member: { name, arriving, leaving }, status }: Observe
   const { waiting, waitingBytes, blockedMs, awaited } = status.tombstoneGc;
   if (blockedMs > BLOCKED_MS_MAX)
     found.push(
-      `${name} cannot purge tombstones (${waiting} pending, ${bytesText(waitingBytes)}) while waiting for ${awaited.join(", ")}; if a member ` +
-        "is permanently lost, remove it: kvorum member remove NAME --lost",
+      `${name} cannot purge tombstones (${waiting} pending, ${bytesText(waitingBytes)}) while waiting for ${awaited.join(", ")}; start any of those members that are down`,
     );
   found.push(...goalsOf(name, status), ...notVerified(name, status), ...certificateEnd(name, status));
   for (const { name: peer, state, clockOffsetMs } of peers) {

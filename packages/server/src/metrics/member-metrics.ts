@@ -21,6 +21,11 @@ export const MEMBER_METRICS: readonly Metric<MemberStatus>[] = [
     ({ isBootstrapped }) => isBootstrapped,
   ),
   gauge(
+    "kvorum_split_brain",
+    "1 if members that were declared lost are running as a second cluster, otherwise 0.",
+    ({ isSplitBrain }) => isSplitBrain,
+  ),
+  gauge(
     "kvorum_peer_state",
     "1 for the current state of the connection to the peer, 0 for other states.",
     ({ peers }) =>

@@ -36,6 +36,9 @@ export function overviewOf(
   const health = healthSummaryOf(topology, {
     self,
     isBootstrapped: reports.get(self)?.status.isBootstrapped !== false,
+    isSplitBrain: seen.some(
+      ({ report }) => report?.advice.some(({ kind }) => kind === "split-brain") === true,
+    ),
     answering: ids(({ status }) => status !== null).add(self),
     serving,
     full: ids(({ report }) => report?.advice.some(({ kind }) => kind === "free-disk") === true),

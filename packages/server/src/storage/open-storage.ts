@@ -24,6 +24,7 @@ import {
   openJournaledStorage,
   type RecoveryReport,
   type StorageRefusal,
+  freshStartAdvice,
 } from "@kvorum/core";
 import { PROCESS_DIR } from "../config/processes.ts";
 import type { EngineSizes } from "../config/memory.ts";
@@ -112,7 +113,7 @@ function refusedIfCorrupt(
   return {
     kind: "refused",
     code: "ENGINE_CORRUPT",
-    text: "new corrupt blocks appeared after the data files were repaired; replace the disk, then start the member with an empty directory while all other members are running",
+    text: `new corrupt blocks appeared after the data files were repaired, so the disk is failing; ${freshStartAdvice()}`,
   };
 }
 

@@ -102,6 +102,7 @@ export class TcpMember implements PeerEvents {
       transport: this.#byAddress(),
       addresses: new AddressBook({ self: id, topology: live, stored: null, save: nothing }),
       revocations: new Revocations(live, null, nothing),
+      abandoned: { load: nothing, save: nothing },
       events: {
         event: (_level, name, text) => void this.texts.push(`${name}: ${text}`),
         fatal: (code: string, text: string) => void this.texts.push(`fatal ${code}: ${text}`),

@@ -77,6 +77,8 @@ function follow(sim: SimCluster, api: MemberApi, advice: Advice, replaces: boole
     case "free-disk":
       machineOf(sim, advice.member).isAtReserve = false;
       return;
+    case "split-brain":
+      return machineOf(sim, advice.other).kill();
     case "await-repair":
     case "repair-blocked":
     case "handover-blocked":

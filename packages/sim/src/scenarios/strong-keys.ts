@@ -1,12 +1,13 @@
 /**
  * A workload and checker for a strong default namespace and the system namespace, in a cluster whose members come and go. Conditional
- * writes and serial reads must be linearizable, and a lock that expires must never have two holders.
+ * writes and serial reads must be linearizable, and a lock that expires must never have two holders. A scan must agree with
+ * the writes that were acknowledged before it began.
  */
-import { type MemberId, type Prng, SYSTEM_NAMESPACE } from "@kvorum/core";
+import { type MemberId, type Prng, SLOTS, SYSTEM_NAMESPACE } from "@kvorum/core";
 import { checkLinearizability } from "../checkers/linearizability.ts";
 import type { RegisterAction } from "../history/register-model.ts";
 import { seconds } from "../history/history.ts";
-import { NAMESPACE, keyBytes } from "../workloads/key-bytes.ts";
+import { NAMESPACE, keyBytes, keyText } from "../workloads/key-bytes.ts";
 import { SerialClient } from "../workloads/serial-client.ts";
 import {
   type OpenSerial,
@@ -33,6 +34,7 @@ export class StrongKeys implements SerialStage {
   readonly #holders: { readonly fromUs: number; readonly untilUs: number }[] = [];
   /** Keys that no client writes again, so that nothing hides the loss of their last write. */
   readonly #quiet: string[] = [];
+  readonly #scanProblems: string[] = [];
 
   constructor(script: Script, random: Prng) {
     this.#script = script;
@@ -68,6 +70,7 @@ export class StrongKeys implements SerialStage {
   /** Tries to take the lock, and writes, reads or deletes quiet keys, without waiting for the outcomes. */
   poke(): void {
     this.#lock(this.#anyone());
+    this.#scan(this.#anyone());
     this.#create(this.#anyone(), this.#random.below(3) === 0);
     for (const kind of ["read", "read", "delete"] as const)
       if (this.#random.below(2) === 0)
@@ -93,6 +96,7 @@ export class StrongKeys implements SerialStage {
 
   /** Reads every key through one of the members, and describes each failure. */
   readAll(members: readonly MemberId[]): string[] {
+    for (const member of members.slice(0, 1)) this.#scan(member);
     const keys = new Set(this.serial.filter(({ ending }) => ending !== "failed").map(({ key }) => key));
     return this.#failures(
       [...keys].map((key) =>
@@ -107,11 +111,38 @@ export class StrongKeys implements SerialStage {
     );
     return [
       ...checkLinearizability({ operations: this.serial }).map(({ key, text }) => `${key}: ${text}`),
+      ...this.#scanProblems,
       ...shared.map(({ fromUs }) => `the lock has two holders at ${seconds(fromUs)} s`),
       ...this.serial
         .filter(({ isInTime }) => !isInTime)
         .map(({ id }) => `request ${id} has no answer by its deadline`),
     ];
+  }
+
+  /** Scans the namespace, and checks the quiet keys if one call has covered all of it. */
+  #scan(member: MemberId): void {
+    const { process } = this.#script.sim.member(member);
+    if (process?.admits({ onDue: () => undefined }, 0) !== true) return;
+    const acknowledged = this.serial.filter(({ key, ending }) => key.startsWith("quiet") && ending === "ok");
+    const check = (listed: readonly string[]): void => {
+      for (const { key, endedUs } of acknowledged.filter(({ action }) => action.kind === "compare-and-set")) {
+        const deletes = this.serial.filter((each) => each.key === key && each.action.kind === "delete");
+        const isDeleted = deletes.some((each) => acknowledged.includes(each) && each.invokedUs > endedUs);
+        if (listed.includes(key) ? isDeleted : deletes.length === 0)
+          this.#scanProblems.push(
+            `a scan at member ${member} is wrong about ${key} at ${seconds(this.nowUs)} s`,
+          );
+      }
+    };
+    process.api?.scan(
+      { namespace: NAMESPACE, cursor: 0, slotEnd: SLOTS, count: 1_000, timeoutMs: TIMEOUT_MS },
+      {
+        onScanned(_tag, { code, cursor, keys }) {
+          if (code === "OK" && cursor === 0) check(keys.map((key) => keyText(key)));
+        },
+      },
+      0,
+    );
   }
 
   #lock(member: MemberId): void {

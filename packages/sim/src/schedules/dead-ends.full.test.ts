@@ -192,7 +192,7 @@ test.each([
   const site = new Site(core, members);
   const { sim } = site;
   site.lose(...lost);
-  expect(site.adviceAt(1)).toEqual([{ kind: "abandon", members: lost.map((id) => `member-${id}`) }]);
+  expect(site.adviceAt(1)).toMatchObject([{ kind: "abandon", members: lost.map((id) => `member-${id}`) }]);
   const api = sim.member(1).process?.api;
   api?.changeMembers({ kind: "abandon", members: lost }, 3_000, () => undefined);
   sim.pass(1_000);

@@ -80,7 +80,7 @@ test("without a quorum, members can be abandoned only if all remaining members a
   const { script, lost } = withLostMembers(5, core);
   expect(abandon(script, 1, [7, 5, 4, 3])).toEqual({
     code: "INVALID",
-    text: "some members that you did not list are also not responding: member-6; start them, or declare all the failed members lost at once with: kvorum member abandon",
+    text: "some members that you did not list are also not responding: member-6; start them, or run 'kvorum status' for the next step",
   });
   expect(abandon(script, 1, [7, 6, 2])).toEqual({
     code: "INVALID",

@@ -38,7 +38,7 @@ export interface FeedReaderDeps {
   readonly timers: Timers;
   readonly clock: HybridClock;
   readonly calls: Calls;
-  readonly peers: Pick<Peers, "reachable">;
+  readonly peers: Pick<Peers, "reachable" | "roundTripMs">;
   readonly placement: KeyPlacement;
   readonly coordinator: Coordinator;
 }

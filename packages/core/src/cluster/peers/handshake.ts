@@ -17,7 +17,7 @@ import type { Timers } from "../../control/timers.ts";
 import { type MemberId, isActive, memberOf } from "../../model/member.ts";
 import type { Topology } from "../../model/topology.ts";
 import { describeDifference, topologyText } from "../../algorithms/ring/topology-text.ts";
-import { relationOf } from "../topology/succession.ts";
+import { isSplitFrom, relationOf } from "../topology/succession.ts";
 import { encodeHello, encodeRefuse, encodeTopology } from "../../wire/encode-link.ts";
 import { type Hello, TOPOLOGY_TEXT_BYTES_MAX } from "../../wire/messages.ts";
 import { type HelloCheck, otherProtocolText, type RefuseCode } from "./hello-check.ts";
@@ -27,6 +27,7 @@ import type { PersistedPeerState } from "./peer-state-store.ts";
 import type { Notices } from "./notices.ts";
 import type { PeerAuthorizer } from "./peer-authorizer.ts";
 import type { Peer } from "./peer.ts";
+import type { SplitWatch } from "./split-watch.ts";
 
 /** Frame size limit for a connection that has not identified itself. A HELLO takes a few hundred bytes. */
 const UNAUTHENTICATED_BYTES_MAX = 4 * 1024;
@@ -63,6 +64,7 @@ export interface HandshakeDeps {
   readonly timers: Timers;
   readonly check: HelloCheck;
   readonly authorizer: PeerAuthorizer;
+  readonly split: SplitWatch;
   readonly memory: PersistedPeerState;
   readonly notices: Notices;
   readonly peers: ReadonlyMap<MemberId, Peer>;
@@ -100,6 +102,16 @@ export class Handshake implements LinkHandshakeHandler {
       );
   }
 
+  /** Uses a new connection to ask an abandoned member whether it has declared this one lost too. */
+  probe(link: PeerLink, peer: MemberId): void {
+    const { split, timers, limits, handler } = this.#deps;
+    timers.after(link, limits.handshakeMsMax);
+    link.setPayloadLimit(UNAUTHENTICATED_BYTES_MAX);
+    const claim = split.probeFor(peer, link.certificate);
+    if (claim === null) handler.drop(link, "the address belongs to another machine");
+    else sendClaim(link, claim);
+  }
+
   /** Dials the postponed peers that have been confirmed since, so that their links need not wait for a backoff. */
   resumeConfirmed(): void {
     for (const peer of this.#postponed) {
@@ -129,6 +141,7 @@ export class Handshake implements LinkHandshakeHandler {
       handler.violation(link, "it sent a second HELLO on the same connection");
       return;
     }
+    if (link.dialed && link.peer === 0) return handler.violation(link, "it answered a probe with a HELLO");
     if (!this.#authorize(link, hello)) return;
     const { epoch, digest } = link.sentTopology ?? this.#deps.topology;
     const checkResult = check.evaluate(hello, link.dialed ? link.peer : 0, link.channel, digest);
@@ -232,6 +245,9 @@ export class Handshake implements LinkHandshakeHandler {
     // Several peers announce each epoch, so most texts describe an epoch that this member has adopted already.
     if (link.up && link.epoch <= topology.epoch && bytesEqual(bytes, handler.topologyBytes())) return;
     const text = utf8Decode(bytes);
+    // Adopting that topology would stop this side, although it may be the one that the clients use.
+    if (!link.up && isSplitFrom(topology, text))
+      return this.refuse(link, "MEMBER", "the two members have declared each other lost");
     if (!this.#acceptsTopology(link, text)) return;
     // Compare but never adopt the topology of a peer without a cluster ID: it may have learned it from another cluster
     // of the same name.
@@ -264,6 +280,11 @@ export class Handshake implements LinkHandshakeHandler {
   onRefuse(link: PeerLink, code: string, text: string): void {
     const { self, handler, peerEvents, authorizer, topology } = this.#deps;
     const { certificate, peer } = link;
+    if (code === "LOST") {
+      const reply = this.#deps.split.onClaim(text, certificate);
+      if (reply !== null && !link.dialed) sendClaim(link, reply);
+      return handler.drop(link, "it has declared this member lost");
+    }
     if (
       code === "REMOVED" &&
       certificate !== null &&
@@ -386,4 +407,9 @@ export class Handshake implements LinkHandshakeHandler {
     const fields = { peer: link.peer, code, reason: text, ...presented };
     notices.note(nowMs, "error", "peer-refused", link.peer, `handshake with ${who} failed: ${text}`, fields);
   }
+}
+
+function sendClaim(link: PeerLink, claim: string): void {
+  const writer = link.writer();
+  if (writer !== null) encodeRefuse(writer, "LOST" satisfies RefuseCode, claim);
 }

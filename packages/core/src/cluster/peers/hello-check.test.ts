@@ -160,8 +160,7 @@ describe("checking a HELLO against the local directory", () => {
       code: "MEMBER",
       text:
         "member-2 and member-1 do not recognize each other's data directory: one of the two " +
-        "belongs to another cluster with the same name. Stop that member, move its directory aside, and start it with an " +
-        "empty directory: it will catch up automatically.",
+        "belongs to another cluster with the same name. Stop that member and keep its data directory, which may hold writes that no other member has",
     });
   });
 });

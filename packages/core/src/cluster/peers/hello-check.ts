@@ -17,6 +17,7 @@ export type RefuseCode =
   | "SAMEID"
   | "MEMBER"
   | "REMOVED"
+  | "LOST"
   | "UNLISTED"
   | "TOPOLOGY"
   | "EPOCH"
@@ -177,8 +178,7 @@ export class HelloCheck {
       return refused(
         "MEMBER",
         `${this.#nameOf(self)} and ${this.#nameOf(member)} do not recognize each other's data directory: one of ` +
-          `the two belongs to another cluster with the same name. Stop that member, move its directory aside, and start it ` +
-          `with an empty directory: it will catch up automatically.`,
+          `the two belongs to another cluster with the same name. Stop that member and keep its data directory, which may hold writes that no other member has`,
       );
     }
     if (memory.isRecovering) {
@@ -218,7 +218,7 @@ export class HelloCheck {
     const [low, high] = [Math.min(one, other), Math.max(one, other)];
     return (
       `${this.#nameOf(low)} and ${this.#nameOf(high)} belong to two clusters with the same name, each created by a separate kvorum init; their data is ` +
-      `never merged. Stop all members of the wrong cluster, move their data directories aside, and restart them after all the directories are moved. Do not run kvorum init again`
+      `never merged. Save the wrong cluster's keys with 'kvorum export', stop all its members, and keep their data directories. Then see "Two clusters with the same name" in docs/operating.md. Do not run kvorum init again`
     );
   }
 

@@ -8,6 +8,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Transport } from "../../ports/transport.ts";
+import type { StoredRow } from "../../storage/metadata-store.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import type { MessageHandler } from "../../wire/messages.ts";
 import type { AddressBook } from "../topology/address-book.ts";
@@ -45,6 +46,8 @@ export interface PeerLinksDeps {
   readonly transport: Transport;
   readonly addresses: AddressBook;
   readonly revocations: Revocations;
+  /** The members that were removed without a vote, as `SplitWatch` encodes them. */
+  readonly abandoned: StoredRow;
   readonly events: Events;
   /** The persistent state as read from storage at startup. */
   readonly memory: PersistedPeerState;

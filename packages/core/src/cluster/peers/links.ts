@@ -38,6 +38,7 @@ import { PeerClocks } from "./peer-clocks.ts";
 import { type PersistedPeerState, PeerStateStore } from "./peer-state-store.ts";
 import { PeerTable } from "./peer-table.ts";
 import { Peer } from "./peer.ts";
+import { SplitWatch } from "./split-watch.ts";
 import { spread } from "./spread.ts";
 
 /**
@@ -68,6 +69,7 @@ export class PeerLinks
   readonly #linkDeps: LinkDeps;
   readonly #handshake: Handshake;
   readonly #authorizer: PeerAuthorizer;
+  readonly split: SplitWatch;
   readonly #heartbeat: Heartbeat;
   readonly #notices: Notices;
   readonly #clocks: PeerClocks;
@@ -98,7 +100,9 @@ export class PeerLinks
       memory: this.#memory,
       isReachable: (id) => this.reachable(id),
     });
+    this.split = new SplitWatch(deps, this.#memory, this.#notices);
     this.#handshake = new Handshake({
+      split: this.split,
       self,
       authorizer: this.#authorizer,
       topology,
@@ -133,6 +137,7 @@ export class PeerLinks
   /** Starts the heartbeat and begins to dial peers. */
   start(): void {
     this.#heartbeat.start();
+    this.split.start();
     this.#started = true;
     const { self, limits } = this.#deps;
     let dialed = 0;
@@ -231,6 +236,15 @@ export class PeerLinks
     for (const link of this.#links.values()) this.drop(link, reason, true);
   }
 
+  /** Closes all links to a peer unless it is responding. Returns whether nothing that it has sent so far can still arrive. */
+  closeIfSilent(id: MemberId): boolean {
+    const peer = this.peers.get(id);
+    if (peer === undefined || (peer.links.foreground !== null && !peer.suspect)) return false;
+    for (const link of [...Object.values(peer.links), ...Object.values(peer.confirming)])
+      if (link !== null) this.drop(link, "it is not responding");
+    return true;
+  }
+
   /** Members that have not yet learned our current directory ID. Members in state `lost` are left out, because they never will. */
   unmet(): MemberId[] {
     const { directoryId } = this.#memory;
@@ -296,6 +310,7 @@ export class PeerLinks
     this.#text = text;
     this.#adoptedMs = this.#nowMs();
     this.#authorizer.onAdopted();
+    this.split.onTopology();
     this.#deps.revocations.onTopology(this.#deps.topology, this.#deps.hlc.nowMs());
     this.#dropRevoked();
     // Announce before dropping the other links: a removed member that is still connected stops when it gets the topology.
@@ -378,18 +393,33 @@ export class PeerLinks
       this.#deps.transport.close(id);
       return;
     }
-    const link = new PeerLink(this.#linkDeps, id, peer !== 0, peer, channel ?? "foreground", this.#nowMs());
+    // The link of a probe belongs to no peer, so that its end does not affect the peer's dialers.
+    const isProbe = this.split.endsDial(peer, channel);
+    const link = new PeerLink(
+      this.#linkDeps,
+      id,
+      peer !== 0,
+      isProbe ? 0 : peer,
+      channel ?? "foreground",
+      this.#nowMs(),
+    );
     link.certificate = certificate ?? null;
     this.#links.set(id, link);
-    this.#handshake.begin(link);
+    if (isProbe) this.#handshake.probe(link, peer);
+    else this.#handshake.begin(link);
   }
 
   onDialFailed(id: MemberId, channel: LinkChannel, reason: string): void {
     const peer = this.peers.get(id);
-    if (peer === undefined || this.#stopped) return;
+    if (this.split.endsDial(id, channel) || peer === undefined || this.#stopped) return;
     if (channel === "foreground") {
       peer.refusal = "";
       peer.downReason = reason;
+      // Members often start a few seconds apart, which is not worth a warning.
+      if (this.downMs(id) >= this.#deps.limits.handshakeMsMax && !this.lost.has(id)) {
+        const text = `cannot connect to ${peer.title}: ${reason}`;
+        this.#notices.note(this.#nowMs(), "warn", "peer-unreachable", id, text, { peer: id, reason });
+      }
     }
     peer.dialers[channel]?.retry(this.#nowMs());
   }
@@ -615,6 +645,7 @@ export class PeerLinks
           this.drop(link, "it announced a shutdown but is still running");
     }
     this.#authorizer.onBeat();
+    if (!this.#stopped) this.split.onBeat(nowMs);
     this.#handshake.resumeConfirmed();
     this.#clocks.onBeat(this.peers.values());
     this.#deps.addresses.saveIfDirty();

@@ -7,6 +7,7 @@ import {
   type MemberId,
   type MemberInfo,
   addressText,
+  isActive,
   memberOf,
   unknownAddresses,
 } from "../../model/member.ts";
@@ -40,6 +41,28 @@ export type NextTopology =
 export function isGone(topology: Topology, member: MemberId): boolean {
   const info = memberOf(topology, member);
   return info === undefined || info.state === "lost";
+}
+
+/** Number of epochs that a change without a vote skips: more than the abandoned members can have decided on their own meanwhile. */
+export const EPOCHS_SKIPPED = 1_000_000;
+
+/** Whether `member` once belonged to the cluster, and has left it or was declared lost. */
+export function wasRemoved(topology: Topology, member: MemberId): boolean {
+  return member <= lastIdOf(topology) && !isActive(memberOf(topology, member));
+}
+
+/**
+ * Whether the topology in `text` has a higher epoch, but belongs to the other side of a split brain: it has none of our active
+ * members, and keeps one that we have removed.
+ */
+export function isSplitFrom(topology: Topology, text: string): boolean {
+  // The epoch of at least one side has jumped, and other texts need not be parsed.
+  if (Number(EPOCH.exec(text.slice(0, EPOCH_WITHIN))?.[1]) < EPOCHS_SKIPPED) return false;
+  const relation = relationOf(topology, text);
+  const theirs = relation.kind === "newer" ? relation.topology.members.filter(isActive) : [];
+  const isShared = ({ id, name }: MemberInfo): boolean =>
+    !wasRemoved(topology, id) && memberOf(topology, id)?.name === name;
+  return theirs.some(({ id }) => wasRemoved(topology, id)) && !theirs.some(isShared);
 }
 
 type Changed =

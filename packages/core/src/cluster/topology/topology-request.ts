@@ -160,7 +160,7 @@ function withoutMember(
     const marked = { ...topology, members };
     if (hasSurvivor(marked))
       return { ok: true, topology: afterLoss(topology, marked, limits, topology.epoch + 1) };
-    const text = `${member.name} is the last member of its region; to abandon both the member and the region, run: kvorum member abandon ${member.name}`;
+    const text = `${member.name} is the last member of its region; to preview the data loss from giving up both, run: kvorum member abandon ${member.name}`;
     return { ok: false, text };
   }
   const hosts = hostCount(localMembers({ ...topology, members }).filter((each) => each.state === undefined));
@@ -274,7 +274,7 @@ function withKept(topology: Topology, { state, ...member }: MemberInfo): NextTop
   const text =
     state === "left"
       ? "the member has already left the cluster; add it again with --join"
-      : "the member was declared lost; it can only rejoin as a new member, with an empty directory";
+      : "the member was declared lost; it can only rejoin as a new member; keep its old data directory, which may hold writes that no other member has";
   return { ok: false, text };
 }
 

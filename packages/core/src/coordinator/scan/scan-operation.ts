@@ -21,7 +21,6 @@ import { liveWinnerOf } from "../../algorithms/version/last-writer.ts";
 import { hasLive, newestLive } from "../../algorithms/version/record.ts";
 import { encodeScan } from "../../wire/encode.ts";
 import { type ScanRow, readScanRows } from "../../wire/scan-rows.ts";
-import { farthestMs } from "../cas/deciding-regions.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import { type CoordinatorDeps, CoordinatorOperation, countFailure } from "../operation/coordination.ts";
 import type { GetRequest, GetResult, GetHandler, ScanRequest, ScanHandler } from "../request/request.ts";
@@ -261,7 +260,9 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     this.#answers.clear();
     this.#asked = plan.members;
     this.#isRemote = isReadAcrossRegions(this.deps.topology, this.#request.namespace);
-    this.#distanceMs = this.#isRemote ? 2 * farthestMs(this.deps.peers, [...plan.members]) : 0;
+    this.#distanceMs = this.#isRemote
+      ? 2 * Math.max(0, ...[...plan.members].map((id) => this.#costOf(id)))
+      : 0;
     this.#askedMs = this.deps.timers.nowMs();
     this.#slotEnd = plan.slotEnd;
     this.#end = null;

@@ -59,6 +59,7 @@ export class Commit {
     replication.send({ id, deadline, overwrite: false, record });
     this.#channel = channelFor(limits, record);
     for (const acceptor of this.#remote) {
+      this.#tally?.ask(acceptor);
       const writer = peers.writer(acceptor, this.#channel);
       if (writer === null) this.onFailure(acceptor);
       else encodeReplicate(writer, id, deadline, true, false, storageKey, record);
@@ -72,6 +73,8 @@ export class Commit {
   }
 
   onAnswer(peer: MemberId, code: OutcomeCode, fsynced: boolean): void {
+    // A reply on a later connection must not count: a recovery in that region relies on it (`membership/recovery/region-fence.ts`).
+    if (this.#tally?.isAwaited(peer) === false && this.#remote.includes(peer)) return;
     this.replication.onAnswer(peer, code, fsynced);
     if (code === "OK" && fsynced) this.#tally?.onSuccess(peer);
     else this.#lose(peer);

@@ -54,6 +54,7 @@ test.each<[string, string[], Partial<Topology>, silent?: number[], recovering?: 
   const links = {
     linked,
     reachable: (id: number) => linked(id) && !recovering.includes(id),
+    state: () => "down" as const,
     downMs: () => 1,
   };
   const healthy = {
@@ -61,6 +62,7 @@ test.each<[string, string[], Partial<Topology>, silent?: number[], recovering?: 
     memberLostAfterMs: 1,
     isRecovering: false,
     held: 0,
+    otherSide: "",
     isDiskFull: false,
     refusal: null,
   };

@@ -8,7 +8,13 @@ import type { MemberId, MemberInfo } from "../../model/member.ts";
 import type { Topology } from "../../model/topology.ts";
 import { hasQuorum } from "../../algorithms/quorum/regions.ts";
 import { hostCount } from "../../algorithms/ring/domains.ts";
-import { fromAll, localMembers, namesOfRegions, regionNames } from "../../algorithms/ring/regions.ts";
+import {
+  fromAll,
+  isServedIn,
+  localMembers,
+  namesOfRegions,
+  regionNames,
+} from "../../algorithms/ring/regions.ts";
 import {
   type Handover,
   awaitedHere,
@@ -17,19 +23,22 @@ import {
   isComplete,
   replicasIn,
 } from "../../cluster/topology/handovers.ts";
+import type { PeerState } from "../../cluster/peers/peer.ts";
 import { lostAmong } from "../../cluster/topology/lost-replicas.ts";
 import { votersAwaited, votersOf } from "../../cluster/topology/voters.ts";
 
 /** A piece of advice, as plain data for JSON. Members and regions are given by name, as the commands expect them. */
 export type Advice =
+  /** The member is in contact with `other`, a member of a second cluster, and the two clusters have declared each other lost. */
+  | { readonly kind: "split-brain"; readonly member: string; readonly other: string }
   /** The `members` do not answer, but have not been down for long. Start them. */
-  | { readonly kind: "start"; readonly members: readonly string[] }
+  | ({ readonly kind: "start" } & Absence)
   /** The `members` do not answer. Start them, or if they are permanently lost, replace or remove them one by one. */
-  | { readonly kind: "remove-lost"; readonly members: readonly string[] }
+  | ({ readonly kind: "remove-lost" } & Absence)
   /** The `members` do not answer, and too few are left to decide a removal. If they are permanently lost, abandon them all together. */
-  | { readonly kind: "abandon"; readonly members: readonly string[] }
+  | ({ readonly kind: "abandon" } & Absence)
   /** None of the region's `members` answers, but the others can still decide. If it is permanently lost, declare it lost. */
-  | { readonly kind: "region-lost"; readonly region: string; readonly members: readonly string[] }
+  | ({ readonly kind: "region-lost"; readonly region: string } & Absence)
   /**
    * The region needs members on `count` more hosts before every key has `replicas` replicas again. Some keys have only `left` now.
    */
@@ -68,6 +77,17 @@ export type Advice =
   /** The member has been proposing the next step of a topology change for some time, and keeps being refused. */
   | ({ readonly kind: "step-refused"; readonly member: string } & StepRefusal);
 
+interface Absence {
+  readonly members: readonly string[];
+  /**
+   * The number of their partitions in which some namespace has no serving replica, in any region. Absent if there is none. Otherwise
+   * the operator must not be advised to give the members up.
+   */
+  readonly lastCopies?: number;
+}
+
+type AbsenceAdvice = Extract<Advice, { kind: "start" | "remove-lost" | "abandon" | "region-lost" }>;
+
 export interface StepRefusal {
   readonly code: OutcomeCode;
   readonly text: string;
@@ -81,12 +101,15 @@ export interface AdviceSources {
   readonly links: {
     linked(peer: MemberId): boolean;
     reachable(peer: MemberId): boolean;
+    state(peer: MemberId): PeerState;
     downMs(peer: MemberId): number;
   };
   readonly memberLostAfterMs: number;
   readonly isRecovering: boolean;
   /** Number of partitions that this member holds back after a restore because they may be the last copy (`RestoreCheck`). */
   readonly held: number;
+  /** See `SplitWatch.otherSide`. */
+  readonly otherSide: string;
   readonly isDiskFull: boolean;
   readonly refusal: StepRefusal | null;
 }
@@ -96,11 +119,12 @@ type Counts = (member: MemberId) => boolean;
 
 /** Returns the advice in the order in which to follow it. Empty when nothing needs an operator. */
 export function adviceOf(sources: AdviceSources): Advice[] {
-  const { self, topology, links, isRecovering, held, isDiskFull, refusal } = sources;
+  const { self, topology, links, isRecovering, held, isDiskFull, refusal, otherSide: other } = sources;
   const counts: Counts = (id) => (id === self ? !isRecovering : links.reachable(id));
   const member = topology.members.find(({ id }) => id === self)?.name ?? "";
   return [
-    ...aboutSilentMembers(sources, counts),
+    ...(other === "" ? [] : [{ kind: "split-brain", member, other } as const]),
+    ...aboutSilentMembers(sources, counts).map((advice) => withLastCopies(topology, advice, counts)),
     ...(held > 0 ? [{ kind: "keep-copy", member, partitions: held } as const] : []),
     ...fromAll(topology).flatMap((seen) => aboutMissingReplicas(seen, counts)),
     ...handoversOf(topology).flatMap((handover) => aboutHandover(topology, handover, counts)),
@@ -109,12 +133,42 @@ export function adviceOf(sources: AdviceSources): Advice[] {
   ];
 }
 
-function aboutSilentMembers(sources: AdviceSources, counts: Counts): Advice[] {
+function withLastCopies(topology: Topology, advice: AbsenceAdvice, counts: Counts): Advice {
+  const absent = new Set(
+    topology.members.flatMap(({ id, name }) => (advice.members.includes(name) ? id : [])),
+  );
+  const filling = new Set(
+    topology.regions?.flatMap(({ id, change }) => (change?.kind === "syncing" ? id : [])),
+  );
+  const views = fromAll(topology).filter(({ region = 0 }) => !filling.has(region));
+  // Most namespaces are placed alike, and a cluster may have many.
+  const placements = new Map(
+    topology.namespaces.map((info) => {
+      const { n, change } = info;
+      const holders = views.filter(
+        ({ region = 0 }) =>
+          isServedIn(info, region) || (change?.kind === "leaving" && change.region === region),
+      );
+      return [[n, ...holders.map(({ region }) => region)].join(), { n, holders }];
+    }),
+  );
+  const lastCopies = topology.preferenceLists.filter((_, partition) =>
+    [...placements.values()].some(({ n, holders }) => {
+      const replicas = holders.flatMap((view) => view.preferenceLists[partition]?.replicas.slice(0, n) ?? []);
+      return replicas.some((id) => absent.has(id)) && !replicas.some((id) => counts(id));
+    }),
+  ).length;
+  return lastCopies === 0 ? advice : { ...advice, lastCopies };
+}
+
+function aboutSilentMembers(sources: AdviceSources, counts: Counts): AbsenceAdvice[] {
   const { self, topology, links } = sources;
   const isSilent = ({ id }: MemberInfo): boolean => id !== self && !links.linked(id);
   const silent = topology.members.filter((member) => isExpected(member) && isSilent(member));
   if (silent.length === 0) return [];
-  const isOverdue = ({ id }: MemberInfo): boolean => links.downMs(id) >= sources.memberLostAfterMs;
+  // A member whose handshake is rejected, for example for its clock or its release, is running and has its data.
+  const isOverdue = ({ id }: MemberInfo): boolean =>
+    links.state(id) !== "refused" && links.downMs(id) >= sources.memberLostAfterMs;
   // Members are abandoned together, as are those of a region, so the advice waits for the member that became unavailable last.
   if (!hasQuorum(votersOf(topology), counts))
     return [{ kind: silent.every(isOverdue) ? "abandon" : "start", members: namesOf(silent) }];

@@ -22,6 +22,7 @@ import {
   withoutMajority,
 } from "../../cluster/topology/topology-request.ts";
 import {
+  EPOCHS_SKIPPED,
   type MemberSpec,
   type NextTopology,
   type TopologyRelation,
@@ -68,15 +69,12 @@ export interface TopologyChangesDeps
 
 /** Fatal message of a member that learns of its removal. It is shown again if that member is restarted. */
 export const REMOVED =
-  "this member was removed from the cluster; its data directory can be deleted unless the member was declared lost, in which case the directory may hold writes that no other member has";
+  "this member was removed from the cluster; if it was declared lost, keep its data directory, which may hold writes that no other member has";
 
 const STEP_MS = 5_000;
 
 /** A step that has been refused for this long is reported. A refusal that has not recurred for this long is dropped. */
 const LASTING_MS = 3_000;
-
-/** Number of epochs that `#force` skips: more than the abandoned members can have decided on their own meanwhile. */
-const EPOCHS_SKIPPED = 1_000_000;
 
 export class TopologyChanges {
   readonly deps: TopologyChangesDeps;
@@ -132,7 +130,7 @@ export class TopologyChanges {
     else if (absent.length > 0)
       ended(
         "INVALID",
-        `these members are not responding and cannot hand over their data: ${namesOf(absent)}; nothing was changed; start them first, or add --lost only if they are permanently lost`,
+        `these members are not responding and cannot hand over their data: ${namesOf(absent)}; nothing was changed; start them first, or run 'kvorum status' for the next step`,
       );
     else if (duplicate !== undefined)
       ended(
@@ -222,7 +220,7 @@ export class TopologyChanges {
     if (silent.length > 0) {
       ended(
         "INVALID",
-        `some members that you did not list are also not responding: ${namesOf(silent)}; start them, or declare all the failed members lost at once with: kvorum member abandon`,
+        `some members that you did not list are also not responding: ${namesOf(silent)}; start them, or run 'kvorum status' for the next step`,
       );
       return;
     }

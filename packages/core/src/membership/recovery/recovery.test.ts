@@ -111,6 +111,7 @@ class Harness extends OneReplica {
       log: { unverifiedSince: () => new Map(), isIntactSince: () => true },
       sync: this.sync,
       restoreCheck: this.check,
+      fence: { restart: () => undefined, ask: () => undefined, covers: () => false },
       votes: { restart: () => undefined, ask: () => undefined, awaited: () => [] },
       onRecovered: vi.fn<() => void>(),
     }),

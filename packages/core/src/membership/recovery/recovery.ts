@@ -5,6 +5,7 @@
  *
  * 1. The directory gets a new ID. Peers that receive it stop counting the member's earlier acknowledgments for writes
  *    still in flight. Once all peers have received it, every acknowledged write is on disk at another replica.
+ *    Other regions need not receive it while they are disconnected from this whole region (`RegionFence`).
  * 2. The Paxos acceptor state of the other replicas is copied. Ballots below the clock at the end of recovery are
  *    refused, because the member may have promised any of them.
  * 3. Exchanges that began after step 1 bring every partition in sync with every other replica.
@@ -35,6 +36,7 @@ import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import type { VoteRecovery } from "../voting/vote-recovery.ts";
 import { clusterIdOf, classifyEmptyDirectory } from "./bootstrap.ts";
 import { RecoveryGoal } from "./recovery-goal.ts";
+import type { RegionFence } from "./region-fence.ts";
 import { type RestoreCheck, heldText } from "./restore-check.ts";
 
 export interface RecoveryDeps {
@@ -49,6 +51,7 @@ export interface RecoveryDeps {
   readonly acceptors: AcceptorStore;
   readonly actorFloor: Pick<ActorFloor, "onRecoveryEnding">;
   readonly votes: Pick<VoteRecovery, "restart" | "ask" | "awaited">;
+  readonly fence: Pick<RegionFence, "restart" | "ask" | "covers">;
   readonly log: SyncLog;
   readonly sync: SyncScheduler;
   readonly restoreCheck: RestoreCheck;
@@ -89,6 +92,8 @@ export class Recovery extends Timer {
   #goal: RecoveryGoal | null = null;
   /** Identifies the handovers to this region, and the decisions that it shared with other regions, when the current comparison began. */
   #handovers = "";
+  /** `used` if step 1 has ended by the `RegionFence`, and `broken` if its conditions have failed since, so that copying must be repeated. */
+  #fence: "unused" | "used" | "broken" = "unused";
 
   constructor(deps: RecoveryDeps) {
     super();
@@ -296,6 +301,8 @@ export class Recovery extends Timer {
   #meet(why: string): void {
     const { events, timers, sync, restoreCheck } = this.#deps;
     restoreCheck.begin(this.isEmpty);
+    this.#deps.fence.restart();
+    this.#fence = "unused";
     this.#enter("meeting");
     this.#why = why;
     this.#beganMs = timers.nowMs();
@@ -315,6 +322,12 @@ export class Recovery extends Timer {
     const { topology, limits, links, restoreCheck } = this.#deps;
     const goal = this.#goal;
     assert(goal !== null, "a running recovery has a goal");
+    if (this.#phase === "meeting" || this.#fence === "broken") this.#deps.fence.ask(links.unmet());
+    if (this.#fence !== "unused" && this.#unmet().length > 0) {
+      this.#fence = "broken";
+      return;
+    }
+    if (this.#fence === "broken") this.#compare(goal, nowMs);
     // A handover may complete based on a report from the lost directory, and local replicas may have received its data after they
     // were compared.
     if (this.#phase === "comparing" && this.#handovers !== handoversOf(topology)) this.#compare(goal, nowMs);
@@ -326,15 +339,18 @@ export class Recovery extends Timer {
     }
     const isAlone = !topology.members.some(({ id }) => links.reachable(id));
     if (isAlone && nowMs - this.#beganMs < REDIALS_AWAITED * limits.redialMsMax) return;
-    this.#enter("comparing");
     restoreCheck.onMet();
     this.#compare(goal, nowMs);
+    this.#enter("comparing");
     this.#advance(nowMs);
   }
 
   /** Begins steps 2 and 3, or begins them again. */
   #compare(goal: RecoveryGoal, nowMs: number): void {
     this.#handovers = handoversOf(this.#deps.topology);
+    const isEarly = nowMs - this.#beganMs < this.#deps.limits.timeoutMsMax;
+    const mayUseFence = this.#phase === "meeting" || this.#fence !== "unused";
+    this.#fence = isEarly && mayUseFence && this.#deps.links.unmet().length > 0 ? "used" : "unused";
     goal.fence(nowMs);
     this.#deps.votes.restart();
     // Paxos state is copied again, because a vote of the old directory could complete a proposal until now.
@@ -359,20 +375,24 @@ export class Recovery extends Timer {
     issuer.saveNow(() => this.#onEndSaved());
   }
 
-  /**
-   * The members that the current phase still waits for. An unavailable member that shares no partition with this one is
-   * waited for only until `timeoutMsMax` has passed, because by then every write that it coordinated has ended.
-   */
+  /** The members that the current phase still waits for. */
   #waitsFor(): readonly MemberId[] {
-    const { links, limits, timers, restoreCheck } = this.#deps;
     if (this.#goal === null) return [];
-    const replicas = peersIn(this.#goal.awaited());
-    if (this.#phase === "comparing") {
-      const unasked = restoreCheck.unasked();
-      return unasked.length > 0 ? unasked : replicas.length > 0 ? replicas : this.#deps.votes.awaited();
-    }
+    if (this.#phase !== "comparing" || this.#fence === "broken") return this.#unmet();
+    const [unasked, replicas] = [this.#deps.restoreCheck.unasked(), peersIn(this.#goal.awaited())];
+    return unasked.length > 0 ? unasked : replicas.length > 0 ? replicas : this.#deps.votes.awaited();
+  }
+
+  /**
+   * The members that step 1 waits for. An unavailable member that shares no partition with this one is waited for only until
+   * `timeoutMsMax` has passed, because by then every write that it coordinated has ended.
+   */
+  #unmet(): readonly MemberId[] {
+    const { links, limits, timers, fence } = this.#deps;
     const unmet = links.unmet();
+    if (this.#goal === null || fence.covers(unmet)) return [];
     if (timers.nowMs() - this.#beganMs < limits.timeoutMsMax) return unmet;
+    const replicas = peersIn(this.#goal.awaited());
     return unmet.filter((member) => replicas.includes(member));
   }
 }

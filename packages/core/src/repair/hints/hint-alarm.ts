@@ -52,14 +52,14 @@ export class HintAlarm {
     this.#reportedRefusals.set(target, refused);
     const { hintsMax, hintBytesPerTargetMax, hintsTotalMax, maxHintBytes } = this.#deps.limits;
     const bounds = `With maxHintBytes set to ${maxHintBytes}, this member stores up to ${hintsMax} hints or ${hintBytesPerTargetMax} bytes for each unavailable member, and up to ${hintsTotalMax} hints in total`;
-    const text = `the hint limit for member ${target} has been reached, so new hints are being rejected (rejected writes: ${refused}); restart or replace the unavailable member. ${bounds}`;
+    const text = `the hint limit for member ${target} has been reached, so new hints are being rejected (rejected writes: ${refused}); start that member, or run 'kvorum status'. ${bounds}`;
     this.#deps.events.event("error", "hints-full", text, { target, refused });
   }
 
   #reportOld({ target, references, copies, oldestMs }: TargetStatus): void {
     const [size, ageMs] = [references + copies, Math.round(oldestMs)];
     if (size === 0 || ageMs < this.#deps.limits.hintAgeMsMax || !this.#mayLog(this.#oldMs, target)) return;
-    const text = `hints for member ${target} have been pending for up to ${ageMs} ms (${size} in total); restart or replace that member`;
+    const text = `hints for member ${target} have been pending for up to ${ageMs} ms (${size} in total); start that member, or run 'kvorum status'`;
     this.#deps.events.event("warn", "hints-old", text, { target, hints: size, ageMs });
   }
 

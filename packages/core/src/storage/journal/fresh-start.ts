@@ -1,4 +1,7 @@
-/** Advice for the operator that ends the error message about an unusable data directory. */
-export function freshStartAdvice(directoryPath: string): string {
-  return `move ${directoryPath} aside and start this member with an empty directory while all other members are running: the member will recover its data from the other replicas before it counts toward quorums`;
+/**
+ * Advice for the operator that ends the error message about an unusable data directory. A member that cannot start does not know
+ * whether its data has other replicas, so the advice depends on `kvorum status`, which checks that.
+ */
+export function freshStartAdvice(directoryPath = "the data directory"): string {
+  return `run 'kvorum status' to check whether this member has the last copy of any data. Only if it has not, and all other members are serving, rename ${directoryPath} and start this member with an empty directory. Keep the old directory until the member has recovered its data from the other replicas`;
 }
