@@ -129,3 +129,40 @@ test.each([4, 6])(
     expect(cluster.ask(id, "INCR n")).toBe(2);
   },
 );
+
+test("listings and flushes in a namespace that a majority of regions decides are complete or refused", () => {
+  const cluster = new VirtualCluster({ members: 3, regions: 3, policy: "strong" });
+  const { sim } = cluster.site;
+  const regions = ["region-1", "region-2", "region-3"];
+  processOf(cluster, 1).member.changeMembers(
+    { kind: "decide", namespace: 1, regions },
+    5_000,
+    () => undefined,
+  );
+  sim.pass(5_000);
+  cluster.ask(1, "SET deleted 1");
+  cluster.cutOff([3]);
+  sim.pass(10_000);
+  cluster.ask(1, "DEL deleted");
+  const keys = Array.from({ length: 200 }, (_, i) => `key-${i}`);
+  cluster.ask(1, keys.map((key) => `SET ${key} 1`).join(" ; "));
+  for (const command of [
+    "SCAN 0",
+    "KEYS *",
+    "RANDOMKEY",
+    "DBSIZE",
+    "FLUSHDB",
+    "FLUSHALL",
+    "CLUSTER COUNTKEYSINSLOT 1",
+  ])
+    expect(cluster.ask(3, command), `the reply to ${command}`).toMatch(/^-QUORUM .* needs 2 of the regions/);
+
+  // The third region reaches only the second one, and the first one holds the writes that it has missed.
+  sim.healLinks([2, 3]);
+  sim.passUntil(30_000, () => sim.isFullyUp([2, 3]));
+  expect(cluster.stored(3, "key-0")).toBeNull();
+  expect((cluster.ask(3, "KEYS *") as string[]).toSorted()).toEqual(keys.toSorted());
+  expect(Number(cluster.ask(3, "DBSIZE"))).toBe(keys.length);
+  cluster.ask(3, "FLUSHDB");
+  expect(cluster.ask(1, "KEYS *")).toEqual([]);
+});

@@ -12,6 +12,7 @@ import { NetworkLab } from "../../packages/cli/src/network-lab.fixture.ts";
 const SYSTEMCTL = String.raw`#!/bin/sh -e
 [ "$*" != daemon-reload ] || exit 0
 if [ "$1" = is-failed ]; then ! grep -qs '^State:.[^Z]' "/proc/$(cat /var/lib/pid)/status"; exit; fi
+if [ "$*" = "disable --now kvorum" ]; then kill "$(cat /var/lib/pid)"; exit; fi
 [ "$*" = "enable --now kvorum" ]
 [ ! -e /var/lib/pid ] || exit 0
 of() { sed -n "s/^$1=//p" /etc/systemd/system/kvorum.service; }

@@ -2,7 +2,7 @@
  * Runs the commands of docs/deploying-regions.md as they are written, on simulated machines with a delay between regions. Within a
  * suite, each test continues the previous one.
  */
-import { cpSync } from "node:fs";
+import { appendFileSync, cpSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { installedPackage, needs } from "@kvorum/testkit";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -25,14 +25,16 @@ function namesIn(region: string): string[] {
 }
 
 /** Gives the current suite three machines in each region. The operator is at a further site. */
-function useRegions(...regions: string[]): void {
+function useRegions(regions: readonly string[], roundTripMs = ROUND_TRIP_MS): void {
   const sandbox = new CliSandbox();
   beforeAll(() => {
     const names = regions.flatMap(namesIn);
     machines = new Machines(sandbox, names);
     machines.preinstall(dirname(tarball), names);
     const sites = Object.fromEntries(regions.map((region) => [region, namesIn(region)]));
-    machines.lab.divide({ ...sites, office: ["desk"] }, ROUND_TRIP_MS / 2);
+    machines.lab.divide({ ...sites, office: ["desk"] }, roundTripMs / 2);
+    // Each name also has an IPv6 address that cannot be reached.
+    appendFileSync(sandbox.path("hosts"), names.map((name, at) => `fd79::${at + 1} ${name}\n`).join(""));
     cpSync(tarball, join(machines.desk, basename(tarball)));
   });
   afterAll(() => {
@@ -96,7 +98,13 @@ async function expectToOutlast(unreachable: string, other: string): Promise<void
 }
 
 async function expectRefusals(region: string): Promise<void> {
-  for (const command of ["-n 1 set alone yes nx", "-n 1 get lock:report", "acl setuser alone on"])
+  for (const command of [
+    "-n 1 set alone yes nx",
+    "-n 1 get lock:report",
+    "-n 1 scan 0",
+    "-n 1 dbsize",
+    "acl setuser alone on",
+  ])
     await expect(redis(region, command)).rejects.toThrow(/QUORUM|TIMEOUT|UNKNOWN/);
 }
 
@@ -109,7 +117,7 @@ async function expectAllData(region: string): Promise<void> {
 }
 
 describe("three regions", NEEDS, () => {
-  useRegions("eu", "us", "asia", "au");
+  useRegions(["eu", "us", "asia", "au"]);
 
   test("serve sessions and locks with TLS, across a delay", async () => {
     await machines.output(block("--policy merge"));
@@ -164,7 +172,7 @@ describe("three regions", NEEDS, () => {
 });
 
 describe("two regions and a witness", NEEDS, () => {
-  useRegions("eu", "us", "witness");
+  useRegions(["eu", "us", "witness"]);
 
   test("the witness stores locks, and no sessions", async () => {
     await machines.output(block("--policy merge").replaceAll(/ asia[\w/-]+/g, ""));
@@ -189,4 +197,58 @@ describe("two regions and a witness", NEEDS, () => {
     ["eu", "us"],
     ["us", "eu"],
   ])("while %s is isolated, %s takes a lock and adds a user", expectToOutlast);
+});
+
+/** Runs `kvorum` on a machine of `region`, against a member of that region. */
+function kvorumIn(region: string, command: string): Promise<string> {
+  return follow(`kvorum ${command} --server ${region}-1:7401`, `${region}-1`);
+}
+
+describe("two regions that are 300 ms apart", NEEDS, () => {
+  useRegions(["eu", "us", "au"], 300);
+
+  test("are reached by each other, the command and the client, and listen on IPv6 too", async () => {
+    await machines.output(block("--policy merge").replaceAll(/ asia[\w/-]+/g, ""));
+    await untilReply("eu", "set greeting hello", "OK");
+    await untilReply("us", "get greeting", "hello");
+    expect(await follow("redis -h ::1 ping", "us-1")).toBe("PONG");
+    const program = `
+      import { readFileSync as read } from "node:fs";
+      import { connect } from "${new URL("../../packages/client/dist/index.js", import.meta.url).href}";
+      const [password, ca] = [read("orchard/password", "utf8").trim(), read("orchard/certs/ca.pem")];
+      const store = await connect({ seeds: ["us-1:7401"], password, tls: { ca }, timeoutMs: 30000 });
+      await store.close();`;
+    await follow(`node --input-type=module -e '${program}'`);
+  });
+
+  test("replace a disk in an isolated region, where a revoked password stays revoked", async () => {
+    for (const password of ["old", "new"]) {
+      await untilReply("eu", `acl setuser app on resetpass '>${password}' '~*' +@read`, "OK");
+      await untilReply("us", `--user app --pass ${password} get greeting`, "hello");
+    }
+    machines.lab.uplink("us", "down");
+    await follow("ssh root@us-2 'kill -9 $(cat /var/lib/pid); rm -rf /var/lib/pid /var/lib/kvorum'");
+    await follow("ssh root@us-2 systemctl enable --now kvorum");
+    await untilReply("us", "--user app --pass new get greeting", "hello");
+    await expect(redis("us", "auth app old")).rejects.toThrow("WRONGPASS");
+    await soon(() => follow("ssh root@us-2 grep peer-unreachable /var/lib/log"));
+  });
+
+  test("report a split brain on both sides, which the documented steps resolve", async () => {
+    await soon(() => kvorumIn("eu", "region lost us --yes"));
+    await soon(() => kvorumIn("us", "region lost eu --yes"));
+    await untilReply("us", "set only-in-us saved", "OK");
+    machines.lab.uplink("us", "up");
+    for (const region of ["eu", "us"]) {
+      await soon(() => expect(kvorumIn(region, "status")).rejects.toThrow(/ended with 1:[^]*Split brain/));
+      await soon(() => follow(`ssh root@${region}-1 grep split-brain /var/lib/log`));
+      expect(await redis(region, "kv.admin overview")).toContain("has split in two");
+    }
+    await follow(blockWith(folder, "regions.md", "> us-default.ndjson"));
+    await untilHealthy();
+    await follow(blockWith(folder, "regions.md", "kvorum import"));
+    await follow(block("region add au"));
+    expect(await soon(() => kvorumIn("au", "get only-in-us --namespace from-us"))).toBe("saved");
+    await untilHealthy();
+  });
 });
