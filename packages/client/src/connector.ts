@@ -21,7 +21,7 @@ export function connectorTo(
     override connect(): Promise<Socket> {
       return new Promise((resolve) => {
         const socket = tls ? connectTls({ ...options, servername, ...tls }) : connect(options);
-        this.stream = socket.once("error", (error) => (this.firstError = error));
+        this.stream = socket.once("error", (error: Error) => (this.firstError = error));
         resolve(socket);
       });
     }

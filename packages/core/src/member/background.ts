@@ -88,10 +88,20 @@ export function backgroundOf(
   const handovers = new HandoverSync(stepping);
   const steppers = [actorFloor, joins, holdings, planner, moves, handovers, cleanup, journalServer];
 
-  const exposed = { log, sync, hashTrees, hints, regions, scrub, gcServer, tombstoneGc, journalServer };
+  const exposed = {
+    log,
+    sync,
+    hashTrees,
+    hints,
+    regions,
+    scrub,
+    gcServer,
+    tombstoneGc,
+    journalServer,
+    joins,
+  };
   return {
     ...exposed,
-    joins,
     ...forHost,
     recovery,
     planner,

@@ -1,9 +1,11 @@
 /** Merges the pages of several replicas, key by key. */
 import { type Bytes, compareBytes } from "../../base/bytes.ts";
+import { latin1Decode } from "../../base/utf8.ts";
 import type { MemberId } from "../../model/member.ts";
 import { needsJoin } from "../../algorithms/merge/join.ts";
 import { hasLive } from "../../algorithms/version/record.ts";
 import { mergeRecords, sameRecord } from "../../algorithms/version/reconcile.ts";
+import { keyOfRecordKey } from "../../storage/keyspace.ts";
 import type { ScanRow } from "../../wire/scan-rows.ts";
 
 /** A key with its replicas, and the record metadata from each replica that returned one. */
@@ -72,4 +74,14 @@ export function mergeScanned(
     }
     return { storageKey, metadata: merged, corrupt };
   });
+}
+
+/** Maximum bytes of a key shown in an error message. */
+const SHOWN_BYTES = 64;
+
+/** Error text for a corrupt key. The scan cannot move past the key until it is known whether the key exists. */
+export function corruptText(storageKey: Bytes): string {
+  const key = latin1Decode(keyOfRecordKey(storageKey).subarray(0, SHOWN_BYTES));
+  const shown = key.replaceAll(/[^\u0021-\u007e]/g, "?");
+  return `the record of key "${shown}" is corrupt, and too few of its other replicas are available; continue the scan when those replicas are available`;
 }

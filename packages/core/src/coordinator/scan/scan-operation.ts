@@ -7,12 +7,11 @@
  */
 import { assert } from "../../base/assert.ts";
 import { type Bytes, bytesEqual, compareBytes, copyBytes } from "../../base/bytes.ts";
-import { latin1Decode } from "../../base/utf8.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { needsJoin } from "../../algorithms/merge/join.ts";
 import type { MemberId } from "../../model/member.ts";
 import { QUORUM } from "../../algorithms/quorum/needed.ts";
-import { isReadAcrossRegions, regionOf } from "../../algorithms/ring/regions.ts";
+import { isReadAcrossRegions } from "../../algorithms/ring/regions.ts";
 import { WATCH_AFTER_MS } from "../../replication/replica/probes.ts";
 import type { ScanPageHandler } from "../../replication/replica/scan-server.ts";
 import { bucketStart, keyOfRecordKey, slotOfRecordKey, slotStart } from "../../storage/keyspace.ts";
@@ -33,9 +32,10 @@ import {
   slotCursor,
   slotOfBucket,
 } from "./scan-cursor.ts";
-import { type ScannedKey, mergeScanned, needsRead } from "./scan-merge.ts";
+import { type ScannedKey, corruptText, mergeScanned, needsRead } from "./scan-merge.ts";
 import { isValidPage } from "./scan-page.ts";
-import { type ScanPlan, planScan, shortageText } from "./scan-plan.ts";
+import type { ScanPlan } from "./scan-plan.ts";
+import { type Avoided, ScanReplicas } from "./scan-replicas.ts";
 
 /** Rows requested beyond the wanted count, because the last bucket of a page may be incomplete and cannot be returned. */
 const SPARE_ROWS = 16;
@@ -85,12 +85,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   readonly #tag: number;
   readonly #deadlineMs: number;
   readonly #collector: ScanCollector;
-  /** Replicas that have failed, and are not asked again in this call. */
-  readonly #lost = new Set<MemberId>();
-  /** Replicas found slow in this call, which are asked only if there is no majority without them. */
-  readonly #slow = new Set<MemberId>();
-  /** The replicas that were found slow last. */
-  #slowest: readonly MemberId[] = [];
+  readonly #replicas: ScanReplicas;
   /** Replicas whose pages were late in the round before this one. */
   #late: readonly MemberId[] = [];
   /** Time after which a page counts as late, and when this round's pages were requested. */
@@ -135,6 +130,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     const { limits, timers } = deps;
     this.#request = request;
     this.#serialRead = serialRead;
+    this.#replicas = new ScanReplicas(deps, request.namespace);
     this.#handler = handler;
     this.#tag = tag;
     this.#deadlineMs = timers.nowMs() + request.timeoutMs;
@@ -187,7 +183,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   override onTopology(): void {
     // A new round registers again, so it is notified of the same topology again.
     if (this.#done || this.#isMerged || this.id === 0 || this.#planEpoch === this.deps.topology.epoch) return;
-    this.#lost.clear();
+    this.#replicas.lost.clear();
     this.#nextRound();
   }
 
@@ -200,7 +196,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
       return;
     }
     const waiting = [...this.#asked].filter((member) => this.#isAwaited(member));
-    for (const member of waiting) if (this.#isNeighbor(member)) this.deps.probes.watch(member);
+    this.#replicas.watch(waiting);
     this.#setTimer();
     if (waiting.length > 0 && nowMs >= this.#askedMs + this.#distanceMs + this.#lateMs)
       this.#bypass(waiting, true);
@@ -218,30 +214,10 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     return !this.#done && !this.#isMerged && this.#asked.has(member) && !this.#answers.has(member);
   }
 
-  /** Probes expect an answer within milliseconds, so they are useful only within the region. */
-  #isNeighbor(member: MemberId): boolean {
-    const { self, topology } = this.deps;
-    return member !== self && (!this.#isRemote || regionOf(topology, member) === topology.region);
-  }
-
-  #costOf(member: MemberId): number {
-    const { self, peers } = this.deps;
-    if (this.#lost.has(member)) return Infinity;
-    if (member === self) return -1;
-    return peers.reachable(member) ? peers.roundTripMs(member) : Infinity;
-  }
-
-  /** `avoided` says which slow replicas are not to be asked. */
-  #plan(avoided: "all" | "slowest" | "none"): ScanPlan {
-    const { topology, placement, probes } = this.deps;
+  #plan(avoided: Avoided): ScanPlan {
     const slot = slotOfRecordKey(this.#from);
     const slotEnd = Math.min(this.#request.slotEnd, this.#isSkipAhead ? slot + SKIPPED_SLOTS_MAX : Infinity);
-    const electoratesOf = (at: number) => placement.readElectoratesOf(this.#request.namespace, at);
-    return planScan(topology, electoratesOf, slot, slotEnd, this.#partitionsPerRound, (member) => {
-      if (avoided === "slowest" && this.#slowest.includes(member)) return Infinity;
-      if (avoided === "all" && (this.#slow.has(member) || probes.isSlow(member))) return Infinity;
-      return this.#costOf(member);
-    });
+    return this.#replicas.plan(slot, slotEnd, this.#partitionsPerRound, avoided);
   }
 
   #nextRound(): void {
@@ -250,8 +226,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     if (plan.slotEnd === slot) plan = this.#plan("slowest");
     if (plan.slotEnd === slot) plan = this.#plan("none");
     if (plan.slotEnd === slot) {
-      const shortage = shortageText(this.deps, this.#request.namespace, slot, (id) => this.#costOf(id));
-      const text = `${shortage}; retry with the same cursor later`;
+      const text = `${this.#replicas.shortageAt(slot)}; retry with the same cursor later`;
       this.#giveUp(this.#lossCode, this.#lossCode === "QUORUM" ? text : "");
       return;
     }
@@ -260,9 +235,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     this.#answers.clear();
     this.#asked = plan.members;
     this.#isRemote = isReadAcrossRegions(this.deps.topology, this.#request.namespace);
-    this.#distanceMs = this.#isRemote
-      ? 2 * Math.max(0, ...[...plan.members].map((id) => this.#costOf(id)))
-      : 0;
+    this.#distanceMs = this.#isRemote ? 2 * this.#replicas.farthestMs(plan) : 0;
     this.#askedMs = this.deps.timers.nowMs();
     this.#slotEnd = plan.slotEnd;
     this.#end = null;
@@ -320,7 +293,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   /** Restarts the round without the failed `member`. */
   #lose(member: MemberId, code: OutcomeCode): void {
     if (code === "CORRUPT" || (code === "OVERLOADED" && this.#lossCode === "QUORUM")) this.#lossCode = code;
-    this.#lost.add(member);
+    this.#replicas.lost.add(member);
     this.#nextRound();
   }
 
@@ -331,8 +304,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
    */
   #bypass(slow: readonly MemberId[], isLate: boolean): void {
     const isPossible = (plan: ScanPlan): boolean => plan.slotEnd > slotOfRecordKey(this.#from);
-    for (const member of slow) this.#slow.add(member);
-    this.#slowest = slow;
+    this.#replicas.noteSlow(slow);
     if (isPossible(this.#plan("all"))) this.#late = isLate ? slow : [];
     else if (isLate && isPossible(this.#plan("slowest"))) {
       this.#late = [];
@@ -353,16 +325,9 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   }
 
   #merge(): void {
-    const { placement } = this.deps;
     this.#noteOvertaken();
     this.#isMerged = true;
-    this.#found = mergeScanned(this.#answers, this.#end, (key) =>
-      this.#isRemote
-        ? placement
-            .readElectoratesOf(this.#request.namespace, slotOfRecordKey(key))
-            .flatMap(({ members }) => members)
-        : placement.replicasOfRecordKey(key),
-    );
+    this.#found = mergeScanned(this.#answers, this.#end, (key) => this.#replicas.of(key));
     this.#answers.clear();
     this.#reads.clear();
     this.#at = 0;
@@ -485,14 +450,4 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     const result = { code, text, keys: code === "OK" ? keys : [], cursor: isOver ? 0 : cursor };
     this.#handler.onScanned(this.#tag, result);
   }
-}
-
-/** Maximum bytes of a key shown in an error message. */
-const SHOWN_BYTES = 64;
-
-/** Error text for a corrupt key. The scan cannot move past the key until it is known whether the key exists. */
-function corruptText(storageKey: Bytes): string {
-  const key = latin1Decode(keyOfRecordKey(storageKey).subarray(0, SHOWN_BYTES));
-  const shown = key.replaceAll(/[^\u0021-\u007e]/g, "?");
-  return `the record of key "${shown}" is corrupt, and too few of its other replicas are available; continue the scan when those replicas are available, or overwrite or delete the key`;
 }
