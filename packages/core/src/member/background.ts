@@ -61,10 +61,8 @@ export function backgroundOf(
     epochOf: (peer) => links.epochOf(peer),
     copyGcHistory: (peer, ended): void => copyGcHistory(calls, gcServer, peer, ended),
   });
-  const { gcServer, expiredServer, tombstoneGc, expiredValues } = tombstoneGcOf(coordination, hashTrees, {
-    log,
-    sync,
-  });
+  const purging = tombstoneGcOf(coordination, hashTrees, { log, sync });
+  const { gcServer, expiredServer, tombstoneGc, expiredValues } = purging;
   const scrub = new Scrub({ ...common, ...stores, repairer, budget, builder: hashTrees.newBuilder() });
   const delivering = { arrivals, calls, peers, hints, isRecovering, operations: coordination.operations };
   const holdings = new Holdings({ ...common, calls, links, hashTrees, hints, gcServer, isRecovering });
@@ -88,20 +86,10 @@ export function backgroundOf(
   const handovers = new HandoverSync(stepping);
   const steppers = [actorFloor, joins, holdings, planner, moves, handovers, cleanup, journalServer];
 
-  const exposed = {
-    log,
-    sync,
-    hashTrees,
-    hints,
-    regions,
-    scrub,
-    gcServer,
-    tombstoneGc,
-    journalServer,
-    joins,
-  };
+  const exposed = { log, sync, hashTrees, hints, regions, scrub, gcServer, tombstoneGc, journalServer };
   return {
     ...exposed,
+    joins,
     ...forHost,
     recovery,
     planner,
