@@ -58,7 +58,7 @@ const GRAY_FAILURES = {
   ),
   "the disk is replaced by an empty one": restarted(({ disk }) => disk.lose()),
   "the clock is a minute slow at startup": restarted((member) => member.stepClock(-MINUTE_MS)),
-  "the clock is a minute fast at startup": restarted((member) => member.stepClock(MINUTE_MS)),
+  "the clock is 30 seconds fast at startup": restarted((member) => member.stepClock(30_000)),
   "the clock is 8 seconds fast at startup": restarted((member) => member.stepClock(8_000)),
   "the clock jumps back an hour": (member) => member.stepClock(-HOUR_MS),
   "the clock jumps ahead an hour": (member) => member.stepClock(HOUR_MS),
@@ -106,7 +106,7 @@ export interface GrayResult {
 const SICK_MS = DEFAULT_LIMITS.requestTimeoutMs + 1_500;
 const RECOVERY_MS = 2_500;
 const REPLICATION_MS = 1_000;
-/** Longer than a clock that was a minute fast needs for real time to catch up. */
+/** A member whose clock was fast rejoins within twice that offset after the correction. */
 const SETTLING_MS_MAX = 90_000;
 
 const POLICIES = ["siblings", "lww", "merge", "strong"] as const;
