@@ -245,7 +245,8 @@ export class PeerLinks
   closeIfSilent(id: MemberId): boolean {
     const peer = this.peers.get(id);
     if (peer === undefined || (peer.links.foreground !== null && !peer.suspect)) return false;
-    for (const link of [...Object.values(peer.links), ...Object.values(peer.confirming)])
+    const { links, confirming } = peer;
+    for (const link of [links.foreground, links.bulk, confirming.foreground, confirming.bulk])
       if (link !== null) this.drop(link, "it is not responding");
     return true;
   }

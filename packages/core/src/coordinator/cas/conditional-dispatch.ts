@@ -24,7 +24,6 @@ import { sameRecord } from "../../algorithms/version/reconcile.ts";
 import { encodeConditional } from "../../wire/encode-paxos.ts";
 import type { ConditionalEnvelope, ConditionalOutcome } from "../../wire/conditional.ts";
 import { type CoordinatorDeps, CoordinatorOperation } from "../operation/coordination.ts";
-import { fullDisksLast } from "../operation/disk-space.ts";
 import { STALLED } from "../operation/request-checks.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import type { ConditionalRequest } from "../request/conditional.ts";
@@ -188,9 +187,7 @@ export class ConditionalDispatch
     // Switch to a new actor only if no earlier copy can have taken effect: the outcomes of the old actor were lost with its region.
     if (this.#awaited.length === 0 && !this.#isOutcomeUnknown) this.#actorEpoch = actorEpoch;
     const deciders =
-      actorEpoch === this.#actorEpoch
-        ? fullDisksLast(this.deps, proposersOf(this.deps, this.storageKey, this.#pending === null))
-        : [];
+      actorEpoch === this.#actorEpoch ? proposersOf(this.deps, this.storageKey, this.#pending === null) : [];
     const isFree = (member: MemberId): boolean =>
       !this.#awaited.includes(member) &&
       !this.#failed.includes(member) &&

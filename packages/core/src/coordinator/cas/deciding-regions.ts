@@ -6,17 +6,15 @@ import type { Peers } from "../../replication/replica/peers.ts";
 import { namesOfRegions } from "../../algorithms/ring/regions.ts";
 import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
+import { fullDisksLast } from "../operation/disk-space.ts";
 
 /**
  * The members to ask, in order. Any acceptor can serve a read of an idle key, so a member that is not an acceptor tries its own
  * region first.
  */
-export function proposersOf(
-  { self, placement }: CoordinatorDeps,
-  storageKey: Bytes,
-  isRead: boolean,
-): readonly MemberId[] {
-  const deciders = placement.decidersOfRecordKey(storageKey);
+export function proposersOf(deps: CoordinatorDeps, storageKey: Bytes, isRead: boolean): readonly MemberId[] {
+  const { self, placement } = deps;
+  const deciders = fullDisksLast(deps, placement.decidersOfRecordKey(storageKey));
   if (!isRead || placement.decisionOfRecordKey(storageKey).regions.length === 1 || deciders.includes(self))
     return deciders;
   const near = placement.replicasOfRecordKey(storageKey).filter((member) => deciders.includes(member));
