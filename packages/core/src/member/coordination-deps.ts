@@ -88,6 +88,16 @@ export function hashTreesOf(
   return new HashTrees(deps, treeRows.splice(0));
 }
 
+function acceptorStoreOf({ deps: { storage, limits, memory }, placement }: SharedDeps): AcceptorStore {
+  const epochs = {
+    sinceOf: (key: Bytes): number => placement.ballotEpochOf(key),
+    actorEpochOf: (key: Bytes): number => placement.decisionOf(namespaceOfRecordKey(key)).actorEpoch,
+  };
+  const acceptors = new AcceptorStore(storage, limits.acceptorCacheBytesMax, epochs, memory.acceptorFloor);
+  acceptors.actorFloor = memory.actorFloor;
+  return acceptors;
+}
+
 export function coordinationOf(shared: SharedDeps): Coordination {
   const { self, topology, limits, storage, random, programs, events, memory, freeDiskBytes } = shared.deps;
   const { timers, clock, links, operations, placement, budget, store, issuer, ledger, counters } = shared;
@@ -100,12 +110,7 @@ export function coordinationOf(shared: SharedDeps): Coordination {
   const records = { store, repairer };
   const hints = new Hints({ ...shipping, self, events, storable, records, isRecovering, mayKeep });
   const regions = new RegionBacklog({ ...shipping, events, topology, records, isRecovering });
-  const epochs = {
-    sinceOf: (key: Bytes): number => placement.ballotEpochOf(key),
-    actorEpochOf: (key: Bytes): number => placement.decisionOf(namespaceOfRecordKey(key)).actorEpoch,
-  };
-  const acceptors = new AcceptorStore(storage, limits.acceptorCacheBytesMax, epochs, memory.acceptorFloor);
-  acceptors.actorFloor = memory.actorFloor;
+  const acceptors = acceptorStoreOf(shared);
   const deps: CoordinatorDeps = {
     self,
     topology,
