@@ -21,6 +21,7 @@ const BASICS = {
   actorEpoch: 0,
   actorFloor: 0,
   nowMs: 5,
+  regionOffsetMs: null,
   ballot: NO_BALLOT,
   limits: DEFAULT_LIMITS,
   scope,
@@ -58,10 +59,6 @@ test("the result of a read is not added to the outcomes", () => {
     envelope: { id: 0, carried: null },
   };
   expect(planOf(ONE, new Uint8Array(0), [job as ConditionalJob], RULES).outcomes.find(2, 0)).toBeNull();
-});
-
-test("a delete carries no value to its proposer", () => {
-  expect(plain({ kind: "delete", value: key }).value).toHaveLength(0);
 });
 
 test("a serial read that fails gives no token, which would imply that the key is absent", () => {

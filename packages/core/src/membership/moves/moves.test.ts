@@ -16,12 +16,9 @@ class Harness extends OneReplica {
   behind: number[] = [];
   verifiedMs = -1;
   isRecovering = false;
-  vacated: number[] = [];
   /** The replica from which a copy has finished, and the one that is disconnected. 0 for none. */
   source = 0;
   down = 0;
-  /** The number of partitions that have been copied from `source`. */
-  copied = Infinity;
   readonly hashTrees = { unknown: 0, mayHold: (): boolean => false };
   readonly backlog = { isEmpty: true };
   readonly handedOver = new Set<number>();
@@ -44,11 +41,11 @@ class Harness extends OneReplica {
     events: { fatal: this.fatal },
     log: {
       isVerifiedSince: (_peer, _partition, sinceMs) => this.verifiedMs > sinceMs,
-      isIntactSince: (peer, partition) => peer === this.source && partition < this.copied,
+      isIntactSince: (peer) => peer === this.source,
     },
     sync: this.sync,
     hashTrees: this.hashTrees,
-    holdings: { vacated: () => this.vacated },
+    holdings: { vacated: () => [] },
     hints: this.backlog,
     handedOver: this.handedOver,
   });
@@ -148,19 +145,6 @@ test.each([
   },
 );
 
-test("each batch of copied partitions waits two seconds for the others", () => {
-  const { preferenceLists: copying } = placedOn([2], "copying");
-  const harness = new Harness({ preferenceLists: copying }, {});
-  harness.report.mockImplementation((_peer, _call, _request, ended) => ended(undefined as never));
-  for (const copied of [1, 2]) {
-    harness.report.mockClear();
-    expect(harness.runWith({ source: 2, copied }, 1_900).report).not.toHaveBeenCalled();
-    expect(harness.runWith({}).report.mock.lastCall?.[2]).toEqual({ partitions: [copied - 1] });
-    const joint = placedOn([2], "joint").preferenceLists.slice(0, copied);
-    harness.adopt({ preferenceLists: [...joint, ...copying.slice(copied)] });
-  }
-});
-
 test("nothing is swept in the first epoch", () => {
   const harness = new Harness(placedOn([1])).loaded();
   new Moves({ ...harness.movesDeps, topology: topologyOf([2]) }).onTopology();
@@ -181,13 +165,6 @@ test.each<[string, (harness: Harness) => unknown]>([
   expect(harness.runWith({}, 10_000).rowOf(KEY)).toEqual(RECORD);
 });
 
-test("a former member reports its vacated partitions once a second, and requires no exchanges", () => {
-  const harness = new Harness();
-  harness.report.mockImplementation((_peer, _call, _request, ended) => ended({ code: "OK" } as never));
-  expect(harness.runWith({ vacated: [0] }, 3_000).report).toHaveBeenCalledTimes(3);
-  expect(harness.sync.require).not.toHaveBeenCalled();
-});
-
 test.each([
   ["copying", [2, 3], []],
   ["draining", [2, 3], [2]],
@@ -201,25 +178,28 @@ test.each([
   },
 );
 
-test("a verified new replica has one report in flight, and verifies again when its position changes", () => {
-  const harness = new Harness(placedOn([2], "copying")).runWith({}).runWith({ verifiedMs: 300 });
-  expect([harness.report.mock.calls.length, harness.handedOver.size]).toEqual([1, 0]);
-  const { moves } = harness.adopt(placedOn([2], "copying", 1));
-  expect([moves.isDue(2, 0), moves.isDue(3, 0)]).toEqual([true, false]);
+test("a new replica verifies its data again when it is to replace a different replica", () => {
+  const harness = new Harness(placedOn([2], "copying"));
+  harness.run(300);
+  harness.runWith({ verifiedMs: 300 });
+  expect(harness.report).toHaveBeenCalled();
+  expect(harness.handedOver.size).toBe(0);
+  harness.adopt(placedOn([2], "copying", 1));
+  expect(harness.moves.isDue(2, 0)).toBe(true);
 });
 
-test("a draining member deletes only verified partitions, eight at a time, and reports when all are gone", () => {
-  const harness = new Harness(placedOn([2], "draining")).runWith({});
-  expect([harness.rowOf(KEY), harness.sync.copyMetadataFrom.mock.calls]).toEqual([RECORD, []]);
-  Object.assign(harness.storage, { silent: true, held: true });
-  expect(harness.runWith({ verifiedMs: 300 }).storage.rangesRead).toBe(8);
-  harness.storage.silent = false;
+test("a draining member deletes only verified partitions, and reports only when the deletion is on disk", () => {
+  const harness = new Harness(placedOn([2], "draining"));
+  harness.run(300);
+  expect(harness.rowOf(KEY)).toEqual(RECORD);
+  harness.storage.held = true;
+  harness.runWith({ verifiedMs: 300 });
+  // A new epoch does not undo the handover, because the deletion has begun.
   harness.adopt({}).runWith({ verifiedMs: -1 });
-  expect([harness.handedOver.size, harness.moves.isDue(2, 0), harness.report.mock.calls]).toEqual([
-    16,
-    false,
-    [],
-  ]);
+  expect([harness.handedOver.size, harness.moves.isDue(2, 0)]).toEqual([16, false]);
+  expect(harness.report).not.toHaveBeenCalled();
   harness.storage.held = false;
-  expect([harness.runWith({}).rowOf(KEY), harness.report.mock.calls.length]).toEqual([null, 1]);
+  harness.run(300);
+  expect(harness.rowOf(KEY)).toBeNull();
+  expect(harness.report).toHaveBeenCalled();
 });

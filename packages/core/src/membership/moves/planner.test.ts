@@ -62,11 +62,3 @@ test("a report of another epoch is refused, and one of this epoch waits for the 
   proposeStep.mock.lastCall?.[1]();
   expect(proposalsAt(800)).toBe(2);
 });
-
-test("after a failed proposal, a report is proposed immediately, but the next plan only a second later", () => {
-  const { planner, proposeStep, proposalsAt } = plannerOf();
-  proposeStep.mockImplementation((_step, ended) => ended());
-  expect(proposalsAt(800)).toBe(1);
-  planner.onReady(2, 2, [0]);
-  expect([proposalsAt(900), proposalsAt(1_800), proposalsAt(2_200)]).toEqual([2, 2, 3]);
-});

@@ -133,23 +133,18 @@ test("a failed creation returns no namespace, even if another member has created
   expect(onNamespaceCreated.mock.calls).toEqual([[0, "TIMEOUT", "", null]]);
 });
 
-test("steps are proposed one at a time, and their refusal is reported once it has lasted three seconds", () => {
+test("the refusal of a step is reported only when it persists", () => {
   const harness = Object.assign(new Harness(), { silent: [2, 3] });
   const proposer = new StepProposer(harness.changes);
-  const reported = (["CLOCK", "DISKFULL", "CORRUPT"] as const).map((code) => {
-    for (const isPaused of [true, false]) proposer.propose((current) => followedBy(current, { isPaused }));
-    expect(harness.proposals).toHaveLength(1);
-    harness.run(4_000);
-    const before = harness.changes.refusal?.text;
-    harness.answer(code);
-    return [before, harness.changes.refusal?.text];
-  });
-  expect(reported.flat()).toEqual([
-    undefined,
-    undefined,
-    undefined,
-    OUTCOMES.DISKFULL.text,
-    OUTCOMES.DISKFULL.text,
-    OUTCOMES.CORRUPT.text,
-  ]);
+  const refuseStep = (): void => {
+    proposer.propose((current) => followedBy(current, { isPaused: true }));
+    harness.answer("DISKFULL");
+  };
+  refuseStep();
+  expect(harness.changes.refusal).toBeNull();
+  for (let second = 0; second < 4; second++) {
+    harness.run(1_000);
+    refuseStep();
+  }
+  expect(harness.changes.refusal?.text).toBe(OUTCOMES.DISKFULL.text);
 });

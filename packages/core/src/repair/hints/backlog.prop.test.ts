@@ -8,7 +8,7 @@ import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import { Budget } from "../../control/budget.ts";
 import { Timers } from "../../control/timers.ts";
 import { HeldStorage } from "../../storage/held-storage.fixture.ts";
-import { isRecordKey, keyOfRecordKey, recordKey } from "../../storage/keyspace.ts";
+import { hintKey, isRecordKey, keyOfRecordKey, recordKey } from "../../storage/keyspace.ts";
 import { over } from "../../storage/records/record-store.fixture.ts";
 import type { RecordHandler } from "../../storage/records/key-entry.ts";
 import { RecordStore } from "../../storage/records/record-store.ts";
@@ -169,6 +169,36 @@ test("a backlog far larger than its window is sent once, and is counted after a 
   const sent: string[] = [];
   for (let i = 0; i < 60 && !bench.backlog.isEmpty; i++) sent.push(...bench.run());
   expect(sent.toSorted()).toEqual(names.toSorted());
+});
+
+/** Restarts a member that has one reference on disk, for a target that stays unavailable. */
+function restartedWithReference(): Bench {
+  const first = Object.assign(new Bench(), { isOpen: false });
+  first.write("key");
+  first.run();
+  return Object.assign(new Bench(first.storage), { isOpen: false });
+}
+
+test("a write stores its reference again if the old one was read back while it was being deleted", () => {
+  const bench = restartedWithReference();
+  bench.run();
+  const reference = latin1Decode(hintKey("reference", TARGET, recordKey(7, 1, latin1Encode("key"))));
+  expect(bench.storage.rows.delete(reference)).toBe(true);
+  bench.write("key");
+  bench.run();
+  expect(new Bench(bench.storage).run()).toEqual(["key"]);
+});
+
+test("a read in flight does not bring back references that were cleared", () => {
+  const bench = restartedWithReference();
+  while (bench.backlog.isEmpty && bench.storage.pump());
+  bench.storage.silent = true;
+  bench.run();
+  expect([bench.backlog.isEmpty, bench.index.references]).toEqual([false, 0]);
+  bench.backlog.clear();
+  bench.storage.silent = false;
+  bench.run();
+  expect(bench.backlog.isEmpty).toBe(true);
 });
 
 const OUTCOMES: readonly OutcomeCode[] = ["OK", "OK", "TIMEOUT", "CLOCK"];

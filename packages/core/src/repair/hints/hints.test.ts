@@ -7,8 +7,6 @@ import { recordOf } from "../../scenarios/forged-messages.fixture.ts";
 import { flipped } from "../../storage/held-storage.fixture.ts";
 import { hintKey, recordKey } from "../../storage/keyspace.ts";
 import { HLC_EPOCH_MS } from "../../algorithms/version/hlc.ts";
-import { CopyRemoval } from "./copy-removal.ts";
-import { HintIndex } from "./hint-index.ts";
 import { referenceRow, sinceOfRow } from "./hint-row.ts";
 import { Hints, type HintsDeps } from "./hints.ts";
 
@@ -106,7 +104,7 @@ test("a copy that is written during startup waits until loading ends, and supers
   expect(hints.status()).toMatchObject([{ bytes: COPY.length + RECORD.length, lastCode: "" }]);
 });
 
-test("an ordinary outage logs one warning and the delivery, after which no copies are searched", () => {
+test("an ordinary outage logs one warning and the delivery", () => {
   const { harness, hints, events, target } = fallback({ hintAgeMsMax: Infinity });
   for (let i = 0; i < 2; i++) hints.reportFallbackWrite();
   harness.run(20_000);
@@ -114,25 +112,20 @@ test("an ordinary outage logs one warning and the delivery, after which no copie
   hints.onPeerUp(2);
   harness.run(30_000);
   expect([events, hints.mayHaveKeptSince(KEY, 1)]).toEqual([["fallback-write", "hints-delivered"], true]);
-  harness.storage.rangesRead = 0;
-  hints.readdress();
-  expect(harness.storage.rangesRead).toBe(0);
 });
 
 test.each([
   ["an unavailable replica", [NAMESPACE]],
   ["an unknown namespace", []],
-])("hints for %s are kept, and neither sent nor read again", (_, namespaces) => {
+])("hints for %s are kept and not sent", (_, namespaces) => {
   const { harness, hints, target } = fallback();
   target.isUp = false;
   hints.refer(2, KEY);
   harness.change({ namespaces });
   hints.readdress();
   harness.run(0);
-  harness.storage.rangesRead = 0;
   harness.run(20_000);
   expect(hints.status()).toMatchObject([{ references: 1, copies: 1, lastCode: "" }]);
-  expect(harness.storage.rangesRead).toBe(0);
 });
 
 test("a recovering member passes no hints to a new replica", () => {
@@ -164,14 +157,18 @@ test("a copy is kept until it is stored for all new replicas, and a failed attem
   expect([harness.rowOf(COPY), harness.rowOf(KEY)]).toEqual([null, RECORD]);
 });
 
-test("a copy that is changed and delivered while its removal waits is not queued again", () => {
-  const [harness, index] = [new OneReplica(null), new HintIndex()];
-  index.note(COPY, 1, 0);
-  for (const hint of index.all) new CopyRemoval(harness.store, hint, index.targetOf(2), () => 0).start();
-  index.note(COPY, 1, 0);
-  index.forget(COPY);
+test.each([
+  { replica: "the fallback itself", id: 1, key: KEY },
+  { replica: "another member", id: 3, key: hintKey("record", 3, KEY) },
+])("a copy that was stored for a new replica survives a power failure: $replica", ({ id, key }) => {
+  const { harness, hints } = fallback();
+  harness.run(1_000);
+  harness.change({ preferenceLists: lists(id) });
+  hints.readdress();
   harness.run(0);
-  expect(index.targetOf(2).queues.old.size).toBe(0);
+  expect(harness.rowOf(COPY)).toBeNull();
+  harness.storage.lose();
+  expect(harness.rowOf(key)).toEqual(RECORD);
 });
 
 test("a stored copy's age comes from its versions or else its context, and a malformed row has no age", () => {

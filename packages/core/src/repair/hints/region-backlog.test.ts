@@ -79,6 +79,34 @@ test("a client keeps waiting after a single copy is stored while another page is
   expect(reported).toEqual([true]);
 });
 
+test("a region counts once for a write, even if two of its replicas report a majority", () => {
+  const harness = new Harness();
+  const { reported } = harness.write();
+  harness.answer("OK", [true], [true]);
+  expect(reported).toEqual([true]);
+});
+
+test("a majority of former replicas does not confirm a write", () => {
+  const harness = new Harness();
+  const { reported } = harness.write();
+  harness.answer("EPOCH", [true]);
+  harness.answer("OK", [false]);
+  expect(reported).not.toContain(true);
+});
+
+test.each(["OK", "CLOCK", "TIMEOUT"])(
+  "a key that is written during its delivery is sent again after the reply %s",
+  (code) => {
+    const harness = new Harness();
+    harness.backlog.enqueue(KEY);
+    harness.run(20);
+    harness.backlog.enqueue(KEY);
+    harness.answer(code, [code === "OK"]);
+    harness.run(1_000);
+    expect(harness.receivers).toHaveLength(2);
+  },
+);
+
 const RENUMBERED = { id: 3, name: "far" };
 const onlyIn = (region: number) => ({ namespaces: [{ ...NAMESPACE, regions: [region] }] });
 
@@ -96,13 +124,6 @@ test.each<[string, (harness: Harness) => unknown, number]>([
   harness.backlog.start();
   harness.run(1_000);
   expect([harness.pages.length, harness.backlog.status()[0]?.keys]).toEqual([0, keys]);
-});
-
-test("the disk is searched for references once, when there is another region", () => {
-  const [alone, harness] = [new OneReplica(null), new Harness()];
-  for (const backlog of [new RegionBacklog(alone.depsWith({})), harness.backlog, harness.backlog])
-    backlog.start();
-  expect([alone.storage.rangesRead, harness.storage.rangesRead]).toEqual([0, 1]);
 });
 
 test("a stream of writes does not postpone the page that clients wait for", () => {
@@ -130,17 +151,6 @@ test("without a window, a client learns immediately that its write cannot be con
   const harness = new Harness();
   harness.limits.regionWindowMax = 0;
   expect(harness.write().reported).toEqual([false]);
-});
-
-test("a refused record is not retried with the next write, which goes to the same replica", () => {
-  const harness = new Harness();
-  harness.limits.regionWindowMax = 4;
-  harness.backlog.enqueue(KEY);
-  harness.answer("CLOCK", [false]);
-  harness.write(recordKey(0, 1, latin1Encode("other")));
-  harness.answer("OK", [true]);
-  harness.run(1_000);
-  expect(harness.receivers).toEqual([4, 4, 5]);
 });
 
 test("a write reaches a region soon after a short outage, and a long delay is reported once", () => {

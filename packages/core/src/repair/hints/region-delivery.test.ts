@@ -12,10 +12,14 @@ import { flipped } from "../../storage/held-storage.fixture.ts";
 import { Arrivals, type Delivered } from "./hint-delivery.ts";
 import { type RegionDeliveryDeps, deliverToRegion } from "./region-delivery.ts";
 
-/** Gives a page to member 1. `answers` has the codes with which members 2 and 3 answer; without one they stay silent. */
+/**
+ * Gives a page to member 1. `answers` has the codes with which members 2 and 3 answer; without one they stay silent.
+ * Returns the replies, each with the replicas that had a hint by then, and the replicas that have one in the end.
+ */
 function deliver(answers: string[], { value = RECORD, isOld = false, isDiskSlow = false, moves = false }) {
   const harness = new OneReplica(null);
-  const log: string[] = [];
+  const replies: object[] = [];
+  const hinted: number[] = [];
   const calls: ((result: never) => void)[] = [];
   harness.change(twoRegions());
   harness.storage.held = isDiskSlow;
@@ -25,29 +29,51 @@ function deliver(answers: string[], { value = RECORD, isOld = false, isDiskSlow 
     budget: { waiting: () => 0, charge: () => undefined, request: (kind, waiter) => waiter.onGranted(kind) },
     peers: { linked: () => true },
     calls: { call: (_to, _call, _page, ended) => void calls.push(ended) },
-    hints: { refer: (replica) => log.push(`hint ${replica}`) },
+    hints: { refer: (replica) => hinted.push(replica) },
   });
   const reply = ({ codes, atMajority }: Delivered) =>
-    log.push(codes.join() + (atMajority[0] === true ? " majority" : ""));
+    replies.push({ code: codes[0], atMajority: atMajority[0], hinted: [...hinted] });
   const page = { rows: [{ key: KEY, value }], deadline: Infinity, isOld, isCatchingUp: false };
-  deliverToRegion.serve(deps, page, { ...callerWith(log), reply });
+  deliverToRegion.serve(deps, page, { ...callerWith([]), reply, refuse: (code) => replies.push({ code }) });
   harness.run(0);
   if (moves) harness.change({ preferenceLists: lists(1, 2, 3).map((list) => ({ ...list, since: 3 })) });
   for (const code of answers) calls.shift()?.({ code, reply: [code] } as never);
-  if (deps.operations.size > 0) log.push("wait");
   harness.run(1_100);
   expect([deps.operations.size, deps.arrivals.isCatchingUp(1)]).toEqual([0, false]);
-  return log.join(", ");
+  return { replies, hinted };
 }
 
+test("a page from another region is confirmed once a majority has it, and the silent replica gets a hint later", () => {
+  expect(deliver(["OK"], {})).toEqual({
+    replies: [{ code: "OK", atMajority: true, hinted: [] }],
+    hinted: [3],
+  });
+});
+
 test.each([
-  ["is confirmed as soon as a majority has it", ["OK"], {}, "OK majority, wait, hint 3"],
-  ["leaves one hint for each replica that refuses", ["DISKFULL", "DISKFULL"], {}, "hint 2, hint 3, OK"],
-  ["leaves hints for silent replicas before the answer", [], {}, "wait, hint 2, hint 3, OK"],
-  ["does not count a copy that is not on disk", ["OK"], { isDiskSlow: true }, "wait, hint 3, TIMEOUT"],
-  ["is refused if its partition moves meanwhile", ["OK", "OK"], { moves: true }, "EPOCH majority"],
-  ["is refused if it is corrupt", [], { value: flipped(RECORD) }, "INVALID"],
-  ["is dropped if the budget is granted after its deadline", [], { isOld: true }, ""],
-])("a page from another region %s", (_, answers, options, expected) => {
-  expect(deliver(answers, options)).toBe(expected);
+  ["refuse it", ["DISKFULL", "DISKFULL"]],
+  ["are silent", []],
+])("a page is acknowledged only after hints are stored for the replicas that %s", (_, answers) => {
+  expect(deliver(answers, {}).replies).toEqual([{ code: "OK", atMajority: false, hinted: [2, 3] }]);
+});
+
+test("a copy that is not on disk does not count toward the majority", () => {
+  expect(deliver(["OK"], { isDiskSlow: true }).replies).toEqual([
+    { code: "TIMEOUT", atMajority: false, hinted: [3] },
+  ]);
+});
+
+test("a page is refused if its partition moves while it is stored", () => {
+  expect(deliver(["OK", "OK"], { moves: true }).replies).toMatchObject([{ code: "EPOCH" }]);
+});
+
+test("a corrupt record is refused and leaves no hints", () => {
+  expect(deliver([], { value: flipped(RECORD) })).toMatchObject({
+    replies: [{ code: "INVALID" }],
+    hinted: [],
+  });
+});
+
+test("a page of old writes is dropped if the budget admits it after the caller's deadline", () => {
+  expect(deliver([], { isOld: true })).toEqual({ replies: [], hinted: [] });
 });

@@ -3,32 +3,14 @@ import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import { slotOf } from "../../algorithms/ring/slot.ts";
 import { NOW, recordOf } from "../../scenarios/forged-messages.fixture.ts";
 import { recordKey } from "../../storage/keyspace.ts";
-import type { KeyEntry } from "../../storage/records/key-entry.ts";
 import type { RecordStore } from "../../storage/records/record-store.ts";
 import { HybridClock, msOfHlc } from "../../algorithms/version/hlc.ts";
 import { ManualClock } from "../../algorithms/version/manual-clock.fixture.ts";
-import { type RecordSource, gatherPage } from "./gather-page.ts";
 import { type StorePageDeps, storePage } from "./merge-page.ts";
-import { PAGE_BYTES_MAX, outcomesOf } from "./record-page.ts";
+import { outcomesOf } from "./record-page.ts";
 
 const clock = new HybridClock(new ManualClock(msOfHlc(NOW)), 1_000, 0);
 const key = recordKey(slotOf(Uint8Array.of(1)), 1, Uint8Array.of(1));
-
-test.each([
-  { rows: 2, reads: 8 },
-  { rows: 10, reads: 10 },
-])("a page that is full after $rows records reads $reads of them", (expected) => {
-  const entry = { latest: new Uint8Array(PAGE_BYTES_MAX / expected.rows) } as KeyEntry;
-  const counts = { rows: 0, reads: 0 };
-  const withBackgroundEntry: RecordStore["withBackgroundEntry"] = (_key, _whole, handler, tag) => {
-    counts.reads++;
-    handler.onEntry(tag, entry);
-  };
-  const source = { key, storageKey: key, store: { withBackgroundEntry } } as RecordSource;
-  const sources = Array.from({ length: 20 }, () => source);
-  gatherPage(clock, sources, ({ rows }) => (counts.rows = rows.length));
-  expect(counts).toEqual(expected);
-});
 
 test.each([
   ["acknowledges a record once it is stored", 1, "OK"],

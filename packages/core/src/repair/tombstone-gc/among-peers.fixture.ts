@@ -14,7 +14,7 @@ export class AmongPeers extends OneReplica {
   away: number[] = [];
   isRecovering = false;
   /** The calls that were made. `size` is the number of records in the request. */
-  readonly sent: { second: number; to: string; size: number }[] = [];
+  readonly sent: { name: string; to: string; size: number }[] = [];
   /** A member's reply to any call, or null if it refuses. */
   answer = (_member: number): object | null => ({ answers: [true], purged: [true] });
   readonly server = new GcServer(this.deps);
@@ -24,8 +24,9 @@ export class AmongPeers extends OneReplica {
     isRecovering: () => this.isRecovering,
     gcServer: this.server,
     calls: {
-      call: (to, _, request, ended) => this.#send([to], request, (results) => results.forEach(ended)),
-      callAll: (to, _, request, ended) => this.#send(to, request, ended),
+      call: (to, { name }, request, ended) =>
+        this.#send(name, [to], request, (results) => results.forEach(ended)),
+      callAll: (to, { name }, request, ended) => this.#send(name, to, request, ended),
     } as Pick<Calls, "call" | "callAll">,
   };
 
@@ -34,10 +35,6 @@ export class AmongPeers extends OneReplica {
     this.change({ members: topologyOf([1, 2, 3]).members, replicas: 3, preferenceLists: lists(1, 2, 3) });
     this.server.start();
     this.pass(0);
-  }
-
-  get second(): number {
-    return this.wall.mono / 1_000;
   }
 
   /** Gives all partitions this list in a new epoch. */
@@ -69,9 +66,14 @@ export class AmongPeers extends OneReplica {
     this.storage.flush({ onStored, onRows: () => undefined }, 0);
   }
 
-  #send(to: readonly number[], request: unknown, ended: (results: CallResult<never>[]) => void): void {
+  #send(
+    name: string,
+    to: readonly number[],
+    request: unknown,
+    ended: (results: CallResult<never>[]) => void,
+  ): void {
     const { storageKeys = [], records = storageKeys } = request as Record<string, unknown[]>;
-    this.sent.push({ second: this.second, to: to.join(), size: records.length });
+    this.sent.push({ name, to: to.join(), size: records.length });
     const results = to.map(this.answer).map((reply) => ({ code: reply === null ? "LOADING" : "OK", reply }));
     this.later(() => ended(results as CallResult<never>[]));
   }

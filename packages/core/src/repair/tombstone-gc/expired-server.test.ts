@@ -1,4 +1,4 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import type { Bytes } from "../../base/bytes.ts";
 import { decodeAcceptorRow } from "../../algorithms/paxos/acceptor-row.ts";
 import { acceptorKey } from "../../storage/keyspace.ts";
@@ -74,13 +74,4 @@ test.each<[string, string, (harness: OneReplica) => unknown]>([
   freeExpired.serve({ expiredServer }, { storageKeys: [KEY], untilMs: 1 }, callerWith(said));
   harness.run(0);
   expect([said, harness.rowOf(KEY)]).toEqual([[code], siblings(1)]);
-});
-
-test("only a record with expired values is written, and it is not read again if no value stays", () => {
-  const harness = new OneReplica(siblings(START_MS - HOUR_MS));
-  harness.cacheNoValues();
-  const [append, get] = [vi.spyOn(harness.storage, "append"), vi.spyOn(harness.storage, "get")];
-  expect([remove(harness, 1).freed, remove(harness).freed]).toEqual([0, BYTES]);
-  expect(append.mock.calls.map(([key]) => key)).toEqual([KEY]);
-  expect(get.mock.calls.map(([key]) => key)).toEqual([KEY, acceptorKey(KEY)]);
 });

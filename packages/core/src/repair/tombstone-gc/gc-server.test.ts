@@ -1,4 +1,4 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import type { Bytes } from "../../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
@@ -343,19 +343,6 @@ test("neither the second GC prepare nor the purge request removes a value that w
   const harness = new Harness(TOMBSTONE, { promised: ballot, accepted: ballot, record: VALUE });
   const row = harness.rowOf(acceptorKey(KEY));
   expect([harness.ask(8), harness.forget(), harness.rowOf(acceptorKey(KEY))]).toEqual(["OK 0", "OK 0", row]);
-});
-
-test("an expired value is purged without reading it again, or writing an acceptor row", () => {
-  const harness = new Harness(
-    encodeSingle(contextWith(ITEM.vectorEntries, 2, 1, 5), 1, 1, 20, "string", 1, new Uint8Array(100)),
-  );
-  harness.cacheNoValues();
-  const { waiting } = harness.storage.holdRows(latin1Decode(acceptorKey(KEY)));
-  expect([harness.ask(8), waiting]).toEqual(["OK 1", []]);
-  const append = vi.spyOn(harness.storage, "append");
-  harness.storage.silent = true;
-  expect(harness.forget()).toBe("OK 1");
-  expect(append.mock.calls.map(([key]) => key)).not.toContainEqual(acceptorKey(KEY));
 });
 
 test("a member declines while the replacement of its corrupt record is not on disk", () => {

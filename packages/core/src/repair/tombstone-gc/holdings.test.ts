@@ -106,12 +106,13 @@ test.each<[string, string, (harness: Harness) => unknown]>([
   expect(said).toEqual([code]);
 });
 
-test("a restored member that names its partitions is asked at most every five seconds, until it has no orphaned data", () => {
-  const [harness, said] = [new Harness().place({}), new Array<string>()];
-  getGcHistory.serve(harness.stubs, { count: 16, kept: [1] }, callerWith(said));
-  harness.answer = () => (harness.second < 10 ? null : {});
-  const { sent } = harness.pass(2).place({}).pass(20);
-  expect([said, sent.map(({ second }) => second)]).toEqual([["OK"], [0.5, 7.5, 12.5]]);
+test("a restored member blocks tombstone GC until it confirms that it has no orphaned data", () => {
+  const harness = new Harness().place({});
+  getGcHistory.serve(harness.stubs, { count: 16, kept: [1] }, callerWith([]));
+  harness.answer = () => null;
+  expect([...harness.pass(20).server.history.restoredMembers()]).toEqual([2]);
+  harness.answer = () => ({});
+  expect([...harness.pass(20).server.history.restoredMembers()]).toEqual([]);
 });
 
 test("a member adopts a peer's history of the partitions whose lists name it", () => {

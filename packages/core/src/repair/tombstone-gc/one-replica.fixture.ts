@@ -111,12 +111,6 @@ export class OneReplica {
     }
   }
 
-  /** Gives `deps` a store that caches only metadata, so that each use of a value reads the disk. */
-  cacheNoValues(): void {
-    const store = new RecordStore(this.storage, { ...DEFAULT_LIMITS, valueCacheBytesMax: 0 });
-    Object.assign(this.deps, { store });
-  }
-
   /** Makes all range reads fail. Returns the function that ends this. */
   failRanges(): () => void {
     const range = this.storage.range.bind(this.storage);

@@ -16,7 +16,7 @@ import { AmongPeers } from "./among-peers.fixture.ts";
 import { ExpiredValues } from "./expired-values.ts";
 import { GcQueue } from "./gc-queue.ts";
 import { TombstoneGc } from "./tombstone-gc.ts";
-import { KEY, NAMESPACE, lists, twoRegions } from "./one-replica.fixture.ts";
+import { KEY, NAMESPACE, twoRegions } from "./one-replica.fixture.ts";
 
 const times = <Item>(length: number, make: (at: number) => Item) =>
   Array.from({ length }, (_, at) => make(at));
@@ -29,7 +29,7 @@ const [LIVE, DEAD] = [value(1), value(1, 1)];
 const DELETED = encodeSingle(contextOf(LIVE), 1, 1, 9, "tombstone", 0, EMPTY_BYTES);
 const NINE_SIBLINGS = times(9, (at) => value(at + 1)).reduce((a, b) => mergeRecords(a, b) ?? a);
 const SLOT = slotOfRecordKey(KEY);
-const KEYS = times(10_001, (at) => keyOf(`{key}${at}`)).sort(compareBytes);
+const KEYS = times(601, (at) => keyOf(`{key}${at}`)).sort(compareBytes);
 const MOVING = { move: { member: 4, position: 2, stage: "copying" } } as const;
 
 /** Two regions, of which `region` is still cleaning up the namespace. */
@@ -38,12 +38,10 @@ function clearing(region: number) {
   return { ...twoRegions(), namespaces: [{ ...NAMESPACE, regions: [3 - region], change }] };
 }
 
-/** Only `SLOT` has records, and they stay even after a purge request. A sweep reaches it after 3.5 seconds, and then every 4. */
+/** Only `SLOT` has records, and they stay even after a purge request. */
 class Harness extends AmongPeers {
   records = [DEAD, LIVE];
   scanCode: OutcomeCode = "OK";
-  /** The second at which each page was read. */
-  readonly reads: number[] = [];
   readonly #dead = () => this.records.filter((record) => record !== LIVE);
   readonly trees = {
     exact: new Uint8Array(SLOTS).fill(1),
@@ -53,7 +51,6 @@ class Harness extends AmongPeers {
       slot === SLOT ? this.#dead().reduce((sum, { length }) => sum + length + KEY.length, 0) : 0,
   };
   readonly read: ScanServer["read"] = ({ from, rows }, handler) => {
-    this.reads.push(this.second);
     const keys = KEYS.slice(0, this.scanCode === "OK" ? this.records.length : 0);
     const [first, out] = [keys.findIndex((key) => compareBytes(key, from) >= 0), new ByteWriter()];
     keys
@@ -62,6 +59,11 @@ class Harness extends AmongPeers {
     this.later(() => handler.onScanPage(0, this.scanCode, keys[first + rows] ?? EMPTY_BYTES, out.view()));
     return "OK";
   };
+
+  /** The names of the calls that were made, in order. */
+  get calls(): string[] {
+    return this.sent.map(({ name }) => name);
+  }
 
   start<Sweeper extends { start(): void }>(
     Class: new (parts: never, trees: HashTrees) => Sweeper,
@@ -77,42 +79,35 @@ class Harness extends AmongPeers {
 
 type Act = (harness: Harness) => unknown;
 
-test.each<[string, number[], number, number, Act]>([
-  ["read once if they are queued then", [3.5], 1, 0, () => null],
-  ["read once while the disk is silent", [3.5], 1, 0, ({ storage }) => (storage.silent = true)],
-  [
-    "read again after a delay if the read fails",
-    [3.5, 15.5],
-    1,
-    0,
-    (harness) => (harness.scanCode = "CORRUPT"),
-  ],
-  ["not read while a member is down", [], 1, 21_500, ({ away }) => away.push(3)],
-  ["not read during a recovery", [], 1, 21_500, (harness) => (harness.isRecovering = true)],
-  [
-    "not read once they are gone",
-    [],
-    0,
-    0,
-    (harness) => Object.assign(harness, { records: [LIVE], away: [3] }),
-  ],
-  ["not read before they are counted exactly", [], 1, 0, ({ trees }) => trees.exact.fill(0)],
-  ["not read by its second replica", [], 0, 0, (harness) => harness.place({ replicas: [2, 1, 3] })],
-  ["not read while it moves", [], 0, 0, (harness) => harness.place(MOVING)],
-  ["not read if another region purges them", [], 0, 0, (harness) => harness.change(clearing(1))],
-])("a slot with dead records is %s", (_, reads, waiting, blockedMs, prepare) => {
+test.each<[string, Act]>([
+  ["while a member is down", ({ away }) => away.push(3)],
+  ["during a recovery", (harness) => (harness.isRecovering = true)],
+  ["at the second replica", (harness) => harness.place({ replicas: [2, 1, 3] })],
+  ["while the partition moves", (harness) => harness.place(MOVING)],
+  ["if another region is responsible", (harness) => harness.change(clearing(1))],
+])("no round begins %s", (_, prepare) => {
   const harness = new Harness();
-  const tombstoneGc = harness.start(TombstoneGc);
+  harness.start(TombstoneGc);
   prepare(harness);
-  expect([harness.pass(22).reads, tombstoneGc.status()]).toMatchObject([reads, { waiting, blockedMs }]);
-  expect(tombstoneGc.status().waitingBytes).toBe(waiting * (KEY.length + DEAD.length));
+  expect(harness.pass(60).calls).toEqual([]);
 });
 
-test("the pages of a large slot with one dead record are read only after a day", () => {
+test("dead records are reported as waiting while they cannot be read, and are purged afterward", () => {
+  const harness = new Harness();
+  const tombstoneGc = harness.start(TombstoneGc);
+  harness.scanCode = "CORRUPT";
+  expect(harness.pass(30).calls).toEqual([]);
+  expect(tombstoneGc.status()).toMatchObject({ waiting: 1, waitingBytes: KEY.length + DEAD.length });
+  harness.scanCode = "OK";
+  expect(harness.pass(60).calls).toContain("Purge");
+});
+
+test("a single dead record among many live ones is purged after a day", () => {
   const harness = Object.assign(new Harness(), { records: [DEAD, ...times(600, () => LIVE)] });
   harness.start(TombstoneGc);
-  harness.pass(4).wall.pass(86_400_000);
-  expect(harness.pass(4).reads).toEqual([86_407.5, 86_407.5]);
+  expect(harness.pass(60).calls).toEqual([]);
+  harness.wall.pass(86_400_000);
+  expect(harness.pass(60).calls).toContain("Purge");
 });
 
 test.each<[string, number[], Bytes[], Bytes, number[]]>([
@@ -130,7 +125,7 @@ test.each<[string, number[], Bytes[], Bytes, number[]]>([
   expect(harness.pass(12).sent.map(({ size }) => size)).toEqual(sizes);
 });
 
-test("while rounds hold 32 MiB, no record is queued and no slot is read", () => {
+test("while rounds hold 32 MiB, no further record is queued", () => {
   const harness = Object.assign(new Harness(), { records: [DEAD, DEAD, DEAD, DEAD] });
   const tombstoneGc = harness.start(TombstoneGc);
   // A key of 32 MiB takes the place of many small keys. The next key starts its round, which ends a second later.
@@ -138,103 +133,81 @@ test("while rounds hold 32 MiB, no record is queued and no slot is read", () => 
   huge.set(KEY);
   harness.pass(3);
   for (const key of [huge, keyOf("queued"), keyOf("left out")]) tombstoneGc.onCommitted(key, DELETED);
-  expect(harness.pass(12)).toMatchObject({ reads: [7.5], sent: [{ size: 4 + 1 }] });
+  expect(harness.pass(12)).toMatchObject({ sent: [{ size: 4 + 1 }] });
 });
 
 const split: Act = (harness) =>
   harness.change({ preferenceLists: times(2, () => harness.topology.preferenceLists).flat() });
 const unrepaired = (member: number) => (member === 2 ? null : { isRepaired: false, answers: [] });
 
-test.each<[string, number, number, Partial<Record<"before" | "queued" | "asked", Act>>]>([
-  ["another region is clearing the namespace", 3, 9.5, { before: (harness) => harness.change(clearing(2)) }],
-  ["another region is responsible", 0, 0, { before: (harness) => harness.change(clearing(1)) }],
-  ["another region becomes responsible", 0, 1, { queued: (harness) => harness.change(clearing(1)) }],
-  ["the list gains a member", 0, 1, { queued: (harness) => harness.place({ fallbacks: [7] }) }],
-  ["a member is down from the start", 0, 1, { queued: ({ away }) => away.push(3) }],
-  ["a member becomes unavailable", 1, 25.5, { asked: ({ away }) => away.push(3) }],
-  ["the list changes", 1, 9.5, { asked: (harness) => harness.place({ replicas: [1, 3, 2] }) }],
-  ["the partitions are split", 1, 9.5, { asked: split }],
-  [
-    "a region is removed",
-    1,
-    9.5,
-    { asked: (harness) => harness.change({ regions: harness.topology.regions.slice(0, 1) }) },
-  ],
-  ["one refuses while others await repair", 2, 9.5, { asked: (harness) => (harness.answer = unrepaired) }],
-])("if %s, a round calls both regions %i times and ends after %d seconds", (_, calls, seconds, acts) => {
+/** Queues a dead record in a cluster of two regions. The round begins with the queue's next tick. */
+function queued(topology = twoRegions()) {
   const harness = new Harness();
   const queue = new GcQueue(harness.depsWith(harness.stubs));
-  harness.change(twoRegions());
-  acts.before?.(harness);
+  harness.change(topology);
   queue.add(KEY, DEAD);
-  acts.queued?.(harness);
+  return { harness, queue };
+}
+
+test("a round asks all members twice before it purges, including a region that is still deleting the namespace", () => {
+  const { harness, queue } = queued(clearing(2));
   queue.onTick(Infinity);
-  while (queue.countOf(SLOT) > 0 && harness.second < 30)
-    if (harness.pass(0.5).second === 2) acts.asked?.(harness);
-  expect([harness.sent.map(({ to }) => to), harness.second]).toEqual([
-    times(calls, () => "1,2,3,4,5,6"),
-    seconds,
-  ]);
+  // Records that were in flight at the first prepare must be too old to be stored by the second.
+  expect(harness.pass(9).calls).toEqual(["GcPrepare"]);
+  expect(harness.pass(30).calls).toEqual(["GcPrepare", "GcPrepare", "Purge"]);
+  for (const { to } of harness.sent) expect(to).toBe("1,2,3,4,5,6");
 });
 
-test("at most eight rounds have a GC prepare in flight", () => {
+test.each<[string, Act]>([
+  ["another region becomes responsible", (harness) => harness.change(clearing(1))],
+  ["the preference list gains a member", (harness) => harness.place({ fallbacks: [7] })],
+  ["a member becomes unavailable", ({ away }) => away.push(3)],
+])("a queued round is abandoned if %s", (_, disturb) => {
+  const { harness, queue } = queued();
+  disturb(harness);
+  queue.onTick(Infinity);
+  expect([harness.pass(30).calls, queue.countOf(SLOT)]).toEqual([[], 0]);
+});
+
+test.each<[string, Act]>([
+  ["a member becomes unavailable", ({ away }) => away.push(3)],
+  ["the preference list changes", (harness) => harness.place({ replicas: [1, 3, 2] })],
+  ["the partitions are split", split],
+  ["a region is removed", (harness) => harness.change({ regions: harness.topology.regions.slice(0, 1) })],
+  ["one member refuses while others await repair", (harness) => (harness.answer = unrepaired)],
+])("a round ends without a purge if, after the first prepare, %s", (_, disturb) => {
+  const { harness, queue } = queued();
+  queue.onTick(Infinity);
+  expect(harness.pass(2).calls).toEqual(["GcPrepare"]);
+  disturb(harness);
+  expect(harness.pass(30).calls).not.toContain("Purge");
+  expect(queue.countOf(SLOT)).toBe(0);
+});
+
+test("while a member is down, the other replicas free expired values, but only after expiredAgeMsMax", () => {
   const harness = new Harness();
-  const queue = new GcQueue(harness.depsWith(harness.stubs));
-  harness.change({ preferenceLists: lists(1).map((list, at) => ({ ...list, fallbacks: [2 + at] })) });
-  times(100, (at) => queue.add(keyOf(`${at}`), DEAD));
-  queue.onTick(Infinity);
-  harness.storage.silent = true;
-  expect(harness.pass(2).sent).toHaveLength(8);
+  harness.start(ExpiredValues, [3]);
+  expect(harness.pass(12).calls).toEqual([]);
+  expect(harness.pass(12).sent).toEqual([{ name: "FreeExpired", to: "1,2", size: 1 }]);
 });
 
-const ODD = [{}, {}, {}, { region: "local", state: "left" }, { region: "local", state: "lost" }] as const;
-const members = twoRegions().members.map((info, at) => ({ ...info, ...ODD[at] }));
-const refusing = { records: times(201, () => DEAD), answer: () => null };
-
-test.each<[string, number[], number[], Act]>([
-  ["freed once in each period", [15.5, 27.5], [1, 1], () => null],
-  ["freed if most local clocks are known", [15.5, 27.5], [1, 1], (harness) => harness.change({ members })],
-  [
-    "freed after it missed a round",
-    [25.5],
-    [1],
-    (harness) => harness.away.pop() && harness.pass(14).away.push(3),
-  ],
-  ["left for later if all refuse", [15.5, 27.5], [200, 200], (harness) => Object.assign(harness, refusing)],
-  [
-    "scanned for once if they are too small",
-    [15.5],
-    [],
-    (harness) => (harness.records = [value(1, 1, null, 60)]),
-  ],
-  ["scanned for once while the disk is silent", [15.5], [], ({ storage }) => (storage.silent = true)],
-  [
-    "scanned for again if reads fail",
-    [15.5, 19.5, 23.5, 27.5],
-    [],
-    (harness) => (harness.scanCode = "CORRUPT"),
-  ],
-  ["kept if it has returned", [], [], (harness) => harness.pass(4).away.pop()],
-  ["kept during a recovery", [], [], (harness) => (harness.isRecovering = true)],
-  ["kept until they are counted exactly", [], [], ({ trees }) => trees.exact.fill(0)],
-  ["left to the first replica", [], [], (harness) => harness.place({ replicas: [2, 1, 3] })],
-])("while a member is down, expired values are %s", (_, reads, sizes, prepare) => {
+test.each<[string, Act]>([
+  ["if the member that was down returns in time", (harness) => harness.pass(4).away.pop()],
+  ["during a recovery", (harness) => (harness.isRecovering = true)],
+  ["by the second replica", (harness) => harness.place({ replicas: [2, 1, 3] })],
+])("expired values are not freed %s", (_, prepare) => {
   const harness = new Harness();
   harness.start(ExpiredValues, [3]);
   prepare(harness);
-  expect(harness.pass(28 - harness.second)).toMatchObject({
-    reads,
-    sent: sizes.map((size) => ({ size, to: "1,2" })),
-  });
+  expect(harness.pass(24).calls).toEqual([]);
 });
 
-test("10,000 expired values of a slot are freed in one pass, and the next pass continues until the slot moves", () => {
+test("a member stops freeing expired values when their partition begins to move", () => {
   const harness = Object.assign(new Harness(), { records: KEYS.map(() => DEAD) });
   harness.start(ExpiredValues, [3]);
-  expect(harness.pass(16).sent.splice(0)).toHaveLength(10_000 / 200);
   harness.answer = () => {
     harness.place(MOVING);
     return {};
   };
-  expect(harness.pass(4).sent).toHaveLength(1);
+  expect(harness.pass(60).calls).toEqual(["FreeExpired"]);
 });

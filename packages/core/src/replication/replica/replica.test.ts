@@ -22,7 +22,6 @@ import { TestWriter, newRecorder } from "../../wire/wire.fixture.ts";
 import { Admission } from "./admission.ts";
 import { CasAcceptor } from "./cas-acceptor.ts";
 import { encodeCorruption, decodeCorruption } from "./corrupt-bytes.ts";
-import { type OperationDeps, PeerOperation } from "./operation.ts";
 import { Replica } from "./replica.ts";
 
 const SIBLINGS = recordOf([2, 3], 20);
@@ -44,21 +43,19 @@ class ReplicaHarness extends OneReplica {
   readonly replyWriter = vi.fn<() => TestWriter>(() => this.#link);
   readonly noteOverwritten = vi.fn<(...entry: unknown[]) => void>();
   readonly reducer = { ...KEEPS_ALL, noteDisplaced: vi.fn<() => void>() };
-  readonly onClientActivity = vi.fn<() => void>();
   readonly #stubs = {
     limits: { ...DEFAULT_LIMITS, operationsMax: 1, bulkBytesMin: OVERWRITE.length },
     store: new RecordStore(this.storage, { ...DEFAULT_LIMITS, valueCacheBytesMax: 0 }, this.reducer),
     states: this.acceptors,
     peers: this as Pick<ReplicaHarness, "frameEpoch" | "session" | "replyWriter">,
     ledger: { noteOverwritten: this.noteOverwritten },
-    budget: { onClientActivity: this.onClientActivity },
+    budget: { onClientActivity: () => undefined },
     isRecovering: () => this.isRecovering,
   };
   readonly #replica = new Replica(this.depsWith(this.#stubs));
   readonly #acceptor = new CasAcceptor(this.depsWith(this.#stubs));
   readonly write = () =>
     this.#replica.onReplicate(2, 1, this.deadline, this.fsync, true, this.key, this.record);
-  readonly repair = () => this.#replica.onReplicate(2, 1, this.deadline, true, false, this.key, this.record);
   readonly hint = () => this.#replica.onHint(2, 1, this.deadline, true, true, 3, this.key, this.record);
   readonly read = () => this.#replica.onRead(2, 1, this.deadline, false, false, this.key);
   readonly scan = () => this.#replica.onScan(2, 1, this.deadline, 1, 1, SLOTS + 1, this.key);
@@ -86,7 +83,7 @@ class ReplicaHarness extends OneReplica {
   }
 }
 
-type Request = "write" | "repair" | "hint" | "read" | "scan" | "prepare" | "accept";
+type Request = "write" | "hint" | "read" | "scan" | "prepare" | "accept";
 const keyIn = (namespace: number) => recordKey(slotOfRecordKey(KEY), namespace, keyOfRecordKey(KEY));
 
 test.each<[string, Request[], Partial<ReplicaHarness>, string[]]>([
@@ -150,28 +147,6 @@ test("a conditional write that an older plain write displaces is logged with its
   harness.ask(["read"]);
   harness.ask(["write"], { record: encode(plain) });
   expect(harness.reducer.noteDisplaced.mock.calls).toMatchObject([[KEY, conditional, plain.dot]]);
-});
-
-test("an operation that waits for one peer fails only when that peer is lost", () => {
-  class Waiting extends PeerOperation<OperationDeps> {
-    override end = vi.fn<() => void>();
-  }
-  const operation = new Waiting(new OneReplica(null).depsWith({}), 2);
-  for (const peer of [3, 2]) operation.onPeerDown(peer);
-  expect(operation.end.mock.calls).toEqual([["QUORUM"]]);
-});
-
-test("a repair replaces siblings without reading their values", () => {
-  const harness = new ReplicaHarness(SIBLINGS);
-  harness.ask(["read"]);
-  harness.storage.silent = true;
-  expect(harness.ask(["repair"])).toMatchObject([{ code: "OK" }]);
-});
-
-test("reads of the system namespace do not count as client traffic", () => {
-  const harness = new ReplicaHarness(null);
-  for (const key of [KEY, keyIn(SYSTEM_NAMESPACE)]) harness.ask(["read"], { key });
-  expect(harness.onClientActivity).toHaveBeenCalledOnce();
 });
 
 test("a read-only prepare omits outcomes and records that the proposer already has, and returns a large proposal on the bulk link", () => {

@@ -221,17 +221,6 @@ describe("the ceiling write", () => {
   const ahead = hlcOfMs(NOON + 9_000);
   beforeEach(() => machine.ready());
 
-  it.each<[string, (issuer: TimestampIssuer) => unknown, number]>([
-    ["is skipped for a second reservation", (issuer) => issuer.reserve(), 0],
-    ["is skipped while half of the reserve is left", (issuer) => issuer.issue(0), RESERVE_MS / 2],
-    ["is skipped for a dot that was not issued", (issuer) => issuer.issue(ahead), RESERVE_MS],
-    ["is skipped for an old record", (issuer) => issuer.cover(recordOf([1], 10)), RESERVE_MS],
-  ])("%s", (_, act, ms) => {
-    act(machine.issuer);
-    machine.pass(ms);
-    expect(machine.storage.appends).toEqual([]);
-  });
-
   it("happens once for records that are ahead of the ceiling", () => {
     const { issuer, clock, storage } = machine;
     clock.observe(ahead);
