@@ -89,9 +89,9 @@ test("a region counts once for a write, even if two of its replicas report a maj
 test("a majority of former replicas does not confirm a write", () => {
   const harness = new Harness();
   const { reported } = harness.write();
-  harness.answer("EPOCH", [true]);
   harness.answer("OK", [false]);
-  expect(reported).not.toContain(true);
+  harness.answer("EPOCH", [true]);
+  expect(reported).toEqual([false]);
 });
 
 test.each(["OK", "CLOCK", "TIMEOUT"])(
