@@ -257,6 +257,31 @@ test.each([0, 20_000])("a plain write survives a command that runs %i ms after a
   expect(cluster.ask(1, "GET untouched")).toBe("1");
 });
 
+test("a rolled-back region changes neither users nor namespaces until it has reconnected", () => {
+  const cluster = new Rollback(core, {});
+  const { sim, site } = cluster;
+  const changes = (): string[] => {
+    const api = sim.member(1).process?.api ?? null;
+    if (api === null) throw new Error("member 1 is not running");
+    const codeOf = (start: (done: (code: string) => void) => void): string =>
+      site.run((done) => site.inProcess(1, () => start(done)));
+    const namespace = { name: "new", policy: "siblings", n: 3, timeoutMs: 5_000 };
+    const users = Buffer.from(JSON.stringify({ format: 1, changedMs: 1, users: [] }));
+    return [
+      codeOf((done) => api.createNamespace(namespace, { onNamespaceCreated: (_tag, code) => done(code) }, 0)),
+      codeOf((done) =>
+        core.runTask(api.users.replace(null, users), (end) =>
+          done(end instanceof core.TaskError ? end.code : "OK"),
+        ),
+      ),
+    ];
+  };
+  startIsolated(cluster);
+  expect(changes()).toEqual(["QUORUM", "QUORUM"]);
+  cluster.heal();
+  expect(changes()).toEqual(["OK", "OK"]);
+});
+
 test("writes after a rollback are logged if their partitions are discarded as outdated", () => {
   const cluster = new Rollback(core, { policy: "merge", limits: FAST_GC });
   cluster.ask(1, "SET {n}deleted 1");

@@ -14,6 +14,7 @@ import { utf8Encode } from "../base/utf8.ts";
 import { QUORUM } from "../algorithms/quorum/needed.ts";
 import { type Decider, readAgreed, replaceAgreed } from "../backup/changes/agreed.ts";
 import type { PeerLinks } from "../cluster/peers/links.ts";
+import { RESTARTED_IN_ISOLATION } from "../cluster/peers/rollback-check.ts";
 import type { Timers } from "../control/timers.ts";
 import type { GetHandler, GetRequest, GetResult } from "../coordinator/request/request.ts";
 import { type MemberId, isActive } from "../model/member.ts";
@@ -109,6 +110,8 @@ export class UserList extends Timer {
 
   /** Compare-and-set of the stored list. Returns false if it is no longer `before`. Throws `TaskError`. */
   *replace(before: Bytes | null, after: Bytes): Task<boolean> {
+    if (this.#deps.links.rollbacks.hasRestartedInIsolation)
+      throw new TaskError("QUORUM", RESTARTED_IN_ISOLATION);
     const isReplaced = yield* replaceAgreed(this.#deps.coordinator, USERS_KEY, before, after);
     if (isReplaced) this.#adopt(after);
     return isReplaced;

@@ -254,13 +254,13 @@ function disagreement(seen: readonly ObservedMember[]): string[] {
     return [`the latest change to members, namespaces, or regions has not reached ${behind.join(", ")} yet`];
   }
   const text = groups.map(({ names }) => names.join(", ")).join(" / ");
+  const step = epochs.some(({ key }) => key === "1")
+    ? "fix the incorrect configuration and restart that member"
+    : 'if the configurations are correct, both sides have changed the topology: see "Volume snapshots" in docs/operating.md';
   const [difference = "compare their configurations"] = seen.flatMap(({ member, status }) =>
     (status?.peers ?? [])
       .filter(({ state, reason }) => state === "refused" && reason.startsWith(`${TOPOLOGIES_DIFFER}:`))
-      .map(
-        ({ name, reason }) =>
-          `${member.name} rejects ${name} because ${reason}; fix the incorrect configuration and restart that member`,
-      ),
+      .map(({ name, reason }) => `${member.name} rejects ${name} because ${reason}; ${step}`),
   );
   return [`the members do not agree on the topology: ${text}; ${difference}`];
 }

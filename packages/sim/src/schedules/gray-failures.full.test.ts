@@ -13,7 +13,13 @@ import type { LoadRequest } from "../scenarios/mixed-load.ts";
 
 /** The nightly set runs every failure in every setup. */
 const IN_GATE: Readonly<Record<string, readonly GrayFailure[]>> = {
-  "a member": GRAY_FAILURE_NAMES,
+  "a member": [
+    "the disk is down to its reserve",
+    "disk reads fail",
+    "the disk is replaced by an empty one",
+    "the clock is 8 seconds fast at startup",
+    "outgoing packets are lost",
+  ],
   "a zone": ["fsyncs hang"],
   "one of two regions": ["the clock is a minute slow at startup", "the clock jumps ahead an hour"],
   "the deciding region of three": [

@@ -9,7 +9,7 @@
  * members of the other regions. The partners must have done so too, because only the replica that sent a write to another region may
  * be known there to have had it. If all partners are confirmed, meeting them is enough, because one of them has every such write.
  */
-import { regionOf } from "../../algorithms/ring/regions.ts";
+import { otherRegions, regionOf } from "../../algorithms/ring/regions.ts";
 import { HLC_TICKS, type HybridClock } from "../../algorithms/version/hlc.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Topology } from "../../model/topology.ts";
@@ -24,6 +24,10 @@ interface RollbackCheckDeps {
   readonly session: number;
   readonly peers: ReadonlyMap<MemberId, Peer>;
 }
+
+/** The text of a `QUORUM` error while `RollbackCheck.hasRestartedInIsolation` holds. */
+export const RESTARTED_IN_ISOLATION =
+  "this region has restarted and has not reached another region since, so its users and namespaces may be outdated; nothing was changed; retry when the regions are connected, or run 'kvorum status' for the next step";
 
 export class RollbackCheck {
   readonly #deps: RollbackCheckDeps;
@@ -42,6 +46,20 @@ export class RollbackCheck {
   /** This member's state, which it reports in its pings. */
   get state(): StartState {
     return this.#state;
+  }
+
+  /**
+   * Whether only another region could reveal a rollback, and none has been met. The first of two regions is a quorum by itself. Its changes
+   * to the users or namespaces could then undo a revocation or reuse an ID, and unlike writes to keys, they cannot be merged later.
+   */
+  get hasRestartedInIsolation(): boolean {
+    if (this.#state === "confirmed") return false;
+    const { topology, peers } = this.#deps;
+    const others = otherRegions(topology).flatMap(({ id, change }) => (change === undefined ? id : []));
+    const remote = [...peers.values()].filter(
+      ({ id }) => others.includes(regionOf(topology, id)) && !isGone(topology, id),
+    );
+    return remote.length > 0 && remote.every(({ session }) => session === 0);
   }
 
   /** Returns 0 if `member` is confirmed, and otherwise a hybrid clock value from after its start. It may lack any earlier write. */

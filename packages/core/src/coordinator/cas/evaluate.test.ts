@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { latin1Encode } from "../../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
+import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import { NO_BALLOT } from "../../algorithms/paxos/ballot.ts";
 import { NOW, recordOf } from "../../scenarios/forged-messages.fixture.ts";
 import { contextOf, encodeRecord, versionsOf } from "../../algorithms/version/record.ts";
@@ -39,6 +40,13 @@ const plain = (fields: Partial<PutRequest>) =>
 test.each<[string, string, string, Uint8Array, Partial<ConditionalRequest>]>([
   ["a live value alongside a newer expired one", "OK", "CONDITION", NEWER_EXPIRED, { condition: "present" }],
   ["a comparison with siblings", "CONFLICT", "OK", TWO, { condition: "not-value" }],
+  [
+    "a comparison with siblings of a system key",
+    "OK",
+    "OK",
+    TWO,
+    { condition: "not-value", namespace: SYSTEM_NAMESPACE },
+  ],
   ["the context of the newer sibling", "CONDITION", "OK", TWO, { condition: "context", operand }],
   ["a put of another type", "OK", "OK", ONE, { type: "hash" }],
 ])("%s gives %s, and %s if the last writer wins", (_, code, lwwCode, record, request) => {

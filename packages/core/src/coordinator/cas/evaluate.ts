@@ -8,7 +8,7 @@ import { latin1Decode } from "../../base/utf8.ts";
 import type { Limits } from "../../model/limits.ts";
 import { hasEffects } from "../../algorithms/merge/effects.ts";
 import { CAS_MEMBER, type MemberId } from "../../model/member.ts";
-import type { ConflictPolicy } from "../../model/namespace.ts";
+import { type ConflictPolicy, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import type { Epoch, RegionId } from "../../model/topology.ts";
 import type { Ballot } from "../../algorithms/paxos/ballot.ts";
 import type { RecordedOutcome } from "../../algorithms/paxos/outcomes.ts";
@@ -104,7 +104,9 @@ export function evaluate(
     text,
     bytes: null,
   });
-  if (policy !== "lww" && (condition === "value" || condition === "not-value")) {
+  // No client could resolve the siblings that a rollback leaves in the system namespace, so the newest one counts there.
+  const showsSiblings = policy !== "lww" && request.namespace !== SYSTEM_NAMESPACE;
+  if (showsSiblings && (condition === "value" || condition === "not-value")) {
     const siblings = liveVersions(record, nowMs).length;
     if (siblings > 1)
       return refused(

@@ -21,6 +21,7 @@ import {
   afterChange,
   withoutMajority,
 } from "../../cluster/topology/topology-request.ts";
+import { RESTARTED_IN_ISOLATION } from "../../cluster/peers/rollback-check.ts";
 import {
   EPOCHS_SKIPPED,
   type MemberSpec,
@@ -104,6 +105,10 @@ export class TopologyChanges {
     const { timeoutMs } = request;
     const find = (current: Topology) =>
       current.namespaces.find((each) => matchesSpec(current, each, request));
+    if (find(topology) === undefined && this.deps.links.rollbacks.hasRestartedInIsolation) {
+      handler.onNamespaceCreated(tag, "QUORUM", RESTARTED_IN_ISOLATION, null);
+      return;
+    }
     const change = (current: Topology) =>
       find(current) === undefined
         ? withNamespace(current, request, limits, (region) => !this.#isUnavailable(region))
