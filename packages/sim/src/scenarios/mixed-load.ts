@@ -174,7 +174,18 @@ export class MixedLoad {
       wantReceipt: false,
       ...spec,
     };
-    this.#api(member)?.put(put, { onPut: (_tag, result) => this.#end(request, result) }, 0);
+    const crashes = this.#crashes;
+    const onPut = (_tag: number, result: Pick<GetResult, "code" | "text">): void => {
+      this.#end(request, result);
+      // A forwarded write cannot be repeated safely, so it also fails if its coordinator is switched off at that moment.
+      if (put.context !== null && result.code === "UNKNOWN" && this.#crashes > crashes) request.failure = "";
+    };
+    this.#api(member)?.put(put, { onPut }, 0);
+  }
+
+  /** The number of processes that have stopped themselves after an I/O error. */
+  get #crashes(): number {
+    return this.#sim.members.flatMap(({ fatals }) => fatals).length;
   }
 
   #get(target: Target, key: string): void {
