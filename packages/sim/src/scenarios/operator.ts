@@ -21,6 +21,8 @@ export const SETTLING_MS_MAX = 600_000;
 const POLL_EVERY_MS = 5_000;
 const COMMAND_MS = 3_000;
 
+const WAITS: readonly Advice["kind"][] = ["repair-blocked", "handover-blocked", "step-refused"];
+
 /**
  * Follows the advice until the cluster has settled. Returns an empty list then, or a description of the problem on
  * timeout. `replaces` chooses whether a lost member is replaced by a new one or simply removed.
@@ -36,7 +38,7 @@ export function followAdvice(sim: SimCluster, replaces: boolean): readonly strin
     // Send each command to a different member, as a CLI with several addresses would.
     const asked = running[(waitedMs / POLL_EVERY_MS) % running.length];
     // Advice that only reports a wait must not hide the step that another member asks for.
-    const first = advice.find(({ kind }) => kind !== "repair-blocked" && kind !== "handover-blocked");
+    const first = advice.find(({ kind }) => !WAITS.includes(kind));
     if (asked !== undefined && first !== undefined) follow(sim, asked, first, replaces);
   }
   return [`following the advice did not repair the cluster; the last advice was ${JSON.stringify(advice)}`];
