@@ -146,7 +146,7 @@ const CALL_PROMISES = new Map([
 const BARRIERS = new Set([hasNoOrphanedData.name]);
 
 const CALLS_WITHOUT_PROMISES = new Set([
-  // These calls only read.
+  // Read-only calls change nothing on disk, so their replies promise nothing.
   "PartitionDigests",
   "SlotDigests",
   "ChildDigests",
@@ -230,7 +230,7 @@ export class MessagePromises {
       this.#current.type = `${call.name} reply`;
       if (check !== undefined) this.#require((disk) => check(disk, call.body, reply, caller));
     },
-    // These replies promise a quorum of disks, which is checked when they reach the client.
+    // Replies to forwarded writes promise a quorum of disks, which is checked when they reach the client.
     onWritten: null,
     onConditionalDone: null,
     // The sender's topology must be on disk before any message, not only before this one.

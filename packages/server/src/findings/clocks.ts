@@ -84,7 +84,7 @@ function regionsOf(seen: readonly MemberClocks[]): Map<string, string> {
   return new Map(active.map(({ member }) => [member.name, member.region]));
 }
 
-/** Of two members of a region, names the one that disagrees with more of the others, or else the one that is ahead. */
+/** Reports clock skew within a region. Names the member that disagrees with more peers, or else the one that is ahead. */
 function memberWarnings(seen: readonly MemberClocks[]): string[] {
   const regions = regionsOf(seen);
   const clocks = new Disagreements();
