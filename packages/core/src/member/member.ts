@@ -427,6 +427,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
 
   onPeerDown(peer: MemberId): void {
     this.#probes.onPeerDown(peer);
+    this.#background.planner.planSoon();
     this.#operations.forEach((operation) => operation.onPeerDown(peer));
   }
 

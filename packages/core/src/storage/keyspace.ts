@@ -27,7 +27,7 @@ import { slotOf } from "../algorithms/ring/slot.ts";
 import { readU64, writeU64 } from "../algorithms/version/record-layout.ts";
 
 const RECORD_SPACE = 0x10;
-const RECORD_PREFIX_BYTES = 7;
+export const RECORD_PREFIX_BYTES = 7;
 const CONFLICT_SPACE = 0x18;
 const CONFLICT_KEY_BYTES = 13;
 const TREE_SPACE = 0x20;

@@ -2,7 +2,16 @@
  * The Files and Engine ports of one process, backed by a simulated disk that outlives the process. Calls from a dead
  * process are ignored.
  */
-import type { Bytes, Engine, EngineHandler, FileHandle, Files, FileHandler, OpenMode } from "@kvorum/core";
+import {
+  type Bytes,
+  type Engine,
+  type EngineHandler,
+  type FileHandle,
+  type Files,
+  type FileHandler,
+  type OpenMode,
+  isRecordKey,
+} from "@kvorum/core";
 import type { MemoryFiles, MemoryEngine } from "@kvorum/core/memory";
 import type { ProcessHost } from "./host.ts";
 import type { ReadFailure } from "./read-failure.ts";
@@ -83,7 +92,15 @@ export class SimEngine implements Engine {
   readonly #misread: ReadFailure;
   readonly #host: ProcessHost;
 
-  constructor(engine: MemoryEngine, misread: ReadFailure, host: ProcessHost) {
+  readonly #counts: { recordsScanned: number };
+
+  constructor(
+    engine: MemoryEngine,
+    misread: ReadFailure,
+    host: ProcessHost,
+    counts: { recordsScanned: number },
+  ) {
+    this.#counts = counts;
     this.#misread = misread;
     this.#engine = engine;
     this.#host = host;
@@ -112,7 +129,14 @@ export class SimEngine implements Engine {
     handler: EngineHandler,
     tag: number,
   ): void {
-    if (this.#host.isAlive) this.#engine.range(from, to, rowsMax, bytesMax, handler, tag);
+    const counting: EngineHandler = {
+      onEngine: (...result) => handler.onEngine(...result),
+      onRows: (_tag, error, keys, values, more) => {
+        if (isRecordKey(keys[0] ?? from)) this.#counts.recordsScanned += keys.length;
+        handler.onRows(tag, error, keys, values, more);
+      },
+    };
+    if (this.#host.isAlive) this.#engine.range(from, to, rowsMax, bytesMax, counting, tag);
   }
 
   deleteRange(from: Bytes, to: Bytes, handler: EngineHandler, tag: number): void {

@@ -94,6 +94,8 @@ export class SimDisk implements FileCalls {
   #held: { readonly call: PendingFileCall | PendingEngineCall; readonly sinceUs: number }[] = [];
   /** Factor applied to all latencies; 1 is normal speed. */
   slowness = 1;
+  /** The number of records that range reads have returned, to all processes of this machine. */
+  recordsScanned = 0;
   /** When set, the member is told that the disk has no free space. Writes do not actually fail. */
   isFull = false;
   /** Unresolved suspicion that the data directory has lost data, passed to each new process; null if there is none. */
@@ -116,7 +118,7 @@ export class SimDisk implements FileCalls {
     this.#host = host;
     this.#storage = null;
     this.misread.restarted();
-    return { files: new SimFiles(this, host), engine: new SimEngine(this.#engine, this.misread, host) };
+    return { files: new SimFiles(this, host), engine: new SimEngine(this.#engine, this.misread, host, this) };
   }
 
   /** Settles the in-flight calls of a killed process. The process's `isAlive` must be false already. */

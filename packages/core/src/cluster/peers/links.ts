@@ -144,10 +144,16 @@ export class PeerLinks
     this.#heartbeat.start();
     this.split.start();
     this.#started = true;
-    const { self, limits } = this.#deps;
+    const { self, limits, timers, topology, memory } = this.#deps;
+    // The others cannot dial a member that has just joined, because they do not know its address yet.
+    const hasJoined = memory.isEmpty && topology.epoch > 1;
     let dialed = 0;
-    for (const peer of this.peers.values())
-      this.#connect(peer, peer.id < self ? 0 : Math.floor(dialed++ / DIAL_BATCH_SIZE) * limits.redialMsMin);
+    const nextDelayMs = (): number => Math.floor(dialed++ / DIAL_BATCH_SIZE) * limits.redialMsMin;
+    for (const peer of this.peers.values()) {
+      this.#connect(peer, peer.id < self ? 0 : nextDelayMs());
+      const { foreground } = peer.dialers;
+      if (hasJoined && peer.id < self && foreground !== null) timers.after(foreground, nextDelayMs());
+    }
   }
 
   #connect({ id, dialers }: Peer, delayMs = 0): void {

@@ -61,10 +61,7 @@ export class PlacementTargets {
 
 export interface BalanceOptions {
   readonly goals: PlacementTargets;
-  /**
-   * Maximum number of partitions that a member copies at a time. A small batch limits the writes that it misses while copying and
-   * must catch up on.
-   */
+  /** Maximum number of partitions that a member copies at a time. */
   readonly concurrency: number;
   /** Whether a member is connected. */
   readonly isReachable: (member: MemberId) => boolean;

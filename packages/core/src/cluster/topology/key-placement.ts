@@ -9,7 +9,7 @@ import {
   type NamespaceInfo,
   SYSTEM_NAMESPACE,
 } from "../../model/namespace.ts";
-import type { Electorate, Epoch, RegionChange, RegionId, Topology } from "../../model/topology.ts";
+import type { Electorate, Epoch, Move, RegionChange, RegionId, Topology } from "../../model/topology.ts";
 import { electorateOf, partitionOfSlot, preferenceListOf } from "../../algorithms/ring/placement.ts";
 import {
   decisionOf,
@@ -238,6 +238,18 @@ export class KeyPlacement {
     const { replicas, move } = preferenceListOf(this.#topology, slotOfRecordKey(storageKey));
     const position = move?.member === member ? move.position : replicas.indexOf(member);
     return position >= 0 && position < info.n;
+  }
+
+  /** The move of the key's partition if its member is a *learner*, which receives writes but counts toward no quorum. Else null. */
+  learnerOf(storageKey: Bytes): Move | null {
+    const { move } = preferenceListOf(this.#topology, slotOfRecordKey(storageKey));
+    return move !== undefined && move.stage !== "joint" && this.holds(move.member, storageKey) ? move : null;
+  }
+
+  /** Whether `member` is a new replica of the key in the `copying` stage. */
+  isCopying(member: MemberId, storageKey: Bytes): boolean {
+    const move = this.learnerOf(storageKey);
+    return move?.member === member && move.stage === "copying";
   }
 
   /** Whether `member` is a fallback of the key and `target` holds the key, so that `member` may keep a hint for `target`. */

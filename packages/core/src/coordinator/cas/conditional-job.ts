@@ -6,6 +6,7 @@ import type { MemberId } from "../../model/member.ts";
 import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import type { Epoch } from "../../model/topology.ts";
 import type { Limits } from "../../model/limits.ts";
+import { isWarmUpKey } from "../../replication/replica/admission.ts";
 import { channelFor } from "../../replication/replica/peers.ts";
 import { ReplyPath } from "../../replication/replica/reply-path.ts";
 import type { Version } from "../../algorithms/version/dot.ts";
@@ -117,7 +118,7 @@ export class ConditionalJob extends Timer {
     this.release();
     const { timers, self, budget } = this.#deps;
     // Report only client latency to the background budget.
-    if (outcome.code === "OK" && isFromClient(this.request))
+    if (outcome.code === "OK" && isFromClient(this.request) && !isWarmUpKey(this.request.key))
       budget.onForeground(this.request.timeoutMs - (this.deadlineMs - timers.nowMs()));
     this.#handler.onConditionalEnd(outcome, self);
   }

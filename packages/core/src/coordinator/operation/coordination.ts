@@ -22,6 +22,7 @@ import { Operation, type OperationDeps } from "../../replication/replica/operati
 import type { RollbackCheck } from "../../cluster/peers/rollback-check.ts";
 import type { Peers } from "../../replication/replica/peers.ts";
 import type { Probes } from "../../replication/replica/probes.ts";
+import { isClientLoad } from "../../replication/replica/admission.ts";
 import type { RegionKeeper } from "../../replication/replica/region-keeper.ts";
 import type { RecordRepairer, Storable } from "../../replication/replica/record-merge.ts";
 import type { ScanServer, SlotContents } from "../../replication/replica/scan-server.ts";
@@ -154,9 +155,10 @@ export abstract class CoordinatorOperation extends Operation<CoordinatorDeps> {
    * Retires the operation and reports its latency to the budget that throttles background work. Failures are not
    * reported, because their duration does not measure load.
    */
-  protected close(code: OutcomeCode, timeoutMs: number, deadlineMs: number): void {
+  protected close(code: OutcomeCode, storageKey: Bytes, timeoutMs: number, deadlineMs: number): void {
     const { timers, budget } = this.deps;
     this.retire();
-    if (code === "OK") budget.onForeground(timeoutMs - (deadlineMs - timers.nowMs()));
+    if (code === "OK" && isClientLoad(storageKey))
+      budget.onForeground(timeoutMs - (deadlineMs - timers.nowMs()));
   }
 }

@@ -544,7 +544,8 @@ export class GetOperation
     if (code === "OK" && this.#slowMask !== 0) this.#noteOvertaken();
     // Report latency to the background budget only for client reads in this region. A remote read measures distance, not load.
     const isFromClient = this.#request.namespace !== SYSTEM_NAMESPACE;
-    if (isFromClient && this.#region === null) this.close(code, this.#request.timeoutMs, this.#deadlineMs);
+    if (isFromClient && this.#region === null)
+      this.close(code, this.#key, this.#request.timeoutMs, this.#deadlineMs);
     else this.retire();
     this.code = code;
     this.text = text;

@@ -255,7 +255,7 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     }
     // If replicas have yet to answer, a straggler watch takes over this operation's ID to receive their replies.
     if (this.record !== null && watchStragglers(deps, this.id, replication)) this.id = 0;
-    this.close(code, this.#settings.timeoutMs, this.deadlineMs);
+    this.close(code, place.storageKey, this.#settings.timeoutMs, this.deadlineMs);
     const end = { code, text, coordinator: deps.self, ...this.detailsOf(code) };
     const handler = this.#regionWaiter ?? this.#handler;
     // Let replicas confirm the other regions if this member cannot. That includes a coordinator that became a replica

@@ -17,6 +17,7 @@ import { channelFor } from "../../replication/replica/peers.ts";
 import { encodeHint, encodeKeepForRegions, encodeKeepHint } from "../../wire/encode-hints.ts";
 import { encodeReplicate } from "../../wire/encode.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
+import { LearnerWrite } from "./learner-write.ts";
 import type { LocalCopy } from "./local-copy.ts";
 import type { WritePlacement } from "./write-placement.ts";
 
@@ -179,7 +180,11 @@ export class Replication {
   onAnswer(peer: MemberId, code: OutcomeCode, fsynced: boolean): boolean {
     const at = this.#members.indexOf(peer);
     if (at < 0 || !this.#isAsked(at)) return false;
-    if (code === "OK" && (fsynced || this.#durability === "os")) return this.#quorum.addAck(at, fsynced);
+    if (code === "OK" && (fsynced || this.#durability === "os")) {
+      const isNew = this.#quorum.addAck(at, fsynced);
+      if (isNew && this.count === 1) this.#sendLearner();
+      return isNew;
+    }
     const isRefusal = code !== "OK" && OUTCOMES[code].definite;
     if (isRefusal) this.#refusal = code;
     this.onFailure(peer, isRefusal);
@@ -251,6 +256,22 @@ export class Replication {
     if ((this.#deps.topology.regions ?? []).length === 0) return;
     const writer = this.#deps.peers.writer(this.keepers[0] ?? NO_MEMBER, "foreground");
     if (writer !== null) encodeKeepForRegions(writer, 0, 0, false, this.place.storageKey);
+  }
+
+  /** Runs at the first acknowledgment. Until then all members may still refuse, and the client would be told that nothing was written. */
+  #sendLearner(): void {
+    const { placement, hints } = this.#deps;
+    const { storageKey, replicas } = this.place;
+    const learner = placement.learnerOf(storageKey)?.member;
+    if (learner === undefined || this.#round === null || replicas.includes(learner)) return;
+    const onMissed = (): void => {
+      if (!placement.isCopying(learner, storageKey)) return;
+      if (this.#copy?.target === NO_MEMBER) hints.refer(learner, storageKey);
+      else this.#askToKeep(learner);
+    };
+    const { record, deadline } = this.#round;
+    if (this.#isReported) onMissed();
+    else new LearnerWrite(this.#deps, learner, onMissed).send(storageKey, record, this.#durability, deadline);
   }
 
   #askToKeep(target: MemberId): void {

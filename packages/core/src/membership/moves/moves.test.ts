@@ -28,6 +28,7 @@ class Harness extends OneReplica {
   readonly fatal = vi.fn<() => void>();
   readonly sync = {
     require: vi.fn<() => void>(),
+    wake: vi.fn<() => void>(),
     release: vi.fn<() => void>(),
     copyMetadataFrom: vi.fn<() => void>(),
   };
@@ -145,6 +146,12 @@ test.each([
   },
 );
 
+test("a copy waits for a connected coordinator that has an older topology, but at most for a second", () => {
+  const harness = new Harness(placedOn([2], "copying"), {});
+  expect(harness.runWith({ behind: [3] }, 900).moves.isDue(2, 0)).toBe(false);
+  expect(harness.runWith({}).moves.isDue(2, 0)).toBe(true);
+});
+
 test("nothing is swept in the first epoch", () => {
   const harness = new Harness(placedOn([1])).loaded();
   new Moves({ ...harness.movesDeps, topology: topologyOf([2]) }).onTopology();
@@ -173,7 +180,7 @@ test.each([
   "a %s member that is in sync while %j have an older topology waits for %j",
   (stage, behind, awaited) => {
     const harness = new Harness(placedOn([2], stage), { 4: "left", 5: "lost" });
-    const { moves } = harness.runWith({ behind: [...behind], verifiedMs: Infinity });
+    const { moves } = harness.runWith({ behind: [...behind], verifiedMs: Infinity }, 1_200);
     expect(moves.awaited().get(0)).toEqual(awaited);
   },
 );
@@ -184,7 +191,7 @@ test("a new replica verifies its data again when it is to replace a different re
   harness.runWith({ verifiedMs: 300 });
   expect(harness.report).toHaveBeenCalled();
   expect(harness.handedOver.size).toBe(0);
-  harness.adopt(placedOn([2], "copying", 1));
+  harness.adopt(placedOn([2], "copying", 1)).run(10);
   expect(harness.moves.isDue(2, 0)).toBe(true);
 });
 

@@ -3,7 +3,7 @@
  * The member that moves in or out is the partition's *moving member*. Its stage is recorded in the topology, so any member can
  * stop at any moment and resume later:
  *
- * 1. `copying`: the new replica copies the partition from one of its replicas. It counts in no quorum.
+ * 1. `copying`: the new replica copies the partition from one of its replicas. It receives writes, but counts in no quorum.
  * 2. `joint`: the new replica counts toward quorums alongside the replica that it replaces. Quorums need one more member, so they overlap
  *    both the old and the new quorums. Requests routed by an earlier topology are no longer acknowledged
  *    (`PreferenceList.since`). If the replaced replica is lost, quorums stay as they are (`electorateOf`).
@@ -59,9 +59,12 @@ export interface MovesDeps extends RangeRemovalDeps {
 }
 
 const POLL_MS = 100;
-/** The first poll of a stage comes before its first exchange, which counts only if the stage was fenced by then. */
-const FENCE_POLL_MS = 25;
+/** Progress is most likely just after a new topology or an exchange, so polls then begin at this interval, which doubles. */
+const POLL_MS_MIN = 1;
 const IDLE_POLL_MS = 1_000;
+
+/** How long a copy waits for all coordinators to send it their writes. The wait only saves work, so a stuck member must not prolong it. */
+const COORDINATORS_WAIT_MS = 1_000;
 
 /** How long finished partitions wait for the rest of their stage. Each report costs an epoch, which every member has to adopt. */
 const REPORT_DELAY_MS = 2_000;
@@ -105,6 +108,11 @@ export class Moves extends Timer implements SyncGoal {
   /** When this member first saw that it is leaving and that no partition needs it anymore. */
   #unneeded: Seen | null = null;
   #isReporting = false;
+  /** The earliest time (monotonic ms) for another report in this epoch. */
+  #repeatAtMs = 0;
+  #pollMs = POLL_MS_MIN;
+  /** The number of exchanges of a partition with a replica that were due at the last poll. */
+  #due = 0;
   /** When to report the finished partitions even if others are unfinished (monotonic ms). Infinity while none is finished. */
   #reportAtMs = Infinity;
   /** The partitions of which this member was a replica or a moving member in the last topology that it saw. */
@@ -153,9 +161,24 @@ export class Moves extends Timer implements SyncGoal {
         });
       if (this.#steps.get(partition)?.isRemoving !== true) handedOver.delete(partition);
     }
-    timers.after(this, this.#steps.size > 0 ? FENCE_POLL_MS : POLL_MS);
+    this.#repeatAtMs = 0;
+    this.#pollSoon();
     if (this.#steps.size > 0) sync.require(this);
     else sync.release(this);
+  }
+
+  onExchanged(): void {
+    this.#pollSoon();
+  }
+
+  #pollSoon(): void {
+    this.#pollMs = this.#isActive ? POLL_MS_MIN : POLL_MS;
+    this.#deps.timers.after(this, this.#pollMs);
+  }
+
+  get #isActive(): boolean {
+    const { self, topology } = this.#deps;
+    return this.#steps.size > 0 || memberOf(topology, self)?.state !== undefined;
   }
 
   /**
@@ -177,7 +200,8 @@ export class Moves extends Timer implements SyncGoal {
   }
 
   override onTimer(nowMs: number): void {
-    this.#deps.timers.after(this, this.#steps.size > 0 ? POLL_MS : IDLE_POLL_MS);
+    this.#pollMs = this.#isActive ? Math.min(POLL_MS, 2 * this.#pollMs) : IDLE_POLL_MS;
+    this.#deps.timers.after(this, this.#pollMs);
     this.#leave();
     this.#sweep(nowMs);
     const lagging = this.#laggingOnce();
@@ -186,13 +210,25 @@ export class Moves extends Timer implements SyncGoal {
     );
     this.#reportAtMs = ready.length === 0 ? Infinity : Math.min(this.#reportAtMs, nowMs + REPORT_DELAY_MS);
     const due = ready.length === this.#steps.size || nowMs >= this.#reportAtMs ? ready : [];
-    this.#report([...due.map(([partition]) => partition), ...this.#deps.holdings.vacated()]);
+    this.#report([...due.map(([partition]) => partition), ...this.#deps.holdings.vacated()], nowMs);
+    this.#wakeOnProgress();
+  }
+
+  /** Starts the next exchange at once if the last one has made progress, or a stage has begun. */
+  #wakeOnProgress(): void {
+    const before = this.#due;
+    this.#due = 0;
+    for (const [partition, { isFenced }] of this.#steps)
+      if (isFenced)
+        this.#due += this.#otherReplicas(partition).filter((peer) => this.isDue(peer, partition)).length;
+    if (this.#due !== before) this.#deps.sync.wake();
   }
 
   /** Reports are repeated until the topology shows the next stage, because the planner keeps them only for one attempt. */
-  #report(partitions: readonly number[]): void {
+  #report(partitions: readonly number[], nowMs: number): void {
     const { calls, planner } = this.#deps;
-    if (partitions.length === 0 || this.#isReporting) return;
+    if (partitions.length === 0 || this.#isReporting || nowMs < this.#repeatAtMs) return;
+    this.#repeatAtMs = nowMs + POLL_MS;
     this.#isReporting = true;
     calls.call(planner.current, reportReady, { partitions }, () => (this.#isReporting = false));
   }
@@ -278,21 +314,27 @@ export class Moves extends Timer implements SyncGoal {
   /**
    * The members that may still act on an older topology. A new replica waits for the replicas. A draining replica waits for them to
    * see this stage, and for the other members too, because a coordinator with an older topology may still send it writes.
+   * A copying member briefly waits for the connected coordinators, whose writes it would otherwise miss.
    */
   #unfenced(partition: number, { move, seen }: Step, lagging: Lagging): readonly MemberId[] {
-    const { topology, links } = this.#deps;
+    const { topology, links, timers } = this.#deps;
     const isDraining = move.stage === "draining";
     const epoch = isDraining ? seen.epoch : (topology.preferenceLists[partition]?.since ?? 1);
     const replicas = this.#otherReplicas(partition).filter((replica) => links.epochOf(replica) < epoch);
-    return isDraining && replicas.length === 0 ? lagging(seen) : replicas;
+    if (replicas.length > 0 || move.stage === "joint") return replicas;
+    if (isDraining) return lagging(seen);
+    return timers.nowMs() < seen.atMs + COORDINATORS_WAIT_MS
+      ? lagging(seen).filter((id) => links.linked(id))
+      : [];
   }
 
   isDue(peer: MemberId, partition: number): boolean {
     const step = this.#steps.get(partition);
     if (step === undefined || step.isRemoving || !this.#otherReplicas(partition).includes(peer)) return false;
-    const { log, links } = this.#deps;
-    // One copy is enough, because `joint` verifies with every replica. Until then the newcomer receives no writes, so each further
-    // exchange would have to read the partition again. The move still waits for a replica that is down.
+    const { log, links, timers } = this.#deps;
+    const isEarly = !step.isFenced && timers.nowMs() < step.seen.atMs + COORDINATORS_WAIT_MS;
+    if (step.move.stage === "copying" && isEarly) return false;
+    // One copy is enough, because `joint` verifies with every replica. The move still waits for a replica that is down.
     const isCopied = (source: MemberId): boolean => log.isIntactSince(source, partition, step.sinceMs);
     if (step.move.stage === "copying" && links.linked(peer) && this.#otherReplicas(partition).some(isCopied))
       return false;

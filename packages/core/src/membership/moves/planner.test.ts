@@ -5,7 +5,7 @@ import { row, topologyOf } from "../../algorithms/ring/cluster.fixture.ts";
 import { Planner, reportReady } from "./planner.ts";
 import type { TopologyChanges } from "./topology-changes.ts";
 
-/** The planner of member `self`, when member 1 has all partitions and member 2 has just joined. It begins to plan after 100 ms. */
+/** The planner of member `self`, when member 1 has all partitions and member 2 has just joined. It begins to plan after 5 ms. */
 function plannerOf(self = 1, states: States = {}) {
   const harness = new OneReplica(null);
   const { preferenceLists } = topologyOf(row(1, 1), 128, 1, 0);
@@ -25,7 +25,7 @@ function plannerOf(self = 1, states: States = {}) {
 
 test("moves begin although the new replica's link is down for a moment while they are planned", () => {
   const { harness, links, proposalsAt } = plannerOf();
-  links.linked = links.reachable = () => harness.wall.mono < 105 || harness.wall.mono > 600;
+  links.linked = links.reachable = () => harness.wall.mono < 10 || harness.wall.mono > 600;
   expect(proposalsAt(5_000)).toBe(1);
 });
 
@@ -45,7 +45,7 @@ test.each<[string, number, States, isOtherReachable: boolean, planner: number, p
 
 test("planning spans several event-loop iterations, finishes even if they are slow, and is valid only for its epoch", () => {
   const { harness, planner, proposeStep, proposalsAt } = plannerOf();
-  expect([proposalsAt(102), proposalsAt(200_000, 1_000)]).toEqual([0, 1]);
+  expect([proposalsAt(7), proposalsAt(200_000, 1_000)]).toEqual([0, 1]);
   expect(planner.planned(null)).toMatchObject({ replicas: 128, awaited: [] });
   const after = (epoch: number) =>
     proposeStep.mock.lastCall?.[0]({ ...harness.topology.current, epoch })?.epoch;

@@ -18,6 +18,7 @@ import { SLOTS } from "../../algorithms/ring/slot.ts";
 import { PlacementTargets, type MovePlan, balancing, movePlan } from "../../cluster/topology/balance.ts";
 import type { LiveTopology } from "../../cluster/topology/live-topology.ts";
 import { type TopologyRequest, afterChange } from "../../cluster/topology/topology-request.ts";
+import { BatchSize } from "./batch-size.ts";
 import { advanced } from "./move-steps.ts";
 import { StepProposer, type TopologyChanges } from "./topology-changes.ts";
 
@@ -43,18 +44,14 @@ export interface PlannerDeps {
   readonly hashTrees: Pick<HashTrees, "averageBytes">;
 }
 
-/** Interval between planning attempts. Another member takes over while the planner is unreachable. */
+/** Interval between planning attempts that no event has caused. Another member takes over while the planner is unreachable. */
 const PLAN_EVERY_MS = 1_000;
 /** How long the first report waits for others. */
-const GATHER_MS = 50;
+const GATHER_MS = 25;
+/** How soon the planner reacts to a new topology, a new link, or the end of its own proposal. */
+const REACT_MS = 5;
 /** Planning steps per event-loop iteration. A plan for a thousand members takes seconds in total. */
 const STEPS_PER_ITERATION = 4;
-
-/**
- * Approximate bytes that a new replica copies before it starts to count for them. Bounded because it misses all writes to
- * those partitions while it copies.
- */
-const BATCH_BYTES = 1024 ** 3;
 
 export class Planner extends Timer {
   readonly #deps: PlannerDeps;
@@ -62,7 +59,7 @@ export class Planner extends Timer {
   /** The placement goals of each region. Each region plans its own moves; the goals of other regions are only used for reporting. */
   readonly #goals = new Map<RegionId, PlacementTargets>();
   /** The members that are ready, by partition. A report holds only for the epoch in which it was made. */
-  #reports = { epoch: 0, ready: new Map<number, Set<MemberId>>() };
+  #reports = { epoch: 0, dueMs: 0, ready: new Map<number, Set<MemberId>>() };
   /** The plan that is being computed. */
   #plan: {
     readonly epoch: Epoch;
@@ -70,6 +67,9 @@ export class Planner extends Timer {
     readonly steps: Steps<Topology | null>;
   } | null = null;
   #planMs = 0;
+  /** Whether the topology or the links have changed since the last plan began. */
+  #hasChanged = false;
+  readonly #batchSize: BatchSize;
   /** The last situation in which planning found nothing to do, so that it need not be planned again. */
   #idleSituation = "";
 
@@ -77,6 +77,7 @@ export class Planner extends Timer {
     super();
     this.#deps = deps;
     this.#proposer = new StepProposer(deps.changes);
+    this.#batchSize = new BatchSize(deps.limits, () => deps.hashTrees.averageBytes());
   }
 
   /** The planner as this member sees it: the first reachable member that is not leaving, or else this one. */
@@ -88,13 +89,22 @@ export class Planner extends Timer {
 
   /** Called at startup and after every topology change. */
   onTopology(): void {
-    this.#wake(2 * GATHER_MS);
+    const { topology, timers } = this.#deps;
+    this.#batchSize.observe(topology.preferenceLists, timers.nowMs());
+    this.planSoon();
+  }
+
+  /** Also called when a link comes up or goes down: moves may wait for that member, or it may have left. */
+  planSoon(): void {
+    this.#hasChanged = true;
+    this.#wake(REACT_MS);
   }
 
   /** Takes a member's report. Returns false if it was made in another epoch, where the partitions may have had other moves. */
   onReady(member: MemberId, epoch: Epoch, partitions: readonly number[]): boolean {
     if (epoch !== this.#deps.topology.epoch) return false;
-    if (epoch !== this.#reports.epoch) this.#reports = { epoch, ready: new Map() };
+    if (epoch !== this.#reports.epoch)
+      this.#reports = { epoch, dueMs: this.#deps.timers.nowMs() + GATHER_MS, ready: new Map() };
     const { ready } = this.#reports;
     for (const partition of partitions)
       ready.set(partition, (ready.get(partition) ?? new Set<MemberId>()).add(member));
@@ -115,20 +125,24 @@ export class Planner extends Timer {
 
   override onTimer(nowMs: number): void {
     const { timers } = this.#deps;
-    timers.after(this, this.#proposer.isBusy ? GATHER_MS : PLAN_EVERY_MS);
+    timers.after(this, this.#proposer.isBusy || this.#hasChanged ? REACT_MS : PLAN_EVERY_MS);
     if (this.#proposer.isBusy) return;
-    if (this.#plan === null && nowMs >= this.#planMs) this.#beginPlan(nowMs);
+    // Reports come before an early plan, so that frequent changes of links cannot hold them back.
+    const isDue = nowMs >= this.#planMs || (this.#hasChanged && this.#reports.ready.size === 0);
+    if (this.#plan === null && isDue) this.#beginPlan(nowMs);
     // Reports wait while a plan is computed, because their epoch would make the plan obsolete.
     if (this.#plan !== null) return this.#continuePlan();
-    const { epoch, ready } = this.#reports;
-    this.#reports = { epoch: 0, ready: new Map() };
+    const { epoch, dueMs, ready } = this.#reports;
+    if (nowMs < dueMs) return this.#wake(dueMs - nowMs);
+    this.#reports = { epoch: 0, dueMs: 0, ready: new Map() };
     if (ready.size > 0)
       this.#proposer.propose((current) => (current.epoch === epoch ? advanced(current, ready) : null));
     else this.#wake(this.#planMs - nowMs);
   }
 
   #beginPlan(nowMs: number): void {
-    const { self, topology, links, hashTrees } = this.#deps;
+    const { self, topology, links } = this.#deps;
+    this.#hasChanged = false;
     this.#planMs = nowMs + PLAN_EVERY_MS;
     if (this.current !== self || memberOf(topology, self)?.state !== undefined) return;
     // A removed member that is stopping still answers its last clients. Dropping it from the topology while it is
@@ -138,10 +152,9 @@ export class Planner extends Timer {
     const isReachable = (member: MemberId): boolean => !absent.has(member);
     const situation = `${topology.epoch} ${[...absent].join()}`;
     if (situation === this.#idleSituation) return;
-    const concurrency = Math.max(1, Math.floor(BATCH_BYTES / Math.max(1, hashTrees.averageBytes())));
     const steps = balancing(topology.current, {
       goals: this.#goalsOf(topology.region),
-      concurrency,
+      concurrency: this.#batchSize.partitions,
       isReachable,
     });
     this.#plan = { epoch: topology.epoch, situation, steps };

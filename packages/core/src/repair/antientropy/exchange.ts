@@ -18,6 +18,7 @@ import { slotsOfPartition } from "../../algorithms/ring/placement.ts";
 import { regionOf } from "../../algorithms/ring/regions.ts";
 import type { KeySpace } from "../../storage/keyspace.ts";
 import { RangeQueue } from "./range-queue.ts";
+import { RECHECK_MS, patienceMsOf } from "./recheck.ts";
 import { type ExchangeCounts, RangeSync, type RangeSyncHost, type RangeSyncDeps } from "./range-sync.ts";
 import {
   type ExchangePurpose,
@@ -61,8 +62,10 @@ interface Suspect extends TreeNode {
   /** The lesser depth of the slot's two trees, and the greater number of records. */
   readonly depth: number;
   readonly records: number;
-  /** For a recheck: a bit for each leaf that differed the first time, and when to compare again. */
-  readonly again?: { readonly leaves: number; readonly atMs: number };
+  /** For a recheck: a bit for each leaf that has differed every time, when to compare again, and when to stop waiting. */
+  readonly again?: { readonly leaves: number; readonly atMs: number; readonly untilMs: number };
+  /** How long the slot's differing leaves are compared again before they are read. */
+  readonly patienceMs: number;
 }
 
 /** Ranges that are worked on at a time. Each page waits for the network and two disks, and far longer between regions. */
@@ -71,8 +74,6 @@ const RANGES_FAR = 16;
 /** The descent pauses while this many ranges, or rechecks, are waiting. */
 const RANGES_WAITING_MAX = 64;
 const RECHECKS_WAITING_MAX = 2_048;
-/** A write in flight looks like a difference. So a few differing leaves are compared again after this time, before they are read. */
-const RECHECK_MS = 30;
 /** The maximum number of leaf digests that one call adds up, which bounds how long it blocks the event loop. */
 const LEAVES_OF_CALL = 1 << 18;
 /** A call that times out or finds the peer overloaded is repeated. This many failures in a row end the exchange. */
@@ -227,6 +228,7 @@ export class Exchange extends Timer implements RangeSyncHost {
           const size = {
             depth: Math.min(tree.depth, theirs.depth),
             records: Math.max(tree.records, theirs.records),
+            patienceMs: share.region === (this.#deps.topology.region ?? 0) ? patienceMsOf(tree, theirs) : 0,
           };
           this.#descend(
             { slot, level: 0, index: 0, share, ...size },
@@ -268,17 +270,12 @@ export class Exchange extends Timer implements RangeSyncHost {
         sameDigest(digest, other) || (again !== undefined && (again.leaves & (1 << child)) === 0);
       return isEqual ? [] : [{ child, isOneSided: isZero(digest) || isZero(other) }];
     });
-    if (
-      level === parent.depth &&
-      again === undefined &&
-      differing.length > 0 &&
-      differing.length <= own.length / 2
-    ) {
+    const nowMs = this.#deps.timers.nowMs();
+    const [atMs, untilMs] = [nowMs + RECHECK_MS, again?.untilMs ?? nowMs + parent.patienceMs];
+    const mayWait = atMs <= untilMs || (again === undefined && differing.length <= own.length / 2);
+    if (level === parent.depth && differing.length > 0 && mayWait) {
       const leaves = differing.reduce((bits, { child }) => bits | (1 << child), 0);
-      this.#rechecks.push({
-        ...parent,
-        again: { leaves, atMs: this.#deps.timers.nowMs() + RECHECK_MS },
-      });
+      this.#rechecks.push({ ...parent, again: { leaves, atMs, untilMs } });
       this.#count(parent.share, 1);
       return;
     }

@@ -29,6 +29,8 @@ export interface SyncGoal {
   isDue(peer: MemberId, partition: number): boolean;
   /** For the status: the members that hold the goal up right now, if these are not simply the awaited ones. */
   blockers?(): readonly MemberId[];
+  /** Called when an exchange for any goal has ended, so that the owner need not wait for its next poll. */
+  onExchanged?(): void;
 }
 
 type Ended = (code: OutcomeCode) => void;
@@ -71,7 +73,7 @@ interface ExchangeWorker {
   wasForGoal: boolean;
 }
 
-/** How often goals are asked for work, and the pause between two of their exchanges on one worker. */
+/** How often goals are asked for work, unless they call `wake`. An exchange that fails is not repeated sooner. */
 const POLL_MS = 50;
 
 export class SyncScheduler extends Timer {
@@ -113,6 +115,11 @@ export class SyncScheduler extends Timer {
   require(goal: SyncGoal): void {
     if (!this.#goals.has(goal)) this.#goals.set(goal, this.#repaired);
     this.#wake(POLL_MS);
+  }
+
+  /** Asks the goals for work without waiting for the next poll. The delay dates the exchange after the caller's fence. */
+  wake(): void {
+    this.#wake(1);
   }
 
   release(goal: SyncGoal): void {
@@ -229,6 +236,7 @@ export class SyncScheduler extends Timer {
       totals.lastCode = code;
       worker.isBusy = false;
       if (!worker.wasForGoal) worker.routine.schedule();
+      else for (const goal of this.#goals.keys()) goal.onExchanged?.();
       this.#wake(this.#goals.size > 0 ? POLL_MS : 0);
     };
     worker.isBusy = true;

@@ -21,7 +21,8 @@ import { Backlog, type BacklogDeps, UNREADABLE } from "./backlog.ts";
 import { deliverHints } from "./hint-delivery.ts";
 import { findTargets } from "./spilled-references.ts";
 import type { Calls } from "../../replication/calls/calls.ts";
-import { outcomesOf } from "../pages/record-page.ts";
+import { storeRecords } from "../pages/merge-page.ts";
+import { type RecordPage, outcomesOf } from "../pages/record-page.ts";
 import type { Peers } from "../../replication/replica/peers.ts";
 import { CopyRemoval } from "./copy-removal.ts";
 import { HintCopyRepairer } from "./hint-copy-repairer.ts";
@@ -252,6 +253,7 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, RowScanHa
     const { placement } = this.#deps;
     return [...this.#index.targets].some(({ target, queues }) => {
       const { oldest } = queues.old;
+      if (oldest?.kind === "reference" && placement.isCopying(target, oldest.storageKey)) return false;
       const replicas = oldest === null ? [] : placement.replicasOfRecordKey(oldest.storageKey);
       return replicas.length > 0 && !replicas.includes(target);
     });
@@ -301,8 +303,12 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, RowScanHa
       isAwaited: () => false,
       receiversOf: () => [target],
       send: (receiver, page, ended) =>
-        calls.call(receiver, deliverHints, page, ({ code, reply }) =>
-          ended({ codes: outcomesOf(page.rows.length, code, reply ?? undefined), atMajority: [] }),
+        calls.call(
+          receiver,
+          this.#isForLearner(target, page) ? storeRecords : deliverHints,
+          page,
+          ({ code, reply }) =>
+            ended({ codes: outcomesOf(page.rows.length, code, reply ?? undefined), atMajority: [] }),
         ),
       onArrived: () => undefined,
       onDelivered: (hint) => {
@@ -315,6 +321,15 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, RowScanHa
     });
     this.#backlogs.set(target, backlog);
     return backlog;
+  }
+
+  /** `deliverHints` is refused by a copying member, to protect hinted copies. A page that has none is sent as a repair instead. */
+  #isForLearner(target: MemberId, { rows }: RecordPage): boolean {
+    return (
+      rows.some(({ key }) => this.#deps.placement.isCopying(target, key)) &&
+      this.#isRead &&
+      rows.every(({ key }) => this.#index.get(hintKey("record", target, key)) === null)
+    );
   }
 
   #remove(hint: Hint): void {

@@ -39,6 +39,8 @@ export function moveHint(
   if (targets.length === 0 || targets.includes(target)) return;
   const key = copyBytes(storageKey);
   if (kind === "reference") {
+    // A copying member takes references, but no copies: its move may be canceled, and a copy may be the only one of its write.
+    if (placement.isCopying(target, key)) return;
     for (const replica of targets) if (replica !== self) hints.refer(replica, key);
     ended(true);
     return;

@@ -84,6 +84,7 @@ class RegionFanOut extends Operation<RegionDeliveryDeps> {
     };
     mergePage(deps, this.#page, begin, (codes) => {
       this.#own = codes;
+      this.#sendLearners(rows.filter((_, row) => codes[row] === "OK"));
       this.#settle(false);
     });
     for (const [replica, share] of this.#shares) {
@@ -109,6 +110,28 @@ class RegionFanOut extends Operation<RegionDeliveryDeps> {
 
   override onTimer(): void {
     this.#settle(true);
+  }
+
+  /** Passes stored rows on to the moving members that count toward no quorum. The sender does not wait for them. */
+  #sendLearners(stored: readonly Row[]): void {
+    const { self, placement, calls, peers, hints } = this.deps;
+    const pages = new Map<MemberId, Row[]>();
+    for (const row of stored) {
+      const learner = placement.learnerOf(row.key)?.member ?? self;
+      if (learner === self) continue;
+      const page = pages.get(learner) ?? [];
+      if (page.push(row) === 1) pages.set(learner, page);
+    }
+    for (const [learner, rows] of pages) {
+      const ended = (codes: readonly OutcomeCode[] | null): void => {
+        for (const [row, { key }] of rows.entries())
+          if (codes?.[row] !== "OK" && placement.isCopying(learner, key))
+            hints.refer(learner, copyBytes(key));
+      };
+      const page = { rows, deadline: this.#page.deadline };
+      if (peers.reachable(learner)) calls.call(learner, storeRecords, page, ({ reply }) => ended(reply));
+      else ended(null);
+    }
   }
 
   #isReplica(key: Bytes): boolean {

@@ -10,6 +10,7 @@ import type { Topology } from "../../model/topology.ts";
 import type { PeerLinks } from "../../cluster/peers/links.ts";
 import { preferenceListOf } from "../../algorithms/ring/placement.ts";
 import {
+  RECORD_PREFIX_BYTES,
   isRecordKey,
   keyOfRecordKey,
   namespaceOfRecordKey,
@@ -39,6 +40,23 @@ export function isPlainSystemKey(namespace: NamespaceId, key: Bytes): boolean {
   if (namespace !== SYSTEM_NAMESPACE) return false;
   const text = latin1Decode(key);
   return text.startsWith(SCRIPTS_PREFIX) || text.startsWith(WARM_UP_PREFIX);
+}
+
+/**
+ * Whether a request for this key counts as client load, which slows background work down. Members use the system namespace all the
+ * time, and their warm-up also reads absent keys of the default namespace.
+ */
+export function isClientLoad(storageKey: Bytes): boolean {
+  return (
+    namespaceOfRecordKey(storageKey) !== SYSTEM_NAMESPACE && !isWarmUpKey(storageKey, RECORD_PREFIX_BYTES)
+  );
+}
+
+/** Whether the key that begins at offset `from` belongs to a member's warm-up. */
+export function isWarmUpKey(bytes: Bytes, from = 0): boolean {
+  for (let at = 0; at < WARM_UP_PREFIX.length; at++)
+    if (bytes[from + at] !== WARM_UP_PREFIX.codePointAt(at)) return false;
+  return true;
 }
 
 /**

@@ -8,17 +8,11 @@ import { transientCopy } from "../../base/transient-bytes.ts";
 import type { Limits } from "../../model/limits.ts";
 import type { Budget } from "../../control/budget.ts";
 import type { MemberId } from "../../model/member.ts";
-import { type NamespaceId, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
+import type { NamespaceId } from "../../model/namespace.ts";
 import type { Epoch } from "../../model/topology.ts";
 import type { Durability } from "../../ports/storage.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
-import {
-  hintKey,
-  isValidRecordKey,
-  namespaceOfRecordKey,
-  slotOfRecordKey,
-  slotStart,
-} from "../../storage/keyspace.ts";
+import { hintKey, isValidRecordKey, slotOfRecordKey, slotStart } from "../../storage/keyspace.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
 import type { KeyPlacement } from "../../cluster/topology/key-placement.ts";
 import { sameDot } from "../../algorithms/version/dot.ts";
@@ -28,6 +22,7 @@ import { metadataOf, isLiveVersion, versionsOf } from "../../algorithms/version/
 import { type Uncovered, uncovered } from "../../algorithms/version/reconcile.ts";
 import { encodeReadReply, encodeReplicated, encodeScanned } from "../../wire/encode.ts";
 import type { ConflictLedger } from "../ledger/conflict-ledger.ts";
+import { isClientLoad } from "./admission.ts";
 import type { HintKeeper } from "./hint-keeper.ts";
 import { type Peers, channelFor } from "./peers.ts";
 import { type MergeDeps, RecordMerge } from "./record-merge.ts";
@@ -174,11 +169,8 @@ export class Replica {
     return new ReplicateJob(deps, peer, request, deadline, fsync, overwrite, own, mergeTarget, bytes);
   }
 
-  /**
-   * Tells the background budget about client traffic. The system namespace does not count, because members poll it all the time.
-   */
   #noteClientActivity(key: Bytes): void {
-    if (namespaceOfRecordKey(key) !== SYSTEM_NAMESPACE) this.deps.budget.onClientActivity();
+    if (isClientLoad(key)) this.deps.budget.onClientActivity();
   }
 
   #holds(key: Bytes): boolean {

@@ -1,0 +1,52 @@
+/** Chooses how many partitions a member copies at a time, from the speed of the last batch (ADR 107). */
+import type { Limits } from "../../model/limits.ts";
+import type { MemberId } from "../../model/member.ts";
+import type { PreferenceList } from "../../model/topology.ts";
+
+/**
+ * Target duration of a batch. Each batch costs a few epochs, but a copied partition keeps its larger quorum until the batch ends,
+ * and a pause takes effect only then.
+ */
+const BATCH_SECONDS = 30;
+
+export class BatchSize {
+  readonly #bytesPerSecondMin: number;
+  readonly #partitionBytes: () => number;
+  /** The batch that each member is copying. */
+  readonly #batches = new Map<MemberId, { readonly beganMs: number; readonly partitions: Set<number> }>();
+  #bytesPerSecond = 0;
+
+  /** `partitionBytes` returns the average size of a partition. */
+  constructor(limits: Limits, partitionBytes: () => number) {
+    this.#bytesPerSecondMin = Math.min(limits.minRecoveryBytesPerSec, limits.maxBackgroundBytesPerSec);
+    this.#partitionBytes = partitionBytes;
+  }
+
+  /** The number of partitions in the next batch; at least 1. */
+  get partitions(): number {
+    const bytes = BATCH_SECONDS * Math.max(this.#bytesPerSecondMin, this.#bytesPerSecond);
+    return Math.max(1, Math.floor(bytes / Math.max(1, this.#partitionBytes())));
+  }
+
+  /** Notes the batches that begin or end with these lists. `nowMs` is monotonic. */
+  observe(lists: readonly PreferenceList[], nowMs: number): void {
+    const busy = new Set<MemberId>();
+    for (const [partition, { move }] of lists.entries()) {
+      if (move === undefined || move.stage === "draining") continue;
+      busy.add(move.member);
+      if (move.stage !== "copying") continue;
+      const batch = this.#batches.get(move.member) ?? { beganMs: nowMs, partitions: new Set<number>() };
+      this.#batches.set(move.member, batch);
+      batch.partitions.add(partition);
+    }
+    let slowest = Infinity;
+    for (const [member, { beganMs, partitions }] of this.#batches) {
+      if (busy.has(member)) continue;
+      this.#batches.delete(member);
+      // A canceled move says nothing about the speed.
+      const arrived = [...partitions].filter((each) => lists[each]?.replicas.includes(member) === true);
+      if (arrived.length > 0) slowest = Math.min(slowest, (1_000 * arrived.length) / (nowMs - beganMs));
+    }
+    if (slowest < Infinity) this.#bytesPerSecond = slowest * this.#partitionBytes();
+  }
+}

@@ -1,0 +1,104 @@
+/** Tests that moves neither wait nor read without need (ADR 107). All costs are counts or virtual time. */
+import * as core from "@kvorum/core";
+import { IS_NIGHTLY } from "@kvorum/testkit";
+import { expect, test } from "vitest";
+import type { CoreCode } from "../environment/core-code.ts";
+import { patch } from "../mutants/mutant.ts";
+import {
+  type WriteKind,
+  idleJoinSpeed,
+  rowsReadPerRowMoved,
+  slowedByWarmUp,
+  smallChangesMs,
+  writesWhileCopying,
+} from "./move-costs.fixture.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+const READS_MAX = 1.5;
+
+function smallChanges(code: CoreCode): string[] {
+  return Object.entries(smallChangesMs(code)).flatMap(([what, ms]) =>
+    ms < 1_000 ? [] : `${what} took ${ms} ms`,
+  );
+}
+
+function joinUnder(kind: WriteKind): (code: CoreCode) => string[] {
+  return (code) => {
+    const reads = rowsReadPerRowMoved(code, kind, 4_000);
+    return reads >= 1 && reads <= READS_MAX ? [] : [`${reads} rows read for each row moved`];
+  };
+}
+
+const underPlainWrites = joinUnder("plain");
+
+testPlanted([
+  {
+    bug: "a new member waits to be dialed",
+    problem: /join took/,
+    patches: [patch("cluster/peers/links.ts", "hasJoined && ", "false && ")],
+    run: smallChanges,
+  },
+  {
+    bug: "moves are planned only once a second",
+    problem: /took/,
+    patches: [patch("membership/moves/planner.ts", "this.#hasChanged = true;", "")],
+    run: smallChanges,
+  },
+  {
+    bug: "a draining member gets no writes",
+    problem: /rows read/,
+    patches: [
+      patch("cluster/topology/key-placement.ts", 'move.stage !== "joint"', 'move.stage === "copying"'),
+    ],
+    run: underPlainWrites,
+  },
+  {
+    bug: "large leaves are read although they differ only by writes in flight",
+    problem: /rows read/,
+    patches: [patch("repair/antientropy/exchange.ts", "atMs <= untilMs", "false")],
+    run: underPlainWrites,
+  },
+  {
+    bug: "a learner gets no writes from other regions",
+    problem: /rows read/,
+    patches: [patch("repair/hints/region-delivery.ts", "learner === self", "true")],
+    run: joinUnder("remote"),
+    isNightly: true,
+  },
+  {
+    bug: "a copying member gets no hints",
+    problem: /missed write/,
+    patches: [patch("repair/hints/hints.ts", "this.#isForLearner(target, page)", "false")],
+    run: writesWhileCopying,
+  },
+  {
+    bug: "a learner gets a write before any replica has stored it",
+    problem: /refused write/,
+    patches: [
+      patch(
+        "coordinator/write/replication.ts",
+        "this.#round = round;",
+        "this.#round = round; this.#sendLearner();",
+      ),
+    ],
+    run: writesWhileCopying,
+  },
+]);
+
+test("the requests of a warm-up do not count as client load", () => {
+  expect(slowedByWarmUp(core)).toBe(0);
+});
+
+if (IS_NIGHTLY) {
+  test("an idle join copies at least 0.8 times as fast as a recovery", () => {
+    expect(idleJoinSpeed(core)).toBeGreaterThanOrEqual(0.8);
+  });
+
+  test.each([
+    ["plain", 4_000],
+    ["conditional", 500],
+    ["merge", 500],
+  ] as const)("a join under %s writes reads few rows twice, with %i keys in a leaf", (kind, leafKeys) => {
+    expect(rowsReadPerRowMoved(core, kind, 16 * leafKeys)).toBeLessThanOrEqual(READS_MAX);
+  });
+}
