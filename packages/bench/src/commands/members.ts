@@ -1,7 +1,7 @@
 /** `npm run bench -- members` and `availability`: the real core in the simulator, in a large cluster and under single faults. */
 import type { Command } from "commander";
 import { AVAILABILITY_HEADS, availabilityRows } from "../members/availability.ts";
-import { memberRows } from "../members/growth.ts";
+import { memberRows, zoneLossRows } from "../members/growth.ts";
 import { OUTAGE_HEADS, outageRows } from "../faults/region-outages.ts";
 import { progress } from "../processes/progress.ts";
 import { markdownTable } from "../report/markdown.ts";
@@ -10,6 +10,7 @@ import { deliver, wholeNumber, type CommonFlags } from "./common-flags.ts";
 
 interface MembersFlags extends CommonFlags {
   readonly members?: number;
+  readonly zoneLoss?: true;
   readonly outages?: true;
   readonly write?: true;
 }
@@ -24,13 +25,16 @@ export function addMembers(program: Command): void {
     )
     .option(
       "--members <n>",
-      `initial number of members, rounded up to a multiple of 36 (default: ${MEMBERS.full})`,
+      `initial number of members, rounded up to a multiple of 36, or of 4 with --zone-loss (default: ${MEMBERS.full})`,
       wholeNumber,
     )
+    .option("--zone-loss", "instead, add a host to a single region and then destroy one of its zones")
     .action((_own: unknown, command: Command) => {
       const flags = command.optsWithGlobals<MembersFlags>();
       const { members = flags.quick === true ? MEMBERS.quick : MEMBERS.full } = flags;
-      print("members", ["what", "measured"], memberRows(members), flags);
+      if (flags.zoneLoss === true)
+        print("members", ["what", "measured", "CPU s so far", "peak MiB"], zoneLossRows(members), flags);
+      else print("members", ["what", "measured"], memberRows(members), flags);
     });
 }
 

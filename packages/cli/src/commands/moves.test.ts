@@ -34,7 +34,7 @@ test.each([
   const results: string[] = [];
   const last = await settled(
     poll,
-    async () => [{ kind: "remove-lost", members: ["pear"] }],
+    async () => [[{ kind: "remove-lost", members: ["pear"] }], []],
     pipe({ err: (text) => results.push(text) }),
     0,
   );

@@ -1,11 +1,22 @@
 /** `kvorum moves`: shows, waits for, pauses and resumes partition moves between members. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
+import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import type { AdviceRow } from "@kvorum/server/findings/advice";
+import type { Copy } from "@kvorum/server/findings/copies";
 import { adviceOnMoves } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
+import { askCopies } from "../client/copies.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
-import { isAboutNewcomers, isMoved, movesLine, movesText, obstacles, unfinished } from "../output/moves.ts";
+import {
+  copiesText,
+  isAboutNewcomers,
+  isMoved,
+  movesLine,
+  movesText,
+  obstacles,
+  unfinished,
+} from "../output/moves.ts";
 import { progressOf } from "../output/progress.ts";
 import { EXIT, type ExitCode } from "../shell/failure.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
@@ -13,7 +24,7 @@ import { printJson, type Terminal } from "../shell/terminal.ts";
 import { serversToAsk } from "./servers.ts";
 
 const POLL_INTERVAL_MS = 500;
-/** Fetch advice only at every fourth poll, because it takes a request to every member. */
+/** Fetch advice and speeds only at every fourth poll, because they take a request to every member. */
 const ADVICE_EVERY_POLLS = 4;
 /** For this many polls, a member that has no data yet and does not answer is assumed to be starting. */
 const STARTING_POLLS = 60;
@@ -40,12 +51,12 @@ export function addMoves(program: Command, terminal: Terminal, done: (code: Exit
           ? await ask(servers)
           : await settled(
               () => ask(servers),
-              () => adviceOnMoves(servers),
+              (pending) => Promise.all([adviceOnMoves(servers), askCopies(servers, pending)]),
               terminal,
             );
-      const advice = await adviceOnMoves(servers);
-      if (options.json === true) printJson(terminal, { ...value, advice });
-      else terminal.out(movesText(value, advice));
+      const [advice, copies] = await Promise.all([adviceOnMoves(servers), askCopies(servers, value)]);
+      if (options.json === true) printJson(terminal, { ...value, advice, copies });
+      else terminal.out(movesText(value, advice) + copiesText(copies));
       if (options.wait !== undefined && unfinished(advice).length > 0) done(EXIT.no);
     });
   for (const [name, verb, text] of [
@@ -80,7 +91,7 @@ async function joined(name: string, servers: readonly string[], terminal: Termin
 /** Polls until no partition moves any more. Shows progress, and prints the obstacles whenever they change. */
 export async function settled(
   poll: () => ReturnType<typeof ask>,
-  advise: () => Promise<readonly AdviceRow[]>,
+  survey: (moves: AdminAnswers["MOVES"]) => Promise<[readonly AdviceRow[], readonly Copy[]]>,
   terminal: Terminal,
   everyMs = POLL_INTERVAL_MS,
 ) {
@@ -88,14 +99,15 @@ export async function settled(
   const all = answer.value.replicas;
   const progress = await progressOf(terminal, all);
   let reported = "";
+  let copies: readonly Copy[] = [];
   try {
     for (let polls = 0; !isMoved(answer.value); polls++) {
-      progress.show(all - answer.value.replicas, movesLine(answer.value));
+      progress.show(all - answer.value.replicas, movesLine(answer.value, copies));
       if (polls % ADVICE_EVERY_POLLS === 0) {
         const moves = answer.value;
-        const advice = (await advise()).filter(
-          (each) => polls >= STARTING_POLLS || !isAboutNewcomers(each, moves),
-        );
+        const [advised, running] = await survey(moves);
+        copies = running;
+        const advice = advised.filter((each) => polls >= STARTING_POLLS || !isAboutNewcomers(each, moves));
         const text = obstacles(moves, advice).join("\n");
         const newLine = terminal.progress === null ? "" : "\n";
         if (text !== "" && text !== reported) terminal.err(`${newLine}${text}\n`);

@@ -3,10 +3,17 @@ import type { Command } from "commander";
 import { adviceOfEach } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
 import { isLoginFailure } from "../client/connection.ts";
-import { ADMIN_MS, noAnswer, queryEachMember, type MemberRow } from "../client/each-member.ts";
+import {
+  ADMIN_MS,
+  noAnswer,
+  queryEachMember,
+  type MemberResult,
+  type MemberRow,
+} from "../client/each-member.ts";
 import { askPlacement } from "../client/takeovers.ts";
 import { EXIT, Failure, type ExitCode } from "../shell/failure.ts";
 import type { Placement } from "@kvorum/server/findings/deciders";
+import { type Copy, copiesOf } from "@kvorum/server/findings/copies";
 import { findingsOf } from "@kvorum/server/findings/findings";
 import { serves, type Health, type ObservedMember, type StatusRow } from "@kvorum/server/findings/health";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
@@ -21,6 +28,7 @@ import { wrapped } from "../output/wrap.ts";
 /** A member's status, together with the raw JSON that it sent. */
 interface Answered extends ObservedMember {
   readonly raw: unknown;
+  readonly copies: readonly Copy[];
 }
 
 interface StatusOptions extends CommonOptions {
@@ -62,8 +70,12 @@ async function poll(options: StatusOptions, terminal: Terminal): Promise<StatusS
   });
   // Skip removed members: they stay in the list until the others know that they have stopped.
   const members = results.filter(({ member }) => member.state !== "left");
+  const moves = await pendingMoves(members);
   const seen = members.map(({ member, answer, error }): Answered => {
-    return { member, raw: answer?.raw ?? null, status: answer?.status ?? null, error };
+    if (answer === null) return { member, raw: null, status: null, copies: [], error };
+    const copies = copiesOf([{ member, status: answer.status }], moves);
+    const status = { ...answer.status, maintenance: { ...answer.status.maintenance, goals: copies } };
+    return { member, raw: answer.raw, status, copies, error };
   });
   const answering = seen.flatMap(({ member, status }) => (status === null ? [] : [member.resp]));
   // An isolated member may have missed changes, so the one with the latest topology is asked.
@@ -73,6 +85,14 @@ async function poll(options: StatusOptions, terminal: Terminal): Promise<StatusS
     adviceOfEach(answering),
   ]);
   return { seen, health: findingsOf(seen, placement, advice) };
+}
+
+/** Planning is costly in a large cluster, so the moves are fetched only while some run. Null if none do, or the request fails. */
+async function pendingMoves(results: readonly MemberResult<unknown>[]) {
+  const asked = results.find(({ answer }) => answer !== null)?.member;
+  if (asked === undefined || results.every(({ member }) => member.arriving === 0)) return null;
+  const reply = await askAdmin([asked.resp], ADMIN_MS, "MOVES").catch(() => null);
+  return reply?.value ?? null;
 }
 
 /** Ignores failed requests, because a silent member is reported elsewhere. */
@@ -115,6 +135,7 @@ function jsonOf(seen: readonly Answered[], { errors, warnings, next = [], refuse
     warnings,
     next,
     refused,
+    copies: seen.flatMap(({ copies }) => copies),
     members: seen.map(({ member, raw, error }) => ({
       id: member.id,
       name: member.name,

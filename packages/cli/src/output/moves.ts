@@ -1,6 +1,7 @@
 /** Formats the pending partition moves between members. */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { type AdviceRow, adviceText } from "@kvorum/server/findings/advice";
+import { type Copy, copyText, speedText } from "@kvorum/server/findings/copies";
 import { table } from "./table.ts";
 import { bytesText, durationText } from "@kvorum/server/findings/units";
 
@@ -50,6 +51,12 @@ export function movesText(moves: Moves, advice: readonly AdviceRow[] = []): stri
   return `${table(["member", "partitions", "target"], rows)}${sentences.join("\n")}\n`;
 }
 
+/** One line for each copy in progress, and their total if there are several. */
+export function copiesText(copies: readonly Copy[]): string {
+  const total = copies.length > 1 ? speedText(copies) : "";
+  return [...copies.map(copyText), ...(total === "" ? [] : [`total: ${total}`]), ""].join("\n");
+}
+
 /** Reasons why the moves are blocked, one sentence each. */
 export function obstacles({ isPaused, awaited }: Moves, advice: readonly AdviceRow[]): string[] {
   const found = isPaused ? ["Moves are paused. To resume: kvorum moves resume"] : [];
@@ -58,7 +65,8 @@ export function obstacles({ isPaused, awaited }: Moves, advice: readonly AdviceR
 }
 
 /** A one-line summary to show beside the progress bar. */
-export function movesLine({ bytes, isPaused, awaited }: Moves): string {
+export function movesLine({ bytes, isPaused, awaited }: Moves, copies: readonly Copy[]): string {
+  const speed = speedText(copies.filter(({ name }) => name === "move"));
   const waits = awaited.length === 0 ? "" : `; waiting for ${awaited.join(", ")}`;
-  return `${bytesText(bytes)} to copy${isPaused ? "; paused" : waits}`;
+  return `${bytesText(bytes)} to copy${speed === "" ? "" : ` (${speed})`}${isPaused ? "; paused" : waits}`;
 }

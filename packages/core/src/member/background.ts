@@ -163,7 +163,7 @@ function antiEntropyOf(
     isCatchingUp,
   };
   const log = new SyncLog({ self, topology, timers, handedOver });
-  const routine = { ...common, random, peers, log, isCatchingUp, isRecovering };
+  const routine = { ...common, random, peers, calls, hashTrees, log, isCatchingUp, isRecovering };
   const sync = new SyncScheduler({
     ...routine,
     isPaused: above.isOutdated,

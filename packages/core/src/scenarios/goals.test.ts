@@ -10,12 +10,13 @@ test("a recovery goal reports the replica that it is waiting for, and disappears
   cluster.at(3).storage.rows.clear();
   cluster.at(3).boot();
   cluster.run(2_000);
-  expect(maintenanceOf(cluster, 3)?.goals).toEqual([
+  expect(maintenanceOf(cluster, 3)?.goals).toMatchObject([
     {
       name: "recovery",
       partitions: 16,
       verified: 0,
       keys: 0,
+      remainingBytes: 0,
       awaited: ["member-2"],
       absent: ["member-2"],
     },
@@ -28,7 +29,7 @@ test("a recovery goal reports the replica that it is waiting for, and disappears
 test("a move reports that it is waiting for an unavailable replica, and does not repeat exchanges with the others", () => {
   const cluster = new TestCluster(4);
   expect(cluster.change(1, { kind: "remove", member: 4, state: "leaving" })).toBe("OK ");
-  while (maintenanceOf(cluster, 1)?.goals.length === 0) cluster.run(10);
+  while (maintenanceOf(cluster, 1)?.goals.length === 0) cluster.run(1);
   cluster.at(3).kill();
   cluster.run(4_000);
   const waiting = maintenanceOf(cluster, 1);

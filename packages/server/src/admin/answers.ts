@@ -180,6 +180,11 @@ const maintenance = z.object({
       partitions: number,
       verified: number,
       keys: number,
+      /** See `CopyEstimate` in core. Beta.2 does not send these. */
+      bytes: number.optional(),
+      bytesPerSecond: number.optional(),
+      remainingBytes: number.nullish(),
+      remainingMs: number.nullish(),
       awaited: list(text),
       absent: list(text),
     }),

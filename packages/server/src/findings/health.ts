@@ -1,6 +1,7 @@
 /** Finds problems in the status of all members, the most urgent first. */
 import type { AdminAnswers, MemberRow } from "../admin/answers.ts";
 import { clockErrors, clockWarnings, isClockRefusal } from "./clocks.ts";
+import { copyText } from "./copies.ts";
 import { groupedBy, levelOf } from "./member-groups.ts";
 import { readersOf } from "./readers.ts";
 import { bytesText, durationText } from "./units.ts";
@@ -293,7 +294,11 @@ function memberWarnings({ member: { name, arriving, leaving }, status }: Observe
     found.push(
       `${name} cannot purge tombstones (${waiting} pending, ${bytesText(waitingBytes)}) while waiting for ${awaited.join(", ")}; start any of those members that are down`,
     );
-  found.push(...goalsOf(name, status), ...notVerified(name, status), ...certificateEnd(name, status));
+  found.push(
+    ...status.maintenance.goals.map((goal) => copyText({ member: name, ...goal })),
+    ...notVerified(name, status),
+    ...certificateEnd(name, status),
+  );
   return found;
 }
 
@@ -304,15 +309,6 @@ function certificateEnd(name: string, { process: { certificate } }: StatusRow): 
   return [
     `the certificate of ${name} or its CA expires in ${durationText(leftMs)}; renew it on the machine that has ca.key (kvorum certs create --renew)`,
   ];
-}
-
-/** Reports the progress of a member's recovery, moves and handover, with the members that each waits for. */
-function goalsOf(name: string, { maintenance }: StatusRow): string[] {
-  return maintenance.goals.map(({ name: goal, partitions, verified, keys, awaited, absent }) => {
-    const working = awaited.length === 0 ? "" : `; syncing with ${awaited.join(", ")}`;
-    const waits = absent.length === 0 ? working : `; waiting for ${absent.join(", ")} to respond`;
-    return `${goal} on ${name}: ${keys} ${keys === 1 ? "key" : "keys"} copied, ${verified} of ${partitions} partitions verified${waits}`;
-  });
 }
 
 /** Warns of connected peers whose last in-sync verification is overdue. A peer that is down is already reported elsewhere. */

@@ -165,6 +165,26 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
     perGoal((goal) => goal.keys),
   ),
   gauge(
+    "kvorum_sync_goal_copied_bytes",
+    "Bytes transferred so far for the recovery, move or region handover.",
+    perGoal((goal) => goal.bytes),
+  ),
+  gauge(
+    "kvorum_sync_goal_bytes_per_second",
+    "Recent speed of the recovery, move or region handover.",
+    perGoal((goal) => goal.bytesPerSecond),
+  ),
+  gauge(
+    "kvorum_sync_goal_remaining_bytes",
+    "Estimated bytes left in the recovery, the current batch of moves, or the region handover.",
+    perGoal((goal) => goal.remainingBytes ?? NaN),
+  ),
+  gauge(
+    "kvorum_sync_goal_remaining_seconds",
+    "Estimated time left in the recovery, the current batch of moves, or the region handover.",
+    perGoal((goal) => (goal.remainingMs ?? NaN) / 1000),
+  ),
+  gauge(
     "kvorum_region_pending_keys",
     "Keys waiting to be replicated from this member to the region.",
     perRegion((region) => region.keys),

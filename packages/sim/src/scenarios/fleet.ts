@@ -206,12 +206,17 @@ export class Fleet {
     this.runUntil("moves resume", () => this.#viaMember.topology.isPaused !== true, 10);
   }
 
-  /** Abandons members as lost. */
+  /** Whether the member that takes the operator's commands reaches none of these, so that they can be declared lost. */
+  areSuspected(ids: readonly MemberId[]): boolean {
+    return !ids.some((id) => this.#viaMember.reachable(id));
+  }
+
+  /** Declares members lost, in one epoch. */
   giveUp(ids: readonly MemberId[]): void {
-    for (const member of ids) {
-      this.#viaMember.changeMembers({ kind: "remove", member, state: "lost" }, 5_000, () => undefined);
-      this.run(1);
-    }
+    this.runUntil("the loss is noticed", () => this.areSuspected(ids));
+    const changes = ids.map((member) => ({ kind: "remove", member, state: "lost" }) as const);
+    this.#viaMember.changeMembers({ kind: "several", changes }, 5_000, () => undefined);
+    this.run(1);
   }
 
   /** The number of replicas that are on members for which `isCounted` holds, in all regions. */

@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import type { CoreCode } from "../environment/core-code.ts";
 import { patch } from "../mutants/mutant.ts";
 import {
+  GrowingCluster,
   type WriteKind,
   idleJoinSpeed,
   rowsReadPerRowMoved,
@@ -87,6 +88,23 @@ testPlanted([
 
 test("the requests of a warm-up do not count as client load", () => {
   expect(slowedByWarmUp(core)).toBe(0);
+});
+
+test("a join and a recovery predict their size and their end within a third", () => {
+  const cluster = new GrowingCluster(core, { maxBackgroundBytesPerSec: 500_000 }, { partitions: 256 });
+  cluster.fill(1_000, (i) => `key-${i}`, 10_000);
+  cluster.sim.pass(6_000);
+  for (const kind of ["join", "recover"] as const) {
+    const predicted = { bytes: NaN, ms: NaN };
+    const tookMs = cluster[kind]((ms) => {
+      if (ms !== 5_000) return;
+      const [goal] = cluster.sim.member(4).process?.api?.status().maintenance.goals ?? [];
+      predicted.bytes = (goal?.bytes ?? NaN) + (goal?.remainingBytes ?? NaN);
+      predicted.ms = ms + (goal?.remainingMs ?? NaN);
+    });
+    expect(Math.abs(predicted.bytes / 5e6 - 1)).toBeLessThan(1 / 3);
+    expect(Math.abs(predicted.ms / tookMs - 1)).toBeLessThan(1 / 3);
+  }
 });
 
 if (IS_NIGHTLY) {

@@ -16,6 +16,7 @@ import { regionOf } from "../../algorithms/ring/regions.ts";
 import { decisionsToCopy } from "../../cluster/topology/handovers.ts";
 import { lostAmong } from "../../cluster/topology/lost-replicas.ts";
 import { type WantedRows, rowsNeededFrom } from "./acceptor-fetch.ts";
+import { type CopyEstimate, CopyProgress, type CopyProgressDeps } from "./copy-progress.ts";
 import type { ExchangeHandler, PlannedExchange } from "./exchange.ts";
 import type { ExchangeCounts } from "./range-sync.ts";
 import { LocalRoutine, RegionRoutine, type Routine, type RoutineDeps } from "./routine-exchanges.ts";
@@ -35,7 +36,7 @@ export interface SyncGoal {
 
 type Ended = (code: OutcomeCode) => void;
 
-export interface SyncSchedulerDeps extends RoutineDeps {
+export interface SyncSchedulerDeps extends RoutineDeps, CopyProgressDeps {
   /** Whether no exchange may start, because the directory may be an outdated copy. */
   readonly isPaused: () => boolean;
   readonly exchange: (planned: PlannedExchange, counts: ExchangeCounts, handler: ExchangeHandler) => void;
@@ -53,7 +54,7 @@ export interface ExchangeTotals extends ExchangeCounts {
 }
 
 /** The progress of a goal, as plain data. */
-export interface GoalStatus {
+export interface GoalStatus extends CopyEstimate {
   readonly name: SyncGoal["name"];
   readonly partitions: number;
   /** Partitions that wait for no member anymore. */
@@ -80,6 +81,7 @@ export class SyncScheduler extends Timer {
   readonly #deps: SyncSchedulerDeps;
   /** Each goal, with the number of keys that had been repaired when it began. */
   readonly #goals = new Map<SyncGoal, number>();
+  readonly #progress: CopyProgress;
   readonly #localRoutine: LocalRoutine;
   readonly #regionRoutine: RegionRoutine;
   readonly #workers: readonly ExchangeWorker[];
@@ -92,6 +94,8 @@ export class SyncScheduler extends Timer {
   constructor(deps: SyncSchedulerDeps) {
     super();
     this.#deps = deps;
+    const awaited = (): PeersByPartition[] => [...this.#goals.keys()].map((goal) => goal.awaited());
+    this.#progress = new CopyProgress(deps, awaited, () => this.#totals.values());
     const onDue = (): void => this.#wake(0);
     this.#localRoutine = new LocalRoutine(deps, onDue);
     this.#regionRoutine = new RegionRoutine(deps, onDue);
@@ -114,6 +118,7 @@ export class SyncScheduler extends Timer {
   /** Works for a goal until it is released. Calling this again for the same goal changes nothing. */
   require(goal: SyncGoal): void {
     if (!this.#goals.has(goal)) this.#goals.set(goal, this.#repaired);
+    this.#progress.start();
     this.#wake(POLL_MS);
   }
 
@@ -164,6 +169,7 @@ export class SyncScheduler extends Timer {
         partitions: awaited.size,
         verified: [...awaited.values()].filter(({ length }) => length === 0).length,
         keys: this.#repaired - repairedBefore,
+        ...this.#progress.estimate(awaited),
         awaited: members.map(nameOf),
         absent: members.filter((peer) => !peers.linked(peer)).map(nameOf),
       };

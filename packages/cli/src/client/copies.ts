@@ -1,0 +1,14 @@
+/** Collects the progress of the recoveries, moves and handovers of all members. */
+import type { AdminAnswers } from "@kvorum/server/admin-answers";
+import { type Copy, copiesOf } from "@kvorum/server/findings/copies";
+import { askAdmin } from "./ask.ts";
+import { ADMIN_MS, queryEachMember } from "./each-member.ts";
+
+/** Members that do not answer are skipped. */
+export async function askCopies(servers: readonly string[], moves: AdminAnswers["MOVES"]): Promise<Copy[]> {
+  const results = await queryEachMember(servers, (server) => askAdmin([server], ADMIN_MS, "STATUS"));
+  return copiesOf(
+    results.map(({ member, answer }) => ({ member, status: answer?.value ?? null })),
+    moves,
+  );
+}
