@@ -8,15 +8,19 @@ import { gzipSync } from "node:zlib";
 const EXTERNAL = ["rocksdb-native", "@node-rs/crc32", "lua-redis-wasm", "@aws-sdk/client-s3"];
 
 /**
- * Bundles the command (`cli.js`) and a member's script (`main.js`) into packages/cli/dist/bundle. Node needs four times as long to
- * load their modules one by one (ADR 88). Nothing is minified, so stack traces keep their names.
+ * Bundles the command (`cli.js`) and a member's scripts (`main.js`, `bulk-thread.js`) into packages/cli/dist/bundle. Node needs four
+ * times as long to load their modules one by one (ADR 88). Nothing is minified, so stack traces keep their names.
  * @param {string} root
  */
 export async function bundleCommand(root) {
   const target = join(root, "packages", "cli", "dist", "bundle");
   const { outputFiles } = await build({
     absWorkingDir: root,
-    entryPoints: { cli: "packages/cli/dist/main.js", main: "packages/server/dist/main.js" },
+    entryPoints: {
+      cli: "packages/cli/dist/main.js",
+      main: "packages/server/dist/main.js",
+      "bulk-thread": "packages/server/dist/bulk-thread.js",
+    },
     outdir: target,
     platform: "node",
     format: "esm",

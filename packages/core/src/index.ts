@@ -243,3 +243,5 @@ export { TOY_PROGRAMS, toyChange } from "./ports/toy-programs.ts";
 export { fingerprintOf } from "./algorithms/version/fingerprint.ts";
 export { isTokenOfJoin, tagOfToken } from "./algorithms/version/context-token.ts";
 export type { UserListHost } from "./access/user-list.ts";
+export type { BulkWorker, CheckpointRead, PackedPage, UncheckedRows } from "./ports/bulk-worker.ts";
+export { MemoryBulkWorker } from "./repair/streaming/memory-worker.ts";

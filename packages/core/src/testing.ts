@@ -39,3 +39,5 @@ export { archiveOf, written } from "./backup/archive.fixture.ts";
 export { forgedHandshake } from "./cluster/peers/intruder.fixture.ts";
 /** Exports for the simulator's check that a power failure breaks no promise of a message. */
 export { type DiskCheck, DurableState, MessagePromises } from "./scenarios/message-promises.fixture.ts";
+/** Exports for the planted bugs of streaming. */
+export { streamingProblems } from "./repair/streaming/interleavings.fixture.ts";

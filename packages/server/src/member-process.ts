@@ -43,6 +43,8 @@ import { SpaceReclaimer } from "./storage/space-reclaimer.ts";
 import { NameLookup } from "./transport/name-lookup.ts";
 import { TCP_LIMITS, TcpTransport } from "./transport/tcp-transport.ts";
 import { IterationScheduler } from "./transport/iteration-scheduler.ts";
+import { bulkThreadEntry } from "./member-entry.ts";
+import { ThreadWorker } from "./storage/thread-worker.ts";
 
 export interface RunningMember {
   /** Reasons why some keys cannot be read or written through this member, one sentence each. Empty if all keys are available. */
@@ -96,7 +98,11 @@ export async function startMember(
   }
 }
 
-async function open(config: MemberConfig, log: Log, iteration: IterationScheduler): Promise<OpenedStorage> {
+async function open(
+  config: MemberConfig,
+  log: Log,
+  iteration: IterationScheduler,
+): Promise<StartDeps["opened"]> {
   const opened = await openStorage({
     dir: config.dir,
     cluster: config.topology.cluster,
@@ -108,14 +114,23 @@ async function open(config: MemberConfig, log: Log, iteration: IterationSchedule
     onInput: () => iteration.arm(),
   });
   if (opened.kind === "refused") throw new StartRefusal(opened.code, opened.text);
-  return opened;
+  const { engine } = opened;
+  const onAnswered = (): void => iteration.arm();
+  const bulkWorker = new ThreadWorker({
+    script: bulkThreadEntry,
+    dir: config.dir,
+    engine,
+    events: log,
+    onAnswered,
+  });
+  return { ...opened, bulkWorker, close: () => bulkWorker.close().then(opened.close) };
 }
 
 interface StartDeps {
   readonly config: MemberConfig;
   readonly log: Log;
   readonly iteration: IterationScheduler;
-  readonly opened: OpenedStorage;
+  readonly opened: OpenedStorage & { readonly bulkWorker: ThreadWorker };
   readonly credentials: Credentials;
   readonly isStopRequested: () => boolean;
 }
@@ -176,6 +191,7 @@ async function assemble(deps: StartDeps): Promise<RunningMember> {
     random: new SystemRandom(),
     programs,
     storage,
+    bulkWorker: opened.bulkWorker,
     transport,
     events: log,
     freeDiskBytes: () => reserve.freeBytes,

@@ -103,6 +103,8 @@ const PAGE_MS = 50;
 const COPYING_GRANT_BYTES = 4_096;
 /** An operation of a move takes at least this much of the allowance: small or equal records cost much CPU for few bytes. */
 const MOVE_OPERATION_BYTES = 32 * 1024;
+/** Streaming gets this multiple of the allowance for copying, because a streamed byte costs the event loop that much less. */
+const STREAM_SPEEDUP = 4;
 /** The lowest-priority waiting work class gets one grant out of this many, so that it never starves. */
 const FAIRNESS_INTERVAL = 16;
 
@@ -225,9 +227,20 @@ export class Budget extends Timer {
 
   /** Charges the bytes of an operation once their number is known, and further `operations` if it was a page of many rows. */
   charge(workClass: WorkClass, bytes: number, operations = 0): void {
+    const cost = workClass === "moves" ? Math.max(bytes, (1 + operations) * MOVE_OPERATION_BYTES) : bytes;
+    this.#charge(workClass, bytes, operations, cost);
+  }
+
+  /** Charges a streamed page by its size alone. */
+  chargeStreamed(workClass: WorkClass, bytes: number): void {
+    const cost = bytes / Math.min(STREAM_SPEEDUP, this.#bytesRateMax / this.#copyingRate);
+    this.#charge(workClass, bytes, bytes / MOVE_OPERATION_BYTES, cost);
+  }
+
+  /** `cost` is the number of bytes that copying takes from its allowance. */
+  #charge(workClass: WorkClass, bytes: number, operations: number, cost: number): void {
     const account = this.#accounts[workClass];
     account.bytes += bytes;
-    const cost = workClass === "moves" ? Math.max(bytes, (1 + operations) * MOVE_OPERATION_BYTES) : bytes;
     // Copying draws on the budget only while its allowance is used up.
     if (COPYING.includes(workClass) && this.#copyingBytes > -this.#copyingBurst) this.#copyingBytes -= cost;
     else this.#spend(account, operations, bytes);

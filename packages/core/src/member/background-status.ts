@@ -37,7 +37,7 @@ export interface ExchangeStatus extends Readonly<ExchangeTotals> {
 
 /** The backlog for another region, and the exchanges that this member has started with it. */
 interface RegionStatus
-  extends RegionBacklogStatus, Pick<ExchangeTotals, "exchanges" | "different" | "repaired"> {
+  extends RegionBacklogStatus, Pick<ExchangeTotals, "exchanges" | "different" | "repaired" | "streamed"> {
   readonly exchangedBytes: number;
 }
 
@@ -75,10 +75,10 @@ export function maintenanceStatus(view: BackgroundView): MaintenanceStatus {
   const backlogs = regions.status();
   const others = otherRegions(topology).flatMap((region) => {
     const backlog = backlogs.find(({ name }) => name === region.name);
-    const { exchanges: count, different, repaired, bytes } = sync.totalsOf(region);
+    const { exchanges: count, different, repaired, streamed, bytes } = sync.totalsOf(region);
     return backlog === undefined
       ? []
-      : [{ ...backlog, exchanges: count, different, repaired, exchangedBytes: bytes }];
+      : [{ ...backlog, exchanges: count, different, repaired, streamed, exchangedBytes: bytes }];
   });
   return {
     slotsUnknown: hashTrees.unknown,

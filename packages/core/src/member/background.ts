@@ -7,7 +7,6 @@ import { UserList } from "../access/user-list.ts";
 import { copyAcceptors } from "../repair/antientropy/acceptor-fetch.ts";
 import { Exchange } from "../repair/antientropy/exchange.ts";
 import { ActorFloor } from "../repair/antientropy/actor-floor.ts";
-import type { SharingDeps } from "../repair/antientropy/shared-partitions.ts";
 import { SyncLog } from "../repair/antientropy/sync-log.ts";
 import { SyncScheduler, type SyncSchedulerDeps } from "../repair/antientropy/sync-scheduler.ts";
 import { reportsOver } from "../replication/calls/reports.ts";
@@ -38,6 +37,8 @@ import { RestoreCheck } from "../membership/recovery/restore-check.ts";
 import { Scrub } from "../repair/hashtree/scrub.ts";
 import { CALLS } from "./call-list.ts";
 import type { Coordination } from "./coordination-deps.ts";
+import { StreamReceiver, NO_STREAMING } from "../repair/streaming/stream-receiver.ts";
+import { StreamSender, type StreamSenderDeps } from "../repair/streaming/stream-sender.ts";
 
 export type Background = ReturnType<typeof backgroundOf>;
 
@@ -58,6 +59,7 @@ export function backgroundOf(
   const { log, sync, handedOver, sharing } = antiEntropyOf(coordination, hashTrees, arrivals, {
     actorFloor,
     isOutdated: (): boolean => recovery.mayBeOutdated,
+    directoryId: () => links.remembered().directoryId,
     epochOf: (peer) => links.epochOf(peer),
     copyGcHistory: (peer, ended): void => copyGcHistory(calls, gcServer, peer, ended),
   });
@@ -141,7 +143,7 @@ function antiEntropyOf(
   coordination: Coordination,
   hashTrees: HashTrees,
   arrivals: Arrivals,
-  above: Pick<SharingDeps, "isOutdated"> &
+  above: Pick<StreamSenderDeps, "isOutdated" | "directoryId"> &
     Pick<SyncSchedulerDeps, "epochOf" | "copyGcHistory"> & { readonly actorFloor: ActorFloor },
 ) {
   const { self, topology, limits, timers, clock, random, calls, peers, budget } = coordination;
@@ -161,13 +163,19 @@ function antiEntropyOf(
     hashTrees,
     isCatchingUp,
   };
+  const { issuer, bulkWorker } = coordination;
+  const streamSender = new StreamSender({ ...sharing, bulkWorker, directoryId: above.directoryId });
+  const streaming =
+    bulkWorker === undefined
+      ? NO_STREAMING
+      : new StreamReceiver({ ...sharing, calls, issuer, bulkWorker, isRecovering });
   const log = new SyncLog({ self, topology, timers, handedOver });
   const routine = { ...common, random, peers, log, isCatchingUp, isRecovering };
   const sync = new SyncScheduler({
     ...routine,
     isPaused: above.isOutdated,
     exchange: (planned, counts, handler) =>
-      new Exchange({ ...sharing, calls }, planned, counts, handler).start(),
+      new Exchange({ ...sharing, calls, streaming }, planned, counts, handler).start(),
     epochOf: above.epochOf,
     copyAcceptors: copyAcceptors.bind(null, {
       ...common,
@@ -179,7 +187,7 @@ function antiEntropyOf(
     }),
     copyGcHistory: above.copyGcHistory,
   });
-  return { log, sync, handedOver, sharing };
+  return { log, sync, handedOver, sharing: { ...sharing, streamSender } };
 }
 
 function tombstoneGcOf(

@@ -19,12 +19,14 @@ import { fencePeers } from "../membership/recovery/region-fence.ts";
 import { storeRecords } from "../repair/pages/merge-page.ts";
 import { proposeTopology } from "../membership/voting/topology-proposer.ts";
 import { voteOnTopology } from "../membership/voting/voter.ts";
+import { streamRecords } from "../repair/streaming/stream-sender.ts";
 
 export const CALLS = [
   partitionDigests,
   slotDigests,
   childDigests,
   compareRecords,
+  streamRecords,
   fetchAcceptors,
   gcPrepare,
   purge,

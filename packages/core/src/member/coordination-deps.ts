@@ -62,6 +62,7 @@ export interface Coordination extends CoordinatorDeps {
   readonly acceptors: AcceptorStore;
   /** The directory was empty when this member started. */
   readonly isNewDirectory: boolean;
+  readonly bulkWorker: MemberDeps["bulkWorker"];
   readonly freeDiskBytes: () => number;
 }
 
@@ -162,7 +163,8 @@ export function coordinationOf(shared: SharedDeps): Coordination {
     writable: (mayUseReserve) => admission.writable(mayUseReserve),
     storable,
   };
-  return { ...deps, hints, regions, acceptors, isNewDirectory: memory.isEmpty, freeDiskBytes };
+  const { bulkWorker } = shared.deps;
+  return { ...deps, bulkWorker, hints, regions, acceptors, isNewDirectory: memory.isEmpty, freeDiskBytes };
 }
 
 /** Hash of the cluster's name. It identifies the cluster in context tokens and seeds the record digests. */

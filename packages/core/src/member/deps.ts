@@ -12,6 +12,7 @@ import type { SlotRange } from "../algorithms/ring/placement.ts";
 import type { LiveTopology } from "../cluster/topology/live-topology.ts";
 import type { Start } from "../storage/start-history.ts";
 import type { DirectoryState } from "../storage/metadata-store.ts";
+import type { BulkWorker } from "../ports/bulk-worker.ts";
 
 export interface MemberDeps {
   readonly self: MemberId;
@@ -22,6 +23,8 @@ export interface MemberDeps {
   readonly random: Random;
   readonly programs: Programs;
   readonly storage: Storage;
+  /** Without a worker, the member copies all records through exchanges. */
+  readonly bulkWorker?: BulkWorker | undefined;
   readonly transport: Transport;
   readonly events: Events;
   /** The clocks and directory IDs that were loaded from storage (`loadDirectoryState`). */

@@ -90,6 +90,10 @@ export interface Limits extends LimitSettings, DerivedLimits {
   readonly leafKeysMax: number;
   /** The log of changes to the hash trees grows at least to this size before a checkpoint. The log is replayed at startup. */
   readonly treeLogBytes: number;
+  /** A batch of slots is streamed if the member lacks at least this many of its records. Fewer are not worth a checkpoint. */
+  readonly streamKeysMin: number;
+  /** Size of a streamed page. Its receiver passes it to the engine in one event-loop iteration. */
+  readonly streamPageBytes: number;
 
   /** Maximum number of read repairs that a member runs at a time; 0 turns read repair off. */
   readonly readRepairsMax: number;
@@ -163,6 +167,8 @@ export const DEFAULT_LIMITS: Limits = {
 
   leafKeysMax: 4_096,
   treeLogBytes: 32 * 1024 * 1024,
+  streamKeysMin: 1_000,
+  streamPageBytes: 256 * 1024,
 
   readRepairsMax: 64,
   backgroundOpsMin: 200,

@@ -106,6 +106,12 @@ export interface Storage {
   ): void;
   /** Removes `from <= key < to`, in order with appends, durably (`fsync`). */
   deleteRange(from: Bytes, to: Bytes, handler: StorageHandler, tag: number): void;
+  /**
+   * Writes rows directly to the engine, bypassing the journal. Later reads see them, but a crash may lose any of them until a later
+   * `flush` has completed. `keys` is sorted and not empty, and no key has a row or an append that the engine has yet to apply.
+   * Absent if the storage has no engine, as in some tests.
+   */
+  ingest?(keys: readonly Bytes[], values: readonly Bytes[], ended: () => void): void;
   /** Completes when everything appended before is in the engine's own durable files. */
   flush(handler: StorageHandler, tag: number): void;
   /**

@@ -96,6 +96,7 @@ export class TestMember {
       random: new Prng(this.id + 100 * this.#boots++),
       programs: TOY_PROGRAMS,
       storage: this.storage,
+      bulkWorker: this.storage.newBulkWorker(),
       transport: cluster.transportOf(this),
       events,
       freeDiskBytes: () => this.freeBytes,

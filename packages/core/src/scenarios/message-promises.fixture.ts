@@ -151,6 +151,7 @@ const CALLS_WITHOUT_PROMISES = new Set([
   "SlotDigests",
   "ChildDigests",
   "CompareRecords",
+  "StreamRecords",
   "FetchAcceptors",
   "ListConflicts",
   "ReadRecords",

@@ -214,6 +214,7 @@ export class Transcript {
         maxFallbacks: members > 3 && !options.has("regions") ? 2 : 0,
         hintsMax: isOn("hints") ? DEFAULT_LIMITS.hintsMax : 0,
         ...(isOn("gc") ? { recordAgeMsMax: 2_000 } : {}),
+        ...(isOn("streaming") ? { streamKeysMin: 1 } : {}),
         repairIntervalMs: isOn("exchanges") ? 4_000 : DAY_MS,
         // Disable the caches unless asked, so that records are read from disk and corruption is found.
         ...(isOn("cache") ? {} : { valueCacheBytesMax: 0, contextCacheEntriesMax: 1 }),

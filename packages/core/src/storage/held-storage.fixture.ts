@@ -5,6 +5,8 @@ import { type Bytes, copyBytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { Durability, Storage, StorageSizes, StorageHandler, Row, Trailer } from "../ports/storage.ts";
 import { HeldTail } from "./held-tail.fixture.ts";
+import type { BulkWorker } from "../ports/bulk-worker.ts";
+import { MemoryBulkWorker } from "../repair/streaming/memory-worker.ts";
 
 interface Append {
   readonly key: string;
@@ -112,6 +114,19 @@ export class HeldStorage implements Storage {
     const [key, end] = [latin1Decode(from), latin1Decode(to)];
     this.#endBatch();
     this.#appends.push({ key, to: end, value: null, durability: "fsync", handler, tag });
+  }
+
+  ingest(keys: readonly Bytes[], values: readonly Bytes[], ended: () => void): void {
+    for (const [i, key] of keys.entries()) this.rows.set(latin1Decode(key), copyBytes(values[i] ?? key));
+    this.#answers.push(ended);
+  }
+
+  /** Returns a worker whose checkpoints have all completed appends, and whose jobs `pump` answers. */
+  newBulkWorker(): BulkWorker {
+    return new MemoryBulkWorker(
+      () => [...this.rows].map(([key, value]) => [latin1Encode(key), value]),
+      (_operation, _bytes, deliver) => void this.#answers.push(deliver),
+    );
   }
 
   flush(handler: StorageHandler, tag: number): void {

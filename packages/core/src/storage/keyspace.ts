@@ -18,7 +18,7 @@
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
-import { type Bytes } from "../base/bytes.ts";
+import { type Bytes, compareBytes } from "../base/bytes.ts";
 import { hash32 } from "../base/hash.ts";
 import { latin1Encode } from "../base/utf8.ts";
 import type { MemberId } from "../model/member.ts";
@@ -156,6 +156,10 @@ export function parseConflictKey(storageKey: Bytes): ConflictPosition | null {
 export interface KeySpace {
   readonly from: Bytes;
   readonly to: Bytes;
+}
+
+export function overlaps(one: KeySpace, other: KeySpace): boolean {
+  return compareBytes(one.from, other.to) < 0 && compareBytes(other.from, one.to) < 0;
 }
 
 /** The key range of the conflict ledger. */

@@ -8,7 +8,7 @@ import { SLOTS } from "../algorithms/ring/slot.ts";
 import { slotOfRecordKey } from "./keyspace.ts";
 
 export class SlotSalts {
-  readonly #salts = new Uint16Array(SLOTS);
+  readonly #salts = new Uint32Array(SLOTS);
 
   /** The salted hash under which a key is cached. `hash` is `keyHash(storageKey)`. */
   hashOf(storageKey: Bytes, hash: number): number {

@@ -2,6 +2,7 @@
 import { readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { PROCESS_DIR } from "../config/processes.ts";
+import { CHECKPOINT_DIR } from "../storage/checkpoint.ts";
 
 const EVERY_MS = 10_000;
 
@@ -45,7 +46,8 @@ async function sizeOf(dir: string): Promise<number> {
   let bytes = 0;
   for (const entry of await readdir(dir, { withFileTypes: true })) {
     const path = join(dir, entry.name);
-    if (PROCESS_DIR.test(entry.name)) continue;
+    // The files of a checkpoint are hard links to those of the engine.
+    if (PROCESS_DIR.test(entry.name) || entry.name === CHECKPOINT_DIR) continue;
     if (entry.isDirectory()) bytes += await sizeOf(path).catch(absent);
     else if (entry.isFile()) bytes += await blocksOf(path).catch(absent);
   }

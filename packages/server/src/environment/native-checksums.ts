@@ -2,7 +2,7 @@
  * Gives core a hardware-accelerated CRC-32C for large inputs. If the library has no build for this platform, core keeps
  * using JavaScript.
  */
-import { useNativeChecksum } from "@kvorum/core";
+import { useNativeChecksum } from "@kvorum/core/bulk";
 
 export async function loadNativeChecksums(): Promise<void> {
   try {

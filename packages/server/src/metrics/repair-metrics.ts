@@ -124,6 +124,12 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
     "Keys repaired during anti-entropy with the peer.",
     perPeer((peer) => peer.repaired),
   ),
+  counter(
+    "kvorum_streamed_keys_total",
+    "Keys that recoveries, moves and new regions have loaded in bulk at this member, instead of one by one.",
+    ({ maintenance }) =>
+      [...maintenance.exchanges, ...maintenance.regions].reduce((sum, { streamed }) => sum + streamed, 0),
+  ),
   gauge(
     "kvorum_anti_entropy_verification_age_seconds",
     "Time since a partition was last verified as in sync with the peer. Reports the maximum across partitions.",

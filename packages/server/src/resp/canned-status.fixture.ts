@@ -11,6 +11,7 @@ const TEST_EXCHANGE: MemberStatus["maintenance"]["exchanges"][number] = {
   exchanges: 9,
   different: 5,
   repaired: 4,
+  streamed: 3,
   bytes: 2_000,
   lastCode: "OK",
 };
@@ -37,6 +38,7 @@ const TEST_REGION: MemberStatus["maintenance"]["regions"][number] = {
   exchanges: 2,
   different: 1,
   repaired: 1,
+  streamed: 0,
   exchangedBytes: 700,
 };
 

@@ -13,15 +13,18 @@ const NICE_INCREMENT = 10;
 /** Returns the number of compaction threads found. On systems without `/proc/self/task`, returns 0 and changes nothing. */
 export function lowerCompactionPriority(): number {
   const threads = compactingThreads();
-  const nice = Math.min(constants.priority.PRIORITY_LOW, getPriority() + NICE_INCREMENT);
-  for (const thread of threads) {
-    try {
-      setPriority(thread, nice);
-    } catch {
-      // Best effort: the thread has exited, or a system policy forbids the change.
-    }
-  }
+  for (const thread of threads) lowerThreadPriority(thread);
   return threads.length;
+}
+
+/** Gives a thread, by default the calling one, the priority of compactions. Does nothing except on Linux. */
+export function lowerThreadPriority(thread = 0): void {
+  if (process.platform !== "linux") return;
+  try {
+    setPriority(thread, Math.min(constants.priority.PRIORITY_LOW, getPriority() + NICE_INCREMENT));
+  } catch {
+    // Best effort: the thread has exited, or a system policy forbids the change.
+  }
 }
 
 function compactingThreads(): number[] {

@@ -1,6 +1,6 @@
 /**
- * Makes a second RocksDB database that shares the table files of the first through hard links, and leaves some of them out. The
- * library offers neither checkpoints nor the deletion of files, so this appends to the copy's MANIFEST, whose format is stable:
+ * Makes a second RocksDB database that shares the table files of the first through hard links, and can leave some of them out.
+ * The library offers neither checkpoints nor the deletion of files, so this appends to the copy's MANIFEST, whose format is stable:
  * https://github.com/facebook/rocksdb/wiki/MANIFEST and .../wiki/Write-Ahead-Log-File-Format.
  */
 import {
@@ -11,10 +11,12 @@ import {
   mkdirSync,
   readFileSync,
   readdirSync,
+  rmSync,
   statSync,
 } from "node:fs";
 import { join } from "node:path";
-import { type Bytes, crc32c, successorOf } from "@kvorum/core";
+import type { Bytes } from "@kvorum/core";
+import { crc32c, successorOf } from "@kvorum/core/bulk";
 import type RocksDB from "rocksdb-native";
 
 export interface KeyRange {
@@ -50,12 +52,7 @@ export async function linkWithout(
   to: string,
   numbers: ReadonlySet<number>,
 ): Promise<KeyRange[]> {
-  mkdirSync(to);
-  const manifest = readFileSync(join(from, "CURRENT"), "latin1").trim();
-  // A compaction may replace files meanwhile. Those that the copied MANIFEST names exist just before or just after the copy.
-  linkTables(from, to);
-  for (const name of ["CURRENT", manifest]) copyFileSync(join(from, name), join(to, name));
-  linkTables(from, to);
+  const manifest = linkDatabase(from, to);
   const copy = new Library(to, { readOnly: true, maxOpenFiles: 64, skipStatsUpdateOnOpen: true });
   const listed = await copy.getProperty("rocksdb.sstables");
   await copy.close();
@@ -65,10 +62,25 @@ export async function linkWithout(
   return files;
 }
 
+/**
+ * Makes the directory `to` a database with the flushed rows of the open database `from`, and returns the name of its MANIFEST. Links
+ * from an earlier call are reused, because a large engine has tens of thousands of files, of which few change.
+ */
+export function linkDatabase(from: string, to: string): string {
+  mkdirSync(to, { recursive: true });
+  const current = new Set(readdirSync(from));
+  for (const name of readdirSync(to)) if (!current.has(name)) rmSync(join(to, name));
+  const manifest = readFileSync(join(from, "CURRENT"), "latin1").trim();
+  // A compaction may replace files meanwhile. Those that the copied MANIFEST names exist just before or just after the copy.
+  linkTables(from, to);
+  for (const name of ["CURRENT", manifest]) copyFileSync(join(from, name), join(to, name));
+  linkTables(from, to);
+  return manifest;
+}
+
 function linkTables(from: string, to: string): void {
-  for (const name of readdirSync(from).filter(
-    (each) => each.endsWith(".sst") && !existsSync(join(to, each)),
-  )) {
+  const linked = new Set(readdirSync(to));
+  for (const name of readdirSync(from).filter((each) => each.endsWith(".sst") && !linked.has(each))) {
     try {
       linkSync(join(from, name), join(to, name));
     } catch (error) {

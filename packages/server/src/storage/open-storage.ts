@@ -5,6 +5,7 @@
  *     DIR/identity, DIR/journal-*.log   the journal
  *     DIR/spare-*.log                   the journal's next segments
  *     DIR/engine/                       RocksDB
+ *     DIR/engine-checkpoint/            hard links to the table files of RocksDB, while the member streams to a peer
  *     DIR/engine-gaps                   marker: after a power cut, the engine may lack writes older than its newest
  *     DIR/ballast                       space that a start on a full disk frees
  *     DIR/copy-marker                   marker that distinguishes the original directory from a copy
@@ -44,6 +45,7 @@ import {
 } from "./copy-marker.ts";
 import { openRocksEngine, type RocksEngine } from "./rocks-engine.ts";
 import { staggerOf } from "./stagger.ts";
+import { removeCheckpoint, CHECKPOINT_DIR } from "./checkpoint.ts";
 
 const GAPS_FILE = "engine-gaps";
 /**
@@ -51,6 +53,7 @@ const GAPS_FILE = "engine-gaps";
  */
 const UNCLAIMED = new Set([
   "engine",
+  CHECKPOINT_DIR,
   `${IDENTITY_FILE}.tmp`,
   BALLAST_FILE,
   COPY_MARKER_FILE,
@@ -145,6 +148,7 @@ async function tryOpen(options: OpenStorageOptions): Promise<OpenedStorage | Ref
     onCorruption,
   });
   if ("code" in engine) return { kind: "refused", ...engine };
+  removeCheckpoint(realDir);
   await removeOldLogs(path);
   const files = new NodeFiles(realDir, onInput);
   const closeComponents = async () => {

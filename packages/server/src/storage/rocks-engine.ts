@@ -194,6 +194,11 @@ export class RocksEngine implements Engine {
     return this.#scheduler.occupy(this.#db.compactRange(from, to));
   }
 
+  /** Runs one read less at a time until `work`, which uses the same thread pool, has ended. */
+  leaveThreadTo(work: Promise<void>): Promise<void> {
+    return this.#scheduler.occupy(work);
+  }
+
   /** Closes the database. Call only after all writes and flushes have been answered. Reads may remain unanswered. */
   async close(): Promise<void> {
     this.#deletions.stop();
@@ -258,8 +263,8 @@ export class RocksEngine implements Engine {
           deleted++;
           this.#writer.tryDelete(key);
         } else if (isRange) this.#writer.tryDeleteRange(key, value);
-        // Pass a pooled copy of the key: native code would move each small key out of V8's heap into an allocation of its own.
-        else this.#writer.tryPut(transientCopy(key), value);
+        // Native code would move each small key out of V8's heap into an allocation of its own, unless it is part of a larger buffer.
+        else this.#writer.tryPut(key.byteOffset > 0 ? key : transientCopy(key), value);
       }
     }
     const answer = (error: EngineError | null) => {

@@ -15,6 +15,8 @@ export interface PageRequest {
   readonly to: Bytes;
   readonly rowsMax: number;
   readonly bytesMax: number;
+  /** The size of the first part, for a caller that knows how large the rows are. */
+  readonly firstRows?: number;
 }
 
 export type PageAnswer = (error: Error | null, keys: Bytes[], values: Bytes[], more: boolean) => void;
@@ -70,10 +72,10 @@ class Page {
 
   /** Number of rows to request next: one more than the page can take, to learn whether more rows follow. */
   #partRows(): number {
-    const { rowsMax, bytesMax } = this.#request;
+    const { rowsMax, bytesMax, firstRows = FIRST_ROWS } = this.#request;
     const count = this.#keys.length;
     const left = Math.max(1, rowsMax - count + 1);
-    if (count === 0) return Math.min(left, FIRST_ROWS);
+    if (count === 0) return Math.min(left, firstRows);
     const rowBytes = Math.max(1, this.#bytes / count);
     const fitting = Math.ceil(Math.max(0, bytesMax - this.#bytes) / rowBytes) + 1;
     return Math.min(left, fitting, PART_ROWS_MAX);

@@ -54,6 +54,7 @@ declare module "rocksdb-native" {
       readonly bytesPerSync?: number;
       readonly maxOpenFiles?: number;
       readonly tableCacheIndexAndFilterBlocks?: boolean;
+      readonly blockCache?: boolean;
       readonly skipStatsUpdateOnOpen?: boolean;
       readonly writeBufferSize?: number;
       readonly maxWriteBufferNumber?: number;

@@ -4,6 +4,8 @@
  * call, and differences cost in proportion to their number. The descent is depth-first and waits for the repairs, so its memory
  * does not depend on how much differs.
  *
+ * In a recovery or a move, slots of which this member has little are first streamed (`repair/streaming`), and then compared again.
+ *
  * A partition is *in sync* when, for each of its keys, the two members were equal or were made equal at some moment since the
  * exchange began. Concurrent writes do not prevent that. Each partition is reported as soon as it is in sync.
  */
@@ -40,6 +42,22 @@ import {
 
 export interface ExchangeDeps extends RangeSyncDeps {
   readonly timers: Timers;
+  readonly streaming: Streaming;
+}
+
+/** A slot that differs, with the number of the peer's records. */
+export interface DifferingSlot {
+  readonly slot: number;
+  readonly share: SharedScope;
+  readonly records: number;
+}
+
+/** Copies slots faster than an exchange does. Streaming may leave out any record, and proves nothing. */
+export interface Streaming {
+  /** Returns the slots that are worth streaming. */
+  select<Slot extends DifferingSlot>(exchange: RangeSyncHost, slots: readonly Slot[]): readonly Slot[];
+  /** `ended` runs once, after this has returned, when all records that were streamed are durable. */
+  stream(exchange: RangeSyncHost, slots: readonly DifferingSlot[], ended: () => void): void;
 }
 
 /** An exchange that is to be run. */
@@ -217,25 +235,37 @@ export class Exchange extends Timer implements RangeSyncHost {
     });
   }
 
-  #compareSlots(slots: readonly { readonly slot: number; readonly share: SharedScope }[]): void {
+  #compareSlots(slots: readonly Pick<DifferingSlot, "slot" | "share">[], wereStreamed = false): void {
+    const { hashTrees, streaming } = this.#deps;
     this.#ask(slotDigests, { purpose: this.purpose, slots: slots.map(({ slot }) => slot) }, ({ digests }) => {
+      const differing: (DifferingSlot & { readonly root: Suspect; readonly isOneSided: boolean })[] = [];
       for (const [i, { slot, share }] of slots.entries()) {
         const [tree, theirs = null] = [treeOf(this.#deps, slot, share), digests[i]];
         const own = tree?.nodeDigest(share.ranks) ?? null;
         if (this.#differs(share, own, theirs?.digest) && tree !== null && own !== null && theirs !== null) {
-          if (2 * tree.records < theirs.records) this.#deps.hashTrees.expect(slot, theirs.depth);
-          const size = {
-            depth: Math.min(tree.depth, theirs.depth),
-            records: Math.max(tree.records, theirs.records),
-          };
-          this.#descend(
-            { slot, level: 0, index: 0, share, ...size },
-            isZero(own) || isZero(theirs.digest),
-            this.#suspects,
-          );
-        }
-        this.#count(share, -1);
+          if (2 * tree.records < theirs.records) hashTrees.expect(slot, theirs.depth);
+          const [depth, records] = [
+            Math.min(tree.depth, theirs.depth),
+            Math.max(tree.records, theirs.records),
+          ];
+          const root = { slot, level: 0, index: 0, share, depth, records };
+          differing.push({
+            slot,
+            share,
+            records: theirs.records,
+            root,
+            isOneSided: isZero(own) || isZero(theirs.digest),
+          });
+        } else this.#count(share, -1);
       }
+      const streamed = new Set(wereStreamed ? [] : streaming.select(this, differing));
+      for (const { root, isOneSided } of differing.filter((each) => !streamed.has(each))) {
+        this.#descend(root, isOneSided, this.#suspects);
+        this.#count(root.share, -1);
+      }
+      if (streamed.size === 0) return;
+      this.#isAsking = true;
+      streaming.stream(this, [...streamed], () => this.#compareSlots([...streamed], true));
     });
   }
 

@@ -50,12 +50,12 @@ export class RangeQueue {
     return false;
   }
 
-  /** Takes the next piece. `isLast` says that it ends a range for which `add` returned true. */
-  take(): (KeySpace & { readonly partition: number; readonly isLast: boolean }) | null {
+  /** Takes the next piece, of about `pieceRows` rows. `isLast` says that it ends a range for which `add` returned true. */
+  take(pieceRows = PIECE_ROWS): (KeySpace & { readonly partition: number; readonly isLast: boolean }) | null {
     const [range] = this.#ranges;
     if (range === undefined) return null;
     const { partition, from, rows } = range;
-    const to = rows < 2 * PIECE_ROWS ? range.to : from + Math.ceil(((range.to - from) * PIECE_ROWS) / rows);
+    const to = rows < 2 * pieceRows ? range.to : from + Math.ceil(((range.to - from) * pieceRows) / rows);
     const isLast = to >= range.to;
     range.rows -= (rows * (to - from)) / (range.to - from);
     range.from = to;

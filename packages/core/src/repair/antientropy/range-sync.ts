@@ -21,14 +21,11 @@ import type { MergeQueue } from "../pages/merge-queue.ts";
 import { PAGE_BYTES_MAX, PAGE_ROWS_MAX, type RecordPage, outcomesOf, rows } from "../pages/record-page.ts";
 import type { Row, Storage, StorageHandler } from "../../ports/storage.ts";
 import type { MergeDeps, RecordMerge } from "../../replication/replica/record-merge.ts";
-import { slotsOfPartition } from "../../algorithms/ring/placement.ts";
 import {
   type KeySpace,
-  bucketStart,
   isRecordKey,
   isValidRecordKey,
   namespaceOfRecordKey,
-  slotOfRecordKey,
   successorOf,
 } from "../../storage/keyspace.ts";
 import type { RangeWatch } from "../../storage/records/range-watch.ts";
@@ -40,7 +37,7 @@ import {
   type ExchangePurpose,
   type SharedScope,
   purpose,
-  slotSharesWith,
+  rangeShareWith,
   workClassOf,
 } from "./shared-partitions.ts";
 import type { DigestCallDeps } from "./digest-calls.ts";
@@ -86,7 +83,7 @@ export const compareRecords = defineCall({
   }),
   reply: fields<Compared>({ rows, next: bytes, hasCorruptRecord: bool, lacking: list(u16, PAGE_ROWS_MAX) }),
   serve(deps: CompareRecordsDeps, { purpose: why, digests, ...range }, caller) {
-    const { clock, budget, topology, handedOver, hashTrees } = deps;
+    const { clock, budget, hashTrees } = deps;
     const onPage = (page: SharedPage | null): void => {
       if (page === null) return caller.refuse("CORRUPT");
       const theirs = new Map<number, number>();
@@ -100,21 +97,21 @@ export const compareRecords = defineCall({
     };
     const onGranted = (): void => {
       if (clock.reading() > caller.deadline) return;
-      const { share } = slotSharesWith(deps, caller, why, [slotOfRecordKey(range.from)])?.[0] ?? {};
-      if (share === undefined) return;
-      const { last } = slotsOfPartition(share.partition, topology.preferenceLists.length);
-      const isInside =
-        compareBytes(range.from, range.to) < 0 && compareBytes(range.to, bucketStart(last + 1, 0, 0)) <= 0;
-      if (isInside && !handedOver.has(share.partition)) readShared(deps, range, share, onPage);
-      else caller.refuse("INVALID");
+      const share = rangeShareWith(deps, caller, why, range);
+      if (share !== null) readShared(deps, range, share, onPage);
     };
     // The sender paces a copy too: the receiver often has no clients yet, so its own budget does not slow down.
     budget.request(workClassOf(why), { onGranted });
   },
 });
 
+/** Like `readRecordPage`, but also waits until ingested records in the page are durable, so that a peer may rely on them. */
+export function readShared(...[deps, range, share, ended]: Parameters<typeof readRecordPage>): void {
+  readRecordPage(deps, range, share, (page) => deps.store.unflushed.afterFlush(range, () => ended(page)));
+}
+
 /** Reads the first page of a range. `ended` gets null if the read fails. */
-export function readShared(
+export function readRecordPage(
   deps: CompareRecordsDeps,
   { from, to }: KeySpace,
   share: Pick<SharedScope, "has"> & Partial<Pick<SharedScope, "region">>,
@@ -160,6 +157,8 @@ export interface ExchangeCounts {
   /** Keys that differed, and how many of those were made equal. */
   different: number;
   repaired: number;
+  /** The repaired keys that were streamed and bypassed the journal. */
+  streamed: number;
   /** Bytes of digests and records on the wire, in both directions. */
   bytes: number;
 }
@@ -172,6 +171,24 @@ export interface RangeSyncHost {
   isWanted(share: SharedScope): boolean;
   /** Called when a record could not be synchronized for a reason that does not affect other records. */
   onRecordFailed(share: SharedScope, code: OutcomeCode): void;
+}
+
+/** Checks a record that was fetched from a peer. If the result is `OK`, its merge may start. */
+export function prepareMerge(
+  { clock, storable, topology, limits }: CompareRecordsDeps,
+  why: ExchangePurpose,
+  share: SharedScope,
+  merge: RecordMerge,
+  { key, value }: Row,
+): OutcomeCode {
+  if (!isValidRecordKey(key) || !share.has(namespaceOfRecordKey(key)) || !isRecord(value)) return "INVALID";
+  const code = storable(key, value);
+  if (code !== "OK") return code;
+  if (!clock.observe(latestClock(value))) return "CLOCK";
+  // A recent record may belong to a write that is not acknowledged yet, and then needs an entry in this member's journal too.
+  const isOld = clock.reading() - latestClock(value) > limits.recordAgeMsMax * HLC_TICKS;
+  merge.isCopy = isOld && why !== "routine" && share.region === (topology.region ?? 0);
+  return "OK";
 }
 
 /** Outcomes that concern a single record, such as one whose clock is far ahead. */
@@ -285,16 +302,9 @@ export class RangeSync {
     if (watch !== undefined && last !== undefined) watch.from = successorOf(last.key);
   }
 
-  #merge(merge: RecordMerge, { key, value }: Row, stored: Bytes | null): OutcomeCode {
-    const { clock, storable, topology, limits } = this.#deps;
-    if (!isValidRecordKey(key) || !this.#share.has(namespaceOfRecordKey(key)) || !isRecord(value))
-      return "INVALID";
-    const code = storable(key, value);
+  #merge(merge: RecordMerge, row: Row, stored: Bytes | null): OutcomeCode {
+    const code = prepareMerge(this.#deps, this.#host.purpose, this.#share, merge, row);
     if (code !== "OK") return code;
-    if (!clock.observe(latestClock(value))) return "CLOCK";
-    // A recent record may belong to a write that is not acknowledged yet, and then needs an entry in this member's journal too.
-    const isOld = clock.reading() - latestClock(value) > limits.recordAgeMsMax * HLC_TICKS;
-    merge.isCopy = isOld && this.#host.purpose !== "routine" && this.#share.region === (topology.region ?? 0);
     if (this.#own === null) merge.start();
     else merge.startFrom(stored, this.#own.watch);
     return "OK";

@@ -5,9 +5,11 @@ import type { HashTrees } from "../hashtree/hash-trees.ts";
 import type { NamespaceId } from "../../model/namespace.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { RegionId, Topology } from "../../model/topology.ts";
-import { partitionOfSlot } from "../../algorithms/ring/placement.ts";
+import { partitionOfSlot, slotsOfPartition } from "../../algorithms/ring/placement.ts";
 import { regionOf } from "../../algorithms/ring/regions.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
+import { compareBytes } from "../../base/bytes.ts";
+import { type KeySpace, slotOfRecordKey, bucketStart } from "../../storage/keyspace.ts";
 
 /**
  * Returns the later of the two members' positions in a partition's list of replicas, or -1 if one of them does not have the
@@ -139,4 +141,20 @@ export function slotSharesWith(
   return (
     sharesWith(deps, caller, why, partitions)?.map((share, i) => ({ slot: slots[i] ?? 0, share })) ?? null
   );
+}
+
+/** Like `sharesWith`, for a key range. Also refuses the call if the range is not within one partition that this member still has. */
+export function rangeShareWith(
+  deps: SharingDeps,
+  caller: Refusable,
+  why: ExchangePurpose,
+  { from, to }: KeySpace,
+): SharedScope | null {
+  const { share } = slotSharesWith(deps, caller, why, [slotOfRecordKey(from)])?.[0] ?? {};
+  if (share === undefined) return null;
+  const { last } = slotsOfPartition(share.partition, deps.topology.preferenceLists.length);
+  const isInside = compareBytes(from, to) < 0 && compareBytes(to, bucketStart(last + 1, 0, 0)) <= 0;
+  if (isInside && !deps.handedOver.has(share.partition)) return share;
+  caller.refuse("INVALID");
+  return null;
 }

@@ -138,6 +138,7 @@ export class SyncScheduler extends Timer {
       exchanges: 0,
       different: 0,
       repaired: 0,
+      streamed: 0,
       bytes: 0,
       lastCode: "",
     };

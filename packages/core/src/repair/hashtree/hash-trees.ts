@@ -116,6 +116,31 @@ export class HashTrees extends Timer implements RecordWatcher {
     this.#readAgain(slot);
   }
 
+  /** Whether the slot has yet to get the depth that `expect` has asked for. */
+  isDeepening(slot: number): boolean {
+    return this.#expected.has(slot);
+  }
+
+  /**
+   * Prepares slots for ingested records, which the caller adds to `trees` itself. The log does not get these changes, so the slots
+   * are stored as unknown. Fsync that before the first record is ingested, and call the result when the last one is flushed.
+   */
+  onLoading(slots: readonly number[]): () => void {
+    const count = (slot: number, more: 1 | -1): void => {
+      this.trees.countLoading(slot, more);
+      this.#countPending(slot, more);
+      this.#disk.save(slot);
+    };
+    for (const slot of slots) count(slot, 1);
+    return () => {
+      for (const slot of slots) {
+        count(slot, -1);
+        this.#invalidate({ first: slot, last: slot });
+        this.#deepenIfFull(slot);
+      }
+    };
+  }
+
   /** Discards the trees of slots that may have lost records, and has them rebuilt. */
   distrust(slots: SlotRange): void {
     for (let slot = slots.first; slot <= slots.last; slot++) {
@@ -227,7 +252,7 @@ export class HashTrees extends Timer implements RecordWatcher {
     const old = trees.of(slot);
     const wasReliable = trees.exact[slot] === 1 && trees.incomplete[slot] === 0;
     this.#rebuild.wanted.delete(slot);
-    if (this.#disk.removals[slot] !== 0) return;
+    if (this.#disk.removals[slot] !== 0 || trees.loading[slot] !== 0) return;
     const isSame = tree?.equals(old) ?? old.records === 0;
     if (
       wasReliable &&

@@ -28,6 +28,10 @@ export class SlotTrees {
   readonly incomplete = new Uint8Array(SLOTS);
   /** Per slot: the number of appends and range removals in flight. */
   readonly pending = new Uint32Array(SLOTS);
+  /** Per slot: the number of streamed pieces that are not flushed yet. The slot's tree then counts records that a crash would lose. */
+  readonly loading = new Uint16Array(SLOTS);
+  /** The sum of `loading`. */
+  #loads = 0;
   #partitions = 0;
   /** Per partition: the number of its slots that are exact. */
   #exactOf = new Uint32Array(0);
@@ -106,8 +110,23 @@ export class SlotTrees {
     }
   }
 
+  countLoading(slot: number, more: 1 | -1): void {
+    this.loading[slot] = (this.loading[slot] ?? 0) + more;
+    this.#loads += more;
+  }
+
+  /** Whether the slot's digests match the records that a restart would find. */
+  isComparable(slot: number): boolean {
+    return this.#exact[slot] === 1 && this.loading[slot] === 0;
+  }
+
+  /** Whether all slots of the partition are comparable. */
   isPartitionExact(partition: number): boolean {
-    return this.#exactOf[partition] === SLOTS / this.#partitions;
+    const slots = SLOTS / this.#partitions;
+    const isLoading =
+      this.#loads > 0 &&
+      this.loading.subarray(partition * slots, (partition + 1) * slots).some((count) => count > 0);
+    return this.#exactOf[partition] === slots && !isLoading;
   }
 
   /** The total of a partition's digests over `ranks`. */

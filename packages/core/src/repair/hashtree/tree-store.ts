@@ -148,7 +148,7 @@ export class TreeStore extends Timer implements Trailer {
     const { storage, store } = this.#deps;
     const trees = this.#trees;
     const tree = trees.of(slot);
-    const isReliable = trees.exact[slot] === 1 && trees.incomplete[slot] === 0 && this.removals[slot] === 0;
+    const isReliable = trees.isComparable(slot) && trees.incomplete[slot] === 0 && this.removals[slot] === 0;
     const isEmpty = isReliable && tree.records === 0 && tree.depth === DEPTH_MIN;
     if (isEmpty && this.#isStored[slot] === 0) return;
     this.#isStored[slot] = 1;

@@ -6,7 +6,7 @@
  * afterwards.
  */
 import { assert } from "../../base/assert.ts";
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, compareBytes } from "../../base/bytes.ts";
 import type { Engine, EngineError } from "../../ports/engine.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Files } from "../../ports/files.ts";
@@ -45,14 +45,23 @@ export interface JournaledStorageOpener {
   onStorageNotReady(text: string): void;
 }
 
+/** An `ingest` in flight: its first and last key, and the reads that wait for it. */
+interface Ingestion {
+  readonly first: Bytes;
+  readonly last: Bytes;
+  readonly reads: (() => void)[];
+}
+
 const NOOP_HANDLER: StorageHandler = { onStored: () => undefined, onRows: () => undefined };
 
 export class JournaledStorage implements Storage, FeedHost, JournalListener, FlushHost, ReadBarrier {
   readonly #events: Events;
   readonly #feed: EngineFeed;
   readonly #journal: Journal;
-  /** Bloom filter of all keys ever appended; null if the engine already held keys at startup. */
-  readonly #stored: KeyFilter | null;
+  /** Bloom filter of all keys ever appended; null if the engine has other keys too, from before startup or from `ingest`. */
+  #stored: KeyFilter | null;
+  readonly #engine: Engine;
+  readonly #ingestions: Ingestion[] = [];
   readonly #points: PointReads;
   readonly #ranges: RangeReads;
   readonly #flusher: Flusher;
@@ -75,6 +84,7 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
       "the engine batch size must not exceed the engine lag limit",
     );
     this.#feed = new EngineFeed(deps.engine, this, deps.owner.member, engineBatchBytes);
+    this.#engine = deps.engine;
     this.#opener = opener;
     this.#endedSequence = deps.start.sequence;
     this.#stored = deps.isEmpty ? new KeyFilter() : null;
@@ -155,8 +165,34 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
     this.#journal.removeRange(from, to, handler, tag);
   }
 
+  ingest(keys: readonly Bytes[], values: readonly Bytes[], ended: () => void): void {
+    const [first, last] = [keys[0], keys.at(-1)];
+    assert(first !== undefined && last !== undefined, "an ingestion has at least one row");
+    if (this.hasEnded) return;
+    this.#stored = null;
+    this.#ingestions.push({ first, last, reads: [] });
+    const onEngine = (_tag: number, error: EngineError | null): void => {
+      if (error !== null) this.onEngineFailed("write", error);
+      if (this.hasEnded) return;
+      for (const read of this.#ingestions.shift()?.reads ?? []) read();
+      ended();
+    };
+    this.#engine.write(keys, values, { onEngine, onRows: () => undefined }, 0);
+  }
+
+  /** Calls `read` when no earlier ingestion into the range is in flight. */
+  #afterIngestions(from: Bytes, to: Bytes, read: () => void): void {
+    const overlapping = this.#ingestions.findLast(
+      ({ first, last }) => compareBytes(first, to) <= 0 && compareBytes(from, last) <= 0,
+    );
+    if (overlapping === undefined) read();
+    else overlapping.reads.push(read);
+  }
+
   get(key: Bytes, handler: StorageHandler, tag: number): void {
-    if (!this.hasEnded) this.#points.get(key, handler, tag);
+    if (this.hasEnded) return;
+    if (this.#ingestions.length === 0) this.#points.get(key, handler, tag);
+    else this.#afterIngestions(key, key, this.#points.get.bind(this.#points, key, handler, tag));
   }
 
   range(
@@ -167,7 +203,8 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
     handler: StorageHandler,
     tag: number,
   ): void {
-    if (!this.hasEnded) this.#ranges.range(from, to, rowsMax, bytesMax, handler, tag);
+    if (this.hasEnded) return;
+    this.#afterIngestions(from, to, () => this.#ranges.range(from, to, rowsMax, bytesMax, handler, tag));
   }
 
   flush(handler: StorageHandler, tag: number): void {

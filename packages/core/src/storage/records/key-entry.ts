@@ -45,7 +45,7 @@ export class KeyEntry implements ByteKeyed {
   pendingSyncs = 0;
   /** Number of appends in flight from which the reducer dropped versions into the conflict ledger. */
   pendingDrops = 0;
-  /** True while the replacement of a corrupt record is in flight. The entry counts as corrupt until that is committed. */
+  /** True while a corrupt record is replaced, or an ingested one is made durable. Callers wait until that append is committed. */
   replacing = false;
   /** Pin count: the entry stays in the store's table while a handler is using or holding it. */
   pins = 0;

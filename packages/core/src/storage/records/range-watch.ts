@@ -1,7 +1,7 @@
 /** Tracks the keys for which the result of a range read is still current, so that merging into those keys needs no second read. */
 import { type Bytes, compareBytes } from "../../base/bytes.ts";
 import { latin1Decode } from "../../base/utf8.ts";
-import { type KeySpace, slotOfRecordKey } from "../keyspace.ts";
+import { type KeySpace, slotOfRecordKey, overlaps } from "../keyspace.ts";
 
 /** With more changed keys than this, the read counts as outdated for all keys. That bounds the memory of a watch. */
 const CHANGED_MAX = 4_096;
@@ -9,7 +9,7 @@ const CHANGED_MAX = 4_096;
 export class RangeWatch {
   /** The start of the watched range. The reader moves it forward when it is done with the keys before it. */
   from: Bytes;
-  readonly #to: Bytes;
+  readonly to: Bytes;
   readonly #firstSlot: number;
   readonly #lastSlot: number;
   /** Keys with an append that completed since the read was issued. Null stands for all keys. */
@@ -17,7 +17,7 @@ export class RangeWatch {
 
   constructor({ from, to }: KeySpace) {
     this.from = from;
-    this.#to = to;
+    this.to = to;
     this.#firstSlot = slotOfRecordKey(from);
     this.#lastSlot = slotOfRecordKey(to);
   }
@@ -32,6 +32,11 @@ export class RangeWatch {
     this.#changed = null;
   }
 
+  /** False if the read counts as outdated for all keys. */
+  get isValid(): boolean {
+    return this.#changed !== null;
+  }
+
   /** Whether no append of the key has completed since the read was issued. An append may still be in flight. */
   isUnchanged(key: Bytes): boolean {
     const changed = this.#changed;
@@ -39,7 +44,7 @@ export class RangeWatch {
   }
 
   #covers(key: Bytes): boolean {
-    return compareBytes(key, this.from) >= 0 && compareBytes(key, this.#to) < 0;
+    return compareBytes(key, this.from) >= 0 && compareBytes(key, this.to) < 0;
   }
 }
 
@@ -62,6 +67,11 @@ export class RangeReaders {
 
   invalidate(): void {
     for (const watch of this.#watches) watch.invalidate();
+  }
+
+  /** Invalidates the other watches of a range into which the owner of `own` has ingested records. */
+  onIngested(range: KeySpace, own: RangeWatch): void {
+    for (const watch of this.#watches) if (watch !== own && overlaps(watch, range)) watch.invalidate();
   }
 
   /** Calls `ended` when the `pending` appends with numbers up to `sequence` have completed. */

@@ -11,13 +11,14 @@ import type { Durability, Storage, StorageError, StorageHandler } from "../../po
 import type { SlotRange } from "../../algorithms/ring/placement.ts";
 import { sameRecord } from "../../algorithms/version/reconcile.ts";
 import { isRecord } from "../../algorithms/version/record.ts";
-import { type KeySpace, isWithin, slotStart } from "../keyspace.ts";
+import { type KeySpace, isWithin, slotStart, slotOfRecordKey, successorOf } from "../keyspace.ts";
 import { KeyEntry, type RecordHandler, isInUse, isReady, isWhole } from "./key-entry.ts";
 import { PendingAppend } from "./pending-append.ts";
 import { RangeReaders, type RangeWatch } from "./range-watch.ts";
 import { NO_WATCHER, type RecordWatcher } from "./record-watcher.ts";
 import { KEEPS_ALL, type Reducer } from "./reducer.ts";
 import { type RecordCacheLimits, CommittedRecordCache } from "./committed-record-cache.ts";
+import { UnflushedRanges } from "./unflushed-ranges.ts";
 
 const LOAD = 0;
 const NOOP_HANDLER: RecordHandler = { onEntry: () => undefined, onCommitted: () => undefined };
@@ -38,6 +39,7 @@ export class RecordStore implements StorageHandler {
    */
   readonly #removals = new Set<SlotRange>();
   readonly #readers = new RangeReaders();
+  readonly unflushed = new UnflushedRanges();
   readonly #appends: PendingAppend[] = [];
   readonly #freeTags: number[] = [];
   #sequence = 0;
@@ -201,12 +203,8 @@ export class RecordStore implements StorageHandler {
    * Saves the read of the key unless it has changed since. No client has asked for the key, so it is not cached afterwards.
    */
   withStored(key: Bytes, stored: Bytes | null, watch: RangeWatch, handler: RecordHandler, tag: number): void {
-    const hash = keyHash(key);
-    if (this.#entries.get(key, hash) !== null || !watch.isUnchanged(key)) {
-      this.withEntry(key, false, handler, tag);
-      return;
-    }
-    const entry = new KeyEntry(key, hash);
+    if (!this.isUntouched(key, watch)) return this.withEntry(key, false, handler, tag);
+    const entry = new KeyEntry(key, keyHash(key));
     entry.loaded = true;
     entry.isBackgroundOnly = true;
     entry.latest = stored;
@@ -214,6 +212,25 @@ export class RecordStore implements StorageHandler {
     this.#entries.set(entry);
     this.#serve(entry, handler, tag);
     this.#settle(entry);
+  }
+
+  /** Whether the result of a read under `watch` still holds for the key, and no operation is using the key. */
+  isUntouched(key: Bytes, watch: RangeWatch): boolean {
+    return this.inUse(key) === null && watch.isUnchanged(key);
+  }
+
+  /**
+   * Stores records without the journal and without notifying the watcher (see `Storage.ingest`). Each key must be in an `unflushed`
+   * range, must have been absent in the read under `watch`, and must be untouched.
+   */
+  ingest(keys: readonly Bytes[], records: readonly Bytes[], watch: RangeWatch, ended: () => void): void {
+    const [first, last] = [keys[0], keys.at(-1)];
+    if (first === undefined || last === undefined) return ended();
+    assert(this.#storage.ingest !== undefined, "a member that streams has a storage that can ingest");
+    // The cache and other readers may know these keys as absent.
+    this.#cache.evictSlots({ first: slotOfRecordKey(first), last: slotOfRecordKey(last) });
+    this.#readers.onIngested({ from: first, to: successorOf(last) }, watch);
+    this.#storage.ingest(keys, records, ended);
   }
 
   #begin(key: Bytes, hash: number, whole: boolean): KeyEntry {
@@ -338,6 +355,9 @@ export class RecordStore implements StorageHandler {
     if (!entry.loaded) {
       entry.loaded = true;
       this.#onFound(entry, stored, broken);
+      // An ingested record is written to the journal before anyone sees it, because a crash could still lose it.
+      entry.replacing = entry.latest !== null && this.unflushed.has(entry.key);
+      if (entry.replacing) this.#append(entry, entry.latest, "fsync", NOOP_HANDLER, 0, true);
     } else if (
       !isWhole(entry.committed) &&
       entry.pendingAppends === 0 &&

@@ -1,0 +1,4 @@
+/** The functions that the server's worker thread needs. Loading all of core would delay its start. */
+export { crc32c, useNativeChecksum } from "./base/crc32c.ts";
+export { packPage, summarizeRows } from "./repair/streaming/packed-rows.ts";
+export { successorOf } from "./storage/keyspace.ts";

@@ -1,0 +1,256 @@
+/**
+ * Loads one key range from a peer's checkpoint, while reads and writes of the range continue (ADR 106):
+ *
+ * 1. The hash trees of its slots are stored as unknown, so that a start after a crash rebuilds them.
+ * 2. Pages are fetched, and the worker thread checks and digests their records.
+ * 3. A record whose key is absent here is ingested into the engine. All other records are merged as in an exchange.
+ * 4. When the engine has been flushed, the hash trees are stored again.
+ */
+import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
+import { supersedes } from "../../algorithms/version/reconcile.ts";
+import { Delay } from "../../backup/changes/feed-reader.ts";
+import { assert } from "../../base/assert.ts";
+import { ByteReader } from "../../base/byte-reader.ts";
+import { type Bytes, EMPTY_BYTES, compareBytes, copyBytes } from "../../base/bytes.ts";
+import type { OutcomeCode } from "../../base/outcome.ts";
+import { type Task, wait } from "../../base/task.ts";
+import type { Timers } from "../../control/timers.ts";
+import { memberOf } from "../../model/member.ts";
+import type { RegionId } from "../../model/topology.ts";
+import type { BulkWorker } from "../../ports/bulk-worker.ts";
+import type { Row } from "../../ports/storage.ts";
+import type { CallResult } from "../../replication/calls/calls.ts";
+import { isTooOld, type RecordMerge } from "../../replication/replica/record-merge.ts";
+import type { TimestampIssuer } from "../../replication/replica/timestamp-issuer.ts";
+import { type KeySpace, successorOf } from "../../storage/keyspace.ts";
+import type { RangeWatch } from "../../storage/records/range-watch.ts";
+import {
+  type RangeSyncDeps,
+  type RangeSyncHost,
+  type SharedPage,
+  readRecordPage,
+  prepareMerge,
+} from "../antientropy/range-sync.ts";
+import { isPageOf } from "../antientropy/row-pages.ts";
+import { type SharedScope, workClassOf } from "../antientropy/shared-partitions.ts";
+import { TreeChange } from "../hashtree/tree-change.ts";
+import { mergePage } from "../pages/merge-page.ts";
+import { readPackedRow, PACKED_ROWS_MAX } from "./packed-rows.ts";
+import { type StreamedPage, streamRecords } from "./stream-sender.ts";
+
+export interface PieceDeps extends RangeSyncDeps {
+  readonly timers: Timers;
+  readonly issuer: Pick<TimestampIssuer, "saveNow">;
+  readonly bulkWorker: BulkWorker;
+  readonly isRecovering: () => boolean;
+}
+
+export interface PiecePlan extends KeySpace {
+  readonly exchange: RangeSyncHost;
+  readonly share: SharedScope;
+  /** The slots of the range whose records may be ingested. */
+  readonly slots: readonly number[];
+  /** The hybrid clock before which the peer's checkpoint must not have been taken. */
+  readonly since: number;
+}
+
+/** A piece ends early after this long, because other exchanges of its range wait until it is flushed. */
+export const PIECE_MS = 2_000;
+/** Pause before each page while the engine is behind the journal, so that the writes of clients come first. */
+const BEHIND_MS = 250;
+
+/**
+ * The latest clock of a record from the region `from` that may bypass the journal, or 0 if none may. Backups and feeds read the
+ * journals of one region (ADR 71). They need a recent record, whose write may not be acknowledged yet, and a record from another
+ * region. The second does not apply to a new region or a recovering member, because readers count that time as a gap.
+ */
+export function ingestibleUntil(
+  { self, topology, clock, limits, isRecovering }: PieceDeps,
+  from: RegionId,
+): number {
+  const { readers = [], regions = [], region: here = 0 } = topology;
+  // A later clock has to be observed, and the persisted ceiling raised above it, as a merge does.
+  const covered = Math.min(clock.reading(), clock.ceiling);
+  if (!readers.some(({ region }) => region === memberOf(topology, self)?.region)) return covered;
+  const isGap = isRecovering() || regions.find(({ id }) => id === here)?.change?.kind === "syncing";
+  return from === here || isGap ? covered - limits.recordAgeMsMax * HLC_TICKS : 0;
+}
+
+/** This member's records in the range of `watch` that no page has passed yet, up to the key `to`. */
+interface OwnRecords {
+  readonly rows: Row[];
+  readonly to: Bytes;
+  readonly watch: RangeWatch;
+}
+
+interface SortedPage {
+  /** The rows to ingest. */
+  readonly keys: Bytes[];
+  readonly records: Bytes[];
+  /** The rows to merge, each with the record that this member had. */
+  readonly merged: (Row & { readonly stored: Bytes | null })[];
+}
+
+export class Piece {
+  readonly #deps: PieceDeps;
+  readonly #plan: PiecePlan;
+  readonly #endings: readonly (() => void)[];
+  #own: OwnRecords | null = null;
+  /** The key at which loading continues. */
+  from: Bytes;
+  /** The rows received so far, their size, and how many of them this member had already. */
+  rows = 0;
+  bytes = 0;
+  #equalRows = 0;
+
+  /** Each piece must end with `onFlushed`, even if `load` fails. */
+  constructor(deps: PieceDeps, plan: PiecePlan) {
+    this.#deps = deps;
+    this.#plan = plan;
+    this.from = plan.from;
+    this.#endings = [deps.hashTrees.onLoading(plan.slots), deps.store.unflushed.add(plan)];
+  }
+
+  /** Runs steps 1 to 3. The piece may end before its range does, even if the result is `OK`: see `from`. */
+  *load(): Task<OutcomeCode> {
+    const { issuer, timers } = this.#deps;
+    const { to } = this.#plan;
+    const untilMs = timers.nowMs() + PIECE_MS;
+    // The fsync of a new clock ceiling also covers the unknown hash trees.
+    yield* wait<void>((resume) => issuer.saveNow(resume));
+    let code: OutcomeCode;
+    do {
+      code = yield* this.#loadPage();
+      // An interrupted stream has loaded this range before, so the exchange has less to read.
+      if (this.#equalRows > PACKED_ROWS_MAX / 8 + this.rows / 2) this.from = to;
+    } while (code === "OK" && compareBytes(this.from, to) < 0 && timers.nowMs() < untilMs);
+    this.#discardOwn();
+    return code;
+  }
+
+  onFlushed(): void {
+    assert(this.#own === null, "a piece is flushed only after its last page");
+    for (const end of this.#endings) end();
+  }
+
+  *#loadPage(): Task<OutcomeCode> {
+    const { budget, calls, storage, timers, bulkWorker, hashTrees } = this.#deps;
+    const { exchange, since } = this.#plan;
+    const { peer, purpose, counts } = exchange;
+    if (storage.isEngineBehind === true) yield* wait<void>((resume) => new Delay(timers, BEHIND_MS, resume));
+    yield* wait((onGranted) => budget.request(workClassOf(purpose), { onGranted }));
+    const own = this.#own ?? (yield* this.#readOwn());
+    if (own === null) return "CORRUPT";
+    const range = { from: this.from, to: own.to };
+    const { code, reply, bytes } = yield* wait<CallResult<StreamedPage>>((resume) =>
+      calls.call(peer, streamRecords, { purpose, ...range, since }, resume),
+    );
+    counts.bytes += bytes;
+    budget.chargeStreamed(workClassOf(purpose), bytes);
+    if (reply === null) return code;
+    if (!isPageOf(range, { rows: [], next: reply.next })) return "CORRUPT";
+    const end = reply.next.length > 0 ? copyBytes(reply.next) : own.to;
+    const unchecked = { rows: reply.rows, from: range.from, to: end, seed: hashTrees.trees.seed };
+    const summary = yield* wait<Bytes | null>((resume) => bulkWorker.summarize(unchecked, resume));
+    const stored = summary === null ? "CORRUPT" : yield* this.#store(reply, summary, own);
+    if (stored !== "OK") return stored;
+    this.from = end;
+    if (end === own.to || !own.watch.isValid) this.#discardOwn();
+    return "OK";
+  }
+
+  *#readOwn(): Task<OwnRecords | null> {
+    const { to } = this.#plan;
+    // All namespaces are read, because more of them may be shared by the time that a page arrives.
+    const scope = { has: () => true, region: this.#plan.share.region };
+    const watch = this.#deps.store.watch({ from: this.from, to });
+    const page = yield* wait<SharedPage | null>((resume) => readRecordPage(this.#deps, watch, scope, resume));
+    // A corrupt record is left out of the page, but is not absent.
+    if (page === null || page.hasCorruptRecord) watch.invalidate();
+    const { rows = [], next = EMPTY_BYTES } = page ?? {};
+    this.#own = { rows: [...rows], to: next.length > 0 ? next : to, watch };
+    return page && this.#own;
+  }
+
+  #discardOwn(): void {
+    if (this.#own !== null) this.#deps.store.unwatch(this.#own.watch);
+    this.#own = null;
+  }
+
+  /** Checks the conditions of a merge once for the whole page, in the event-loop iteration that ingests it. */
+  *#store({ rows, deadline }: StreamedPage, summary: Bytes, own: OwnRecords): Task<OutcomeCode> {
+    const { store, storable, merges } = this.#deps;
+    const { exchange, share } = this.#plan;
+    if (!exchange.isWanted(share)) return "EPOCH";
+    if (isTooOld(this.#deps, deadline)) return "TIMEOUT";
+    const admitted = storable();
+    if (admitted !== "OK") return admitted;
+    const { keys, records, merged } = this.#sort(new ByteReader(rows), new ByteReader(summary), own);
+    yield* wait<void>((resume) => store.ingest(keys, records, own.watch, resume));
+    const begin = (merge: RecordMerge, row: Row, at: number): OutcomeCode => {
+      const code = prepareMerge(this.#deps, exchange.purpose, share, merge, row);
+      if (code === "OK") merge.startFrom(merged[at]?.stored ?? null, own.watch);
+      // The watch moves on, or it would count this merge as a change.
+      own.watch.from = successorOf(row.key);
+      return code;
+    };
+    const mergePart = (part: readonly Row[], first: number, ended: (codes: OutcomeCode[]) => void): void => {
+      if (!exchange.isWanted(share)) ended(part.map(() => "EPOCH"));
+      else
+        mergePage(
+          this.#deps,
+          { rows: part, deadline },
+          (merge, row, at) => begin(merge, row, first + at),
+          ended,
+        );
+    };
+    const codes = yield* wait<OutcomeCode[]>((resume) => merges.add(merged, mergePart, resume));
+    const copied = keys.length + codes.filter((code) => code === "OK").length;
+    exchange.counts.different += copied;
+    exchange.counts.repaired += copied;
+    exchange.counts.streamed += keys.length;
+    this.bytes += rows.length;
+    return "OK";
+  }
+
+  /** Divides the rows of a page, and adds those that will be ingested to the hash trees. Corrupt rows are left to the exchange. */
+  #sort(rows: ByteReader, summary: ByteReader, own: OwnRecords): SortedPage {
+    const { store, hashTrees } = this.#deps;
+    const { share, slots } = this.#plan;
+    const until = ingestibleUntil(this.#deps, share.region);
+    const sorted: SortedPage = { keys: [], records: [], merged: [] };
+    const change = new TreeChange();
+    let [slot, namespace, isPlanned] = [-1, -1, false];
+    while (rows.left > 0) {
+      const { key, value } = readPackedRow(rows);
+      const clock = summary.u64();
+      if (clock === 0) continue;
+      change.read(summary.u16(), summary);
+      if (change.slot !== slot || change.namespace !== namespace) {
+        ({ slot, namespace } = change);
+        isPlanned = slots.includes(slot) && share.has(namespace);
+      }
+      if (!isPlanned) continue;
+      this.rows++;
+      const stored = takeRecord(own.rows, key);
+      if (stored === null && clock <= until && store.isUntouched(key, own.watch)) {
+        hashTrees.trees.apply(change);
+        sorted.keys.push(key);
+        sorted.records.push(value);
+      } else if (stored !== null && supersedes(stored, value)) this.#equalRows++;
+      else sorted.merged.push({ key, value, stored });
+    }
+    assert(summary.complete, "a summary has one entry for each row of its page");
+    return sorted;
+  }
+}
+
+/** Returns the record of `key` in the sorted `rows`, or null. Removes the rows before that key. */
+function takeRecord(rows: Row[], key: Bytes): Bytes | null {
+  for (let row = rows[0]; row !== undefined; row = rows[0]) {
+    const order = compareBytes(row.key, key);
+    if (order >= 0) return order === 0 ? row.value : null;
+    rows.shift();
+  }
+  return null;
+}

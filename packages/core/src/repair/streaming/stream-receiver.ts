@@ -1,0 +1,184 @@
+/**
+ * The receiving side of streaming: decides which slots are worth it, and loads them as pieces, several at a time (ADR 106). A
+ * stream that fails simply ends. The exchange then copies the rest of these slots, and tries streaming again with the next ones.
+ */
+import { Delay } from "../../backup/changes/feed-reader.ts";
+import { unreachable } from "../../base/assert.ts";
+import { compareBytes } from "../../base/bytes.ts";
+import { type Task, wait, all, runTask } from "../../base/task.ts";
+import { type KeySpace, slotOfRecordKey } from "../../storage/keyspace.ts";
+import type { Streaming, DifferingSlot } from "../antientropy/exchange.ts";
+import { RangeQueue } from "../antientropy/range-queue.ts";
+import type { RangeSyncHost } from "../antientropy/range-sync.ts";
+import type { SharedScope } from "../antientropy/shared-partitions.ts";
+import { Piece, type PieceDeps, PIECE_MS, ingestibleUntil } from "./piece.ts";
+
+/** Pieces that are loaded at a time, each with one page in flight. Round trips between regions need more. */
+const PIECES_NEAR = 4;
+const PIECES_FAR = 32;
+/** The size of a piece, and of the pieces that share one flush of the engine. Small pieces arrive almost in key order, which saves compactions. */
+const PIECE_PAGES = 16;
+const FLUSH_PAGES = 256;
+const FIRST_PIECE_ROWS = 256;
+/** A slot that lacks this multiple of `streamKeysMin` is streamed even if most of it is here, as after a crash. */
+const LARGE_GAP = 64;
+/** A page that times out or finds a member overloaded is requested again. This many failures in a row end the stream. */
+const FAILURES_MAX = 3;
+const DEEPENING_POLL_MS = 10;
+
+export const NO_STREAMING: Streaming = {
+  select: () => [],
+  stream: () => unreachable("no slot was selected for streaming"),
+};
+
+export class StreamReceiver implements Streaming {
+  readonly #deps: PieceDeps;
+  /** The hybrid clock at which each exchange first streamed. Its later streams can use the same checkpoint. */
+  readonly #since = new WeakMap<RangeSyncHost, number>();
+  /**
+   * A peer's count of records includes namespaces that it does not share. For slots in which that matters, this has the share of
+   * the count that a complete stream has left here, so that they are not streamed over and over.
+   */
+  readonly #yields = new Map<number, { readonly scope: string; readonly share: number }>();
+
+  constructor(deps: PieceDeps) {
+    this.#deps = deps;
+  }
+
+  select<Slot extends DifferingSlot>({ purpose }: RangeSyncHost, slots: readonly Slot[]): readonly Slot[] {
+    const { hashTrees, limits } = this.#deps;
+    if (
+      purpose === "routine" ||
+      slots[0] === undefined ||
+      ingestibleUntil(this.#deps, slots[0].share.region) === 0
+    )
+      return [];
+    let total = 0;
+    const selected = slots.filter(({ slot, share, records }) => {
+      const [own, known] = [hashTrees.trees.of(slot).records, this.#yields.get(slot)];
+      const lacking =
+        records * (known !== undefined && known.scope === this.#scopeOf(share) ? known.share : 1) - own;
+      const isWorthIt = lacking > Math.min(own, LARGE_GAP * limits.streamKeysMin);
+      if (isWorthIt) total += lacking;
+      return isWorthIt;
+    });
+    return total >= limits.streamKeysMin ? selected : [];
+  }
+
+  stream(exchange: RangeSyncHost, slots: readonly DifferingSlot[], ended: () => void): void {
+    const { clock, hashTrees } = this.#deps;
+    const since = this.#since.get(exchange) ?? clock.reading();
+    this.#since.set(exchange, since);
+    runTask(new Stream(this.#deps, exchange, slots, since).run(), (isComplete) => {
+      for (const { slot, share, records } of isComplete === true ? slots : []) {
+        const own = hashTrees.trees.of(slot).records;
+        if (own < records) this.#yields.set(slot, { scope: this.#scopeOf(share), share: own / records });
+        else this.#yields.delete(slot);
+      }
+      ended();
+    });
+  }
+
+  #scopeOf({ position, region }: SharedScope): string {
+    return `${position} ${region} ${this.#deps.hashTrees.trees.ranks.signature}`;
+  }
+}
+
+class Stream {
+  readonly #deps: PieceDeps;
+  readonly #exchange: RangeSyncHost;
+  readonly #slots: readonly DifferingSlot[];
+  readonly #since: number;
+  readonly #ranges: RangeQueue;
+  /** The pieces that have ended since the last flush began. */
+  readonly #unflushed: Piece[] = [];
+  #flushedMs: number;
+  #pieceRows = FIRST_PIECE_ROWS;
+  #hasFailed = false;
+
+  constructor(deps: PieceDeps, exchange: RangeSyncHost, slots: readonly DifferingSlot[], since: number) {
+    this.#deps = deps;
+    this.#exchange = exchange;
+    this.#slots = slots;
+    this.#since = since;
+    this.#flushedMs = deps.timers.nowMs();
+    this.#ranges = new RangeQueue((slot) => deps.hashTrees.trees.of(slot).records);
+    for (const { slot, share, records } of slots)
+      this.#ranges.add(share.partition, { slot, level: 0, index: 0 }, records);
+  }
+
+  /** Returns whether all slots were streamed to their end. */
+  *run(): Task<boolean> {
+    const isNear = this.#slots[0]?.share.region === (this.#deps.topology.region ?? 0);
+    yield* all(Array.from({ length: isNear ? PIECES_NEAR : PIECES_FAR }, () => this.#loadRanges()));
+    yield* this.#flush();
+    return !this.#hasFailed;
+  }
+
+  *#loadRanges(): Task {
+    while (!this.#hasFailed) {
+      const range = this.#ranges.take(this.#pieceRows);
+      if (range === null) return;
+      const [first, last] = [slotOfRecordKey(range.from), slotOfRecordKey(range.to)];
+      const planned = this.#slots.filter(
+        ({ slot, share }) => share.partition === range.partition && first <= slot && slot <= last,
+      );
+      if (planned[0] !== undefined)
+        yield* this.#loadRange(
+          range,
+          planned[0].share,
+          planned.map(({ slot }) => slot),
+        );
+    }
+  }
+
+  *#loadRange({ from: start, to }: KeySpace, share: SharedScope, slots: readonly number[]): Task {
+    const { hashTrees, timers, limits } = this.#deps;
+    // Deepening a hash tree reads its slot, which is cheap only before the slot is loaded.
+    for (
+      let waitedMs = 0;
+      waitedMs < PIECE_MS && slots.some((slot) => hashTrees.isDeepening(slot));
+      waitedMs += DEEPENING_POLL_MS
+    )
+      yield* this.#sleep(DEEPENING_POLL_MS);
+    for (let [from, failures] = [start, 0]; !this.#hasFailed && compareBytes(from, to) < 0;) {
+      const piece: Piece = new Piece(this.#deps, {
+        exchange: this.#exchange,
+        share,
+        slots,
+        since: this.#since,
+        from,
+        to,
+      });
+      const code = yield* piece.load();
+      from = piece.from;
+      failures =
+        code === "OK" ? 0 : code === "TIMEOUT" || code === "OVERLOADED" ? failures + 1 : FAILURES_MAX;
+      if (failures >= FAILURES_MAX) this.#hasFailed = true;
+      if (piece.rows > 0)
+        this.#pieceRows = Math.ceil((PIECE_PAGES * limits.streamPageBytes * piece.rows) / piece.bytes);
+      this.#unflushed.push(piece);
+      const bytes = this.#unflushed.reduce((sum, each) => sum + each.bytes, 0);
+      if (bytes >= FLUSH_PAGES * limits.streamPageBytes || timers.nowMs() - this.#flushedMs >= PIECE_MS)
+        yield* this.#flush();
+    }
+  }
+
+  /** A completed flush also ends the replay of earlier journal entries, among which a removal could delete ingested records. */
+  *#flush(): Task {
+    const { storage, timers } = this.#deps;
+    const pieces = this.#unflushed.splice(0);
+    this.#flushedMs = timers.nowMs();
+    if (pieces.some(({ rows }) => rows > 0))
+      yield* wait((onStored) => storage.flush({ onStored, onRows: () => undefined }, 0));
+    for (const piece of pieces) {
+      piece.onFlushed();
+      // Each piece stores its hash trees in an event-loop iteration of its own.
+      yield* this.#sleep(0);
+    }
+  }
+
+  #sleep(ms: number): Task {
+    return wait((resume) => new Delay(this.#deps.timers, ms, resume));
+  }
+}
