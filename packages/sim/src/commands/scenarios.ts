@@ -11,6 +11,7 @@ import { regionScenario } from "../scenarios/regions.ts";
 import { restoreScenario } from "../scenarios/restores.ts";
 import type { CoreCode } from "../environment/core-code.ts";
 import { print } from "./print.ts";
+import { streamingScenario } from "../scenarios/streaming.ts";
 
 export const STRESS_SCENARIOS: Readonly<Record<string, (seed: number, code: CoreCode) => readonly string[]>> =
   {
@@ -23,6 +24,7 @@ export const STRESS_SCENARIOS: Readonly<Record<string, (seed: number, code: Core
     merge: mergeScenario,
     regions: regionScenario,
     restores: restoreScenario,
+    streaming: streamingScenario,
   };
 
 /** Runs `count` seeds of the scenario `name`, or fewer if the time `untilMs` passes. Returns true if no seed failed. */

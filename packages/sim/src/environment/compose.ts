@@ -93,15 +93,20 @@ class ComposedProcess implements CoreProcess {
       ...member,
       peer: moved.get(member.id) ?? member.peer,
     }));
+    const { disk } = this.#ports;
     const deps = {
       self: this.#id,
       topology: { ...topology, members },
-      limits: this.#options.limits,
+      limits: { ...this.#options.limits, ...this.#options.streamLimits },
       clock,
       alarm,
       random,
       programs,
       storage,
+      bulkWorker: new this.#code.MemoryBulkWorker(
+        () => disk.durableRows(),
+        (...call) => disk.defer(...call),
+      ),
       transport,
       events,
       freeDiskBytes,

@@ -128,6 +128,8 @@ export interface SimConfig {
   readonly segmentBytes: number;
   /** Bytes of commit groups to batch before writing them to the engine. If missing or 0, each commit group is written immediately. */
   readonly engineBatchBytes?: number;
+  /** Replaces the limits of streaming, which by default needs more keys than a simulation has. */
+  readonly streamLimits?: Partial<Pick<Limits, "streamKeysMin" | "streamPageBytes">>;
   readonly machines: readonly MachineOptions[];
   /** Number of machines, at the end of `machines`, that start outside the cluster and can join later. */
   readonly spares?: number;
@@ -205,6 +207,7 @@ export function drawOptions(seed: number, root: Prng): SimConfig {
       faults.includes("damage") ? 8 * 1024 : Infinity,
     ),
     engineBatchBytes: pick(root.fork("options-engine"), [0, 0, 1_000, 128 * 1024]),
+    streamLimits: streamLimitsOf(seed),
     machines: drawMachines(root.fork("options-machines"), members),
     // Share a host only if there are still enough hosts for all replicas and one fallback.
     sharedHost: members >= replicas + 2 && oneIn(hints, 2) && regions === 1,
@@ -216,6 +219,11 @@ export function drawOptions(seed: number, root: Prng): SimConfig {
     skippedFaults: [],
     workload,
   };
+}
+
+/** Members stream even a single key in six of seven seeds, and use a page for each key in half of those. */
+export function streamLimitsOf(seed: number): NonNullable<SimConfig["streamLimits"]> {
+  return seed % 7 === 6 ? {} : { streamKeysMin: 1, streamPageBytes: seed % 7 < 3 ? 1 : 4_096 };
 }
 
 type Size = Readonly<Record<"regions" | "membersEach" | "replicas", number>>;

@@ -92,6 +92,8 @@ export class SimDisk implements FileCalls {
   #hang: Hang | null = null;
   /** Calls that are due but blocked by the hang, oldest first, with the time at which each was blocked. */
   #held: { readonly call: PendingFileCall | PendingEngineCall; readonly sinceUs: number }[] = [];
+  /** Called when the process begins a call of the engine or of the streaming worker. */
+  onCall: ((operation: string) => void) | null = null;
   /** Factor applied to all latencies; 1 is normal speed. */
   slowness = 1;
   /** When set, the member is told that the disk has no free space. Writes do not actually fail. */
@@ -329,17 +331,21 @@ export class SimDisk implements FileCalls {
 
   #newEngine(rows: EngineRows): MemoryEngine {
     this.#storage = null;
-    return new MemoryEngine((operation, bytes, deliver) => {
-      const host = this.#host;
-      if (host === null || !host.isAlive) return;
-      const call = new PendingEngineCall(this, host, operation, bytes, this.#scheduler.nowUs, deliver);
-      this.#engineCalls.push(call);
-      this.#scheduler.after(
-        this.#latencyUs(operation === "engine-flush" ? "datasync" : "read", bytes),
-        call,
-        0,
-      );
-    }, rows);
+    return new MemoryEngine((operation, bytes, deliver) => this.defer(operation, bytes, deliver), rows);
+  }
+
+  /** Completes a call of the engine or of the streaming worker after a random latency. */
+  defer(operation: string, bytes: number, deliver: () => void): void {
+    const host = this.#host;
+    if (host === null || !host.isAlive) return;
+    const call = new PendingEngineCall(this, host, operation, bytes, this.#scheduler.nowUs, deliver);
+    this.#engineCalls.push(call);
+    this.onCall?.(operation);
+    this.#scheduler.after(
+      this.#latencyUs(operation === "engine-flush" ? "datasync" : "read", bytes),
+      call,
+      0,
+    );
   }
 
   #faultOf(operation: FileCall): FileError | null {

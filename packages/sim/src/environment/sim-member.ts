@@ -56,7 +56,7 @@ export interface ProcessPorts {
   readonly freeDiskBytes: () => number;
   readonly suspectedLoss: SuspectedDataLoss | null;
   /** Lets the process tell the simulated disk about lost data, and about commit groups not yet written to the engine. */
-  readonly disk: Pick<SimDisk, "noteLoss" | "buffersCommitGroups">;
+  readonly disk: Pick<SimDisk, "noteLoss" | "buffersCommitGroups" | "durableRows" | "defer">;
 }
 
 /** Creates core for a new process. `onReady` is called once the member object exists, just before it starts. */
@@ -223,6 +223,8 @@ export class SimMember {
     for (const name of ["written", "delivered", "refused"] as const)
       this.#count(`counter hints-${name}`, hints[name]);
     for (const { repaired } of maintenance.exchanges) this.#count("counter keys-exchanged", repaired);
+    for (const { streamed } of [...maintenance.exchanges, ...maintenance.regions])
+      this.#count("counter keys-streamed", streamed);
   }
 
   #count(name: string, count: number): void {

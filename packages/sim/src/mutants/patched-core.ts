@@ -43,7 +43,12 @@ export function patchedSources(patches: readonly Patch[]): Map<string, string> {
   return sources;
 }
 
-export async function loadPatchedCore(patches: readonly Patch[]): Promise<CoreCode> {
+export function loadPatchedCore(patches: readonly Patch[]): Promise<CoreCode> {
+  return loadPatched<CoreCode>("index.ts", patches);
+}
+
+/** Loads the module `entry`, which is relative to core's `src`, with everything that it imports. */
+export async function loadPatched<Module>(entry: string, patches: readonly Patch[]): Promise<Module> {
   const sources = patchedSources(patches);
   const plugin: Plugin = {
     name: "planted bug",
@@ -56,11 +61,11 @@ export async function loadPatchedCore(patches: readonly Patch[]): Promise<CoreCo
   const folder = mkdtempSync(join(tmpdir(), "kvorum-mutant-"));
   try {
     const outfile = join(folder, "core.mjs");
-    const entryPoints = [join(SOURCE, "index.ts")];
+    const entryPoints = [join(SOURCE, entry)];
     await build({ entryPoints, outfile, bundle: true, format: "esm", plugins: [plugin], logLevel: "silent" });
     // The cast is safe because a patch changes the behavior of modules, not their exports.
     const code: unknown = await import(/* @vite-ignore */ pathToFileURL(outfile).href);
-    return code as CoreCode;
+    return code as Module;
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }

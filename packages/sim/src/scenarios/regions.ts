@@ -21,6 +21,7 @@ import { infoOf } from "../environment/topology.ts";
 import { RegionalKeys } from "./regional-keys.ts";
 import { Script } from "./script.ts";
 import { Tombstones } from "./tombstones.ts";
+import { streamLimitsOf } from "../environment/config.ts";
 
 const KEYS = 12;
 const STEPS = 70;
@@ -41,7 +42,11 @@ class Scenario {
     const soon = { timeoutMsMax: 3_000, recordAgeMsMax: 9_000 };
     const limits = { ...DEFAULT_LIMITS, repairIntervalMs: 1_000, regionRepairIntervalMs: 1_000, ...soon };
     const change = { replicas: 3, regions: 3, spares: 3, limits };
-    this.#script = new Script({ members: 9, code, change });
+    this.#script = new Script({
+      members: 9,
+      code,
+      change: { ...change, streamLimits: streamLimitsOf(seed) },
+    });
     this.#apart = seed % 2 === 0 ? new RegionalKeys(this.#script.sim, REGIONS.slice(0, 2)) : null;
   }
 

@@ -6,7 +6,7 @@
 import { type MemberId, Prng, type TopologyRequest, regionNames, regionsWith } from "@kvorum/core";
 import type { CoreCode } from "../environment/core-code.ts";
 import type { DiskCopy } from "../environment/disk.ts";
-import type { SimConfig } from "../environment/config.ts";
+import { type SimConfig, streamLimitsOf } from "../environment/config.ts";
 import type { SimCluster } from "../environment/sim-cluster.ts";
 import { join } from "./operator.ts";
 import { BATCH, RestoreSteps } from "./restore-steps.ts";
@@ -32,7 +32,10 @@ const NAMESPACE_NAMES = ["second", "third"];
 /** Runs the scenario for one seed and returns a description of each problem found. */
 export function restoreScenario(seed: number, code: CoreCode): readonly string[] {
   const [machines, shape] = SHAPES[seed % SHAPES.length] ?? [3, {}];
-  const scenario = new RestoreScenario(new RestoreSteps(code, machines, shape), new Prng(seed));
+  const scenario = new RestoreScenario(
+    new RestoreSteps(code, machines, { ...shape, streamLimits: streamLimitsOf(seed) }),
+    new Prng(seed),
+  );
   if (shape.regions === undefined) scenario.changeMembers();
   else scenario.changeRegions();
   return scenario.restore();

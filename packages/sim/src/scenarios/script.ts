@@ -16,7 +16,7 @@ import {
 import { composeWith } from "../environment/compose.ts";
 import type { CoreCode } from "../environment/core-code.ts";
 import type { Tracer } from "../environment/event-log.ts";
-import { type SimConfig, drawOptions } from "../environment/config.ts";
+import { type SimConfig, drawOptions, streamLimitsOf } from "../environment/config.ts";
 import { SimCluster } from "../environment/sim-cluster.ts";
 import type { Operation, OperationId } from "../history/history.ts";
 import { keyBytes } from "../workloads/key-bytes.ts";
@@ -181,9 +181,9 @@ export interface FormedCluster {
   readonly key: string;
 }
 
-/** Options with which, for every third seed, members batch commit groups before writing them to the engine. */
+/** Options that vary by seed: whether members batch commit groups before writing them to the engine, and whether they stream. */
 export function batchesOf(seed: number): Partial<SimConfig> {
-  return { engineBatchBytes: seed % 3 === 2 ? 2_000 : 0 };
+  return { engineBatchBytes: seed % 3 === 2 ? 2_000 : 0, streamLimits: streamLimitsOf(seed) };
 }
 
 /** Starts a cluster, of three members by default, and waits until it serves. */
@@ -222,6 +222,7 @@ function calm(drawn: SimConfig, members: number): SimConfig {
       readRepairsMax: 0,
       scrubIntervalMs: 0,
     },
+    streamLimits: {},
     sharedHost: false,
     members,
     replicas: members,

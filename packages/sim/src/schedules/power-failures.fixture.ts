@@ -36,6 +36,7 @@ const LIMITS = {
   recordAgeMsMax: 6_000,
   expiredAgeMsMax: 6_000,
   redialMsMax: 200,
+  streamKeysMin: 50,
 };
 
 function ignore(): void {
@@ -113,7 +114,7 @@ class Run {
     this.#repeat(["ChildDigests reply", "HasNoOrphanedData reply", "FetchUsers reply"], () =>
       this.#restoreOldCopy(),
     );
-    this.#repeat(["FencePeers reply"], () => this.#wipeInIsolatedRegion());
+    this.#repeat(["FencePeers reply", "StreamRecords reply"], () => this.#wipeInIsolatedRegion());
     this.#repeat(["FreeExpired reply"], () => this.#expireDuringOutage());
     this.#repeat(["Purge reply"], () => this.#purge());
     if (this.problems.size > 0) return;
