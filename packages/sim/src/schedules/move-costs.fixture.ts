@@ -1,5 +1,7 @@
 /** Measures the virtual time that moves take and the rows that they read, with the default limits (ADR 107). */
 import {
+  type BulkWorker,
+  ByteReader,
   DEFAULT_LIMITS,
   type Limits,
   Prng,
@@ -24,7 +26,7 @@ export class GrowingCluster {
 
   constructor(code: CoreCode, limits: Partial<Limits> = {}, config: Partial<SimConfig> = {}) {
     const all = { ...DEFAULT_LIMITS, scrubIntervalMs: 0, ...limits };
-    const options = { replicas: 3, spares: 1, partitions: 16, segmentBytes: 1 << 20, limits: all, ...config };
+    const options = { replicas: 3, spares: 1, partitions: 16, segmentBytes: 1 << 20, limits: all, streamLimits: {}, ...config };
     this.newcomer = config.members ?? 4;
     this.script = new Script({ members: this.newcomer, code, change: options });
     this.sim.boot();
@@ -179,6 +181,22 @@ export function writesWhileCopying(code: CoreCode): string[] {
   return problems;
 }
 
+/** Returns core with a streaming worker that counts the rows that it reads from checkpoints. */
+function countingStreams(code: CoreCode, count: { rows: number }): CoreCode {
+  class CountingWorker extends code.MemoryBulkWorker {
+    override readCheckpoint(...[read, ended]: Parameters<BulkWorker["readCheckpoint"]>): void {
+      super.readCheckpoint(read, (page) => {
+        for (const reader = new ByteReader(page.rows); reader.left > 0; count.rows++) {
+          reader.bytes(reader.u16());
+          reader.bytes(reader.u32());
+        }
+        ended(page);
+      });
+    }
+  }
+  return { ...code, MemoryBulkWorker: CountingWorker };
+}
+
 export type WriteKind = "plain" | "conditional" | "merge" | "remote";
 
 /**
@@ -193,10 +211,11 @@ export function rowsReadPerRowMoved(code: CoreCode, kind: WriteKind, keys: numbe
   const rehearsal = new GrowingCluster(code, {}, config);
   rehearsal.join();
   const tag = rehearsal.movedTag();
-  const cluster = new GrowingCluster(code, {}, config);
+  const streamed = { rows: 0 };
+  const cluster = new GrowingCluster(countingStreams(code, streamed), {}, config);
   const { script, sim, newcomer } = cluster;
   cluster.fill(keys, (i) => `${tag}${i}`);
-  const rowsRead = (): number => sim.members.reduce((sum, { disk }) => sum + disk.recordsScanned, 0);
+  const rowsRead = (): number => sim.members.reduce((sum, { disk }) => sum + disk.recordsScanned, streamed.rows);
   const [before, random] = [rowsRead(), new Prng(1)];
   sim.member(newcomer).disk.slowness = 40;
   const ms = cluster.join(() => {
