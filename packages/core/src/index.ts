@@ -244,4 +244,5 @@ export { fingerprintOf } from "./algorithms/version/fingerprint.ts";
 export { isTokenOfJoin, tagOfToken } from "./algorithms/version/context-token.ts";
 export type { UserListHost } from "./access/user-list.ts";
 export type { BulkWorker, CheckpointRead, PackedPage, UncheckedRows } from "./ports/bulk-worker.ts";
+export { ByteReader } from "./base/byte-reader.ts";
 export { MemoryBulkWorker } from "./repair/streaming/memory-worker.ts";

@@ -12,3 +12,15 @@ export async function askCopies(servers: readonly string[], moves: AdminAnswers[
     moves,
   );
 }
+
+/** Like `askCopies`, but asks only the reachable members that are receiving partitions, so that it is cheap to repeat. */
+export async function askArrivals(servers: readonly string[], moves: AdminAnswers["MOVES"]): Promise<Copy[]> {
+  const { value: members } = await askAdmin(servers, ADMIN_MS, "MEMBERS");
+  const seen = members
+    .filter(({ reachable, arriving }) => reachable && arriving > 0)
+    .map(async (member) => {
+      const reply = await askAdmin([member.resp], ADMIN_MS, "STATUS").catch(() => null);
+      return { member, status: reply?.value ?? null };
+    });
+  return copiesOf(await Promise.all(seen), moves);
+}

@@ -6,7 +6,7 @@ import type { AdviceRow } from "@kvorum/server/findings/advice";
 import type { Copy } from "@kvorum/server/findings/copies";
 import { adviceOnMoves } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
-import { askCopies } from "../client/copies.ts";
+import { askArrivals, askCopies } from "../client/copies.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
 import {
   copiesText,
@@ -51,10 +51,13 @@ export function addMoves(program: Command, terminal: Terminal, done: (code: Exit
           ? await ask(servers)
           : await settled(
               () => ask(servers),
-              (pending) => Promise.all([adviceOnMoves(servers), askCopies(servers, pending)]),
+              (pending) => Promise.all([adviceOnMoves(servers), askArrivals(servers, pending)]),
               terminal,
             );
-      const [advice, copies] = await Promise.all([adviceOnMoves(servers), askCopies(servers, value)]);
+      const [advice, copies] = await Promise.all([
+        adviceOnMoves(servers),
+        options.wait === undefined ? askCopies(servers, value) : [],
+      ]);
       if (options.json === true) printJson(terminal, { ...value, advice, copies });
       else terminal.out(movesText(value, advice) + copiesText(copies));
       if (options.wait !== undefined && unfinished(advice).length > 0) done(EXIT.no);

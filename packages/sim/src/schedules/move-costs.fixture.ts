@@ -26,7 +26,15 @@ export class GrowingCluster {
 
   constructor(code: CoreCode, limits: Partial<Limits> = {}, config: Partial<SimConfig> = {}) {
     const all = { ...DEFAULT_LIMITS, scrubIntervalMs: 0, ...limits };
-    const options = { replicas: 3, spares: 1, partitions: 16, segmentBytes: 1 << 20, limits: all, streamLimits: {}, ...config };
+    const options = {
+      replicas: 3,
+      spares: 1,
+      partitions: 16,
+      segmentBytes: 1 << 20,
+      limits: all,
+      streamLimits: {},
+      ...config,
+    };
     this.newcomer = config.members ?? 4;
     this.script = new Script({ members: this.newcomer, code, change: options });
     this.sim.boot();
@@ -149,9 +157,9 @@ export function slowedByWarmUp(code: CoreCode): number {
 function stuckInCopying(code: CoreCode): { cluster: GrowingCluster; tag: string } {
   const cluster = new GrowingCluster(code, { repairIntervalMs: 1e9, readRepairsMax: 0 });
   const { sim } = cluster;
+  // A move waits for every replica.
+  sim.cut(3, 4);
   cluster.join(undefined, () => sim.latestTopology.preferenceLists.some(({ move }) => move !== undefined));
-  // Without members 2 and 3, the next stage cannot be decided.
-  for (const id of [2, 3]) sim.member(id).kill();
   sim.pass(3_000);
   const tag = cluster.movedTag();
   if (cluster.listOf(tag).move?.stage !== "copying") throw new Error("the move has advanced");
@@ -163,21 +171,22 @@ export function writesWhileCopying(code: CoreCode): string[] {
   const { cluster, tag } = stuckInCopying(code);
   const { script, sim } = cluster;
   const problems: string[] = [];
-  const arrives = (name: string, via: number, full: number | null): boolean => {
-    if (full !== null) sim.member(full).isAtReserve = true;
-    script.ended(script.put(via, `${tag}${name}`, { replicas: 1, fallbacks: "deny" }));
+  const write = (name: string, via: number, full: readonly number[]) => {
+    for (const id of full) sim.member(id).isAtReserve = true;
+    const { ending } = script.ended(script.put(via, `${tag}${name}`, { fallbacks: "deny" }));
     sim.pass(100);
-    if (full !== null) sim.member(full).isAtReserve = false;
+    for (const id of full) sim.member(id).isAtReserve = false;
     sim.pass(3_000);
-    return keysOnDisks(sim, [4]).has(`${tag}${name}`);
+    return { isAcknowledged: ending === "ok", hasArrived: keysOnDisks(sim, [4]).has(`${tag}${name}`) };
   };
   for (const via of [1, 4]) {
-    if (!arrives(`sent-${via}`, via, null)) problems.push(`a write through ${via} was not sent`);
-    if (arrives(`refused-${via}`, via, 1)) problems.push(`a refused write through ${via} was stored`);
-    if (script.ended(script.put(via, `${tag}quorum`, { fallbacks: "deny" })).ending === "ok")
+    if (!write(`sent-${via}`, via, []).hasArrived) problems.push(`a write through ${via} was not sent`);
+    if (write(`refused-${via}`, via, [1, 2, 3]).hasArrived)
+      problems.push(`a refused write through ${via} was stored`);
+    if (write(`quorum-${via}`, via, [2, 3]).isAcknowledged)
       problems.push("the newcomer counted toward a quorum");
   }
-  if (!arrives("missed", 1, 4)) problems.push("a missed write was not delivered");
+  if (!write("missed", 1, [4]).hasArrived) problems.push("a missed write was not delivered");
   return problems;
 }
 
@@ -215,7 +224,8 @@ export function rowsReadPerRowMoved(code: CoreCode, kind: WriteKind, keys: numbe
   const cluster = new GrowingCluster(countingStreams(code, streamed), {}, config);
   const { script, sim, newcomer } = cluster;
   cluster.fill(keys, (i) => `${tag}${i}`);
-  const rowsRead = (): number => sim.members.reduce((sum, { disk }) => sum + disk.recordsScanned, streamed.rows);
+  const rowsRead = (): number =>
+    sim.members.reduce((sum, { disk }) => sum + disk.recordsScanned, streamed.rows);
   const [before, random] = [rowsRead(), new Prng(1)];
   sim.member(newcomer).disk.slowness = 40;
   const ms = cluster.join(() => {
