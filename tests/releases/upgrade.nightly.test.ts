@@ -1,6 +1,6 @@
 /** Follows the rolling upgrade in docs/upgrading.md with two real builds: the commit that froze the formats, and this checkout. */
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { CHECKOUT_LAUNCHER, claimPorts, eventually } from "@kvorum/testkit";
 import { Cluster } from "ioredis";
 import { createClient, createCluster } from "redis";
@@ -14,6 +14,7 @@ import {
   NODE_REDIS_DEFAULTS,
   nodeRedis,
 } from "../processes/load.fixture.ts";
+import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
 import { clientAt } from "../processes/site.fixture.ts";
 import { type Build, frozenBuild } from "./frozen-build.fixture.ts";
 
@@ -46,6 +47,12 @@ class MixedCluster {
   async restart(build: Build, id: number): Promise<void> {
     await this.run(build, "restart-safe", `m${id}`, "--wait");
     assert.equal((await this.#processes.get(id)?.stop("SIGTERM"))?.code, 0);
+    await this.start(build, id).says(`m${id} is ready`);
+  }
+
+  async replaceDisk(build: Build, id: number): Promise<void> {
+    await this.#processes.get(id)?.stop("SIGKILL");
+    rmSync(this.sandbox.path(`data-${id}`), { recursive: true });
     await this.start(build, id).says(`m${id} is ready`);
   }
 
@@ -98,4 +105,28 @@ test("a rolling upgrade from the frozen build and a rollback fail no request and
   }
   await expectNoViolations(load);
   await eventually(() => cluster.run(frozen, "verify"));
+});
+
+test("lost disks are recovered in both directions between the builds, and the frozen build reads streamed data", async () => {
+  const [frozen, current] = [await frozenBuild(), { launcher: CHECKOUT_LAUNCHER, version: RELEASE }];
+  const ports = await claimPorts();
+  onTestFinished(() => ports.release());
+  const cluster = new MixedCluster(ports.base);
+  const ready = MEMBERS.map((id) => cluster.start(frozen, id).says("is ready"));
+  await Promise.all([cluster.run(frozen, "init", "--wait-seconds", "600"), ...ready]);
+  const writer = clientAt(ports.base + 1);
+  // The keys share a slot, so that they are enough for a stream.
+  const names = Array.from({ length: 2_000 }, (_, i) => `{slot}${i}`);
+  await despiteStalls(cluster.sandbox.root, names, (name) => writer.set(name, name));
+  writer.disconnect();
+  // The first recovery has only frozen peers, the third only current ones, and the last is that of a frozen member.
+  for (const id of MEMBERS) await cluster.replaceDisk(current, id);
+  const metrics = await fetch(`http://127.0.0.1:${ports.base + 103}/metrics`);
+  expect(await metrics.text()).toMatch(/^kvorum_streamed_keys_total 2\d{3}$/m);
+  await cluster.replaceDisk(frozen, 1);
+  await cluster.restart(frozen, 3);
+  await eventually(() => cluster.run(frozen, "verify"));
+  const reader = clientAt(ports.base + 3);
+  onTestFinished(() => reader.disconnect());
+  expect(await reader.dbsize()).toBe(names.length);
 });

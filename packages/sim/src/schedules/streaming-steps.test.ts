@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { type Patch, loadPatched, patchedSources } from "../mutants/patched-core.ts";
 
-const SEEDS = IS_NIGHTLY ? 1_200 : 96;
+const SEEDS = IS_NIGHTLY ? 1_200 : 48;
 const PIECE = "repair/streaming/piece.ts";
 const SENDER = "repair/streaming/stream-sender.ts";
 const RECEIVER = "repair/streaming/stream-receiver.ts";

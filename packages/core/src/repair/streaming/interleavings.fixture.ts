@@ -138,6 +138,7 @@ class Run {
     receiver.purge(keyOf(0));
     sender.merge(RECENT, recordAt(sender.clock.reading()));
     sender.merge(FUTURE, recordAt(sender.clock.reading() + 8_000 * HLC_TICKS));
+    receiver.issuer.saveNow(ignore);
     loop.pass(100);
     return hasCheckpoint && this.#complication !== "earlier checkpoint" ? 0 : null;
   }
@@ -281,7 +282,9 @@ class Run {
           : this.problems.add("a read misses a stored record"),
       );
     loop.pass(100);
-    if (!this.#isWanted && rows.length > 0) this.problems.add("records of a removed partition remain");
+    // A write that was waiting for its key during the removal is stored after it, with or without streaming.
+    if (!this.#isWanted && rows.some(({ value }) => latestClock(value) === OLD_CLOCK))
+      this.problems.add("records of a removed partition remain");
     if (this.#sender.bulkWorker.hasCheckpoint) this.problems.add("a checkpoint is never released");
     if (receiver.reported.includes("digest-mismatch"))
       this.problems.add("the scrub reports a wrong hash tree");
