@@ -65,7 +65,7 @@ export function obstacles({ isPaused, awaited }: Moves, advice: readonly AdviceR
 }
 
 /** A one-line summary to show beside the progress bar. */
-export function movesLine({ bytes, isPaused, awaited }: Moves, copies: readonly Copy[]): string {
+export function movesLine({ bytes, isPaused, awaited }: Moves, copies: readonly Copy[] = []): string {
   const speed = speedText(copies.filter(({ name }) => name === "move"));
   const waits = awaited.length === 0 ? "" : `; waiting for ${awaited.join(", ")}`;
   return `${bytesText(bytes)} to copy${speed === "" ? "" : ` (${speed})`}${isPaused ? "; paused" : waits}`;

@@ -310,7 +310,7 @@ testPlanted([
       patch(
         "cluster/topology/key-placement.ts",
         "electorateOf(view, n, partition)",
-        "this.electorateIn(region === this.#topology.region ? null : region, storageKey)",
+        "region === this.#topology.region ? electorateOf(view, n, partition) : { members: this.replicasIn(region, namespace, slot), extra: 0 }",
       ),
     ],
     run: writeDuringMove,

@@ -1,9 +1,10 @@
 /** Measures the virtual time that moves take and the rows that they read, with the default limits (ADR 107). */
 import {
-  type BulkWorker,
   ByteReader,
+  type CheckpointRead,
   DEFAULT_LIMITS,
   type Limits,
+  type PackedPage,
   Prng,
   SYSTEM_NAMESPACE,
   WARM_UP_PREFIX,
@@ -172,10 +173,10 @@ export function writesWhileCopying(code: CoreCode): string[] {
   const { script, sim } = cluster;
   const problems: string[] = [];
   const write = (name: string, via: number, full: readonly number[]) => {
-    for (const id of full) sim.member(id).isAtReserve = true;
+    for (const id of full) sim.member(id).disk.isFull = true;
     const { ending } = script.ended(script.put(via, `${tag}${name}`, { fallbacks: "deny" }));
     sim.pass(100);
-    for (const id of full) sim.member(id).isAtReserve = false;
+    for (const id of full) sim.member(id).disk.isFull = false;
     sim.pass(3_000);
     return { isAcknowledged: ending === "ok", hasArrived: keysOnDisks(sim, [4]).has(`${tag}${name}`) };
   };
@@ -193,7 +194,7 @@ export function writesWhileCopying(code: CoreCode): string[] {
 /** Returns core with a streaming worker that counts the rows that it reads from checkpoints. */
 function countingStreams(code: CoreCode, count: { rows: number }): CoreCode {
   class CountingWorker extends code.MemoryBulkWorker {
-    override readCheckpoint(...[read, ended]: Parameters<BulkWorker["readCheckpoint"]>): void {
+    override readCheckpoint(read: CheckpointRead, ended: (page: PackedPage) => void): void {
       super.readCheckpoint(read, (page) => {
         for (const reader = new ByteReader(page.rows); reader.left > 0; count.rows++) {
           reader.bytes(reader.u16());

@@ -262,10 +262,11 @@ function joinUnderWrites(code: CoreCode): string[] {
   const lists = () => sim.latestTopology.preferenceLists;
   const isDone = (): boolean =>
     lists().some(({ replicas }) => replicas.includes(4)) && lists().every(({ move }) => move === undefined);
-  let copies = 0;
+  let [copies, isVerifying] = [0, false];
   for (let i = 0; i < 6_000 && !isDone(); i++) {
     bench.write(1, () => `key-${i % 500}`, 0.1);
-    if (i % 5 === 0 && lists().some(({ move }) => move?.stage === "copying"))
+    isVerifying ||= lists().some(({ move }) => move?.stage === "joint");
+    if (i % 2 === 0 && !isVerifying)
       copies = (bench.status(4)?.maintenance.exchanges ?? []).filter(({ bytes }) => bytes > 0).length;
   }
   bench.atMost("replicas that the newcomer copied from", copies, 1);

@@ -317,23 +317,25 @@ export class Moves extends Timer implements SyncGoal {
    * A copying member briefly waits for the connected coordinators, whose writes it would otherwise miss.
    */
   #unfenced(partition: number, { move, seen }: Step, lagging: Lagging): readonly MemberId[] {
-    const { topology, links, timers } = this.#deps;
+    const { topology, links } = this.#deps;
     const isDraining = move.stage === "draining";
     const epoch = isDraining ? seen.epoch : (topology.preferenceLists[partition]?.since ?? 1);
     const replicas = this.#otherReplicas(partition).filter((replica) => links.epochOf(replica) < epoch);
     if (replicas.length > 0 || move.stage === "joint") return replicas;
     if (isDraining) return lagging(seen);
-    return timers.nowMs() < seen.atMs + COORDINATORS_WAIT_MS
-      ? lagging(seen).filter((id) => links.linked(id))
-      : [];
+    return this.#isEarly({ move, seen }) ? lagging(seen).filter((id) => links.linked(id)) : [];
+  }
+
+  /** Whether a copy may still be put off until this member receives all writes. */
+  #isEarly({ move, seen }: Pick<Step, "move" | "seen">): boolean {
+    return move.stage === "copying" && this.#deps.timers.nowMs() < seen.atMs + COORDINATORS_WAIT_MS;
   }
 
   isDue(peer: MemberId, partition: number): boolean {
     const step = this.#steps.get(partition);
     if (step === undefined || step.isRemoving || !this.#otherReplicas(partition).includes(peer)) return false;
-    const { log, links, timers } = this.#deps;
-    const isEarly = !step.isFenced && timers.nowMs() < step.seen.atMs + COORDINATORS_WAIT_MS;
-    if (step.move.stage === "copying" && isEarly) return false;
+    if (!step.isFenced && this.#isEarly(step)) return false;
+    const { log, links } = this.#deps;
     // One copy is enough, because `joint` verifies with every replica. The move still waits for a replica that is down.
     const isCopied = (source: MemberId): boolean => log.isIntactSince(source, partition, step.sinceMs);
     if (step.move.stage === "copying" && links.linked(peer) && this.#otherReplicas(partition).some(isCopied))
@@ -357,6 +359,8 @@ export class Moves extends Timer implements SyncGoal {
     const others = this.#otherReplicas(partition);
     const isDraining = step.move.stage === "draining";
     if (!step.isFenced) {
+      // A new member closes its links when it begins to serve, which would interrupt the copy.
+      if (this.#isEarly(step) && this.#deps.isRecovering()) return false;
       step.isFenced = this.#unfenced(partition, step, lagging).length === 0;
       if (!step.isFenced) return false;
       step.sinceMs = nowMs;
