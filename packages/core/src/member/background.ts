@@ -109,7 +109,6 @@ export function backgroundOf(
     /** Called when a peer is reachable again. */
     onPeerUp(peer: MemberId): void {
       for (const part of [hints, regions, forHost]) part.onPeerUp(peer);
-      planner.planSoon();
     },
   };
 }

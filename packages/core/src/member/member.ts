@@ -423,6 +423,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     // Treat the peer as slow for a while: if it has just started, it is still cold.
     this.#probes.passOver(peer);
     this.#background.onPeerUp(peer);
+    this.#background.planner.planSoon();
   }
 
   onPeerDown(peer: MemberId): void {

@@ -252,7 +252,7 @@ function busyJoin(code: CoreCode): string[] {
 
 /** A fourth member joins while clients overwrite the keys, so each needless exchange finds new differences. */
 function joinUnderWrites(code: CoreCode): string[] {
-  const limits = { maxBackgroundBytesPerSec: 400_000, repairIntervalMs: 500 };
+  const limits = { maxBackgroundBytesPerSec: 700_000, repairIntervalMs: 500 };
   const bench = new Bench(code, limits, { members: 4, spares: 1, partitions: 64 });
   const { sim } = bench;
   bench.write(500, (i) => `key-${i}`, 10);
@@ -266,8 +266,8 @@ function joinUnderWrites(code: CoreCode): string[] {
   for (let i = 0; i < 6_000 && !isDone(); i++) {
     bench.write(1, () => `key-${i % 500}`, 0.1);
     isVerifying ||= lists().some(({ move }) => move?.stage === "joint");
-    if (i % 2 === 0 && !isVerifying)
-      copies = (bench.status(4)?.maintenance.exchanges ?? []).filter(({ bytes }) => bytes > 0).length;
+    if (!isVerifying)
+      copies = (bench.status(4)?.maintenance.exchanges ?? []).filter(({ exchanges }) => exchanges > 0).length;
   }
   bench.atMost("replicas that the newcomer copied from", copies, 1);
   bench.atMost("epochs of the join", isDone() ? sim.latestTopology.epoch - epoch : Infinity, 14);
