@@ -139,6 +139,7 @@ export type {
 export { xxh3Hex } from "./base/xxh3.ts";
 export { CAS_MEMBER, addressText, isActive, unknownAddresses } from "./model/member.ts";
 export { Prng } from "./base/prng.ts";
+export { supersedes } from "./algorithms/version/reconcile.ts";
 export { decodeAcceptorRow } from "./algorithms/paxos/acceptor-row.ts";
 export type { Alarm, Clock } from "./ports/clock.ts";
 export type { Engine, EngineError, EngineHandler } from "./ports/engine.ts";

@@ -259,6 +259,7 @@ function reclaimerOf(
       "open-files-low": openFilesWarning(engineBytes, engineFilesMax()),
       "memory-low": memoryWarning(await engine.indexBytes(), engineSizesOf(memoryBytes).indexBytesMax),
     }),
+    trimmer: member.trimmer,
     recordBytes: (slots) => member.slotCounts.bytesOf(slots),
     otherBytes: () => {
       const { hints, conflicts, maintenance } = member.status();

@@ -33,6 +33,7 @@ import type { Topology } from "../model/topology.ts";
 import type { StorageSizes } from "../ports/storage.ts";
 import type { ConflictStatus } from "../replication/ledger/conflict-ledger.ts";
 import type { TombstoneGcStatus } from "../repair/tombstone-gc/tombstone-gc.ts";
+import type { AcceptorTrimmer } from "../repair/trimming/acceptor-trimmer.ts";
 import type { ScrubStatus } from "../repair/hashtree/scrub.ts";
 import type { MovePlan } from "../cluster/topology/balance.ts";
 import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
@@ -49,6 +50,8 @@ export interface MemberApi {
   readonly changes: Changes;
   readonly reports: Reports;
   readonly users: Readonly<Pick<UserList, "value" | "isKnown" | "watch" | "read" | "replace">>;
+  /** Drops the second copy of a value that a conditional write leaves in the key's Paxos state. */
+  readonly trimmer: Readonly<Pick<AcceptorTrimmer, "trimNow" | "trimmedBytes">>;
   /** The certificates of removed members. */
   readonly revocations: Pick<Revocations, "has">;
   /** Reads a key. Like `put`, it calls the handler exactly once, by the request's deadline and possibly before returning. */

@@ -226,6 +226,10 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     return this.#background.reports;
   }
 
+  get trimmer(): MemberApi["trimmer"] {
+    return this.#background.trimmer;
+  }
+
   get users(): MemberApi["users"] {
     return this.#background.users;
   }

@@ -9,7 +9,7 @@ import { ByteMap, type ByteKeyed, keyHash } from "../base/byte-map.ts";
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../base/bytes.ts";
 import { SlotTable } from "../base/slot-table.ts";
 import type { Epoch } from "../model/topology.ts";
-import type { Storage, StorageError, StorageHandler } from "../ports/storage.ts";
+import type { Durability, Storage, StorageError, StorageHandler } from "../ports/storage.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
 import { compareBallots } from "../algorithms/paxos/ballot.ts";
 import {
@@ -47,7 +47,8 @@ class ActiveKey implements ByteKeyed {
 
 interface Append {
   readonly activeKey: ActiveKey;
-  readonly handler: AcceptorHandler;
+  readonly handler: Pick<AcceptorHandler, "onDurable">;
+  readonly durability: Durability;
   readonly bytes: number;
 }
 
@@ -82,6 +83,8 @@ export class AcceptorStore implements StorageHandler {
   floor: number;
   /** Rows may name actors of `merge` keys whose last writes this region has lost. All such actors began at or before this clock. */
   actorFloor = 0;
+  /** Called when a state given to `put` is durable, and so visible to range reads. */
+  onWritten: (key: Bytes) => void = () => undefined;
 
   constructor(storage: Storage, cacheBytesMax: number, epochs: AcceptorEpochs, floor: number) {
     this.#storage = storage;
@@ -121,6 +124,18 @@ export class AcceptorStore implements StorageHandler {
    * so that `state` builds on the current state.
    */
   put(key: Bytes, state: AcceptorState, handler: AcceptorHandler): void {
+    this.#append(key, state, "fsync", handler);
+  }
+
+  /**
+   * Like `put`, for a state that only omits data. It needs no fsync: a power failure may bring back the untrimmed row, but cannot keep
+   * this append and lose that of an earlier record.
+   */
+  putTrimmed(key: Bytes, state: AcceptorState, handler: Append["handler"]): void {
+    this.#append(key, state, "os", handler);
+  }
+
+  #append(key: Bytes, state: AcceptorState, durability: Durability, handler: Append["handler"]): void {
     const hash = keyHash(key);
     const activeKey = this.#activeKeys.get(key, hash) ?? this.#activate(key, hash);
     assert(
@@ -132,13 +147,13 @@ export class AcceptorStore implements StorageHandler {
     activeKey.pending++;
     activeKey.row = encodeAcceptorRow(state);
     this.#pendingBytes += activeKey.row.length;
-    const tag = this.#appends.insert({ activeKey, handler, bytes: activeKey.row.length });
-    this.#storage.append(key, activeKey.row, "fsync", this, tag);
+    const tag = this.#appends.insert({ activeKey, handler, durability, bytes: activeKey.row.length });
+    this.#storage.append(key, activeKey.row, durability, this, tag);
   }
 
   /**
    * Drops the accepted record from a key's acceptor state, once the local committed record contains it. The cache
-   * changes now, the row on disk with the next promise. Does nothing while the key has a read or append in flight,
+   * changes now, the row on disk with the next promise or trim. Does nothing while the key has a read or append in flight,
    * because `state` may be older than the row being written.
    */
   settle(key: Bytes, state: AcceptorState): void {
@@ -210,9 +225,10 @@ export class AcceptorStore implements StorageHandler {
     const append = this.#appends.get(tag);
     assert(append !== null, "an append must complete only once");
     this.#appends.remove(tag);
-    const { activeKey, handler, bytes } = append;
+    const { activeKey, handler, durability, bytes } = append;
     this.#pendingBytes -= bytes;
     activeKey.pending--;
+    if (durability === "fsync") this.onWritten(activeKey.key);
     handler.onDurable();
     this.#settle(activeKey);
   }

@@ -79,6 +79,7 @@ interface Failure {
 const IDLE_STATUS = running(new TestCluster(1).at(1)).status();
 
 export class MemoryMember implements MemberApi {
+  readonly trimmer = { trimmedBytes: 0, trimNow: (ended: () => void): void => ended() };
   readonly users = new MemoryUserList();
   readonly revocations = { has: (): boolean => false };
   readonly changes = NO_CHANGES;

@@ -20,9 +20,16 @@ const ROOMY = {
 
 type Parts = ConstructorParameters<typeof SpaceReclaimer>[0];
 
-function reclaimerOf(deps: Pick<Parts, "engine" | "recordBytes">): SpaceReclaimer {
+function reclaimerOf(deps: Pick<Parts, "engine" | "recordBytes"> & Partial<Parts>): SpaceReclaimer {
   const events = { event: () => undefined, fatal: () => undefined };
-  const made = new SpaceReclaimer({ ...deps, events, otherBytes: () => 0, warnings: async () => ({}) });
+  const trimmer = { trimmedBytes: 0, trimNow: (ended: () => void) => ended() };
+  const made = new SpaceReclaimer({
+    trimmer,
+    ...deps,
+    events,
+    otherBytes: () => 0,
+    warnings: async () => ({}),
+  });
   onTestFinished(() => made.stop());
   return made;
 }
@@ -65,6 +72,22 @@ test("reclaims the space of a few large values that were replaced by tombstones"
   const tombstones = KEYS.map(() => new Uint8Array(40));
   const remove = (asker: AsyncEngine) => asker.writeBytes(KEYS, tombstones);
   expect(await afterChecks(KEYS, remove, () => false)).toEqual({ megabytes: 0, compactions: 1 });
+});
+
+test("reclaims the space of acceptor rows that are trimmed after a compaction", async () => {
+  const acceptorRow = Uint8Array.of(0x38);
+  const trimmer = { trimmedBytes: 0, trimNow: (ended: () => void) => ended() };
+  let fileBytes = 100 * MB;
+  const engine: Parts["engine"] = {
+    ...ROOMY,
+    fileBytes: async (_from, to) => (Buffer.compare(to, acceptorRow) > 0 ? fileBytes : 0),
+    compact: async () => void (fileBytes = 100 * MB - trimmer.trimmedBytes),
+  };
+  const reclaimer = reclaimerOf({ engine, trimmer, recordBytes: () => 0 });
+  for (let check = 0; check < 3; check++) await reclaimer.check();
+  trimmer.trimmedBytes = 90 * MB;
+  await reclaimer.check();
+  expect(fileBytes).toBe(10 * MB);
 });
 
 test("reclaims the space of moved partitions, even if most data remains", async () => {

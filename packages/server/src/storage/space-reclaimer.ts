@@ -8,7 +8,7 @@
  * works for any size of value or engine, and after a restart.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Bytes, type Events, SLOTS, type SlotRange, slotStart } from "@kvorum/core";
+import { type Bytes, type Events, type MemberApi, SLOTS, type SlotRange, slotStart } from "@kvorum/core";
 import { compactionSpaceNeeded } from "./compaction-space.ts";
 import { type RocksEngine, errorOf } from "./rocks-engine.ts";
 
@@ -21,6 +21,7 @@ export interface ReclaimerDeps {
   readonly recordBytes: (slots: SlotRange) => number | null;
   /** Returns the bytes of live rows other than records: hints, the backlog for other regions, and the conflict ledger. */
   readonly otherBytes: () => number;
+  readonly trimmer: MemberApi["trimmer"];
   /** Returns, by event name, a warning for each resource that an engine of this size is short of. Each is logged once. */
   readonly warnings: (engineBytes: number) => Promise<Readonly<Record<string, string | null>>>;
   readonly events: Events;
@@ -79,6 +80,7 @@ export class SpaceReclaimer {
   #isStopped = false;
   readonly #warned = new Set<string>();
   #lastBytes = 0;
+  #trimmedBytes = 0;
   #status: CompactionStatus = { state: "none", bytesBefore: 0, bytesAfter: 0, error: "" };
 
   constructor(deps: ReclaimerDeps) {
@@ -112,6 +114,8 @@ export class SpaceReclaimer {
     const compact = async (): Promise<void> => {
       const bytesBefore = await this.#engineBytes();
       this.#status = { ...this.#status, bytesBefore, bytesAfter: bytesBefore };
+      await new Promise<void>((resolve) => this.#deps.trimmer.trimNow(resolve));
+      this.#deductTrimmed();
       await this.#measure(this.#ranges);
       await this.#compact(this.#ranges);
       const bytesAfter = await this.#engineBytes();
@@ -146,11 +150,20 @@ export class SpaceReclaimer {
     const worthBytes = bytes === this.#lastBytes ? DEAD_BYTES_AT_REST : DEAD_BYTES_BUSY;
     this.#lastBytes = bytes;
     await this.#warn(bytes);
+    this.#deductTrimmed();
     if (bytes < worthBytes) return;
     await this.#measure(this.#ranges);
     const wasteful = this.#ranges.filter((range) => deadBytesOf(range) > 0);
     if (wasteful.reduce((sum, range) => sum + deadBytesOf(range), 0) >= worthBytes)
       await this.#compact(wasteful);
+  }
+
+  /** Acceptor rows count as overhead of the last range, which is therefore lower once they have been trimmed. */
+  #deductTrimmed(): void {
+    const { trimmedBytes } = this.#deps.trimmer;
+    for (const range of this.#ranges.slice(-1))
+      range.overheadBytes = Math.max(0, range.overheadBytes - (trimmedBytes - this.#trimmedBytes));
+    this.#trimmedBytes = trimmedBytes;
   }
 
   /** Compacts `ranges` step by step. They must be in key order and freshly measured. */

@@ -4,10 +4,11 @@
  * break, so the next round finds promises without values, and values that are accepted or even chosen but unknown.
  */
 import { DEFAULT_LIMITS, type MemberId, Prng, SYSTEM_NAMESPACE, toyChange } from "@kvorum/core";
+import { checkSizeAtRest, trimNow } from "../checkers/size-at-rest.ts";
 import { watchEpochs } from "../checkers/epochs.ts";
 import type { SimConfig } from "../environment/config.ts";
 import type { CoreCode } from "../environment/core-code.ts";
-import { between, oneIn, pick, shuffled } from "../environment/draws.ts";
+import { between, oneIn, pick, pickFrom, shuffled } from "../environment/draws.ts";
 import type { SimCluster } from "../environment/sim-cluster.ts";
 import { NAMESPACE, keyText } from "../workloads/key-bytes.ts";
 import { CALM_NETWORK, Script } from "./script.ts";
@@ -54,6 +55,8 @@ interface Append {
 
 class Scenario {
   readonly #subject: Duel["subject"];
+  /** Whether members trim their acceptor rows in the middle of rounds, as they do in every other series of `DUELS`. */
+  readonly #trims: boolean;
   readonly #random: Prng;
   readonly #script: Script;
   readonly #sim: SimCluster;
@@ -71,7 +74,9 @@ class Scenario {
       policy = "siblings",
     } = DUELS[seed % DUELS.length] ?? code.unreachable("no such duel");
     const network = { ...CALM_NETWORK, farUs: 100, dialTimeoutUs: 5_000 };
-    const change = { regions, policy, replicas: members / regions, partitions: 16, limits: LIMITS, network };
+    this.#trims = subject !== "topology" && Math.floor(seed / DUELS.length) % 2 === 1;
+    const limits = this.#trims ? { ...LIMITS, requestTimeoutMs: 1 } : LIMITS;
+    const change = { regions, policy, replicas: members / regions, partitions: 16, limits, network };
     this.#subject = subject;
     this.#random = new Prng(seed).fork("duels");
     this.#script = new Script({ members, seed, code, change });
@@ -104,9 +109,14 @@ class Scenario {
       const problems = this.#subject === "topology" ? [] : this.#checkAppends();
       if (problems.length > 0) return problems;
     }
+    if (this.#trims) {
+      for (const member of sim.members) trimNow(member);
+      sim.pass(1_000);
+    }
     const isIdle = this.#subject === "topology" && sim.latestTopology.epoch === 1;
     return [
       ...forks,
+      ...(this.#trims ? checkSizeAtRest(sim, Infinity) : []),
       ...(isIdle ? ["no topology was chosen"] : []),
       ...sim.members.flatMap(({ fatals }) => fatals),
     ];
@@ -139,6 +149,7 @@ class Scenario {
       // A slow disk lets the reply to one ballot arrive during the next, even from the proposer's own acceptor.
       for (const { disk } of sim.members) disk.holdSyncs(step < STEPS - 1 && oneIn(random, 8));
       for (const [at, proposer] of proposers.entries()) if (starts[at] === step) this.#propose(proposer);
+      if (this.#trims) trimNow(sim.member(pickFrom(random, sim.ids)));
       sim.pass(pick(random, [0.3, 1, 5]));
     }
     this.#disconnect();

@@ -112,6 +112,31 @@ export class Outcomes {
     this.#of(requester).byId.set(id, isKept ? outcome : { ...outcome, bytes: null, isLeftOut: true });
   }
 
+  /** Whether any member has a floor, as it does until all its requests are too old to be decided. */
+  get hasRequests(): boolean {
+    return [...this.#members.values()].some(({ floor }) => floor > 0);
+  }
+
+  /**
+   * Like `encode`, for a key that has become idle: leaves out long replies. The outcomes of the writes with the clocks `kept` stay
+   * however old they are, for `requesterOf`.
+   */
+  encodeTrimmed(kept: readonly number[]): Bytes {
+    const trimmed = new Outcomes(EMPTY_BYTES, 0);
+    trimmed.actor = this.actor;
+    trimmed.actorClock = this.actorClock;
+    for (const [requester, { floor, byId }] of this.#members) {
+      if (floor > this.#oldest) trimmed.raiseFloor(requester, floor);
+      for (const [id, outcome] of byId) {
+        if (!this.isOver(requester, id)) trimmed.raiseFloor(requester, floor);
+        else if (!kept.includes(outcome.clock)) continue;
+        const isShort = (outcome.bytes?.length ?? 0) <= SHORT_ANSWER_BYTES;
+        trimmed.add(requester, id, isShort ? outcome : { ...outcome, bytes: null, isLeftOut: true });
+      }
+    }
+    return trimmed.encode();
+  }
+
   encode(): Bytes {
     const writer = new ByteWriter();
     if (this.actor !== null) {

@@ -5,13 +5,14 @@
  */
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
-import { type Task, TaskError, runTask, wait } from "../../base/task.ts";
+import { type Task, TaskError, all, runTask, wait } from "../../base/task.ts";
 import { defineCall } from "../../replication/calls/call.ts";
 import type { Calls } from "../../replication/calls/calls.ts";
 import { bool, bytes, fields, list, u16, u32, u64 } from "../../replication/calls/codec.ts";
 import type { Budget } from "../../control/budget.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Epoch, Topology } from "../../model/topology.ts";
+import { nextStepOf } from "../pages/gather-page.ts";
 import { PAGE_BYTES_MAX, rows } from "../pages/record-page.ts";
 import {
   type AcceptorState,
@@ -45,6 +46,8 @@ import { type SharingDeps, partitionOf, sharedPartitions, sharesWith } from "./s
 
 /** Partitions in one call. Most have few acceptor rows, so one read of the disk covers many. */
 const PARTITIONS_MAX = 1_024;
+/** Rows that are read for one page. Trimmed rows grow when their values are put back, and those that then do not fit are read again. */
+const ROWS_MAX = 256;
 
 export interface FetchAcceptorsDeps extends SharingDeps {
   readonly placement: KeyPlacement;
@@ -106,7 +109,14 @@ export const fetchAcceptors = defineCall({
       runTask(withValues(deps, page, decisions.length > 0), (whole) =>
         whole instanceof TaskError ? refuse("CORRUPT") : reply(whole),
       );
-    replyWithPage(storage, { reply: onPage, refuse }, rangeOf(partitions, partitionCount), from, choose);
+    replyWithPage(
+      storage,
+      { reply: onPage, refuse },
+      rangeOf(partitions, partitionCount),
+      from,
+      choose,
+      ROWS_MAX,
+    );
   },
 });
 
@@ -115,40 +125,37 @@ export const fetchAcceptors = defineCall({
  * never arrive without its record: the caller may vote when it has copied only a part. A corrupt record fails the page if the caller
  * `needsAll` values. A neighbor does not, because it then copies the records of all replicas.
  */
-function* withValues(
-  { store, repairer }: FetchAcceptorsDeps,
-  page: RowPage,
-  needsAll: boolean,
-): Task<RowPage> {
+function* withValues(deps: FetchAcceptorsDeps, page: RowPage, needsAll: boolean): Task<RowPage> {
   const whole: Row[] = [];
-  let added = 0;
-  for (const { key, value } of page.rows) {
-    if (added >= PAGE_BYTES_MAX) return { rows: whole, next: key };
-    const state = decodeAcceptorRow(value);
-    if (state?.record.length !== 0) {
-      whole.push({ key, value });
-      continue;
+  let size = 0;
+  while (whole.length < page.rows.length) {
+    const at = whole.length;
+    const step = page.rows.slice(at, at + nextStepOf(at, size));
+    for (const row of yield* all(step.map((each) => withValue(deps, each, needsAll)))) {
+      if (row instanceof TaskError) throw row;
+      if (size >= PAGE_BYTES_MAX) break;
+      size += row.value.length;
+      whole.push(row);
     }
-    const row = yield* wait<Bytes | null>((resume) => {
-      const onEntry = (_tag: number, entry: KeyEntry): void => {
-        if (entry.corrupt) repairer.repair(entry, null);
-        resume(
-          entry.corrupt ? null : encodeAcceptorRow({ ...state, record: entry.committed ?? EMPTY_BYTES }),
-        );
-      };
-      store.withBackgroundEntry(
-        recordKeyOfAcceptorKey(key),
-        true,
-        { onEntry, onCommitted: () => undefined },
-        0,
-      );
-    });
-    if (row === null && needsAll)
-      throw new TaskError("CORRUPT", "a record needed to transfer a key's Paxos state is corrupt");
-    added += row?.length ?? 0;
-    whole.push({ key, value: row ?? value });
+    if (size >= PAGE_BYTES_MAX) break;
   }
-  return { rows: whole, next: page.next };
+  return { rows: whole, next: page.rows[whole.length]?.key ?? page.next };
+}
+
+function* withValue({ store, repairer }: FetchAcceptorsDeps, row: Row, needsAll: boolean): Task<Row> {
+  const state = decodeAcceptorRow(row.value);
+  if (state?.record.length !== 0) return row;
+  const value = yield* wait<Bytes | null>((resume) => {
+    const onEntry = (_tag: number, entry: KeyEntry): void => {
+      if (entry.corrupt) repairer.repair(entry, null);
+      resume(entry.corrupt ? null : encodeAcceptorRow({ ...state, record: entry.committed ?? EMPTY_BYTES }));
+    };
+    const handler = { onEntry, onCommitted: () => undefined };
+    store.withBackgroundEntry(recordKeyOfAcceptorKey(row.key), true, handler, 0);
+  });
+  if (value === null && needsAll)
+    throw new TaskError("CORRUPT", "a record needed to transfer a key's Paxos state is corrupt");
+  return { key: row.key, value: value ?? row.value };
 }
 
 /**

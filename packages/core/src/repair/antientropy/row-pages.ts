@@ -37,6 +37,7 @@ export function replyWithPage(
   range: KeySpace,
   from: Bytes,
   choose: (key: Bytes, stored: Bytes) => Bytes | null,
+  rowsMax = PAGE_ROWS_MAX,
 ): void {
   if (compareBytes(from, range.from) < 0 || compareBytes(from, range.to) >= 0) {
     caller.refuse("INVALID");
@@ -52,5 +53,5 @@ export function replyWithPage(
     if (error !== null) caller.refuse("CORRUPT");
     else caller.reply({ rows, next: more && last !== undefined ? successorOf(last) : EMPTY_BYTES });
   };
-  storage.range(from, range.to, PAGE_ROWS_MAX, PAGE_BYTES_MAX, { onRows, onStored: () => undefined }, 0);
+  storage.range(from, range.to, rowsMax, PAGE_BYTES_MAX, { onRows, onStored: () => undefined }, 0);
 }

@@ -23,6 +23,11 @@ const FRESH_MS = 10_000;
 const FIRST_STEP = 8;
 const STEP_MAX = 128;
 
+/** The number of keys to read next for a page that is not full, and has `count` rows with a total size of `bytes`. */
+export function nextStepOf(count: number, bytes: number): number {
+  return count === 0 ? FIRST_STEP : Math.min(Math.ceil((count * (PAGE_BYTES_MAX - bytes)) / bytes), STEP_MAX);
+}
+
 /** `ended` runs once, possibly before this returns. It gets at least one source, unless there is none. */
 export function gatherPage(
   clock: HybridClock,
@@ -56,8 +61,7 @@ export function gatherPage(
       ended({ rows, deadline, found });
       return;
     }
-    const fitting = at === 0 ? FIRST_STEP : Math.ceil((at * (PAGE_BYTES_MAX - bytes)) / bytes);
-    const next = sources.slice(at, Math.min(count, at + Math.min(fitting, STEP_MAX)));
+    const next = sources.slice(at, Math.min(count, at + nextStepOf(at, bytes)));
     waiting = next.length;
     // Wait for settled entries: a record must not be sent before the versions that it dropped are durable in the conflict ledger.
     for (const [i, { store, key }] of next.entries())

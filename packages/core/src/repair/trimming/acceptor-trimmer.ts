@@ -1,0 +1,190 @@
+/**
+ * Finds the acceptor rows of idle keys and trims them, so that a value is stored only once (ADR 108). A *pass* reads the rows of the
+ * slots that have had conditional writes. The first pass after a start reads all slots, which covers crashes and earlier releases.
+ */
+import { assert } from "../../base/assert.ts";
+import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
+import type { OutcomeCode } from "../../base/outcome.ts";
+import { type Task, all, runTask, wait } from "../../base/task.ts";
+import { Timer } from "../../base/timer-wheel.ts";
+import type { Limits } from "../../model/limits.ts";
+import type { Row, Storage, StorageHandler } from "../../ports/storage.ts";
+import type { Budget } from "../../control/budget.ts";
+import type { Timers } from "../../control/timers.ts";
+import { type AcceptorState, decodeAcceptorRow } from "../../algorithms/paxos/acceptor-row.ts";
+import { SLOTS } from "../../algorithms/ring/slot.ts";
+import { HLC_TICKS, type HybridClock } from "../../algorithms/version/hlc.ts";
+import { acceptorKey, slotOfRecordKey, slotStart, successorOf } from "../../storage/keyspace.ts";
+import { PAGE_BYTES_MAX } from "../pages/record-page.ts";
+import { type TrimRowDeps, isTrimmed, payloadBytesOf, trimRow } from "./trim-row.ts";
+
+export interface AcceptorTrimmerDeps extends TrimRowDeps {
+  readonly limits: Limits;
+  readonly timers: Timers;
+  readonly clock: HybridClock;
+  readonly budget: Budget;
+  readonly storage: Storage;
+  readonly storable: () => OutcomeCode;
+}
+
+/** The timer fires this many times in `recordAgeMsMax`. */
+const TICKS = 3;
+const PAGE_ROWS = 128;
+/** Rows that are trimmed concurrently. The limit bounds memory, because each needs its record. */
+const BATCH_ROWS = 32;
+/** The rows that count as one operation of the background budget, when they are read and when they are trimmed. */
+const READS_PER_OPERATION = 32;
+const TRIMS_PER_OPERATION = 8;
+/** On average, passes may skip this many rows for each millisecond and each write of a row. A large member thus runs them less often. */
+const SKIPS_PER_MS = 2;
+const SKIPS_PER_WRITE = 4;
+
+class CallbackTimer extends Timer {
+  readonly #fire: () => void;
+
+  constructor(fire: () => void) {
+    super();
+    this.#fire = fire;
+  }
+
+  override onTimer(): void {
+    this.#fire();
+  }
+}
+
+export class AcceptorTrimmer extends Timer {
+  readonly #deps: AcceptorTrimmerDeps;
+  /** 1 for each slot that may have untrimmed rows. */
+  readonly #dirty = new Uint8Array(SLOTS).fill(1);
+  /** The readings of the hybrid clock at the last `TICKS` ticks. */
+  readonly #readings: number[] = [];
+  /** A clock that is `recordAgeMsMax` in the past, or 0 until this member has run for that long. */
+  #oldest = 0;
+  #lastWriteMs: number;
+  /** The skipped rows that time and writes must make up for before the next pass. */
+  #debt = 0;
+  #isRunning = false;
+  /** The callers of `trimNow` that wait for the next pass. */
+  readonly #waiters: (() => void)[] = [];
+  /** Bytes dropped from acceptor rows since the process started. The engine frees them when it compacts. */
+  trimmedBytes = 0;
+
+  constructor(deps: AcceptorTrimmerDeps) {
+    super();
+    this.#deps = deps;
+    this.#lastWriteMs = deps.timers.nowMs();
+    deps.acceptors.onWritten = (key) => {
+      this.#dirty[slotOfRecordKey(key)] = 1;
+      this.#lastWriteMs = deps.timers.nowMs();
+      this.#debt -= SKIPS_PER_WRITE;
+    };
+  }
+
+  start(): void {
+    this.onTimer();
+  }
+
+  /**
+   * Trims all rows that were written before this call, and calls `ended` when the result is in the engine's files. First waits until
+   * the last write is `requestTimeoutMs` old. A member that cannot store anything, as with a full disk, trims nothing.
+   */
+  trimNow(ended: () => void): void {
+    this.#waiters.push(ended);
+    this.#run();
+  }
+
+  override onTimer(): void {
+    const { timers, clock, limits } = this.#deps;
+    const tickMs = limits.recordAgeMsMax / TICKS;
+    timers.after(this, tickMs);
+    this.#debt -= SKIPS_PER_MS * tickMs;
+    if (this.#readings.push(clock.reading()) <= TICKS) return;
+    // Age is measured by timers too. Otherwise a clock that jumps ahead would drop the outcome of a request that is still being retried.
+    this.#oldest = Math.min(this.#readings.shift() ?? 0, clock.reading() - limits.recordAgeMsMax * HLC_TICKS);
+    if (this.#debt <= 0) this.#run();
+  }
+
+  #run(): void {
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    this.#debt = 0;
+    const waiters = this.#waiters.splice(0);
+    runTask(waiters.length > 0 ? this.#requestedPass() : this.#pass(() => this.#oldest), (failure) => {
+      assert(failure === undefined, "a pass skips the rows that it cannot trim instead of failing");
+      this.#isRunning = false;
+      for (const ended of waiters) ended();
+      if (this.#waiters.length > 0) this.#run();
+    });
+  }
+
+  *#requestedPass(): Task {
+    const { timers, clock, limits, storage, storable } = this.#deps;
+    // A proposer's clock may be slightly ahead of this member's.
+    const idleSince = clock.reading() + (limits.requestTimeoutMs / 10) * HLC_TICKS;
+    const dueMs = this.#lastWriteMs + limits.requestTimeoutMs;
+    if (dueMs > timers.nowMs()) yield* wait<void>((resume) => timers.at(new CallbackTimer(resume), dueMs));
+    yield* this.#pass(() => idleSince);
+    if (this.trimmedBytes > 0 && storable() === "OK")
+      yield* wait<void>((resume) => storage.flush({ onStored: () => resume(), onRows: () => undefined }, 0));
+  }
+
+  /** Trims the rows of dirty slots whose last ballot is not above the clock that `idleSince` returns. */
+  *#pass(idleSince: () => number): Task {
+    const { budget, storable } = this.#deps;
+    const due = this.#dirty.slice();
+    this.#dirty.fill(0);
+    const to = acceptorKey(slotStart(due.lastIndexOf(1) + 1));
+    let from = acceptorKey(slotStart(0));
+    for (let slot = due.indexOf(1); slot >= 0; slot = due.indexOf(1, slotOfRecordKey(from))) {
+      if (slot > slotOfRecordKey(from)) from = acceptorKey(slotStart(slot));
+      yield* wait((onGranted) => budget.request("housekeeping", { onGranted }));
+      if (storable() !== "OK") {
+        this.#dirty.fill(1, slot);
+        return;
+      }
+      const { rows, next } = yield* this.#read(from, to);
+      yield* this.#trimPage(rows, idleSince());
+      from = next;
+    }
+  }
+
+  /** Reads one page. If that fails, leaves the rest of the slot to a later pass. */
+  #read(from: Bytes, to: Bytes): Task<{ rows: Row[]; next: Bytes }> {
+    return wait((resume) => {
+      const onRows: StorageHandler["onRows"] = (_tag, error, keys, values, more) => {
+        const [slot, last] = [slotOfRecordKey(from), keys.at(-1)];
+        if (error === null) {
+          const rows = keys.map((key, at) => ({ key, value: values[at] ?? EMPTY_BYTES }));
+          resume({ rows, next: more && last !== undefined ? successorOf(last) : to });
+        } else {
+          this.#dirty[slot] = 1;
+          resume({ rows: [], next: acceptorKey(slotStart(slot + 1)) });
+        }
+      };
+      this.#deps.storage.range(from, to, PAGE_ROWS, PAGE_BYTES_MAX, { onRows, onStored: () => undefined }, 0);
+    });
+  }
+
+  *#trimPage(rows: readonly Row[], idleSince: number): Task {
+    const trims: Task[] = [];
+    let bytes = 0;
+    for (const { key, value } of rows) {
+      bytes += value.length;
+      const state = decodeAcceptorRow(value);
+      if (state === null || isTrimmed(state)) continue;
+      if (state.promised.clock > idleSince) this.#dirty[slotOfRecordKey(key)] = 1;
+      else trims.push(this.#trim(copyBytes(key), state));
+    }
+    this.#debt += rows.length;
+    const operations = rows.length / READS_PER_OPERATION + trims.length / TRIMS_PER_OPERATION;
+    this.#deps.budget.charge("housekeeping", bytes, Math.floor(operations));
+    while (trims.length > 0) yield* all(trims.splice(0, BATCH_ROWS));
+  }
+
+  *#trim(key: Bytes, scanned: AcceptorState): Task {
+    const state = yield* trimRow(this.#deps, key, scanned, this.#oldest);
+    if (!isTrimmed(state)) this.#dirty[slotOfRecordKey(key)] = 1;
+    if (state !== scanned) this.#debt--;
+    this.trimmedBytes += payloadBytesOf(scanned) - payloadBytesOf(state);
+  }
+}
