@@ -37,9 +37,6 @@ import { RegionFence } from "../membership/recovery/region-fence.ts";
 import { RestoreCheck } from "../membership/recovery/restore-check.ts";
 import { Scrub } from "../repair/hashtree/scrub.ts";
 import { AcceptorTrimmer } from "../repair/trimming/acceptor-trimmer.ts";
-import { preferenceListOf } from "../algorithms/ring/placement.ts";
-import type { Bytes } from "../base/bytes.ts";
-import { namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import { CALLS } from "./call-list.ts";
 import type { Coordination } from "./coordination-deps.ts";
 
@@ -88,7 +85,7 @@ export function backgroundOf(
   const joins = new BackgroundJoins(coordination, hashTrees.trees, coordinator.conditionals);
   const handovers = new HandoverSync(stepping);
   const steppers = [actorFloor, joins, holdings, planner, moves, handovers, cleanup, journalServer];
-  const trimmer = trimmerOf(coordination);
+  const trimmer = new AcceptorTrimmer(coordination);
 
   const exposed = { log, sync, hashTrees, hints, regions, scrub, gcServer, tombstoneGc, journalServer };
   return {
@@ -141,16 +138,6 @@ function hostServicesOf(coordination: Coordination, links: PeerLinks, coordinato
       users.refresh();
     },
   };
-}
-
-function trimmerOf(coordination: Coordination): AcceptorTrimmer {
-  const { self, topology, placement, isRecovering } = coordination;
-  const isCopying = (storageKey: Bytes): boolean =>
-    isRecovering() ||
-    preferenceListOf(topology, slotOfRecordKey(storageKey)).move?.member === self ||
-    placement.namespace(namespaceOfRecordKey(storageKey))?.change !== undefined ||
-    topology.regions?.find(({ id }) => id === topology.region)?.change !== undefined;
-  return new AcceptorTrimmer({ ...coordination, isCopying });
 }
 
 function actorFloorOf(coordination: Coordination, links: PeerLinks): ActorFloor {

@@ -17,7 +17,7 @@ import { awaitedHere } from "../cluster/topology/handovers.ts";
 import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
 import { ChangeReaders } from "./change-readers.fixture.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
-import { type ConditionalOptions, propose } from "./conditional.fixture.ts";
+import { type ConditionalOptions, isAccepted, propose } from "./conditional.fixture.ts";
 import { running } from "../cluster/peers/fake-peer.fixture.ts";
 import { MessageText } from "./message-text.fixture.ts";
 import { askPage } from "./scan.fixture.ts";
@@ -135,6 +135,12 @@ export class Transcript {
       this.#say(
         holders.length === 0 ? "on no disk" : `on the disks of ${holders.map(({ id }) => id).join(" ")}`,
       );
+    },
+    accepted: ({ subject }) => {
+      const holders = this.#cluster.members.filter(({ storage }) =>
+        [...storage.rows].some(([name, row]) => name.endsWith(subject) && isAccepted(row)),
+      );
+      this.#say(`acceptors that store a value: ${holders.map(({ id }) => id).join(" ") || "none"}`);
     },
     clock: ({ subject, options }) => {
       this.#cluster.at(atOf(options)).wallOffsetMs = Number(subject.replace("h", "")) * (DAY_MS / 24);

@@ -175,6 +175,12 @@ testPlanted([
     run: retryAfterTrim,
   },
   {
+    bug: "an outcome is dropped without raising the floor",
+    problem: /one increment of 1 gives 3/,
+    patches: [patch("algorithms/paxos/outcomes.ts", "id + 1", "id")],
+    run: retryAfterTrim,
+  },
+  {
     bug: "trimming drops the accepted ballot",
     problem: /an acknowledged append is lost: ab/,
     patches: [patch(ROW, "...current,", "...current, accepted: { epoch: 0, clock: 0, member: 0 },")],

@@ -49,6 +49,11 @@ interface MemberOutcomes {
   readonly byId: Map<number, RecordedOutcome>;
 }
 
+interface EncodedMember {
+  readonly floor: number;
+  readonly open: readonly (readonly [id: number, RecordedOutcome])[];
+}
+
 const EXISTED = 1;
 const HAS_BYTES = 2;
 const LEFT_OUT = 4;
@@ -118,26 +123,28 @@ export class Outcomes {
   }
 
   /**
-   * Like `encode`, for a key that has become idle: leaves out long replies. The outcomes of the writes with the clocks `kept` stay
-   * however old they are, for `requesterOf`.
+   * Encodes the outcomes of a key that has become idle. Each member's outcomes are replaced by a floor above them, so a late copy of a
+   * request ends in `UNKNOWN` instead of running again. The outcomes of the writes with the clocks `kept` stay, for `requesterOf`.
    */
   encodeTrimmed(kept: readonly number[]): Bytes {
-    const trimmed = new Outcomes(EMPTY_BYTES, 0);
-    trimmed.actor = this.actor;
-    trimmed.actorClock = this.actorClock;
-    for (const [requester, { floor, byId }] of this.#members) {
-      if (floor > this.#oldest) trimmed.raiseFloor(requester, floor);
-      for (const [id, outcome] of byId) {
-        if (!this.isOver(requester, id)) trimmed.raiseFloor(requester, floor);
-        else if (!kept.includes(outcome.clock)) continue;
-        const isShort = (outcome.bytes?.length ?? 0) <= SHORT_ANSWER_BYTES;
-        trimmed.add(requester, id, isShort ? outcome : { ...outcome, bytes: null, isLeftOut: true });
-      }
-    }
-    return trimmed.encode();
+    return this.#encode((_, member) => {
+      const all = [...member.byId];
+      const floor = all.reduce((highest, [id]) => Math.max(highest, id + 1), member.floor);
+      const open = all
+        .filter(([, { clock }]) => kept.includes(clock))
+        .map(([id, outcome]) => [id, { ...outcome, bytes: null, isLeftOut: true }] as const);
+      return { floor: floor > this.#oldest ? floor : 0, open };
+    });
   }
 
   encode(): Bytes {
+    return this.#encode((requester, { floor, byId }) => ({
+      floor,
+      open: [...byId].filter(([id]) => !this.isOver(requester, id)),
+    }));
+  }
+
+  #encode(select: (requester: MemberId, member: MemberOutcomes) => EncodedMember): Bytes {
     const writer = new ByteWriter();
     if (this.actor !== null) {
       writer.u32(0);
@@ -145,8 +152,8 @@ export class Outcomes {
       writer.u32(this.actor.member);
       writer.u64(this.actorClock);
     }
-    for (const [requester, { floor, byId }] of this.#members) {
-      const open = [...byId].filter(([id]) => !this.isOver(requester, id));
+    for (const [requester, member] of this.#members) {
+      const { floor, open } = select(requester, member);
       if (open.length === 0 && floor <= this.#oldest) continue;
       writer.u32(requester);
       writer.u64(floor);

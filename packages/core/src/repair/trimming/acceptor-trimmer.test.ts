@@ -39,7 +39,7 @@ function started(
   replica = new OneReplica(RECORD, acceptedState()),
   stubs: Partial<AcceptorTrimmerDeps> = {},
 ) {
-  const defaults = { isCopying: () => false, repairer: { repair: () => undefined } };
+  const defaults = { repairer: { repair: () => undefined } };
   const trimmer = new AcceptorTrimmer(replica.depsWith<AcceptorTrimmerDeps>({ ...defaults, ...stubs }));
   trimmer.start();
   const row = () => decodeAcceptorRow(replica.rowOf(ROW_KEY) ?? EMPTY_BYTES);
@@ -67,7 +67,7 @@ test("an idle row keeps its ballots and actor, needs no fsync, and is not read a
   expect(replica.storage).toMatchObject({ rangesRead, syncedCommit: 0 });
 });
 
-test("a requested pass waits for running requests, and keeps recent outcomes without their long replies", () => {
+test("a requested pass waits for running requests, and replaces recent outcomes by a floor", () => {
   const { replica, trimmer, row, outcomes } = started();
   let ended = 0;
   for (let i = 0; i < 2; i++) trimmer.trimNow(() => ended++);
@@ -75,9 +75,9 @@ test("a requested pass waits for running requests, and keeps recent outcomes wit
   expect(row()).toEqual(acceptedState());
   replica.run(DEFAULT_LIMITS.requestTimeoutMs);
   expect([ended, row()?.record.length]).toEqual([2, 0]);
-  expect(outcomes().find(REQUESTER, CLOCK)).toMatchObject({ bytes: null, isLeftOut: true });
+  expect([CLOCK, CLOCK + 1].map((id) => outcomes().isOver(REQUESTER, id))).toEqual([true, false]);
   replica.run(REST_MS);
-  expect(outcomes().find(REQUESTER, CLOCK)).toBeNull();
+  expect(outcomes().hasRequests).toBe(false);
 });
 
 test.each([
@@ -90,10 +90,9 @@ test.each([
   expect(row()).toEqual(acceptedState(EXPIRING));
 });
 
-test.each(["a copy", "a full disk", "a read error"])("trimming waits for the end of %s", (cause) => {
+test.each(["a full disk", "a read error"])("trimming waits for the end of %s", (cause) => {
   let obstacle = cause;
   const { replica, row } = started(undefined, {
-    isCopying: () => obstacle === "a copy",
     storable: () => (obstacle === "a full disk" ? "DISKFULL" : "OK"),
   });
   const heal = cause === "a read error" ? replica.failRanges() : () => (obstacle = "");

@@ -60,7 +60,9 @@ export class AcceptorTrimmer extends Timer {
   readonly #readings: number[] = [];
   /** A clock that is `recordAgeMsMax` in the past, or 0 until this member has run for that long. */
   #oldest = 0;
-  #lastWriteMs: number;
+  /** When a row was last written or this member started, by the timers and by the hybrid clock. */
+  #lastWriteMs = 0;
+  #lastWriteClock = 0;
   /** The skipped rows that time and writes must make up for before the next pass. */
   #debt = 0;
   #isRunning = false;
@@ -72,15 +74,15 @@ export class AcceptorTrimmer extends Timer {
   constructor(deps: AcceptorTrimmerDeps) {
     super();
     this.#deps = deps;
-    this.#lastWriteMs = deps.timers.nowMs();
     deps.acceptors.onWritten = (key) => {
       this.#dirty[slotOfRecordKey(key)] = 1;
-      this.#lastWriteMs = deps.timers.nowMs();
+      this.#noteWrite();
       this.#debt -= SKIPS_PER_WRITE;
     };
   }
 
   start(): void {
+    this.#noteWrite();
     this.onTimer();
   }
 
@@ -104,6 +106,11 @@ export class AcceptorTrimmer extends Timer {
     if (this.#debt <= 0) this.#run();
   }
 
+  #noteWrite(): void {
+    this.#lastWriteMs = this.#deps.timers.nowMs();
+    this.#lastWriteClock = this.#deps.clock.reading();
+  }
+
   #run(): void {
     if (this.#isRunning) return;
     this.#isRunning = true;
@@ -118,10 +125,11 @@ export class AcceptorTrimmer extends Timer {
   }
 
   *#requestedPass(): Task {
-    const { timers, clock, limits, storage, storable } = this.#deps;
+    const { timers, limits, storage, storable } = this.#deps;
     // A proposer's clock may be slightly ahead of this member's.
-    const idleSince = clock.reading() + (limits.requestTimeoutMs / 10) * HLC_TICKS;
-    const dueMs = this.#lastWriteMs + limits.requestTimeoutMs;
+    const slackMs = limits.requestTimeoutMs / 10;
+    const idleSince = this.#lastWriteClock + slackMs * HLC_TICKS;
+    const dueMs = this.#lastWriteMs + slackMs + limits.requestTimeoutMs;
     if (dueMs > timers.nowMs()) yield* wait<void>((resume) => timers.at(new CallbackTimer(resume), dueMs));
     yield* this.#pass(() => idleSince);
     if (this.trimmedBytes > 0 && storable() === "OK")

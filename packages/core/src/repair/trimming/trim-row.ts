@@ -22,8 +22,6 @@ export interface TrimRowDeps {
   readonly store: RecordStore;
   readonly acceptors: AcceptorStore;
   readonly repairer: RecordRepairer;
-  /** Whether a record may be arriving by a bulk copy, in which case it can be readable before it is in the journal or flushed. */
-  readonly isCopying: (storageKey: Bytes) => boolean;
 }
 
 /** Whether a row has nothing left that trimming could ever drop. */
@@ -46,7 +44,7 @@ export function* trimRow(
   scanned: AcceptorState,
   oldest: number,
 ): Task<AcceptorState> {
-  const { store, acceptors, repairer, isCopying } = deps;
+  const { store, acceptors, repairer } = deps;
   return yield* wait<AcceptorState>((resume) => {
     const onEntry = (_tag: number, entry: KeyEntry): void => {
       // A prepare reads the record before the row. Reading in the same order ensures that a prepare that sees the trimmed row has
@@ -55,7 +53,7 @@ export function* trimRow(
       if (entry.corrupt) repairer.repair(entry, null);
       const onState = (state: AcceptorState | null): void => {
         const isUnchanged = entry.committed === committed && entry.pendingAppends === 0;
-        const mayTrim = state !== null && committed !== null && isUnchanged && !isCopying(entry.key);
+        const mayTrim = state !== null && committed !== null && isUnchanged;
         const next = mayTrim ? trimmed(deps, scanned, state, committed, oldest) : null;
         store.release(entry);
         if (next === null) resume(scanned);
@@ -86,7 +84,7 @@ function trimmed(
   // The cache may have dropped a value that is still on disk. A lower ballot means that the value on disk no longer counts.
   const value = order === 0 && current.record.length === 0 ? scanned.record : current.record;
   if (value.length > 0 && !supersedes(committed, value)) return null;
-  const kept = topology.regions === undefined ? [] : expiringWritesOf(committed);
+  const kept = (topology.regions?.length ?? 1) > 1 ? expiringWritesOf(committed) : [];
   const outcomes = new Outcomes(current.outcomes, oldest).encodeTrimmed(kept);
   const next = { ...current, outcomes, record: EMPTY_BYTES };
   return isTrimmed(next) || payloadBytesOf(next) < payloadBytesOf(scanned) ? next : null;
