@@ -18,6 +18,7 @@ import { ExpiredServer } from "../repair/tombstone-gc/expired-server.ts";
 import { ExpiredValues } from "../repair/tombstone-gc/expired-values.ts";
 import { copyGcHistory } from "../repair/tombstone-gc/gc-history-call.ts";
 import { GcServer } from "../repair/tombstone-gc/gc-server.ts";
+import { AcceptorTrimmer } from "../repair/trimming/acceptor-trimmer.ts";
 import { TombstoneGc } from "../repair/tombstone-gc/tombstone-gc.ts";
 import { Holdings } from "../repair/tombstone-gc/holdings.ts";
 import { type RepairProofDeps, isRepairedWithin } from "../repair/tombstone-gc/repair-proof.ts";
@@ -36,7 +37,6 @@ import { Recovery } from "../membership/recovery/recovery.ts";
 import { RegionFence } from "../membership/recovery/region-fence.ts";
 import { RestoreCheck } from "../membership/recovery/restore-check.ts";
 import { Scrub } from "../repair/hashtree/scrub.ts";
-import { AcceptorTrimmer } from "../repair/trimming/acceptor-trimmer.ts";
 import { CALLS } from "./call-list.ts";
 import type { Coordination } from "./coordination-deps.ts";
 
@@ -64,6 +64,7 @@ export function backgroundOf(
   });
   const purging = tombstoneGcOf(coordination, hashTrees, { log, sync });
   const { gcServer, expiredServer, tombstoneGc, expiredValues } = purging;
+  const trimmer = new AcceptorTrimmer(coordination);
   const scrub = new Scrub({ ...common, ...stores, repairer, budget, builder: hashTrees.newBuilder() });
   const delivering = { arrivals, calls, peers, hints, isRecovering, operations: coordination.operations };
   const holdings = new Holdings({ ...common, calls, links, hashTrees, hints, gcServer, isRecovering });
@@ -85,32 +86,18 @@ export function backgroundOf(
   const joins = new BackgroundJoins(coordination, hashTrees.trees, coordinator.conditionals);
   const handovers = new HandoverSync(stepping);
   const steppers = [actorFloor, joins, holdings, planner, moves, handovers, cleanup, journalServer];
-  const trimmer = new AcceptorTrimmer(coordination);
 
   const exposed = { log, sync, hashTrees, hints, regions, scrub, gcServer, tombstoneGc, journalServer };
+  const others = { joins, recovery, planner, holdings, actorFloor, trimmer };
   return {
     ...exposed,
-    joins,
-    trimmer,
+    ...others,
     ...forHost,
-    recovery,
-    planner,
-    holdings,
-    actorFloor,
     start(): void {
       for (const part of steppers) part.onTopology();
-      for (const part of [
-        hashTrees,
-        gcServer,
-        sync,
-        hints,
-        regions,
-        scrub,
-        tombstoneGc,
-        expiredValues,
-        trimmer,
-      ])
+      for (const part of [hashTrees, gcServer, sync, hints, regions, scrub, tombstoneGc, expiredValues])
         part.start();
+      trimmer.start();
     },
     onTopology(): void {
       for (const part of [sync, ...steppers, hashTrees]) part.onTopology();
