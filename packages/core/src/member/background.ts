@@ -17,6 +17,7 @@ import { ExpiredServer } from "../repair/tombstone-gc/expired-server.ts";
 import { ExpiredValues } from "../repair/tombstone-gc/expired-values.ts";
 import { copyGcHistory } from "../repair/tombstone-gc/gc-history-call.ts";
 import { GcServer } from "../repair/tombstone-gc/gc-server.ts";
+import { AcceptorTrimmer } from "../repair/trimming/acceptor-trimmer.ts";
 import { TombstoneGc } from "../repair/tombstone-gc/tombstone-gc.ts";
 import { Holdings } from "../repair/tombstone-gc/holdings.ts";
 import { type RepairProofDeps, isRepairedWithin } from "../repair/tombstone-gc/repair-proof.ts";
@@ -65,6 +66,7 @@ export function backgroundOf(
   });
   const purging = tombstoneGcOf(coordination, hashTrees, { log, sync });
   const { gcServer, expiredServer, tombstoneGc, expiredValues } = purging;
+  const trimmer = new AcceptorTrimmer(coordination);
   const scrub = new Scrub({ ...common, ...stores, repairer, budget, builder: hashTrees.newBuilder() });
   const delivering = { arrivals, calls, peers, hints, isRecovering, operations: coordination.operations };
   const holdings = new Holdings({ ...common, calls, links, hashTrees, hints, gcServer, isRecovering });
@@ -88,18 +90,16 @@ export function backgroundOf(
   const steppers = [actorFloor, joins, holdings, planner, moves, handovers, cleanup, journalServer];
 
   const exposed = { log, sync, hashTrees, hints, regions, scrub, gcServer, tombstoneGc, journalServer };
+  const others = { joins, recovery, planner, holdings, actorFloor, trimmer };
   return {
     ...exposed,
-    joins,
+    ...others,
     ...forHost,
-    recovery,
-    planner,
-    holdings,
-    actorFloor,
     start(): void {
       for (const part of steppers) part.onTopology();
       for (const part of [hashTrees, gcServer, sync, hints, regions, scrub, tombstoneGc, expiredValues])
         part.start();
+      trimmer.start();
     },
     onTopology(): void {
       for (const part of [sync, ...steppers, hashTrees]) part.onTopology();
