@@ -49,6 +49,11 @@ interface MemberOutcomes {
   readonly byId: Map<number, RecordedOutcome>;
 }
 
+interface EncodedMember {
+  readonly floor: number;
+  readonly open: readonly (readonly [id: number, RecordedOutcome])[];
+}
+
 const EXISTED = 1;
 const HAS_BYTES = 2;
 const LEFT_OUT = 4;
@@ -112,7 +117,34 @@ export class Outcomes {
     this.#of(requester).byId.set(id, isKept ? outcome : { ...outcome, bytes: null, isLeftOut: true });
   }
 
+  /** Whether any member has a floor, as it does until all its requests are too old to be decided. */
+  get hasRequests(): boolean {
+    return [...this.#members.values()].some(({ floor }) => floor > 0);
+  }
+
+  /**
+   * Encodes the outcomes of a key that has become idle. Each member's outcomes are replaced by a floor above them, so a late copy of a
+   * request ends in `UNKNOWN` instead of running again. The outcomes of the writes with the clocks `kept` stay, for `requesterOf`.
+   */
+  encodeTrimmed(kept: readonly number[]): Bytes {
+    return this.#encode((_, member) => {
+      const all = [...member.byId];
+      const floor = all.reduce((highest, [id]) => Math.max(highest, id + 1), member.floor);
+      const open = all
+        .filter(([, { clock }]) => kept.includes(clock))
+        .map(([id, outcome]) => [id, { ...outcome, bytes: null, isLeftOut: true }] as const);
+      return { floor: floor > this.#oldest ? floor : 0, open };
+    });
+  }
+
   encode(): Bytes {
+    return this.#encode((requester, { floor, byId }) => ({
+      floor,
+      open: [...byId].filter(([id]) => !this.isOver(requester, id)),
+    }));
+  }
+
+  #encode(select: (requester: MemberId, member: MemberOutcomes) => EncodedMember): Bytes {
     const writer = new ByteWriter();
     if (this.actor !== null) {
       writer.u32(0);
@@ -120,8 +152,8 @@ export class Outcomes {
       writer.u32(this.actor.member);
       writer.u64(this.actorClock);
     }
-    for (const [requester, { floor, byId }] of this.#members) {
-      const open = [...byId].filter(([id]) => !this.isOver(requester, id));
+    for (const [requester, member] of this.#members) {
+      const { floor, open } = select(requester, member);
       if (open.length === 0 && floor <= this.#oldest) continue;
       writer.u32(requester);
       writer.u64(floor);
