@@ -10,6 +10,7 @@ import type { Comparison } from "./runs/run-comparison.ts";
 import type { Evidence } from "./runs/run-evidence.ts";
 import type { Faults } from "./runs/run-faults.ts";
 import type { TailRow } from "./runs/run-tail.ts";
+import type { CopyResult } from "./scale/copy.ts";
 
 const main = fileURLToPath(new URL("../dist/main.js", import.meta.url));
 const dir = mkdtempSync(join(tmpdir(), "kvorum-bench-test-"));
@@ -106,6 +107,13 @@ it("compares kvorum with etcd and measures it under overload", needs("etcd"), ()
   for (const { reads, writes } of stores.flatMap(({ turns }) => turns))
     expect(reads.failed + writes.failed).toBe(0);
   expect(overloads.waiting[0]?.sentPerSecond).toBeGreaterThan(0);
+});
+
+it("copies a data set in a recovery, a join and a leave", () => {
+  const { run } = measure("copy --megabytes 5 --rate 50 --seconds 0.5");
+  const { results } = run as { results: CopyResult[] };
+  expect(results.map(({ step }) => step)).toEqual(["restart", "recovery", "join", "leave"]);
+  for (const { others } of results) expect(others.loopSeconds).toBeGreaterThan(0);
 });
 
 it("explains why a command line is invalid", () => {

@@ -2,6 +2,7 @@
 import { Command, CommanderError } from "commander";
 import { another, seconds, wholeNumber } from "./commands/common-flags.ts";
 import { addCompare } from "./commands/compare.ts";
+import { addCopy } from "./commands/copy.ts";
 import { addEvidence } from "./commands/evidence.ts";
 import { addFaults } from "./commands/faults.ts";
 import { addAvailability, addMembers } from "./commands/members.ts";
@@ -41,6 +42,7 @@ addCompare(program);
 addEvidence(program);
 addFaults(program);
 addScale(program);
+addCopy(program);
 addMembers(program);
 addAvailability(program);
 

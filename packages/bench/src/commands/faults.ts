@@ -1,6 +1,6 @@
 /** `npm run bench -- faults`: latencies and errors while faults are injected into the cluster. */
 import { Option, type Command } from "commander";
-import { Dilation, dilationEnvironment, runAgainWith } from "../dilation/dilation.ts";
+import { dilatedClock } from "../dilation/dilation.ts";
 import { BenchFailure, EXIT } from "../processes/failure.ts";
 import { RunResources } from "../processes/run-resources.ts";
 import { progress } from "../processes/progress.ts";
@@ -71,15 +71,8 @@ async function measureTail(flags: Flags): Promise<void> {
   if (options.dilation > DILATION_MAX)
     throw new BenchFailure("USAGE", `--dilation cannot exceed ${DILATION_MAX}`, EXIT.usage);
   const isDilated = options.dilation > 1;
-  const clock = Dilation.ofThisProcess();
-  if (clock === null) {
-    process.exitCode = await RunResources.use(undefined, async ({ root }) =>
-      runAgainWith(await dilationEnvironment(root, isDilated)),
-    );
-    return;
-  }
-  // This is the child process. It must exit with its parent, and the IPC channel must not keep it alive.
-  process.on("disconnect", () => process.exit(EXIT.failed)).channel?.unref();
+  const clock = await dilatedClock(isDilated);
+  if (clock === null) return;
   const rows: TailRow[] = [];
   try {
     await runTail(clock, options, {

@@ -10,6 +10,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { BenchFailure, EXIT } from "../processes/failure.ts";
 import { requirePrograms, runProgram } from "../processes/run-program.ts";
+import { RunResources } from "../processes/run-resources.ts";
 
 /** The disk that each member has under dilation. */
 const DISK = { syncNs: 250_000n, bytesPerSecond: 500_000_000n };
@@ -32,11 +33,26 @@ export async function dilationEnvironment(dir: string, hasModelledDisk: boolean)
 }
 
 /** Runs this process's command line again with `environment`, and resolves to the exit code. */
-export async function runAgainWith(environment: NodeJS.ProcessEnv): Promise<number> {
+async function runAgainWith(environment: NodeJS.ProcessEnv): Promise<number> {
   const [, script = "", ...words] = process.argv;
   const child = fork(script, words, { env: { ...process.env, ...environment } });
   await once(child, "exit");
   return child.exitCode ?? EXIT.failed;
+}
+
+/**
+ * Returns the virtual clock. A process that has none yet runs its command line again in a child that has one, adopts the child's exit
+ * code, and gets null.
+ */
+export async function dilatedClock(hasModelledDisk: boolean): Promise<Dilation | null> {
+  const clock = Dilation.ofThisProcess();
+  if (clock === null)
+    process.exitCode = await RunResources.use(undefined, async ({ root }) =>
+      runAgainWith(await dilationEnvironment(root, hasModelledDisk)),
+    );
+  // The child must exit with its parent, and the IPC channel must not keep it alive.
+  else process.on("disconnect", () => process.exit(EXIT.failed)).channel?.unref();
+  return clock;
 }
 
 export class Dilation {

@@ -75,7 +75,10 @@ export function dilated<T>({ clock, dilation }: TailStage, run: () => Promise<T>
 }
 
 /** Adds the machine's stalls, and the worst event-loop iterations and fsyncs of all members, to the figures of `run`. */
-export async function observed({ probe, traces }: TailStage, run: () => Promise<Figures>): Promise<Figures> {
+export async function observed(
+  { probe, traces }: Pick<TailStage, "probe" | "traces">,
+  run: () => Promise<Figures>,
+): Promise<Figures> {
   for (const trace of traces) trace.begin();
   const [figures, stalls] = await probe.beside(run);
   const reports = traces.map((trace) => trace.end());

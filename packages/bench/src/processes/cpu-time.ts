@@ -29,6 +29,11 @@ export function cpuUsOf(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + parseCpuUs(read(pid, "stat")), 0);
 }
 
+/** Total CPU time of the main threads of the processes, in µs. Throws if one of them has exited. */
+export function eventLoopCpuUsOf(pids: readonly number[]): number {
+  return pids.reduce((sum, pid) => sum + parseCpuUs(threadStat(pid, String(pid))), 0);
+}
+
 /** Total CPU time, in µs, of the threads of `pids` whose stat line matches `pattern`. The line includes the thread's name. */
 export function threadsCpuUsOf(pids: readonly number[], pattern: RegExp): number {
   return pids

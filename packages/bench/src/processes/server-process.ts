@@ -91,13 +91,22 @@ export class ServerProcess {
   }
 
   /** Polls `isReady` until it returns true. Rejects if the process exits first, or on timeout. */
-  async answers(isReady: () => Promise<boolean>, everyMs = POLL_EVERY_MS): Promise<void> {
-    const endMs = performance.now() + READY_SECONDS_MAX * 1000;
+  async answers(
+    isReady: () => Promise<boolean>,
+    everyMs = POLL_EVERY_MS,
+    secondsMax = READY_SECONDS_MAX,
+  ): Promise<void> {
+    const endMs = performance.now() + secondsMax * 1000;
     while (!(await isReady())) {
       if (this.#hasEnded) throw this.#failure("exited before it was ready");
-      if (performance.now() > endMs) throw this.#failure(`was not ready within ${READY_SECONDS_MAX} s`);
+      if (performance.now() > endMs) throw this.#failure(`was not ready within ${secondsMax} s`);
       await pause(everyMs);
     }
+  }
+
+  /** Throws an error with the last output if the process has exited. */
+  checkRunning(): void {
+    if (this.#hasEnded) throw this.#failure("has exited");
   }
 
   signal(signal: NodeJS.Signals): void {

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { SLOTS, treeSpace, type Bytes, type EngineError, type EngineHandler } from "@kvorum/core";
-import { openRocksEngine, type RocksEngine } from "@kvorum/server/parts";
+import { loadNativeChecksums, openRocksEngine, type RocksEngine } from "@kvorum/server/parts";
 import { keyName } from "../open-loop/key-chooser.ts";
 import { filledRow, keyOfName } from "./filled-rows.ts";
 
@@ -16,13 +16,14 @@ export interface Fill {
 
 const TAG = "{large}";
 const BATCH_ROWS = 4_096;
+const BATCH_BYTES = 4e6;
 
 /** Keeps the engines in these directories open while `use` runs. */
-async function withEngines(
+export async function withEngines(
   dirs: readonly string[],
   use: (engines: RocksEngine[]) => Promise<unknown>,
 ): Promise<void> {
-  const quiet = { createIfMissing: false, onAnswered: () => undefined, onCorruption: () => undefined };
+  const quiet = { createIfMissing: true, onAnswered: () => undefined, onCorruption: () => undefined };
   const engines: RocksEngine[] = [];
   for (const path of dirs) {
     const engine = await openRocksEngine({
@@ -38,7 +39,7 @@ async function withEngines(
   for (const engine of engines) await engine.close();
 }
 
-function atAll(
+export function atAll(
   engines: readonly RocksEngine[],
   call: (engine: RocksEngine, handler: EngineHandler) => void,
 ): Promise<unknown> {
@@ -57,13 +58,17 @@ export function fillEngines(dirs: readonly string[], { keys, valueBytes, tagged 
     Buffer.from(index < keys - tagged ? keyName(index) : `${TAG}${index}`);
   const value = new Uint8Array(valueBytes).fill(120);
   return withEngines(dirs, async (engines) => {
+    await loadNativeChecksums();
     const { from, to } = treeSpace();
     await atAll(engines, (engine, handler) => engine.deleteRange(from, to, handler, 0));
     await atAll(engines, (engine, handler) => engine.flush(handler, 0));
     let writing: Promise<unknown> = Promise.resolve();
-    for (const batch of batchesOf(keys, nameOf)) {
-      const rows = Array.from(batch, (index) => filledRow(nameOf(index), index, value));
-      const [names, records] = [rows.map(({ key }) => key), rows.map(({ record }) => record)];
+    for (const batch of batchesOf(keys, Math.min(BATCH_ROWS, BATCH_BYTES / valueBytes), nameOf)) {
+      // The keys of a batch share one record, which halves the CPU time. A dot needs to be unique only within its key.
+      const [first = 0] = batch;
+      const { record } = filledRow(nameOf(first), first, value);
+      const names = Array.from(batch, (index) => keyOfName(nameOf(index)));
+      const records = names.map(() => record);
       await writing;
       writing = atAll(engines, (engine, handler) => engine.write(names, records, handler, 0));
     }
@@ -72,7 +77,7 @@ export function fillEngines(dirs: readonly string[], { keys, valueBytes, tagged 
 }
 
 /** Yields the numbers of the keys in batches whose key ranges do not overlap, so that the engine has nothing to compact. */
-function* batchesOf(keys: number, nameOf: (index: number) => Bytes): Generator<Uint32Array> {
+function* batchesOf(keys: number, rows: number, nameOf: (index: number) => Bytes): Generator<Uint32Array> {
   // A counting sort by the slot and the first byte of the hash.
   const buckets = Uint32Array.from({ length: keys }, (_, index) =>
     Buffer.from(keyOfName(nameOf(index))).readUIntBE(1, 3),
@@ -86,8 +91,7 @@ function* batchesOf(keys: number, nameOf: (index: number) => Bytes): Generator<U
     order[(offsets[bucket] = (offsets[bucket] ?? 0) + 1) - 1] = index;
   let first = 0;
   for (const end of offsets)
-    if (end - first >= BATCH_ROWS || (end === keys && first < keys))
-      yield order.subarray(first, (first = end));
+    if (end - first >= rows || (end === keys && first < keys)) yield order.subarray(first, (first = end));
 }
 
 /** Removes an engine's files from the page cache, where they would not count towards the member's memory. Needs GNU dd. */

@@ -1,6 +1,7 @@
 /** Starts a kvorum cluster, using the same entry script as in production. */
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { pathToFileURL } from "node:url";
 import { joiningMember } from "@kvorum/server";
 import { ADMIN_ANSWERS } from "@kvorum/server/admin-answers";
 import { makeCertificateFiles } from "@kvorum/server/certificate-files";
@@ -14,8 +15,9 @@ import { ask, askAdmin, haveMetAll } from "./ask.ts";
 import type { System } from "./system.ts";
 
 const CLUSTER = "bench";
+const THIS_CHECKOUT = resolve(import.meta.dirname, "../../../..");
 const MEMBERS = 3;
-const MOVE_SECONDS_MAX = 1_800;
+const MOVE_SECONDS_MAX = 7_200;
 
 export interface KvorumOptions {
   /** The prefix of the members' names and directories. Each cluster of a run needs its own. */
@@ -39,6 +41,14 @@ export interface KvorumOptions {
   readonly onSpawned?: (index: number, pid: number) => void;
 }
 
+/** The flags for `node` with which a checkout starts its members in production. Old checkouts do not have the module. */
+async function memberFlagsOf(checkout: string): Promise<readonly string[]> {
+  const file = resolve(checkout, "packages/cli/dist/host/node-tuning.js");
+  if (!existsSync(file)) return [];
+  const tuning = (await import(pathToFileURL(file).href)) as { memberTuning(): { flags: string[] } };
+  return tuning.memberTuning().flags;
+}
+
 /** A kvorum cluster whose members can be stopped and restarted individually. */
 export class KvorumCluster implements System {
   readonly name: string;
@@ -57,7 +67,8 @@ export class KvorumCluster implements System {
 
   static async start(resources: RunResources, options: KvorumOptions = {}): Promise<KvorumCluster> {
     const { limits = {}, clients = {}, namespaces = [], log = {}, isSecure = false } = options;
-    const cluster = new KvorumCluster(resources, options);
+    const flags = [...(await memberFlagsOf(options.checkout ?? THIS_CHECKOUT)), ...(options.flags ?? [])];
+    const cluster = new KvorumCluster(resources, { ...options, flags });
     const members = Array.from({ length: options.members ?? MEMBERS }, () => cluster.#newMember());
     const tls = isSecure ? { tls: await cluster.#secure(members) } : {};
     for (const [index, { name }] of members.entries()) {
@@ -134,7 +145,8 @@ export class KvorumCluster implements System {
   async add(): Promise<ServerProcess> {
     const servers = this.ports.map((port) => `127.0.0.1:${port}`);
     const member = this.#newMember();
-    this.#writeConfig(member.name, { members: [member] });
+    const { limits = {}, log = {} } = this.#options;
+    this.#writeConfig(member.name, { members: [member], limits, log });
     const config = this.#configFile(member.name);
     const joining = await joiningMember({ config, dir: null, self: null }, servers);
     const joined = await askAdmin(this.port(0), "ADD-MEMBER", ...(joining?.words ?? []));
@@ -152,6 +164,7 @@ export class KvorumCluster implements System {
 
   async hasMoved(): Promise<void> {
     await until("partitions are evenly distributed", MOVE_SECONDS_MAX, async () => {
+      for (const server of this.processes) server.checkRunning();
       const members = (await askAdmin(this.port(0), "MEMBERS")) ?? [];
       const shares = members.map(({ partitions, arriving, leaving }) =>
         arriving === 0 && leaving === 0 ? partitions : Number.NaN,
@@ -196,7 +209,7 @@ export class KvorumCluster implements System {
 
   #spawn(index: number, name: string): ServerProcess {
     const { checkout, flags = [], environmentOf, onSpawned } = this.#options;
-    const root = checkout ?? resolve(import.meta.dirname, "../../../..");
+    const root = checkout ?? THIS_CHECKOUT;
     const bundle = resolve(root, "packages/cli/dist/bundle/main.js");
     // A baseline from before ADR 88 has no bundle.
     const entry = existsSync(bundle) ? bundle : resolve(root, "packages/server/dist/main.js");
