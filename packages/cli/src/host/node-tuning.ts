@@ -2,15 +2,23 @@
  * Settings for a member's process that take effect only if they are made before Node starts. Values that the user has set are
  * kept. The size of the thread pool is set by `bin/kvorum.js`.
  */
+import { setFlagsFromString } from "node:v8";
 
 /** A large young generation keeps garbage collections short while large values are in flight. */
 const SEMI_SPACE = "--max-semi-space-size=32";
 const NAMES_SEMI_SPACE = /--max[-_]semi[-_]space[-_]size/;
+/**
+ * V8's memory reducer collects the heap of an idle process. No request is in flight then, so the collection frees the hidden classes
+ * of all request objects, and discards the optimized code that refers to them (ADR 109). `NODE_OPTIONS` does not accept this flag.
+ */
+const NO_MEMORY_REDUCER = "--no-memory-reducer";
+/** A running process cannot remove the memory reducer, but can postpone it by up to 24 days while its heap is still small. */
+const LATE_MEMORY_REDUCER = `--gc-memory-reducer-start-delay-ms=${2 ** 31 - 1}`;
 /** glibc keeps freed memory in each arena. Two arenas are enough for what a member does in native code. */
 const ARENAS = "2";
 
 export interface Tuning {
-  /** Node's options: the user's size of the young generation, or else kvorum's. Empty if `NODE_OPTIONS` has the size. */
+  /** Node's options. They include the size of the young generation, unless `NODE_OPTIONS` has it. */
   readonly flags: readonly string[];
   readonly env: NodeJS.ProcessEnv;
 }
@@ -18,15 +26,21 @@ export interface Tuning {
 export function memberTuning(): Tuning {
   const given = process.execArgv.filter((flag) => NAMES_SEMI_SPACE.test(flag));
   const isSet = given.length > 0 || NAMES_SEMI_SPACE.test(process.env["NODE_OPTIONS"] ?? "");
-  return { flags: isSet ? given : [SEMI_SPACE], env: { MALLOC_ARENA_MAX: ARENAS, ...process.env } };
+  return {
+    flags: [...(isSet ? given : [SEMI_SPACE]), NO_MEMORY_REDUCER],
+    env: { MALLOC_ARENA_MAX: ARENAS, ...process.env },
+  };
 }
 
 /**
  * Replaces this process by a tuned one with the same pid and arguments. Returns if it is tuned already, if Node lacks
- * `process.execve` (before 22.15), or if a parent holds an IPC channel, which would be closed.
+ * `process.execve` (before 22.15), or if a parent holds an IPC channel, which would be closed. Call it before loading the program.
  */
 export function tuneThisProcess(): void {
-  if (!("execve" in process) || typeof process.execve !== "function" || process.send !== undefined) return;
+  if (!("execve" in process) || typeof process.execve !== "function" || process.send !== undefined) {
+    setFlagsFromString(LATE_MEMORY_REDUCER);
+    return;
+  }
   const { flags, env } = memberTuning();
   const missing = flags.filter((flag) => !process.execArgv.includes(flag));
   if (missing.length === 0 && process.env["MALLOC_ARENA_MAX"] !== undefined) return;
