@@ -175,6 +175,7 @@ export class CopyRun {
       untilIdle(() => cpuUsOf(pidsOf(cluster)) / cluster.ports.length),
       pause(rate === undefined ? IDLE_AFTER_MS : 0),
     ]);
+    const timed = async (): Promise<Figures> => ({ seconds: await secondsOf(copy) });
     const run = async (): Promise<CopyResult> => {
       const stopClients = await this.#startClients();
       driver.mark("fault");
@@ -186,7 +187,6 @@ export class CopyRun {
         watchUsage(pids.toSpliced(index, 1)),
       ];
       driver.mark("during");
-      const timed = async (): Promise<Figures> => ({ seconds: await secondsOf(copy) });
       const figures = await (probe === null ? timed() : observed({ probe, traces }, timed));
       const bytes = share * keys * rowBytes(valueBytes);
       return { step, bytes, figures, member: member(), others: others(), phases: await stopClients() };
