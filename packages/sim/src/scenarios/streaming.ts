@@ -116,7 +116,7 @@ class Scenario {
   #strike(member: SimMember): void {
     const { sim } = this.#steps;
     const partitions = 2 * sim.latestTopology.preferenceLists.length;
-    pick(this.#random, [
+    pick<() => void>(this.#random, [
       () => member.kill(),
       () => member.powerCut(),
       () => member.powerCut("everything"),

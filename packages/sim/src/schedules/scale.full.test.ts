@@ -395,7 +395,7 @@ testPlanted([
   {
     bug: "a page is merged into a record that was read before a client's write",
     problem: /slots with incorrect digests/,
-    patches: [patch("storage/records/record-store.ts", " || !watch.isUnchanged(key)", "")],
+    patches: [patch("storage/records/record-store.ts", " && watch.isUnchanged(key)", "")],
     run: lostDisk,
   },
   {

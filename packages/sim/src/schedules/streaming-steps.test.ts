@@ -185,7 +185,7 @@ test("the planted bugs apply to the current source of core", () => {
 });
 
 if (IS_NIGHTLY)
-  test.each(BUGS)("planted: %s", async (_bug, problem, ...patches) => {
+  test.for(BUGS)("planted: %s", async ([, problem, ...patches]) => {
     const entry = "repair/streaming/interleavings.fixture.ts";
     const planted = await loadPatched<{ streamingProblems: typeof streamingProblems }>(entry, patches);
     const seeds = Array.from({ length: SEEDS }, (_, seed) => seed);
