@@ -5,9 +5,11 @@ import { loadNativeChecksums } from "./environment/native-checksums.ts";
 import { Checkpoint } from "./storage/checkpoint.ts";
 import { lowerThreadPriority } from "./storage/compaction-priority.ts";
 import type { Answer, Job, Request } from "./storage/thread-worker.ts";
+import { bufferCollector } from "./environment/buffer-collector.ts";
 
 lowerThreadPriority();
 await loadNativeChecksums();
+const collectBuffers = bufferCollector();
 const checkpoint = new Checkpoint(String(workerData));
 
 async function run(job: Job): Promise<Omit<Answer, "id">> {
@@ -22,6 +24,7 @@ parentPort?.on("message", ({ id, job }: Request) => {
     (answer) => {
       const buffer = answer.page?.rows.buffer;
       parentPort?.postMessage({ id, ...answer }, buffer instanceof ArrayBuffer ? [buffer] : []);
+      collectBuffers();
     },
     (error: unknown) => parentPort?.postMessage({ id, error }),
   );

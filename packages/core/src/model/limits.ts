@@ -168,7 +168,7 @@ export const DEFAULT_LIMITS: Limits = {
   leafKeysMax: 4_096,
   treeLogBytes: 32 * 1024 * 1024,
   streamKeysMin: 1_000,
-  streamPageBytes: 256 * 1024,
+  streamPageBytes: 512 * 1024,
 
   readRepairsMax: 64,
   backgroundOpsMin: 200,

@@ -332,6 +332,8 @@ export class Recovery extends Timer {
     // were compared.
     if (this.#phase === "comparing" && this.#handovers !== handoversOf(topology)) this.#compare(goal, nowMs);
     if (this.#phase === "comparing") this.#deps.votes.ask();
+    // Checking all partitions at each poll would take a tenth of the event loop's time in a copy.
+    if (this.#phase === "comparing" && this.#deps.sync.isCopying) return;
     if (this.#waitsFor().length > 0) return;
     if (this.#phase === "comparing") {
       if (!restoreCheck.isPending) this.#finish(goal);

@@ -14,6 +14,7 @@ import { DIGESTS_MAX, slotDigests } from "./digest-calls.ts";
 import type { ExchangeCounts } from "./range-sync.ts";
 import { sharedPosition } from "./shared-partitions.ts";
 import type { PeersByPartition } from "./sync-log.ts";
+import { SLOTS } from "../../algorithms/ring/slot.ts";
 
 export interface CopyProgressDeps {
   readonly self: MemberId;
@@ -49,8 +50,8 @@ export class CopyProgress extends Timer {
   #first: Sample = { atMs: 0, repaired: 0, bytes: 0 };
   #samples: Sample[] = [];
   #wasIdle = false;
-  /** By slot: the number of records that a source has reported. */
-  readonly #records = new Map<number, number>();
+  /** By slot: the number of records that a source has reported, or NaN. Empty while nothing is copied. */
+  #records = new Float64Array(0);
   #isAsking = false;
 
   /** `awaited` returns the partitions of each goal, and `counts` the totals of all exchanges. */
@@ -68,6 +69,7 @@ export class CopyProgress extends Timer {
   /** Starts to measure, unless it is already doing so. The measurement ends shortly after the last goal. */
   start(): void {
     if (this.scheduled) return;
+    this.#records = new Float64Array(SLOTS).fill(NaN);
     this.#first = this.#sample();
     this.#samples = [this.#first];
     this.#wasIdle = false;
@@ -92,7 +94,10 @@ export class CopyProgress extends Timer {
   override onTimer(): void {
     const isIdle = this.#awaited().length === 0;
     // One idle sample may fall between two batches of moves.
-    if (isIdle && this.#wasIdle) return this.#records.clear();
+    if (isIdle && this.#wasIdle) {
+      this.#records = new Float64Array(0);
+      return;
+    }
     this.#wasIdle = isIdle;
     this.#deps.timers.after(this, SAMPLE_MS);
     if (this.#samples.push(this.#sample()) > SAMPLES_MAX) this.#samples.shift();
@@ -115,7 +120,7 @@ export class CopyProgress extends Timer {
       if (peers.length === 0) continue;
       const { first, last } = slotsOfPartition(partition, topology.preferenceLists.length);
       let records = 0;
-      for (let slot = first; slot <= last; slot++) records += this.#records.get(slot) ?? NaN;
+      for (let slot = first; slot <= last; slot++) records += this.#records[slot] ?? NaN;
       missing += Math.max(0, records - hashTrees.sizeOf(partition).keys);
     }
     return Number.isNaN(missing) ? null : missing;
@@ -130,9 +135,9 @@ export class CopyProgress extends Timer {
       this.#isAsking = false;
       for (const [i, slot] of slots.entries()) {
         const records = reply?.digests[i]?.records;
-        if (records !== undefined) this.#records.set(slot, records);
+        if (records !== undefined) this.#records[slot] = records;
       }
-      if (slots.every((slot) => this.#records.has(slot))) this.#askForSizes();
+      if (slots.every((slot) => (this.#records[slot] ?? NaN) >= 0)) this.#askForSizes();
     });
   }
 
@@ -146,7 +151,7 @@ export class CopyProgress extends Timer {
         (peer) => peers.reachable(peer) && sharedPosition(topology, partition, self, peer) >= 0,
       );
       for (let slot = first; slot <= last && slots.length < DIGESTS_MAX; slot++) {
-        if (this.#records.has(slot)) continue;
+        if (!Number.isNaN(this.#records[slot])) continue;
         source ??= sources[0];
         if (source !== undefined && sources.includes(source)) slots.push(slot);
       }

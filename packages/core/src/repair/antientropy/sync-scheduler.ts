@@ -70,6 +70,8 @@ interface ExchangeWorker {
   readonly isLocal: boolean;
   readonly routine: Routine;
   isBusy: boolean;
+  /** When the last exchange began. */
+  beganMs: number;
   /** Whether the last exchange served a goal. */
   wasForGoal: boolean;
 }
@@ -100,8 +102,8 @@ export class SyncScheduler extends Timer {
     this.#localRoutine = new LocalRoutine(deps, onDue);
     this.#regionRoutine = new RegionRoutine(deps, onDue);
     this.#workers = [
-      { isLocal: true, routine: this.#localRoutine, isBusy: false, wasForGoal: false },
-      { isLocal: false, routine: this.#regionRoutine, isBusy: false, wasForGoal: false },
+      { isLocal: true, routine: this.#localRoutine, isBusy: false, beganMs: 0, wasForGoal: false },
+      { isLocal: false, routine: this.#regionRoutine, isBusy: false, beganMs: 0, wasForGoal: false },
     ];
   }
 
@@ -129,6 +131,15 @@ export class SyncScheduler extends Timer {
 
   release(goal: SyncGoal): void {
     this.#goals.delete(goal);
+  }
+
+  /** Whether an exchange for a goal has been running in this region for over a second. The goal is then unlikely to be reached. */
+  get isCopying(): boolean {
+    const nowMs = this.#deps.timers.nowMs();
+    return this.#workers.some(
+      ({ isLocal, isBusy, wasForGoal, beganMs }) =>
+        isLocal && isBusy && wasForGoal && nowMs - beganMs > 1_000,
+    );
   }
 
   /** Makes the next routine exchange within the region due now. */
@@ -186,7 +197,7 @@ export class SyncScheduler extends Timer {
     if (this.#deps.isPaused()) return;
     const lastBeganMs = (peer: MemberId): number => this.#lastBeganMs.get(peer) ?? -1;
     for (const worker of this.#workers) {
-      if (worker.isBusy) continue;
+      if (worker.isBusy || (!worker.isLocal && this.#deps.topology.regions === undefined)) continue;
       // A routine exchange that is due gets every other turn, so that a goal which never succeeds cannot stop all repairs.
       const overdue = worker.wasForGoal ? worker.routine.take(lastBeganMs) : null;
       const forGoal = overdue === null ? this.#planForGoals(worker, lastBeganMs) : null;
@@ -247,6 +258,7 @@ export class SyncScheduler extends Timer {
       this.#wake(this.#goals.size > 0 ? POLL_MS : 0);
     };
     worker.isBusy = true;
+    worker.beganMs = start.beganMs;
     totals.exchanges++;
     this.#lastBeganMs.set(peer, start.beganMs);
     const handler = this.#handlerOf(peer, start, onEnded);

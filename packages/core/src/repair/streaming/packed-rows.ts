@@ -16,7 +16,7 @@ import { namespaceOfRecordKey, successorOf, isValidRecordKey } from "../../stora
 import { TreeChange } from "../hashtree/tree-change.ts";
 
 const LENGTH_BYTES = 6;
-export const PACKED_ROWS_MAX = 512;
+export const PACKED_ROWS_MAX = 1_024;
 
 /** Packs the records of `namespaces` among the result of a range read. `more` says that the read ended before the range did. */
 export function packPage(

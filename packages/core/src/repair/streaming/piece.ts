@@ -35,7 +35,7 @@ import { isPageOf } from "../antientropy/row-pages.ts";
 import { type SharedScope, workClassOf } from "../antientropy/shared-partitions.ts";
 import { TreeChange } from "../hashtree/tree-change.ts";
 import { mergePage } from "../pages/merge-page.ts";
-import { readPackedRow, PACKED_ROWS_MAX } from "./packed-rows.ts";
+import { readPackedRow } from "./packed-rows.ts";
 import { type StreamedPage, streamRecords } from "./stream-sender.ts";
 
 export interface PieceDeps extends RangeSyncDeps {
@@ -56,6 +56,8 @@ export interface PiecePlan extends KeySpace {
 
 /** A piece ends early after this long, because other exchanges of its range wait until it is flushed. */
 export const PIECE_MS = 2_000;
+/** A piece is left to the exchange if this member has half of its rows so far, and this many more. */
+const EQUAL_ROWS_MIN = 64;
 /** Pause before each page while the engine is behind the journal, so that the writes of clients come first. */
 const BEHIND_MS = 250;
 
@@ -122,7 +124,7 @@ export class Piece {
     do {
       code = yield* this.#loadPage();
       // An interrupted stream has loaded this range before, so the exchange has less to read.
-      if (this.#equalRows > PACKED_ROWS_MAX / 8 + this.rows / 2) this.from = to;
+      if (this.#equalRows > EQUAL_ROWS_MIN + this.rows / 2) this.from = to;
     } while (code === "OK" && compareBytes(this.from, to) < 0 && timers.nowMs() < untilMs);
     this.#discardOwn();
     return code;

@@ -17,8 +17,8 @@ import { Piece, type PieceDeps, PIECE_MS, ingestibleUntil } from "./piece.ts";
 const PIECES_NEAR = 4;
 const PIECES_FAR = 32;
 /** The size of a piece, and of the pieces that share one flush of the engine. Small pieces arrive almost in key order, which saves compactions. */
-const PIECE_PAGES = 16;
-const FLUSH_PAGES = 256;
+const PIECE_PAGES = 8;
+const FLUSH_PAGES = 128;
 const FIRST_PIECE_ROWS = 256;
 /** A slot that lacks this multiple of `streamKeysMin` is streamed even if most of it is here, as after a crash. */
 const LARGE_GAP = 64;
