@@ -204,6 +204,8 @@ export class Moves extends Timer implements SyncGoal {
     this.#deps.timers.after(this, this.#pollMs);
     this.#leave();
     this.#sweep(nowMs);
+    // The next stage needs an exchange too, so a report in the middle of a copy would only cost every member an epoch.
+    if (this.#deps.sync.isCopying) return;
     const lagging = this.#laggingOnce();
     const ready = [...this.#steps].filter(([partition, step]) =>
       this.#isReady(partition, step, nowMs, lagging),

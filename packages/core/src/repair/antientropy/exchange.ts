@@ -89,6 +89,8 @@ interface Suspect extends TreeNode {
 /** Ranges that are worked on at a time. Each page waits for the network and two disks, and far longer between regions. */
 const RANGES_NEAR = 6;
 const RANGES_FAR = 16;
+/** Batches of slots that are streamed at a time: one waits for its turn, one loads, and one is flushed. */
+const STREAMS_MAX = 3;
 /** The descent pauses while this many ranges, or rechecks, are waiting. */
 const RANGES_WAITING_MAX = 64;
 const RECHECKS_WAITING_MAX = 2_048;
@@ -108,12 +110,15 @@ export class Exchange extends Timer implements RangeSyncHost {
   readonly #open = new Map<number, { readonly share: SharedScope; work: number; hasFailed: boolean }>();
   readonly #partitions: SharedScope[];
   readonly #slots: { readonly slot: number; readonly share: SharedScope }[] = [];
+  /** Batches of slots whose streams have ended, and that are to be compared again. */
+  readonly #streamed: (readonly DifferingSlot[])[] = [];
   readonly #suspects: Suspect[] = [];
   readonly #rechecks: Suspect[] = [];
   readonly #ranges: RangeQueue;
   #inSync: number[] = [];
   #isAsking = false;
   #syncing = 0;
+  #streams = 0;
   #failures = 0;
   #code: OutcomeCode = "OK";
   #state: "idle" | "advancing" | "ended" = "idle";
@@ -176,7 +181,7 @@ export class Exchange extends Timer implements RangeSyncHost {
     );
     this.#state = "idle";
     if (this.#inSync.length > 0) this.#handler.onInSync(this.#inSync.splice(0));
-    if (this.#isAsking || this.#syncing > 0) return;
+    if (this.#isAsking || this.#syncing > 0 || this.#streams > 0) return;
     if (this.#open.size > 0)
       assert(this.scheduled, "an unfinished exchange always has a pending call or timer");
     else {
@@ -196,6 +201,8 @@ export class Exchange extends Timer implements RangeSyncHost {
     if (waitsUntilMs <= nowMs) this.#compareNodes(this.#takeNodes(this.#rechecks, nowMs));
     else if (this.#rechecks.length >= RECHECKS_WAITING_MAX) return this.#waitUntil(waitsUntilMs);
     else if (this.#suspects.length > 0) this.#compareNodes(this.#takeNodes(this.#suspects, nowMs));
+    else if (this.#streamed.length > 0) this.#compareSlots(this.#streamed.shift() ?? [], true);
+    else if (this.#streams >= STREAMS_MAX) return this.#waitUntil(waitsUntilMs);
     else if (this.#slots.length > 0) this.#compareSlots(this.#slots.splice(0, DIGESTS_MAX));
     else if (this.#partitions.length > 0) this.#comparePartitions(this.#partitions.splice(0, DIGESTS_MAX));
     else return this.#waitUntil(waitsUntilMs);
@@ -266,8 +273,12 @@ export class Exchange extends Timer implements RangeSyncHost {
         this.#count(root.share, -1);
       }
       if (streamed.size === 0) return;
-      this.#isAsking = true;
-      streaming.stream(this, [...streamed], () => this.#compareSlots([...streamed], true));
+      this.#streams++;
+      streaming.stream(this, [...streamed], () => {
+        this.#streams--;
+        this.#streamed.push([...streamed]);
+        this.#advance();
+      });
     });
   }
 

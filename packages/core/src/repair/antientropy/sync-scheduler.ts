@@ -12,7 +12,7 @@ import type { OutcomeCode } from "../../base/outcome.ts";
 import { Timer } from "../../base/timer-wheel.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Epoch, Region } from "../../model/topology.ts";
-import { regionOf } from "../../algorithms/ring/regions.ts";
+import { regionOf, otherRegions } from "../../algorithms/ring/regions.ts";
 import { decisionsToCopy } from "../../cluster/topology/handovers.ts";
 import { lostAmong } from "../../cluster/topology/lost-replicas.ts";
 import { type WantedRows, rowsNeededFrom } from "./acceptor-fetch.ts";
@@ -78,6 +78,8 @@ interface ExchangeWorker {
 
 /** How often goals are asked for work, unless they call `wake`. An exchange that fails is not repeated sooner. */
 const POLL_MS = 50;
+/** An exchange that has run for this long is copying data. Polls, each of which visits all partitions, are then this rare. */
+const COPYING_MS = 1_000;
 
 export class SyncScheduler extends Timer {
   readonly #deps: SyncSchedulerDeps;
@@ -138,7 +140,7 @@ export class SyncScheduler extends Timer {
     const nowMs = this.#deps.timers.nowMs();
     return this.#workers.some(
       ({ isLocal, isBusy, wasForGoal, beganMs }) =>
-        isLocal && isBusy && wasForGoal && nowMs - beganMs > 1_000,
+        isLocal && isBusy && wasForGoal && nowMs - beganMs > COPYING_MS,
     );
   }
 
@@ -193,11 +195,11 @@ export class SyncScheduler extends Timer {
   }
 
   override onTimer(): void {
-    if (this.#goals.size > 0) this.#wake(POLL_MS);
+    if (this.#goals.size > 0) this.#wake(this.isCopying ? COPYING_MS : POLL_MS);
     if (this.#deps.isPaused()) return;
     const lastBeganMs = (peer: MemberId): number => this.#lastBeganMs.get(peer) ?? -1;
     for (const worker of this.#workers) {
-      if (worker.isBusy || (!worker.isLocal && this.#deps.topology.regions === undefined)) continue;
+      if (worker.isBusy || (!worker.isLocal && otherRegions(this.#deps.topology).length === 0)) continue;
       // A routine exchange that is due gets every other turn, so that a goal which never succeeds cannot stop all repairs.
       const overdue = worker.wasForGoal ? worker.routine.take(lastBeganMs) : null;
       const forGoal = overdue === null ? this.#planForGoals(worker, lastBeganMs) : null;
@@ -218,14 +220,17 @@ export class SyncScheduler extends Timer {
     { isLocal }: ExchangeWorker,
     lastBeganMs: (peer: MemberId) => number,
   ): PlannedExchange | null {
+    const isCandidate = (peer: MemberId): boolean =>
+      this.#deps.peers.linked(peer) && (this.#regionOf(peer) === undefined) === isLocal;
     const due = new Map<MemberId, Set<number>>();
     for (const goal of this.#goals.keys())
       for (const [partition, peers] of goal.awaited())
         for (const peer of peers)
-          if (goal.isDue(peer, partition)) due.set(peer, (due.get(peer) ?? new Set<number>()).add(partition));
-    const [next] = [...due]
-      .filter(([peer]) => this.#deps.peers.linked(peer) && (this.#regionOf(peer) === undefined) === isLocal)
-      .toSorted(([a, ofA], [b, ofB]) => lastBeganMs(a) - lastBeganMs(b) || ofB.size - ofA.size);
+          if (isCandidate(peer) && goal.isDue(peer, partition))
+            due.set(peer, (due.get(peer) ?? new Set<number>()).add(partition));
+    const [next] = [...due].toSorted(
+      ([a, ofA], [b, ofB]) => lastBeganMs(a) - lastBeganMs(b) || ofB.size - ofA.size,
+    );
     if (next === undefined) return null;
     const partitions = [...next[1]].toSorted((a, b) => a - b);
     return { peer: next[0], partitions, purpose: this.#isRestoring(partitions) ? "recovery" : "goal" };

@@ -31,10 +31,20 @@ export const NO_STREAMING: Streaming = {
   stream: () => unreachable("no slot was selected for streaming"),
 };
 
+/** The state that the streams of one exchange share. */
+interface Series {
+  readonly exchange: RangeSyncHost;
+  /** The hybrid clock at which the first stream began. Later ones can use the same checkpoint. */
+  readonly since: number;
+  /** The number of pieces that may still begin, and the tasks that wait for their turn, in the order of their streams. */
+  free: number;
+  readonly waiting: (() => void)[];
+  pieceRows: number;
+}
+
 export class StreamReceiver implements Streaming {
   readonly #deps: PieceDeps;
-  /** The hybrid clock at which each exchange first streamed. Its later streams can use the same checkpoint. */
-  readonly #since = new WeakMap<RangeSyncHost, number>();
+  readonly #series = new WeakMap<RangeSyncHost, Series>();
   /**
    * A peer's count of records includes namespaces that it does not share. For slots in which that matters, this has the share of
    * the count that a complete stream has left here, so that they are not streamed over and over.
@@ -66,10 +76,17 @@ export class StreamReceiver implements Streaming {
   }
 
   stream(exchange: RangeSyncHost, slots: readonly DifferingSlot[], ended: () => void): void {
-    const { clock, hashTrees } = this.#deps;
-    const since = this.#since.get(exchange) ?? clock.reading();
-    this.#since.set(exchange, since);
-    runTask(new Stream(this.#deps, exchange, slots, since).run(), (isComplete) => {
+    const { clock, hashTrees, topology } = this.#deps;
+    const free = slots[0]?.share.region === (topology.region ?? 0) ? PIECES_NEAR : PIECES_FAR;
+    const series = this.#series.get(exchange) ?? {
+      exchange,
+      since: clock.reading(),
+      free,
+      waiting: [],
+      pieceRows: FIRST_PIECE_ROWS,
+    };
+    this.#series.set(exchange, series);
+    runTask(new Stream(this.#deps, series, slots).run(free), (isComplete) => {
       for (const { slot, share, records } of isComplete === true ? slots : []) {
         const own = hashTrees.trees.of(slot).records;
         if (own < records) this.#yields.set(slot, { scope: this.#scopeOf(share), share: own / records });
@@ -86,38 +103,42 @@ export class StreamReceiver implements Streaming {
 
 class Stream {
   readonly #deps: PieceDeps;
-  readonly #exchange: RangeSyncHost;
+  readonly #series: Series;
   readonly #slots: readonly DifferingSlot[];
-  readonly #since: number;
   readonly #ranges: RangeQueue;
   /** The pieces that have ended since the last flush began. */
   readonly #unflushed: Piece[] = [];
-  #flushedMs: number;
-  #pieceRows = FIRST_PIECE_ROWS;
+  /** When the first of those pieces ended. */
+  #unflushedMs = 0;
   #hasFailed = false;
 
-  constructor(deps: PieceDeps, exchange: RangeSyncHost, slots: readonly DifferingSlot[], since: number) {
+  constructor(deps: PieceDeps, series: Series, slots: readonly DifferingSlot[]) {
     this.#deps = deps;
-    this.#exchange = exchange;
+    this.#series = series;
     this.#slots = slots;
-    this.#since = since;
-    this.#flushedMs = deps.timers.nowMs();
     this.#ranges = new RangeQueue((slot) => deps.hashTrees.trees.of(slot).records);
     for (const { slot, share, records } of slots)
       this.#ranges.add(share.partition, { slot, level: 0, index: 0 }, records);
   }
 
   /** Returns whether all slots were streamed to their end. */
-  *run(): Task<boolean> {
-    const isNear = this.#slots[0]?.share.region === (this.#deps.topology.region ?? 0);
-    yield* all(Array.from({ length: isNear ? PIECES_NEAR : PIECES_FAR }, () => this.#loadRanges()));
+  *run(concurrency: number): Task<boolean> {
+    yield* all(Array.from({ length: concurrency }, () => this.#takeTurn()));
     yield* this.#flush();
     return !this.#hasFailed;
   }
 
+  *#takeTurn(): Task {
+    const series = this.#series;
+    if (series.free-- <= 0) yield* wait<void>((resume) => series.waiting.push(resume));
+    yield* this.#loadRanges();
+    series.free++;
+    series.waiting.shift()?.();
+  }
+
   *#loadRanges(): Task {
     while (!this.#hasFailed) {
-      const range = this.#ranges.take(this.#pieceRows);
+      const range = this.#ranges.take(this.#series.pieceRows);
       if (range === null) return;
       const [first, last] = [slotOfRecordKey(range.from), slotOfRecordKey(range.to)];
       const planned = this.#slots.filter(
@@ -143,10 +164,10 @@ class Stream {
       yield* this.#sleep(DEEPENING_POLL_MS);
     for (let [from, failures] = [start, 0]; !this.#hasFailed && compareBytes(from, to) < 0;) {
       const piece: Piece = new Piece(this.#deps, {
-        exchange: this.#exchange,
+        exchange: this.#series.exchange,
         share,
         slots,
-        since: this.#since,
+        since: this.#series.since,
         from,
         to,
       });
@@ -156,19 +177,19 @@ class Stream {
         code === "OK" ? 0 : code === "TIMEOUT" || code === "OVERLOADED" ? failures + 1 : FAILURES_MAX;
       if (failures >= FAILURES_MAX) this.#hasFailed = true;
       if (piece.rows > 0)
-        this.#pieceRows = Math.ceil((PIECE_PAGES * limits.streamPageBytes * piece.rows) / piece.bytes);
+        this.#series.pieceRows = Math.ceil((PIECE_PAGES * limits.streamPageBytes * piece.rows) / piece.bytes);
+      if (this.#unflushed.length === 0) this.#unflushedMs = timers.nowMs();
       this.#unflushed.push(piece);
       const bytes = this.#unflushed.reduce((sum, each) => sum + each.bytes, 0);
-      if (bytes >= FLUSH_PAGES * limits.streamPageBytes || timers.nowMs() - this.#flushedMs >= PIECE_MS)
+      if (bytes >= FLUSH_PAGES * limits.streamPageBytes || timers.nowMs() - this.#unflushedMs >= PIECE_MS)
         yield* this.#flush();
     }
   }
 
   /** A completed flush also ends the replay of earlier journal entries, among which a removal could delete ingested records. */
   *#flush(): Task {
-    const { storage, timers } = this.#deps;
+    const { storage } = this.#deps;
     const pieces = this.#unflushed.splice(0);
-    this.#flushedMs = timers.nowMs();
     if (pieces.some(({ rows }) => rows > 0))
       yield* wait((onStored) => storage.flush({ onStored, onRows: () => undefined }, 0));
     for (const piece of pieces) {
