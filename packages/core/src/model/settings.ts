@@ -108,7 +108,8 @@ export const LIMIT_SETTINGS = {
     default: 20 * MIB,
     min: 64 * KIB,
     max: 64 * GIB,
-    description: "Throughput reserved for recovering and moving partitions, regardless of client load.",
+    description:
+      "Throughput reserved for recovering and moving partitions, regardless of client load. Streaming gets four times as much.",
   },
   maxHintBytes: {
     default: GIB,
