@@ -322,3 +322,24 @@ describe("the background budget", () => {
     expect(alarmMs).toBe(Infinity);
   });
 });
+
+test("a stream with many pages in flight stays near the maximum rate, and leaves no debt that blocks hints", () => {
+  // Late timers keep the budget at its floor.
+  lateMs = 100;
+  const inFlight: ((bytes: number) => void)[] = [];
+  const request = (): void => budget.requestPage("recovery", (settle) => inFlight.push(settle));
+  for (let i = 0; i < 32; i++) request();
+  for (let ms = 0; ms < 60_000; ms += 100) {
+    run(100);
+    for (const settle of inFlight.splice(0)) {
+      settle(budget.streamPageBytes);
+      request();
+    }
+  }
+  const share = budget.status().bytes.recovery / 60 / limits.maxBackgroundBytesPerSec;
+  expect(share).toBeGreaterThan(0.9);
+  expect(share).toBeLessThan(1.1);
+  want("hints", 1);
+  run(5_000);
+  expect(granted).toContain("hints");
+});

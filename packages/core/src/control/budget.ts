@@ -227,23 +227,38 @@ export class Budget extends Timer {
 
   /** Charges the bytes of an operation once their number is known, and further `operations` if it was a page of many rows. */
   charge(workClass: WorkClass, bytes: number, operations = 0): void {
-    const cost = workClass === "moves" ? Math.max(bytes, (1 + operations) * MOVE_OPERATION_BYTES) : bytes;
-    this.#charge(workClass, bytes, operations, cost);
-  }
-
-  /** Charges a streamed page by its size alone. */
-  chargeStreamed(workClass: WorkClass, bytes: number): void {
-    const cost = bytes / Math.min(STREAM_SPEEDUP, this.#bytesRateMax / this.#copyingRate);
-    this.#charge(workClass, bytes, bytes / MOVE_OPERATION_BYTES, cost);
-  }
-
-  /** `cost` is the number of bytes that copying takes from its allowance. */
-  #charge(workClass: WorkClass, bytes: number, operations: number, cost: number): void {
     const account = this.#accounts[workClass];
     account.bytes += bytes;
+    const cost = workClass === "moves" ? Math.max(bytes, (1 + operations) * MOVE_OPERATION_BYTES) : bytes;
     // Copying draws on the budget only while its allowance is used up.
     if (COPYING.includes(workClass) && this.#copyingBytes > -this.#copyingBurst) this.#copyingBytes -= cost;
     else this.#spend(account, operations, bytes);
+  }
+
+  /** The size of a streamed page. It is smaller under a low maximum rate, at which requests for large pages would time out. */
+  get streamPageBytes(): number {
+    return Math.min(this.#deps.limits.streamPageBytes, (this.#bytesRateMax * PAGE_MS) / 1000);
+  }
+
+  /**
+   * Like `request`, for a streamed page. A full page is charged in advance, and `settle` corrects that to its real size. Otherwise the
+   * many pages in flight would leave the budget with a debt that blocks hints.
+   */
+  requestPage(workClass: WorkClass, onGranted: (settle: (bytes: number) => void) => void): void {
+    const account = this.#accounts[workClass];
+    const prepay = (): void => {
+      const [prepaid, usesAllowance] = [this.streamPageBytes, this.#copyingBytes > -COPYING_GRANT_BYTES];
+      const pay = (bytes: number): void => {
+        if (!usesAllowance) this.#spend(account, bytes / MOVE_OPERATION_BYTES, bytes);
+        else this.#copyingBytes -= bytes / Math.min(STREAM_SPEEDUP, this.#bytesRateMax / this.#copyingRate);
+      };
+      pay(prepaid);
+      onGranted((bytes) => {
+        account.bytes += bytes;
+        pay(bytes - prepaid);
+      });
+    };
+    this.request(workClass, { onGranted: prepay });
   }
 
   /** How many operations a page of this class should amount to at the current rate; at least 1. */

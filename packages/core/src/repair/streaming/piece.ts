@@ -140,7 +140,9 @@ export class Piece {
     const { exchange, since } = this.#plan;
     const { peer, purpose, counts } = exchange;
     if (storage.isEngineBehind === true) yield* wait<void>((resume) => new Delay(timers, BEHIND_MS, resume));
-    yield* wait((onGranted) => budget.request(workClassOf(purpose), { onGranted }));
+    const settle = yield* wait<(bytes: number) => void>((resume) =>
+      budget.requestPage(workClassOf(purpose), resume),
+    );
     const own = this.#own ?? (yield* this.#readOwn());
     if (own === null) return "CORRUPT";
     const range = { from: this.from, to: own.to };
@@ -148,7 +150,7 @@ export class Piece {
       calls.call(peer, streamRecords, { purpose, ...range, since }, resume),
     );
     counts.bytes += bytes;
-    budget.chargeStreamed(workClassOf(purpose), bytes);
+    settle(bytes);
     if (reply === null) return code;
     if (!isPageOf(range, { rows: [], next: reply.next })) return "CORRUPT";
     const end = reply.next.length > 0 ? copyBytes(reply.next) : own.to;

@@ -52,6 +52,13 @@ export const streamRecords = defineCall({
   },
 });
 
+interface GrantedRequest {
+  readonly request: StreamRequest;
+  readonly caller: Caller<StreamedPage>;
+  /** Tells the budget the size of the reply. */
+  readonly settle: (bytes: number) => void;
+}
+
 interface Checkpoint {
   /** The hybrid clock before the flush. */
   readonly clock: number;
@@ -68,7 +75,7 @@ const LIFETIME_SHARE = 1 / 6;
 
 export class StreamSender extends Timer {
   readonly #deps: StreamSenderDeps;
-  readonly #waiting: { readonly request: StreamRequest; readonly caller: Caller<StreamedPage> }[] = [];
+  readonly #waiting: GrantedRequest[] = [];
   #checkpoint: Checkpoint | null = null;
   #isTaking = false;
   #reads = 0;
@@ -81,15 +88,12 @@ export class StreamSender extends Timer {
   serve(request: StreamRequest, caller: Caller<StreamedPage>): void {
     const { budget, clock, bulkWorker } = this.#deps;
     if (bulkWorker === undefined) return caller.refuse("INVALID");
-    const onGranted = (): void => {
+    const since = Math.min(request.since, clock.reading());
+    budget.requestPage(workClassOf(request.purpose), (settle) => {
       if (this.#waiting.length >= WAITING_MAX) return caller.refuse("OVERLOADED");
-      this.#waiting.push({
-        request: { ...request, since: Math.min(request.since, clock.reading()) },
-        caller,
-      });
+      this.#waiting.push({ request: { ...request, since }, caller, settle });
       this.#advance(bulkWorker);
-    };
-    budget.request(workClassOf(request.purpose), { onGranted });
+    });
   }
 
   override onTimer(): void {
@@ -106,7 +110,8 @@ export class StreamSender extends Timer {
       const checkpoint = this.#checkpointFor(request);
       if (share !== null && checkpoint === null) return this.#reads === 0 ? this.#take(worker) : undefined;
       this.#waiting.shift();
-      if (share !== null && checkpoint !== null) this.#read(worker, checkpoint, share, request, caller);
+      if (share !== null && checkpoint !== null) this.#read(worker, checkpoint, share, next);
+      else next.settle(0);
     }
   }
 
@@ -148,8 +153,7 @@ export class StreamSender extends Timer {
     worker: BulkWorker,
     checkpoint: Checkpoint,
     share: SharedScope,
-    { purpose: why, from, to }: StreamRequest,
-    caller: Caller<StreamedPage>,
+    { request: { from, to }, caller, settle }: GrantedRequest,
   ): void {
     const { topology, limits, budget, timers } = this.#deps;
     const namespaces = [SYSTEM_NAMESPACE, ...topology.namespaces.map(({ id }) => id)].filter((id) =>
@@ -159,13 +163,13 @@ export class StreamSender extends Timer {
     this.#reads++;
     timers.after(this, IDLE_MS);
     worker.readCheckpoint(
-      { from, to, rowsMax: PACKED_ROWS_MAX, bytesMax: limits.streamPageBytes, namespaces },
+      { from, to, rowsMax: PACKED_ROWS_MAX, bytesMax: budget.streamPageBytes, namespaces },
       (page) => {
         this.#reads--;
         if (page === null) {
           this.#checkpoint = null;
           caller.refuse("CORRUPT");
-        } else budget.chargeStreamed(workClassOf(why), caller.reply({ ...page, deadline }));
+        } else settle(caller.reply({ ...page, deadline }));
         this.#advance(worker);
       },
     );
