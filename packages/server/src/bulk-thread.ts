@@ -26,6 +26,6 @@ parentPort?.on("message", ({ id, job }: Request) => {
       parentPort?.postMessage({ id, ...answer }, buffer instanceof ArrayBuffer ? [buffer] : []);
       collectBuffers();
     },
-    (error: unknown) => parentPort?.postMessage({ id, error }),
+    (error: unknown) => parentPort?.postMessage({ id, error }, []),
   );
 });

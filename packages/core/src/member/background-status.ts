@@ -17,6 +17,8 @@ export interface MaintenanceStatus {
   readonly repairIntervalMs: number;
   /** The recovery, moves and handover that this member is verifying partitions for. */
   readonly goals: readonly GoalStatus[];
+  /** Keys that this member has received by streaming since it started. */
+  readonly streamedKeys: number;
   readonly exchanges: readonly ExchangeStatus[];
   /** An entry for each member for which there are hints, or were since the start. */
   readonly hints: readonly TargetStatus[];
@@ -37,7 +39,7 @@ export interface ExchangeStatus extends Readonly<ExchangeTotals> {
 
 /** The backlog for another region, and the exchanges that this member has started with it. */
 interface RegionStatus
-  extends RegionBacklogStatus, Pick<ExchangeTotals, "exchanges" | "different" | "repaired" | "streamed"> {
+  extends RegionBacklogStatus, Pick<ExchangeTotals, "exchanges" | "different" | "repaired"> {
   readonly exchangedBytes: number;
 }
 
@@ -75,16 +77,17 @@ export function maintenanceStatus(view: BackgroundView): MaintenanceStatus {
   const backlogs = regions.status();
   const others = otherRegions(topology).flatMap((region) => {
     const backlog = backlogs.find(({ name }) => name === region.name);
-    const { exchanges: count, different, repaired, streamed, bytes } = sync.totalsOf(region);
+    const { exchanges: count, different, repaired, bytes } = sync.totalsOf(region);
     return backlog === undefined
       ? []
-      : [{ ...backlog, exchanges: count, different, repaired, streamed, exchangedBytes: bytes }];
+      : [{ ...backlog, exchanges: count, different, repaired, exchangedBytes: bytes }];
   });
   return {
     slotsUnknown: hashTrees.unknown,
     treeRecordsRead: hashTrees.recordsRead,
     repairIntervalMs,
     goals: sync.goals(),
+    streamedKeys: sync.streamedKeys,
     exchanges,
     hints: hints.status(),
     regions: others,

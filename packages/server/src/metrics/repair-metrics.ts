@@ -127,8 +127,7 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
   counter(
     "kvorum_streamed_keys_total",
     "Keys that recoveries, moves and new regions have loaded in bulk at this member, instead of one by one.",
-    ({ maintenance }) =>
-      [...maintenance.exchanges, ...maintenance.regions].reduce((sum, { streamed }) => sum + streamed, 0),
+    ({ maintenance }) => maintenance.streamedKeys,
   ),
   gauge(
     "kvorum_anti_entropy_verification_age_seconds",

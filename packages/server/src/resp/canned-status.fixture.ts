@@ -38,7 +38,6 @@ const TEST_REGION: MemberStatus["maintenance"]["regions"][number] = {
   exchanges: 2,
   different: 1,
   repaired: 1,
-  streamed: 0,
   exchangedBytes: 700,
 };
 
@@ -46,6 +45,7 @@ export const TEST_MAINTENANCE: MemberStatus["maintenance"] = {
   slotsUnknown: 3,
   treeRecordsRead: 0,
   repairIntervalMs: 10_000,
+  streamedKeys: 3,
   goals: [
     {
       name: "move",

@@ -200,13 +200,7 @@ export function drawOptions(seed: number, root: Prng): SimConfig {
       // Small pages, so that a replica's page often ends before the scanned range does.
       scanPageRowsMax: pick(lists, [3, 20, DEFAULT_LIMITS.scanPageRowsMax]),
     }),
-    // Small segments for `damage`: a record may be corrupted only if another replica's engine has flushed it, and the
-    // engine flushes when a segment is full.
-    segmentBytes: Math.min(
-      pick(shape, [4 * 1024, 16 * 1024, 64 * 1024, 1024 * 1024]),
-      faults.includes("damage") ? 8 * 1024 : Infinity,
-    ),
-    engineBatchBytes: pick(root.fork("options-engine"), [0, 0, 1_000, 128 * 1024]),
+    ...drawStorage(root, shape, faults),
     streamLimits: streamLimitsOf(seed),
     machines: drawMachines(root.fork("options-machines"), members),
     // Share a host only if there are still enough hosts for all replicas and one fallback.
@@ -218,6 +212,22 @@ export function drawOptions(seed: number, root: Prng): SimConfig {
     faultEveryUs,
     skippedFaults: [],
     workload,
+  };
+}
+
+function drawStorage(
+  root: Prng,
+  shape: Prng,
+  faults: readonly FaultClass[],
+): Pick<SimConfig, "segmentBytes" | "engineBatchBytes"> {
+  return {
+    // Small segments for `damage`: a record may be corrupted only if another replica's engine has flushed it, and the
+    // engine flushes when a segment is full.
+    segmentBytes: Math.min(
+      pick(shape, [4 * 1024, 16 * 1024, 64 * 1024, 1024 * 1024]),
+      faults.includes("damage") ? 8 * 1024 : Infinity,
+    ),
+    engineBatchBytes: pick(root.fork("options-engine"), [0, 0, 1_000, 128 * 1024]),
   };
 }
 

@@ -223,8 +223,7 @@ export class SimMember {
     for (const name of ["written", "delivered", "refused"] as const)
       this.#count(`counter hints-${name}`, hints[name]);
     for (const { repaired } of maintenance.exchanges) this.#count("counter keys-exchanged", repaired);
-    for (const { streamed } of [...maintenance.exchanges, ...maintenance.regions])
-      this.#count("counter keys-streamed", streamed);
+    this.#count("counter keys-streamed", maintenance.streamedKeys);
   }
 
   #count(name: string, count: number): void {

@@ -106,7 +106,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     patches: [
       patch(
         "storage/records/record-store.ts",
-        "entry.corruption = isCorrupt ? ++this.#corrupt : 0;",
+        "entry.corruption = isCorrupt ? ++this.corruptRecords : 0;",
         "entry.corruption = 0;",
       ),
     ],

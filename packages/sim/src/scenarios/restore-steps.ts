@@ -97,6 +97,11 @@ export class RestoreSteps {
 
   /** Adds the region of the next spare machine, with all its machines. */
   addRegion(): void {
+    this.change(this.prepareRegion());
+  }
+
+  /** Lets the machines of the next region join, and returns the request that makes them copy the data. */
+  prepareRegion(): TopologyRequest {
     const { sim } = this;
     const next = sim.lastId + 1;
     const spec = { kind: "add-region", region: infoOf(sim.options, next).region } as const;
@@ -105,7 +110,7 @@ export class RestoreSteps {
       join(sim, sim.member(this.#anyone()));
       sim.pass(1_000);
     }
-    this.change(spec);
+    return spec;
   }
 
   /** Makes `heir` store and decide the namespaces of `region`, and removes `region`. */

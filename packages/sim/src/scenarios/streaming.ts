@@ -7,6 +7,7 @@
 import {
   Prng,
   SYSTEM_NAMESPACE,
+  type TopologyRequest,
   dotText,
   hasLive,
   versionsOf,
@@ -47,9 +48,18 @@ const RECOVERY: Copy = { machines: 3, shape: {}, begin: (steps) => steps.restore
 const COPIES: readonly Copy[] = [
   RECOVERY,
   { machines: 4, shape: { spares: 1 }, begin: ({ sim }) => join(sim, sim.member(1)) },
-  { machines: 4, shape: {}, begin: (steps) => steps.begin({ kind: "remove", member: 4, state: "leaving" }) },
-  { machines: 6, shape: { spares: 3, regions: 2 }, begin: (steps) => steps.addRegion() },
+  {
+    machines: 4,
+    shape: {},
+    begin: (steps) => request(steps, { kind: "remove", member: 4, state: "leaving" }),
+  },
+  { machines: 6, shape: { spares: 3, regions: 2 }, begin: (steps) => request(steps, steps.prepareRegion()) },
 ];
+
+/** Does not wait for the reply, because a fault may strike the member before it answers. */
+function request({ sim }: RestoreSteps, change: TopologyRequest): void {
+  sim.member(1).process?.api?.changeMembers(change, 2_000, () => undefined);
+}
 
 class Scenario {
   readonly #random: Prng;

@@ -190,6 +190,10 @@ export class SyncScheduler extends Timer {
     });
   }
 
+  get streamedKeys(): number {
+    return [...this.#totals.values()].reduce((sum, { streamed }) => sum + streamed, 0);
+  }
+
   get #repaired(): number {
     return [...this.#totals.values()].reduce((sum, { repaired }) => sum + repaired, 0);
   }

@@ -43,9 +43,10 @@ export class RecordStore implements StorageHandler {
   readonly #appends: PendingAppend[] = [];
   readonly #freeTags: number[] = [];
   #sequence = 0;
-  #hits = 0;
-  #misses = 0;
-  #corrupt = 0;
+  /** How often an entry was in memory, how often it had to be waited for, and how often corruption was found. */
+  hits = 0;
+  misses = 0;
+  corruptRecords = 0;
   #pending = 0;
   #pendingBytes = 0;
   #waiting = 0;
@@ -76,14 +77,6 @@ export class RecordStore implements StorageHandler {
     return this.#cache.valueBytes;
   }
 
-  get hits(): number {
-    return this.#hits;
-  }
-
-  get misses(): number {
-    return this.#misses;
-  }
-
   /** Number of appends in flight. `pendingBytes` is their total size. */
   get pendingAppends(): number {
     return this.#pending;
@@ -96,11 +89,6 @@ export class RecordStore implements StorageHandler {
   /** Number of callers waiting for a key's entry. */
   get waiting(): number {
     return this.#waiting;
-  }
-
-  /** How often corruption was found. */
-  get corruptRecords(): number {
-    return this.#corrupt;
   }
 
   /**
@@ -116,12 +104,12 @@ export class RecordStore implements StorageHandler {
     const entry = this.#entries.get(key, hash) ?? this.#begin(key, hash, whole);
     if (whole && !isWhole(entry.committed)) this.#cache.complete(entry);
     if (isReady(entry, whole, settled)) {
-      this.#hits++;
+      this.hits++;
       this.#serve(entry, handler, tag);
       this.#settle(entry);
       return;
     }
-    this.#misses++;
+    this.misses++;
     this.#waiting++;
     entry.waiters ??= [];
     entry.waiters.push({ handler, tag, whole, settled });
@@ -372,7 +360,7 @@ export class RecordStore implements StorageHandler {
   }
 
   #onFound(entry: KeyEntry, stored: Bytes | null, isCorrupt: boolean): void {
-    entry.corruption = isCorrupt ? ++this.#corrupt : 0;
+    entry.corruption = isCorrupt ? ++this.corruptRecords : 0;
     entry.latest = isCorrupt ? null : stored;
     entry.committed = entry.latest;
     entry.changed = true;
