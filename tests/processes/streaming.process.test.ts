@@ -13,20 +13,20 @@ const cluster = await sharedCluster();
 const KEYS = 24_000;
 const KILLS = IS_NIGHTLY ? 12 : 3;
 
-interface Exchange {
-  readonly streamed: number;
-  readonly verifiedAgeMs: number;
+interface Maintenance {
+  readonly streamedKeys: number;
+  readonly exchanges: readonly { readonly verifiedAgeMs: number }[];
 }
 
 function hasCheckpoint(member: number): boolean {
   return existsSync(join(cluster.dataOf(member), "engine-checkpoint"));
 }
 
-async function exchangesOf(member: number): Promise<readonly Exchange[]> {
+async function maintenanceOf(member: number): Promise<Maintenance> {
   const client = await cluster.connected(member);
-  const status = JSON.parse(String(await client.call("KV.ADMIN", "EXCHANGES"))) as { exchanges: Exchange[] };
+  const status = JSON.parse(String(await client.call("KV.ADMIN", "EXCHANGES"))) as Maintenance;
   client.disconnect();
-  return status.exchanges;
+  return status;
 }
 
 /** The number and a hash of the clients' records in the engine of a stopped member. */
@@ -88,7 +88,7 @@ test("a receiver that is killed at random moments under writes ends with the sam
   const endedMs = Date.now();
   await until("member 3 has compared its data with its peers", async () => {
     const passedMs = Date.now() - endedMs;
-    return (await exchangesOf(3)).every(({ verifiedAgeMs }) => verifiedAgeMs < passedMs);
+    return (await maintenanceOf(3)).exchanges.every(({ verifiedAgeMs }) => verifiedAgeMs < passedMs);
   });
   await cluster.do("stop", 1, 2, 3);
   const expected = [KEYS, (await recordsOf(1))[1]];
@@ -109,6 +109,5 @@ test("an empty member gets nearly all keys by streaming, and a start removes the
   rmSync(cluster.dataOf(3), { recursive: true });
   await cluster.do("start", 3);
   await cluster.serves();
-  const streamed = (await exchangesOf(3)).reduce((sum, each) => sum + each.streamed, 0);
-  expect(streamed).toBeGreaterThan(0.9 * KEYS);
+  expect((await maintenanceOf(3)).streamedKeys).toBeGreaterThan(0.9 * KEYS);
 });

@@ -2,7 +2,7 @@
  * Multiplexes all timers of a member onto the host's single alarm. A pending alarm is only ever moved earlier, since a
  * needless wake-up costs just one look at the timer wheel.
  */
-import { type Timer, TimerWheel } from "../base/timer-wheel.ts";
+import { Timer, TimerWheel } from "../base/timer-wheel.ts";
 import type { Alarm, Clock } from "../ports/clock.ts";
 
 export class Timers {
@@ -51,5 +51,29 @@ export class Timers {
   #wakeAt(dueMs: number): void {
     this.#alarmMs = dueMs;
     this.#alarm.wakeAt(dueMs);
+  }
+}
+
+/** Calls `ended` once: after `ms`, or earlier on request. */
+export class Delay extends Timer {
+  readonly #timers: Timers;
+  #ended: (() => void) | null;
+
+  constructor(timers: Timers, ms: number, ended: () => void) {
+    super();
+    this.#timers = timers;
+    this.#ended = ended;
+    timers.after(this, ms);
+  }
+
+  endNow(): void {
+    const ended = this.#ended;
+    this.#ended = null;
+    this.#timers.cancel(this);
+    ended?.();
+  }
+
+  override onTimer(): void {
+    this.endNow();
   }
 }

@@ -87,7 +87,7 @@ export function maintenanceStatus(view: BackgroundView): MaintenanceStatus {
     treeRecordsRead: hashTrees.recordsRead,
     repairIntervalMs,
     goals: sync.goals(),
-    streamedKeys: sync.streamedKeys,
+    streamedKeys: view.background.streamed.keys,
     exchanges,
     hints: hints.status(),
     regions: others,

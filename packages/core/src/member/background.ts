@@ -57,7 +57,7 @@ export function backgroundOf(
   // Anti-entropy depends on recovery and tombstone GC, which are built on it, only through callbacks.
   const arrivals = new Arrivals(timers);
   const actorFloor = actorFloorOf(coordination, links);
-  const { log, sync, handedOver, sharing } = antiEntropyOf(coordination, hashTrees, arrivals, {
+  const { log, sync, streamed, handedOver, sharing } = antiEntropyOf(coordination, hashTrees, arrivals, {
     actorFloor,
     isOutdated: (): boolean => recovery.mayBeOutdated,
     directoryId: () => links.remembered().directoryId,
@@ -90,7 +90,7 @@ export function backgroundOf(
   const steppers = [actorFloor, joins, holdings, planner, moves, handovers, cleanup, journalServer];
 
   const exposed = { log, sync, hashTrees, hints, regions, scrub, gcServer, tombstoneGc, journalServer };
-  const others = { joins, recovery, planner, holdings, actorFloor, trimmer };
+  const others = { joins, recovery, planner, holdings, actorFloor, trimmer, streamed };
   return {
     ...exposed,
     ...others,
@@ -165,10 +165,11 @@ function antiEntropyOf(
   };
   const { issuer, bulkWorker } = coordination;
   const streamSender = new StreamSender({ ...sharing, bulkWorker, directoryId: above.directoryId });
+  const streamed = { keys: 0 };
   const streaming =
     bulkWorker === undefined
       ? NO_STREAMING
-      : new StreamReceiver({ ...sharing, calls, issuer, bulkWorker, isRecovering });
+      : new StreamReceiver({ ...sharing, calls, issuer, bulkWorker, isRecovering, streamed });
   const log = new SyncLog({ self, topology, timers, handedOver });
   const routine = { ...common, random, peers, calls, hashTrees, log, isCatchingUp, isRecovering };
   const sync = new SyncScheduler({
@@ -187,7 +188,7 @@ function antiEntropyOf(
     }),
     copyGcHistory: above.copyGcHistory,
   });
-  return { log, sync, handedOver, sharing: { ...sharing, streamSender } };
+  return { log, sync, streamed, handedOver, sharing: { ...sharing, streamSender } };
 }
 
 function tombstoneGcOf(

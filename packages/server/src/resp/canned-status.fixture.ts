@@ -11,7 +11,6 @@ const TEST_EXCHANGE: MemberStatus["maintenance"]["exchanges"][number] = {
   exchanges: 9,
   different: 5,
   repaired: 4,
-  streamed: 3,
   bytes: 2_000,
   lastCode: "OK",
 };

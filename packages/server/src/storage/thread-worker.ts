@@ -77,6 +77,7 @@ export class ThreadWorker implements BulkWorker {
     // The library must have closed the checkpoint before its thread ends.
     if (this.#thread !== null) await this.#send({ kind: "release" });
     await this.#thread?.terminate();
+    this.#thread = null;
     clearTimeout(this.#idle);
     removeCheckpoint(this.#options.dir);
   }

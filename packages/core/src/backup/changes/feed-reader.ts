@@ -6,12 +6,11 @@
  */
 import { type Bytes, copyBytes } from "../../base/bytes.ts";
 import { type Task, TaskError, all, wait } from "../../base/task.ts";
-import { Timer } from "../../base/timer-wheel.ts";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 import type { Calls } from "../../replication/calls/calls.ts";
 import { bytes, fields, nullable, text, u16, u32, u64 } from "../../replication/calls/codec.ts";
 import type { Limits } from "../../model/limits.ts";
-import type { Timers } from "../../control/timers.ts";
+import { Delay, type Timers } from "../../control/timers.ts";
 import type { Coordinator } from "../../coordinator/coordinator.ts";
 import type { GetResult, ScanResult } from "../../coordinator/request/request.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -284,30 +283,6 @@ export class FeedReader {
     if (this.#returned.size >= REMEMBERED_MAX) this.#returned.clear();
     this.#returned.set(name, state);
     return true;
-  }
-}
-
-/** Calls `ended` once: after `ms`, or earlier on request. */
-export class Delay extends Timer {
-  readonly #timers: Timers;
-  #ended: (() => void) | null;
-
-  constructor(timers: Timers, ms: number, ended: () => void) {
-    super();
-    this.#timers = timers;
-    this.#ended = ended;
-    timers.after(this, ms);
-  }
-
-  endNow(): void {
-    const ended = this.#ended;
-    this.#ended = null;
-    this.#timers.cancel(this);
-    ended?.();
-  }
-
-  override onTimer(): void {
-    this.endNow();
   }
 }
 

@@ -19,7 +19,6 @@ import { isServedIn } from "../../algorithms/ring/regions.ts";
 import { failure, readAgreed, replaceAgreed } from "./agreed.ts";
 import { NOTHING_COVERED } from "./coverage.ts";
 import {
-  Delay,
   type FeedEvent,
   FeedReader,
   type FeedReaderDeps,
@@ -28,6 +27,7 @@ import {
   type KeyMatcher,
   feedState,
 } from "./feed-reader.ts";
+import { Delay } from "../../control/timers.ts";
 
 export interface FeedsDeps extends FeedReaderDeps {
   readonly random: Random;

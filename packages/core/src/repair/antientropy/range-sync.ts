@@ -157,8 +157,6 @@ export interface ExchangeCounts {
   /** Keys that differed, and how many of those were made equal. */
   different: number;
   repaired: number;
-  /** The repaired keys that were streamed and bypassed the journal. */
-  streamed: number;
   /** Bytes of digests and records on the wire, in both directions. */
   bytes: number;
 }

@@ -163,7 +163,6 @@ export class SyncScheduler extends Timer {
       exchanges: 0,
       different: 0,
       repaired: 0,
-      streamed: 0,
       bytes: 0,
       lastCode: "",
     };
@@ -188,10 +187,6 @@ export class SyncScheduler extends Timer {
         absent: members.filter((peer) => !peers.linked(peer)).map(nameOf),
       };
     });
-  }
-
-  get streamedKeys(): number {
-    return [...this.#totals.values()].reduce((sum, { streamed }) => sum + streamed, 0);
   }
 
   get #repaired(): number {

@@ -159,7 +159,7 @@ class Run {
     const streaming = new StreamReceiver(
       Object.assign(this.#receiver, { calls: { call } as unknown as Calls }),
     );
-    const counts = { different: 0, repaired: 0, streamed: 0, bytes: 0 };
+    const counts = { different: 0, repaired: 0, bytes: 0 };
     const exchange = {
       peer: 1,
       purpose: "goal",

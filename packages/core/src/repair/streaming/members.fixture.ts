@@ -113,6 +113,7 @@ export class StreamingMember {
   readonly repairer: RecordRepairer = { repair: (_entry, resumed) => resumed?.resume(0) };
   readonly handedOver = new Set<number>();
   readonly reported: string[] = [];
+  readonly streamed = { keys: 0 };
   isDiskFull = false;
   directory = 1;
   readonly storable = (): OutcomeCode => (this.isDiskFull ? "DISKFULL" : "OK");

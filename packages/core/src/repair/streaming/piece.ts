@@ -8,13 +8,12 @@
  */
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
 import { supersedes } from "../../algorithms/version/reconcile.ts";
-import { Delay } from "../../backup/changes/feed-reader.ts";
 import { assert } from "../../base/assert.ts";
 import { ByteReader } from "../../base/byte-reader.ts";
 import { type Bytes, EMPTY_BYTES, compareBytes, copyBytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { type Task, wait } from "../../base/task.ts";
-import type { Timers } from "../../control/timers.ts";
+import { type Timers, Delay } from "../../control/timers.ts";
 import { memberOf } from "../../model/member.ts";
 import type { RegionId } from "../../model/topology.ts";
 import type { BulkWorker } from "../../ports/bulk-worker.ts";
@@ -43,6 +42,8 @@ export interface PieceDeps extends RangeSyncDeps {
   readonly issuer: Pick<TimestampIssuer, "saveNow">;
   readonly bulkWorker: BulkWorker;
   readonly isRecovering: () => boolean;
+  /** Counts the keys that this member has ingested. */
+  readonly streamed: { keys: number };
 }
 
 export interface PiecePlan extends KeySpace {
@@ -212,7 +213,7 @@ export class Piece {
     const copied = keys.length + codes.filter((code) => code === "OK").length;
     exchange.counts.different += copied;
     exchange.counts.repaired += copied;
-    exchange.counts.streamed += keys.length;
+    this.#deps.streamed.keys += keys.length;
     this.bytes += rows.length;
     return "OK";
   }

@@ -2,7 +2,6 @@
  * The receiving side of streaming: decides which slots are worth it, and loads them as pieces, several at a time (ADR 106). A
  * stream that fails simply ends. The exchange then copies the rest of these slots, and tries streaming again with the next ones.
  */
-import { Delay } from "../../backup/changes/feed-reader.ts";
 import { unreachable } from "../../base/assert.ts";
 import { compareBytes } from "../../base/bytes.ts";
 import { type Task, wait, all, runTask } from "../../base/task.ts";
@@ -12,6 +11,7 @@ import { RangeQueue } from "../antientropy/range-queue.ts";
 import type { RangeSyncHost } from "../antientropy/range-sync.ts";
 import type { SharedScope } from "../antientropy/shared-partitions.ts";
 import { Piece, type PieceDeps, PIECE_MS, ingestibleUntil } from "./piece.ts";
+import { Delay } from "../../control/timers.ts";
 
 /** Pieces that are loaded at a time, each with one page in flight. Round trips between regions need more. */
 const PIECES_NEAR = 4;

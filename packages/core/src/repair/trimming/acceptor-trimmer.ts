@@ -10,7 +10,7 @@ import { Timer } from "../../base/timer-wheel.ts";
 import type { Limits } from "../../model/limits.ts";
 import type { Row, Storage, StorageHandler } from "../../ports/storage.ts";
 import type { Budget } from "../../control/budget.ts";
-import type { Timers } from "../../control/timers.ts";
+import { type Timers, Delay } from "../../control/timers.ts";
 import { type AcceptorState, decodeAcceptorRow } from "../../algorithms/paxos/acceptor-row.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
 import { HLC_TICKS, type HybridClock } from "../../algorithms/version/hlc.ts";
@@ -38,19 +38,6 @@ const TRIMS_PER_OPERATION = 8;
 /** On average, passes may skip this many rows for each millisecond and each write of a row. A large member thus runs them less often. */
 const SKIPS_PER_MS = 2;
 const SKIPS_PER_WRITE = 4;
-
-class CallbackTimer extends Timer {
-  readonly #fire: () => void;
-
-  constructor(fire: () => void) {
-    super();
-    this.#fire = fire;
-  }
-
-  override onTimer(): void {
-    this.#fire();
-  }
-}
 
 export class AcceptorTrimmer extends Timer {
   readonly #deps: AcceptorTrimmerDeps;
@@ -130,7 +117,8 @@ export class AcceptorTrimmer extends Timer {
     const slackMs = limits.requestTimeoutMs / 10;
     const idleSince = this.#lastWriteClock + slackMs * HLC_TICKS;
     const dueMs = this.#lastWriteMs + slackMs + limits.requestTimeoutMs;
-    if (dueMs > timers.nowMs()) yield* wait<void>((resume) => timers.at(new CallbackTimer(resume), dueMs));
+    if (dueMs > timers.nowMs())
+      yield* wait<void>((resume) => new Delay(timers, dueMs - timers.nowMs(), resume));
     yield* this.#pass(() => idleSince);
     if (this.trimmedBytes > 0 && storable() === "OK")
       yield* wait<void>((resume) => storage.flush({ onStored: () => resume(), onRows: () => undefined }, 0));
