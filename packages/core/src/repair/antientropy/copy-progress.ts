@@ -10,7 +10,7 @@ import { slotsOfPartition } from "../../algorithms/ring/placement.ts";
 import type { Calls } from "../../replication/calls/calls.ts";
 import type { Peers } from "../../replication/replica/peers.ts";
 import type { HashTrees } from "../hashtree/hash-trees.ts";
-import { slotDigests } from "./digest-calls.ts";
+import { DIGESTS_MAX, slotDigests } from "./digest-calls.ts";
 import type { ExchangeCounts } from "./range-sync.ts";
 import { sharedPosition } from "./shared-partitions.ts";
 import type { PeersByPartition } from "./sync-log.ts";
@@ -42,8 +42,6 @@ interface Sample extends Pick<ExchangeCounts, "repaired" | "bytes"> {
 
 const SAMPLE_MS = 1_000;
 const SAMPLES_MAX = 20;
-/** The source answers a call in one event-loop iteration, during which its clients wait. */
-const SLOTS_PER_CALL = 256;
 
 export class CopyProgress extends Timer {
   readonly #deps: CopyProgressDeps;
@@ -152,7 +150,7 @@ export class CopyProgress extends Timer {
       const sources = awaited.filter(
         (peer) => peers.reachable(peer) && sharedPosition(topology, partition, self, peer) >= 0,
       );
-      for (let slot = first; slot <= last && slots.length < SLOTS_PER_CALL; slot++) {
+      for (let slot = first; slot <= last && slots.length < DIGESTS_MAX; slot++) {
         if (!Number.isNaN(this.#records[slot])) continue;
         source ??= sources[0];
         if (source !== undefined && sources.includes(source)) slots.push(slot);
