@@ -70,16 +70,17 @@ test("a receiver that is killed at random moments under writes ends with the sam
       await despiteStalls(cluster.root, [`key-${randomInt(KEYS)}`], (name) => client.set(name, count));
   })();
   await cluster.do("kill", 3);
-  for (let kill = 0; kill < KILLS; kill++) {
-    if (kill % 3 === 0) rmSync(cluster.dataOf(3), { recursive: true, force: true });
+  const receiver = cluster.client(3);
+  // A recovering member refuses to read.
+  const hasRecovered = (): Promise<boolean> => receiver.get("key-0").then(Boolean, () => false);
+  for (let [kill, isComplete] = [0, true]; kill < KILLS; kill++) {
+    if (isComplete) rmSync(cluster.dataOf(3), { recursive: true });
     await until("the senders have released their checkpoints", () => ![1, 2].some(hasCheckpoint));
-    const recoveries = (): number => cluster.logOf(3, 10_000).split('"event":"recovered"').length;
-    const before = recoveries();
     await cluster.do("start", 3);
-    await until("member 3 streams", () => [1, 2].some(hasCheckpoint) || recoveries() > before);
-    await pause(randomInt(600));
+    await until("member 3 streams", async () => [1, 2].some(hasCheckpoint) || (await hasRecovered()));
+    await pause(randomInt(1_500));
+    isComplete = await hasRecovered();
     await cluster.do("kill", 3);
-    if (recoveries() > before) rmSync(cluster.dataOf(3), { recursive: true });
   }
   await cluster.do("start", 3);
   await cluster.serves();
