@@ -1,5 +1,5 @@
 /** The commands behind `kvorum restart-safe`. */
-import { type Bytes, membersNamed } from "@kvorum/core";
+import { type Bytes, isActive, membersNamed } from "@kvorum/core";
 import { readiness } from "../observability/readiness.ts";
 import { utf8 } from "../protocol/arguments.ts";
 import type { ReplySlot } from "../commands/session/reply-slot.ts";
@@ -20,6 +20,17 @@ export function restartSafe(frontend: ServerContext, slot: ReplySlot, words: rea
   const missing = stopping.flatMap(
     ({ id }) => readiness(member, "restart", certificate, id, leaving).missing,
   );
+  // The processes of a witness count as separate hosts. Stopping them takes a whole region's vote away.
+  const isWitness = new Set(stopping.map((each) => each.host)).size > 1;
+  const down = member.topology.members.filter(
+    (each) =>
+      isActive(each) && !stopping.includes(each) && (leaving.includes(each.id) || !member.reachable(each.id)),
+  );
+  if (isWitness && down.length > 0)
+    missing.push({
+      code: "quorum",
+      text: `the witness's vote may be needed without ${down.map(({ name }) => name).join(", ")}`,
+    });
   const isLeased = restartLease.isHeld;
   replyAnswer(slot, "RESTART-SAFE", { missing: missing.map(({ text }) => text), hasCorruptBlock, isLeased });
 }

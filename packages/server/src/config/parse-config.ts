@@ -18,6 +18,7 @@ import { nearest } from "./nearest.ts";
 import {
   processCount,
   dirOf,
+  initialMembers,
   processProblems,
   processesIn,
   processConfig,
@@ -111,14 +112,19 @@ export interface CertificateNeeds {
   readonly dir: string;
   /** Whether the configuration joins a running cluster, which already has a certificate authority. */
   readonly joins: boolean;
-  readonly members: readonly { readonly name: string; readonly hosts: readonly string[] }[];
+  readonly members: readonly {
+    readonly name: string;
+    readonly hosts: readonly string[];
+    readonly witness: boolean;
+  }[];
 }
 
 /** Throws `ConfigError` only for YAML and schema errors. Other errors do not matter for creating certificates. */
 export function certificateNeeds(input: ConfigText): CertificateNeeds {
   const { shape } = readConfig(input);
-  const members = shape.members.map(({ name, peer, resp, http, announce }) => ({
+  const members = shape.members.map(({ name, peer, resp, http, announce, witness }) => ({
     name,
+    witness,
     hosts: [...new Set([peer, resp, http, announce].flatMap((each) => (each ? [each.host] : [])))],
   }));
   return {
@@ -245,7 +251,8 @@ function topologyOf(shape: ConfigShape, problems: ConfigProblem[], lineOf: LineO
   const implied = named ? [] : [{ name: "default", policy: "siblings", n: 3 }];
   const formed = formTopology({
     cluster: shape.cluster,
-    members: shape.members.map(
+    witnesses: shape.members.flatMap(({ witness, region }) => (witness ? [region] : [])),
+    members: initialMembers(shape).map(
       ({ id, name, host, zone, region, weight, peer, resp, announce = resp, http }) => ({
         id,
         name,

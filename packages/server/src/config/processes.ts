@@ -1,6 +1,8 @@
 /**
  * Derives the configuration of each process from an entry with `processes` (ADR 70). The first process is the entry itself, so
  * bootstrapping a cluster does not depend on the process count. Each additional process is a member that joins the running cluster.
+ *
+ * A witness is the exception (ADR 113). Its processes count as separate hosts, so that one machine can hold all replicas of a region.
  */
 import { existsSync } from "node:fs";
 import { availableParallelism, totalmem } from "node:os";
@@ -17,6 +19,7 @@ export const PROCESS_DIR = /^process-[0-9]+$/;
 
 /** With `auto`, a process gets this many cores: one for its event loop, and one for the engine's threads and the kernel. */
 const CORES_PER_PROCESS = 2;
+const WITNESS_PROCESSES = 3;
 const PORT_MAX = 65_535;
 /** Maximum number of other members that an additional process tries to join through if the first process does not respond. */
 const SEEDS_MAX = 8;
@@ -36,9 +39,10 @@ export function thisMachine(): Machine {
 /** The number of processes configured for an entry. */
 export function processCount(
   { memoryBytes }: ConfigShape,
-  { processes }: MemberShape,
+  { processes, witness }: MemberShape,
   machine: Machine,
 ): number {
+  if (witness) return WITNESS_PROCESSES;
   if (processes !== "auto") return processes;
   const fitting =
     memoryBytes === undefined ? machine.memoryBytes / MEMORY_BYTES.default : memoryBytes / MEMORY_BYTES.min;
@@ -74,7 +78,9 @@ export function processConfig(
     },
   };
   if (process === 1) return { shape: shared, self: entry };
-  const self = { ...withPortOffset(entry, process), name: processName(entry.name, process) };
+  const self = processOf(entry, process);
+  if (isInitialWitness(shape, entry))
+    return { self, shape: { ...shared, listen: withPortOffset(listen, process) } };
   const others = shape.members.filter((member) => member !== entry).slice(0, SEEDS_MAX);
   const servers = [
     ...[entry, ...others].map(({ announce, resp }) => announce ?? resp),
@@ -92,6 +98,24 @@ export function processConfig(
   };
 }
 
+/** The members that bootstrap the cluster: the entries in their order, and then the additional processes of witnesses. */
+export function initialMembers(shape: ConfigShape): MemberShape[] {
+  const additional = shape.members
+    .filter((entry) => isInitialWitness(shape, entry))
+    .flatMap((entry) => Array.from({ length: WITNESS_PROCESSES - 1 }, (_, at) => processOf(entry, at + 2)));
+  return [...shape.members, ...additional];
+}
+
+/** A witness that is listed alone joins a running cluster. */
+function isInitialWitness({ members }: ConfigShape, { witness }: MemberShape): boolean {
+  return witness && members.length > 1;
+}
+
+function processOf(entry: MemberShape, process: number): MemberShape {
+  const own = { ...withPortOffset(entry, process), name: processName(entry.name, process) };
+  return entry.witness ? { ...own, id: entry.id + process - 1, host: processName(entry.host, process) } : own;
+}
+
 type Addressed = { readonly [Key in (typeof ADDRESSES)[number]]?: Address | undefined };
 
 const ADDRESSES = ["peer", "resp", "http", "announce"] as const;
@@ -104,7 +128,7 @@ function withPortOffset<T extends Addressed>(entry: T, process: number): T {
   return { ...entry, ...Object.fromEntries(moved) };
 }
 
-/** Finds entries whose processes would have conflicting ports or too little memory. */
+/** Finds entries whose processes would have conflicting ports or too little memory, and witnesses that share a region. */
 export function processProblems(shape: ConfigShape, machine: Machine): SettingProblem[] {
   const keys = ["peer", "resp", "http"] as const;
   const taken = new Map(
@@ -117,7 +141,9 @@ export function processProblems(shape: ConfigShape, machine: Machine): SettingPr
     const problem = (text: string): SettingProblem[] => [
       { path: ["members", index, "processes"], text: `${count} processes need ${text}` },
     ];
-    if ((shape.memoryBytes ?? Infinity) < count * MEMORY_BYTES.min)
+    if (entry.witness && shape.members.some((other) => other !== entry && other.region === entry.region))
+      return [{ path: ["members", index, "witness"], text: "a witness needs a region of its own" }];
+    if (!entry.witness && (shape.memoryBytes ?? Infinity) < count * MEMORY_BYTES.min)
       return problem(
         `memoryBytes to be at least ${count * MEMORY_BYTES.min}, because they share that memory`,
       );

@@ -49,6 +49,12 @@ const member = z.strictObject({
     .union([z.int().min(1).max(PROCESSES_MAX), z.literal("auto")], `must be 1 to ${PROCESSES_MAX}, or auto`)
     .default(1)
     .describe("Number of processes to run, in order to use [several cores](#several-cores)."),
+  witness: z
+    .boolean()
+    .default(false)
+    .describe(
+      "Run a whole [witness region](deploying-regions.md#a-witness-for-two-regions) on this machine.",
+    ),
   peer: address.describe("Address that other members connect to."),
   resp: address.describe("Address that Redis clients connect to."),
   announce: address.optional().describe("Address to advertise to Redis clients, if it differs from `resp`."),

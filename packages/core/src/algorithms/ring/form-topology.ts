@@ -8,7 +8,7 @@
 import { compareTexts } from "../../base/text-order.ts";
 import { DEFAULT_LIMITS, type Limits } from "../../model/limits.ts";
 import { type NamespaceInfo, withSettings } from "../../model/namespace.ts";
-import type { Topology } from "../../model/topology.ts";
+import type { Region, Topology } from "../../model/topology.ts";
 import { allocate } from "./allocator.ts";
 import { candidatesOf } from "./domains.ts";
 import { decidingAmong } from "./regions.ts";
@@ -47,13 +47,24 @@ export function formTopology(lists: TopologyLists, limits: Limits = DEFAULT_LIMI
     cluster,
     epoch: 1,
     members,
-    namespaces,
+    namespaces: namespaces.map((info) => withoutWitnesses(info, regions, lists.witnesses ?? [])),
     replicas: placed[0]?.replicas ?? 0,
     preferenceLists: placed[0]?.lists ?? [],
     ...(regions.length > 1 ? { regions, region: 1 } : {}),
     ...(deciding.length > 1 ? { systemDecision: { regions: deciding, since: 0, actorEpoch: 0 } } : {}),
   };
   return { ok: true, topology: { ...agreed, digest: topologyDigest(topologyText(agreed)) } };
+}
+
+function withoutWitnesses(
+  info: NamespaceInfo,
+  all: readonly Region[],
+  witnesses: readonly string[],
+): NamespaceInfo {
+  const regions = all.flatMap(({ id, name }) => (witnesses.includes(name) ? [] : [id]));
+  if (info.policy === "strong" || regions.length === all.length || regions.length === 0) return info;
+  if (info.policy === "merge") return { ...info, regions };
+  return { ...info, regions, decision: { regions: regions.slice(0, 1), since: 0, actorEpoch: 0 } };
 }
 
 function numbered(specs: readonly NamespaceSpec[]): NamespaceInfo[] {

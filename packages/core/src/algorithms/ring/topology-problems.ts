@@ -29,6 +29,8 @@ export interface TopologyLists {
    * count, since hosts may be added gradually.
    */
   readonly replicas?: number;
+  /** Set only for a new cluster: the regions that store only the `strong` namespaces, in order to vote on their writes. */
+  readonly witnesses?: readonly string[];
 }
 
 export interface TopologyProblem {
