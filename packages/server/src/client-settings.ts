@@ -12,6 +12,8 @@ import { passwordOf } from "./credentials.ts";
 export interface ClientSettings {
   /** `HOST:PORT` of each entry under `members` in the file, followed by the addresses under `join`. */
   readonly servers: readonly string[];
+  /** The address of the member whose private key is on this machine. Undefined without TLS. */
+  readonly ownServer: string | undefined;
   /** Reads the CA certificates (PEM). Undefined if the configuration has no `tls` section. */
   readonly ca: () => Buffer | undefined;
   /** Whether the members require a client certificate. */
@@ -40,6 +42,7 @@ export function clientSettingsOf(config: string, self: SelfChoice | null): Clien
   const own = tls.find(({ key }) => existsSync(key)) ?? tls[0];
   return {
     servers,
+    ownServer: own?.server,
     ca: () => (own === undefined ? undefined : read(own.ca)),
     needsCertificate: own?.clientCertificates === "require",
     identity: (server) => {

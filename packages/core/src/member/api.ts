@@ -53,7 +53,7 @@ export interface MemberApi {
   /** Drops the second copy of a value that a conditional write leaves in the key's Paxos state. */
   readonly trimmer: Readonly<Pick<AcceptorTrimmer, "trimNow" | "trimmedBytes">>;
   /** The certificates of removed members. */
-  readonly revocations: Pick<Revocations, "has">;
+  readonly revocations: Pick<Revocations, "has" | "list">;
   /** Reads a key. Like `put`, it calls the handler exactly once, by the request's deadline and possibly before returning. */
   get(request: GetRequest, handler: GetHandler, tag: number): void;
   put(request: PutRequest, handler: PutHandler, tag: number): void;

@@ -470,6 +470,7 @@ export const ADMIN_ANSWERS = {
   REGIONS: list(regionState),
   "REMOVE-REGION": list(regionState),
   "REMOVE-MEMBER": moves,
+  REVOCATIONS: list(z.object({ name: text, atMs: number })),
   "RESUME-MOVES": moves,
   RING: ring,
   "SET-NAMESPACE": decided,

@@ -10,7 +10,7 @@ import {
   type FastifyReply,
   type FastifyRequest,
 } from "fastify";
-import type { Events, MemberApi } from "@kvorum/core";
+import { type Events, type MemberApi, addressText, isActive } from "@kvorum/core";
 import { EXPOSITION_TYPE } from "../observability/exposition.ts";
 import { EventThrottle } from "../observability/event-throttle.ts";
 import type { Certificates } from "../tls/certificates.ts";
@@ -125,6 +125,12 @@ export class HttpServer {
     app.get("/metrics", async (request, reply) => {
       await this.#auth.admitMonitor(request.raw);
       return reply.type(EXPOSITION_TYPE).send(await this.#page());
+    });
+    // The format is that of Prometheus's HTTP service discovery.
+    app.get("/metrics/targets", async (request, reply) => {
+      await this.#auth.admitMonitor(request.raw);
+      const targets = this.#member.topology.members.filter(isActive).map(({ http }) => addressText(http));
+      return reply.send([{ targets }]);
     });
     return app;
   }

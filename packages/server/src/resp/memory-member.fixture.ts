@@ -81,7 +81,7 @@ const IDLE_STATUS = running(new TestCluster(1).at(1)).status();
 export class MemoryMember implements MemberApi {
   readonly trimmer = { trimmedBytes: 0, trimNow: (ended: () => void): void => ended() };
   readonly users = new MemoryUserList();
-  readonly revocations = { has: (): boolean => false };
+  readonly revocations = { has: (): boolean => false, list: (): [] => [] };
   readonly changes = NO_CHANGES;
   /** Every member answers as this one does. */
   readonly reports: MemberApi["reports"] = {

@@ -1,14 +1,21 @@
 /** Writes a cluster's certificate directory: `ca.pem`, its key `ca.key`, and `NAME.pem` and `NAME.key` for each member. */
+import { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
+import { isIP } from "node:net";
 import { join } from "node:path";
 import { CA_FILE } from "../config/tls-config.ts";
 import { makeDirectoryDurably, writeDurably } from "../files/durable.ts";
 import { type CertificateOptions, type KeyPair, makeAuthority, makeCertificate } from "./authority.ts";
 
+/** Lists the extra names, one per line, so that renewals and later members get them too. */
+const EXTRA_NAMES_FILE = "extra-names";
+
 export interface CertificateFilesOptions {
   readonly dir: string;
   readonly cluster: string;
   readonly certificates: readonly Omit<CertificateOptions, "cluster" | "days">[];
+  /** Host names or IP addresses, such as a load balancer's, to add to every member's certificate from now on. */
+  readonly extraNames?: readonly string[];
   readonly days: number;
   /** Whether to reissue certificates that already exist. */
   readonly renew: boolean;
@@ -18,7 +25,7 @@ export interface CertificateFilesOptions {
 
 /**
  * Creates the missing files and returns their names in order of creation. Existing files are kept unless `renew` or
- * `newAuthority` is set.
+ * `newAuthority` is set, or a certificate lacks an extra name.
  */
 export async function makeCertificateFiles(options: CertificateFilesOptions): Promise<string[]> {
   const { dir, cluster, days, certificates, renew, newAuthority } = options;
@@ -34,15 +41,34 @@ export async function makeCertificateFiles(options: CertificateFilesOptions): Pr
     writeDurably(caPath, () => authority.cert + former, 0o644);
     made.push("ca.key", CA_FILE);
   } else authority = { cert: former, key: readFileSync(caKeyPath, "utf8") };
+  const extraNames = rememberNames(join(dir, EXTRA_NAMES_FILE), options.extraNames ?? []);
   for (const each of certificates) {
     const stem = fileStem(each);
-    if (existsSync(join(dir, `${stem}.pem`)) && !renew) continue;
-    const { cert, key } = await makeCertificate(authority, { ...each, cluster, days });
+    if (!renew && covers(join(dir, `${stem}.pem`), each.use === "member" ? extraNames : [])) continue;
+    const hosts = [...each.hosts, ...extraNames];
+    const { cert, key } = await makeCertificate(authority, { ...each, hosts, cluster, days });
     writeDurably(join(dir, `${stem}.key`), () => key);
     writeDurably(join(dir, `${stem}.pem`), () => cert, 0o644);
     made.push(`${stem}.key`, `${stem}.pem`);
   }
   return made;
+}
+
+/** Adds names to the list in `path`, and returns the whole list. */
+function rememberNames(path: string, added: readonly string[]): string[] {
+  const kept = existsSync(path) ? (readFileSync(path, "utf8").match(/\S+/g) ?? []) : [];
+  const names = [...new Set([...kept, ...added])];
+  if (added.length > 0) writeDurably(path, () => `${names.join("\n")}\n`, 0o644);
+  return names;
+}
+
+/** Whether the certificate in `path` exists and is valid for all of `names`. */
+function covers(path: string, names: readonly string[]): boolean {
+  const has = (name: string): boolean => {
+    const certificate = new X509Certificate(readFileSync(path));
+    return (isIP(name) === 0 ? certificate.checkHost(name) : certificate.checkIP(name)) !== undefined;
+  };
+  return existsSync(path) && names.every(has);
 }
 
 function fileStem({ use, name }: Pick<CertificateOptions, "use" | "name">): string {

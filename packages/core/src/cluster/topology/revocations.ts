@@ -35,6 +35,11 @@ export class Revocations {
     this.#members = members;
   }
 
+  /** The names of the removed machines, each with the Unix time of its removal in ms. */
+  list(): { name: string; atMs: number }[] {
+    return this.#list.map(({ name, atMs }) => ({ name, atMs }));
+  }
+
   /** Whether a certificate for `name` that was issued at the Unix time `issuedMs` has been revoked. */
   has(name: string, issuedMs: number): boolean {
     return this.#list.some((each) => each.name === name && issuedMs <= each.atMs);
