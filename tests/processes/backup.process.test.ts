@@ -115,7 +115,7 @@ test("losing two disks before the backup reads them leaves an unrestorable gap, 
 
 if (IS_NIGHTLY)
   test("a process in each region backs up writes that have not been replicated to other regions", async () => {
-    const site = await Site.start("--regions", "2");
+    const site = await Site.start("--regions", "2", "--namespace", "default:siblings");
     const backups = [1, 4].map((member) => site.begin(`${RUN} --server 127.0.0.1:${site.base + member}`));
     for (const backup of backups) await backup.says(COMPLETE);
     await site.run("dev partition region-2");

@@ -152,7 +152,7 @@ test("If-Match concurrently with INCR loses no increment while members stop, han
 
 if (IS_NIGHTLY)
   test("partitioned regions both accept writes, and a later read returns 300", async () => {
-    const site = await Site.start("--regions", "2");
+    const site = await Site.start("--regions", "2", "--namespace", "default:siblings");
     await site.run("dev partition region-1");
     for (const member of [1, 4])
       expect((await at(site, member, "default/cart", { method: "PUT", body: `at ${member}` })).status).toBe(

@@ -26,6 +26,7 @@ async function start(regions: number, ...namespaces: string[]): Promise<void> {
   await cluster.do("stop", ...cluster.members);
   await cluster.clearFaults();
   const client = await cluster.connected(1);
+  if (regions > 1) await eventually(() => client.call("KV.ADMIN", "SET-NAMESPACE", "locks", "DATABASE", "3"));
   await eventually(() =>
     client.call("KV.ADMIN", "SET-NAMESPACE", "cache", "MULTI-KEY", "batch", "DATABASE", "1"),
   );

@@ -10,7 +10,15 @@ const LONG = "x".repeat(40_000);
 
 async function start() {
   const namespaces = ["shop:merge", "copy:merge", "piped:merge"].flatMap((each) => ["--namespace", each]);
-  const site = await Site.start("--regions", "3", "--members", "1", ...namespaces);
+  const site = await Site.start(
+    "--regions",
+    "3",
+    "--namespace",
+    "default:siblings",
+    "--members",
+    "1",
+    ...namespaces,
+  );
   const [b, c] = [await site.client(2, "shop"), await site.client(3, "shop")];
   const at = (member: number): string => `--server 127.0.0.1:${site.base + member}`;
   const backups = [2, 3].map((member) => site.begin(`${RUN} ${at(member)}`));

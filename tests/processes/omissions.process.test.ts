@@ -63,7 +63,7 @@ test("a repeated restore takes the newest state, and never undoes what a client 
 });
 
 test("a restore has the writes of a region whose backup ends first, and warns if that is long ago", async () => {
-  const site = await Site.start("--regions", "2", "--members", "1");
+  const site = await Site.start("--regions", "2", "--namespace", "default:siblings", "--members", "1");
   const backups = [1, 2].map((member) => site.begin(`${RUN} --server 127.0.0.1:${site.base + member}`));
   for (const backup of backups) await backup.says(COMPLETE);
   await site.run("dev partition region-2");
@@ -86,7 +86,7 @@ test("a restore has the writes of a region whose backup ends first, and warns if
 });
 
 test("a backup that is given servers of two regions does not switch regions during an outage", async () => {
-  const site = await Site.start("--regions", "2", "--members", "1");
+  const site = await Site.start("--regions", "2", "--namespace", "default:siblings", "--members", "1");
   const run = `${RUN} ${FEW_SLOTS} --server 127.0.0.1:${site.base + 2},127.0.0.1:${site.base + 1}`;
   const backup = site.begin(run);
   await backup.says("is archiving region region-2");
@@ -99,7 +99,7 @@ test("a backup that is given servers of two regions does not switch regions duri
 });
 
 test("status and the console report the only backup while its region is down", async () => {
-  const site = await Site.start("--regions", "2", "--members", "1");
+  const site = await Site.start("--regions", "2", "--namespace", "default:siblings", "--members", "1");
   const backup = site.begin(`${RUN} ${FEW_SLOTS} --server 127.0.0.1:${site.base + 2}`);
   await backup.says(COMPLETE);
   await backup.stop();

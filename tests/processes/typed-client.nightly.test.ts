@@ -409,7 +409,11 @@ test("with TLS, a restricted user works in its namespace, and connecting fails w
 
 if (IS_NIGHTLY)
   test("a client stays in one region, serializes its updates to a key, and times out hung updates", async () => {
-    const two = await LocalCluster.start({ members: 1, regions: 2, options: ["--wan-latency-ms", "100"] });
+    const two = await LocalCluster.start({
+      members: 1,
+      regions: 2,
+      options: ["--wan-latency-ms", "100", "--namespace", "default:siblings"],
+    });
     onTestFinished(() => two.dispose());
     const store = await open({
       seeds: [1, 2].map((member) => `127.0.0.1:${two.port(member)}`),

@@ -28,7 +28,16 @@ async function done(command: string): Promise<string> {
 const follow = (text: string) => done(/kvorum (namespace deciders locks [\w,-]+)/.exec(text)?.[1] ?? text);
 
 test("the advised commands set up a majority of regions, and restore it after a region is lost", async () => {
-  const dev = await sandbox.dev("--regions", "3", "--members", "1", "--port-base", String(base));
+  const dev = await sandbox.dev(
+    "--regions",
+    "3",
+    "--members",
+    "1",
+    "--namespace",
+    "default:siblings",
+    "--port-base",
+    String(base),
+  );
   expect((await at(2, "namespace create locks --policy strong")).code).toBe(0);
   expect((await at(2, "namespace deciders locks region-1,region-2")).err).toContain("at least three");
   expect((await at(2, "namespace deciders default region-1,region-2,region-3")).err).toContain(

@@ -32,11 +32,15 @@ export function addDev(program: Command, terminal: Terminal, done: (code: ExitCo
     )
     .option("--members <n>", "number of members per region (default: 3)", wholeNumber(1, MEMBERS_MAX))
     .option("--zones <n>", "number of zones (default: 3)", wholeNumber(1, MEMBERS_MAX))
-    .option("--regions <n>", "number of regions (default: 1)", wholeNumber(1, DEFAULT_LIMITS.regionsMax))
+    .option(
+      "--regions <n>",
+      "number of regions (default: 1); with several, database 0 has the merge policy and database 1 the strong policy",
+      wholeNumber(1, DEFAULT_LIMITS.regionsMax),
+    )
     .option("--wan-latency-ms <ms>", "simulated round-trip time between regions", wholeNumber(0, 10_000), 0)
     .option(
       "--namespace <name:policy>",
-      "create an additional namespace (repeatable)",
+      "create an additional namespace, or choose the policy of the namespace default (repeatable)",
       (text, before: readonly DevNamespace[] | undefined) => [...(before ?? []), readNamespace(text)],
     )
     .option("--dir <dir>", "directory for the cluster's data", ".kvorum")

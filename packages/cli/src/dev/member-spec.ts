@@ -1,5 +1,6 @@
 /** Names, failure domains and ports of local members, derived from their numbers. */
 import { renderConfig, type ConfigInput } from "@kvorum/server/config-text";
+import { SECOND_DATABASE } from "./databases.ts";
 import { writeAtomically, type DevDirectory } from "./dev-directory.ts";
 import type { DevSettings } from "./settings.ts";
 import type { WantedPort } from "./ports.ts";
@@ -87,11 +88,12 @@ export function writeConfig(
       return spec.id > id ? [[String(spec.id), proxy ?? `127.0.0.1:${spec.peerPort}`]] : [];
     }),
   );
-  const namespaces = settings.namespaces.map((namespace) => ({
-    name: namespace.name,
-    policy: namespace.policy,
-    n: 3,
-  }));
+  const { policy } = settings;
+  const databases = policy === null ? [] : [{ name: "default", policy }, SECOND_DATABASE[policy]];
+  const others = settings.namespaces.filter(
+    (each) => !databases.some((database) => database.name === each.name),
+  );
+  const namespaces = [...databases, ...others].map((namespace) => ({ ...namespace, n: 3 }));
   const config: ConfigInput = {
     cluster: settings.cluster,
     self: name,

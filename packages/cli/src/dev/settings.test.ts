@@ -52,6 +52,14 @@ describe("the settings of a local cluster", () => {
     expect(resolveSettings(dir, requested)).toEqual(settings);
   });
 
+  test("give several regions two databases, except in a directory of 1.0.0-beta.2", () => {
+    const dir = directory();
+    const settings = resolveSettings(dir, { ...nothing, regions: 3 });
+    expect([settings.policy, resolveSettings(dir, nothing).policy]).toEqual(["merge", null]);
+    writeFileSync(dir.settingsFile, JSON.stringify({ ...settings, format: 2, policy: undefined }));
+    expect(resolveSettings(dir, { ...nothing, regions: 3 }).policy).toBeNull();
+  });
+
   test("enable FLUSHALL only for the run that requests it", () => {
     const dir = directory();
     const first = resolveSettings(dir, { ...nothing, allowFlush: true });

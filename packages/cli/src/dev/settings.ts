@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { CONFLICT_POLICIES, type ConflictPolicy, olderFormatText } from "@kvorum/core/terms";
 import { EXIT, Failure, usage, errorMessageOf } from "../shell/failure.ts";
 import { listOf, numberOf, objectOf, parseJson, stringOf } from "../shell/json.ts";
+import { isRegionalPolicy, type RegionalPolicy, SECOND_DATABASE } from "./databases.ts";
 import { writeAtomically, type DevDirectory } from "./dev-directory.ts";
 
 export interface DevSettings {
@@ -19,6 +20,8 @@ export interface DevSettings {
   /** Latency added to a round trip between regions. Not saved; taken from the options at each start. */
   readonly wanLatencyMs: number;
   readonly namespaces: readonly DevNamespace[];
+  /** The policy of database 0 if database 1 has the other one. Null with one region, and in a directory of 1.0.0-beta.2. */
+  readonly policy: RegionalPolicy | null;
   readonly portBase: number;
   /** Whether `FLUSHALL` is allowed. Not saved; taken from the options at each start. */
   readonly allowFlush: boolean;
@@ -72,6 +75,7 @@ export function resolveSettings(directory: DevDirectory, requested: RequestedDev
       regions,
       wanLatencyMs,
       namespaces: requested.namespaces ?? [],
+      policy: regions > 1 ? regionalPolicyOf(requested.namespaces ?? []) : null,
       portBase: requested.portBase ?? 7400,
       allowFlush,
       secure,
@@ -93,6 +97,19 @@ export function resolveSettings(directory: DevDirectory, requested: RequestedDev
   );
 }
 
+/** Returns null if the user has chosen `siblings` or `lww` for the namespace `default`. */
+function regionalPolicyOf(namespaces: readonly DevNamespace[]): RegionalPolicy | null {
+  const first = namespaces.find(({ name }) => name === "default")?.policy ?? "merge";
+  if (!isRegionalPolicy(first)) return null;
+  const second = SECOND_DATABASE[first];
+  if (namespaces.some(({ name, policy }) => name === second.name && policy !== second.policy))
+    throw usage(
+      `with several regions, ${second.name} is database 1 and has the ${second.policy} policy`,
+      "choose another name for your namespace",
+    );
+  return first;
+}
+
 function isPolicy(name: string): name is ConflictPolicy {
   return CONFLICT_POLICIES.some((policy) => policy === name);
 }
@@ -106,8 +123,19 @@ function listText(namespaces: readonly DevNamespace[]): string {
 }
 
 export function keepSettings(directory: DevDirectory, settings: DevSettings): void {
-  const { cluster, members, added, addedTo, zones, regions, namespaces, portBase } = settings;
-  const kept = { format: FORMAT, cluster, members, added, addedTo, zones, regions, namespaces, portBase };
+  const { cluster, members, added, addedTo, zones, regions, namespaces, policy, portBase } = settings;
+  const kept = {
+    format: FORMAT,
+    cluster,
+    members,
+    added,
+    addedTo,
+    zones,
+    regions,
+    namespaces,
+    policy,
+    portBase,
+  };
   writeAtomically(directory.settingsFile, `${JSON.stringify(kept, null, 2)}\n`);
 }
 
@@ -132,6 +160,7 @@ function readSettings(directory: DevDirectory): Omit<DevSettings, "allowFlush" |
         if (!isPolicy(policy)) throw new Error(`the policy ${policy} is not known to this release`);
         return { name: stringOf(namespace["name"], what), policy };
       }),
+      policy: file["policy"] === "merge" || file["policy"] === "strong" ? file["policy"] : null,
       portBase: numberOf(file["portBase"], "portBase"),
     };
   } catch (error) {

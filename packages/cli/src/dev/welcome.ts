@@ -1,6 +1,7 @@
 /** The message that `kvorum dev` prints when the cluster is up. */
 import { resolve } from "node:path";
 import { indent, table } from "../output/table.ts";
+import { databaseLines } from "./databases.ts";
 import type { DevDirectory } from "./dev-directory.ts";
 import { consolePort, type DevMemberSpec } from "./member-spec.ts";
 import type { DevSettings } from "./settings.ts";
@@ -40,6 +41,7 @@ export function welcome(
     `kvorum: started ${count} of cluster ${settings.cluster}, with data in ${root}`,
     "",
     indent(table([...ADDRESSES, ...(settings.regions > 1 ? ["region"] : []), "zone", "pid"], rows)),
+    ...(settings.policy === null ? [] : [...databaseLines(settings.policy), ""]),
     `Web console: ${settings.secure ? "https" : "http"}://127.0.0.1:${consolePort(settings)}/`,
     ...(settings.secure
       ? [`  (trust ${caFile}; log in as 'default', with the password in ${directory.passwordFile})`]

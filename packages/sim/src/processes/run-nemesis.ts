@@ -45,7 +45,10 @@ const HOLD_PART = 6;
 /** Resolves to null if `options.signal` aborted the run. */
 export async function runNemesis(options: NemesisOptions): Promise<NemesisReport | null> {
   const clock = new RealClock();
-  const cluster = await DevCluster.start(options.members, options.regions ?? 1, () => clock.nowUs);
+  const cluster = await DevCluster.start(options.members, options.regions ?? 1, () => clock.nowUs, [
+    "--namespace",
+    "default:siblings",
+  ]);
   if ((options.regions ?? 1) > 1) await cluster.hastenAntiEntropy();
   let isKept = true;
   try {
