@@ -1,6 +1,7 @@
 // The lifecycle steps of the Helm chart (ADR 79):
 //   preflight   a Helm hook that validates the configuration and creates missing Secrets
 //   configure   an init container that writes the member's configuration file and certificate
+//   add-region  a Job that prepares the databases for several regions, and adds the release's region
 //   pre-stop    a preStop hook that waits until the member can stop without breaking a quorum
 import { spawn, spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -170,6 +171,58 @@ async function configure(release) {
   }
 }
 
+/** Runs a command at the seeds and returns its output. Exits if the command fails. @param {string[]} words */
+function atSeeds(...words) {
+  const { status, stdout } = spawnSync("kvorum", [...words, "--server", env("CHART_SEEDS")], {
+    encoding: "utf8",
+    stdio: ["ignore", "pipe", "inherit"],
+  });
+  if (status !== 0 || !words.includes("--json")) console.log(stdout.trimEnd());
+  if (status !== 0) process.exit(status ?? 1);
+  return stdout;
+}
+
+function listNamespaces() {
+  return /** @type {{ name: string, policy: string, database: number | null, regions: string[] | null }[]} */ (
+    parseJson(atSeeds("namespace", "list", "--json"))
+  );
+}
+
+/** Every step can be repeated, because Kubernetes reruns a Job that fails. */
+function addRegion() {
+  const { name, policy, witness, second } =
+    /** @type {{ name: string, policy: string, witness?: boolean, second: { name: string, policy: string } }} */ (
+      parseJson(env("CHART_REGION"))
+    );
+  const namespaces = listNamespaces();
+  const actual = namespaces.find((each) => each.name === "default")?.policy;
+  if (actual !== policy) {
+    // A change of policy cannot be undone, so it is left to the operator.
+    const next =
+      actual === second.policy
+        ? `Install this release with policy: ${actual}`
+        : `In a pod of the first release, run: kvorum namespace set default --policy ${policy}`;
+    console.error(`Database 0 has the ${actual} policy, so the region was not added. ${next}`);
+    process.exit(1);
+  }
+  if (!namespaces.some((each) => each.name === second.name || each.database === 1))
+    atSeeds("namespace", "create", second.name, "--policy", second.policy, "--database", "1");
+  if (witness === true) {
+    const regions = /** @type {{ name: string }[]} */ (parseJson(atSeeds("region", "list", "--json")));
+    const others = regions.map((each) => each.name).filter((each) => each !== name);
+    if (others.length < 2) {
+      console.error(
+        "A witness needs two other regions, so it was not added. Install the second region first.",
+      );
+      process.exit(1);
+    }
+    for (const each of listNamespaces())
+      if (each.policy !== "strong" && each.regions === null)
+        atSeeds("namespace", "regions", each.name, others.join());
+  }
+  atSeeds("region", "add", name, "--wait");
+}
+
 /** Whether DNS reports that the release's Service does not exist. A DNS outage produces a different error code. */
 async function isServiceDeleted() {
   try {
@@ -195,5 +248,6 @@ const step = process.argv[2];
 const readRelease = () => /** @type {Release} */ (parseJson(env("CHART_RELEASE")));
 if (step === "preflight") await preflight(readRelease());
 else if (step === "configure") await configure(readRelease());
+else if (step === "add-region") addRegion();
 else if (step === "pre-stop") await preStop();
-else throw new Error("usage: kubernetes.mjs preflight|configure|pre-stop");
+else throw new Error("usage: kubernetes.mjs preflight|configure|add-region|pre-stop");

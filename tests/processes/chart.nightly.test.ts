@@ -69,6 +69,10 @@ describe("the chart", needs("helm"), () => {
     ["config.region=us,seeds={a:7401}", "would initialize a new one"],
     ["bootstrap=false,seeds={a}", "seeds"],
     ["domain=*.example.com", "domain"],
+    ["domain=eu", "policy: merge .*\n.*policy: strong"],
+    ["policy=siblings", "policy"],
+    ["policy=merge,config.namespaces[0].name=locks", "remove locks"],
+    ["policy=merge,witness=true", "set join and seeds"],
     ["backup.to=/backup", "set backup.claim"],
     ["monitoring.enabled=true", "set monitoring.authSecret"],
   ])("rejects %s", async (values, advice) => {
@@ -105,7 +109,15 @@ describe("the chart", needs("helm"), () => {
     const original = await podTemplate("");
     expect(await podTemplate("replicas=5,bootstrap=false,seeds={a:7401}")).toEqual(original);
     expect(await podTemplate("config.log.level=info")).not.toEqual(original);
-    expect(await podTemplate("domain=eu")).not.toEqual(original);
+    expect(await podTemplate("domain=eu,bootstrap=false")).not.toEqual(original);
+  });
+
+  test("upgrades a release of 1.0.0-beta.2 without a policy, and with the same immutable values", async () => {
+    const immutable =
+      '{"config":{"namespaces":[{"n":2,"name":"a"}],"partitions":32,"region":"eu"},"join":"","zones":[]}';
+    const values =
+      "domain=eu,config.region=eu,config.partitions=32,config.namespaces[0].name=a,config.namespaces[0].n=2";
+    expect(await helm(["template", "kvorum", "--is-upgrade"], values)).toContain(JSON.stringify(immutable));
   });
 
   test("requires no cluster-wide permissions if zones are assigned statically", async () => {
@@ -118,15 +130,15 @@ describe("the chart", needs("helm"), () => {
     const lists =
       "networkPolicy.clients[0].ipBlock.cidr=10.1.0.0/16,networkPolicy.peers[0].ipBlock.cidr=10.2.0.0/16";
     expect(await allowedSources("")).toEqual([undefined, [own]]);
-    expect(await allowedSources("domain=eu")).toEqual([undefined, undefined]);
-    expect(await allowedSources(`domain=eu,${lists}`)).toEqual([
+    expect(await allowedSources("domain=eu,policy=merge")).toEqual([undefined, undefined]);
+    expect(await allowedSources(`domain=eu,policy=merge,${lists}`)).toEqual([
       [own, peer, client],
       [own, peer],
     ]);
   });
 
   test("requires seeds for an additional region, and includes the cluster and domain in its certificate", async () => {
-    const values = `${OPERATORS},join=kvorum,config.region=us,domain=us.example.com`;
+    const values = `${OPERATORS},policy=merge,join=kvorum,config.region=us,domain=us.example.com`;
     await expect(render("Certificate", values, "kvorum-us")).rejects.toThrow("set seeds");
     expect((await render("Certificate", `${values},seeds={a:7401}`, "kvorum-us")).spec).toMatchObject({
       dnsNames: including("*.us.example.com"),

@@ -13,7 +13,6 @@ image:
 replicas: 3
 
 # Settings for kvorum.yaml (see docs/configuration.md). They are validated before every installation and upgrade.
-# For active-active regions, install with `namespaces: [{ name: default, policy: merge }]`. A policy cannot be changed later.
 config:
   # The region of this release's members. It cannot be changed later.
   region: region-1
@@ -66,6 +65,12 @@ networkPolicy:
   peers: []
 
 # A multi-region cluster consists of one release per region (see "Regions" in docs/kubernetes.md).
+# Each of these releases requires the same policy for database 0. Database 1 gets the other one.
+#   merge:  local speed, even in an isolated region; locks and limits hold only within each region
+#   strong: one value everywhere, so locks hold across regions; requests take round trips between regions
+policy: ""
+# Join as a tiebreaker for two regions, which stores only the strong namespaces. Its three pods may share one node.
+witness: false
 # To add this release to a running cluster as a new region, set `join` to the name of that cluster's first release.
 join: ""
 # Client addresses of members in other regions, such as [kvorum-0.eu.example.com:7401]. A pod contacts them if its volume is empty.

@@ -26,6 +26,28 @@ so a pod keeps its configuration until the rollout replaces the pod.
 
 {{- $_ := set $release "domain" (.Values.domain | default (include "kvorum.domain" .)) -}}
 {{- $_ = set $release "member" (pick .Values.config "region" "processes") -}}
-{{- $_ = set $release "bootstrapConfig" (pick .Values.config "namespaces" "partitions") -}}
+{{- $_ = set $release "bootstrapConfig" (include "kvorum.bootstrapConfig" . | fromJson) -}}
 {{- set $release "config" $config | toJson -}}
+{{- end -}}
+
+{{/* The namespace that becomes database 1, as JSON. */}}
+{{- define "kvorum.secondDatabase" -}}
+{{- $isMerge := eq .Values.policy "merge" -}}
+{{- dict "name" (ternary "locks" "sessions" $isMerge) "policy" (ternary "strong" "merge" $isMerge) "database" 1 | toJson -}}
+{{- end -}}
+
+{{/* The settings with which the first release initializes the cluster, as JSON. */}}
+{{- define "kvorum.bootstrapConfig" -}}
+{{- $config := pick .Values.config "namespaces" "partitions" -}}
+{{- if and .Values.policy (not .Values.join) -}}
+  {{- $second := include "kvorum.secondDatabase" . | fromJson -}}
+  {{- range $config.namespaces -}}
+    {{- if or (has .name (list "default" $second.name)) (eq (int .database) 1) -}}
+      {{- fail (printf "policy defines databases 0 and 1 (default and %s); remove %s from config.namespaces" $second.name .name) -}}
+    {{- end -}}
+  {{- end -}}
+  {{- $databases := list (dict "name" "default" "policy" .Values.policy) $second -}}
+  {{- $_ := set $config "namespaces" (concat $databases ($config.namespaces | default list)) -}}
+{{- end -}}
+{{- toJson $config -}}
 {{- end -}}

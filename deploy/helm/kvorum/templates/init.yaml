@@ -6,6 +6,15 @@ hooks after the pods are ready, and the pods do not become ready until this Job 
 {{- if and .Values.seeds (not .Values.join) }}
   {{- fail "seeds refers to a running cluster, but this release would initialize a new one; set join to add a region, or bootstrap: false to reinstall the first region" }}
 {{- end }}
+{{- if and .Values.witness (not .Values.join) }}
+  {{- fail "a witness joins a cluster that has two regions; set join and seeds" }}
+{{- end }}
+{{- if and (or .Values.join .Values.domain) (not .Values.policy) }}
+  {{- fail (print "a cluster with several regions needs one of these policies for database 0; database 1 gets the other\n"
+    "  policy: merge   local speed, even in an isolated region; locks and limits hold only within each region\n"
+    "  policy: strong  one value everywhere, so locks hold across regions; requests take round trips between regions\n"
+    "If this release was first installed without a policy, set bootstrap: false instead.") }}
+{{- end }}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -20,7 +29,11 @@ spec:
         - name: init
           {{- include "kvorum.container" . | nindent 10 }}
           {{- if .Values.join }}
-          args: [region, add, {{ quote .Values.config.region }}, --wait, --server, {{ join "," .Values.seeds | quote }}]
+            - { name: CHART_SEEDS, value: {{ join "," .Values.seeds | quote }} }
+            {{- $second := include "kvorum.secondDatabase" . | fromJson }}
+            - { name: CHART_REGION, value: {{ merge (dict "name" .Values.config.region "second" $second) (pick .Values "policy" "witness") | toJson | quote }} }
+          command: [node, /opt/kvorum/kubernetes.mjs]
+          args: [add-region]
           {{- else }}
           args: [init, --wait-seconds, "600"]
           {{- end }}

@@ -2,6 +2,7 @@
 {{- $labels := include "kvorum.labels" (list . "member") }}
 {{- $selector := include "kvorum.selector" (list . "member") }}
 {{- $issuesCertificates := include "kvorum.issuesCertificates" . }}
+{{- $spread := ternary .Values.spread dict (not .Values.witness) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -19,10 +20,10 @@ spec:
     {{- include "kvorum.pod" (list . "member") | nindent 4 }}
       serviceAccountName: {{ include "kvorum.serviceAccount" . }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
-      {{- if or .Values.affinity .Values.spread.nodes }}
+      {{- if or .Values.affinity $spread.nodes }}
       affinity:
         {{- with .Values.affinity }}{{ toYaml . | nindent 8 }}{{ end }}
-        {{- if and .Values.spread.nodes (not .Values.affinity.podAntiAffinity) }}
+        {{- if and $spread.nodes (not .Values.affinity.podAntiAffinity) }}
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
@@ -32,7 +33,7 @@ spec:
       {{- end }}
       {{- if .Values.topologySpreadConstraints }}
       topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}
-      {{- else if .Values.spread.zones }}
+      {{- else if $spread.zones }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
