@@ -113,9 +113,9 @@ export async function stepInRegions(
   return JSON.parse(stdout);
 }
 
-/** Installs the libraries, unless the same versions are there already. */
-export async function installLibraries(): Promise<void> {
-  for (const { pins, install, needs: programs } of Object.values(LANGUAGES)) {
+/** Installs the libraries of the languages `names`, unless the same versions are there already. */
+export async function installLibraries(names = Object.keys(LANGUAGES)): Promise<void> {
+  for (const { pins, install, needs: programs } of names.flatMap((name) => LANGUAGES[name] ?? [])) {
     if (pins === undefined || needs(...programs).skip) continue;
     const [stamp, wanted] = [installed(`.installed-${pins}`), read(`${FOLDER}/${pins}`)];
     if (existsSync(stamp) && readFileSync(stamp, "utf8") === wanted) continue;

@@ -10,18 +10,24 @@ import { NetworkLab } from "../../packages/cli/src/network-lab.fixture.ts";
 
 /** Starts the unit's own `ExecStart` detached, with its user, umask and state directory, but without its sandbox. */
 const SYSTEMCTL = String.raw`#!/bin/sh -e
-[ "$*" != daemon-reload ] || exit 0
-if [ "$1" = is-failed ]; then ! grep -qs '^State:.[^Z]' "/proc/$(cat /var/lib/pid)/status"; exit; fi
-if [ "$*" = "disable --now kvorum" ]; then kill "$(cat /var/lib/pid)"; exit; fi
-[ "$*" = "enable --now kvorum" ]
-[ ! -e /var/lib/pid ] || exit 0
-of() { sed -n "s/^$1=//p" /etc/systemd/system/kvorum.service; }
-install -d -o "$(of User)" -g "$(of Group)" -m "$(of StateDirectoryMode)" "/var/lib/$(of StateDirectory)"
-umask "$(of UMask)"
+for unit; do :; done
+suffix=$(echo "$unit" | cut -c 7-)
+pid=/var/lib/pid$suffix
+case "$*" in
+  daemon-reload | "enable $unit") exit ;;
+  is-failed*) ! grep -qs '^State:.[^Z]' "/proc/$(cat $pid)/status"; exit ;;
+  "disable --now $unit") kill "$(cat $pid)"; exit ;;
+  "restart $unit") [ ! -e $pid ] || kill "$(cat $pid)" ;;
+  "enable --now $unit") [ ! -e $pid ] || exit 0 ;;
+  *) exit 1 ;;
+esac
+of() { sed -n "s/^$1=//p" /etc/systemd/system/$unit.service; }
+install -d -o "$(of User)" -g "$(of User)" -m "$(of StateDirectoryMode)" "/var/lib/$(of StateDirectory)"
+umask "$(of UMask | grep . || echo 022)"
 cd /
-env -i PATH=/usr/local/bin:/usr/bin $(of Environment) \
-  setsid setpriv --reuid "$(of User)" --regid "$(of Group)" --init-groups --no-new-privs $(of ExecStart) >/var/lib/log 2>&1 &
-echo $! >/var/lib/pid
+env -i PATH=/usr/local/bin:/usr/bin KVORUM_WARM_UP=off $(of Environment) \
+  setsid setpriv --reuid "$(of User)" --regid "$(of User)" --init-groups --no-new-privs $(of ExecStart) >/var/lib/log$suffix 2>&1 &
+echo $! >$pid
 `;
 
 /** The machines see this installation of Node at `/mnt`, because the user kvorum may be unable to reach its real path. */
@@ -43,6 +49,8 @@ export class Machines {
     const npm = execFileSync("sh", ["-c", "command -v npm"], { encoding: "utf8" }).trim();
     symlinkSync(realpathSync(npm), sandbox.path("bin", "npm"));
     this.#script("bin/systemctl", SYSTEMCTL);
+    // A machine has two cores, unless a test writes another number to its `/etc/cores`.
+    this.#script("bin/nproc", "#!/bin/sh\ncat /etc/cores 2>/dev/null || echo 2");
     this.#script("tools/ssh", `#!/bin/sh\nm=\${1#root@}; shift; exec "${sandbox.root}/$m/enter" "$*"`);
     this.#script(
       "tools/scp",
@@ -75,6 +83,12 @@ export class Machines {
   preinstall(prefix: string, names: readonly string[]): void {
     for (const place of ["global", ...names.map((name) => `${name}/opt/kvorum`)])
       execFileSync("cp", ["--archive", "--link", prefix, this.#sandbox.path(place)]);
+  }
+
+  /** Kills all processes of the machines' members, and deletes their data and configuration. */
+  async erase(names: readonly string[]): Promise<void> {
+    for (const command of ["kill -9 -$(cat /var/lib/pid)", "rm -rf /var/lib/pid /var/lib/kvorum /etc/kvorum"])
+      for (const name of names) await this.output(`ssh root@${name} '${command}'`);
   }
 
   /** Kills all processes on the machines, and removes their network. */

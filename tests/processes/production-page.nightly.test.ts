@@ -116,7 +116,7 @@ describe("on machines", needs("network-namespaces"), () => {
       const renewed = await follow(`openssl x509 -in orchard/certs/${name}.pem`);
       await eventually(async () => expect(await follow(served)).toBe(renewed));
     }
-    expect(await on("db-2", "grep -r memoryBytes /etc/kvorum")).toBe(
+    expect(await on("db-2", "grep -H memoryBytes /etc/kvorum/kvorum.yaml")).toBe(
       "/etc/kvorum/kvorum.yaml:memoryBytes: 2147483648 # it's larger",
     );
     expect(await on("db-2", "ls /etc/kvorum")).toContain("kvorum.yaml.old");

@@ -7,6 +7,7 @@ import { basename, dirname, join } from "node:path";
 import { installedPackage, needs } from "@kvorum/testkit";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { type Deployment, expectToSurvive, testAnyRegionCanFail } from "./any-region.fixture.ts";
 import { blockWith, soon } from "./containers.fixture.ts";
 import { Machines } from "./machines.fixture.ts";
 
@@ -21,10 +22,10 @@ function block(words: string): string {
 }
 
 function namesIn(region: string): string[] {
-  return [1, 2, 3].map((at) => `${region}-${at}`);
+  return region === "witness" ? ["tie"] : [1, 2, 3].map((at) => `${region}-${at}`);
 }
 
-/** Gives the current suite three machines in each region. The operator is at a further site. */
+/** Gives the current suite the machines of these regions. The operator is at a further site. */
 function useRegions(regions: readonly string[], roundTripMs = ROUND_TRIP_MS): void {
   const sandbox = new CliSandbox();
   beforeAll(() => {
@@ -72,9 +73,44 @@ async function untilHealthy(): Promise<void> {
   await soon(() => follow("kvorum status"));
 }
 
-async function destroy(region: string): Promise<void> {
-  for (const command of ["kill -9 $(cat /var/lib/pid)", "rm -rf /var/lib/pid /var/lib/kvorum /etc/kvorum"])
-    for (const name of namesIn(region)) await follow(`ssh root@${name} '${command}'`);
+function destroy(region: string): Promise<void> {
+  return machines.erase(namesIn(region));
+}
+
+function deploymentOf(...regions: string[]): Deployment {
+  return {
+    regions,
+    runScript: (script, region, words) =>
+      follow(
+        `NODE_EXTRA_CA_CERTS=$KVORUM_CA node ${script} rediss://default:$(cat orchard/password)@${region}-1:7401 ${words.join(" ")}`,
+        `${region}-1`,
+      ),
+    async isolated(region) {
+      machines.lab.uplink(region, "down");
+      return async () => machines.lab.uplink(region, "up");
+    },
+    async destroyed(region) {
+      await destroy(region);
+      return () =>
+        follow(block("for machine in asia-1").replace(/asia-1.*;/, `${namesIn(region).join(" ")};`));
+    },
+  };
+}
+
+/** Counts the commands of a script. Those in a loop count once for each machine. */
+function countCommands(script: string): number {
+  const unrolled = script.replaceAll(
+    /^for machine in (.*); do\n([^]*?)done\n/gm,
+    (_, names: string, body: string) => body.repeat(names.split(" ").length),
+  );
+  return unrolled.trim().split(/\n|&&|\||;(?! })/).length;
+}
+
+/** Runs `kvorum setup`, and then the commands that it prints. */
+async function followSetup(words: string): Promise<void> {
+  const steps =
+    (await machines.output(`kvorum setup orchard ${words}`)).match(/^ {2}(kvorum|scp|ssh) .*/gm) ?? [];
+  for (const step of steps) await machines.output(step);
 }
 
 /** Cuts off `unreachable`, and expects that only `other` can take a lock and add a user. Both must reach `unreachable` after its return. */
@@ -121,7 +157,6 @@ describe("three regions", NEEDS, () => {
 
   test("serve sessions and locks with TLS, across a delay", async () => {
     await machines.output(block("--policy merge"));
-    await follow(block("namespace create locks"));
     await soon(() => follow(block("session:ann")));
     await untilHealthy();
     await untilReply("eu", "get session:ann", "hello");
@@ -164,39 +199,105 @@ describe("three regions", NEEDS, () => {
     await soon(() => follow(block("region lost")));
     await expectAllData("us");
     expect(await follow(block("region add au"))).toMatch(/au is serving clients$/);
-    await follow(block("eu,us,au"));
     await expectAllData("au");
     await untilHealthy();
     await expectToOutlast("eu", "au");
   });
+
+  testAnyRegionCanFail(deploymentOf("au", "eu", "us"));
 });
 
 describe("two regions and a witness", NEEDS, () => {
-  useRegions(["eu", "us", "witness"]);
+  useRegions(["eu", "us", "witness", "au"]);
+  const archive = "--from /var/lib/kvorum-backup/archive --identity /etc/kvorum-backup/backup.key";
 
-  test("the witness stores locks, and no sessions", async () => {
-    await machines.output(block("--policy merge").replaceAll(/ asia[\w/-]+/g, ""));
-    await follow(block("namespace create locks").replace(/.*namespace deciders.*/, ""));
-    const write = async (when: string): Promise<void> => {
-      await untilReply("eu", `set probe-session-${when} hello`, "OK");
-      await untilReply("us", `get probe-session-${when}`, "hello");
-      await contend("us", `probe-lock-${when}`);
-    };
-    await write("before");
-    await follow(block("region add witness"));
-    await write("after");
-    await untilHealthy();
-    const search = 'grep -rahoE "probe-(lock|session)-(before|after)" /var/lib/kvorum | sort -u';
-    for (const name of namesIn("witness"))
-      await soon(async () =>
-        expect(await follow(`ssh root@${name} '${search}'`)).toBe("probe-lock-after\nprobe-lock-before"),
-      );
+  test("take at most 25 commands on seven machines, with a backup of both regions", async () => {
+    const script = ["--witness tie", "export KVORUM_SERVER", "session:ann", "backup/install.sh"]
+      .map(block)
+      .join("");
+    expect(countCommands(block("npm install") + script)).toBeLessThanOrEqual(25);
+    await machines.output(script);
+    expect(await follow("ls orchard/*.sh | wc -l")).toBe("7");
+    await soon(() =>
+      follow(
+        `ssh root@tie 'for region in eu us; do grep "backup is complete" /var/lib/log-backup-$region || exit; done'`,
+      ),
+    );
+    expect(await follow(`ssh root@tie kvorum backup history session:ann ${archive}`)).toContain("hello");
+    await soon(async () => expect(await follow("kvorum status")).not.toContain("warning"));
   });
 
-  test.each([
-    ["eu", "us"],
-    ["us", "eu"],
-  ])("while %s is isolated, %s takes a lock and adds a user", expectToOutlast);
+  test("the witness stores locks, and no sessions", async () => {
+    await untilReply("eu", "get session:ann", "hello");
+    const search = 'grep -rahoE "lock:report|session:ann" /var/lib/kvorum | sort -u';
+    await soon(async () => expect(await follow(`ssh root@tie '${search}'`)).toBe("lock:report"));
+  });
+
+  test("commands need no options on a member's machine", async () => {
+    await soon(() => follow("ssh root@tie kvorum status"));
+    for (const options of ["", "--server eu-1:7401"])
+      expect(await follow(`ssh root@us-2 kvorum get session:ann ${options}`)).toBe("hello");
+    await expect(follow("ssh root@us-2 'cd /; setpriv --reuid 65534 kvorum status'")).rejects.toThrow(
+      "with sudo",
+    );
+  });
+
+  test("Prometheus finds and scrapes all nine members", needs("promtool"), async () => {
+    await follow("ssh root@tie /usr/sbin/useradd --system prometheus");
+    await follow(blockWith(folder, "production.md", "user set monitor").replace("@metrics", "@tie"));
+    await follow(
+      "ssh root@tie 'prometheus --config.file /etc/prometheus/orchard/scrape.yaml >log 2>&1 & echo $! >pid'",
+    );
+    await soon(async () =>
+      expect(await follow("promtool query instant http://10.79.0.7:9090 'sum(up)'")).toContain("=> 9 @"),
+    );
+    await follow("ssh root@tie 'kill $(cat pid)'");
+  });
+
+  testAnyRegionCanFail(deploymentOf("eu", "us", "witness"));
+
+  test("a lost region gets no new certificates, and the printed steps replace it", async () => {
+    await soon(() => follow("kvorum restart-safe tie --dry-run"));
+    await destroy("eu");
+    await expect(follow("kvorum restart-safe tie --dry-run")).rejects.toThrow("the witness's vote");
+    await soon(() => follow(block("region lost").replace("asia", "eu")));
+    const revoked = await follow("cat orchard/certs/eu-1.pem");
+    expect((await follow("kvorum setup orchard --renew")).match(/(?<=root@)\S+/g)).toEqual([
+      ...namesIn("us"),
+      "tie",
+    ]);
+    expect(await follow("cat orchard/certs/eu-1.pem")).toBe(revoked);
+    await followSetup("au/au-1 au/au-2 au/au-3");
+    await follow(block("default us,au"));
+    expect(await follow(block("backup/install.sh"))).toMatch(
+      /stopped the backup of eu[^]*started the backup of us au/,
+    );
+    await untilReply("au", "get session:ann", "hello");
+    await expectToSurvive(deploymentOf("au", "us", "witness"), "us", "isolated");
+  });
+});
+
+describe("a cluster that began in one region", NEEDS, () => {
+  useRegions(["eu", "us", "witness"], 2);
+
+  test("gets a second region and a witness by the printed steps, and survives the loss of its first", async () => {
+    await follow("for machine in eu-1 us-1; do ssh root@$machine 'echo 4 >/etc/cores'; done");
+    await machines.output(block("--policy merge").replaceAll(/ (--policy merge|(asia|us)[\w/-]+)/g, ""));
+    await untilReply("eu", "set greeting hello", "OK");
+    await followSetup("--policy merge us/us-1 us/us-2 us/us-3 --witness tie");
+    await follow(block("namespace set default"));
+    expect((await follow("kvorum members")).match(/\b\w+-\d\.p\d/g)).toEqual(["eu-1.p2", "us-1.p2"]);
+    await expectToSurvive(deploymentOf("eu", "us", "witness"), "eu", "destroyed");
+  });
+
+  test("is still reached through its directory, which forgets machines that had joined later", async () => {
+    await destroy("witness");
+    await soon(() => follow("kvorum region lost witness --yes"));
+    expect(await follow("kvorum setup orchard")).toContain("no longer members: tie.");
+    await followSetup("--witness tie");
+    await destroy("eu");
+    expect(await machines.output("kvorum get greeting --config orchard/kvorum.yaml")).toBe("hello");
+  });
 });
 
 /** Runs `kvorum` on a machine of `region`, against a member of that region. */

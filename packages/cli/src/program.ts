@@ -1,11 +1,12 @@
 /** The `kvorum` command with its subcommands and exit codes. */
-import { clientSettings, RELEASE } from "@kvorum/server";
+import { RELEASE } from "@kvorum/server";
 import { Command, CommanderError } from "commander";
 import { addCompact } from "./commands/compact.ts";
 import { addBackup } from "./commands/backup.ts";
 import { addBudget } from "./commands/budget.ts";
 import { addCerts } from "./commands/certs.ts";
 import { addCheck } from "./commands/check.ts";
+import { clusterSettings } from "./commands/cluster-settings.ts";
 import { addCompletion } from "./commands/completion.ts";
 import { addConfig } from "./commands/config.ts";
 import { addConflicts } from "./commands/conflicts.ts";
@@ -16,7 +17,6 @@ import { addHints } from "./commands/hints.ts";
 import { addHotKeys } from "./commands/hotkeys.ts";
 import { addInit } from "./commands/init.ts";
 import { addMember } from "./commands/member.ts";
-import { choiceOf } from "./commands/member-choice.ts";
 import { addMembers } from "./commands/members.ts";
 import { addMoves } from "./commands/moves.ts";
 import { addNamespaces } from "./commands/namespaces.ts";
@@ -47,7 +47,7 @@ Examples:
 
 Commands connect to --server HOST:PORT, the members listed in --config FILE, or
 KVORUM_SERVER. By default, they try the local cluster in ./.kvorum (or --dir),
-then 127.0.0.1:7401 and 127.0.0.1:7400.
+then the member in /etc/kvorum/kvorum.yaml, then 127.0.0.1:7401 and 127.0.0.1:7400.
 
 Exit codes:
   0  success
@@ -87,23 +87,19 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
 const REPAIRS = new Set(["init", "status", "abandon", "lost", "keep"]);
 
 /**
- * Sets up TLS, authentication, and servers for the command. With `--config`, that file supplies whatever options and environment
+ * Sets up TLS, authentication, and servers for the command. A configuration file supplies whatever options and environment
  * variables omit.
  */
 async function chooseAccess(command: Command, env: Terminal["env"]): Promise<void> {
   // In `moves pause --user NAME`, the option is parsed by `moves`, which has it too.
   const options = command.optsWithGlobals<CommonOptions>();
-  const { config, server } = options;
-  const settings =
-    config !== undefined && asksCluster(command)
-      ? await clientSettings(choiceOf(config, {}, env))
-      : undefined;
+  const settings = asksCluster(command) ? await clusterSettings(options, env) : undefined;
   const access = accessOf(options, env, settings);
   useAccess(
     REPAIRS.has(command.name()) ? { ...access, repair: memberAccessOf(options, env, settings) } : access,
   );
   // The file's members take precedence over `KVORUM_SERVER`, which may point at another cluster.
-  if (settings !== undefined && server === undefined)
+  if (settings !== undefined && options.server === undefined)
     command.setOptionValue("server", settings.servers.join(","));
 }
 

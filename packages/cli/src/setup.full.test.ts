@@ -1,4 +1,5 @@
 /** Checks what `kvorum setup` writes and refuses. tests/processes/production-page.nightly.test.ts runs the installers. */
+import { execFileSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -24,13 +25,17 @@ function read(name: string): string {
 }
 
 function files(): Record<string, string> {
-  const names = readdirSync(dir, { recursive: true, encoding: "utf8" }).filter((name) => name !== "certs");
+  const names = readdirSync(dir, { recursive: true, encoding: "utf8" }).filter((name) =>
+    statSync(join(dir, name)).isFile(),
+  );
   return Object.fromEntries(names.map((name) => [name, read(name)]));
 }
 
 function machinesIn(region: string, length = 3): string[] {
   return Array.from({ length }, (_, at) => `${region}/${region}-${at + 1}`);
 }
+
+const TWO_REGIONS = [...machinesIn("eu"), ...machinesIn("us")];
 
 test("addresses and zones appear in the configuration and the certificates; secrets are private", async () => {
   expect((await setup("orchard", "DB-1=north", "10.0.0.2=south", "fd00::3=7")).code).toBe(0);
@@ -42,7 +47,7 @@ test("addresses and zones appear in the configuration and the certificates; secr
     ["fd00--3", "7", "fd00::3"],
   ]);
   expect(new X509Certificate(read("certs/fd00--3.pem")).checkIP("fd00::3")).toBe("fd00::3");
-  for (const name of ["password", "certs/ca.key", "db-1.sh"])
+  for (const name of ["password", "certs/ca.key", "db-1.sh", "backup/install.sh", "prometheus/password"])
     expect(statSync(join(dir, name)).mode & 0o777).toBe(0o600);
   const keys = Object.entries(files()).filter(([name]) => name.endsWith(".key"));
   expect(keys.filter(([, key]) => read("db-1.sh").includes(key)).map(([name]) => name)).toEqual([
@@ -62,7 +67,10 @@ test("--policy sets the policy of the namespace default, which a later run canno
 });
 
 test("regions appear in the configuration, and only some of them may have zones", async () => {
-  expect((await setup("orchard", "eu/a=x", "eu/b=y", "eu/fd00::3=z", ...machinesIn("us"))).code).toBe(0);
+  expect(
+    (await setup("orchard", "--policy", "merge", "eu/a=x", "eu/b=y", "eu/fd00::3=z", ...machinesIn("us")))
+      .code,
+  ).toBe(0);
   const self = { member: "a", source: "test" };
   const { topology } = await parseConfigText({ source: "", text: read("kvorum.yaml"), baseDir: dir, self });
   expect(topology.members.map(({ region }) => region).join()).toBe("eu,eu,eu,us,us,us");
@@ -76,7 +84,14 @@ test("regions appear in the configuration, and only some of them may have zones"
 test("regions are added one at a time, and each member that joins can find the cluster through any region", async () => {
   await setup("orchard", ...machinesIn("region-1", 16));
   await setup("orchard", "early");
-  const { text } = await setup("orchard", "region-1/late", ...machinesIn("us"), ...machinesIn("au"));
+  const { text } = await setup(
+    "orchard",
+    "--policy",
+    "merge",
+    "region-1/late",
+    ...machinesIn("us"),
+    ...machinesIn("au"),
+  );
   expect(text.match(/(?<=ssh root@)\S+|(?<=region )add .*(?= --config)/g)?.join(", ")).toBe(
     "add au, au-1, au-2, au-3, add au --wait, add us, us-1, us-2, us-3, add us --wait, late",
   );
@@ -89,6 +104,12 @@ test.each([
   [["orchard"], "for a new cluster: kvorum setup orchard db-1"],
   [["orchard", "db-1", "--renew"], "run this from the directory of the original setup"],
   [["orchard", "db-1", "--policy", "crdt"], "merge"],
+  [["orchard", ...TWO_REGIONS], "--policy strong  one value everywhere"],
+  [["orchard", ...TWO_REGIONS, "--policy", "siblings"], "--policy merge   local speed"],
+  [["orchard", ...machinesIn("eu"), "--witness", "tie"], "needs two other regions"],
+  [["orchard", ...TWO_REGIONS, "--witness", "eu/tie"], "cannot share the region eu"],
+  [["orchard", "db-1", "--extra-name", "lb:7401"], "without a port"],
+  [["orchard", "db-1", "--backup-to", "/a;b"], "s3://BUCKET/PREFIX"],
   [["..", "db-1"], "is not a valid name for a cluster"],
   [["orchard", "root@db-1"], "without user or port"],
   [["orchard", "db-1:7401"], "without user or port"],
@@ -120,7 +141,7 @@ test("a later run keeps all files, and never creates a second CA or password", a
   expect((await setup("orchard", "a=south")).text).toContain("cannot move to south");
   expect((await setup("orchard", "c")).text).toContain("c=ZONE");
   expect((await setup("grove", "c=west")).text).toContain("belongs to cluster orchard");
-  for (const name of ["password", "certs/ca.pem", "certs/ca.key"]) {
+  for (const name of ["password", "certs/ca.pem", "certs/ca.key", "backup/backup.key"]) {
     renameSync(join(dir, name), join(dir, "away"));
     expect((await setup("orchard", "c=west")).text).toContain(`${name} is missing`);
     expect((await setup("orchard")).code).toBe(name === "certs/ca.key" ? 0 : 4);
@@ -129,7 +150,8 @@ test("a later run keeps all files, and never creates a second CA or password", a
   expect(files()).toEqual(before);
 
   expect((await setup("orchard", "a", "c=west")).text).toContain("c will join orchard");
-  expect(files()).toMatchObject(before);
+  const kept = Object.entries(before).filter(([name]) => !/setup.json|install.sh/.test(name));
+  expect(files()).toMatchObject(Object.fromEntries(kept));
   expect(read("join-c.yaml")).toContain('join: ["a:7401","b:7401"]');
 });
 
@@ -141,7 +163,102 @@ test("an added machine requires client certificates like the others, and gets a 
   );
   await setup("orchard", "db-2");
   expect(read("db-2.sh")).toContain("clientCertificates: require");
+  expect(read("backup/install.sh")).toContain(read("certs/user-backup.key"));
+  expect(read("prometheus/scrape.yaml")).toContain("user-monitor.key");
   const first = read("certs/db-2.pem");
   await setup("orchard", "db-2");
   expect(read("db-2.sh")).not.toContain(first);
+});
+
+test.each(["merge", "strong"])(
+  "with %s in database 0, database 1 has the other policy, and a witness stores only the strong one",
+  async (policy) => {
+    await setup("orchard", "--policy", policy, ...TWO_REGIONS, "--witness", "at/tie");
+    const parse = (member: string, process: number) =>
+      parseConfigText({
+        source: "",
+        text: read("kvorum.yaml"),
+        baseDir: dir,
+        self: { member, source: "test" },
+        process,
+      });
+    const [{ topology }, third] = [await parse("eu-1", 1), await parse("tie", 3)];
+    expect(topology.namespaces).toMatchObject([{ name: "default", policy }, { database: 1 }]);
+    expect(
+      Object.fromEntries(topology.namespaces.map((each) => [each.policy, each.regions ?? "all"])),
+    ).toEqual({ merge: [2, 3], strong: "all" });
+    expect(third).toMatchObject({
+      self: 9,
+      join: [],
+      listen: { peer: { port: 7603 } },
+      topology: { digest: topology.digest },
+    });
+  },
+);
+
+test("a directory of 1.0.0-beta.2 gains regions only with a policy, and keeps its initial configuration and its sizes", async () => {
+  await setup("orchard", "a", "b", "c");
+  for (const name of ["setup.json", "backup", "prometheus"]) rmSync(join(dir, name), { recursive: true });
+  const initial = read("kvorum.yaml").replaceAll(/^ *#.*\n/gm, "");
+  writeFileSync(join(dir, "kvorum.yaml"), initial);
+  expect((await setup("orchard", ...machinesIn("us"))).code).toBe(2);
+  const { text } = await setup("orchard", "--policy", "strong", ...machinesIn("us"), "--witness", "tie");
+  expect(text.match(/(?<=kvorum namespace ).*(?= --config)/g)).toEqual([
+    "set default --policy strong",
+    "create sessions --policy merge --database 1",
+    "regions sessions region-1,us",
+  ]);
+  expect(read("kvorum.yaml")).toBe(initial);
+  expect([sizesOf("a", 16, 8192), sizesOf("us-1", 16, 8192)]).toEqual(["", ""]);
+});
+
+/** Runs the sizing step of an installer on a machine that can give `mib` MiB to its member. Returns `memoryBytes` and `processes`. */
+function sizesOf(name: string, cores: number, mib: number): string {
+  const [sized, call] = [/^sized\(\)[^]*?^}/m, /config=\$\(sized [^]*?'\)$/m].map(
+    (part) => part.exec(read(`${name}.sh`))?.[0],
+  );
+  const script = `nproc() { echo ${cores}; }; node() { echo ${mib}; }; ${sized}; ${call}; echo "$config"`;
+  return (
+    execFileSync("sh", ["-ec", script], { encoding: "utf8" })
+      .match(/(?<=^ *(memoryBytes|processes): )\d+/gm)
+      ?.join(" ") ?? ""
+  );
+}
+
+test("an installer sizes its member for the machine, except for the settings that the operator has chosen", async () => {
+  const GIB = 2 ** 30;
+  await setup("orchard", "a", "b");
+  expect(sizesOf("b", 1, 256)).toBe(`${GIB / 2} 1`);
+  expect(sizesOf("b", 8, 12_288)).toBe(`${12 * GIB} 4`);
+  expect(sizesOf("b", 16, 3072)).toBe(`${3 * GIB} 3`);
+  expect(sizesOf("b", 128, 786_432)).toBe(`${128 * GIB} 8`);
+  const edited = read("kvorum.yaml").replace('host: "a"', 'host: "a"\n    processes: 3');
+  writeFileSync(join(dir, "kvorum.yaml"), `${edited}memoryBytes: ${2 * GIB}\n`);
+  await setup("orchard");
+  expect([sizesOf("a", 16, 12_288), sizesOf("b", 16, 12_288)]).toEqual([`3 ${2 * GIB}`, `3 2 ${2 * GIB}`]);
+});
+
+test("extra names reach existing, renewed and later certificates, whichever command adds them", async () => {
+  const namesIn = (name: string) => new X509Certificate(read(`certs/${name}.pem`)).subjectAltName;
+  await setup("orchard", "a");
+  await setup("orchard", "--extra-name", "DB.example.com");
+  expect(namesIn("a")).toContain("DNS:db.example.com");
+  const create = [
+    "certs",
+    "create",
+    "--config",
+    join(dir, "kvorum.yaml"),
+    "--extra-name",
+    "*.lb.test",
+    "--extra-name",
+    "10.0.0.9",
+  ];
+  const quiet = pipe({ out: () => undefined, err: () => undefined });
+  await run(create, quiet);
+  const before = files();
+  await run(create, quiet);
+  expect(files()).toEqual(before);
+  await setup("orchard", "b", "--renew");
+  for (const name of ["a", "b"])
+    expect(namesIn(name)).toContain("DNS:db.example.com, DNS:*.lb.test, IP Address:10.0.0.9");
 });

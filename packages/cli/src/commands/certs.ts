@@ -1,7 +1,8 @@
 /** `kvorum certs create`: creates a certificate authority and certificates, for clusters that have no CA of their own. */
-import type { Command } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
 import { ConfigError, certificateNeeds } from "@kvorum/server";
 import { existsSync } from "node:fs";
+import { isIP } from "node:net";
 import { join, resolve } from "node:path";
 import { EXIT, Failure, systemCodeOf, usage, errorMessageOf } from "../shell/failure.ts";
 import { wholeNumber } from "../shell/options.ts";
@@ -11,6 +12,7 @@ interface CreateOptions {
   readonly config: string;
   readonly dir?: string;
   readonly user: readonly string[];
+  readonly extraName?: readonly string[];
   readonly days: number;
   readonly renew?: boolean;
   readonly newAuthority?: boolean;
@@ -21,7 +23,22 @@ export const CERTIFICATE_DAYS = 365;
 const DAYS_MAX = 3_650;
 const WHERE_THE_KEY_IS =
   "run this on the machine that has ca.key, with --dir set to the directory that contains ca.key";
+const HOST_NAME = /^(\*\.)?[\w-]{1,63}(\.[\w-]{1,63})*$/;
 const USER_NAME = /^[A-Za-z0-9._:@+-]{1,64}$/;
+
+/** The option `--extra-name`, whose value is a list of lowercase names. */
+export function extraNameOption(): Option {
+  return new Option(
+    "--extra-name <name>",
+    "add a host name or IP address, such as a load balancer's, to the members' certificates (repeatable; kept at renewals)",
+  ).argParser((text, before: readonly string[] | undefined) => {
+    const names = text.toLowerCase().split(",");
+    if (names.every((name) => isIP(name) !== 0 || HOST_NAME.test(name))) return [...(before ?? []), ...names];
+    throw new InvalidArgumentError(
+      "Expected a host name or an IP address without a port, such as db.example.com.",
+    );
+  });
+}
 
 export function addCerts(program: Command, terminal: Terminal): void {
   const certs = program.command("certs").description("manage TLS certificates");
@@ -29,7 +46,7 @@ export function addCerts(program: Command, terminal: Terminal): void {
     .command("create")
     .summary("create a CA and certificates for members and users")
     .description(
-      "Create a certificate for each member in a configuration file, and a certificate authority (CA) if none exists. Existing files are not overwritten.",
+      "Create a certificate for each member in a configuration file, and a certificate authority (CA) if none exists. Existing certificates are kept, unless they lack an extra name.",
     )
     .option("--config <file>", "configuration file that lists the members", "kvorum.yaml")
     .option(
@@ -37,6 +54,7 @@ export function addCerts(program: Command, terminal: Terminal): void {
       "output directory (default: tls.dir from the configuration, or certs/ next to the configuration file)",
     )
     .option("--user <name>", "also create a client certificate for this user (repeatable)", gather, [])
+    .addOption(extraNameOption())
     .option(
       "--days <days>",
       "validity period of the certificates",
@@ -64,7 +82,7 @@ export function addCerts(program: Command, terminal: Terminal): void {
 }
 
 async function create(options: CreateOptions): Promise<{ dir: string; made: string[] }> {
-  const { config, user, days, renew = false, newAuthority = false } = options;
+  const { config, user, days, extraName: extraNames = [], renew = false, newAuthority = false } = options;
   for (const name of user)
     if (!USER_NAME.test(name))
       throw usage(
@@ -85,7 +103,7 @@ async function create(options: CreateOptions): Promise<{ dir: string; made: stri
     ];
     return {
       dir,
-      made: await makeCertificateFiles({ dir, cluster, certificates, days, renew, newAuthority }),
+      made: await makeCertificateFiles({ dir, cluster, certificates, extraNames, days, renew, newAuthority }),
     };
   } catch (error) {
     if (error instanceof ConfigError) throw new Failure(EXIT.usage, "CONFIG", error.message);

@@ -1,123 +1,105 @@
 /** `kvorum setup`: generates the files of a cluster with TLS and a password, and an installer for each of its machines. */
-import { join } from "node:path";
 import { CONFLICT_POLICIES, type ConflictPolicy } from "@kvorum/core/terms";
-import { RELEASE } from "@kvorum/server";
-import { type Command, Option } from "commander";
-import type { SetUpMember } from "../setup/cluster-files.ts";
-import { checkName, machineOf } from "../setup/machines.ts";
+import { type Command, InvalidArgumentError, Option } from "commander";
+import { POLICY_SUMMARIES } from "../dev/databases.ts";
+import { checkName, type Machine, machineOf } from "../setup/machines.ts";
+import { nextSteps } from "../setup/next-steps.ts";
+import { DEFAULT_ARCHIVE } from "../setup/state.ts";
 import { EXIT, Failure, systemCodeOf, withConfigErrors, errorMessageOf } from "../shell/failure.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
-import { CERTIFICATE_DAYS } from "./certs.ts";
+import { CERTIFICATE_DAYS, extraNameOption } from "./certs.ts";
 
 interface SetupOptions {
   readonly dir?: string;
   readonly policy?: ConflictPolicy;
+  readonly witness?: Machine;
+  readonly extraName?: readonly string[];
+  readonly backupTo?: string;
   readonly renew?: true;
   readonly json?: true;
 }
+
+const AFTER_HELP = `
+  kvorum setup orchard db-1 db-2 db-3    create a new cluster
+  kvorum setup orchard db-4              add a machine to the cluster
+  kvorum setup orchard                   regenerate the installers after a configuration change
+
+  kvorum setup orchard --policy merge eu/eu-1 eu/eu-2 eu/eu-3 us/us-1 us/us-2 us/us-3 --witness tie
+                                         create two regions and a witness; see docs/deploying-regions.md
+
+With several regions, choose the policy of database 0. Database 1 gets the other one.
+  merge   ${POLICY_SUMMARIES.merge}
+  strong  ${POLICY_SUMMARIES.strong}
+
+Run this on your workstation, not on a member: the output directory contains the CA's private key. The command
+changes no machine, and preserves an existing CA, password, and configuration. See docs/production.md.`;
 
 export function addSetup(program: Command, terminal: Terminal): void {
   program
     .command("setup")
     .summary("generate installers for a secure cluster")
     .description(
-      "Generate a cluster's configuration, TLS certificates, and password, along with a script for each machine that installs its member as a systemd service.",
+      "Generate a cluster's configuration, TLS certificates, and password, along with a script for each machine that installs its member as a systemd service. Also generates an installer for the backup, and a scrape job for Prometheus.",
     )
     .argument("<cluster>", "cluster name")
     .argument("[machines...]", "host names or IP addresses, each in the form [REGION/]ADDRESS[=ZONE]")
     .option("--dir <dir>", "output directory (default: the cluster name)")
     .addOption(
-      new Option("--policy <policy>", "conflict policy of the default namespace (default: siblings)").choices(
-        CONFLICT_POLICIES,
-      ),
+      new Option(
+        "--policy <policy>",
+        "policy of database 0: merge or strong with several regions (default with one region: siblings)",
+      ).choices(CONFLICT_POLICIES),
+    )
+    .option(
+      "--witness <machine>",
+      "a machine at a third site that breaks ties between two regions",
+      witnessOf,
+    )
+    .addOption(extraNameOption())
+    .option(
+      "--backup-to <archive>",
+      `s3://BUCKET/PREFIX, or a directory on the backup machine (default: ${DEFAULT_ARCHIVE})`,
+      archiveOf,
     )
     .option("--renew", "also reissue all certificates")
     .option("--json", "print JSON")
-    .addHelpText(
-      "after",
-      [
-        "",
-        "  kvorum setup orchard db-1 db-2 db-3    create a new cluster",
-        "  kvorum setup orchard db-4              add a machine to the cluster",
-        "  kvorum setup orchard                   regenerate the installers after a configuration change",
-        "",
-        "  kvorum setup orchard us/us-1 us/us-2 us/us-3    add a region; see docs/deploying-regions.md",
-        "",
-        "The policy cannot be changed later. Choose 'merge' if you may add regions and need counters, hashes, and scripts",
-        "to keep working in an isolated region. Locks then apply only within each region. See docs/active-active.md.",
-        "",
-        "Run this on your workstation, not on a member: the output directory contains the CA's private key. The command",
-        "does not contact any machine, and preserves an existing CA, password, and configuration. See docs/production.md.",
-      ].join("\n"),
-    )
+    .addHelpText("after", AFTER_HELP)
     .action(async (cluster: string, words: readonly string[], options: SetupOptions) => {
       checkName("a cluster", cluster);
-      const { dir = cluster, renew = false, policy = null } = options;
+      const { dir = cluster, renew = false, policy = null, witness, extraName = [] } = options;
       const filesOptions = {
         cluster,
         dir,
-        machines: words.map(machineOf),
+        machines: [...words.map(machineOf), ...(witness === undefined ? [] : [witness])],
         days: CERTIFICATE_DAYS,
         renew,
         policy,
+        extraNames: extraName,
+        archive: options.backupTo,
       };
       // Import lazily: the certificate library is slow to load.
       const { setUp } = await import("../setup/cluster-files.ts");
-      const members = await withConfigErrors(() => setUp(filesOptions)).catch((error: unknown) => {
+      const result = await withConfigErrors(() => setUp(filesOptions)).catch((error: unknown) => {
         if (error instanceof Failure || systemCodeOf(error) === "") throw error;
         const next = `check that no files are missing from ${dir} and that the current user can read and write it`;
         throw new Failure(EXIT.refused, "FILES", errorMessageOf(error), next);
       });
-      if (options.json === true) printJson(terminal, { cluster, dir, members });
-      else
-        terminal.out(
-          `${renew ? "All certificates were renewed.\n" : ""}${nextSteps(cluster, dir, members).join("\n")}\n`,
-        );
+      const { members, removed } = result;
+      if (options.json === true) printJson(terminal, { cluster, dir, members, removed });
+      else terminal.out(`${nextSteps(filesOptions, result).join("\n")}\n`);
     });
 }
 
-function nextSteps(cluster: string, dir: string, members: readonly SetUpMember[]): string[] {
-  const added = members.filter(({ isNew }) => isNew);
-  if (added.length === 0)
-    return ["No machines were added. To update the files on the existing machines:", ...members.map(install)];
-  const names = added.map(({ name }) => name).join(", ");
-  const config = `--config ${join(dir, "kvorum.yaml")}`;
-  if (added.some(({ joins }) => joins))
-    return [
-      `${names} will join ${cluster}, which must be running:`,
-      ...added.map(copy),
-      ...joinSteps(members, config),
-    ];
-  return [
-    `Created the files for the new cluster ${cluster} in ${dir}. Keep this directory safe: it contains secrets.`,
-    ...(added.length < 3
-      ? ["With fewer than three machines, the cluster becomes unavailable when one of them fails."]
-      : []),
-    `To install ${names} and initialize the cluster:`,
-    ...added.map(copy),
-    ...added.map(install),
-    `  kvorum init ${config}`,
-  ];
+function witnessOf(word: string, before: Machine | undefined): Machine {
+  if (before !== undefined) throw new InvalidArgumentError("A witness is a single machine.");
+  const machine = machineOf(word);
+  return { ...machine, region: machine.region ?? "witness", isWitness: true };
 }
 
-/** New regions come first and one at a time, because a region cannot be added while another one joins or partitions move. */
-function joinSteps(members: readonly SetUpMember[], config: string): string[] {
-  const old = new Set(members.filter(({ isNew }) => !isNew).map(({ region }) => region));
-  const regions = new Set(members.map(({ region }) => region).filter((region) => !old.has(region)));
-  return [
-    ...[...regions].flatMap((name) => [
-      `  kvorum region add ${name} ${config}`,
-      ...members.filter(({ region }) => region === name).map(install),
-      `  kvorum region add ${name} --wait ${config}`,
-    ]),
-    ...members.filter(({ isNew, region }) => isNew && old.has(region)).map(install),
-  ];
-}
-
-function copy({ address }: SetUpMember): string {
-  return `  scp kvorum-${RELEASE}.tgz root@${address.includes(":") ? `[${address}]` : address}:`;
-}
-
-function install({ address, installer }: SetUpMember): string {
-  return `  ssh root@${address} sh < ${installer}`;
+/** The location appears unquoted in a shell script and a systemd unit, whose sandbox hides temporary and home directories. */
+function archiveOf(text: string): string {
+  if (/^(s3:\/)?\/\w[\w./=+-]*$/.test(text) && !/^\/(tmp|var\/tmp|home|root)(\/|$)/.test(text)) return text;
+  throw new InvalidArgumentError(
+    "Expected s3://BUCKET/PREFIX, or an absolute path outside temporary and home directories, without spaces or quotes.",
+  );
 }

@@ -183,7 +183,7 @@ async function updateInstallers(dir: string): Promise<string[]> {
   const { setUp } = await import("../setup/cluster-files.ts");
   return withConfigErrors(async () => {
     const { cluster } = await certificateNeeds(config);
-    const members = await setUp({
+    const { members } = await setUp({
       cluster,
       dir,
       machines: [],

@@ -5,18 +5,41 @@
  *     join-NAME.yaml    a member that joins later
  *     password, certs/  the initial password; the CA and all certificates
  *     NAME.sh           the installer of a member, regenerated from the files above at each run
+ *     backup/           the installer of the backup, with its password and key
+ *     prometheus/       the scrape job, with its password
+ *     setup.json        see `state.ts`
  */
-import { randomBytes } from "node:crypto";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { addressText, type ConflictPolicy } from "@kvorum/core";
+import { addressText, type ConflictPolicy, regionsWith } from "@kvorum/core";
 import { certificateNeeds, parseConfigText } from "@kvorum/server";
 import { makeCertificateFiles } from "@kvorum/server/certificate-files";
 import { makeDirectoryDurably } from "@kvorum/server/durable-files";
 import { writeAtomically } from "../dev/dev-directory.ts";
 import { EXIT, Failure, usage } from "../shell/failure.ts";
+import {
+  checkPolicy,
+  checkRegions,
+  checkZones,
+  countRegions,
+  newAmong,
+  newRegions,
+  regionOf,
+  type KnownMachine,
+} from "./checks.ts";
 import { installerText } from "./installer.ts";
-import { configText, joinLine, type Machine, serverOf } from "./machines.ts";
+import {
+  configText,
+  joinLine,
+  type Machine,
+  MEMORY_LINE,
+  PROCESSES_LINE,
+  serverOf,
+  withOwnSizing,
+} from "./machines.ts";
+import { askCluster, type ClusterView, hasRemoved } from "./running-cluster.ts";
+import { makePassword, SERVICE_USERS, writeServices } from "./services.ts";
+import { readState, type SetupState, writeState } from "./state.ts";
 
 export interface ClusterFilesOptions {
   readonly cluster: string;
@@ -26,26 +49,35 @@ export interface ClusterFilesOptions {
   readonly renew: boolean;
   /** The policy of the namespace `default`, or null if none was asked for. */
   readonly policy: ConflictPolicy | null;
+  readonly extraNames?: readonly string[];
+  /** A new location for the backup archive. */
+  readonly archive?: string | undefined;
+}
+
+export interface SetUpCluster {
+  readonly members: readonly SetUpMember[];
+  /** The names of the machines that were left out, because the cluster has removed them. */
+  readonly removed: readonly string[];
+  /** Whether the running cluster has answered. If not, `removed` is from earlier runs, and `namespaces` has the initial ones. */
+  readonly isCurrent: boolean;
+  readonly namespaces: ClusterView["namespaces"];
 }
 
 export interface SetUpMember {
   readonly name: string;
   readonly address: string;
   readonly region: string;
+  readonly isWitness: boolean;
   readonly installer: string;
   readonly joins: boolean;
   /** Whether this run has added the member. */
   readonly isNew: boolean;
 }
 
-interface Listed {
-  readonly name: string;
-  readonly zone: string;
-  readonly region: string;
+interface Listed extends KnownMachine {
   readonly resp: { readonly host: string; readonly port: number };
-  readonly httpPort: number;
+  readonly http: Listed["resp"];
   readonly clientCertificates: string;
-  readonly hosts: readonly string[];
   readonly joins: boolean;
   /** The name of the configuration file that lists the member. */
   readonly file: string;
@@ -55,15 +87,12 @@ interface Listed {
 
 const INITIAL_CONFIG = "kvorum.yaml";
 const JOINER = /^join-.+\.yaml$/;
-const DEFAULT_ZONE = "zone-1";
-const DEFAULT_REGION = "region-1";
-/** Each region has all replicas of a key, on different machines. */
-const REGION_MACHINES_MIN = 3;
+const ASKED_PER_REGION = 3;
 /** The member for which a new configuration is checked. */
 const FIRST = { member: "1", source: "kvorum setup" };
 
 /** Adds the machines that the directory lacks, and writes every member's installer. Rejects with `Failure` or `ConfigError`. */
-export async function setUp(options: ClusterFilesOptions): Promise<SetUpMember[]> {
+export async function setUp(options: ClusterFilesOptions): Promise<SetUpCluster> {
   const { cluster, dir, machines } = options;
   const exists = existsSync(join(dir, INITIAL_CONFIG));
   if (exists) requireSecrets(dir);
@@ -72,8 +101,15 @@ export async function setUp(options: ClusterFilesOptions): Promise<SetUpMember[]
       `${join(dir, INITIAL_CONFIG)} does not exist`,
       `run this from the directory of the original setup; or, for a new cluster: kvorum setup ${cluster} db-1 db-2 db-3`,
     );
-  const known = exists ? await listedIn(options) : [];
+  const state = readState(dir);
+  const listed = exists ? await listedIn(options) : [];
+  const asked = regionsOf(listed.filter(({ name }) => !state.removed.includes(name))).flatMap(({ resp }) =>
+    resp.slice(-ASKED_PER_REGION),
+  );
+  const view = exists ? await askCluster(join(dir, INITIAL_CONFIG), asked) : null;
+  const known = listed.filter((member) => !isRemoved(member, state, view));
   const added = newAmong(machines, known);
+  const namespaces = view?.namespaces ?? (exists ? await initialNamespaces(dir) : []);
   checkRegions(added, known);
   checkZones(added, known);
   const files = exists
@@ -81,29 +117,100 @@ export async function setUp(options: ClusterFilesOptions): Promise<SetUpMember[]
     : [{ name: INITIAL_CONFIG, text: configText(cluster, added, [], options.policy) }];
   for (const { name, text } of files)
     await parseConfigText({ source: name, text, baseDir: dir, self: FIRST });
+  const becomesRegional = countRegions(known) < 2 && countRegions([...known, ...added]) > 1;
+  checkPolicy(options, namespaces.find(({ name }) => name === "default")?.policy, becomesRegional);
 
   makeDirectoryDurably(dir);
-  await certify(options, [...known, ...added.map(({ name, address }) => ({ name, hosts: [address] }))]);
+  const all = [...known, ...added.map(({ name, address }) => ({ name, hosts: [address] }))];
+  const needsCertificates = listed[0]?.clientCertificates === "require";
+  await certify(options, all, needsCertificates ? SERVICE_USERS : []);
   // Naming a machine again invites it again: its certificate was revoked if it has been removed since.
-  const invited = known.filter(({ name, joins }) => joins && machines.some((each) => each.name === name));
-  if (invited.length > 0) await certify({ ...options, renew: true }, invited);
-  if (!existsSync(join(dir, "password")))
-    writeAtomically(join(dir, "password"), `${randomBytes(16).toString("hex")}\n`);
+  const invited = listed.filter(
+    (member) => (member.joins || !known.includes(member)) && isAmong(machines, member),
+  );
+  if (invited.length > 0) await certify({ ...options, renew: true }, invited, []);
+  makePassword(join(dir, "password"));
   // Write configurations last, so that an interrupted run can be repeated.
   for (const { name, text } of files) writeAtomically(join(dir, name), text);
 
-  return (await listedIn(options)).map((member) => ({
-    name: member.name,
-    address: member.resp.host,
-    region: member.region,
-    installer: writeInstaller(options, member),
-    joins: member.joins,
-    isNew: added.some(({ name }) => name === member.name),
+  const current = (await listedIn(options)).filter((member) => isAmong(all, member));
+  const removed = listed.filter((member) => !isAmong(all, member)).map(({ name }) => name);
+  const { archive = state.archive } = options;
+  const regions = regionsOf(current);
+  writeState(dir, {
+    servers: regions.flatMap(({ resp }) => resp),
+    removed,
+    invited: [
+      ...state.invited.filter((each) => !isAmong(invited, each)),
+      ...invited.map(({ name }) => ({ name, atMs: Date.now() })),
+    ],
+    archive,
+  });
+  for (const name of removed) rmSync(join(dir, `${name}.sh`), { force: true });
+  await writeServices({ cluster, dir, archive, regions, needsCertificates });
+  const members = current.map((member) => {
+    const { name, region, joins, isWitness, resp } = member;
+    const installer = writeInstaller(options, member);
+    return { name, address: resp.host, region, isWitness, installer, joins, isNew: isAmong(added, member) };
+  });
+  return { members, removed, isCurrent: view !== null, namespaces };
+}
+
+function isAmong(list: readonly { readonly name: string }[], { name }: { readonly name: string }): boolean {
+  return list.some((each) => each.name === name);
+}
+
+/** A machine that joins may just not be installed yet, so its absence from the cluster proves nothing. */
+function isRemoved(
+  { name, joins }: Listed,
+  { removed, invited }: SetupState,
+  view: ClusterView | null,
+): boolean {
+  if (removed.includes(name)) return true;
+  if (view === null) return false;
+  return joins
+    ? hasRemoved(view, name, invited.find((each) => each.name === name)?.atMs ?? 0)
+    : !view.machines.includes(name);
+}
+
+/** The regions that serve clients, with the addresses of their machines. */
+function regionsOf(members: readonly Listed[]): { name: string; resp: string[]; http: string[] }[] {
+  return [...new Set(members.filter(({ isWitness }) => !isWitness).map(regionOf))].map((name) => {
+    const local = members.filter(({ region }) => region === name);
+    return {
+      name,
+      resp: local.map(({ resp }) => addressText(resp)),
+      http: local.map(({ http }) => addressText(http)),
+    };
+  });
+}
+
+async function initialNamespaces(dir: string): Promise<ClusterView["namespaces"]> {
+  const source = join(dir, INITIAL_CONFIG);
+  const { topology } = await parseConfigText({
+    source,
+    text: readFileSync(source, "utf8"),
+    baseDir: dir,
+    self: FIRST,
+  });
+  return topology.namespaces.map((info) => ({
+    name: info.name,
+    policy: info.policy,
+    database: info.database ?? null,
+    regions: info.regions === undefined ? null : [...regionsWith(topology, info)],
   }));
 }
 
-/** Refuses to create a second CA or password, which the running members would reject. */
+/** Refuses to create a second CA or password, which the running members would reject, or a second key for the archive. */
 function requireSecrets(dir: string): void {
+  const key = join(dir, "backup", "backup.key");
+  if (existsSync(join(dir, "backup", "install.sh")) && !existsSync(key))
+    throw new Failure(
+      EXIT.refused,
+      "FILES",
+      `${key} is missing, and a new key could not read the archive; nothing was changed`,
+      "copy /etc/kvorum-backup/backup.key from the backup machine to that path",
+    );
   for (const name of ["password", join("certs", "ca.pem")])
     if (!existsSync(join(dir, name)))
       throw new Failure(
@@ -115,7 +222,7 @@ function requireSecrets(dir: string): void {
 }
 
 /** The members of all configurations in the directory, initial members first. Throws if the files contradict the options. */
-async function listedIn({ cluster, dir, policy }: ClusterFilesOptions): Promise<Listed[]> {
+async function listedIn({ cluster, dir }: ClusterFilesOptions): Promise<Listed[]> {
   const listed: Listed[] = [];
   const joiners = readdirSync(dir).filter((name) => JOINER.test(name));
   for (const file of [INITIAL_CONFIG, ...joiners.toSorted()]) {
@@ -127,15 +234,9 @@ async function listedIn({ cluster, dir, policy }: ClusterFilesOptions): Promise<
         "specify a different --dir",
       );
     const text = readFileSync(source, "utf8").trimEnd();
-    for (const { name, hosts } of needs.members) {
+    for (const { name, hosts, witness } of needs.members) {
       const config = `${text}\n# Installed by ${name}.sh. Make changes in ${file}, where kvorum setup ran.\nself: "${name}"\n`;
       const { topology, self, tls } = await parseConfigText({ source, text: config, baseDir: resolve(dir) });
-      const fixed = topology.namespaces.find((each) => each.name === "default")?.policy;
-      if (file === INITIAL_CONFIG && policy !== null && policy !== fixed)
-        throw usage(
-          `the default namespace has the policy ${fixed}, which cannot be changed; nothing was changed`,
-          `run kvorum namespace create NAME --policy ${policy}; or, if nothing is installed yet, delete ${dir} and start over`,
-        );
       for (const { zone, region, resp, http } of topology.members.filter(({ id }) => id === self))
         listed.push({
           name,
@@ -143,70 +244,17 @@ async function listedIn({ cluster, dir, policy }: ClusterFilesOptions): Promise<
           region,
           file,
           resp,
-          httpPort: http.port,
+          http,
+          isWitness: witness,
           clientCertificates: tls?.clientCertificates ?? "none",
           hosts,
           joins: needs.joins,
-          config,
+          config: withOwnSizing(config, name),
         });
     }
   }
-  return listed;
-}
-
-/** The machines that are not members yet. Throws if the machines contradict each other or the members. */
-function newAmong(machines: readonly Machine[], known: readonly Listed[]): Machine[] {
-  const added: Machine[] = [];
-  for (const machine of machines) {
-    const { name, address, zone, region } = machine;
-    if (added.some((each) => each.name === name)) throw usage(`${address} is listed twice`);
-    const member = known.find((each) => each.name === name || each.hosts.includes(address));
-    if (member === undefined) added.push(machine);
-    else if (region !== null && region !== member.region)
-      throw usage(`${member.name} is in the region ${member.region}, and cannot move to ${region}`);
-    else if (zone !== null && zone !== member.zone)
-      throw usage(`${member.name} is in the zone ${member.zone}, and cannot move to ${zone}`);
-  }
-  return added;
-}
-
-function regionOf({ region }: Machine | Listed): string {
-  return region ?? DEFAULT_REGION;
-}
-
-/** Throws if the region of a machine is unclear, or if a new region is too small, as one with a mistyped name is. */
-function checkRegions(added: readonly Machine[], known: readonly Listed[]): void {
-  const regions = new Set([...known, ...added].flatMap(({ region }) => region ?? []));
-  const bare = added.find(({ region }) => region === null);
-  if (bare !== undefined && [...regions].some((region) => region !== DEFAULT_REGION))
-    throw usage(
-      `${bare.address} needs a region because other machines have one`,
-      `use REGION/${bare.address}; the other machines are in ${[...regions].join(", ")}`,
-    );
-  if (regions.size < 2) return;
-  for (const region of newRegions(added, known)) {
-    const count = added.filter((each) => each.region === region).length;
-    if (count < REGION_MACHINES_MIN)
-      throw usage(
-        `the new region ${region} needs at least ${REGION_MACHINES_MIN} machines, but has ${count}`,
-        "check the region's spelling, and list all its machines in one command",
-      );
-  }
-}
-
-function newRegions(added: readonly Machine[], known: readonly Listed[]): string[] {
-  return [...new Set(added.map(regionOf))].filter((region) => !known.some((each) => each.region === region));
-}
-
-/** Throws if a machine lacks a zone in a region with zones. It would form a zone of its own, and get a replica of far too many keys. */
-function checkZones(added: readonly Machine[], known: readonly Listed[]): void {
-  const zoned = [...known, ...added]
-    .filter(({ zone }) => zone !== null && zone !== DEFAULT_ZONE)
-    .map(regionOf);
-  const bare = added.find((each) => each.zone === null && zoned.includes(regionOf(each)));
-  if (bare === undefined) return;
-  const word = bare.region === null ? bare.address : `${bare.region}/${bare.address}`;
-  throw usage(`${bare.address} needs a zone because other machines have one`, `use ${word}=ZONE`);
+  // An initial member that was removed and added again is in two files, of which the later one counts.
+  return [...new Map(listed.map((member) => [member.name, member])).values()];
 }
 
 /**
@@ -234,6 +282,9 @@ function joinFiles(
   const { clientCertificates = "none" } = known[0] ?? {};
   const tls =
     clientCertificates === "none" ? "tls: {}" : `tls: { clientCertificates: ${clientCertificates} }`;
+  // Machines of 1.0.0-beta.2 run one process. A new machine with several would get far more data, and need more open ports.
+  const initial = readFileSync(join(dir, INITIAL_CONFIG), "utf8");
+  const unused = [MEMORY_LINE, PROCESSES_LINE].filter((line) => !initial.includes(line));
   const earlier = newRegions(added, known).length === 0 ? [] : known.filter(({ joins }) => joins);
   return [
     ...earlier.map(({ name, file }) => ({
@@ -242,7 +293,11 @@ function joinFiles(
     })),
     ...added.map((each) => ({
       name: `join-${each.name}.yaml`,
-      text: configText(cluster, [each], serversFor(each.name)).replace("tls: {}", tls),
+      text: configText(cluster, [each], serversFor(each.name))
+        .replace("tls: {}", tls)
+        .split("\n")
+        .filter((line) => !unused.includes(line))
+        .join("\n"),
     })),
   ];
 }
@@ -251,10 +306,13 @@ function joinFiles(
 async function certify(
   options: ClusterFilesOptions,
   members: readonly Pick<Listed, "name" | "hosts">[],
+  users: readonly string[],
 ): Promise<void> {
-  const { cluster, days, renew } = options;
+  const { cluster, days, renew, extraNames = [] } = options;
   const dir = join(options.dir, "certs");
-  if (!renew && members.every(({ name }) => existsSync(join(dir, `${name}.pem`)))) return;
+  const stems = [...members.map(({ name }) => name), ...users.map((name) => `user-${name}`)];
+  if (!renew && extraNames.length === 0 && stems.every((stem) => existsSync(join(dir, `${stem}.pem`))))
+    return;
   if (existsSync(join(dir, "ca.pem")) && !existsSync(join(dir, "ca.key")))
     throw new Failure(
       EXIT.refused,
@@ -262,15 +320,18 @@ async function certify(
       `${join(dir, "ca.key")} is missing, so no certificate can be issued; nothing was changed`,
       "restore the file; if it is lost, replace the CA as described in docs/security.md",
     );
-  const certificates = members.map(({ name, hosts }) => ({ name, hosts, use: "member" as const }));
-  await makeCertificateFiles({ dir, cluster, certificates, days, renew, newAuthority: false });
+  const certificates = [
+    ...members.map(({ name, hosts }) => ({ name, hosts, use: "member" as const })),
+    ...users.map((name) => ({ name, hosts: [], use: "user" as const })),
+  ];
+  await makeCertificateFiles({ dir, cluster, certificates, extraNames, days, renew, newAuthority: false });
 }
 
-function writeInstaller({ cluster, dir }: ClusterFilesOptions, { name, config, httpPort }: Listed): string {
+function writeInstaller({ cluster, dir }: ClusterFilesOptions, { name, config, http }: Listed): string {
   const read = (...names: string[]): string => readFileSync(join(dir, ...names), "utf8");
   const [cert, key] = [read("certs", `${name}.pem`), read("certs", `${name}.key`)];
   const files = { cluster, name, config, password: read("password"), ca: read("certs", "ca.pem"), cert, key };
   const path = join(dir, `${name}.sh`);
-  writeAtomically(path, installerText({ ...files, httpPort }));
+  writeAtomically(path, installerText({ ...files, httpPort: http.port }));
   return path;
 }

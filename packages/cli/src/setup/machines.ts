@@ -2,6 +2,7 @@
 import { isIP, isIPv6 } from "node:net";
 import type { ConflictPolicy } from "@kvorum/core/terms";
 import { parseAddress } from "@kvorum/server";
+import { isRegionalPolicy, SECOND_DATABASE } from "../dev/databases.ts";
 import { usage } from "../shell/failure.ts";
 
 export interface Machine {
@@ -11,7 +12,13 @@ export interface Machine {
   readonly address: string;
   readonly zone: string | null;
   readonly region: string | null;
+  readonly isWitness: boolean;
 }
+
+/** The lines of a configuration that an installer replaces with values for its machine. */
+export const MEMORY_LINE =
+  "# memoryBytes: the installer chooses a value for each machine, unless you set one";
+export const PROCESSES_LINE = "    # processes: the installer chooses a value, unless you set one";
 
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 /** The maximum number of addresses in `join`. */
@@ -45,7 +52,7 @@ export function machineOf(word: string): Machine {
     );
   if (zone !== null) checkName("a zone", zone);
   if (region !== null) checkName("a region", region);
-  return { name, address, zone, region };
+  return { name, address, zone, region, isWitness: false };
 }
 
 /** The address at which the member of a new machine serves clients. */
@@ -65,7 +72,7 @@ export function configText(
   policy: ConflictPolicy | null = null,
 ): string {
   const quoted = JSON.stringify;
-  const members = machines.flatMap(({ name, address, zone, region }, index) => [
+  const members = machines.flatMap(({ name, address, zone, region, isWitness }, index) => [
     `  - id: ${index + 1}`,
     `    name: ${quoted(name)}`,
     `    host: ${quoted(name)}`,
@@ -74,7 +81,10 @@ export function configText(
     `    peer: ${quoted(at(address, 7601))}`,
     `    resp: ${quoted(at(address, 7401))}`,
     `    http: ${quoted(at(address, 7501))}`,
+    isWitness ? "    witness: true" : PROCESSES_LINE,
   ]);
+  const hasRegions = new Set(machines.map(({ region }) => region)).size > 1;
+  const second = hasRegions && isRegionalPolicy(policy) ? [SECOND_DATABASE[policy]] : [];
   const lines = [
     `cluster: ${quoted(cluster)}`,
     ...(join.length === 0 ? [] : [joinLine(join)]),
@@ -82,11 +92,24 @@ export function configText(
     "tls: {}",
     "passwordFile: password",
     'listen: { host: "::" } # all IPv4 and IPv6 addresses',
+    MEMORY_LINE,
     ...(policy === null ? [] : ["namespaces:", `  - { name: default, policy: ${policy} }`]),
+    ...second.map((each) => `  - { name: ${each.name}, policy: ${each.policy}, database: 1 }`),
     "members:",
     ...members,
   ];
   return `${lines.join("\n")}\n`;
+}
+
+/** Removes the sizing lines of other members, and those of the settings that the operator has chosen. */
+export function withOwnSizing(config: string, name: string): string {
+  const text = /^memoryBytes:/m.test(config) ? config.replace(`${MEMORY_LINE}\n`, "") : config;
+  const isSized = (entry: string): boolean =>
+    entry.includes(`name: "${name}"`) && !/^ +processes:/m.test(entry);
+  return text
+    .split(/^(?= *- id:)/m)
+    .map((entry) => (isSized(entry) ? entry : entry.replace(`${PROCESSES_LINE}\n`, "")))
+    .join("");
 }
 
 function at(address: string, port: number): string {

@@ -1,0 +1,155 @@
+/** The commands that `kvorum setup` tells the operator to run next. */
+import { join } from "node:path";
+import { RELEASE } from "@kvorum/server";
+import { databaseLines, isRegionalPolicy, SECOND_DATABASE } from "../dev/databases.ts";
+import type { ClusterFilesOptions, SetUpCluster, SetUpMember } from "./cluster-files.ts";
+
+/** Returns lines of text, in which the commands are indented. */
+export function nextSteps(options: ClusterFilesOptions, result: SetUpCluster): string[] {
+  const { cluster, dir, renew, archive } = options;
+  const { members, removed, isCurrent } = result;
+  const added = members.filter(({ isNew }) => isNew);
+  const withConfig = (line: string): string =>
+    line.startsWith("  kvorum ") ? `${line} --config ${join(dir, "kvorum.yaml")}` : line;
+  if (added.some(({ joins }) => !joins)) return firstSteps(options, members).map(withConfig);
+  const regions = regionsOf(added).filter((name) =>
+    members.every(({ region, isNew }) => isNew || region !== name),
+  );
+  const policy = policySteps(options, result, regions.length > 0);
+  const old = members.filter(({ isNew }) => !isNew).map(install);
+  const isReissued = renew || (options.extraNames ?? []).length > 0;
+  return [
+    ...(renew ? ["All certificates were renewed."] : []),
+    ...(removed.length === 0 ? [] : [`Left out, because they are no longer members: ${removed.join(", ")}.`]),
+    ...(isCurrent
+      ? []
+      : [
+          "The cluster did not answer, so these steps ignore recently removed machines and changed namespaces.",
+        ]),
+    ...(policy.length === 0 ? [] : ["To prepare the databases for several regions:", ...policy]),
+    ...(added.length === 0
+      ? ["No machines were added. To update the files on the existing machines:", ...old]
+      : [
+          `${namesOf(added)} will join ${cluster}, which must be running:`,
+          ...added.map(copy),
+          ...regionSteps(options, result, regions),
+          ...added.filter(({ region }) => !regions.includes(region)).map(install),
+          ...(isReissued ? ["To update the certificates on the existing machines:", ...old] : []),
+        ]),
+    ...(regions.length > 0 || removed.length > 0 || archive !== undefined
+      ? [`To update the backup, run ${join(dir, "backup", "install.sh")} on its machine.`]
+      : []),
+  ].map(withConfig);
+}
+
+function firstSteps(
+  { cluster, dir, policy }: ClusterFilesOptions,
+  members: readonly SetUpMember[],
+): string[] {
+  const regions = regionsOf(members);
+  return [
+    `Created the files for the new cluster ${cluster} in ${dir}. Keep this directory safe: it contains secrets.`,
+    ...(regions.length > 1 && isRegionalPolicy(policy) ? databaseLines(policy) : []),
+    ...(members.length < 3
+      ? ["With fewer than three machines, the cluster becomes unavailable when one of them fails."]
+      : []),
+    ...(regions.length === 2
+      ? [
+          "With only two regions, the strong database depends on one of them. Add a tiebreaker with --witness MACHINE.",
+        ]
+      : []),
+    `To install ${namesOf(members)} and initialize the cluster:`,
+    ...members.map(copy),
+    ...members.map(install),
+    "  kvorum init",
+    "To start the backup on a machine that has the package:",
+    `  kvorum user set backup --role backup --new-password-file ${join(dir, "backup", "password")}`,
+    `  ssh root@${members.find(({ isWitness }) => isWitness)?.address ?? "MACHINE"} sh < ${join(dir, "backup", "install.sh")}`,
+    `To let Prometheus log in with the job in ${join(dir, "prometheus", "scrape.yaml")}:`,
+    `  kvorum user set monitor --role monitoring --new-password-file ${join(dir, "prometheus", "password")}`,
+  ];
+}
+
+/** The namespaces as they will be after `policySteps`. */
+function plannedNamespaces(
+  { policy }: ClusterFilesOptions,
+  { namespaces }: SetUpCluster,
+): SetUpCluster["namespaces"] {
+  const first = policy ?? namespaces.find(({ name }) => name === "default")?.policy;
+  if (!isRegionalPolicy(first)) return namespaces;
+  const second = SECOND_DATABASE[first];
+  const changed = namespaces.map((each) => (each.name === "default" ? { ...each, policy: first } : each));
+  const isTaken = namespaces.some(
+    ({ name, database }) => name === second.name || database === second.database,
+  );
+  return isTaken ? changed : [...changed, { ...second, regions: null }];
+}
+
+function policySteps(options: ClusterFilesOptions, result: SetUpCluster, addsRegions: boolean): string[] {
+  return plannedNamespaces(options, result).flatMap(({ name, policy }) => {
+    const before = result.namespaces.find((each) => each.name === name);
+    if (before === undefined)
+      return addsRegions ? [`  kvorum namespace create ${name} --policy ${policy} --database 1`] : [];
+    return before.policy === policy ? [] : [`  kvorum namespace set ${name} --policy ${policy}`];
+  });
+}
+
+/**
+ * New regions are added one at a time, and before other machines, because a region cannot be added while partitions move. A witness
+ * comes last. A namespace that is kept off the witness has a list of regions, which a new region does not enter by itself.
+ */
+function regionSteps(options: ClusterFilesOptions, result: SetUpCluster, added: readonly string[]): string[] {
+  const { members } = result;
+  const full = regionsOf(members.filter(({ isWitness }) => !isWitness));
+  const old = full.filter((name) => !added.includes(name));
+  const hasWitness = members.some(({ isWitness, isNew }) => isWitness && !isNew);
+  const local = plannedNamespaces(options, result).filter(({ policy }) => policy !== "strong");
+  // Other namespaces may have been restricted for data residency, so only the operator may widen them.
+  const widened = local.filter(
+    ({ name, regions }) =>
+      hasWitness &&
+      /^(default|sessions|db\d+)$/.test(name) &&
+      old.every((each) => regions?.includes(each) === true),
+  );
+  const addition = (name: string): string[] => [
+    `  kvorum region add ${name}`,
+    ...members.filter(({ region }) => region === name).map(install),
+    `  kvorum region add ${name} --wait`,
+    // A machine's additional processes may have joined late, and their moves would block the next step.
+    "  kvorum moves --wait",
+  ];
+  return [
+    ...added
+      .filter((name) => full.includes(name))
+      .flatMap((name, at, names) => [
+        ...addition(name),
+        ...widened.map(
+          (each) => `  kvorum namespace regions ${each.name} ${[...old, ...names.slice(0, at + 1)].join()}`,
+        ),
+      ]),
+    ...added
+      .filter((name) => !full.includes(name))
+      .flatMap((name) => [
+        ...local
+          .filter(({ regions }) => regions === null)
+          .map((each) => `  kvorum namespace regions ${each.name} ${full.join()}`),
+        ...addition(name),
+      ]),
+  ];
+}
+
+function regionsOf(members: readonly SetUpMember[]): string[] {
+  return [...new Set(members.map(({ region }) => region))];
+}
+
+function namesOf(members: readonly SetUpMember[]): string {
+  return members.map(({ name }) => name).join(", ");
+}
+
+function copy({ address }: SetUpMember): string {
+  return `  scp kvorum-${RELEASE}.tgz root@${address.includes(":") ? `[${address}]` : address}:`;
+}
+
+function install({ address, installer }: SetUpMember): string {
+  return `  ssh root@${address} sh < ${installer}`;
+}

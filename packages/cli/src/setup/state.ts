@@ -1,0 +1,44 @@
+/** `setup.json`: the facts that `kvorum setup` remembers between runs, and that belong in no member's configuration. */
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { writeAtomically } from "../dev/dev-directory.ts";
+import { errorMessageOf, usage } from "../shell/failure.ts";
+import { listOf, numberOf, objectOf, parseJson, stringOf } from "../shell/json.ts";
+
+export interface SetupState {
+  /** The client addresses of the current machines, for commands that are given the directory's `kvorum.yaml`. */
+  readonly servers: readonly string[];
+  /** The names of the machines that the cluster has removed. */
+  readonly removed: readonly string[];
+  /** The machines that were named again, with the Unix time in ms. A removal before that time no longer counts. */
+  readonly invited: readonly { readonly name: string; readonly atMs: number }[];
+  /** The location of the backup archive. */
+  readonly archive: string;
+}
+
+export const DEFAULT_ARCHIVE = "/var/lib/kvorum-backup/archive";
+const STATE_FILE = "setup.json";
+
+/** Returns the defaults if the directory has no such file. Throws a usage error if the file is unusable. */
+export function readState(dir: string): SetupState {
+  const path = join(dir, STATE_FILE);
+  if (!existsSync(path)) return { servers: [], removed: [], invited: [], archive: DEFAULT_ARCHIVE };
+  try {
+    const file = objectOf(parseJson(readFileSync(path, "utf8"), "the file"), "the file");
+    return {
+      servers: listOf(file["servers"], "servers", stringOf),
+      removed: listOf(file["removed"], "removed", stringOf),
+      invited: listOf(file["invited"], "invited", (item, what) => {
+        const { name, atMs } = objectOf(item, what);
+        return { name: stringOf(name, what), atMs: numberOf(atMs, what) };
+      }),
+      archive: stringOf(file["archive"], "archive"),
+    };
+  } catch (error) {
+    throw usage(`${path} cannot be used: ${errorMessageOf(error)}`, "restore the file from a copy");
+  }
+}
+
+export function writeState(dir: string, state: SetupState): void {
+  writeAtomically(join(dir, STATE_FILE), `${JSON.stringify(state, null, 2)}\n`);
+}
