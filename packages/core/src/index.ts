@@ -86,6 +86,7 @@ export {
 } from "./algorithms/ring/placement.ts";
 export {
   decisionOf,
+  followsRegions,
   namesOfRegions,
   holdsForMost,
   elsewhereText,

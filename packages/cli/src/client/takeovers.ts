@@ -45,12 +45,15 @@ export function handoverNotices(
 export async function takenOver(
   terminal: Terminal,
   servers: readonly string[],
-  isAwaited: (namespace: string) => boolean,
+  isAwaited: (namespace: string, isAutomatic: boolean) => boolean,
 ): Promise<Placement> {
   const notify = handoverNotices(terminal, servers);
   for (;;) {
     const placement = await askPlacement(servers);
-    const open = takeoversOf(placement).filter(({ name }) => isAwaited(name));
+    const automatic = placement.namespaces.flatMap(({ name, isAutomatic }) =>
+      isAutomatic === true ? name : [],
+    );
+    const open = takeoversOf(placement).filter(({ name }) => isAwaited(name, automatic.includes(name)));
     if (open.length === 0) return placement;
     await notify(...open.map(({ text }) => `waiting: ${text}`));
     await sleep(POLL_INTERVAL_MS);

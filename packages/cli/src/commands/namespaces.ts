@@ -4,8 +4,8 @@ import { type Command, Option } from "commander";
 import { CONFLICT_POLICIES, DEFAULT_LIMITS, MULTI_KEY_MODES } from "@kvorum/core/terms";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { askAdmin } from "../client/ask.ts";
-import { ADMIN_MS } from "../client/each-member.ts";
-import { handoverNotices, takenOver } from "../client/takeovers.ts";
+import { ADMIN_MS, queryEachMember } from "../client/each-member.ts";
+import { handoverNotices, takenOver, askPlacement } from "../client/takeovers.ts";
 import { EXIT, Failure, usage } from "../shell/failure.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
@@ -22,20 +22,23 @@ const POLICIES_HELP = `
 Policies (docs/active-active.md); the policy cannot be changed later:
   siblings  keeps concurrent values; one region decides INCR, HSET and SET NX
   lww       last write wins: like 'siblings', but keeps only the newest value
-  strong    one region, or a majority of regions, decides every read and
-            write; use it for locks
+  strong    all regions see one value; with three or more regions, any one
+            of them can fail; use it for locks
   merge     active-active: counters, hashes and sets merge across regions;
             locks and conditional writes are enforced only within each region`;
 
 const DECIDES_HELP = `
-Examples (docs/regions.md):
+Examples (docs/conditional-writes.md):
   kvorum namespace deciders carts us
       Conditional writes are fast in region 'us', but fail in every region
       while 'us' is down.
   kvorum namespace deciders locks eu,us,asia
       Tolerates the failure of any one region; requires the 'strong' policy.
       A write takes three cross-region round trips from the first region
-      listed ('eu'), and four from any other region.`;
+      listed ('eu'), and four from any other region.
+  kvorum namespace deciders locks auto
+      Restores the default of the 'strong' policy: a majority of the regions
+      that store the namespace, updated as regions are added or removed.`;
 
 interface SetOptions extends CommonOptions {
   readonly multiKey?: string;
@@ -146,19 +149,22 @@ function addSet(namespace: Command, terminal: Terminal): void {
 
 function addChanges(namespace: Command, terminal: Terminal): void {
   withCommonOptions(namespace.command("deciders"))
-    .summary("set the regions that decide conditional writes")
+    .summary("override the regions that decide conditional writes")
     .description(
       "Set which regions must approve a namespace's conditional writes, such as INCR and SET NX. If you list several regions, each write needs a majority of them. The command waits until the new regions have taken over; conditional writes are rejected in the meantime. Namespaces with the 'merge' policy do not use this setting.",
     )
     .argument("<name>")
-    .argument("<regions>", "one region, or three or more, such as eu,us,asia")
+    .argument("<regions>", "one region, three or more (such as eu,us,asia), or 'auto'")
     .addHelpText("after", DECIDES_HELP)
     .action(async (name: string, regions: string, options: CommonOptions) => {
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
-      const { server } = await askAdmin(servers, CREATE_MS, "DECIDE-NAMESPACE", [name, regions]);
+      const { server, value: begun } = await askAdmin(servers, CREATE_MS, "DECIDE-NAMESPACE", [
+        name,
+        regions,
+      ]);
       const { namespaces } = await takenOver(terminal, [server, ...servers], (each) => each === name);
       const value = namespaces.find((each) => each.name === name);
-      if (value?.decides.join() !== regions)
+      if (value?.decides.join() !== begun.decides.join())
         throw new Failure(
           EXIT.refused,
           "SUPERSEDED",
@@ -166,7 +172,10 @@ function addChanges(namespace: Command, terminal: Terminal): void {
           "check the current setting with: kvorum namespace list",
         );
       if (options.json === true) return printJson(terminal, value);
-      terminal.out(`${seatsText(value.decides)} decides conditional writes for namespace ${name}\n`);
+      terminal.out(
+        `${seatsText(value.decides) || "the only region"} decides conditional writes for namespace ${name}\n`,
+      );
+      if (value.isAutomatic === true) terminal.out("kvorum updates this when regions are added or removed\n");
     });
   withCommonOptions(namespace.command("regions"))
     .summary("set the regions that store a namespace")
@@ -174,13 +183,14 @@ function addChanges(namespace: Command, terminal: Terminal): void {
       "Set the complete list of regions that store a namespace. An added region starts serving the namespace after receiving all the data. A removed region deletes its copy after handing the data over to another region.",
     )
     .argument("<name>")
-    .argument("<regions>", "comma-separated list, such as eu,us")
+    .argument("<regions>", "comma-separated list, such as eu,us, or 'all' for all current and future regions")
     .action(async (name: string, regions: string, options: CommonOptions) => {
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
-      await askAdmin(servers, CREATE_MS, "PLACE-NAMESPACE", [name, regions]);
-      const value = await placed(terminal, servers, name);
+      const value = await place(terminal, servers, name, regions);
       if (options.json === true) return printJson(terminal, value);
-      terminal.out(`${name} is in ${(value.regions ?? []).join(" and ")} only\n`);
+      const where =
+        value.regions === null ? "all current and future regions" : `${value.regions.join(" and ")} only`;
+      terminal.out(`${name} is in ${where}\n`);
       if (value.change !== null) terminal.out(`${regionChangeText(name, value.change)}\n`);
     });
 }
@@ -197,9 +207,9 @@ function listText(namespaces: AdminAnswers["NAMESPACES"]): string {
   const hasRestricted = namespaces.some(({ regions }) => regions !== null);
   const hasSettings = namespaces.some(({ multiKey, database }) => multiKey === "batch" || database !== null);
   const rows = namespaces.map(
-    ({ id, name, policy, n, multiKey, database, regions, decides, before, change }) => {
+    ({ id, name, policy, n, multiKey, database, regions, decides, before, change, isAutomatic }) => {
       const settings = hasSettings ? [multiKey, String(database ?? "")] : [];
-      const decider = `${seatsText(decides)}${before.length === 0 ? "" : ` (taking over from ${seatsText(before)})`}`;
+      const decider = `${seatsText(decides)}${isAutomatic === false ? " (pinned)" : ""}${before.length === 0 ? "" : ` (taking over from ${seatsText(before)})`}`;
       const region = policy === "merge" && regions?.length !== 0 ? "every region" : decider;
       const names = regions?.map((each) =>
         each === change?.region ? `${each} (${CHANGE_LABELS[change.state]})` : each,
@@ -242,6 +252,47 @@ async function namespaceNamed(servers: readonly string[], name: string): Promise
   return value;
 }
 
+/** Changes the regions of a namespace, and waits for the result. With `all`, each request adds one region. */
+async function place(
+  terminal: Terminal,
+  servers: readonly string[],
+  name: string,
+  regions: string,
+): Promise<NamespaceRow> {
+  await prepareRemoval(terminal, servers, name, regions.split(","));
+  for (;;) {
+    const { server } = await askAdmin(servers, CREATE_MS, "PLACE-NAMESPACE", [name, regions]);
+    const value = await placed(terminal, [server, ...servers], name);
+    if (regions.toLowerCase() !== "all" || value.regions === null || value.regions.join() === regions)
+      return value;
+  }
+}
+
+/**
+ * Members rebuild their hash trees when a namespace gets its first list of regions. A takeover would wait for that with requests
+ * suspended, so the namespace first gets a list of all regions.
+ */
+async function prepareRemoval(
+  terminal: Terminal,
+  servers: readonly string[],
+  name: string,
+  wanted: readonly string[],
+): Promise<void> {
+  const { namespaces, regions } = await askPlacement(servers);
+  const all = regions.flatMap((region) => (region.state === "announced" ? [] : region.name));
+  const isRemoval = wanted.length === all.length - 1 && wanted.every((region) => all.includes(region));
+  const known = namespaces.find((each) => each.name === name);
+  if (!isRemoval || known?.isAutomatic !== true || known.regions !== null) return;
+  await askAdmin(servers, CREATE_MS, "PLACE-NAMESPACE", [name, all.join()]);
+  terminal.err(
+    `${name} is now restricted to ${all.join(", ")}; waiting for the members to rebuild their hash trees\n`,
+  );
+  const slotsLeft = async (server: string): Promise<number> =>
+    (await askAdmin([server], ADMIN_MS, "EXCHANGES")).value.slotsUnknown;
+  while ((await queryEachMember(servers, slotsLeft)).some(({ answer }) => (answer ?? 0) > 0))
+    await sleep(POLL_INTERVAL_MS);
+}
+
 /**
  * Waits until every region of the namespace serves it, and prints a notice if it has to wait. Does not wait for former
  * regions to delete their copies.
@@ -250,8 +301,10 @@ async function placed(terminal: Terminal, servers: readonly string[], name: stri
   const notify = handoverNotices(terminal, servers);
   for (;;) {
     const value = await namespaceNamed(servers, name);
-    if (value.change === null || value.change.state === "deleting") return value;
-    await notify(regionChangeText(value.name, value.change));
+    if (value.change !== null && value.change.state !== "deleting")
+      await notify(regionChangeText(value.name, value.change));
+    else if (value.before.length > 0) await takenOver(terminal, servers, (each) => each === name);
+    else return value;
     await sleep(POLL_INTERVAL_MS);
   }
 }

@@ -88,7 +88,7 @@ function serversOf(terminal: Terminal, { server, dir }: CommonOptions): readonly
   return serversToAsk({ server: server ?? null, dir, env: terminal.env });
 }
 
-/** Waits until a region has finished joining or leaving, and for the takeover of the system namespace that goes with it. */
+/** Waits until a region has finished joining or leaving, and for the automatic takeovers that go with it. */
 async function settled(terminal: Terminal, servers: readonly string[], name: string): Promise<Regions> {
   const notify = handoverNotices(terminal, servers);
   for (;;) {
@@ -96,7 +96,8 @@ async function settled(terminal: Terminal, servers: readonly string[], name: str
     const region = regions.find((each) => each.name === name);
     if (region?.state === "announced") return regions;
     if (region === undefined || region.state === "serving")
-      return (await takenOver(terminal, servers, (namespace) => namespace === SYSTEM_NAME)).regions;
+      return (await takenOver(terminal, servers, (each, isAutomatic) => isAutomatic || each === SYSTEM_NAME))
+        .regions;
     await notify(`${name} is ${stateText(region)}`);
     await sleep(POLL_INTERVAL_MS);
   }

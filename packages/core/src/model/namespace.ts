@@ -82,6 +82,10 @@ export interface NamespaceInfo {
   readonly database?: number;
   /** The regions that decide conditional writes. If absent, the cluster's first region decides. Always absent under `merge`. */
   readonly decision?: DecidingRegions;
+  /** Set if an operator has chosen the deciding regions of a `strong` namespace, so that they do not change automatically. */
+  readonly isPinned?: true;
+  /** Set if the namespace has returned from a list of `regions` to all regions. A backup may have missed its absence from a region. */
+  readonly wasRestricted?: true;
   /**
    * IDs of the regions that hold the namespace, ascending. Absent means all regions, including future ones. Empty means
    * that its regions were lost, and its data with them.

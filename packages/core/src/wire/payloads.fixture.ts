@@ -127,7 +127,7 @@ function fullTopology(plain: Topology): Required<Topology> {
     preferenceLists: [list, { replicas: [1], fallbacks: [], since: 2 }],
     change: { kind: "syncing", other: 1, since: 7, ready: [2, 3] },
   };
-  const carts: Required<NamespaceInfo> = {
+  const carts: Required<Omit<NamespaceInfo, "isPinned" | "wasRestricted">> = {
     id: 2,
     name: "carts",
     policy: "strong",

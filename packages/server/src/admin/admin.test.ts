@@ -64,11 +64,11 @@ test("MEMBERS and NAMESPACES list the members and namespaces", async () => {
     ],
     [
       "KV.ADMIN DECIDE-NAMESPACE carts",
-      "-ERR KV.ADMIN DECIDE-NAMESPACE takes a namespace name, then one region or a comma-separated list of three or more regions\r\n",
+      "-ERR KV.ADMIN DECIDE-NAMESPACE takes a namespace name, then 'auto', one region, or a comma-separated list of three or more regions\r\n",
     ],
     [
       "KV.ADMIN PLACE-NAMESPACE carts eu us",
-      "-ERR KV.ADMIN PLACE-NAMESPACE takes a namespace name, then a comma-separated list of all its regions\r\n",
+      "-ERR KV.ADMIN PLACE-NAMESPACE takes a namespace name, then 'all' or a comma-separated list of all its regions\r\n",
     ],
     [
       "KV.ADMIN DECIDE-NAMESPACE nothing eu",

@@ -125,6 +125,8 @@ const decision = z.object({ decides: list(text.nullable()), before: list(text.nu
  */
 const decided = namespace.extend({
   ...decision.shape,
+  /** True for a `strong` namespace whose deciding regions change automatically. Absent for others, and before protocol 18. */
+  isAutomatic: z.boolean().optional(),
   change: z.object({ region: text, state: text, other: text }).nullable(),
 });
 

@@ -13,6 +13,8 @@ import {
   DATABASE_MAX,
   MULTI_KEY_MODES,
   decisionOf,
+  followsRegions,
+  regionNames,
   namesOfRegions,
   regionsWith,
   systemNamespaceOf,
@@ -71,6 +73,7 @@ function answerOf(member: MemberApi, info: NamespaceInfo): AdminAnswers["NAMESPA
   return {
     ...answer,
     ...decisionAnswer(topology, info),
+    ...(info.policy === "strong" ? { isAutomatic: followsRegions(topology, info) } : {}),
     change:
       change === undefined
         ? null
@@ -79,8 +82,9 @@ function answerOf(member: MemberApi, info: NamespaceInfo): AdminAnswers["NAMESPA
 }
 
 const USAGES = {
-  "DECIDE-NAMESPACE": "a namespace name, then one region or a comma-separated list of three or more regions",
-  "PLACE-NAMESPACE": "a namespace name, then a comma-separated list of all its regions",
+  "DECIDE-NAMESPACE":
+    "a namespace name, then 'auto', one region, or a comma-separated list of three or more regions",
+  "PLACE-NAMESPACE": "a namespace name, then 'all' or a comma-separated list of all its regions",
   "SET-NAMESPACE": "a namespace name, then MULTI-KEY or DATABASE or both, each with a value",
 } as const;
 
@@ -122,7 +126,12 @@ export function changeNamespace(
   const namespace = find()?.id;
   if (namespace === undefined)
     return slot.error("ERR no such namespace; list the namespaces with KV.ADMIN NAMESPACES");
-  const regions = utf8(argument(words, 1)).split(",");
+  const list = utf8(argument(words, 1));
+  // A region that is itself named `auto` or `all` takes precedence. The keyword still works in capitals.
+  const isKeyword =
+    list.toLowerCase() === (verb === "DECIDE-NAMESPACE" ? "auto" : "all") &&
+    !regionNames(member.topology).includes(list);
+  const regions = isKeyword ? null : list.split(",");
   const change: TopologyRequest =
     settings !== null
       ? { kind: "set", namespace, settings }

@@ -47,10 +47,15 @@ export function takeoversOf({ namespaces, deciders }: Placement): { name: string
     }));
 }
 
-function takeoverText(name: string, { decides, before }: Decision): string {
+function takeoverText(
+  name: string,
+  { decides, before, isAutomatic }: Decision & { readonly isAutomatic?: boolean | undefined },
+): string {
   if (decides.join() === before.join())
     return `${seatsText(decides)} has rebuilt the consensus state that was stored on the lost members`;
-  const canCancel = name !== SYSTEM_NAME && !before.includes(null);
+  // An automatic takeover from a region that is leaving cannot be canceled.
+  const isForced = isAutomatic === true && before.some((region) => !decides.includes(region));
+  const canCancel = name !== SYSTEM_NAME && !isForced && !before.includes(null);
   const cancel = canCancel
     ? `; to cancel the takeover: kvorum namespace deciders ${name} ${before.join()}`
     : "";

@@ -50,7 +50,7 @@ export function readTopology(
     const [kind = "", first = ""] = words;
     if (kind === "member") members.push(readMember(words, addressesOf));
     else if (kind === "namespace") namespaces.push(readNamespace(words));
-    else if (kind === "settings")
+    else if (["settings", "pinned", "was-restricted"].includes(kind))
       namespaces.push(...namespaces.splice(-1).map((info) => readSettings(info, words)));
     else if (kind === "reader") readers.push({ name: first, region: words[2] ?? "" });
     else settings.set(kind, first);
@@ -160,7 +160,9 @@ function readIds(text = ""): number[] {
   return text === "" ? [] : text.split(",").map(Number);
 }
 
-function readSettings(info: NamespaceInfo, [, , keys, number]: readonly string[]): NamespaceInfo {
+function readSettings(info: NamespaceInfo, [kind, , keys, number]: readonly string[]): NamespaceInfo {
+  if (kind === "pinned") return { ...info, isPinned: true };
+  if (kind === "was-restricted") return { ...info, wasRestricted: true };
   const multiKey = keys === "batch" ? keys : "refuse";
   return withSettings(info, { multiKey, database: number === "none" ? 0 : Number(number) });
 }

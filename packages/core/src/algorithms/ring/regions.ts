@@ -195,23 +195,35 @@ export function involves({ regions, from = [] }: DecidingRegions, region: Region
 export const MAJORITY_REGIONS_MIN = 3;
 
 /** Which of these regions decide for the cluster as a whole: all if there are enough for a majority, else the first. */
-export function decidingAmong(regions: readonly Region[]): readonly Region[] {
+export function decidingAmong<Item>(regions: readonly Item[]): readonly Item[] {
   return regions.length >= MAJORITY_REGIONS_MIN ? regions : regions.slice(0, 1);
 }
 
-/** Suggests who should decide a namespace that `leaving` gives up: a majority again if enough regions remain, or else `other`. */
-export function decidersWithout(
-  topology: Topology,
-  info: NamespaceInfo,
-  leaving: RegionId,
-  other: string,
-): string {
+/**
+ * Returns the regions that should decide a `strong` namespace: all that serve it if they are three or more, and otherwise one. The
+ * current regions stay first, because requests are fastest in the first one. Empty in a single-region cluster.
+ */
+export function automaticDeciders(topology: Topology, info: NamespaceInfo): readonly RegionId[] {
   const { regions = [] } = topology;
-  const rest = regions.filter(
-    ({ id, change }) => id !== leaving && change === undefined && isServedIn(info, id),
+  const serving = regions.flatMap(({ id, change }) =>
+    change === undefined && isServedIn(info, id) ? id : [],
   );
-  const isMajority = decisionOf(topology, info).regions.length > 1 && rest.length >= MAJORITY_REGIONS_MIN;
-  return isMajority ? rest.map(({ name }) => name).join() : other;
+  const current = decisionOf(topology, info).regions.filter((id) => serving.includes(id));
+  return decidingAmong([...new Set([...current, ...serving])]);
+}
+
+export function hasAutomaticDeciders(topology: Topology, info: NamespaceInfo): boolean {
+  const wanted = automaticDeciders(topology, info);
+  return wanted.length === 0 || wanted.join() === decisionOf(topology, info).regions.join();
+}
+
+/**
+ * Whether a namespace's deciding regions change automatically (ADR 111). Releases before protocol 18 do not set `isPinned`, so a
+ * list that has been changed to anything but the automatic one also counts as an operator's choice.
+ */
+export function followsRegions(topology: Topology, info: NamespaceInfo): boolean {
+  if (info.policy !== "strong" || info.isPinned === true) return false;
+  return (info.decision?.since ?? 0) === 0 || hasAutomaticDeciders(topology, info);
 }
 
 /** Returns the names of these regions, leaving out those that are lost. */

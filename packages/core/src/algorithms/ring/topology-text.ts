@@ -82,10 +82,14 @@ function decisionText({
   return [regions.join(), since, actorEpoch, ...takeover].join(":");
 }
 
-/** The line that follows a namespace's own if any of its settings is not the default. */
-function settingsLines({ name, multiKey, database }: NamespaceInfo): string[] {
-  if (multiKey === undefined && database === undefined) return [];
-  return [`settings ${name} ${multiKey ?? "refuse"} ${database ?? "none"}`];
+/** The lines that follow a namespace's own, for settings that are not the default. Only the first is known before protocol 18. */
+function settingsLines({ name, multiKey, database, isPinned, wasRestricted }: NamespaceInfo): string[] {
+  const isDefault = multiKey === undefined && database === undefined;
+  return [
+    ...(isDefault ? [] : [`settings ${name} ${multiKey ?? "refuse"} ${database ?? "none"}`]),
+    ...(isPinned === true ? [`pinned ${name}`] : []),
+    ...(wasRestricted === true ? [`was-restricted ${name}`] : []),
+  ];
 }
 
 function namespaceRegionChangeText(change: NamespaceRegionChange | undefined): string {
@@ -212,7 +216,7 @@ function parse(text: string): Parsed | null {
       !settings.has(kind)
     ) {
       settings.set(kind, first);
-    } else if (kind !== "reader") return null;
+    } else if (!["reader", "pinned", "was-restricted"].includes(kind)) return null;
   }
   const replicas = settings.get("replicas") ?? "";
   const values = SETTINGS.map((name) => settings.get(name) ?? "");

@@ -268,7 +268,7 @@ export class Coverage {
       const isServed = region?.change === undefined && isServedIn(info, topology.region ?? 0);
       const mayHaveMoved =
         isUnseen &&
-        info.regions !== undefined &&
+        (info.regions !== undefined || info.wasRestricted === true) &&
         (known === undefined || now.stamp - lastChecked.stamp > this.#margin);
       const absentMs = Math.min(
         known ?? (isServed ? NEVER : 0),

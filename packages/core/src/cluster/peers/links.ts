@@ -608,6 +608,7 @@ export class PeerLinks
     // rejects frames longer than a handshake needs.
     this.ping(link);
     link.finishFrame();
+    peer.protocol = link.protocol;
     // A new session means that the peer has restarted. Switch to it, so that requests of its old process get no reply,
     // and drop the other channel's link if it still leads to that process.
     if (peer.session !== link.session) {

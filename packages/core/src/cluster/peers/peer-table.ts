@@ -79,6 +79,11 @@ export class PeerTable {
     return this.peers.get(peer)?.session ?? 0;
   }
 
+  /** See `Peer.protocol`. */
+  protocolOf(peer: MemberId): number {
+    return this.peers.get(peer)?.protocol ?? 0;
+  }
+
   state(peer: MemberId): PeerState {
     return this.peers.get(peer)?.state ?? "down";
   }

@@ -5,11 +5,12 @@ import type { Topology } from "../../model/topology.ts";
 import { row, topologyOf } from "../../algorithms/ring/cluster.fixture.ts";
 import { formTopology } from "../../algorithms/ring/form-topology.ts";
 import { seenBy } from "../../algorithms/ring/regions.ts";
-import { adopted, changed } from "./changes.fixture.ts";
+import { adopted, changed, joinedBy } from "./changes.fixture.ts";
 import { awaitedHere, withReady } from "./handovers.ts";
 import { followedBy, successorViolation } from "./succession.ts";
 import { afterChange } from "./topology-request.ts";
 import { votersOf } from "./voters.ts";
+import { withFirstMajorities } from "./decisions.ts";
 
 /** Forms regions that are named by the letters of `names`, with three members each. */
 function formed(names: string, policy = "strong"): Topology {
@@ -106,3 +107,68 @@ test.each([[[1, 1, 2]], [[1, 2, 4]], [[1, 0, 0]], [[]]])(
     ).not.toBeNull();
   },
 );
+
+const AUTO = { kind: "decide", namespace: 1, regions: null } as const;
+const place = (names: string) => ({ kind: "place", namespace: 1, regions: names.split("") }) as const;
+const automatic = (names: string): Topology => ready(withFirstMajorities(formed(names)) ?? formed(names));
+
+function withRegionAdded(topology: Topology): Topology {
+  const request = { kind: "add-region", region: "z" } as const;
+  const members = row(30, 3)
+    .slice(-3)
+    .map((member) => ({ ...member, region: "z" }));
+  return ready(ready(changed(joinedBy(changed(topology, request), ...members), request)));
+}
+
+test.each([
+  ["a", undefined],
+  ["ab", [1, 2, 3]],
+  ["abc", [1, 2, 3, 4]],
+])("a strong namespace in the regions '%s' follows the addition of a region", (names, regions) => {
+  expect(decisionIn(withRegionAdded(automatic(names)))?.regions).toEqual(regions);
+});
+
+test.each([
+  ["abcd", { kind: "remove-region", region: "a" }, [1, 2, 3, 4], [2, 3, 4]],
+  ["ab", { kind: "remove-region", region: "a" }, [1], [2]],
+  ["abc", place("bc"), [1, 2, 3], [2]],
+  ["abc", { kind: "abandon", members: [1, 2, 3] }, [0, 2, 3], [2]],
+  ["abcd", { kind: "abandon", members: [7, 8, 9] }, [1, 2, 0, 4], [1, 2, 4]],
+] as const)("a strong namespace in the regions '%s' follows %j", (names, request, from, regions) => {
+  const before = seenBy(automatic(names), 4);
+  const next = seenBy(adopted(before, changed(before, request)), 4);
+  expect(decisionIn(next)).toMatchObject({ from, regions, actorEpoch: 0 });
+  // The departing region keeps its data until the namespace's takeover has ended, even if the system namespace's ends first.
+  const handovers = awaitedHere({ ...next, systemDecision: { regions: [2], since: 0, actorEpoch: 0 } });
+  expect(handovers.filter(({ isLast, isDeferred }) => isLast && !isDeferred)).toEqual([]);
+});
+
+test("canceling the removal of a namespace from a region cancels its takeover", () => {
+  const next = changed(changed(automatic("abc"), place("ab")), place("abc"));
+  expect(decisionIn(next)).toEqual({ regions: [1, 2, 3], since: next.epoch, actorEpoch: 0 });
+});
+
+test("an operator's list is kept until 'auto', even if it equals the automatic one", () => {
+  const pinned = withRegionAdded(adopted(formed("ab"), changed(formed("ab"), decide("a"))));
+  expect([decisionIn(pinned), withFirstMajorities(pinned)]).toEqual([undefined, null]);
+  expect(() => changed(pinned, { kind: "remove-region", region: "a" })).toThrow("deciders default auto");
+  expect(decisionIn(changed(pinned, AUTO))?.regions).toEqual([1, 2, 3]);
+  expect(afterChange(changed(pinned, AUTO), AUTO, DEFAULT_LIMITS)).toBeNull();
+  expect(() => changed(formed("abc", "lww"), AUTO)).toThrow("requires the 'strong' policy");
+});
+
+test("a list that was chosen under an earlier release is kept", () => {
+  const next = afterChange(formed("abc"), decide("b"), DEFAULT_LIMITS, false);
+  const [info] = next?.ok === true ? withRegionAdded(ready(next.topology)).namespaces : [];
+  expect([info?.isPinned, info?.decision?.regions]).toEqual([undefined, [2]]);
+});
+
+test("a namespace returns to all regions one region at a time, and a majority then decides it", () => {
+  const request = { kind: "place", namespace: 1, regions: null } as const;
+  let topology = withRegionAdded(changed(formed("ab"), place("ab")));
+  expect(decisionIn(topology)?.regions).toEqual([1]);
+  topology = changed(topology, request);
+  expect(afterChange(topology, request, DEFAULT_LIMITS)).toBeNull();
+  const [info] = adopted(topology, changed(ready(ready(topology)), request)).namespaces;
+  expect([info?.regions, info?.wasRestricted, info?.decision?.regions]).toEqual([undefined, true, [1, 2, 3]]);
+});

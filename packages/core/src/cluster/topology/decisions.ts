@@ -32,6 +32,11 @@ import {
   listsOfAll,
   regionsWith,
   systemNamespaceOf,
+  automaticDeciders,
+  followsRegions,
+  hasAutomaticDeciders,
+  involves,
+  namesOfRegions,
 } from "../../algorithms/ring/regions.ts";
 import { lostAmong, withoutMove } from "./lost-replicas.ts";
 import { withInfo, withinRegions } from "./namespace-regions.ts";
@@ -39,31 +44,68 @@ import { type NextTopology, followedBy } from "./succession.ts";
 
 type Decisions = Pick<Topology, "namespaces" | "systemDecision">;
 
-/** Starts to make the named regions decide the namespace's conditional writes. Null if they do already, or are taking over. */
+/**
+ * Starts to make the named regions decide the namespace's conditional writes. Null if they do already, or are taking over. Without
+ * `names`, a `strong` namespace returns to its automatic deciding regions.
+ */
 export function withDecision(
   topology: Topology,
   namespace: NamespaceId,
-  names: readonly string[],
+  names: readonly string[] | null,
+  mayPin: boolean,
 ): NextTopology | null {
   const { regions = [], namespaces, epoch } = topology;
   const info = namespaces.find(({ id }) => id === namespace);
   if (info === undefined) return { ok: false, text: "there is no such namespace" };
-  const problems = [listProblem(info, names), ...names.map((name) => regionProblem(topology, info, name))];
+  const problems = [
+    listProblem(info, names),
+    ...(names ?? []).map((name) => regionProblem(topology, info, name)),
+  ];
   const text = problems.find((problem) => problem !== null);
   if (text !== undefined) return { ok: false, text };
-  const wanted = names.flatMap((name) => regions.find((each) => each.name === name)?.id ?? []);
-  const before = decisionOf(topology, info);
-  if (before.regions.join() === wanted.join()) return null;
-  const decision = takeoverOf(before, wanted, epoch + 1);
-  return {
-    ok: true,
-    topology: fenced(topology, { namespaces: withInfo(namespaces, { ...info, decision }) }, epoch + 1),
-  };
+  const { isPinned: wasPinned = false, ...unpinned } = info;
+  const isPinned = names !== null && info.policy === "strong" && (mayPin || wasPinned);
+  const marked = isPinned ? { ...info, isPinned } : unpinned;
+  const named = names?.flatMap((name) => regions.find((each) => each.name === name)?.id ?? []);
+  const next = decidedBy(topology, marked, named ?? automaticDeciders(topology, info), epoch + 1);
+  const changes = { namespaces: withInfo(namespaces, next) };
+  if (next !== marked) return { ok: true, topology: fenced(topology, changes, epoch + 1) };
+  return isPinned === wasPinned ? null : { ok: true, topology: followedBy(topology, changes) };
 }
 
-function listProblem({ name, policy }: NamespaceInfo, names: readonly string[]): string | null {
+/** Returns `info` with a takeover by the `wanted` regions that begins in `epoch`, or `info` itself if none is needed. */
+function decidedBy(
+  topology: Topology,
+  info: NamespaceInfo,
+  wanted: readonly RegionId[],
+  epoch: Epoch,
+): NamespaceInfo {
+  const before = decisionOf(topology, info);
+  if (wanted.length === 0 || before.regions.join() === wanted.join()) return info;
+  return { ...info, decision: takeoverOf(before, wanted, epoch) };
+}
+
+/** Returns why `region` must keep serving a namespace, and which command makes `other` or a majority decide instead. Null if it may stop. */
+export function decidingProblem(
+  topology: Topology,
+  info: NamespaceInfo,
+  region: RegionId,
+  other: RegionId,
+): string | null {
+  const { name, policy } = info;
+  if (policy === "merge" || followsRegions(topology, info) || !involves(decisionOf(topology, info), region))
+    return null;
+  const [leaving, heir] = namesOfRegions(topology, [region, other]);
+  return `${leaving} is the deciding region for conditional writes to ${name}; first run: kvorum namespace deciders ${name} ${policy === "strong" ? "auto" : heir}`;
+}
+
+function listProblem({ name, policy }: NamespaceInfo, names: readonly string[] | null): string | null {
   if (policy === "merge")
     return `${name} cannot have a deciding region: with the 'merge' policy, every region decides its own writes`;
+  if (names === null)
+    return policy === "strong"
+      ? null
+      : `'auto' requires the 'strong' policy, but ${name} uses the '${policy}' policy; specify one region`;
   if (names.length === 1) return null;
   if (new Set(names).size < names.length) return "a region is listed twice";
   if (names.length < MAJORITY_REGIONS_MIN)
@@ -113,13 +155,43 @@ function fenced(topology: Topology, decisions: Decisions, epoch: Epoch): Topolog
   return followedBy(topology, { ...decisions, ...lists }, epoch);
 }
 
-/** Adjusts a proposed topology so that the regions that serve in it decide the system namespace: all of three or more, else the first. */
-export function withSystemDecision(next: Topology): Topology {
-  const { regions = [], namespaces, epoch } = next;
-  const wanted = decidingAmong(regions.filter(({ change }) => change === undefined)).map(({ id }) => id);
-  const before = decisionOf(next, systemNamespaceOf(next));
-  if (wanted.length === 0 || before.regions.join() === wanted.join()) return next;
-  return fenced(next, { namespaces, systemDecision: takeoverOf(before, wanted, epoch) }, epoch);
+/**
+ * Adjusts `next`, the proposed successor of `before`, so that the regions that serve in it decide the system namespace and the
+ * namespaces that follow their regions: all of three or more, and otherwise one.
+ */
+export function withAutomaticDecisions(before: Topology, next: Topology): Topology {
+  const { regions = [], epoch } = next;
+  const serving = decidingAmong(regions.filter(({ change }) => change === undefined)).map(({ id }) => id);
+  const systemDecision = decidedBy(next, systemNamespaceOf(next), serving, epoch).decision;
+  const namespaces = next.namespaces.map((info) => {
+    const known = before.namespaces.find(({ id }) => id === info.id);
+    if (known === undefined || !followsRegions(before, known)) return info;
+    const wanted = automaticDeciders(next, info);
+    // An unrelated change must not start the takeover that `withFirstMajorities` is waiting to start.
+    const isWaiting =
+      !hasAutomaticDeciders(before, known) && automaticDeciders(before, known).join() === wanted.join();
+    return isWaiting ? info : decidedBy(next, info, wanted, epoch);
+  });
+  const isSame =
+    systemDecision === next.systemDecision && namespaces.every((info, at) => info === next.namespaces[at]);
+  return isSame ? next : fenced(next, { namespaces, systemDecision }, epoch);
+}
+
+/** Whether one region still decides a namespace that a majority should decide, as in a first topology or one of an earlier release. */
+export function awaitsMajority(topology: Topology, info: NamespaceInfo): boolean {
+  return followsRegions(topology, info) && !hasAutomaticDeciders(topology, info);
+}
+
+/** Returns the next topology, in which majorities take over the namespaces that await one. Null if there are none. */
+export function withFirstMajorities(topology: Topology): Topology | null {
+  const epoch = topology.epoch + 1;
+  if (!topology.namespaces.some((info) => awaitsMajority(topology, info))) return null;
+  const namespaces = topology.namespaces.map((info) =>
+    awaitsMajority(topology, info)
+      ? decidedBy(topology, info, automaticDeciders(topology, info), epoch)
+      : info,
+  );
+  return fenced(topology, { namespaces }, epoch);
 }
 
 /** Applies `change` to each decision that the topology names explicitly. */

@@ -8,7 +8,7 @@ import type { DecidingRegions, NamespaceId, NamespaceInfo } from "../../model/na
 import type { Epoch, Region, RegionChange, RegionId, Topology } from "../../model/topology.ts";
 import { holdsForMajority } from "../../algorithms/quorum/regions.ts";
 import { involves, systemNamespaceOf } from "../../algorithms/ring/regions.ts";
-import { mapDecisions, withSystemDecision } from "./decisions.ts";
+import { mapDecisions, withAutomaticDecisions } from "./decisions.ts";
 import { lostAmong } from "./lost-replicas.ts";
 import { withCleanupStarted } from "./namespace-region-change.ts";
 import { regionGone } from "./region-change.ts";
@@ -38,7 +38,7 @@ export interface Handover extends HandoverSources {
    */
   readonly since: Epoch;
   readonly ready: readonly MemberId[];
-  /** True for a region that leaves while it is still needed for the takeover of the system namespace, which comes first. */
+  /** True for a region that leaves while it is still needed for a takeover, which comes first. */
   readonly isDeferred: boolean;
 }
 
@@ -56,8 +56,9 @@ export function decisionsOf(
 }
 
 export function handoversOf(topology: Topology): readonly Handover[] {
-  const { namespaces, regions = [], replicas, systemDecision } = topology;
-  const takeovers = decisionsOf(topology).flatMap((decision) => {
+  const { namespaces, regions = [], replicas } = topology;
+  const decisions = decisionsOf(topology);
+  const takeovers = decisions.flatMap((decision) => {
     const { id, regions: to, from, damaged = [], since, ready = [], n } = decision;
     if (from === undefined) return [];
     return {
@@ -74,14 +75,15 @@ export function handoversOf(topology: Topology): readonly Handover[] {
       isDeferred: false,
     };
   });
-  const namespaceChanges = namespaces.flatMap(({ id, change, n }) =>
-    change === undefined || change.kind === "deleting"
-      ? []
-      : copyOf("namespace", id, change.region, { ...change, kind: change.kind }, n),
-  );
+  const namespaceChanges = namespaces.flatMap(({ id, change, n, decision }) => {
+    if (change === undefined || change.kind === "deleting") return [];
+    const isDeferred =
+      change.kind === "leaving" && decision !== undefined && involves(decision, change.region);
+    return { ...copyOf("namespace", id, change.region, { ...change, kind: change.kind }, n), isDeferred };
+  });
   const regionChanges = regions.flatMap(({ id, change }) => {
     if (change === undefined) return [];
-    const isDeferred = systemDecision !== undefined && involves(systemDecision, id);
+    const isDeferred = change.kind === "leaving" && decisions.some((decision) => involves(decision, id));
     return { ...copyOf("region", id, id, change, replicas), isDeferred };
   });
   return [...takeovers, ...namespaceChanges, ...regionChanges];
@@ -201,7 +203,8 @@ export function withReady(topology: Topology, member: MemberId, names: readonly 
   const { namespaces, systemDecision } = mapDecisions(topology, (decision, { id }) =>
     decisionAfter(decision, progress.get(nameOf("decision", id, decision))),
   );
-  return withSystemDecision(
+  return withAutomaticDecisions(
+    topology,
     followedBy(topology, {
       systemDecision,
       namespaces: namespaces.map((info) =>

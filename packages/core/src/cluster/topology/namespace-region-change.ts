@@ -13,11 +13,9 @@ import type { NamespaceId, NamespaceInfo, NamespaceRegionChange } from "../../mo
 import type { Epoch, RegionId, Topology } from "../../model/topology.ts";
 import {
   type Lists,
-  decidersWithout,
   decisionOf,
   fencedIn,
   fromAll,
-  involves,
   listsOfAll,
   regionNames,
   regionOf,
@@ -26,6 +24,7 @@ import {
 import { FIRST_REGION, listProblem, regionIdsOf, sourceOf, withInfo } from "./namespace-regions.ts";
 import { MOVING, isMoving, rejected } from "./region-change.ts";
 import { type NextTopology, followedBy } from "./succession.ts";
+import { decidingProblem, withAutomaticDecisions } from "./decisions.ts";
 
 /**
  * Returns the next topology on the way to holding the namespace in exactly the regions `names`. Null if that is so
@@ -75,6 +74,24 @@ export function withNamespaceRegions(
   return withChange(topology, next, region, added.length > 0 ? "syncing" : "leaving");
 }
 
+/**
+ * Returns the next topology on the way to holding the namespace in all present and future regions. Each request adds one missing
+ * region, and the last one drops the list. Null if there is no list, or a region is still copying the data.
+ */
+export function withAllRegions(topology: Topology, namespace: NamespaceId): NextTopology | null {
+  const info = topology.namespaces.find(({ id }) => id === namespace);
+  if (info === undefined) return rejected("there is no such namespace");
+  const { regions, ...rest } = info;
+  if (regions === undefined) return null;
+  const stored = regionsWith(topology, info);
+  const missing = regionNames(topology).filter((name) => !stored.includes(name));
+  if (info.change !== undefined && info.change.kind !== "deleting")
+    return withNamespaceRegions(topology, namespace, stored);
+  if (missing.length > 0)
+    return withNamespaceRegions(topology, namespace, [...stored, ...missing.slice(0, 1)]);
+  return { ok: true, topology: following(topology, { ...rest, wasRestricted: true }) };
+}
+
 function withChange(
   topology: Topology,
   info: NamespaceInfo,
@@ -89,10 +106,9 @@ function withChange(
   const other = sourceOf(info, region, regions);
   if (other === null)
     return rejected(`no other region currently serves ${info.name}; see: kvorum region list`);
-  if (kind === "leaving" && info.policy !== "merge" && involves(decisionOf(topology, info), region))
-    return rejected(
-      `${nameOf(region)} is the deciding region for conditional writes to ${info.name}; first run: kvorum namespace deciders ${info.name} ${decidersWithout(topology, info, region, nameOf(other))}`,
-    );
+  const known = topology.namespaces.find(({ id }) => id === info.id) ?? info;
+  const problem = kind === "leaving" ? decidingProblem(topology, known, region, other) : null;
+  if (problem !== null) return rejected(problem);
   if (fromAll(topology).some(isMoving)) return rejected(MOVING);
   const since = epoch + 1;
   const lists = listsOfAll(topology, (seen) => fencedIn(seen.preferenceLists, since));
@@ -157,7 +173,8 @@ export function withCleanupDone(
 }
 
 function following(topology: Topology, info: NamespaceInfo, lists: Partial<Lists> = {}): Topology {
-  return followedBy(topology, { ...lists, namespaces: withInfo(topology.namespaces, info) });
+  const next = followedBy(topology, { ...lists, namespaces: withInfo(topology.namespaces, info) });
+  return withAutomaticDecisions(topology, next);
 }
 
 function isSame(names: readonly string[], others: readonly string[]): boolean {

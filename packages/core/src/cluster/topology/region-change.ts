@@ -12,17 +12,9 @@ import type { MemberInfo } from "../../model/member.ts";
 import type { Region, Topology } from "../../model/topology.ts";
 import { allocate } from "../../algorithms/ring/allocator.ts";
 import { candidatesOf } from "../../algorithms/ring/domains.ts";
-import {
-  decidersWithout,
-  decisionOf,
-  fencedIn,
-  fromAll,
-  involves,
-  regionNames,
-  regionsWith,
-} from "../../algorithms/ring/regions.ts";
+import { fencedIn, fromAll, regionNames, regionsWith, isIn } from "../../algorithms/ring/regions.ts";
 import { printable } from "../../algorithms/ring/topology-text.ts";
-import { mapDecisions, withSystemDecision } from "./decisions.ts";
+import { decidingProblem, mapDecisions, withAutomaticDecisions } from "./decisions.ts";
 import { FIRST_REGION, lackingIn, withinRegions } from "./namespace-regions.ts";
 import { type NextTopology, followedBy } from "./succession.ts";
 
@@ -98,20 +90,20 @@ export function withoutRegion(topology: Topology, name: string): NextTopology | 
   if (others.length === 0) return rejected("no other region has a complete copy of the data");
   const other = others.find((each) => lackingIn(namespaces, region, each).length === 0);
   if (other === undefined) return rejected(keptText(topology, region, others));
-  const decided = namespaces.find(
-    (info) => info.policy !== "merge" && involves(decisionOf(topology, info), region.id),
+  const [problem] = namespaces.flatMap((info) =>
+    isIn(info, region.id) ? (decidingProblem(topology, info, region.id, other.id) ?? []) : [],
   );
-  if (decided !== undefined)
-    return rejected(
-      `${name} is the deciding region for conditional writes to ${decided.name}; first run: kvorum namespace deciders ${decided.name} ${decidersWithout(topology, decided, region.id, other.name)}`,
-    );
+  if (problem !== undefined) return rejected(problem);
   if (regions.some(({ change }) => change?.other === region.id))
     return rejected(`another region is still copying its data from ${name}; see: kvorum region list`);
   if (fromAll(topology).some(isMoving)) return rejected(MOVING);
   const preferenceLists = fencedIn(region.preferenceLists, epoch + 1);
   const change = { kind: "leaving", other: other.id, since: epoch + 1, ready: [] } as const;
   const next = regions.map((each) => (each.id === region.id ? { ...each, preferenceLists, change } : each));
-  return { ok: true, topology: withSystemDecision(followedBy(topology, listsOf(topology, next))) };
+  return {
+    ok: true,
+    topology: withAutomaticDecisions(topology, followedBy(topology, listsOf(topology, next))),
+  };
 }
 
 /**

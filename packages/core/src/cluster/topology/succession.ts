@@ -26,6 +26,7 @@ import {
   regionNames,
   regionsWith,
   withLists,
+  automaticDeciders,
 } from "../../algorithms/ring/regions.ts";
 import { topologyViolation } from "../../algorithms/ring/topology-violation.ts";
 import { policyNamed, topologyProblems } from "../../algorithms/ring/topology-problems.ts";
@@ -158,8 +159,8 @@ export function afterLeaving(topology: Topology, id: MemberId): Topology | null 
 }
 
 /**
- * Returns the next topology, with the namespace added, or the reason why it cannot be created. The first of its regions that `isUp`
- * decides.
+ * Returns the next topology, with the namespace added, or the reason why it cannot be created. Unless a majority of its regions
+ * decides, the first one that `isUp` does.
  */
 export function withNamespace(
   topology: Topology,
@@ -211,12 +212,16 @@ export function withNamespace(
   return { ok: true, topology: followedBy(topology, { namespaces: [...namespaces, placed] }) };
 }
 
-/** Names the deciding region if the default, the cluster's first region, may not hold the namespace, or could not decide now. */
+/** Names the deciding regions, unless the default applies: the cluster's first region holds the namespace and can decide it alone. */
 function withFirstDecision(
-  { regions = [] }: Topology,
+  topology: Topology,
   info: NamespaceInfo,
   isUp: (region: string) => boolean,
 ): NamespaceInfo {
+  const { regions = [], epoch } = topology;
+  const majority = info.policy === "strong" ? automaticDeciders(topology, info) : [];
+  if (majority.length > 1)
+    return { ...info, decision: { regions: majority, since: epoch + 1, actorEpoch: 0 } };
   const able = regions.find(({ id, name, change }) => isIn(info, id) && change === undefined && isUp(name));
   const region = (able === regions[0] ? undefined : able?.id) ?? info.regions?.[0];
   if (region === undefined || info.policy === "merge") return info;

@@ -14,10 +14,10 @@ import {
 } from "../../algorithms/ring/regions.ts";
 import { readersViolation } from "../../algorithms/ring/topology-violation.ts";
 import { topologyProblems } from "../../algorithms/ring/topology-problems.ts";
-import { decidedWithout, withDecision, withSystemDecision, withVotesRestored } from "./decisions.ts";
+import { decidedWithout, withAutomaticDecisions, withDecision, withVotesRestored } from "./decisions.ts";
 import { listsAfterLoss, withoutMove } from "./lost-replicas.ts";
 import { lackingIn } from "./namespace-regions.ts";
-import { withNamespaceRegions } from "./namespace-region-change.ts";
+import { withAllRegions, withNamespaceRegions } from "./namespace-region-change.ts";
 import { decidedAlone, withRegion, withoutRegion } from "./region-change.ts";
 import {
   type MemberSpec,
@@ -43,10 +43,10 @@ export type TopologyRequest =
   | { readonly kind: "pause"; readonly isPaused: boolean }
   /** Splits the ring into `partitions` partitions, a power of two. No data moves. */
   | { readonly kind: "split"; readonly partitions: number }
-  /** Makes the named region, or a majority of the named regions, decide the namespace's conditional writes. */
-  | { readonly kind: "decide"; readonly namespace: NamespaceId; readonly regions: readonly string[] }
-  /** Sets the regions, by name, that hold the namespace. */
-  | { readonly kind: "place"; readonly namespace: NamespaceId; readonly regions: readonly string[] }
+  /** Makes the named region, or a majority of the named regions, decide the namespace's conditional writes. Null means automatic. */
+  | { readonly kind: "decide"; readonly namespace: NamespaceId; readonly regions: readonly string[] | null }
+  /** Sets the regions, by name, that hold the namespace. Null takes one step toward all regions; see `withAllRegions`. */
+  | { readonly kind: "place"; readonly namespace: NamespaceId; readonly regions: readonly string[] | null }
   /** Changes settings of the namespace. */
   | { readonly kind: "set"; readonly namespace: NamespaceId; readonly settings: NamespaceSettings }
   /** Adds or removes the named region. */
@@ -59,12 +59,13 @@ export type TopologyRequest =
 
 /**
  * Returns the next topology with `change` applied, or why it is rejected; null if the change is in effect already.
- * `topology` must be a plain value, not a `LiveTopology`.
+ * `topology` must be a plain value, not a `LiveTopology`. `mayPin` is false while a member could not read `NamespaceInfo.isPinned`.
  */
 export function afterChange(
   topology: Topology,
   change: TopologyRequest,
   limits: Limits,
+  mayPin = true,
 ): NextTopology | null {
   if (change.kind === "pause") {
     const { isPaused } = change;
@@ -78,8 +79,11 @@ export function afterChange(
     return isInEffect ? null : withoutMajority(topology, change.members, limits, topology.epoch + 1);
   }
   if (change.kind === "split") return withPartitions(topology, change.partitions, limits);
-  if (change.kind === "decide") return withDecision(topology, change.namespace, change.regions);
-  if (change.kind === "place") return withNamespaceRegions(topology, change.namespace, change.regions);
+  if (change.kind === "decide") return withDecision(topology, change.namespace, change.regions, mayPin);
+  if (change.kind === "place")
+    return change.regions === null
+      ? withAllRegions(topology, change.namespace)
+      : withNamespaceRegions(topology, change.namespace, change.regions);
   if (change.kind === "set") return withNamespaceSettings(topology, change.namespace, change.settings);
   if (change.kind === "add-region") return withRegion(topology, change.region, limits);
   if (change.kind === "remove-region") return withoutRegion(topology, change.region);
@@ -209,7 +213,7 @@ export function withoutMajority(
   );
   const isWhole = fromAll(marked).every(hasSurvivor);
   const changes = isWhole ? lists : withoutRegions(topology, lists, epoch);
-  const next = withSystemDecision(followedBy(topology, { members, ...changes }, epoch));
+  const next = withAutomaticDecisions(topology, followedBy(topology, { members, ...changes }, epoch));
   return { ok: true, topology: withVotesRestored(topology, next) };
 }
 

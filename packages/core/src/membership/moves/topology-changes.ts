@@ -44,6 +44,7 @@ import {
   type TopologyChange,
   noQuorumText,
 } from "./proposal.ts";
+import { possiblyOlderMembers, releaseProblem } from "./mixed-releases.ts";
 
 export interface NamespaceRequest extends RegionalNamespaceSpec {
   readonly timeoutMs: number;
@@ -170,8 +171,11 @@ export class TopologyChanges {
    * rejected.
    */
   #afterChange(current: Topology, change: TopologyRequest): NextTopology | null {
-    const next = afterChange(current, change, this.deps.limits);
+    const older = possiblyOlderMembers(this.deps);
+    const next = afterChange(current, change, this.deps.limits, older.length === 0);
     if (next?.ok !== true || removedBy(change, "lost").length > 0) return next;
+    const problem = releaseProblem(change, next.topology, older);
+    if (problem !== null) return { ok: false, text: problem };
     const begun = decisionsOf(next.topology).filter(({ since }) => since > current.epoch);
     // Canceling a takeover copies nothing, so it needs none of the regions.
     for (const list of begun.flatMap(({ regions, from }) => (from === undefined ? [] : [regions, from]))) {
