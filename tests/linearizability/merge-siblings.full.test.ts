@@ -65,6 +65,30 @@ test.each(
   }
 });
 
+test.each([
+  ["SET $key ann NX PX 30000", "SET $key bob NX PX 30000", true],
+  ["SETNX $key ann ; EXPIRE $key 30", "SETNX $key bob", true],
+  ["SET $key ann NX EX 30", "SET $key bob NX EX 30 ; DEL $key", true],
+  ["SET $key old NX ; DEL $key ; SET $key ann NX", "SET $key old NX ; DEL $key ; SET $key bob NX", true],
+  ["SET $key 0 NX EX 30 ; INCR $key", "SET $key 0 NX EX 30 ; INCR $key", false],
+  ["SET $key old ; SET $key ann", "SET $key old ; SET $key bob", false],
+  ["SET $key ann", "DEL $key", false],
+  ["APPEND $key ann", "APPEND $key bob", false],
+  ["HSET $key f ann", "HSET $key f bob", false],
+])("%s, concurrent with %s, is reported as a lock that was granted twice: %s", (far, here, isReported) => {
+  const key = (far + here).replaceAll(/\W/g, "");
+  const reports = (): string =>
+    JSON.stringify(
+      shared.site.sim
+        .regionOf(HERE)
+        .map((id) => shared.site.sim.member(id).process?.api?.status().conflicts.doubleGrants),
+    );
+  diverge([key], far, here);
+  const before = reports();
+  ask(`DEL ${key}`);
+  expect(reports() !== before).toBe(isReported);
+});
+
 test("WATCH ignores writes that change nothing, and a join that either region stores", () => {
   diverge(["w1", "w2", "w3"], "SADD $key a", "SADD $key b");
   const after = (key: string, meanwhile: () => void): Reply => {

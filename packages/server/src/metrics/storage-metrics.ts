@@ -121,6 +121,15 @@ export const STORAGE_METRICS: readonly Metric<MemberStatus>[] = [
     ({ conflicts }) => conflicts.overflowed,
   ),
   gauge(
+    "kvorum_lock_conflict_timestamp_seconds",
+    "Unix time when this member last found that two regions may have granted the same lock in a merge namespace.",
+    ({ conflicts }) =>
+      conflicts.doubleGrants.map(({ namespace, lastMs }) => ({
+        labels: { namespace },
+        value: lastMs / 1000,
+      })),
+  ),
+  gauge(
     "kvorum_backup_restorable_timestamp_seconds",
     "Latest Unix time to which the backup can be restored, or 0 if the backup has not reported its progress since this member started.",
     perBackup((backup) => backup.completeMs / 1000),

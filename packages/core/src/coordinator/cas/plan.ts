@@ -4,12 +4,13 @@
  */
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
+import { isDoubleGrant } from "../../algorithms/merge/double-grant.ts";
 import { BLANK_STATE, needsJoin } from "../../algorithms/merge/join.ts";
 import { type RecordedOutcome, Outcomes } from "../../algorithms/paxos/outcomes.ts";
 import { NO_BALLOT } from "../../algorithms/paxos/ballot.ts";
 import { type Dot, type Version, compareStamps } from "../../algorithms/version/dot.ts";
 import { casActorAt } from "../../algorithms/version/cas-actor.ts";
-import { contextOf } from "../../algorithms/version/record.ts";
+import { contextOf, versionsOf } from "../../algorithms/version/record.ts";
 import { mergeRecords } from "../../algorithms/version/reconcile.ts";
 import { seenOf, seenWith } from "../../algorithms/version/seen-context.ts";
 import type { DecisionStatus } from "../../wire/conditional.ts";
@@ -32,7 +33,11 @@ export interface ProposalPlan {
   readonly record: Bytes | null;
   readonly outcomes: Outcomes;
   /** Under `merge`: the versions that the join of the siblings drops, with the dot of the join, for the conflict ledger. */
-  readonly losers: readonly { readonly version: Version; readonly by: Dot }[];
+  readonly losers: readonly {
+    readonly version: Version;
+    readonly by: Dot;
+    readonly isDoubleGrant: boolean;
+  }[];
   /**
    * False if nothing changes. The jobs can then be answered without an accept phase, once a majority is known to hold the record.
    */
@@ -83,7 +88,7 @@ export function planOf(
     if (!job.isRead && needsJoin(record)) {
       const joined = writeJoin(record, rules, outcomes);
       if (joined === null) break;
-      losers = joined.overwritten.map((version) => ({ version, by: joined.version.dot }));
+      losers = losersOf(record, joined);
       record = joined.record;
     }
     const known = job.isRead ? null : knownResult(job, outcomes, rules);
@@ -230,4 +235,12 @@ export function refuseAll(jobs: readonly ConditionalJob[], code: OutcomeCode, te
     else if (code === "UNKNOWN") job.fail("QUORUM", "");
     else job.fail(code, text);
   }
+}
+
+function losersOf(record: Bytes | null, joined: BuiltWrite): ProposalPlan["losers"] {
+  return joined.overwritten.map((version) => ({
+    version,
+    by: joined.version.dot,
+    isDoubleGrant: isDoubleGrant(versionsOf(record), version),
+  }));
 }

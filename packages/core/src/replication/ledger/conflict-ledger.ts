@@ -11,6 +11,7 @@ import { keyHash } from "../../base/byte-map.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { Timer } from "../../base/timer-wheel.ts";
 import type { Limits } from "../../model/limits.ts";
+import type { NamespaceId } from "../../model/namespace.ts";
 import type { Timers } from "../../control/timers.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Durability, Storage, StorageError, StorageHandler } from "../../ports/storage.ts";
@@ -42,6 +43,11 @@ export interface ConflictStatus {
   readonly written: number;
   /** Entries evicted for lack of room before their retention ended, since the member started. */
   readonly overflowed: number;
+  /**
+   * For each namespace, when this member last logged what looks like a lock that two regions both granted, in ms since 1970.
+   * A restart empties the list.
+   */
+  readonly doubleGrants: readonly { readonly namespace: string; readonly lastMs: number }[];
 }
 
 export interface LedgerDeps {
@@ -67,6 +73,7 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
   readonly #unstored = new Map<number, Bytes>();
   /** Callbacks of `whenStored`, by the number of the entry that each waits for. */
   readonly #resumes = new Map<number, () => void>();
+  readonly #doubleGrantMs = new Map<NamespaceId, number>();
   /** Number of `ConflictPage` reads in progress. */
   readers = 0;
   #counted = false;
@@ -142,6 +149,10 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     this.#enter(storageKey, "concurrent", version, by, "fsync");
   }
 
+  noteDoubleGrant(storageKey: Bytes): void {
+    this.#doubleGrantMs.set(namespaceOfRecordKey(storageKey), msOfHlc(this.#deps.clock.reading()));
+  }
+
   /**
    * Calls `resume` once the entry that was just logged is stored, and with it all earlier ones of the same durability. Never calls
    * it synchronously.
@@ -170,6 +181,10 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
       oldestMs: oldest === null ? 0 : msOfHlc(oldest.instant),
       written: this.#written,
       overflowed: this.#overflowed,
+      doubleGrants: [...this.#doubleGrantMs].flatMap(([id, lastMs]) => {
+        const info = this.#deps.placement.namespace(id);
+        return info === null ? [] : [{ namespace: info.name, lastMs }];
+      }),
     };
   }
 
