@@ -20,7 +20,7 @@ interface ChartProps {
 }
 
 const DASHES = { solid: [], dashed: [5, 3], dotted: [1.5, 2.5] };
-const HEIGHT = 150;
+const HEIGHT = 110;
 
 const cssVariable = (name: string) => (): string =>
   getComputedStyle(document.documentElement).getPropertyValue(`--${name}`);
@@ -53,7 +53,7 @@ function optionsOf({ lines, text }: ChartProps, onPointer: (at: number | null) =
       {
         ...axis,
         size: 54,
-        space: 30,
+        space: 22,
         grid: { stroke: cssVariable("line"), width: 1 },
         values: (_plot, values) => values.map(text),
       },

@@ -1,27 +1,38 @@
 /** The overview page. Its sections are ordered by importance. */
 import { bytesText, durationText } from "@kvorum/server/findings/units";
 import type { JSX } from "preact";
-import { useRef } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import type { Overview } from "./api.ts";
 import { DemoRegions } from "./demo-regions.tsx";
-import { Card, Icon, Prose, Status, Table, type Severity } from "./components.tsx";
+import { Card, Icon, Prose, Status, type Severity } from "./components.tsx";
 import { Events } from "./events.tsx";
+import { AvailabilityTable } from "./namespaces.tsx";
 import { Region } from "./region.tsx";
+import { RegionMap } from "./region-map.tsx";
 import { countText, pluralize, keyLink, printable } from "./text.ts";
 import { Traffic } from "./traffic.tsx";
 
 export function ClusterPage({ overview }: { overview: Overview }): JSX.Element {
-  const { regions, moves, backlogs, hotKeys, refreshMs } = overview;
+  const { regions, members, moves, hotKeys, refreshMs } = overview;
+  const [selected, select] = useState<string | null>(null);
+  const hasRegions = regions.length > 1;
+  const opened = regions.find(({ name }) => !hasRegions || name === selected);
+  const missing = members.filter(({ condition }) => condition === "unreachable").length;
   return (
     <>
-      {regions.length > 1 && <DemoRegions />}
-      <Findings findings={overview.findings} />
-      {regions.map(({ name }) => (
-        <Region key={name} overview={overview} name={name} />
-      ))}
+      <Findings findings={overview.findings} isCompact={hasRegions} />
+      {hasRegions && (
+        <div class="regions">
+          <RegionMap overview={overview} selected={selected} select={select} />
+          <AvailabilityTable overview={overview} />
+        </div>
+      )}
+      {opened !== undefined && (
+        <Region key={`region ${opened.name}`} overview={overview} name={opened.name} />
+      )}
       {moves !== null && <Moves moves={moves} />}
-      {backlogs.length > 0 && <Backlogs backlogs={backlogs} />}
-      <Traffic key="traffic" refreshMs={refreshMs} />
+      <Traffic key="traffic" refreshMs={refreshMs} missing={missing} />
+      {hasRegions && <DemoRegions />}
       <div class="columns">
         <HotKeys title="Most read keys" keys={hotKeys?.reads} />
         <HotKeys title="Most written keys" keys={hotKeys?.writes} />
@@ -42,7 +53,14 @@ const KINDS = [
 /** Additional findings of the same kind are collapsed. */
 const FINDINGS_SHOWN = 4;
 
-function Findings({ findings }: { findings: Overview["findings"] }): JSX.Element | null {
+/** With `isCompact`, only the first line shows until it is clicked, because the regions and the table below tell the same story. */
+function Findings({
+  findings,
+  isCompact,
+}: {
+  findings: Overview["findings"];
+  isCompact: boolean;
+}): JSX.Element | null {
   const items = (from: number, to: number): JSX.Element[] =>
     KINDS.flatMap(([kind, severity, label]) =>
       findings[kind].slice(from, to).map((text) => (
@@ -53,7 +71,20 @@ function Findings({ findings }: { findings: Overview["findings"] }): JSX.Element
       )),
     );
   const [shown, collapsed] = [items(0, FINDINGS_SHOWN), items(FINDINGS_SHOWN, Infinity)];
-  if (shown.length === 0) return null;
+  const first = KINDS.find(([kind]) => findings[kind].length > 0);
+  if (first === undefined) return null;
+  if (isCompact)
+    return (
+      <section class={`card attention ${first[1]}`} aria-label="Needs attention">
+        <details>
+          <summary>
+            <b>Needs attention ({shown.length + collapsed.length})</b>
+            <span class="preview">{findings[first[0]][0]}</span>
+          </summary>
+          <ul class="findings">{items(0, Infinity)}</ul>
+        </details>
+      </section>
+    );
   return (
     <Card title="Needs attention">
       <ul class="findings">{shown}</ul>
@@ -106,26 +137,6 @@ function Moves({ moves }: { moves: NonNullable<Overview["moves"]> }): JSX.Elemen
         ))}
         {transfers.length > TRANSFERS_MAX && <li>and {countText(transfers.length - TRANSFERS_MAX)} more</li>}
       </ul>
-    </Card>
-  );
-}
-
-function Backlogs({ backlogs }: { backlogs: Overview["backlogs"] }): JSX.Element {
-  const rows = backlogs.map(({ from, to, keys, bytes, oldestMs }) => [
-    <b>
-      {from} → {to}
-    </b>,
-    countText(keys),
-    bytesText(bytes),
-    keys === 0 ? "–" : durationText(oldestMs),
-  ]);
-  return (
-    <Card title="Cross-region replication">
-      <Table
-        label="Writes pending replication"
-        headers={["Direction", "#Pending keys", "#Size", "#Lag"]}
-        rows={rows}
-      />
     </Card>
   );
 }

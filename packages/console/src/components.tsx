@@ -3,13 +3,14 @@ import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
 import { splitCommands } from "./text.ts";
 
-export type Severity = "ok" | "warning" | "error" | "info";
+export type Severity = "ok" | "warning" | "error" | "info" | "unknown";
 
 /** Each severity has its own shape and symbol, so that the icons are distinguishable without color. */
 const ICONS: Readonly<Record<Severity, readonly [outline: string, symbol: string]>> = {
   ok: ["M12 1a11 11 0 1 0 0 22 11 11 0 0 0 0-22z", "m7 12.5 3.5 3.5 6.5-7.5"],
   warning: ["M10.3 2.5a2 2 0 0 1 3.4 0l9.8 17a2 2 0 0 1-1.7 3H2.2a2 2 0 0 1-1.7-3z", "M12 8.5v5.5m0 4v.1"],
   error: ["M7.5 1h9L23 7.5v9L16.5 23h-9L1 16.5v-9z", "m8 8 8 8m0-8-8 8"],
+  unknown: ["M12 1a11 11 0 1 0 0 22 11 11 0 0 0 0-22z", "M8.8 9.3a3.2 3.2 0 1 1 3.2 3.4v.8m0 4v.1"],
   info: ["M6 2h12a4 4 0 0 1 4 4v12a4 4 0 0 1-4 4H6a4 4 0 0 1-4-4V6a4 4 0 0 1 4-4z", "M7 12h10m-4-4 4 4-4 4"],
 };
 

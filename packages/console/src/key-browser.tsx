@@ -3,7 +3,8 @@ import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { ApiError, type Overview, request } from "./api.ts";
 import { Card, Status, fieldOf } from "./components.tsx";
-import { TYPE_NAMES, base64Of, keyLink, pluralize, prefixPattern, printable } from "./text.ts";
+import { KeyTable } from "./key-table.tsx";
+import { TYPE_NAMES, base64Of, pluralize, prefixPattern } from "./text.ts";
 
 type Query = Readonly<Record<"namespace" | "prefix" | "type" | "cursor", string>>;
 
@@ -112,12 +113,12 @@ export function KeyBrowser({ fragment, overview }: KeyBrowserProps): JSX.Element
         </label>
         <button class="primary">Search</button>
       </form>
-      <Results key={`${linkTo(query)} ${searches}`} query={query} />
+      <Results key={`${linkTo(query)} ${searches}`} query={query} nowMs={overview?.nowMs ?? Date.now()} />
     </>
   );
 }
 
-function Results({ query }: { query: Query }): JSX.Element {
+function Results({ query, nowMs }: { query: Query; nowMs: number }): JSX.Element {
   const [page, setPage] = useState<KeyList | ApiError | null>(null);
   useEffect(() => {
     const controller = new AbortController();
@@ -137,15 +138,13 @@ function Results({ query }: { query: Query }): JSX.Element {
       title="Keys"
       aside={<span class="muted">{pluralize(keys.length, "key")} on this page, unsorted</span>}
     >
-      <ul class="keys">
-        {keys.map(({ key, keyBase64 = base64Of(new TextEncoder().encode(key)) }) => (
-          <li>
-            <a href={keyLink({ namespace: query.namespace, keyBase64 })}>
-              {printable(keyBase64) || "(empty key)"}
-            </a>
-          </li>
-        ))}
-      </ul>
+      {keys.length > 0 && (
+        <KeyTable
+          namespace={query.namespace}
+          keys={keys.map(({ key, keyBase64 }) => keyBase64 ?? base64Of(new TextEncoder().encode(key)))}
+          nowMs={nowMs}
+        />
+      )}
       <p class="pager">
         <span class="muted">
           {cursor === null ? "The scan is complete." : "There are more keys to scan."}

@@ -7,8 +7,11 @@ import { ClusterPage } from "./cluster-page.tsx";
 import { DevControls } from "./dev-controls.tsx";
 import { KeyBrowser } from "./key-browser.tsx";
 import { KeyPage } from "./key-page.tsx";
+import { NamespacesPage } from "./namespaces.tsx";
 import { Headline, Status, type Severity, fieldOf } from "./components.tsx";
 import { base64Of, keyLink, parseKeyLink, parseBytes } from "./text.ts";
+
+const TABS = { Overview: "#/", Namespaces: "#/namespaces", Keys: "#/keys" };
 
 /** Each login or logout remounts `Console`, which discards the previous user's data. */
 function App(): JSX.Element {
@@ -32,17 +35,21 @@ function Console({ restart }: { restart: () => void }): JSX.Element {
   if (error?.status === 401) return <Login restart={restart} />;
   const address = parseKeyLink(fragment);
   const isBrowser = fragment.startsWith("#/keys");
-  const isOverview = address === null && !isBrowser;
+  const tab =
+    address !== null || isBrowser ? "Keys" : fragment === TABS.Namespaces ? "Namespaces" : "Overview";
   return (
     <>
-      <Header overview={overview} isOverview={isOverview} restart={restart} />
-      <main class={error !== null && isOverview ? "stale" : ""}>
+      <Header overview={overview} tab={tab} restart={restart} />
+      <main class={error !== null && tab !== "Keys" ? "stale" : ""}>
         {address !== null && <KeyPage key={fragment} address={address} overview={overview} />}
         {isBrowser && (overview !== null || error !== null) && (
           <KeyBrowser fragment={fragment} overview={overview} />
         )}
-        {isOverview && <Headline {...headline} />}
-        {isOverview && overview !== null && <ClusterPage overview={overview} />}
+        {(tab === "Overview" || (tab === "Namespaces" && headline.severity !== "ok")) && (
+          <Headline {...headline} />
+        )}
+        {tab === "Namespaces" && overview !== null && <NamespacesPage overview={overview} />}
+        {tab === "Overview" && overview !== null && <ClusterPage overview={overview} />}
       </main>
       {(overview !== null || error !== null) && <DevControls />}
     </>
@@ -97,8 +104,12 @@ function Brand(): JSX.Element {
   );
 }
 
-function Header(props: { overview: Overview | null; isOverview: boolean; restart: () => void }): JSX.Element {
-  const { overview, isOverview, restart } = props;
+function Header(props: {
+  overview: Overview | null;
+  tab: keyof typeof TABS;
+  restart: () => void;
+}): JSX.Element {
+  const { overview, tab, restart } = props;
   const find = (form: HTMLFormElement): void => {
     const namespace = fieldOf(form, "namespace") || (overview?.namespaces[0]?.name ?? "default");
     location.hash = keyLink({ namespace, keyBase64: base64Of(parseBytes(fieldOf(form, "key"))) });
@@ -112,12 +123,11 @@ function Header(props: { overview: Overview | null; isOverview: boolean; restart
       <Brand />
       <span class="cluster">{overview?.cluster}</span>
       <nav>
-        <a href="#/" aria-current={isOverview}>
-          Overview
-        </a>
-        <a href="#/keys" aria-current={!isOverview}>
-          Keys
-        </a>
+        {Object.entries(TABS).map(([name, link]) => (
+          <a href={link} aria-current={name === tab}>
+            {name}
+          </a>
+        ))}
       </nav>
       <form
         role="search"

@@ -1,11 +1,12 @@
-/** A region's hash ring and its members, grouped by zone and host. */
+/** A region's members, grouped by zone and host, next to its hash ring or, if there are other regions, its links to them. */
 import { bytesText } from "@kvorum/server/findings/units";
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { Member, Overview } from "./api.ts";
 import { Card, Status, Table } from "./components.tsx";
+import { lagText } from "./region-map.tsx";
 import { Ring, TrackBadge } from "./ring.tsx";
-import { countText, pluralize } from "./text.ts";
+import { countText, latencyText, pluralize } from "./text.ts";
 import { type Layout, layoutOf } from "./tracks.ts";
 
 /** In larger regions, members are drawn as squares, and only unavailable members are listed. */
@@ -23,6 +24,7 @@ const isServing = ({ condition }: Member): boolean => condition === "serving";
 function Condition({ member }: { member: Member }): JSX.Element {
   const { condition, state, arriving } = member;
   if (condition === "joining") return <Status severity="info">joining</Status>;
+  if (condition === "unreachable") return <Status severity="unknown">unreachable from here</Status>;
   if (!isServing(member))
     return (
       <Status severity={condition === "silent" || condition === "stalled" ? "error" : "warning"}>
@@ -76,8 +78,8 @@ export function Region({ overview, name }: { overview: Overview; name: string })
       }
     >
       <div class="region">
-        {ring === undefined ? (
-          <p class="muted">This region has no partitions yet.</p>
+        {ring === undefined || overview.regions.length > 1 ? (
+          <Links links={overview.links.filter(({ from }) => from === name)} />
         ) : (
           <Ring ring={ring} members={members} layout={layout} />
         )}
@@ -104,6 +106,25 @@ export function Region({ overview, name }: { overview: Overview; name: string })
         </div>
       </div>
     </Card>
+  );
+}
+
+function Links({ links }: { links: Overview["links"] }): JSX.Element {
+  if (links.length === 0) return <p class="muted">No member of this region has reported its links.</p>;
+  const rows = links.map(({ to, isCut, roundTripMs, keys, bytes, oldestMs }) => [
+    <>
+      <b>{to}</b>
+      <small>{isCut ? "no link" : roundTripMs !== null && `${latencyText(roundTripMs)} round trip`}</small>
+    </>,
+    <>
+      {lagText(oldestMs)}
+      <small>
+        {pluralize(keys, "key")}, {bytesText(bytes)}
+      </small>
+    </>,
+  ]);
+  return (
+    <Table label="Replication to other regions" headers={["Replication to", "#Lag, backlog"]} rows={rows} />
   );
 }
 

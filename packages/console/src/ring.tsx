@@ -69,7 +69,9 @@ export function Ring(props: {
           {countText(serving)} of {countText(members.length)}
         </text>
         <text class="unit" y={19}>
-          members serving
+          {members.some(({ condition }) => condition === "unreachable")
+            ? "known to be serving"
+            : "members serving"}
         </text>
       </svg>
       <figcaption>

@@ -5,7 +5,7 @@ import { useMemo, useRef, useState } from "preact/hooks";
 import { usePolled } from "./api.ts";
 import { Chart } from "./chart.tsx";
 import { Card } from "./components.tsx";
-import { countText, latencyText } from "./text.ts";
+import { countText, latencyText, pluralize } from "./text.ts";
 
 type History = AdminAnswers["HISTORY"];
 type Point = History["points"][number];
@@ -34,7 +34,8 @@ function pointsOf(history: History | null, before: readonly Point[]): readonly P
   return points.slice(Math.max(0, Math.min(first, points.length - POINTS_MIN)));
 }
 
-export function Traffic({ refreshMs }: { refreshMs: number }): JSX.Element {
+/** `missing` is the number of members that may be serving requests, but cannot report them. */
+export function Traffic({ refreshMs, missing }: { refreshMs: number; missing: number }): JSX.Element {
   const [span, setSpan] = useState<number>(SPANS[0][0]);
   const toggle = (
     <div class="toggle" role="group" aria-label="Time range">
@@ -46,7 +47,17 @@ export function Traffic({ refreshMs }: { refreshMs: number }): JSX.Element {
     </div>
   );
   return (
-    <Card title="Traffic" aside={toggle}>
+    <Card
+      title="Traffic"
+      aside={
+        <>
+          {missing > 0 && (
+            <span class="muted caveat">excludes {pluralize(missing, "unreachable member")}</span>
+          )}
+          {toggle}
+        </>
+      }
+    >
       <Charts key={span} span={span} refreshMs={refreshMs} />
     </Card>
   );

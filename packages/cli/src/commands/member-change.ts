@@ -1,6 +1,5 @@
 /** Shared code of the commands that change members or partitions: `--dry-run`, printing the result, and the next step. */
 import type { Command } from "commander";
-import { fragileDecisions } from "@kvorum/server/findings/deciders";
 import { SYSTEM_NAME, takeoversOf } from "@kvorum/server/findings/region-handovers";
 import { currentAccess } from "../client/access.ts";
 import { adviceOnMoves } from "../client/advice.ts";
@@ -9,6 +8,7 @@ import { isLoginFailure } from "../client/connection.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
 import { askPlacement, takenOver } from "../client/takeovers.ts";
 import { isMoved, movesText } from "../output/moves.ts";
+import { limitsText } from "../output/survival.ts";
 import { EXIT, Failure } from "../shell/failure.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
@@ -83,6 +83,6 @@ async function reportAbandoned(
   const { value, json } = await askAdmin(servers, ADMIN_MS, "MOVES");
   if (options.json === true) return printJson(terminal, json);
   terminal.out(`${movesText(value, await adviceOnMoves(servers))}${isMoved(value) ? "" : WATCH}`);
-  for (const text of fragileDecisions(placement)) terminal.out(`Note: ${text}\n`);
+  terminal.out(limitsText(placement));
   remindOfPassword(terminal);
 }

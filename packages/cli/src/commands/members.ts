@@ -18,6 +18,10 @@ export function addMembers(program: Command, terminal: Terminal): void {
       const { value: members, json } = await askAdmin(servers, ADMIN_MS, "MEMBERS");
       if (options.json === true) return printJson(terminal, json);
       terminal.out(membersText(members));
+      if (members.some(({ reachable }) => !reachable))
+        terminal.err(
+          `This is the view from ${members.find(({ self }) => self)?.name}. To ask every member, run: kvorum status\n`,
+        );
     });
 }
 

@@ -5,12 +5,14 @@ import { CONFLICT_POLICIES, DEFAULT_LIMITS, MULTI_KEY_MODES } from "@kvorum/core
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
-import { handoverNotices, takenOver } from "../client/takeovers.ts";
+import { handoverNotices, takenOver, askPlacement } from "../client/takeovers.ts";
 import { EXIT, Failure, usage } from "../shell/failure.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
 import { seatsText } from "@kvorum/server/findings/deciders";
 import { regionChangeText } from "@kvorum/server/findings/region-handovers";
+import { SURVIVES_TEXTS, type Survival, survivalOf } from "@kvorum/server/findings/survival";
+import { limitsText } from "../output/survival.ts";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 
@@ -51,12 +53,17 @@ interface CreateOptions extends SetOptions {
 export function addNamespaces(program: Command, terminal: Terminal): void {
   const namespace = program.command("namespace").description("manage namespaces and their conflict policies");
   withCommonOptions(namespace.command("list"))
-    .description("list all namespaces")
+    .description("list all namespaces and the failures that they survive")
     .action(async (options: CommonOptions) => {
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
-      const { value: namespaces, json } = await askAdmin(servers, ADMIN_MS, "NAMESPACES");
-      if (options.json === true) return printJson(terminal, json);
+      const placement = await askPlacement(servers);
+      const namespaces = placement.namespaces.map((each) => ({
+        ...each,
+        survives: survivalOf(each, placement).survives,
+      }));
+      if (options.json === true) return printJson(terminal, namespaces);
       terminal.out(listText(namespaces));
+      terminal.err(limitsText(placement));
     });
   withSettingOptions(namespace.command("create"))
     .summary("create a namespace")
@@ -192,12 +199,12 @@ const CHANGE_LABELS: Readonly<Record<string, string>> = {
   deleting: "deleting",
 };
 
-function listText(namespaces: AdminAnswers["NAMESPACES"]): string {
+function listText(namespaces: readonly (NamespaceRow & Pick<Survival, "survives">)[]): string {
   const hasRegions = namespaces.some(({ decides }) => decides.length > 0);
   const hasRestricted = namespaces.some(({ regions }) => regions !== null);
   const hasSettings = namespaces.some(({ multiKey, database }) => multiKey === "batch" || database !== null);
   const rows = namespaces.map(
-    ({ id, name, policy, n, multiKey, database, regions, decides, before, change }) => {
+    ({ id, name, policy, n, multiKey, database, regions, decides, before, change, survives }) => {
       const settings = hasSettings ? [multiKey, String(database ?? "")] : [];
       const decider = `${seatsText(decides)}${before.length === 0 ? "" : ` (taking over from ${seatsText(before)})`}`;
       const region = policy === "merge" && regions?.length !== 0 ? "every region" : decider;
@@ -215,6 +222,7 @@ function listText(namespaces: AdminAnswers["NAMESPACES"]): string {
         ...settings,
         ...regionCells,
         ...(hasRegions ? [region] : []),
+        SURVIVES_TEXTS[survives],
       ];
     },
   );
@@ -228,6 +236,7 @@ function listText(namespaces: AdminAnswers["NAMESPACES"]): string {
       ...(hasSettings ? ["multi-key", "database"] : []),
       ...regionCells,
       ...(hasRegions ? ["deciders"] : []),
+      "survives",
     ],
     rows,
   );

@@ -15,6 +15,7 @@ import {
 } from "../shell/confirmation.ts";
 import { EXIT, Failure, usage } from "../shell/failure.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
+import { absencesText, dependencyRefusal, limitsText } from "../output/survival.ts";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { abandonMembers } from "./member-change.ts";
@@ -27,12 +28,7 @@ export function addRegion(program: Command, terminal: Terminal): void {
   const region = program.command("region").description("list, add, or remove regions");
   withCommonOptions(region.command("list"))
     .description("list regions and their states")
-    .action(async (options: CommonOptions) => {
-      const { value, json } = await askAdmin(serversOf(terminal, options), ADMIN_MS, "REGIONS");
-      if (options.json === true) return printJson(terminal, json);
-      const rows = value.map((each) => [each.name, String(each.members), stateText(each)]);
-      terminal.out(table(["region", "members", "state"], rows));
-    });
+    .action((options: CommonOptions) => list(terminal, options));
   withCommonOptions(region.command("add"))
     .summary("add a region")
     .description(
@@ -40,13 +36,8 @@ export function addRegion(program: Command, terminal: Terminal): void {
     )
     .argument("<name>")
     .option("--wait", "wait until enough members have joined and the region is serving")
-    .action(async (name: string, options: CommonOptions & { readonly wait?: true }) => {
-      const servers = serversOf(terminal, options);
-      await askAdmin(servers, CHANGE_MS, "ADD-REGION", [name]);
-      if (options.wait === true)
-        return report(terminal, options, name, await serving(terminal, servers, name));
-      return report(terminal, options, name, await settled(terminal, servers, name));
-    });
+    .option("--yes", "add the region even if a namespace would still depend on a single region")
+    .action((name: string, options: AddOptions) => add(terminal, name, options));
   withCommonOptions(region.command("remove"))
     .summary("remove a region")
     .description(
@@ -59,7 +50,8 @@ export function addRegion(program: Command, terminal: Terminal): void {
       const members = (await askAdmin(servers, ADMIN_MS, "MEMBERS")).value;
       const others = members.filter((each) => each.region !== name && each.reachable).map(({ resp }) => resp);
       await askAdmin(servers, CHANGE_MS, "REMOVE-REGION", [name]);
-      return report(terminal, options, name, await settled(terminal, others, name));
+      report(terminal, options, name, await settled(terminal, others, name));
+      terminal.err(limitsText(await askPlacement(others)));
     });
   withConfirmation(withCommonOptions(region.command("lost")))
     .summary("forcibly remove a permanently lost region")
@@ -80,6 +72,40 @@ export function addRegion(program: Command, terminal: Terminal): void {
       if (options.yes === true) return abandonMembers(terminal, options, names);
       throw unconfirmed([abandonWarning(names), ...decisionLines(names, all, await askPlacement(servers))]);
     });
+}
+
+async function list(terminal: Terminal, options: CommonOptions): Promise<void> {
+  const { value, json, server } = await askAdmin(serversOf(terminal, options), ADMIN_MS, "REGIONS");
+  if (options.json === true) return printJson(terminal, json);
+  const members = (await askAdmin([server], ADMIN_MS, "MEMBERS")).value;
+  const unreachable = `not reachable from ${members.find(({ self }) => self)?.name ?? server}`;
+  const rows = value.map((each) => {
+    const isReached = members.some(
+      ({ region, reachable, self }) => region === each.name && (reachable || self),
+    );
+    return [
+      each.name,
+      String(each.members),
+      isReached || each.state !== "serving" ? stateText(each) : unreachable,
+    ];
+  });
+  terminal.out(table(["region", "members", "state"], rows));
+}
+
+interface AddOptions extends CommonOptions, ConfirmationOptions {
+  readonly wait?: true;
+}
+
+async function add(terminal: Terminal, name: string, options: AddOptions): Promise<void> {
+  const servers = serversOf(terminal, options);
+  const refusal = options.yes === true ? null : dependencyRefusal(await askPlacement(servers), name);
+  if (refusal !== null) throw refusal;
+  await askAdmin(servers, CHANGE_MS, "ADD-REGION", [name]);
+  const regions = await (options.wait === true ? serving : settled)(terminal, servers, name);
+  report(terminal, options, name, regions);
+  if (regions.find((each) => each.name === name)?.state !== "serving") return;
+  const placement = await askPlacement(servers);
+  terminal.err(limitsText(placement) + absencesText(placement, name));
 }
 
 type Regions = AdminAnswers["REGIONS"];
@@ -123,13 +149,13 @@ async function serving(terminal: Terminal, servers: readonly string[], name: str
   }
 }
 
-function report(terminal: Terminal, options: CommonOptions, name: string, regions: Regions): void {
+function report(terminal: Terminal, options: AddOptions, name: string, regions: Regions): void {
   if (options.json === true) return printJson(terminal, regions);
   const region = regions.find((each) => each.name === name);
   terminal.out(
     region === undefined
       ? `${name} has been removed, and its members are stopping\n`
-      : `${name} is ${stateText(region)}\n`,
+      : `${name} is ${stateText(region)}${region.state === "announced" && options.yes === true ? " --yes" : ""}\n`,
   );
 }
 

@@ -9,6 +9,12 @@ const NOW_MS = 1_700_000_000_000;
 type PeerRow = StatusRow["peers"][number];
 type ExchangeRow = StatusRow["maintenance"]["exchanges"][number];
 
+const NO_PLACEMENT = {
+  namespaces: [],
+  regions: [],
+  deciders: { voters: [], system: { decides: [], before: [] } },
+};
+
 const GIB = 1024 ** 3;
 
 function peer(id: number, change: Partial<PeerRow> = {}): PeerRow {
@@ -69,9 +75,12 @@ test("cross-region replication lag is reported once it exceeds the threshold", (
   const region = { name: "us", bytes: 90, delivered: 5 };
   const pending = (id: number, keys: number, oldestMs: number): ObservedMember =>
     seen(id, { maintenance: { ...healthy.maintenance, regions: [{ ...region, keys, oldestMs }] } });
-  expect(healthOf([pending(1, 3, 100), pending(2, 4, 200)]).warnings).toEqual([]);
-  expect(healthOf([pending(1, 3, 100), pending(2, 4, 65_000)]).warnings).toEqual([
-    "replication from eu to us is 1m 5s behind (7 keys pending): if eu were destroyed now, these writes would never reach us",
+  const far = { ...seen(3), member: memberRow(3, { region: "us" }) };
+  const warnings = (oldestMs: number) =>
+    findingsOf([pending(1, 3, 100), pending(2, 4, oldestMs), far], NO_PLACEMENT, []).warnings;
+  expect(warnings(200)).toEqual([]);
+  expect(warnings(65_000)).toEqual([
+    expect.stringContaining("replication from eu to us is 1m 5s behind (7 keys pending)"),
   ]);
 });
 
@@ -112,83 +121,14 @@ describe("errors", () => {
     expect(healthOf([seen(1, { peers: [down(2)] }), seen(2)]).errors).toEqual(["m1 cannot reach m2"]);
   });
 
-  test("a network partition between regions is reported once", () => {
-    const at = (id: number, region: string, peers: PeerRow[]): ObservedMember => {
-      return { ...seen(id, { peers }), member: memberRow(id, { region }) };
-    };
-    const cut = [
-      at(1, "eu", [peer(2), down(3)]),
-      at(2, "eu", [peer(1), down(3)]),
-      at(3, "us", [down(1), down(2)]),
-    ];
-    expect(healthOf(cut).errors).toEqual([
-      "eu and us cannot reach each other; pending writes will be replicated when they reconnect",
+  test("a dead zone is one error, even in a small cluster", () => {
+    const zone = [4, 5].map((id) => ({
+      ...gone(id),
+      member: memberRow(id, { zone: "south", reachable: false }),
+    }));
+    expect(healthOf([seen(1), seen(2), seen(3), ...zone]).errors).toEqual([
+      "zone south is not responding (2 members)",
     ]);
-  });
-
-  describe("the effects on each side of a network partition", () => {
-    const regions = ["eu", "us", "asia"];
-    const common = {
-      id: 1,
-      n: 3,
-      multiKey: "refuse",
-      database: null,
-      regions: null,
-      before: [],
-      change: null,
-    } as const;
-    const serving = { state: "serving", other: "", ready: 0, members: 3, hosts: 3, hostsNeeded: 3 };
-    const voters = regions.map((_, at) => [1, 2, 3].map((id) => `m${3 * at + id}`));
-    const placement = {
-      namespaces: [
-        { ...common, name: "default", policy: "siblings", decides: ["eu"] },
-        { ...common, name: "letters", policy: "lww", decides: ["eu"], regions: ["eu"] },
-        { ...common, name: "locks", policy: "strong", decides: regions },
-        { ...common, name: "carts", policy: "merge", decides: [] },
-      ],
-      regions: regions.map((name) => ({ ...serving, name })),
-      deciders: { voters, system: { decides: regions, before: [] } },
-    };
-    const [EU, OTHERS] = [
-      [1, 2, 3],
-      [4, 5, 6, 7, 8, 9],
-    ];
-    /** The members `apart` reach only each other, and those that are `silent` do not answer the command. */
-    const sides = (apart: readonly number[], silent: readonly number[]): string[] => {
-      const all = [...EU, ...OTHERS].map((id, at, ids) => {
-        const peers = ids
-          .filter((other) => other !== id)
-          .map((other) => (apart.includes(other) === apart.includes(id) ? peer(other) : down(other)));
-        const member = memberRow(id, {
-          region: regions[Math.floor(at / 3)] ?? "",
-          reachable: !silent.includes(id),
-        });
-        return { ...(silent.includes(id) ? gone(id) : seen(id, { peers })), member };
-      });
-      return findingsOf(all, placement, []).errors.filter((text) => text.includes("Rejected locally"));
-    };
-    const changes = "cluster changes; user changes and feed reads";
-    const inEu = `cannot reach us, asia. Rejected locally: reads and writes in namespace locks; ${changes}. Still served: all commands in namespaces default, letters, carts.`;
-    const inOthers = `cannot reach eu. Rejected locally: conditional writes (such as INCR, HSET, SADD, SET NX and scripts) in namespace default. Still served: all commands in namespaces locks, carts; plain reads and writes in namespace default; ${changes}.`;
-
-    test("are reported even if only one side responds", () => {
-      expect(sides(EU, [])).toEqual([`eu ${inEu}`, `us, asia ${inOthers}`]);
-      expect(sides(EU, EU)).toEqual([`if eu is running, it ${inEu}`, `us, asia ${inOthers}`]);
-      expect(sides(EU, OTHERS)).toEqual([
-        `eu ${inEu}`,
-        `if us, asia are running and connected, they ${inOthers}`,
-      ]);
-    });
-
-    test("exclude a region from the majority if most of its members are down", () => {
-      const [, us, asia] = sides([...EU, 8, 9], [...EU, 8, 9]);
-      expect(us).toContain(`reads and writes in namespace locks; ${changes}. Still served`);
-      expect(asia).toContain("Still served: nothing.");
-    });
-
-    test("are not reported for a single dead member, or for a region that only the CLI cannot reach", () => {
-      expect([...sides([1], [1]), ...sides([], EU)]).toEqual([]);
-    });
   });
 
   test("a stalled disk is reported once, and not as a broken link", () => {
@@ -319,9 +259,9 @@ describe("the text output", () => {
   test("lists problems first, then one row per member, within 80 characters", () => {
     const text = statusText(all, healthOf(all));
     expect(spaced(text)).toEqual([
-      "orchard, epoch 1: 1 of 2 members are serving",
+      "orchard, epoch 1: 1 of 2 members are serving, as seen from here",
       "",
-      "  error: m1 is not responding at 10.0.0.1:7400, and its peers cannot reach it",
+      "  error: m1 is not responding at 10.0.0.1:7400, and m2 cannot reach it",
       "",
       "  member  redis  state  verified  uptime  gets/s  puts/s  data",
       "  m1  10.0.0.1:7400  no response",

@@ -15,11 +15,19 @@ import { EXIT, Failure, type ExitCode } from "../shell/failure.ts";
 import type { Placement } from "@kvorum/server/findings/deciders";
 import { type Copy, copiesOf } from "@kvorum/server/findings/copies";
 import { findingsOf } from "@kvorum/server/findings/findings";
-import { serves, type Health, type ObservedMember, type StatusRow } from "@kvorum/server/findings/health";
+import {
+  minorityView,
+  serves,
+  type Health,
+  type ObservedMember,
+  type StatusRow,
+} from "@kvorum/server/findings/health";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
 import { type GroupLevel, groupedBy, levelOf } from "@kvorum/server/findings/member-groups";
 import { repeat } from "../output/repeat.ts";
+import { survivalSection } from "../output/survival.ts";
+import { survivalOf } from "@kvorum/server/findings/survival";
 import { indent, table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { bytesText, durationText, shortText } from "@kvorum/server/findings/units";
@@ -40,6 +48,7 @@ interface StatusOptions extends CommonOptions {
 interface StatusSnapshot {
   readonly seen: readonly Answered[];
   readonly health: Health;
+  readonly placement: Placement;
 }
 
 const WATCH_MS = 2_000;
@@ -48,16 +57,16 @@ export function addStatus(program: Command, terminal: Terminal, done: (code: Exi
   withCommonOptions(program.command("status"))
     .summary("show cluster health")
     .description(
-      "Show cluster health: any problems, followed by one row per member, host, or zone. Exits with 1 if any error is reported.",
+      "Show cluster health: any problems, followed by one row per member, host, or zone, and the failures that each namespace survives. Exits with 1 if any error is reported; warnings do not affect the exit code.",
     )
     .option("--watch", "refresh every two seconds until Ctrl-C; with --json, print one line per refresh")
     .option("--wide", "show all columns (wider than 80 characters)")
     .option("--members", "show every problem and every member, even in a large cluster")
     .action(async (options: StatusOptions) => {
       if (options.watch === true) return watch(options, terminal);
-      const { seen, health } = await poll(options, terminal);
-      if (options.json === true) printJson(terminal, jsonOf(seen, health));
-      else terminal.out(statusText(seen, health, options));
+      const { seen, health, placement } = await poll(options, terminal);
+      if (options.json === true) printJson(terminal, jsonOf(seen, health, placement));
+      else terminal.out(statusText(seen, health, options) + survivalSection(placement));
       done(health.errors.length === 0 ? EXIT.yes : EXIT.no);
     });
 }
@@ -84,7 +93,7 @@ async function poll(options: StatusOptions, terminal: Terminal): Promise<StatusS
     placementOf(answering.filter((server) => server === latest?.member.resp)),
     adviceOfEach(answering),
   ]);
-  return { seen, health: findingsOf(seen, placement, advice) };
+  return { seen, placement, health: findingsOf(seen, placement, advice) };
 }
 
 /** Planning is costly in a large cluster, so the moves are fetched only while some run. Null if none do, or the request fails. */
@@ -109,11 +118,11 @@ async function watch(options: StatusOptions, terminal: Terminal): Promise<void> 
   await repeat(terminal, WATCH_MS, async () => {
     const at = new Date().toISOString();
     try {
-      const { seen, health } = await poll(options, terminal);
+      const { seen, health, placement } = await poll(options, terminal);
       const text =
         options.json === true
-          ? `${JSON.stringify({ at, ...jsonOf(seen, health) })}\n`
-          : `${at}  ${statusText(seen, health, { ...options, before })}\n`;
+          ? `${JSON.stringify({ at, ...jsonOf(seen, health, placement) })}\n`
+          : `${at}  ${statusText(seen, health, { ...options, before })}${survivalSection(placement)}\n`;
       before = seen;
       return text;
     } catch (error) {
@@ -128,13 +137,21 @@ async function watch(options: StatusOptions, terminal: Terminal): Promise<void> 
   });
 }
 
-function jsonOf(seen: readonly Answered[], { errors, warnings, next = [], refused = [] }: Health): object {
+function jsonOf(
+  seen: readonly Answered[],
+  { errors, warnings, next = [], refused = [] }: Health,
+  placement: Placement,
+): object {
   return {
     healthy: errors.length === 0,
     errors,
     warnings,
     next,
     refused,
+    namespaces: placement.namespaces.map((each) => ({
+      name: each.name,
+      survives: survivalOf(each, placement).survives,
+    })),
     copies: seen.flatMap(({ copies }) => copies),
     members: seen.map(({ member, raw, error }) => ({
       id: member.id,
@@ -239,7 +256,7 @@ function title(seen: readonly ObservedMember[]): string {
   const serving = seen.filter(serves).length;
   const all = seen.length === 1 ? "the only member is serving" : `all ${seen.length} members are serving`;
   const text = serving === seen.length ? all : `${serving} of ${seen.length} members are serving`;
-  return `${first.cluster}, epoch ${first.epoch}: ${text}`;
+  return `${first.cluster}, epoch ${first.epoch}: ${text}${minorityView(seen) === null ? "" : ", as seen from here"}`;
 }
 
 /** Requests per second. */

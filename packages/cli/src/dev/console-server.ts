@@ -123,16 +123,22 @@ export class ConsoleServer {
 
   async #proxy(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
     const { supervisor } = this.#deps;
-    const { members, isolated } = supervisor.state();
+    const { members, cuts } = supervisor.state();
     if (request.method !== "GET")
       throw new HttpProblem(
         405,
         `this port serves only the console; send writes to a member's HTTP port, such as ${members[0]?.httpPort}`,
       );
-    const rank = ({ id, name }: (typeof members)[number]): number =>
-      isolated.includes(name) ? 2 : Number(id !== this.#preferred);
+    // The member that reaches the most others has the most complete view of the cluster.
+    const running = members.filter(({ state }) => state === "up");
+    const reach = (id: number): number =>
+      running.filter(
+        (other) =>
+          !cuts.some(({ from, to }) => (from === id && to === other.id) || (from === other.id && to === id)),
+      ).length;
+    const rank = ({ id }: (typeof members)[number]): number => 2 * reach(id) + Number(id === this.#preferred);
     let refusal: ProxiedReply | null = null;
-    for (const member of members.toSorted((a, b) => rank(a) - rank(b))) {
+    for (const member of running.toSorted((a, b) => rank(b) - rank(a))) {
       const isUp = (): boolean =>
         supervisor.state().members.some(({ id, state }) => id === member.id && state === "up");
       const reply = isUp() ? await this.#ask(member.httpPort, request, isUp).catch(() => null) : null;

@@ -144,6 +144,10 @@ const regionState = z.object({
   hostsNeeded: number,
   /** Whether a backup is registered for the region. This is known even while the region is down. */
   hasBackup: z.boolean().optional(),
+  /** Whether the region only breaks ties, and is not meant to serve clients. Beta.2 does not send this. */
+  isWitness: z.boolean().optional(),
+  /** At index `n - 1`, the largest failure after which all keys with `n` replicas keep a quorum here. Beta.2 does not send this. */
+  tolerates: list(z.enum(["nothing", "member", "zone"])).optional(),
 });
 
 const exchange = z.object({
@@ -245,7 +249,11 @@ const status = z.object({
     failures: z.record(text, number),
     corruptRecords: number,
   }),
-  conflicts: z.object({ overflowed: number }),
+  /** See `ConflictStatus` in core. Beta.2 does not send `doubleGrants`. */
+  conflicts: z.object({
+    overflowed: number,
+    doubleGrants: list(z.object({ namespace: text, lastMs: number })).optional(),
+  }),
   /**
    * Tombstones that wait to be removed from disk: their number and size, and for how long and by which unavailable members
    * removal has been blocked.
@@ -367,8 +375,9 @@ const overview = z.object({
   /** As in `kvorum status`. */
   findings: z.object({ errors: texts, next: texts, warnings: texts, refused: texts, ok: texts }),
   /**
-   * `condition` is the `state` of the member's status, `joining`, or `silent`. `hasQuorum` is false if one of its partitions lacks a
-   * quorum. `resp` is empty until the member has connected. `release` and `disk` are null if the member did not respond.
+   * `condition` is the `state` of the member's status, `joining`, `silent`, or `unreachable` if it is silent but may well be
+   * running. `hasQuorum` is false if one of its partitions lacks a quorum.
+   * `resp` is empty until the member has connected. `release` and `disk` are null if the member did not respond.
    */
   members: list(
     member.extend({
@@ -396,8 +405,20 @@ const overview = z.object({
   ),
   /** Null if no moves are pending. */
   moves: moves.nullable(),
-  /** The writes that one region has yet to deliver to another. */
-  backlogs: list(z.object({ from: text, to: text, keys: number, bytes: number, oldestMs: number })),
+  /** For each namespace, the requests that work in each of `regions`. `overview/availability.ts` explains the values. */
+  availability: list(list(z.enum(["all", "plain", "full", "none", "paused", "moving", "absent", "unknown"]))),
+  /** The link from each responding region to each other region, with the writes that it has yet to deliver. */
+  links: list(
+    z.object({
+      from: text,
+      to: text,
+      isCut: z.boolean(),
+      roundTripMs: number.nullable(),
+      keys: number,
+      bytes: number,
+      oldestMs: number,
+    }),
+  ),
   hasBackup: z.boolean(),
   /** Recent events, newest first. `reporters` names a few of the `reporterCount` members that logged the event. */
   events: list(LOG_EVENT.extend({ reporters: texts, reporterCount: number })),

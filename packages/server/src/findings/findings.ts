@@ -1,20 +1,24 @@
 /** All findings that `kvorum status` and the console report about a cluster. Both call this module, so they cannot disagree. */
 import { type AdviceRow, adviceText, missedIn } from "./advice.ts";
-import { type Placement, fragileDecisions } from "./deciders.ts";
-import { type Health, type ObservedMember, healthOf } from "./health.ts";
+import type { Placement } from "./deciders.ts";
+import { doubleGrantWarnings } from "./double-grants.ts";
+import { type Health, type ObservedMember, healthOf, minorityView } from "./health.ts";
 import { largeCollectionTexts } from "./large-collections.ts";
 import { backupWarnings } from "./readers.ts";
 import { refusedTexts } from "./refused.ts";
-import { partitionFindings } from "./region-partitions.ts";
+import { lagWarnings, regionLinksOf } from "./region-links.ts";
+import { outageErrors } from "./region-partitions.ts";
 import { handoverFindings } from "./region-handovers.ts";
 import { sharedHosts } from "./shared-hosts.ts";
+import { survivalTexts } from "./survival.ts";
 
 export function findingsOf(
   seen: readonly ObservedMember[],
   placement: Placement,
   advice: readonly AdviceRow[],
 ): Required<Health> {
-  const { errors, warnings, ok = [] } = healthOf(seen);
+  const links = regionLinksOf(seen);
+  const { errors, warnings, ok = [] } = healthOf(seen, links);
   const { namespaces } = placement;
   const handovers = handoverFindings(placement, advice);
   const members = seen.map(({ member }) => member);
@@ -36,21 +40,41 @@ export function findingsOf(
         .filter(({ kind }) => kind === "split-brain")
         .slice(0, 1)
         .map(adviceText),
-      ...partitionFindings(seen, placement),
+      ...outageErrors(seen, links, placement),
       ...errors,
       ...handovers.errors,
       ...problems.filter(({ kind }) => kind !== "split-brain").map(adviceText),
     ],
-    next: next.map(adviceText),
+    next: nextSteps(seen, next, links.length > 0),
     warnings: [
       ...warnings,
+      ...lagWarnings(links),
       ...shared,
       ...largeCollectionTexts(seen.flatMap(({ status }) => status?.largeCollections ?? [])),
       ...handovers.warnings,
-      ...fragileDecisions(placement),
+      ...survivalTexts(placement, "warning"),
+      ...doubleGrantWarnings(
+        seen.flatMap(({ status }) => status ?? []),
+        placement,
+      ),
       ...backupWarnings(placement, respondingRegions),
     ],
     refused: refusedTexts(seen.flatMap(({ status }) => status?.refused ?? [])),
     ok,
   };
+}
+
+function nextSteps(
+  seen: readonly ObservedMember[],
+  advice: readonly AdviceRow[],
+  hasRegions: boolean,
+): string[] {
+  const view = minorityView(seen);
+  if (view === null) return advice.map(adviceText);
+  // One region is more likely to be cut off than all the others are to have stopped.
+  const kept = advice.filter((each) => !hasRegions || each.kind !== "start" || each.lastCopies !== undefined);
+  return [
+    `This is only the view from ${view}, and the rest of the cluster may still be serving. Check the network, and whether the other members are running. On one of their machines, run: kvorum status`,
+    ...kept.map(adviceText),
+  ];
 }

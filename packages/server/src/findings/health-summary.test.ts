@@ -104,9 +104,7 @@ test("regions are evaluated separately, and unreachable regions are skipped", ()
   expect(said(topology, [1, 2, 3], { self: 4 })).toBe(
     "warning: Some commands are rejected in us; eu cannot be reached.",
   );
-  expect(detail(4, 5, 6)).toMatch(
-    /^The reachable regions reject conditional writes .* in namespace default\./,
-  );
+  expect(detail(4, 5, 6)).toMatch(/^Rejected here: conditional writes .* in namespace default\./);
 
   topology = { ...topology, namespaces: [{ id: 1, name: "carts", policy: "merge", n: 3 }] };
   expect(said(topology, [1, 2, 3], { self: 4 })).toContain("Keys are readable and writable in us;");

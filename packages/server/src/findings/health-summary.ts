@@ -22,6 +22,8 @@ export interface ClusterObservation {
   readonly isBootstrapped: boolean;
   /** Whether any member is in contact with a second cluster that has declared this one lost. */
   readonly isSplitBrain?: boolean;
+  /** Whether so few members answer that `self` may be the one that is cut off. */
+  readonly isMinority?: boolean;
   readonly answering: ReadonlySet<MemberId>;
   /** The members that answer and count in quorums. */
   readonly serving: ReadonlySet<MemberId>;
@@ -77,7 +79,7 @@ export function healthSummaryOf(topology: Topology, known: ClusterObservation): 
   const intact = (): Topology[] => reached.filter((view) => marginOf(view, known.serving).spare >= 0);
   if (reads.spare < 0)
     return failing(
-      `${reads.share === 1 ? "Keys" : shareText(reads)}${reads.of}${reads.where} have no quorum.`,
+      `${reads.share === 1 ? "Keys" : shareText(reads)}${reads.of}${reads.where} have no quorum${known.isMinority === true ? `, as seen from ${name}` : ""}.`,
       `From the perspective of ${name}, ${lossText(reads.view, regions.length > 1)}${majoritiesText(topology, intact())} Writes such as SET and DEL succeed only if other members can stand in for the missing replicas, which the 'strong' and 'merge' policies do not allow. For the next step, run: kvorum status`,
     );
   if (writes.spare < 0)
@@ -90,7 +92,7 @@ export function healthSummaryOf(topology: Topology, known: ClusterObservation): 
     spare === 0
       ? "no further member failure can be tolerated"
       : `${NUMBERS[spare] ?? `${spare} more members`} can fail safely`;
-  if (unreachable.length > 0) return partitionedSummary(name, reached, unreachable, margin);
+  if (unreachable.length > 0) return partitionedSummary(name, reached, unreachable);
   const paused = topology.namespaces.filter(({ decision }) => decision?.from !== undefined);
   if (paused.length > 0)
     return {
@@ -158,7 +160,6 @@ function partitionedSummary(
   name: string,
   reached: readonly Topology[],
   unreachable: readonly Topology[],
-  margin: string,
 ): HealthSummary {
   const [here, there] = [reached, unreachable].map((views) =>
     views.map((view) => regionIn(view)?.name).join(", "),
@@ -167,9 +168,9 @@ function partitionedSummary(
   const missing = namespaces.filter((info) => !reached.some(({ region = 0 }) => isIn(info, region)));
   const refused = namespaces.filter((info) => !missing.includes(info) && !isDecidedBy(reached, info));
   const detail = [
-    refused.length === 0 ? "" : `The reachable regions reject ${decidedText(refused)}.`,
+    refused.length === 0 ? "" : `Rejected here: ${decidedText(refused)}.`,
     missing.length === 0 ? "" : `No reachable region stores ${namesText(missing)}.`,
-    `${name} cannot determine whether the unreachable regions are down or serving independently. In the reachable regions, ${margin}.`,
+    `This is the view from ${name}: ${there} may be down, or still serving.`,
   ];
   const state = refused.length === 0 ? "Keys are readable and writable" : "Some commands are rejected";
   return {
@@ -196,14 +197,19 @@ function shareText({ share }: Margin): string {
   return `${Math.min(99, Math.ceil(100 * share))}% of the keys`;
 }
 
+/** For each partition in the region of `view`, how many of its `n` replicas may still fail. Negative if it has no quorum. */
+export function sparesOf(view: Topology, n: number, counting: ReadonlySet<MemberId>): number[] {
+  return view.preferenceLists.map((_, partition) => {
+    const { members, extra } = electorateOf(view, n, partition);
+    return members.filter((id) => counting.has(id)).length - replicasNeeded(QUORUM, members.length, extra);
+  });
+}
+
 /** The margin of the namespaces that are worst off in the region from which `view` is seen. */
 function marginOf(view: Topology, counting: ReadonlySet<MemberId>): Margin {
   const namespaces = view.namespaces.filter((info) => isIn(info, view.region ?? 0));
   const margins = [...new Set(namespaces.map(({ n }) => n))].map((n): Margin => {
-    const spares = view.preferenceLists.map((_, partition) => {
-      const { members, extra } = electorateOf(view, n, partition);
-      return members.filter((id) => counting.has(id)).length - replicasNeeded(QUORUM, members.length, extra);
-    });
+    const spares = sparesOf(view, n, counting);
     const of = ` of ${namesText(namespaces.filter((info) => info.n === n))}`;
     return {
       spare: Math.min(...spares),

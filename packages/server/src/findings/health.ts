@@ -2,7 +2,7 @@
 import type { AdminAnswers, MemberRow } from "../admin/answers.ts";
 import { clockErrors, clockWarnings, isClockRefusal } from "./clocks.ts";
 import { copyText } from "./copies.ts";
-import { groupedBy, levelOf } from "./member-groups.ts";
+import { groupedBy } from "./member-groups.ts";
 import { readersOf } from "./readers.ts";
 import { bytesText, durationText } from "./units.ts";
 
@@ -39,25 +39,31 @@ const BLOCKED_MS_MAX = 86_400_000;
 /** Warn this long before a certificate expires, as the member's own log does. */
 const CERTIFICATE_LEFT_MS_MIN = 14 * 86_400_000;
 
-/** Replication lag between regions below this is normal and not reported. */
-const BEHIND_MS_MAX = 5_000;
-
 /** Warn if two replicas have not been verified to be in sync for this many anti-entropy intervals. */
 const VERIFIED_INTERVALS_MAX = 30;
+
+/** Longer lists of responding members are replaced by their number. */
+const NAMED_MAX = 4;
 
 /** Prefix of the reason with which a member refuses a peer that was configured with other members or namespaces. */
 const TOPOLOGIES_DIFFER = "the topologies differ";
 
-export function healthOf(seen: readonly ObservedMember[]): Health {
+type RegionLinks = AdminAnswers["OVERVIEW"]["links"];
+
+/** Leaves out the silent regions and the broken links between regions that `links` show, because `outageErrors` reports those. */
+export function healthOf(seen: readonly ObservedMember[], links: RegionLinks = []): Health {
   const cause = disagreement(seen);
-  const { texts, silent } = unresponsiveGroups(seen);
   const views = viewsOfSilent(seen);
+  const { texts, silent } = unresponsiveGroups(seen, views, links);
+  const peers = minorityView(seen) ?? "its peers";
   const effects = [
     ...texts,
-    ...seen.flatMap((one) => (silent.has(one) ? [] : memberErrors(one, views.get(one.member.name) ?? []))),
+    ...seen.flatMap((one) =>
+      silent.has(one) ? [] : memberErrors(one, views.get(one.member.name) ?? [], peers),
+    ),
     ...clockErrors(seen),
     ...refusedLinks(seen),
-    ...silentLinks(seen),
+    ...silentLinks(seen, links),
   ];
   const readers = readersOf(
     seen.flatMap(({ member, status }) => (status === null ? [] : [{ region: member.region, status }])),
@@ -70,7 +76,6 @@ export function healthOf(seen: readonly ObservedMember[]): Health {
     warnings: [
       ...clockWarnings(seen, Date.now()),
       ...seen.flatMap(memberWarnings),
-      ...backlogs(seen),
       ...readers.warnings,
       ...releases(seen),
       ...insecure(seen),
@@ -79,16 +84,40 @@ export function healthOf(seen: readonly ObservedMember[]): Health {
   };
 }
 
-/** When members are grouped by host or zone, reports an entirely unresponsive zone or host as a single failure. */
-function unresponsiveGroups(seen: readonly ObservedMember[]): {
+/**
+ * Names the responding regions if they are no majority of all regions, and likewise the members of a single region. The observer may
+ * then be the one that is cut off. Null if a majority responds.
+ */
+export function minorityView(seen: readonly ObservedMember[]): string | null {
+  // Members that are still joining would make a healthy cluster look like a minority.
+  const holders = seen.filter(({ member, status }) => status !== null || member.partitions > 0);
+  const unit = new Set(holders.map(({ member }) => member.region)).size > 1 ? "region" : "name";
+  const namesOf = (some: readonly ObservedMember[]): string[] => [
+    ...new Set(some.map(({ member }) => member[unit])),
+  ];
+  const responding = namesOf(holders.filter(({ status, error }) => status !== null || error !== ""));
+  if (responding.length === 0 || 2 * responding.length > namesOf(holders).length) return null;
+  return responding.length > NAMED_MAX ? `${responding.length} members` : responding.join(", ");
+}
+
+/** Reports an entirely unresponsive zone or host as a single failure. `silent` has their members, and those of silent regions. */
+function unresponsiveGroups(
+  seen: readonly ObservedMember[],
+  views: ReadonlyMap<string, readonly View[]>,
+  links: RegionLinks,
+): {
   readonly texts: string[];
   readonly silent: ReadonlySet<ObservedMember>;
 } {
-  const [texts, silent]: [string[], Set<ObservedMember>] = [[], new Set()];
-  if (levelOf(seen.map(({ member }) => member)) === null) return { texts, silent };
+  const isUnexplained = ({ member, status, error }: ObservedMember): boolean =>
+    status === null && error === "" && views.get(member.name)?.some(rejectsCertificate) !== true;
+  const isInSilentRegion = ({ member }: ObservedMember): boolean =>
+    links.length > 0 && !links.some(({ from }) => from === member.region);
+  const silent = new Set(seen.filter((one) => isUnexplained(one) && isInSilentRegion(one)));
+  const texts: string[] = [];
   for (const level of ["zone", "host"] as const)
     for (const [name, group] of groupedBy(seen, level)) {
-      const isSilent = group.every((one) => one.status === null && one.error === "" && !silent.has(one));
+      const isSilent = group.every((one) => isUnexplained(one) && !silent.has(one));
       const isOfOneHost = group.every(({ member }) => member.host === group[0]?.member.host);
       if (!isSilent || group.length === 1 || (level === "zone" && isOfOneHost)) continue;
       const how = group.some(({ member }) => member.reachable) ? ", but other members can reach it" : "";
@@ -103,9 +132,13 @@ export function serves({ status }: ObservedMember): boolean {
   return status !== null && status.recovery === "" && status.state === "serving";
 }
 
-function memberErrors({ member, status, error }: ObservedMember, views: readonly View[]): string[] {
+function memberErrors(
+  { member, status, error }: ObservedMember,
+  views: readonly View[],
+  peers: string,
+): string[] {
   if (status === null) {
-    if (error === "" || views.some(rejectsCertificate)) return [silence(member, views)];
+    if (error === "" || views.some(rejectsCertificate)) return [silence(member, views, peers)];
     return [`${member.name} returned an error: ${error}`];
   }
   const found: string[] = [];
@@ -158,14 +191,14 @@ function rejectsCertificate({ state, reason }: View): boolean {
 }
 
 /** Describes a member that does not answer. Its peers' view distinguishes a dead member from one that only the CLI cannot reach. */
-function silence({ name, resp }: MemberRow, views: readonly View[]): string {
+function silence({ name, resp }: MemberRow, views: readonly View[], peers: string): string {
   if (isPlaceholder(resp)) return `${name} was added, but has not connected yet`;
   const text = `${name} is not responding at ${resp}`;
   const reachedBy = views.filter(({ state }) => state === "up").map(({ by }) => by);
   if (reachedBy.length > 0) return `${text}, but ${reachedBy.join(", ")} can reach it`;
   const rejecting = views.find(rejectsCertificate);
   if (rejecting !== undefined) return `${text}; ${rejecting.by} reports: ${rejecting.reason}`;
-  return views.length === 0 ? text : `${text}, and its peers cannot reach it`;
+  return views.length === 0 ? text : `${text}, and ${peers} cannot reach it`;
 }
 
 function refusedLinks(seen: readonly ObservedMember[]): string[] {
@@ -193,14 +226,22 @@ export function isSilentLink({ state }: StatusRow["peers"][number]): boolean {
  * Describes broken links between members that do answer the CLI. Each is reported once, under the member with the most
  * broken links.
  */
-function silentLinks(seen: readonly ObservedMember[]): string[] {
-  const answering = new Set(seen.flatMap(({ member, status }) => (status === null ? [] : [member.name])));
+function silentLinks(seen: readonly ObservedMember[], links: RegionLinks): string[] {
+  const regionOf = new Map(
+    seen.flatMap(({ member, status }) => (status === null ? [] : [[member.name, member.region]])),
+  );
   const missing = new Map<string, Set<string>>();
   for (const { member, status } of seen) {
-    const silent = (status?.peers ?? []).filter((peer) => isSilentLink(peer) && answering.has(peer.name));
+    const cuts = links.filter(({ from, isCut }) => from === member.region && isCut);
+    const silent = (status?.peers ?? []).filter(
+      (peer) =>
+        isSilentLink(peer) &&
+        regionOf.has(peer.name) &&
+        !cuts.some(({ to }) => to === regionOf.get(peer.name)),
+    );
     missing.set(member.name, new Set(silent.map(({ name }) => name)));
   }
-  const found = cutRegions(seen, missing);
+  const found: string[] = [];
   const byCuts = [...missing.keys()].toSorted(
     (a, b) => (missing.get(b)?.size ?? 0) - (missing.get(a)?.size ?? 0),
   );
@@ -214,31 +255,6 @@ function silentLinks(seen: readonly ObservedMember[]): string[] {
   }
   for (const [name, others] of missing) {
     if (others.size > 0) found.push(`${name} cannot reach ${[...others].join(", ")}`);
-  }
-  return found;
-}
-
-/** Reports pairs of regions with no working link between them, once per pair, and removes those links from `missing`. */
-function cutRegions(seen: readonly ObservedMember[], missing: ReadonlyMap<string, Set<string>>): string[] {
-  const members = new Map<string, string[]>();
-  for (const { member } of seen) {
-    if (missing.get(member.name) === undefined) continue;
-    members.set(member.region, [...(members.get(member.region) ?? []), member.name]);
-  }
-  const found: string[] = [];
-  const regions = [...members];
-  for (const [at, [region, here]] of regions.entries()) {
-    for (const [other, there] of regions.slice(at + 1)) {
-      const isCut = here.every((a) =>
-        there.every((b) => missing.get(a)?.has(b) === true && missing.get(b)?.has(a) === true),
-      );
-      if (!isCut) continue;
-      found.push(
-        `${region} and ${other} cannot reach each other; pending writes will be replicated when they reconnect`,
-      );
-      for (const a of here) for (const b of there) missing.get(a)?.delete(b);
-      for (const b of there) for (const a of here) missing.get(b)?.delete(a);
-    }
   }
   return found;
 }
@@ -323,30 +339,6 @@ function notVerified(name: string, { maintenance, peers }: StatusRow): string[] 
       `${name} and ${peer} were last verified to be in sync ${durationText(verifiedAgeMs)} ago; ` +
       "see kvorum exchanges",
   );
-}
-
-/** Reports writes that have not yet reached another region, and would be lost if their own region were destroyed now. */
-function backlogs(seen: readonly ObservedMember[]): string[] {
-  const pending = new Map<string, { keys: number; oldestMs: number }>();
-  for (const { member, status } of seen) {
-    for (const { name, keys, oldestMs } of status?.maintenance.regions ?? []) {
-      const way = `${member.region}\0${name}`;
-      const before = pending.get(way) ?? { keys: 0, oldestMs: 0 };
-      pending.set(way, {
-        keys: before.keys + keys,
-        oldestMs: Math.max(before.oldestMs, oldestMs),
-      });
-    }
-  }
-  return [...pending].flatMap(([way, { keys, oldestMs }]) => {
-    const [from = "", to = ""] = way.split("\0");
-    if (oldestMs < BEHIND_MS_MAX) return [];
-    const writes = keys === 1 ? "1 key" : `${keys} keys`;
-    return [
-      `replication from ${from} to ${to} is ${durationText(oldestMs)} behind (${writes} pending): if ${from} were destroyed now, ` +
-        `these writes would never reach ${to}`,
-    ];
-  });
 }
 
 function releases(seen: readonly ObservedMember[]): string[] {

@@ -1,7 +1,8 @@
-/** Reports which requests each side of a network partition between regions rejects, and which it still serves. */
+/** Reports unreachable regions, and which requests the responding regions reject as a result. */
 import { holdsForMajority } from "@kvorum/core/terms";
 import { type Decision, type Placement, canVote, hasMajority } from "./deciders.ts";
-import { type ObservedMember, isSilentLink, serves } from "./health.ts";
+import { type ObservedMember, serves } from "./health.ts";
+import { type RegionLink, cutFrom } from "./region-links.ts";
 
 interface Namespace {
   readonly name: string;
@@ -10,117 +11,122 @@ interface Namespace {
 
 export const SYSTEM_REQUESTS = "user changes and feed reads";
 
-/**
- * Returns one finding for each group of regions that are affected in the same way. A region that does not answer may be running on
- * the other side of the partition, so it is reported too.
- */
-export function partitionFindings(seen: readonly ObservedMember[], placement: Placement): string[] {
-  const regions = placement.regions.filter(({ state }) => state === "serving" || state === "leaving");
-  const membersOf = (region: string): ObservedMember[] =>
-    seen.filter(({ member }) => member.region === region && member.state !== "lost");
-  const silent = regions
-    .map(({ name }) => name)
-    .filter((name) => membersOf(name).every(({ status }) => status === null));
-  const sides = new Map<string, Side>();
-  for (const { name: region } of regions.filter(({ state }) => state === "serving")) {
-    const [here, answers] = [membersOf(region), !silent.includes(region)];
-    const unreachable = regions
-      .map(({ name }) => name)
-      .filter(
-        (other) =>
-          other !== region &&
-          (answers ? reachNone(here, membersOf(other)) : reachNone(membersOf(other), here)),
-      );
-    if (unreachable.length === 0) continue;
-    // A region with no status information is assumed to be healthy.
-    const counts = (one: ObservedMember): boolean =>
-      !unreachable.includes(one.member.region) &&
-      (one.status === null ? one.member.reachable || silent.includes(one.member.region) : serves(one));
-    const counting = new Set(seen.filter(counts).map(({ member }) => member.name));
-    const hasVoters = canVote(placement.deciders, (member) => counting.has(member));
-    const effects = effectsIn(
-      region,
-      placement,
-      (other) => holdsForMajority(membersOf(other), counts),
-      hasVoters,
-    );
-    const side = { answers, unreachable, ...effects };
-    const key = JSON.stringify(side);
-    sides.set(key, { ...side, regions: [...(sides.get(key)?.regions ?? []), region] });
+/** Describes all silent regions and all broken links between regions in a single error. Empty if there are none. */
+export function outageErrors(
+  seen: readonly ObservedMember[],
+  links: readonly RegionLink[],
+  placement: Placement,
+): string[] {
+  const responding = [...new Set(links.map(({ from }) => from))];
+  const silent = [...new Set(links.map(({ to }) => to))].filter(
+    (region) =>
+      !responding.includes(region) &&
+      seen.some(({ member, error }) => member.region === region && error === ""),
+  );
+  const cuts = links.filter(({ isCut }) => isCut);
+  const reachers = (region: string): string =>
+    links.flatMap(({ from, to, isCut }) => (to === region && !isCut ? from : [])).join(", ");
+  const causes = [
+    ...groupsOf(silent, reachers).map(([by, regions]) => {
+      const [subject, them] =
+        regions.length === 1
+          ? [`region ${regions.join()} is`, "it"]
+          : [`regions ${regions.join(", ")} are`, "them"];
+      return by === ""
+        ? `${subject} down or cut off from ${responding.join(", ")}.`
+        : `${subject} not reachable from here, but ${by} can reach ${them}.`;
+    }),
+    ...cutTexts(cuts.filter(({ to }) => !silent.includes(to))),
+  ];
+  if (causes.length === 0) return [];
+  const affected = placement.regions
+    .filter(({ name, state }) => state === "serving" && cuts.some(({ from }) => from === name))
+    .map(({ name }) => name);
+  const effects = groupsOf(affected, (region) => rejectedIn(region, seen, links, placement).join("; ")).map(
+    ([rejected, regions]) =>
+      rejected === ""
+        ? `All requests still work in ${regions.join(", ")}.`
+        : `Rejected in ${regions.join(", ")}: ${rejected}.`,
+  );
+  return [[...causes, ...effects].join(" ")];
+}
+
+function groupsOf(regions: readonly string[], keyOf: (region: string) => string): [string, string[]][] {
+  const groups = new Map<string, string[]>();
+  for (const region of regions) {
+    const key = keyOf(region);
+    groups.set(key, [...(groups.get(key) ?? []), region]);
   }
-  return [...sides.values()].map(sideText);
+  return [...groups];
 }
 
-interface Effects {
-  readonly refused: readonly string[];
-  readonly served: readonly string[];
+/** Names each broken link once, under the region with the most broken links. */
+function cutTexts(cuts: readonly RegionLink[]): string[] {
+  const [worst] = cuts
+    .map(({ from }) => from)
+    .sort((a, b) => cutFrom(cuts, b).length - cutFrom(cuts, a).length);
+  if (worst === undefined) return [];
+  const others = cutFrom(cuts, worst);
+  const rest = cuts.filter(({ from, to }) => from !== worst && !(to === worst && others.includes(from)));
+  return [`${worst} cannot reach ${others.join(", ")}.`, ...cutTexts(rest)];
 }
 
-interface Side extends Effects {
-  readonly regions: readonly string[];
-  readonly answers: boolean;
-  readonly unreachable: readonly string[];
-}
-
-function effectsIn(
+/**
+ * The requests for a namespace that work in `region`, if it can use the quorums of the regions for which `hasQuorum` holds. `plain`
+ * stands for reads and writes without a condition. Takeovers are not considered.
+ */
+export function servedIn(
   region: string,
-  { namespaces, deciders }: Placement,
+  { policy, decides }: Pick<Namespace, "policy"> & Decision,
   hasQuorum: (region: string) => boolean,
-  hasVoters: boolean,
-): Effects {
-  const isDecided = ({ decides, before }: Decision): boolean =>
-    before.length === 0 && hasMajority(decides, hasQuorum);
-  const stored = namespaces.filter(
-    ({ regions, change }) => (regions?.includes(region) ?? true) && change?.region !== region,
-  );
+): "all" | "plain" | "none" {
+  const isDecided = decides.length === 0 ? hasQuorum(region) : hasMajority(decides, hasQuorum);
   // Only the strong policy works without a quorum in the client's own region.
-  const able = stored.filter(({ policy }) => policy === "strong" || hasQuorum(region));
-  const whole = able.filter((each) => each.policy === "merge" || isDecided(each));
-  const rest = able.filter((each) => !whole.includes(each));
-  // During a takeover the previous regions may still decide for their own clients; `handoverFindings` reports that case.
-  const undecided = rest.filter(({ before }) => before.length === 0);
-  const refused = [
-    ...(undecided.length === 0 ? [] : [decidedText(undecided)]),
-    ...within(
-      "requests that need a local quorum",
-      stored.filter((each) => !able.includes(each)),
-    ),
-  ];
-  const served = [
-    ...within("all commands", whole),
-    ...within(
-      "plain reads and writes",
-      rest.filter(({ policy }) => policy !== "strong"),
-    ),
-  ];
-  (hasVoters ? served : refused).push("cluster changes");
-  (isDecided(deciders.system) ? served : refused).push(SYSTEM_REQUESTS);
-  return { refused, served };
+  if (policy === "strong") return isDecided ? "all" : "none";
+  if (!hasQuorum(region)) return "none";
+  return isDecided ? "all" : "plain";
 }
 
-function within(requests: string, namespaces: readonly Namespace[]): string[] {
-  return namespaces.length === 0 ? [] : [`${requests} in ${namespacesText(namespaces)}`];
-}
-
-function sideText({ regions, answers, unreachable, refused, served }: Side): string {
-  const names = regions.join(", ");
-  const supposed =
-    regions.length === 1 ? `if ${names} is running, it` : `if ${names} are running and connected, they`;
-  const [no, yes] = [refused, served].map((list) => list.join("; ") || "nothing");
-  return `${answers ? names : supposed} cannot reach ${unreachable.join(", ")}. Rejected locally: ${no}. Still served: ${yes}.`;
-}
-
-/** Whether some of `from` answer, and none of those reaches any of `to`. */
-function reachNone(from: readonly ObservedMember[], to: readonly ObservedMember[]): boolean {
-  const statuses = from.flatMap(({ status }) => status ?? []);
-  return (
-    statuses.length > 0 &&
-    statuses.every(({ peers }) => {
-      const isSilent = new Map(peers.map((peer) => [peer.name, isSilentLink(peer)]));
-      // The console's reports list only a few links of each member.
-      return to.every(({ member, status }) => isSilent.get(member.name) ?? status === null);
-    })
+/** The members that count in quorums for the clients of `region`. A member that is silent only to the observer counts too. */
+export function countingFor(
+  region: string,
+  seen: readonly ObservedMember[],
+  links: readonly RegionLink[],
+): ObservedMember[] {
+  const cut = cutFrom(links, region);
+  const peers = seen.flatMap(({ member, status }) => (member.region === region ? (status?.peers ?? []) : []));
+  const up = new Set(peers.filter(({ state }) => state === "up").map(({ name }) => name));
+  return seen.filter(
+    (one) =>
+      !cut.includes(one.member.region) && (one.status === null ? up.has(one.member.name) : serves(one)),
   );
+}
+
+function rejectedIn(
+  region: string,
+  seen: readonly ObservedMember[],
+  links: readonly RegionLink[],
+  { namespaces, deciders }: Placement,
+): string[] {
+  const counting = new Set(countingFor(region, seen, links).map(({ member }) => member.name));
+  const hasQuorum = (other: string): boolean =>
+    holdsForMajority(
+      seen.filter(({ member }) => member.region === other),
+      ({ member }) => counting.has(member.name),
+    );
+  const failing = namespaces
+    .filter(({ regions, change }) => (regions?.includes(region) ?? true) && change?.region !== region)
+    .filter((each) => each.before.length > 0 || servedIn(region, each, hasQuorum) !== "all");
+  const local = failing.filter(({ policy }) => policy !== "strong" && !hasQuorum(region));
+  const { decides, before } = deciders.system;
+  return [
+    decidedText(failing.filter((each) => !local.includes(each))),
+    local.length === 0 ? "" : `requests that need a local quorum in ${namespacesText(local)}`,
+    canVote(deciders, (member) => counting.has(member)) ? "" : "cluster changes",
+    before.length === 0 && servedIn(region, { policy: "strong", decides, before }, hasQuorum) === "all"
+      ? ""
+      : SYSTEM_REQUESTS,
+  ].filter((text) => text !== "");
 }
 
 /** Names the requests in `namespaces` that need the deciding regions. */
@@ -134,7 +140,7 @@ export function decidedText(namespaces: readonly Namespace[]): string {
   ].join(", and ");
 }
 
-function namespacesText(namespaces: readonly Namespace[]): string {
+export function namespacesText(namespaces: readonly Namespace[]): string {
   return `${namespaces.length === 1 ? "namespace" : "namespaces"} ${namespaces.map(({ name }) => name).join(", ")}`;
 }
 

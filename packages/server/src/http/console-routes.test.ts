@@ -50,8 +50,9 @@ test("console endpoints require permission for the underlying commands", async (
     await ask("app", "overview"),
     await ask("app", "history?seconds=60"),
     await ask("operator", "key?namespace=default&key=YWJj"),
+    await ask("operator", "key-summary?namespace=default&key=YWJj"),
     await ask("app", "../kv/default"),
     await ask("default", "history?seconds=3601"),
   ];
-  expect(refused.map(({ status }) => status)).toEqual([401, 403, 403, 403, 403, 400]);
+  expect(refused.map(({ status }) => status)).toEqual([401, 403, 403, 403, 403, 403, 400]);
 });

@@ -8,7 +8,7 @@ import type { FastifyInstance } from "fastify";
 import type { ZodTypeProvider } from "fastify-type-provider-zod";
 import { z } from "zod";
 import type { HttpAuthenticator } from "./authenticator.ts";
-import { keyAnswerOf } from "./key-page.ts";
+import { keyAnswerOf, keySummaryOf } from "./key-page.ts";
 
 /** Directory of the built console files. The path resolves both from `src` and from the CLI bundle. */
 const FOLDER = new URL(
@@ -69,6 +69,9 @@ export function addConsoleRoutes(v1: FastifyInstance, auth: HttpAuthenticator): 
       .send(await auth.clientOf(raw).call(null, ["KV.ADMIN", "HISTORY", query.seconds])),
   );
   const key = z.object({ namespace: z.string(), key: z.base64() });
+  routes.get("/console/key-summary", { schema: { querystring: key } }, ({ raw, query }) =>
+    keySummaryOf(auth.clientOf(raw), query.namespace, Buffer.from(query.key, "base64")),
+  );
   routes.get("/console/key", { schema: { querystring: key } }, ({ raw, query }) =>
     keyAnswerOf(auth.clientOf(raw), query.namespace, Buffer.from(query.key, "base64")),
   );

@@ -43,3 +43,6 @@ export interface LedgerEntry {
   readonly winner: string;
   readonly value: ShownValue | string;
 }
+
+/** The answer of `/v1/console/key-summary`: the value that GET would return, or null if there is none. `expiresMs` 0 means never. */
+export type KeySummary = { readonly type: string; readonly bytes: number; readonly expiresMs: number } | null;

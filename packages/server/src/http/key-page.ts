@@ -3,7 +3,7 @@ import { type Bytes, EMPTY_BYTES, decodeItems } from "@kvorum/core";
 import { z } from "zod";
 import { decodeScore } from "../programs/commands/scores.ts";
 import type { HttpSession } from "./http-session.ts";
-import type { KeyAnswer, LedgerEntry, ShownValue } from "./key-answer.ts";
+import type { KeyAnswer, KeySummary, LedgerEntry, ShownValue } from "./key-answer.ts";
 import { read } from "./keys.ts";
 import { HttpProblem } from "./problem.ts";
 
@@ -68,6 +68,17 @@ export async function keyAnswerOf(client: HttpSession, namespace: string, key: B
     .call(namespace, ["KV.CONFLICTS", "KEY", key])
     .then((reply) => ledgerOf(CONFLICTS.parse(reply)), errorText);
   return { place, versions, ledger };
+}
+
+/** Reads a key without read repair, for the list of keys. Rejects with `HttpProblem` if it cannot be read. */
+export async function keySummaryOf(client: HttpSession, namespace: string, key: Bytes): Promise<KeySummary> {
+  const [first] = (await read({ client, namespace, key }, { repair: "none" })).versions;
+  if (first === undefined) return null;
+  return {
+    type: first.type?.toString() ?? "string",
+    bytes: first.value.length,
+    expiresMs: first.expires_ms ?? 0,
+  };
 }
 
 function errorText(error: unknown): string {

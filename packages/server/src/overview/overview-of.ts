@@ -1,13 +1,22 @@
 /** Builds the reply of `KV.ADMIN OVERVIEW` from the reports of the members. */
-import { type MemberApi, type MemberId, type PreferenceList, fromAll, regionNames } from "@kvorum/core";
+import {
+  type MemberApi,
+  type MemberId,
+  type PreferenceList,
+  type Topology,
+  fromAll,
+  regionNames,
+} from "@kvorum/core";
 import { missedIn } from "../findings/advice.ts";
 import { findingsOf } from "../findings/findings.ts";
-import { type ObservedMember, isPlaceholder, serves } from "../findings/health.ts";
+import { type ObservedMember, isPlaceholder, minorityView, serves } from "../findings/health.ts";
 import { healthSummaryOf } from "../findings/health-summary.ts";
+import { regionLinksOf } from "../findings/region-links.ts";
 import type { AdminAnswers } from "../admin/answers.ts";
 import { membersOf } from "../admin/members-of.ts";
 import { decidersOf, namespacesOf } from "../admin/namespaces-of.ts";
 import { regionsOf } from "../admin/regions-of.ts";
+import { availabilityOf } from "./availability.ts";
 import { mergeEvents } from "./events.ts";
 import type { MemberReport } from "./report.ts";
 
@@ -32,7 +41,13 @@ export function overviewOf(
   const ids = (holds: (one: Reported) => boolean): Set<MemberId> =>
     new Set(seen.filter(holds).map((one) => one.member.id));
   const serving = ids(serves);
-  const placement = { namespaces: namespacesOf(member), regions: regionsOf(member) };
+  const placement = {
+    namespaces: namespacesOf(member),
+    regions: regionsOf(member),
+    links: regionLinksOf(seen),
+  };
+  const full = ids(({ report }) => report?.advice.some(({ kind }) => kind === "free-disk") === true);
+  const isMinority = minorityView(seen) !== null;
   const health = healthSummaryOf(topology, {
     self,
     isBootstrapped: reports.get(self)?.status.isBootstrapped !== false,
@@ -41,24 +56,18 @@ export function overviewOf(
     ),
     answering: ids(({ status }) => status !== null).add(self),
     serving,
-    full: ids(({ report }) => report?.advice.some(({ kind }) => kind === "free-disk") === true),
+    full,
+    isMinority,
   });
   const joining = seen.filter(isJoining).map((one) => one.member.name);
   const { errors, next, warnings, refused, ok } = findingsOf(
     seen.filter((one) => !isJoining(one)),
     { ...placement, deciders: decidersOf(member) },
-    adviceOf(member, reports).filter(
+    adviceOf(member, seen, isMinority).filter(
       (each) => each.kind !== "start" || !each.members.every((name) => joining.includes(name)),
     ),
   );
   const names = regionNames(topology);
-  const withoutQuorum = new Set(
-    fromAll(topology)
-      .flatMap(({ preferenceLists }) => preferenceLists)
-      .flatMap(({ replicas }) =>
-        2 * replicas.filter((id) => serving.has(id)).length > replicas.length ? [] : replicas,
-      ),
-  );
   return {
     cluster: topology.cluster,
     epoch: topology.epoch,
@@ -71,7 +80,7 @@ export function overviewOf(
       refused,
       ok,
     },
-    members: seen.map((one) => memberOf(one, !withoutQuorum.has(one.member.id))),
+    members: memberRows(topology, seen, serving, isMinority),
     events: mergeEvents(seen.map((one) => ({ member: one.member.name, events: one.report?.events ?? [] }))),
     ...placement,
     rings: fromAll(topology).map(({ preferenceLists }, at) => ({
@@ -79,7 +88,7 @@ export function overviewOf(
       partitions: preferenceLists.length,
       arcs: arcsOf(preferenceLists, serving),
     })),
-    backlogs: backlogsOf(seen),
+    availability: availabilityOf(topology, placement, seen, full),
     hasBackup: placement.regions.some(({ hasBackup }) => hasBackup === true),
     hotKeys: { reads: hotKeysOf(member, reports, "reads"), writes: hotKeysOf(member, reports, "writes") },
   };
@@ -94,12 +103,39 @@ function joiningText(name: string): string {
   return `${name} is joining the cluster and has not connected yet. If this persists, check that it is running.`;
 }
 
-function memberOf(one: Reported, hasQuorum: boolean): Overview["members"][number] {
+/** The names of the members that some responding member is connected to. */
+function reachedIn(seen: readonly ObservedMember[]): Set<string> {
+  const peers = seen.flatMap(({ status }) => status?.peers ?? []);
+  return new Set(peers.filter(({ state }) => state === "up").map(({ name }) => name));
+}
+
+function memberRows(
+  topology: Topology,
+  seen: readonly Reported[],
+  serving: ReadonlySet<MemberId>,
+  isMinority: boolean,
+): Overview["members"] {
+  const withoutQuorum = new Set(
+    fromAll(topology)
+      .flatMap(({ preferenceLists }) => preferenceLists)
+      .flatMap(({ replicas }) =>
+        2 * replicas.filter((id) => serving.has(id)).length > replicas.length ? [] : replicas,
+      ),
+  );
+  const reached = reachedIn(seen);
+  const responding = new Set(seen.flatMap(({ member, status }) => (status === null ? [] : member.region)));
+  return seen.map((one) => {
+    const { id, name, region } = one.member;
+    return memberOf(one, !withoutQuorum.has(id), isMinority || reached.has(name) || !responding.has(region));
+  });
+}
+
+function memberOf(one: Reported, hasQuorum: boolean, mayBeRunning: boolean): Overview["members"][number] {
   const { member, status, report } = one;
   return {
     ...member,
     resp: isPlaceholder(member.resp) ? "" : member.resp,
-    condition: isJoining(one) ? "joining" : (status?.state ?? "silent"),
+    condition: isJoining(one) ? "joining" : (status?.state ?? (mayBeRunning ? "unreachable" : "silent")),
     hasQuorum,
     readsPerSecond: report?.rates.reads ?? 0,
     writesPerSecond: report?.rates.writes ?? 0,
@@ -110,11 +146,8 @@ function memberOf(one: Reported, hasQuorum: boolean): Overview["members"][number
 }
 
 /** Never advises abandoning members that other members can still reach, or based on the view of a member that may itself be isolated. */
-function adviceOf(member: MemberApi, reports: ReadonlyMap<MemberId, MemberReport>): AdminAnswers["ADVICE"] {
-  const all = [...reports.values()];
-  const reached = new Set(
-    all.flatMap(({ status }) => status.peers.filter(({ state }) => state === "up")).map(({ name }) => name),
-  );
+function adviceOf(member: MemberApi, seen: readonly Reported[], isMinority: boolean): AdminAnswers["ADVICE"] {
+  const reached = reachedIn(seen);
   const general = member
     .advice()
     .filter(
@@ -122,9 +155,9 @@ function adviceOf(member: MemberApi, reports: ReadonlyMap<MemberId, MemberReport
         !("member" in each) &&
         each.kind !== "abandon" &&
         each.kind !== "region-lost" &&
-        !missedIn([each]).some((name) => reached.has(name)),
+        !missedIn([each]).some((name) => isMinority || reached.has(name)),
     );
-  return [...general, ...all.flatMap(({ advice }) => advice)];
+  return [...general, ...seen.flatMap(({ report }) => report?.advice ?? [])];
 }
 
 function shortened(texts: readonly string[]): readonly string[] {
@@ -149,22 +182,6 @@ function arcsOf(
       .reduce((a, b) => (severity(b) > severity(a) ? b : a));
     return { replicas, moving: move?.member ?? null };
   });
-}
-
-function backlogsOf(seen: readonly ObservedMember[]): Overview["backlogs"] {
-  const ways = new Map<string, Overview["backlogs"][number]>();
-  for (const { member, status } of seen)
-    for (const { name: to, keys, bytes, oldestMs } of status?.maintenance.regions ?? []) {
-      const way = `${member.region}\0${to}`;
-      const sum = ways.get(way) ?? { from: member.region, to, keys: 0, bytes: 0, oldestMs: 0 };
-      ways.set(way, {
-        ...sum,
-        keys: sum.keys + keys,
-        bytes: sum.bytes + bytes,
-        oldestMs: Math.max(sum.oldestMs, oldestMs),
-      });
-    }
-  return [...ways.values()];
 }
 
 type HotKeys = NonNullable<Overview["hotKeys"]>["reads"];

@@ -120,7 +120,7 @@ test("a slow member briefly delays one collection pass, and is reported as unres
     expect(Date.now() - beganMs).toBeLessThan(300);
     return members[2]?.condition;
   };
-  expect([await conditionAfter(500), await conditionAfter(4_000)]).toEqual(["serving", "silent"]);
+  expect([await conditionAfter(500), await conditionAfter(4_000)]).toEqual(["serving", "unreachable"]);
 });
 
 test("viewers share one collection pass with limited concurrency, and nothing is collected without viewers", async () => {
@@ -142,9 +142,11 @@ test("a member's report stays small in a 1,000-member cluster with many problems
   const exchanges = names.flatMap((name) =>
     status.maintenance.exchanges.map((exchange) => ({ ...exchange, name })),
   );
-  const report = trimmed(statusOf({ ...status, peers, maintenance: { ...status.maintenance, exchanges } }), [
-    "member-500",
-  ]);
+  const report = trimmed(
+    statusOf({ ...status, peers, maintenance: { ...status.maintenance, exchanges } }),
+    ["member-500"],
+    [],
+  );
   expect(JSON.stringify(report).length).toBeLessThan(4_000);
   expect(report.peers.map(({ name }) => name)).toEqual(
     expect.arrayContaining(["member-3", "member-500", "member-1000"]),

@@ -83,7 +83,7 @@ export class Overviews {
     const { member, status, traffic, recentEvents } = this.#deps;
     if (request.kind !== "report") return traffic.since(request.kind, request.after);
     return {
-      status: trimmed(status(), request.missed),
+      status: trimmed(status(), request.missed, member.topology.members),
       advice: member.advice().filter((each) => "member" in each),
       rates: traffic.rates(),
       events: recentEvents(),

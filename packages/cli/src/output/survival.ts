@@ -1,0 +1,84 @@
+/** Tells the operator what the namespaces survive, and what a change of regions means for them. */
+import type { Placement } from "@kvorum/server/findings/deciders";
+import { namesText, namespacesText } from "@kvorum/server/findings/region-partitions";
+import {
+  POLICY_CHANGE_COST,
+  POLICY_CHOICE,
+  SURVIVES_TEXTS,
+  hasSingleRegionPolicy,
+  policyCommands,
+  survivalOf,
+  survivalTexts,
+} from "@kvorum/server/findings/survival";
+import { EXIT, Failure } from "../shell/failure.ts";
+import { indent, table } from "./table.ts";
+import { wrapped } from "./wrap.ts";
+
+type Cluster = Pick<Placement, "namespaces" | "regions">;
+
+/** Formats the reasons why namespaces do not survive more, with their remedies. */
+export function limitsText(cluster: Cluster): string {
+  return (["warning", "note"] as const)
+    .flatMap((level) => survivalTexts(cluster, level).map((text) => `${wrapped(`${level}: `, text)}\n`))
+    .join("");
+}
+
+/** The last section of `kvorum status`. Namespaces with the same policy and result share a row. */
+export function survivalSection(cluster: Cluster): string {
+  if (cluster.namespaces.length === 0) return "";
+  const groups = new Map<string, Cluster["namespaces"]>();
+  for (const namespace of cluster.namespaces) {
+    const key = `${namespace.policy},${SURVIVES_TEXTS[survivalOf(namespace, cluster).survives]}`;
+    groups.set(key, [...(groups.get(key) ?? []), namespace]);
+  }
+  const rows = [...groups].map(([key, group]) => [namesText(group), ...key.split(",")]);
+  const notes = survivalTexts(cluster, "note").map((text) => `\n${wrapped("  note: ", text)}\n`);
+  return `\n${indent(table(["namespace", "policy", "survives the loss of"], rows))}${notes.join("")}`;
+}
+
+/**
+ * The error of `kvorum region add` if a namespace would span several regions but depend on one. Null if none would, or if the copy to
+ * `region` has already begun. A namespace that is restricted to one region does not count: its policy is just as easy to change later.
+ */
+export function dependencyRefusal({ namespaces, regions }: Cluster, region: string): Failure | null {
+  const existing = regions.filter(({ state }) => state !== "announced").map(({ name }) => name);
+  const dependent = namespaces.filter(
+    (each) => hasSingleRegionPolicy(each) && (each.regions === null || each.regions.length > 1),
+  );
+  if (dependent.length === 0 || existing.includes(region)) return null;
+  const needed = [...new Set(dependent.map(({ decides }) => decides[0] ?? existing[0]))].join(" or ");
+  const timing =
+    existing.length === 1
+      ? "The policy is easiest to change now, while there is only one region"
+      : POLICY_CHANGE_COST;
+  const lines = [
+    `${namespacesText(dependent)} would not survive the loss of ${needed}; nothing was changed.`,
+    wrapped(
+      "  ",
+      `Commands such as INCR, HSET and SET NX would fail in every region. ${timing}. ${POLICY_CHOICE}:`,
+    ),
+    ...dependent
+      .flatMap((each) => policyCommands(each, each.regions ?? existing))
+      .map((command) => `    ${command}`),
+  ];
+  return new Failure(
+    EXIT.refused,
+    "UNCONFIRMED",
+    lines.join("\n"),
+    `to add ${region} anyway, run the command again with --yes`,
+  );
+}
+
+/** Names the namespaces for which a new region rejects requests, unless `limitsText` already advises storing them there. */
+export function absencesText(cluster: Cluster, region: string): string {
+  if (cluster.regions.some(({ name, isWitness }) => name === region && isWitness === true)) return "";
+  return cluster.namespaces
+    .flatMap((namespace) => {
+      const { name, regions } = namespace;
+      if (regions === null || regions.length === 0 || regions.includes(region)) return [];
+      const command = `kvorum namespace regions ${name} ${[...regions, region].join()}`;
+      if (survivalOf(namespace, cluster).limits.some(({ remedy }) => remedy.endsWith(command))) return [];
+      return `${wrapped("note: ", `${region} does not serve namespace ${name}. If its data may be stored there, run: ${command}`)}\n`;
+    })
+    .join("");
+}

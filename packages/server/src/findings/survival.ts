@@ -1,0 +1,186 @@
+/**
+ * Determines the largest failure that each namespace survives, and what would improve it (ADR 114). A namespace survives a failure if
+ * all its commands still work afterward, without an operator. The result describes the configuration, whoever is down at the moment.
+ */
+import { MAJORITY_REGIONS_MIN } from "@kvorum/core/terms";
+import { type Placement, hasMajority } from "./deciders.ts";
+import { namesText } from "./region-partitions.ts";
+
+type Cluster = Pick<Placement, "namespaces" | "regions">;
+type Namespace = Cluster["namespaces"][number];
+type Region = Cluster["regions"][number];
+
+/** In ascending order. Members that run beta.2 do not report their placement, so anything below a region is then `unknown`. */
+const LEVELS = ["unknown", "nothing", "member", "zone", "region"] as const;
+type Survives = (typeof LEVELS)[number];
+
+export const SURVIVES_TEXTS: Readonly<Record<Survives, string>> = {
+  unknown: "unknown",
+  nothing: "nothing",
+  member: "a member",
+  zone: "a zone",
+  region: "a region",
+};
+
+/** A reason why a namespace does not survive more. */
+interface Limit {
+  /** `warning` if the cluster could do better as it is, or has lost redundancy. `note` if it would need another region. */
+  readonly level: "warning" | "note";
+  /** The predicate of a sentence whose subject is the namespace. */
+  readonly cause: string;
+  /** Sentences that end with a command. */
+  readonly remedy: string;
+}
+
+export interface Survival {
+  readonly survives: Survives;
+  readonly limits: readonly Limit[];
+}
+
+export const POLICY_CHOICE =
+  "Choose 'merge' (local speed; locks hold within a region) or 'strong' (locks hold everywhere; requests cross regions)";
+
+export function survivalOf(namespace: Namespace, { regions }: Pick<Cluster, "regions">): Survival {
+  const { name, policy, n, decides, change } = namespace;
+  if (namespace.regions?.length === 0) {
+    const remedy = `To create it again, empty, run: kvorum namespace create ${name} --policy ${policy}`;
+    return {
+      survives: "nothing",
+      limits: [{ level: "warning", cause: "was lost with the regions that stored it", remedy }],
+    };
+  }
+  const serving = regions.filter(({ state }) => state === "serving");
+  const stored = serving.filter(
+    (region) => isStoredIn(namespace, region.name) && region.name !== change?.region,
+  );
+  const needed = stored.filter((region) =>
+    decides.length === 0 ? stored.length === 1 : !hasMajority(decides, (other) => other !== region.name),
+  );
+  // A change that is in progress is reported elsewhere, and may be the remedy itself.
+  const isChanging = namespace.before.length > 0 || (change !== null && change.state !== "deleting");
+  const limits = [
+    serving.length < 2 || isChanging
+      ? null
+      : regionLimit(namespace, serving, namesOf(stored), namesOf(needed)),
+    replicaLimit(namespace, stored),
+  ];
+  return {
+    survives:
+      needed.length === 0 && stored.length > 1
+        ? "region"
+        : toleratedIn(needed.length > 0 ? needed : stored, n),
+    limits: limits.filter((limit) => limit !== null),
+  };
+}
+
+/** Describes the limits of one level. Namespaces with the same limit share a text, which has the commands for the first. */
+export function survivalTexts(cluster: Cluster, level: Limit["level"]): string[] {
+  const groups = new Map<string, { text: string; others: Namespace[] }>();
+  for (const namespace of cluster.namespaces)
+    for (const { cause, remedy } of survivalOf(namespace, cluster).limits.filter(
+      (each) => each.level === level,
+    )) {
+      const key = `${namespace.regions?.join()} ${cause}`;
+      const group = groups.get(key);
+      if (group === undefined)
+        groups.set(key, { text: `namespace ${namespace.name} ${cause}. ${remedy}`, others: [] });
+      else group.others.push(namespace);
+    }
+  return [...groups.values()].map(({ text, others }) =>
+    others.length === 0 ? text : `${text}. The same applies to ${namesText(others)}`,
+  );
+}
+
+/** Whether one region executes all the namespace's conditional writes, however many regions store it. */
+export function hasSingleRegionPolicy({ policy }: Namespace): boolean {
+  return policy === "siblings" || policy === "lww";
+}
+
+/** The commands that give a namespace the `merge` policy. It is `stored` in these regions, which must be reduced to one first. */
+export function policyCommands({ name, decides, regions }: Namespace, stored: readonly string[]): string[] {
+  const ordered = stored.toSorted((a, b) => Number(decides.includes(b)) - Number(decides.includes(a)));
+  // Regions are added and removed one at a time.
+  const lists = ordered.map((_, at) => ordered.slice(0, at + 1).join());
+  const place = (list: string): string => `kvorum namespace regions ${name} ${list}`;
+  return [
+    ...lists.slice(0, -1).toReversed().map(place),
+    `kvorum namespace set ${name} --policy merge`,
+    ...(regions === null && lists.length > 1 ? ["all"] : lists.slice(1)).map(place),
+  ];
+}
+
+export const POLICY_CHANGE_COST =
+  'Only one region serves the namespace during the change, so first read "Change a namespace\'s policy" in docs/guarantees.md';
+
+function isStoredIn({ regions }: Namespace, region: string): boolean {
+  return regions?.includes(region) ?? true;
+}
+
+function namesOf(regions: readonly Region[]): string[] {
+  return regions.map(({ name }) => name);
+}
+
+/** The largest failure that keys with `n` replicas survive in every one of `regions`. */
+function toleratedIn(regions: readonly Region[], n: number): Survives {
+  const levels: Survives[] = regions.map(({ tolerates }) => tolerates?.slice(0, n).at(-1) ?? "unknown");
+  return LEVELS.find((level) => levels.includes(level)) ?? "nothing";
+}
+
+function replicaLimit({ policy, n }: Namespace, stored: readonly Region[]): Limit | null {
+  const most = stored[0]?.hostsNeeded ?? n;
+  const [actual, possible] = [toleratedIn(stored, n), toleratedIn(stored, most)];
+  if (LEVELS.indexOf(actual) >= LEVELS.indexOf(possible)) return null;
+  return {
+    level: "warning",
+    cause: `has a replication factor of ${n}, so some keys lose their quorum if a ${actual === "nothing" ? "member" : "zone"} fails`,
+    remedy: `The factor cannot be changed, but you can export the keys and import them into a new namespace: kvorum namespace create NAME --policy ${policy} --n ${most}`,
+  };
+}
+
+/** `needed` has those of the `stored` regions that the namespace cannot do without. */
+function regionLimit(
+  namespace: Namespace,
+  serving: readonly Region[],
+  stored: readonly string[],
+  needed: readonly string[],
+): Limit | null {
+  const { name, policy, decides } = namespace;
+  const hasLostRegion = decides.includes(null);
+  if (needed.length === 0 && !hasLostRegion) return null;
+  const failure = `does not survive the loss of ${needed.join(" or ")}`;
+  if (hasSingleRegionPolicy(namespace) && stored.length > 1)
+    return {
+      level: "warning",
+      cause: `${failure}: with the '${policy}' policy, commands such as INCR, HSET and SET NX would fail in every region`,
+      remedy: `${POLICY_CHOICE}. ${POLICY_CHANGE_COST}. Then run: ${policyCommands(namespace, stored).join("; ")}`,
+    };
+  if (hasLostRegion || stored.length >= MAJORITY_REGIONS_MIN) {
+    const reason = hasLostRegion
+      ? "still counts a lost region in its majority"
+      : "does not use a majority of its regions";
+    return {
+      level: "warning",
+      cause: needed.length === 0 ? reason : `${failure}, because it ${reason}`,
+      remedy: `To follow the current regions, run: kvorum namespace deciders ${name} auto`,
+    };
+  }
+  const cause = `${failure}, because ${stored.length === 1 ? "no other region stores it" : "the 'strong' policy needs three regions for that"}`;
+  // A witness is too small for anything but the votes of strong namespaces.
+  const [spare] = serving
+    .filter((region) => !stored.includes(region.name) && (policy === "strong" || region.isWitness !== true))
+    .toSorted((a, b) => Number(a.isWitness === true) - Number(b.isWitness === true));
+  if (spare === undefined)
+    return stored.length === 1
+      ? { level: "warning", cause, remedy: "Add a region that can store it: kvorum region add NAME" }
+      : { level: "note", cause, remedy: "Add a third region or a witness: kvorum region add NAME" };
+  const commands = [
+    ...(hasSingleRegionPolicy(namespace) ? policyCommands(namespace, stored) : []),
+    `kvorum namespace regions ${name} ${[...stored, spare.name].join()}`,
+  ];
+  const choice = commands.length > 1 ? `${POLICY_CHOICE}. ` : "";
+  return {
+    level: "warning",
+    cause,
+    remedy: `If its data must stay in ${stored.join(" and ")}, no action is needed. Otherwise, store it in ${spare.name} too. ${choice}Run: ${commands.join("; ")}`,
+  };
+}

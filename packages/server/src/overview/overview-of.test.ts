@@ -1,0 +1,176 @@
+/** Checks what the console and `kvorum status` report about three regions during outages, from each side. */
+import { DEFAULT_LIMITS, type Topology, formTopology } from "@kvorum/core";
+import { expect, test } from "vitest";
+import { membersOf } from "../admin/members-of.ts";
+import { decidersOf, namespacesOf } from "../admin/namespaces-of.ts";
+import { regionsOf } from "../admin/regions-of.ts";
+import { findingsOf } from "../findings/findings.ts";
+import type { StatusRow } from "../findings/health.ts";
+import { testPeer } from "../resp/canned-status.fixture.ts";
+import { MemoryMember, testMember } from "../resp/memory-member.fixture.ts";
+import { testHost } from "../resp/resp-server.fixture.ts";
+import { overviewOf } from "./overview-of.ts";
+import { type MemberReport, trimmed } from "./report.ts";
+
+const IDS = [1, 2, 3, 4, 5, 6, 7, 8, 9];
+const regionOf = (id: number): string => ["au", "eu", "us"][Math.floor((id - 1) / 3)] ?? "";
+
+function memberOf(self: number, zones = 3): MemoryMember {
+  const members = IDS.map((id) => ({
+    ...testMember(id),
+    region: regionOf(id),
+    host: `h${id}`,
+    zone: `z${id % zones}`,
+  }));
+  const first = { name: "default", policy: "siblings", n: 3 } as const;
+  const formed = formTopology(
+    { cluster: "test", members, namespaces: [first], partitions: 16, maxFallbacks: 0 },
+    DEFAULT_LIMITS,
+  );
+  const decision = { regions: [1, 2, 3], since: 1, actorEpoch: 0 };
+  const namespaces: Topology["namespaces"] = [
+    { id: 1, ...first },
+    { id: 2, name: "locks", policy: "strong", n: 3, database: 1, decision },
+    { id: 3, name: "carts", policy: "merge", n: 3, regions: [1, 2] },
+  ];
+  const member = new MemoryMember({ id: self, members });
+  member.topology = {
+    ...(formed.ok ? formed.topology : expect.unreachable()),
+    namespaces,
+    systemDecision: decision,
+  };
+  return member;
+}
+
+type IsCut = (a: number, b: number) => boolean;
+const isolating =
+  (...ids: number[]): IsCut =>
+  (a, b) =>
+    ids.includes(a) !== ids.includes(b);
+const canned = new MemoryMember().status();
+
+function statusOf(self: number, isCut: IsCut): StatusRow {
+  const peers = IDS.filter((id) => id !== self).map((id) =>
+    testPeer(id, {
+      state: isCut(self, id) ? "down" : "up",
+      roundTripMs: regionOf(id) === regionOf(self) ? 1 : 80,
+    }),
+  );
+  return { ...canned, peers, release: "1", process: testHost(), refused: [] };
+}
+
+function consoleAt(self: number, isCut: IsCut, full: readonly number[] = []) {
+  const member = memberOf(self);
+  const missed = IDS.filter((id) => isCut(self, id)).map((id) => `member-${id}`);
+  member.advice = () => (missed.length === 0 ? [] : [{ kind: "start", members: missed }]);
+  const reports = IDS.filter((id) => !isCut(self, id)).map((id): [number, MemberReport] => {
+    const status = trimmed(statusOf(id, isCut), missed, member.topology.members);
+    const advice = full.includes(id) ? [{ kind: "free-disk", member: `member-${id}` } as const] : [];
+    const idle = { rates: { reads: 0, writes: 0 }, hotKeys: { reads: [], writes: [] }, events: [] };
+    return [id, { status, advice, ...idle }];
+  });
+  const overview = overviewOf(member, new Map(reports));
+  return { ...overview, table: overview.availability.map((row) => row.join(" ")) };
+}
+
+function findingsWith(status: (id: number) => StatusRow | null) {
+  const member = memberOf(4);
+  const seen = membersOf(member).map((row) => ({ member: row, status: status(row.id), error: "" }));
+  return findingsOf(
+    seen,
+    { namespaces: namespacesOf(member), regions: regionsOf(member), deciders: decidersOf(member) },
+    [],
+  );
+}
+
+const IN_AU =
+  "Rejected in au: reads and writes in namespace locks; cluster changes; user changes and feed reads.";
+const IN_OTHERS =
+  "Rejected in eu, us: conditional writes (such as INCR, HSET, SADD, SET NX and scripts) in namespace default.";
+
+test("healthy regions serve everything that they store, and every link has a round-trip time", () => {
+  const { table, links, findings } = consoleAt(1, isolating());
+  expect(table).toEqual(["all all all", "all all all", "all all absent"]);
+  expect(links.map(({ roundTripMs }) => roundTripMs)).toEqual([80, 80, 80, 80, 80, 80]);
+  expect(findings.errors).toEqual([]);
+});
+
+test("a dead region is one error", () => {
+  const { table, findings } = consoleAt(4, isolating(1, 2, 3));
+  expect(findings.errors).toEqual([`region au is down or cut off from eu, us. ${IN_OTHERS}`]);
+  expect(table).toEqual(["unknown plain plain", "unknown all all", "unknown all absent"]);
+  expect(consoleAt(4, isolating(7, 8, 9)).findings.errors).toEqual([
+    "region us is down or cut off from au, eu. All requests still work in au, eu.",
+  ]);
+});
+
+test("a network partition is one error if both sides respond", () => {
+  expect(findingsWith((id) => statusOf(id, isolating(1, 2, 3))).errors).toEqual([
+    `au cannot reach eu, us. ${IN_AU} ${IN_OTHERS}`,
+  ]);
+});
+
+test("a region that only the observer cannot reach is not reported as down", () => {
+  expect(findingsWith((id) => (id > 3 ? statusOf(id, isolating()) : null)).errors).toEqual([
+    "region au is not reachable from here, but eu, us can reach it.",
+  ]);
+  const { table, findings } = consoleAt(4, (a, b) => [a, b].map(regionOf).sort().join() === "au,eu");
+  expect(table[0]).toBe("unknown plain all");
+  expect(findings).toMatchObject({ errors: [expect.stringContaining("but us can reach it")], next: [] });
+});
+
+test.each([[[1, 2, 3]], [[1, 2]], [[1]]])(
+  "the isolated members %j do not present the others as dead",
+  (ids) => {
+    const { members, findings } = consoleAt(1, isolating(...ids));
+    expect(members.map(({ condition }) => condition)).toEqual(
+      IDS.map((id) => (ids.includes(id) ? "serving" : "unreachable")),
+    );
+    expect(findings.next).toEqual([expect.stringMatching(/^This is only the view from au, /)]);
+  },
+);
+
+test("a dead member does not break its region's links", () => {
+  const { links, members, findings } = consoleAt(4, isolating(1));
+  expect(links.filter(({ isCut }) => isCut)).toEqual([]);
+  expect(members[0]?.condition).toBe("silent");
+  expect(findings.errors).toEqual([expect.stringMatching(/^member-1 is not responding/)]);
+});
+
+test("a region without a quorum, or with full disks, does not count toward a majority", () => {
+  const { table, findings } = consoleAt(4, isolating(1, 2, 3, 8, 9));
+  expect(table).toEqual(["unknown plain none", "unknown none none", "unknown all absent"]);
+  expect(findings.errors[0]).toMatch(
+    /Rejected in eu: .*locks; cluster changes.* Rejected in us: .*local quorum/,
+  );
+  expect(consoleAt(4, isolating(), [1, 2]).table).toEqual([
+    "full plain plain",
+    "all all all",
+    "full all absent",
+  ]);
+});
+
+test("a region tolerates a zone failure only with three zones, and no failure while a replica is lost", () => {
+  expect(regionsOf(memberOf(1))[0]?.tolerates).toEqual(["nothing", "nothing", "zone"]);
+  const member = memberOf(1, 2);
+  const members = member.topology.members.map((each) =>
+    each.id === 9 ? { ...each, state: "lost" as const } : each,
+  );
+  member.topology = { ...member.topology, members };
+  expect(regionsOf(member).map(({ tolerates }) => tolerates?.[2])).toEqual(["member", "member", "nothing"]);
+});
+
+test("a lock that two regions granted is reported once, for a day, with the database to use", () => {
+  const warnings = (hours: number): string[] => {
+    const doubleGrants = [{ namespace: "carts", lastMs: canned.clock.nowMs - hours * 3_600_000 }];
+    const status = (id: number): StatusRow => ({
+      ...statusOf(id, isolating()),
+      conflicts: { overflowed: 0, doubleGrants },
+    });
+    return findingsWith(status).warnings.filter((text) => text.includes("same lock"));
+  };
+  expect(warnings(23)).toEqual([
+    expect.stringMatching(/namespace carts.* 23h ago.* database 1 \(namespace locks\)/),
+  ]);
+  expect(warnings(25)).toEqual([]);
+});
