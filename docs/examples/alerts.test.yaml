@@ -195,12 +195,13 @@ tests:
         exp_samples:
           - { labels: '{alertname="KvorumCertificateExpiring"}', value: 1 }
           - { labels: '{alertname="KvorumCertificateUnusable"}', value: 1 }
-  - name: "the conflict ledger is full, the last scrub ended 30 days ago, and a member is down for longer than a day"
+  - name: "the conflict ledger is full, a lock is granted twice, the last scrub ended 30 days ago, and a member is down for longer than a day"
     interval: 1m
     input_series:
       - { series: kvorum_conflict_ledger_evictions_total, values: "0x60 0+1x120" }
       - { series: kvorum_tombstone_gc_blocked_seconds, values: "3600x60 90000x120" }
       # Tests start at Unix time 0, so earlier timestamps are negative.
+      - { series: kvorum_lock_conflict_timestamp_seconds, values: "-90000x60 3660x120" }
       - { series: kvorum_scrub_last_pass_timestamp_seconds, values: "-2500000x60 -2600000x120" }
     promql_expr_test:
       - expr: *firing
@@ -210,6 +211,7 @@ tests:
         eval_time: 150m
         exp_samples:
           - { labels: '{alertname="KvorumConflictLedgerFull"}', value: 1 }
+          - { labels: '{alertname="KvorumLockConflict"}', value: 1 }
           - { labels: '{alertname="KvorumTombstoneGcBlocked"}', value: 1 }
           - { labels: '{alertname="KvorumScrubOverdue"}', value: 1 }
   - name: "a backup stops after an hour, and its last restore test becomes overdue"

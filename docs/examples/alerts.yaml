@@ -92,6 +92,10 @@ groups:
         expr: increase(kvorum_conflict_ledger_evictions_total[1h]) > 0
         annotations:
           summary: "The conflict ledger is evicting entries early. Review kvorum conflicts, or increase maxConflictLedgerBytes."
+      - alert: KvorumLockConflict
+        expr: time() - kvorum_lock_conflict_timestamp_seconds < 86400
+        annotations:
+          summary: "Two regions may have granted the same lock. Review kvorum conflicts, and keep locks in a strong namespace."
       - alert: KvorumAmbiguousWrites
         expr: >-
           sum(rate(kvorum_resp_requests_total{command=~"set|p?setex|m?setnx|setrange|append|getset|getdel|delex|(in|de)cr(by)?|incrbyfloat|mset|getex|p?expire(at)?|persist|del|unlink|kv.put|kv.del|kv.incr|kv.fields|eval(sha)?|exec|h(m?set|setnx|del|incrby(float)?)|s(add|rem|pop|move|(union|inter|diff)store)|[lr](pushx?|pop)|l(insert|move|mpop|rem|set|trim)|rpoplpush|z(add|incrby|mpop|popm(in|ax)|rem(rangeby(lex|rank|score))?)|restore|rename(nx)?|copy|flush(all|db)",outcome=~"TIMEOUT|UNKNOWN"}[5m]))

@@ -49,6 +49,9 @@ export function thousandMembers(real: Overview): Overview {
       detail: "",
     },
     findings: { ...real.findings, errors: ["host host-200 is not responding (4 members)"] },
-    backlogs: [{ from: "eu", to: "us", keys: 1_234, bytes: 99_000, oldestMs: 2_000 }],
+    availability: real.namespaces.map(() => ["all", "all"]),
+    links: [
+      { from: "eu", to: "us", isCut: false, roundTripMs: 80, keys: 1_234, bytes: 99_000, oldestMs: 2_000 },
+    ],
   };
 }

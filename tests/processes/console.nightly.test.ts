@@ -116,13 +116,13 @@ describe("the console", needs("chromium"), () => {
     const next = list.getByRole("link", { name: "Next page" });
     await next.waitFor();
     await expectAccessible(page);
-    const found = await list.getByRole("listitem").allInnerTexts();
+    const found = await list.getByRole("table").getByRole("link").allInnerTexts();
     while (await next.isVisible()) {
       const previous = await list.elementHandle();
       await next.click();
       await previous?.waitForElementState("hidden");
       await list.waitFor();
-      found.push(...(await list.getByRole("listitem").allInnerTexts()));
+      found.push(...(await list.getByRole("table").getByRole("link").allInnerTexts()));
     }
     expect(found.toSorted()).toEqual(keys.toSorted());
   });
@@ -141,6 +141,7 @@ describe("the console", needs("chromium"), () => {
       await eventually(async () => {
         await client.del(key);
         await client.call(command, key, ...args);
+        await client.expire(key, 10 * 86_400 - 60);
       });
       const page = await open(0);
       await page.getByRole("link", { name: "Keys" }).click();
@@ -150,6 +151,7 @@ describe("the console", needs("chromium"), () => {
       for (let refreshes = 0; refreshes < 2; refreshes++) await page.waitForResponse("**/overview");
       await press(page, "Search");
       await page.getByText(/^1 key on this page/).waitFor();
+      await page.getByRole("row", { name: new RegExp(`${type} \\d+ B 9d`) }).waitFor();
       await page.getByRole("link", { name: `\\xff\\x00${command}` }).click();
       await card(page, "Value").getByText(`${type},`).waitFor();
       expect(await card(page, "Value").getByRole("cell").allInnerTexts()).toEqual(cells);
@@ -217,7 +219,7 @@ describe("the console", needs("chromium"), () => {
 
     const page = await open(2);
     await headline(page, "All keys are readable");
-    for (const name of ["Tab", "Tab", "Tab", "Tab"]) await page.keyboard.press(name);
+    for (const name of ["Tab", "Tab", "Tab", "Tab", "Tab"]) await page.keyboard.press(name);
     await page.keyboard.type(`${markup}/+#\\x00\\xff\n`);
     await headline(page, `${markup}/+#\\x00\\xff`);
     await page.getByRole("region", { name: "siblings" }).getByText(`c${markup}`).first().waitFor();
@@ -232,6 +234,7 @@ describe("the console", needs("chromium"), () => {
     const json = thousandMembers(ADMIN_ANSWERS.OVERVIEW.parse(real));
     const page = await open(2);
     await page.route("**/overview", (route) => route.fulfill({ json: { ...json, refreshMs: 10_000 } }));
+    await card(page, "Regions").getByRole("button", { name: /^us/ }).click();
     const rows = card(page, "Members in us").getByRole("row");
     await rows.getByText("m-801").waitFor();
     expect(await rows.count()).toBe(5);

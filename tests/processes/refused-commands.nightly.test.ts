@@ -57,5 +57,5 @@ test("the advice of status makes a cache work", async () => {
   await member.stop("SIGTERM");
   sandbox.begin(start);
   expect(await isStored(16)).toBe(true);
-  expect((await sandbox.run("namespace", "list", ...server)).out).toMatch(/db16 .* batch +16\n/);
+  expect((await sandbox.run("namespace", "list", ...server)).out).toMatch(/db16 .* batch +16 /);
 });

@@ -110,10 +110,10 @@ if (IS_NIGHTLY)
     onTestFinished(() => cluster.dispose());
     for (const member of cluster.members) await copy(cluster, member);
     await deleteAndPurge(cluster);
-    kvorum(cluster, "region", "add", "asia");
+    kvorum(cluster, "region", "add", "asia", "--yes");
     for (const _ of [4, 5, 6])
       expect(await cluster.ask({ verb: "add", region: "asia" })).toMatchObject({ ok: true });
-    kvorum(cluster, "region", "add", "asia");
+    kvorum(cluster, "region", "add", "asia", "--yes");
     expect(kvorum(cluster, "region", "list")).toMatch(/asia +3 +serving clients/);
     await putBack(cluster, cluster.members);
     await cluster.serves([1, 2, 3, 4, 5, 6]);

@@ -273,7 +273,7 @@ describe("the cluster", () => {
     expect(await sandbox.json("members")).toHaveLength(3);
     const namespaces = await sandbox.run("namespace", "list");
     expect(namespaces.out).toMatch(
-      / 1 {2}default +siblings +3\n +2 {2}carts +siblings +3\n +3 {2}logins +lww +3\n$/,
+      / 1 {2}default +siblings +3 +a zone\n +2 {2}carts +siblings +3 +a zone\n +3 {2}logins +lww +3 +a zone\n$/,
     );
     expect(await sandbox.json("namespace", "list")).toMatchObject([
       { name: "default" },
