@@ -260,7 +260,7 @@ describe("the chart on three Kubernetes nodes", requirements, () => {
       ["password", "ca.crt"].map((file) => readFileSync(join(kubernetes.dir, file), "utf8"));
     const before = credentials();
     await uninstall("kvorum");
-    await install(`kvorum ${CHART} -f kvorum.yaml`);
+    await install(`kvorum ${CHART} -f kvorum.yaml --set bootstrap=false`);
     await shell(block("base64 -d > password"));
     expect(credentials()).toEqual(before);
     await expectKeys();
