@@ -10,6 +10,7 @@ import type { Terminal } from "../shell/terminal.ts";
 import { choiceOf } from "./member-choice.ts";
 
 const INSTALLED_CONFIG = "/etc/kvorum/kvorum.yaml";
+const LOOPBACK = "127.0.0.1:7401";
 
 /**
  * Returns the settings of `--config`, or else those of the member that is installed on this machine. Undefined if there is neither,
@@ -34,15 +35,12 @@ async function installedSettings(
   const named = server ?? env["KVORUM_SERVER"] ?? "";
   const isForDev = dir !== ".kvorum" || new DevDirectory(dir).holdsCluster();
   if (isForDev || (ca ?? env["KVORUM_CA"] ?? "") !== "" || !existsSync(INSTALLED_CONFIG)) return undefined;
-  const reading = clientSettings(choiceOf(INSTALLED_CONFIG, {}, env));
-  // A command that names its server must work even if this machine's file is broken.
-  const settings = await (named === "" ? reading : reading.catch(() => undefined));
+  // Nobody has asked for this file, so it must not break a command that can do without it.
+  const settings = await clientSettings(choiceOf(INSTALLED_CONFIG, {}, env)).catch(() => undefined);
   if (settings === undefined) return undefined;
-  const { servers, ownServer, passwordFile } = settings;
-  const wanted =
-    named === ""
-      ? servers.toSorted((a, b) => Number(b === ownServer) - Number(a === ownServer))
-      : named.split(",");
+  const { ownServer = LOOPBACK, passwordFile } = settings;
+  const servers = [...new Set([ownServer, ...settings.servers, LOOPBACK])];
+  const wanted = named === "" ? servers : named.split(",");
   if (!wanted.every((each) => servers.includes(each))) return undefined;
   const password = (): string | undefined => {
     if (passwordFile !== undefined) requireReadable(passwordFile);

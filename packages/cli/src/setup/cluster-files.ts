@@ -122,7 +122,7 @@ export async function setUp(options: ClusterFilesOptions): Promise<SetUpCluster>
 
   makeDirectoryDurably(dir);
   const all = [...known, ...added.map(({ name, address }) => ({ name, hosts: [address] }))];
-  const needsCertificates = listed[0]?.clientCertificates === "require";
+  const needsCertificates = usesClientCertificates(dir, listed);
   await certify(options, all, needsCertificates ? SERVICE_USERS : []);
   // Naming a machine again invites it again: its certificate was revoked if it has been removed since.
   const invited = listed.filter(
@@ -154,6 +154,15 @@ export async function setUp(options: ClusterFilesOptions): Promise<SetUpCluster>
     return { name, address: resp.host, region, isWitness, installer, joins, isNew: isAmong(added, member) };
   });
   return { members, removed, isCurrent: view !== null, namespaces };
+}
+
+/** Whether the services need certificates and can have them. `ca.key` may be kept elsewhere, which must not block other changes. */
+function usesClientCertificates(dir: string, [first]: readonly Listed[]): boolean {
+  const has = (name: string): boolean => existsSync(join(dir, "certs", name));
+  return (
+    first?.clientCertificates === "require" &&
+    (has("ca.key") || SERVICE_USERS.every((name) => has(`user-${name}.pem`)))
+  );
 }
 
 function isAmong(list: readonly { readonly name: string }[], { name }: { readonly name: string }): boolean {
