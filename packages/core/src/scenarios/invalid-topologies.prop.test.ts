@@ -39,6 +39,8 @@ const DAMAGES: readonly (readonly [fault: string, damage: (text: string) => stri
   ],
   ["the namespace IDs", (text) => text.replace("namespace 1 ", "namespace 65535 ")],
   ["two members have the same ID, 1", (text) => text.replace("member 2 ", "member 1 ")],
+  ["the epoch is 4294967295", (text) => text.replace("epoch 2", "epoch 4294967295")],
+  ["the epoch is 4294967296", (text) => text.replace("epoch 2", "epoch 4294967296")],
   ["belongs to cluster other", (text) => text.replace("cluster test", "cluster other")],
 ];
 

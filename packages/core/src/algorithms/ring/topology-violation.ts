@@ -14,6 +14,8 @@ import { isIntegerInRange, topologyProblems } from "./topology-problems.ts";
 import { lastIdOf, printable } from "./topology-text.ts";
 
 const REGION_ID_MAX = 0xffff;
+/** Epochs are stored as u32. The rest of that range is room for successors, some of which skip many epochs. */
+const EPOCH_MAX = 4_000_000_000;
 const READERS_MAX = 512;
 const READER = /^(backup|feed):[\w.-]{1,64} [\w.-]{1,64}$/;
 
@@ -37,6 +39,7 @@ export function topologyViolation(topology: Topology, limits: Limits, before?: T
     return "the namespace IDs are out of order or out of range";
   if (!areNumbered(regions, REGION_ID_MAX) || !areDistinct(regions.map(({ name }) => name)))
     return "the regions are out of order, or one is listed twice";
+  if (epoch > EPOCH_MAX) return `the epoch is ${epoch}; the limit is ${EPOCH_MAX}`;
   if (!isIntegerInRange(decidesSince, 0, epoch))
     return `the 'decides-since' field is ${decidesSince}, which is not a past or current epoch`;
   return (
