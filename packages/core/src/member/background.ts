@@ -179,7 +179,7 @@ function antiEntropyOf(
       new Exchange({ ...sharing, calls, streaming }, planned, counts, handler).start(),
     epochOf: above.epochOf,
     copyAcceptors: copyAcceptors.bind(null, {
-      ...common,
+      ...sharing,
       calls,
       placement: coordination.placement,
       acceptors,

@@ -153,6 +153,7 @@ const CALLS_WITHOUT_PROMISES = new Set([
   "CompareRecords",
   "StreamRecords",
   "FetchAcceptors",
+  "FetchAcceptorsAsStored",
   "ListConflicts",
   "ReadRecords",
   "AskForReport",

@@ -395,6 +395,12 @@ testPlanted([
     run: clearBetweenCopies,
   },
   {
+    bug: "a row is taken as stored although its slot differs",
+    problem: GIVEN_AGAIN,
+    patches: [patch("repair/antientropy/acceptor-fetch.ts", "sameDigest(own, theirs)", "true")],
+    run: clearBetweenCopies,
+  },
+  {
     bug: "a joining replica's cleared row hides the value",
     problem: GIVEN_AGAIN,
     patches: [

@@ -6,8 +6,8 @@
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { type Task, TaskError, all, runTask, wait } from "../../base/task.ts";
-import { defineCall } from "../../replication/calls/call.ts";
-import type { Calls } from "../../replication/calls/calls.ts";
+import { defineCall, type Caller, type CallFormat } from "../../replication/calls/call.ts";
+import type { Calls, CallResult } from "../../replication/calls/calls.ts";
 import { bool, bytes, fields, list, u16, u32, u64 } from "../../replication/calls/codec.ts";
 import type { Budget } from "../../control/budget.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -42,11 +42,15 @@ import type { KeyPlacement } from "../../cluster/topology/key-placement.ts";
 import { RowFetch, type RowRange, type RowSink } from "./row-fetch.ts";
 import { type RowPage, replyWithPage } from "./row-pages.ts";
 import type { ActorFloor } from "./actor-floor.ts";
-import { type SharingDeps, partitionOf, sharedPartitions, sharesWith } from "./shared-partitions.ts";
+import { type SharingDeps, partitionOf, sharedPartitions, sharesWith, shareOf } from "./shared-partitions.ts";
+import { SLOTS } from "../../algorithms/ring/slot.ts";
+import { assert } from "../../base/assert.ts";
+import { sameDigest } from "../hashtree/tree-digests.ts";
+import { type DigestCallDeps, slotDigests, treeOf } from "./digest-calls.ts";
 
 /** Partitions in one call. Most have few acceptor rows, so one read of the disk covers many. */
 const PARTITIONS_MAX = 1_024;
-/** Rows that are read for one page. Trimmed rows grow when their values are put back, and those that then do not fit are read again. */
+/** Rows that are read for a page with values. Trimmed rows grow when their values are put back, and those that then do not fit are read again. */
 const ROWS_MAX = 256;
 
 export interface FetchAcceptorsDeps extends SharingDeps {
@@ -67,7 +71,14 @@ export interface WantedRows {
   readonly decisions: readonly Epoch[];
 }
 
-/** Returns one page of the acceptor rows of some partitions, from the storage key `from` on. */
+interface PageRequest extends WantedRows {
+  /** The storage key at which the page begins. */
+  readonly from: Bytes;
+}
+
+type AcceptorPage = RowPage & ReturnType<ActorFloor["report"]>;
+
+/** Returns one page of the acceptor rows of some partitions. Each trimmed row has its value again. */
 export const fetchAcceptors = defineCall({
   number: 6,
   name: "FetchAcceptors",
@@ -78,47 +89,57 @@ export const fetchAcceptors = defineCall({
     from: bytes,
   }),
   reply: fields({ rows, next: bytes, actorFloor: u64, isRecovering: bool }),
-  serve(deps: FetchAcceptorsDeps, { partitionCount, partitions, decisions, from }, caller) {
-    const { self, topology, placement, storage, handedOver, isRecovering } = deps;
-    const isSameSplit = partitionCount === topology.preferenceLists.length;
-    const shares = sharesWith(deps, caller, "goal", isSameSplit ? partitions : []);
-    if (shares === null) return;
-    const asked = new Map(shares.map((share) => [share.partition, share]));
-    const choose = (key: Bytes, row: Bytes): Bytes | null => {
-      const share = asked.get(partitionOf(topology, slotOfRecordKey(key)));
-      const namespace = namespaceOfRecordKey(key);
-      if (share === undefined || !placement.isIn(share.region, namespace)) return null;
-      const isWanted =
-        share.has(namespace) &&
-        copiesRows(placement.decisionOf(namespace), topology.region ?? 0, share.region, true);
-      if (decisions.length > 0 && !isWanted) return null;
-      // A row with only a promise is not needed: the caller refuses all ballots up to its clock anyway. A row whose value has been
-      // committed and cleared is needed, because its ballot shows that values at other acceptors are older.
-      return isBallot(decodeAcceptorRow(row)?.accepted ?? NO_BALLOT) ? row : null;
-    };
-    // The caller counts this member toward a majority, so the page must be complete. That is checked when the page has been read.
-    const reply = (page: RowPage): void => {
-      if (decisions.length > 0 && (isRecovering() || partitions.some((each) => handedOver.has(each))))
-        caller.refuse("LOADING");
-      else if (areCurrent(topology, decisions, self, caller.peer, true))
-        caller.reply({ ...page, ...deps.actorFloor.report() });
-      else caller.refuse("EPOCH");
-    };
-    const refuse = caller.refuse.bind(caller);
-    const onPage = (page: RowPage): void =>
-      runTask(withValues(deps, page, decisions.length > 0), (whole) =>
-        whole instanceof TaskError ? refuse("CORRUPT") : reply(whole),
-      );
-    replyWithPage(
-      storage,
-      { reply: onPage, refuse },
-      rangeOf(partitions, partitionCount),
-      from,
-      choose,
-      ROWS_MAX,
-    );
-  },
+  serve: (deps: FetchAcceptorsDeps, request, caller) => servePage(deps, request, caller, true),
 });
+
+/** Like `fetchAcceptors`, but trimmed rows stay without their values. Release 1.0.0-beta.2 refuses this call as `INVALID`. */
+export const fetchAcceptorsAsStored: typeof fetchAcceptors = {
+  ...fetchAcceptors,
+  number: 30,
+  name: "FetchAcceptorsAsStored",
+  serve: (deps, request, caller) => servePage(deps, request, caller, false),
+};
+
+function servePage(
+  deps: FetchAcceptorsDeps,
+  { partitionCount, partitions, decisions, from }: PageRequest,
+  caller: Caller<AcceptorPage>,
+  restoresValues: boolean,
+): void {
+  const { self, topology, placement, storage, handedOver, isRecovering } = deps;
+  const isSameSplit = partitionCount === topology.preferenceLists.length;
+  const shares = sharesWith(deps, caller, "goal", isSameSplit ? partitions : []);
+  if (shares === null) return;
+  const asked = new Map(shares.map((share) => [share.partition, share]));
+  const choose = (key: Bytes, row: Bytes): Bytes | null => {
+    const share = asked.get(partitionOf(topology, slotOfRecordKey(key)));
+    const namespace = namespaceOfRecordKey(key);
+    if (share === undefined || !placement.isIn(share.region, namespace)) return null;
+    const isWanted =
+      share.has(namespace) &&
+      copiesRows(placement.decisionOf(namespace), topology.region ?? 0, share.region, true);
+    if (decisions.length > 0 && !isWanted) return null;
+    // A row with only a promise is not needed: the caller refuses all ballots up to its clock anyway. A row whose value has been
+    // committed and cleared is needed, because its ballot shows that values at other acceptors are older.
+    return isBallot(decodeAcceptorRow(row)?.accepted ?? NO_BALLOT) ? row : null;
+  };
+  // The caller counts this member toward a majority, so the page must be complete. That is checked when the page has been read.
+  const reply = (page: RowPage): void => {
+    if (decisions.length > 0 && (isRecovering() || partitions.some((each) => handedOver.has(each))))
+      caller.refuse("LOADING");
+    else if (areCurrent(topology, decisions, self, caller.peer, true))
+      caller.reply({ ...page, ...deps.actorFloor.report() });
+    else caller.refuse("EPOCH");
+  };
+  const refuse = caller.refuse.bind(caller);
+  const onPage = (page: RowPage): void =>
+    runTask(withValues(deps, page, decisions.length > 0), (whole) =>
+      whole instanceof TaskError ? refuse("CORRUPT") : reply(whole),
+    );
+  const range = rangeOf(partitions, partitionCount);
+  if (restoresValues) replyWithPage(storage, { reply: onPage, refuse }, range, from, choose, ROWS_MAX);
+  else replyWithPage(storage, { reply, refuse }, range, from, choose);
+}
 
 /**
  * Puts the committed record back into each row whose value was cleared. Such a row hides the same value in other rows, so it must
@@ -181,9 +202,7 @@ function rangeOf(partitions: readonly number[], partitionCount: number): KeySpac
   return { from: acceptorKey(slotStart(first)), to: acceptorKey(slotStart(last + 1)) };
 }
 
-export interface AcceptorFetchDeps {
-  readonly self: MemberId;
-  readonly topology: Topology;
+export interface AcceptorFetchDeps extends DigestCallDeps {
   readonly placement: KeyPlacement;
   readonly calls: Calls;
   readonly budget: Budget;
@@ -204,14 +223,82 @@ export function rowsNeededFrom(
   return { partitionCount: topology.preferenceLists.length, partitions, decisions: [] };
 }
 
-/** `ended` runs once, with `OK` when all copied state is on disk. */
+/** Fetches one peer's pages. Trimmed rows come without their values wherever this member already has the peer's records. */
+class PageFetcher {
+  readonly #deps: AcceptorFetchDeps;
+  readonly #peer: MemberId;
+  /** Null once the records have been copied. */
+  #copyRecords: CopyRecords | null;
+
+  constructor(deps: AcceptorFetchDeps, peer: MemberId, copyRecords: CopyRecords | null) {
+    this.#deps = deps;
+    this.#peer = peer;
+    this.#copyRecords = copyRecords;
+  }
+
+  *fetch(request: PageRequest): Task<CallResult<AcceptorPage>> {
+    const stored = yield* this.#call(fetchAcceptorsAsStored, request);
+    if (stored.code === "INVALID") return yield* this.#call(fetchAcceptors, request);
+    const page = stored.reply;
+    const lacking = page === null ? undefined : yield* this.#firstWithoutRecord(page.rows);
+    if (page === null || lacking === undefined) return stored;
+    const copyRecords = this.#copyRecords;
+    // Streaming many records is far cheaper than receiving each value in its row first, and again as a record.
+    if (copyRecords !== null && page.next.length > 0) {
+      this.#copyRecords = null;
+      yield* wait<void>(copyRecords);
+      return yield* this.fetch(request);
+    }
+    const rest = yield* this.#call(fetchAcceptors, { ...request, from: lacking.key });
+    const before = page.rows.slice(0, page.rows.indexOf(lacking));
+    const reply = rest.reply && { ...rest.reply, rows: [...before, ...rest.reply.rows] };
+    return { ...rest, reply, bytes: stored.bytes + rest.bytes };
+  }
+
+  /**
+   * Returns the first trimmed row whose record this member may lack. The peer had committed the record before it trimmed the row, so
+   * equal digests of the row's slot prove that the record is here too.
+   */
+  *#firstWithoutRecord(fetched: readonly Row[]): Task<Row | undefined> {
+    const deps = this.#deps;
+    const trimmed = fetched.filter(({ value }) => decodeAcceptorRow(value)?.record.length === 0);
+    const slots = [...new Set(trimmed.map(({ key }) => slotOfRecordKey(key)))].filter((slot) => slot < SLOTS);
+    if (slots.length === 0) return undefined;
+    const { reply } = yield* this.#call(slotDigests, { purpose: "goal", slots });
+    const inSync = new Set(
+      slots.filter((slot, at) => {
+        const share = shareOf(deps, partitionOf(deps.topology, slot), this.#peer);
+        const [own, theirs] = [
+          treeOf(deps, slot, share)?.nodeDigest(share.ranks),
+          reply?.digests[at]?.digest,
+        ];
+        return own !== undefined && theirs !== undefined && sameDigest(own, theirs);
+      }),
+    );
+    return trimmed.find(({ key }) => !inSync.has(slotOfRecordKey(key)));
+  }
+
+  #call<Request, Reply>(
+    call: CallFormat<Request, Reply>,
+    request: NoInfer<Request>,
+  ): Task<CallResult<Reply>> {
+    return wait((resume) => this.#deps.calls.call(this.#peer, call, request, resume));
+  }
+}
+
+/** Runs an exchange with the peer, and calls `ended` whether or not it has succeeded. */
+export type CopyRecords = (ended: () => void) => void;
+
+/** `ended` runs once, with `OK` when all copied state is on disk. `copyRecords` is null if the records have just been copied. */
 export function copyAcceptors(
   deps: AcceptorFetchDeps,
   peer: MemberId,
   wanted: WantedRows,
   ended: (code: OutcomeCode) => void,
+  copyRecords: CopyRecords | null = null,
 ): void {
-  const { self, topology, placement, calls, budget, acceptors, isRecovering } = deps;
+  const { self, topology, placement, budget, acceptors, isRecovering } = deps;
+  const pages = new PageFetcher(deps, peer, copyRecords);
   const ranges: RowRange[] = [];
   const reported = { actorFloor: 0, isRecovering: false };
   for (let at = 0; at < wanted.partitions.length; at += PARTITIONS_MAX) {
@@ -219,7 +306,8 @@ export function copyAcceptors(
     ranges.push({
       ...rangeOf(partitions, wanted.partitionCount),
       fetch: (from, onPage) =>
-        calls.call(peer, fetchAcceptors, { ...wanted, partitions, from }, (result) => {
+        runTask(pages.fetch({ ...wanted, partitions, from }), (result) => {
+          assert(!(result instanceof TaskError), "fetching a page reports failures by their code");
           reported.actorFloor = Math.max(reported.actorFloor, result.reply?.actorFloor ?? 0);
           reported.isRecovering ||= result.reply?.isRecovering === true;
           onPage(result);

@@ -15,7 +15,7 @@ import type { Epoch, Region } from "../../model/topology.ts";
 import { regionOf, otherRegions } from "../../algorithms/ring/regions.ts";
 import { decisionsToCopy } from "../../cluster/topology/handovers.ts";
 import { lostAmong } from "../../cluster/topology/lost-replicas.ts";
-import { type WantedRows, rowsNeededFrom } from "./acceptor-fetch.ts";
+import { type WantedRows, rowsNeededFrom, type CopyRecords } from "./acceptor-fetch.ts";
 import { type CopyEstimate, CopyProgress, type CopyProgressDeps } from "./copy-progress.ts";
 import type { ExchangeHandler, PlannedExchange } from "./exchange.ts";
 import type { ExchangeCounts } from "./range-sync.ts";
@@ -42,7 +42,12 @@ export interface SyncSchedulerDeps extends RoutineDeps, CopyProgressDeps {
   readonly exchange: (planned: PlannedExchange, counts: ExchangeCounts, handler: ExchangeHandler) => void;
   /** The epoch of the latest topology that a peer is known to use. */
   readonly epochOf: (peer: MemberId) => Epoch;
-  readonly copyAcceptors: (peer: MemberId, wanted: WantedRows, ended: Ended) => void;
+  readonly copyAcceptors: (
+    peer: MemberId,
+    wanted: WantedRows,
+    ended: Ended,
+    copyRecords?: CopyRecords,
+  ) => void;
   readonly copyGcHistory: (peer: MemberId, ended: Ended) => void;
 }
 
@@ -266,7 +271,9 @@ export class SyncScheduler extends Timer {
     totals.exchanges++;
     this.#lastBeganMs.set(peer, start.beganMs);
     const handler = this.#handlerOf(peer, start, onEnded);
-    this.#copyMetadata(worker, peer, (code) => {
+    const copyRecords: CopyRecords = (ended) =>
+      exchange(planned, totals, { onInSync: () => undefined, onEnded: ended });
+    this.#copyMetadata(worker, peer, copyRecords, (code) => {
       if (code === "OK") exchange(planned, totals, handler);
       else onEnded(code);
     });
@@ -298,8 +305,8 @@ export class SyncScheduler extends Timer {
     };
   }
 
-  /** Paxos state comes before records: an acceptor clears a value only after committing it, so one of the two copies sees it. */
-  #copyMetadata({ isLocal }: ExchangeWorker, peer: MemberId, ended: Ended): void {
+  /** Paxos state is copied before records are verified: an acceptor clears a value only after committing it, so one of the two sees it. */
+  #copyMetadata({ isLocal }: ExchangeWorker, peer: MemberId, copyRecords: CopyRecords, ended: Ended): void {
     const { peers, copyAcceptors, copyGcHistory, isRecovering } = this.#deps;
     // The mark is removed now and not at the end, because a later call of `copyMetadataFrom` needs a copy that begins later.
     // The mark of a recovering peer stays, because that peer is still collecting state itself.
@@ -314,7 +321,7 @@ export class SyncScheduler extends Timer {
       else copyGcHistory(peer, copied);
     };
     if (!isNeeded) ended("OK");
-    else if (isLocal) copyAcceptors(peer, rowsNeededFrom(this.#deps, peer), copyHistory);
+    else if (isLocal) copyAcceptors(peer, rowsNeededFrom(this.#deps, peer), copyHistory, copyRecords);
     else copyHistory("OK");
   }
 
