@@ -36,7 +36,7 @@ export function setWritten(ms: number, members: string, expiryMs = 0, before: By
   const after = members === "" ? null : ({ type: "set", value, expiryMs } as const);
   const write = { after, effects: overwriteEffects(after, false), isChange: true };
   const rules = { self: 1, nowMs: ms, actorFloor: 0, issue: () => stampAt(ms) };
-  const written = writeEffects(before, write, rules, { actor: null });
+  const written = writeEffects(before, null, write, rules, { actor: null });
   assert(written !== null, "the clock issues a timestamp");
   return Uint8Array.from(written.record);
 }

@@ -6,7 +6,7 @@ import { type Bytes, EMPTY_BYTES, copyBytes } from "../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
 import { transientCopy } from "../base/transient-bytes.ts";
 import type { MemberId } from "../model/member.ts";
-import { type NamespaceId, SYSTEM_NAMESPACE } from "../model/namespace.ts";
+import { type NamespaceId, SYSTEM_NAMESPACE, allowsPlainWrites } from "../model/namespace.ts";
 import { EACH_QUORUM, QUORUM, replicasNeeded } from "../algorithms/quorum/needed.ts";
 import { isPlainSystemKey } from "../replication/replica/admission.ts";
 import { partitionOfSlot } from "../algorithms/ring/placement.ts";
@@ -44,11 +44,13 @@ import type { VerifyRequest, VerifyHandler } from "./request/verify.ts";
 import { VerifyOperation } from "./scan/verify-operation.ts";
 import type { WriteHandler } from "./write/write-outcome.ts";
 import { LocalWriteHandler, RemoteWriteHandler } from "./write/write-result.ts";
+import { WritePause } from "./write/write-pause.ts";
 
 export class Coordinator {
   readonly #deps: CoordinatorDeps;
   readonly #checks: RequestChecks;
   readonly conditionals: Conditionals;
+  readonly writePause: WritePause;
   readonly #reads: SharedReads;
   readonly #writes: Writes;
 
@@ -56,6 +58,7 @@ export class Coordinator {
     this.#deps = deps;
     this.#checks = new RequestChecks(deps);
     this.conditionals = new Conditionals(deps, this.#checks);
+    this.writePause = new WritePause(deps, (request, handler) => this.#write(request, handler));
     this.#reads = new SharedReads(deps);
     this.#writes = new Writes(deps, this.#checks, (request, handler) => this.#decide(request, handler));
   }
@@ -89,9 +92,9 @@ export class Coordinator {
   }
 
   put(request: PutRequest, handler: PutHandler, tag: number): void {
-    const { counters, placement } = this.#deps;
+    const { counters } = this.#deps;
     const ended = new LocalWriteHandler(this.#deps, request, handler, tag);
-    const { kind, w, namespace } = request;
+    const { kind, namespace } = request;
     // Scripts are stored by plain writes, so that no region waits for another. They do not count as writes of clients.
     if (isPlainSystemKey(namespace, request.key)) {
       this.#writes.begin(request, ended, true);
@@ -99,10 +102,17 @@ export class Coordinator {
     }
     if (kind === "delete") counters.deletes++;
     else counters.puts++;
-    const policy = placement.policyOf(namespace);
+    this.#write(request, ended);
+  }
+
+  #write(request: PutRequest, ended: WriteHandler): void {
+    const { placement } = this.#deps;
+    const { kind, w, namespace } = request;
+    const isPlain = allowsPlainWrites(placement.policyOf(namespace));
     // A conditional write may depend on the expiry, so Paxos orders TTL updates too, in the deciding regions (ADR 81).
     if (kind === "expire" && w === QUORUM && placement.decidesHere(namespace)) this.#decide(request, ended);
-    else if (policy !== "strong" && policy !== "merge") this.#writes.begin(request, ended, true);
+    else if (isPlain && this.writePause.covers(namespace)) this.writePause.hold(request, ended);
+    else if (isPlain) this.#writes.begin(request, ended, true);
     else if (this.#wantsMoreThanMajority(request)) refuse(ended, { code: "INVALID", text: MAJORITY_DECIDES });
     else this.#decide(request, ended);
   }

@@ -71,7 +71,8 @@ export function backgroundOf(
   const delivering = { arrivals, calls, peers, hints, isRecovering, operations: coordination.operations };
   const holdings = new Holdings({ ...common, calls, links, hashTrees, hints, gcServer, isRecovering });
   const planner = new Planner({ ...common, topology: changes.deps.topology, links, changes, hashTrees });
-  const servers = { gcServer, expiredServer, holdings, planner, actorFloor, ...changes.voting };
+  const { writePause } = coordinator;
+  const servers = { writePause, gcServer, expiredServer, holdings, planner, actorFloor, ...changes.voting };
   const journalServer = new JournalServer({ ...coordination, links });
   const forHost = hostServicesOf(coordination, links, coordinator);
   calls.serve(CALLS, { ...sharing, ...delivering, ledger, placement, ...servers, journalServer, ...forHost });

@@ -20,6 +20,7 @@ import { storeRecords } from "../repair/pages/merge-page.ts";
 import { proposeTopology } from "../membership/voting/topology-proposer.ts";
 import { voteOnTopology } from "../membership/voting/voter.ts";
 import { streamRecords } from "../repair/streaming/stream-sender.ts";
+import { pauseWrites } from "../coordinator/write/write-pause.ts";
 
 export const CALLS = [
   partitionDigests,
@@ -29,6 +30,7 @@ export const CALLS = [
   streamRecords,
   fetchAcceptors,
   fetchAcceptorsAsStored,
+  pauseWrites,
   gcPrepare,
   purge,
   getGcHistory,

@@ -260,6 +260,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   #onAdopted(): void {
     this.#background.onTopology();
     this.#operations.forEach((operation) => operation.onTopology());
+    this.#coordinator.writePause.onTopology();
   }
 
   #onDisk(isStalled: boolean): void {

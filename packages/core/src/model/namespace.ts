@@ -27,6 +27,11 @@ export type ConflictPolicy = (typeof CONFLICT_POLICIES)[number];
 
 export const CONFLICT_POLICIES = ["siblings", "lww", "strong", "merge"] as const;
 
+/** Whether a policy lets `SET` and `DEL` bypass Paxos. Only such a policy can be changed, and only to one that does not (ADR 110). */
+export function allowsPlainWrites(policy: ConflictPolicy): boolean {
+  return policy === "siblings" || policy === "lww";
+}
+
 /** Takes the place of a lost region in a list of deciding regions, so that a majority needs as many regions as before. */
 export const LOST_REGION = 0;
 
@@ -71,6 +76,11 @@ export interface NamespaceInfo {
   /** The namespace's name: 1 to 64 characters of `[A-Za-z0-9._-]`. */
   readonly name: string;
   readonly policy: ConflictPolicy;
+  /**
+   * Set if the policy has been changed. A key is read by the former policy until it is written again. `actorEpoch` is that of the
+   * deciding region at the change, which `merge` would otherwise forget.
+   */
+  readonly former?: { readonly policy: ConflictPolicy; readonly actorEpoch: number };
   /** How many replicas a key of this namespace has: the first `n` of its partition's preference list. */
   readonly n: number;
   /**

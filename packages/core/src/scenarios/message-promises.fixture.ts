@@ -154,6 +154,7 @@ const CALLS_WITHOUT_PROMISES = new Set([
   "StreamRecords",
   "FetchAcceptors",
   "FetchAcceptorsAsStored",
+  "PauseWrites",
   "ListConflicts",
   "ReadRecords",
   "AskForReport",

@@ -94,7 +94,7 @@ test("a request in another region is refused, and the error names the regions th
   expect(cluster.set(4, "key", "one").code).toBe("OK");
   expect(create(cluster, 4, "own", ["region-1"])).toBe("OK ");
   expect(create(cluster, 4, "own")).toBe(
-    "INVALID namespace own already exists, with policy 'siblings' and replication factor 3, in region-1 only; none of these can be changed",
+    "INVALID namespace own already exists, with policy 'siblings' and replication factor 3, in region-1 only",
   );
   expect(create(cluster, 4, "other", ["region-1", "mars"])).toBe(
     "INVALID there is no region mars; the cluster has region-1, region-2",

@@ -218,6 +218,6 @@ function sampleMergeWrite(): Bytes[] {
   const effects = { isReset: true, isCreated: true, isExpirySet: true, edits };
   const after = { type: "string", value: Uint8Array.of(0x32), expiryMs: 9 } as const;
   const rules = { self: 2, nowMs: 5, actorFloor: 0, issue: () => 7 };
-  const written = writeEffects(null, { after, effects, isChange: true }, rules, outcomes);
+  const written = writeEffects(null, null, { after, effects, isChange: true }, rules, outcomes);
   return [written?.record ?? EMPTY_BYTES, outcomes.encode()];
 }

@@ -137,7 +137,9 @@ function play(steps: readonly Step[]): Version[] {
       change: "apply",
       value,
     } as const;
-    store(writeEffects(region.record, mergeChangeOf(request, live, programs, nowMs), rules, region)?.record);
+    store(
+      writeEffects(region.record, live, mergeChangeOf(request, live, programs, nowMs), rules, region)?.record,
+    );
   }
   expect(written.every((record) => isRecord(record))).toBe(true);
   return written.flatMap((record) => versionsOf(record));

@@ -6,7 +6,7 @@ import { addDecimals, isInRange } from "../../base/decimal.ts";
 import { transientBytes } from "../../base/transient-bytes.ts";
 import { latin1Decode } from "../../base/utf8.ts";
 import type { FieldEdit, ProgramEffects, LiveValue } from "../../ports/programs.ts";
-import { type Dot, type Version, sameActor } from "../version/dot.ts";
+import { type Dot, type Version, sameActor, issuerOf, typeOf } from "../version/dot.ts";
 import { type Entry, EntryCursor, FieldCursor, hashOfName, withSeen, writeEntries } from "./entries.ts";
 import { BLANK_STATE, type MergeVersion } from "./join.ts";
 
@@ -73,6 +73,23 @@ export function nextVersion(before: Version | null, write: MergeWrite): MergeVer
     entryTable: editedTable(isCreated ? null : before, after, new EditedFields(edits, dot), seen),
   };
   return { dot, kind: "value", type: after.type, expiryMs: after.expiryMs, value: after.value, merge };
+}
+
+/**
+ * Returns a version from before a change of policy as if a `SET` had written it under `merge`. The result depends only on the version,
+ * so regions that build on it concurrently count its value once. Any other version is returned as it is.
+ */
+export function asMergeVersion(version: Version | null): Version | null {
+  if (version === null || version.merge !== undefined) return version;
+  const {
+    kind,
+    value,
+    expiryMs,
+    dot: { clock },
+  } = version;
+  const dot = { member: issuerOf(version.dot), start: clock, clock };
+  const after = kind === "value" ? { type: typeOf(version), value, expiryMs } : null;
+  return nextVersion(null, { dot, nowMs: 0, after, effects: overwriteEffects(after, true), isChange: true });
 }
 
 interface EditedField {

@@ -141,12 +141,20 @@ function readNamespace([
   const known = {
     id: Number(id),
     name,
-    policy: policyNamed(policy) ?? "siblings",
+    ...readPolicy(policy),
     n: Number(n),
     ...regions,
     ...readNamespaceRegionChange(change),
   };
   return decision === "-" ? known : { ...known, decision: readDecision(decision) };
+}
+
+function readPolicy(text: string): Pick<NamespaceInfo, "policy" | "former"> {
+  const [name = "", formerName = "", actorEpoch] = text.split(":", 4);
+  const [policy, former] = [policyNamed(name) ?? "siblings", policyNamed(formerName)];
+  return former === null
+    ? { policy }
+    : { policy, former: { policy: former, actorEpoch: Number(actorEpoch) } };
 }
 
 function readDecision(text: string): DecidingRegions {

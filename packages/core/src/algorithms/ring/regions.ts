@@ -169,7 +169,8 @@ export function decisionOf(
   { regions = [], region = 0, decidesSince = 0 }: Topology,
   namespace?: NamespaceInfo,
 ): DecidingRegions {
-  if (namespace?.policy === "merge") return { regions: [region], since: 0, actorEpoch: 0 };
+  if (namespace?.policy === "merge")
+    return { regions: [region], since: 0, actorEpoch: namespace.former?.actorEpoch ?? 0 };
   return (
     namespace?.decision ?? { regions: [regions[0]?.id ?? 0], since: decidesSince, actorEpoch: decidesSince }
   );

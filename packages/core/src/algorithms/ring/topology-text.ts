@@ -61,8 +61,9 @@ function memberLine({ id, name, host, zone, region, weight, state }: MemberInfo)
   return ["member", id, name, host, zone, region, weight, ...removalState].join(" ");
 }
 
-function namespaceLine({ id, name, policy, n, decision, regions, change }: NamespaceInfo): string {
-  const line = `namespace ${id} ${name} ${policy} ${n}`;
+function namespaceLine({ id, name, policy, former, n, decision, regions, change }: NamespaceInfo): string {
+  const policies = former === undefined ? policy : `${policy}:${former.policy}:${former.actorEpoch}`;
+  const line = `namespace ${id} ${name} ${policies} ${n}`;
   // A namespace that is in all regions has no region list in its line.
   const regionList =
     regions === undefined ? "" : ` ${regions.join() || "-"}${namespaceRegionChangeText(change)}`;

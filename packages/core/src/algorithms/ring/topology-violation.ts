@@ -6,7 +6,12 @@
  */
 import type { Limits } from "../../model/limits.ts";
 import { SHARED_MEMBER, type MemberId, unknownAddresses } from "../../model/member.ts";
-import { LOST_REGION, type NamespaceInfo, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
+import {
+  LOST_REGION,
+  type NamespaceInfo,
+  SYSTEM_NAMESPACE,
+  allowsPlainWrites,
+} from "../../model/namespace.ts";
 import type { JournalReader, PreferenceList, Region, Topology } from "../../model/topology.ts";
 import { holdersOf } from "./placement.ts";
 import { fromAll, localMembers, systemNamespaceOf } from "./regions.ts";
@@ -74,11 +79,13 @@ function regionViolation({ regions = [], epoch }: Topology, { id, name, change }
 }
 
 function namespaceViolation({ epoch, regions: all = [] }: Topology, info: NamespaceInfo): string | null {
-  const { name, decision, change, regions = [] } = info;
+  const { name, decision, change, former, regions = [] } = info;
+  if (former !== undefined && (allowsPlainWrites(info.policy) || !allowsPlainWrites(former.policy)))
+    return `namespace ${name} cannot have changed its policy from '${former.policy}' to '${info.policy}'`;
   const { regions: deciding = [], from = deciding, damaged = [] } = decision ?? {};
   // A removed region may still be named as a source of data.
   const named = [...regions, ...deciding, ...from, ...damaged, change?.region, change?.other];
-  const epochs = [decision?.since, decision?.actorEpoch, change?.since];
+  const epochs = [decision?.since, decision?.actorEpoch, change?.since, former?.actorEpoch];
   // A region that is listed twice would vote twice.
   const hasMajority = (list: readonly number[]): boolean => {
     const seated = list.filter((region) => region !== LOST_REGION);

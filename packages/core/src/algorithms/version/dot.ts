@@ -89,6 +89,9 @@ export interface ConditionalBase extends Stamp {
   readonly region: RegionId;
 }
 
+/** The `region` in the base of each write since a namespace's policy was changed to `strong`. No region has this ID. */
+export const NO_PLAIN_WRITES: RegionId = 0x1_0000;
+
 /** The metadata with which a version in a `merge` namespace is joined with those of other regions (ADR 89). */
 export interface MergeState {
   /** The latest dot of each actor that the version includes. The record's context is not sufficient, because all siblings share it. */

@@ -10,6 +10,8 @@
  * has for the same life (see `ExpiryOrigin`). Of a value and a tombstone with the same dot and term, the tombstone stays, since
  * the value had expired long ago (`expired.ts`). Among siblings of one life this is not associative; replicas still
  * converge, because TTL updates only rise.
+ *
+ * A record from after a change of policy replaces one from before it as a whole (ADR 110).
  */
 import type { Bytes } from "../../base/bytes.ts";
 import { SHARED_MEMBER } from "../../model/member.ts";
@@ -34,7 +36,15 @@ import {
 } from "./dot.ts";
 import { msOfHlc } from "./hlc.ts";
 import { type SeenContext, hasSeen } from "./seen-context.ts";
-import { contextOf, encodeRecord, isLiveVersion, isMergeRecord, isOvertaken, versionsOf } from "./record.ts";
+import {
+  contextOf,
+  encodeRecord,
+  isLiveVersion,
+  isMergeRecord,
+  isOvertaken,
+  versionsOf,
+  excludesPlainWrites,
+} from "./record.ts";
 import {
   annexLength,
   ENTRY_BYTES,
@@ -84,6 +94,7 @@ export function sameRecord(a: Bytes | null, b: Bytes | null): boolean {
  */
 export function supersedes(incoming: Bytes, held: Bytes | null): boolean {
   if (held === null) return true;
+  if (excludesPlainWrites(incoming) !== excludesPlainWrites(held)) return excludesPlainWrites(incoming);
   const context = contextOf(held);
   if (!contextDominates(contextOf(incoming), context)) return false;
   const hasTerms = (annexLength(held) > 0 || annexLength(incoming) > 0) && !isMergeRecord(incoming);
@@ -165,6 +176,7 @@ export function mergeRecords(a: Bytes | null, b: Bytes | null): Bytes | null {
  * the held record has would survive: the caller then needs that record whole.
  */
 export function mergeIntoMetadata(metadata: Bytes, incoming: Bytes): Bytes | null {
+  if (excludesPlainWrites(metadata) !== excludesPlainWrites(incoming)) return null;
   const context = contextUnion(contextOf(metadata), contextOf(incoming));
   const kept = joinedVersions(metadata, incoming, context);
   const given = versionsOf(incoming).filter(({ kind }) => kind === "value");
@@ -177,8 +189,14 @@ export function mergeIntoMetadata(metadata: Bytes, incoming: Bytes): Bytes | nul
  * Returns the conditional writes of `side` that a merge undoes in favor of an older operation: a plain write with a
  * lower clock overtakes them, or a TTL update makes them expire before they were written. They may have been
  * acknowledged, so they belong in the conflict ledger. `by` is the dot that undid the write. Both records may be metadata-only.
+ *
+ * If `merged` is from after a change of policy and `side` from before, returns all versions that its writers had not seen.
  */
 export function displacedIn(merged: Bytes, side: Bytes | null): { version: Version; by: Dot }[] {
+  if (excludesPlainWrites(merged) && !excludesPlainWrites(side)) {
+    const unseen = versionsOf(side).filter(({ dot }) => !covers(contextOf(merged), dot));
+    return unseen.map((version) => ({ version, by: (versionsOf(merged).at(-1) ?? version).dot }));
+  }
   if (side === null || annexLength(side) === 0 || isMergeRecord(side)) return [];
   const context = contextOf(merged);
   return versionsOf(side).flatMap((version) => {

@@ -49,6 +49,16 @@ export class KeyPlacement {
     return this.#current().get(namespace)?.policy ?? "siblings";
   }
 
+  /** Whether the last of concurrent plain writes wins. That remains so for the old records of a namespace that was `lww`. */
+  isLww(namespace: NamespaceId): boolean {
+    const info = this.#current().get(namespace);
+    return (info?.former ?? info)?.policy === "lww";
+  }
+
+  hasChangedPolicy(namespace: NamespaceId): boolean {
+    return this.#current().get(namespace)?.former !== undefined;
+  }
+
   /** Returns the members that count in the quorums of a slot. Empty if the namespace is unknown or not in this region. */
   electorateOf(namespace: NamespaceId, slot: number): Electorate {
     const info = this.#current().get(namespace);

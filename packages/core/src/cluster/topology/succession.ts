@@ -174,12 +174,11 @@ export function withNamespace(
   const namespaces = topology.namespaces.filter((each) => each !== taken || !isLost);
   if (taken !== undefined && !isLost) {
     const where = regionsText(topology, taken);
-    const what = where === "" ? "neither" : "none of these";
     const hint =
-      withSettings(taken, spec) === taken
+      withSettings(taken, spec) === taken && taken.policy === spec.policy
         ? ""
-        : `; change its other settings with: kvorum namespace set ${spec.name}`;
-    const text = `namespace ${spec.name} already exists, with policy '${taken.policy}' and replication factor ${taken.n}${where}; ${what} can be changed${hint}`;
+        : `; to change it, run: kvorum namespace set ${spec.name}`;
+    const text = `namespace ${spec.name} already exists, with policy '${taken.policy}' and replication factor ${taken.n}${where}${hint}`;
     return { ok: false, text };
   }
   const conflict = databaseConflict(namespaces, spec);
@@ -316,7 +315,9 @@ export function successorViolation(topology: Topology, next: Topology): string |
   // Stored records name their namespace by its ID, so an ID is never given to another one.
   const changed = topology.namespaces.find(({ id, name, policy, n }) =>
     next.namespaces.some(
-      (now) => now.id === id && (now.name !== name || now.policy !== policy || now.n !== n),
+      (now) =>
+        now.id === id &&
+        (now.name !== name || ![now.policy, now.former?.policy].includes(policy) || now.n !== n),
     ),
   );
   return changed === undefined

@@ -1,7 +1,7 @@
 /** Topology changes that an operator can request: members, their weights, partition moves, and regions. */
 import type { Limits } from "../../model/limits.ts";
 import type { MemberId, MemberInfo } from "../../model/member.ts";
-import type { NamespaceId, NamespaceInfo, NamespaceSettings } from "../../model/namespace.ts";
+import type { NamespaceId, NamespaceInfo, NamespaceSettings, ConflictPolicy } from "../../model/namespace.ts";
 import type { Epoch, JournalReader, PreferenceList, Region, Topology } from "../../model/topology.ts";
 import { hostCount } from "../../algorithms/ring/domains.ts";
 import {
@@ -27,6 +27,7 @@ import {
   withMember,
   withNamespaceSettings,
 } from "./succession.ts";
+import { withPolicy } from "./policy-change.ts";
 
 export type TopologyRequest =
   /** Adds a member. `replaces` names a member that is lost permanently and whose place the new one takes, or is null. */
@@ -49,6 +50,8 @@ export type TopologyRequest =
   | { readonly kind: "place"; readonly namespace: NamespaceId; readonly regions: readonly string[] }
   /** Changes settings of the namespace. */
   | { readonly kind: "set"; readonly namespace: NamespaceId; readonly settings: NamespaceSettings }
+  /** Changes the namespace's conflict policy. */
+  | { readonly kind: "policy"; readonly namespace: NamespaceId; readonly policy: ConflictPolicy }
   /** Adds or removes the named region. */
   | { readonly kind: "add-region"; readonly region: string }
   | { readonly kind: "remove-region"; readonly region: string }
@@ -83,6 +86,7 @@ export function afterChange(
   if (change.kind === "set") return withNamespaceSettings(topology, change.namespace, change.settings);
   if (change.kind === "add-region") return withRegion(topology, change.region, limits);
   if (change.kind === "remove-region") return withoutRegion(topology, change.region);
+  if (change.kind === "policy") return withPolicy(topology, change.namespace, change.policy);
   if (change.kind === "add") return withAdded(topology, change.spec, change.replaces, limits);
   const member = topology.members.find(({ id }) => id === change.member);
   if (change.kind === "remove")

@@ -176,7 +176,7 @@ class SerialRead implements GetResult {
     this.r = 0;
     this.epoch = deps.topology.epoch;
     this.#record = outcome.bytes;
-    this.#lww = deps.placement.policyOf(request.namespace) === "lww";
+    this.#lww = deps.placement.isLww(request.namespace);
     this.#scope = { cluster: deps.clusterHash, namespace: request.namespace };
     this.#key = request.key;
   }

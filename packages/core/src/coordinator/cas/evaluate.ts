@@ -6,7 +6,7 @@ import { type Bytes, EMPTY_BYTES, bytesEqual } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { latin1Decode } from "../../base/utf8.ts";
 import type { Limits } from "../../model/limits.ts";
-import { hasEffects } from "../../algorithms/merge/effects.ts";
+import { hasEffects, asMergeVersion } from "../../algorithms/merge/effects.ts";
 import { CAS_MEMBER, type MemberId } from "../../model/member.ts";
 import { type ConflictPolicy, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import type { Epoch, RegionId } from "../../model/topology.ts";
@@ -29,7 +29,13 @@ import {
 import { fingerprintOf } from "../../algorithms/version/fingerprint.ts";
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
 import { rankedVersions } from "../../algorithms/version/last-writer.ts";
-import { contextOf, isLiveVersion, latestClock, versionsOf } from "../../algorithms/version/record.ts";
+import {
+  contextOf,
+  isLiveVersion,
+  latestClock,
+  versionsOf,
+  isMergeRecord,
+} from "../../algorithms/version/record.ts";
 import { updateTtl } from "../../algorithms/version/reconcile.ts";
 import { isAsSeen, seenOf } from "../../algorithms/version/seen-context.ts";
 import type { ForwardedConditional } from "../../wire/conditional.ts";
@@ -44,6 +50,8 @@ export interface BatchRules extends MergeRules {
   readonly limits: Limits;
   readonly programs: Programs;
   readonly policy: ConflictPolicy;
+  /** See `KeyPlacement.isLww`. */
+  readonly isLww: boolean;
   readonly scope: TokenScope;
   /** The time in a member's region minus `nowMs`. Null in a cluster of one region. */
   readonly regionOffsetMs: ((member: MemberId) => number) | null;
@@ -51,7 +59,7 @@ export interface BatchRules extends MergeRules {
   readonly actorEpoch: Epoch;
   /** The outcomes of requests with an ID up to this clock may have been lost. Unlike `actorFloor`, a mere restart does not raise it. */
   readonly outcomesFloor: number;
-  /** The deciding region (as `sharedActorRegionOf` numbers it). */
+  /** The deciding region (as `sharedActorRegionOf` numbers it), or `NO_PLAIN_WRITES`. */
   readonly region: RegionId;
   /** Requests with an ID (a hybrid clock value) below this are too old to be decided. */
   readonly oldest: number;
@@ -86,9 +94,9 @@ export function evaluate(
   rules: BatchRules,
   holder: ActorHolder = { actor: null },
 ): ConditionalEvaluation | null {
-  const { nowMs, policy } = rules;
+  const { nowMs, policy, isLww } = rules;
   const { condition, change, type } = request;
-  const live = liveVersionOf(record, policy === "lww", nowMs);
+  const live = liveVersionOf(record, isLww, nowMs);
   const unwritten = {
     code: "OK",
     text: "",
@@ -105,7 +113,7 @@ export function evaluate(
     bytes: null,
   });
   // No client could resolve the siblings that a rollback leaves in the system namespace, so the newest one counts there.
-  const showsSiblings = policy !== "lww" && request.namespace !== SYSTEM_NAMESPACE;
+  const showsSiblings = !isLww && request.namespace !== SYSTEM_NAMESPACE;
   if (showsSiblings && (condition === "value" || condition === "not-value")) {
     const siblings = liveVersions(record, nowMs).length;
     if (siblings > 1)
@@ -162,9 +170,10 @@ function evaluateMerge(
   const { reply, costUs, ...write } = mergeChangeOf(request, live, rules.programs, rules.nowMs);
   if (!write.isChange && !hasEffects(write.effects))
     return { ...unwritten, bytes: change === "apply" ? reply : found(record, request, live), costUs };
-  const written = writeEffects(record, write, rules, holder);
+  const written = writeEffects(record, live, write, rules, holder);
   if (written === null) return null;
-  const isGrowth = storesMore(write.after, live) || storedBytesOf(written.version) > storedBytesOf(live);
+  const isGrowth =
+    storesMore(write.after, live) || storedBytesOf(written.version) > storedBytesOf(asMergeVersion(live));
   if (rules.isDiskFull && isGrowth) return { ...unwritten, code: "DISKFULL", text: OUT_OF_SPACE, costUs };
   // A join may exceed the limits, and it must remain possible to shrink or delete it.
   const limitError = isGrowth ? written.limitError(rules.limits) : null;
@@ -222,7 +231,7 @@ function holds(
   if (request.condition === "context") return matchesContext(record, request, live, rules);
   if (request.condition !== "fingerprint") return conditionHolds(request, live);
   return bytesEqual(
-    fingerprintOf(shownVersions(record, rules.policy === "lww", rules.nowMs), rules.nowMs),
+    fingerprintOf(shownVersions(record, rules.isLww, rules.nowMs), rules.nowMs),
     request.operand,
   );
 }
@@ -266,12 +275,13 @@ function matchesContext(
   record: Bytes | null,
   { key, operand }: ForwardedConditional,
   live: Version | null,
-  { scope, policy, nowMs }: BatchRules,
+  { scope, policy, isLww, nowMs }: BatchRules,
 ): boolean {
   const seen = decodeToken(scope, key, latin1Decode(operand));
-  if (policy === "merge") return seen !== null && isTokenOfJoin(latin1Decode(operand), live);
+  if (policy === "merge" && (record === null || isMergeRecord(record)))
+    return seen !== null && isTokenOfJoin(latin1Decode(operand), live);
   // Under `lww` a reader sees only the winning version, so compare only that one.
-  return seen !== null && isAsSeen(rankedVersions(record).slice(policy === "lww" ? -1 : 0), seen, nowMs);
+  return seen !== null && isAsSeen(rankedVersions(record).slice(isLww ? -1 : 0), seen, nowMs);
 }
 
 /** The bytes to return to the client, as selected by `want`, when the request writes nothing. */

@@ -6,7 +6,7 @@
  * namespace automatically starts a new actor, and members that restart or are replaced continue the old one.
  */
 import type { Bytes } from "../../base/bytes.ts";
-import { type MergeWrite, nextVersion } from "../../algorithms/merge/effects.ts";
+import { type MergeWrite, nextVersion, asMergeVersion } from "../../algorithms/merge/effects.ts";
 import { withSeen } from "../../algorithms/merge/entries.ts";
 import { join } from "../../algorithms/merge/join.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -15,7 +15,7 @@ import { coveredClockOf, contextWith } from "../../algorithms/version/causal-con
 import type { Dot, Version } from "../../algorithms/version/dot.ts";
 import { contextOf, encodeRecord, latestClock, versionsOf } from "../../algorithms/version/record.ts";
 import { seenOfJoin } from "../../algorithms/version/seen-context.ts";
-import { BuiltWrite } from "../write/build-record.ts";
+import { BuiltWrite, severalLive } from "../write/build-record.ts";
 
 export interface MergeRules {
   /** The proposer. */
@@ -36,17 +36,26 @@ export function actorClockIn(record: Bytes | null, { actor }: ActorHolder): numb
   return actor === null ? 0 : coveredClockOf(contextOf(record), actor.member, actor.start);
 }
 
-/** Writes over the only version of `record`, if it has one. Returns null if no timestamp could be issued. */
+/**
+ * Writes over `record`, building on its `live` version if it has one. Only a record from before a change of policy can have siblings
+ * here. Returns null if no timestamp could be issued.
+ */
 export function writeEffects(
   record: Bytes | null,
+  live: Version | null,
   { after, effects, isChange }: Omit<MergeWrite, "dot" | "nowMs">,
   rules: MergeRules,
   holder: ActorHolder,
 ): BuiltWrite | null {
   const dot = nextDot(record, rules, holder);
   if (dot === null) return null;
-  const [before = null] = versionsOf(record);
-  return writtenOver(record, nextVersion(before, { dot, nowMs: rules.nowMs, after, effects, isChange }), []);
+  const { nowMs } = rules;
+  const before = asMergeVersion(live ?? versionsOf(record).at(-1) ?? null);
+  return writtenOver(
+    record,
+    nextVersion(before, { dot, nowMs, after, effects, isChange }),
+    severalLive(record, nowMs),
+  );
 }
 
 /** Replaces the siblings of `record` by their join. Returns null if no timestamp could be issued. */

@@ -19,6 +19,7 @@ import type { ConditionalJob } from "./conditional-job.ts";
 import { type CoordinatorDeps, CoordinatorOperation } from "../operation/coordination.ts";
 import { isQuorumOutOfSpace } from "../operation/disk-space.ts";
 import type { WritePlacement } from "../write/write-placement.ts";
+import { NO_PLAIN_WRITES } from "../../algorithms/version/dot.ts";
 
 const BACKOFF_MS_MIN = 2;
 const BACKOFF_MS_MAX = 100;
@@ -167,6 +168,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
       limits,
       programs,
       policy: placement.policyOf(namespace),
+      isLww: placement.isLww(namespace),
       scope: { cluster: clusterHash, namespace },
       // This time is no earlier than that of any replica that answered: clocks are adopted from incoming frames.
       nowMs: clock.nowMs(),
@@ -174,7 +176,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
       actorEpoch,
       actorFloor: this.actorFloorOf(reportedFloor),
       outcomesFloor: reportedFloor,
-      region: sharedActorRegionOf(topology),
+      region: placement.hasChangedPolicy(namespace) ? NO_PLAIN_WRITES : sharedActorRegionOf(topology),
       oldest: clock.reading() - limits.recordAgeMsMax * HLC_TICKS,
       isDiskFull: namespace !== SYSTEM_NAMESPACE && isQuorumOutOfSpace(this.deps, this.regions),
       issue: (floor: number) => (clock.tooFarAhead(floor) ? 0 : issuer.issue(floor)),

@@ -412,7 +412,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
     if (placement.policyOf(namespace) === "merge") {
       const rules = { self, nowMs, actorFloor, issue: issuer.issue.bind(issuer) };
       const write = { after: null, effects: NO_EFFECTS, isChange: false };
-      return writeEffects(null, write, rules, outcomes)?.record ?? null;
+      return writeEffects(null, null, write, rules, outcomes)?.record ?? null;
     }
     const { actorEpoch } = placement.decisionOf(namespace);
     const clock = issuer.issue(actorEpoch + actorFloor);

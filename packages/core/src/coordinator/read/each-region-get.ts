@@ -41,7 +41,7 @@ export class EachRegionGet implements GetHandler, GetResult {
     this.#handler = handler;
     this.#tag = tag;
     this.epoch = deps.topology.epoch;
-    this.#lww = deps.placement.policyOf(request.namespace) === "lww";
+    this.#lww = deps.placement.isLww(request.namespace);
   }
 
   start(): void {

@@ -119,7 +119,7 @@ export class GetOperation
     this.#deadlineMs = this.#startMs + request.timeoutMs;
     this.#beganMs = deps.clock.nowMs();
     this.#startClock = deps.clock.reading();
-    this.#lww = deps.placement.policyOf(request.namespace) === "lww";
+    this.#lww = deps.placement.isLww(request.namespace);
     this.#hedgeMs = region === null ? deps.hedges.onRead() : FAR_HEDGE_MS;
   }
 

@@ -361,7 +361,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
 
   /** Whether the key has a live value, of the requested type if there is one. */
   #isLive(metadata: Bytes | null, nowMs: number): boolean {
-    const isLww = this.deps.placement.policyOf(this.#request.namespace) === "lww";
+    const isLww = this.deps.placement.isLww(this.#request.namespace);
     if (isLww) return this.#isWanted(liveWinnerOf(metadata, nowMs));
     return this.#request.type === undefined
       ? hasLive(metadata, nowMs)

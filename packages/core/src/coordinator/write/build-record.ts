@@ -100,7 +100,8 @@ export function writeOver(
   return new BuiltWrite(version, record, seenOf(record, nowMs), overwritten);
 }
 
-function severalLive(held: Bytes | null, nowMs: number): Version[] {
+/** The live versions of `held` if it has at least two, and otherwise none. */
+export function severalLive(held: Bytes | null, nowMs: number): Version[] {
   if (held === null || versionCount(held) < 2) return [];
   const live = versionsOf(held).filter((each) => isLiveVersion(each, nowMs));
   return live.length < 2 ? [] : live;

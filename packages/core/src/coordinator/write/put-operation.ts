@@ -24,7 +24,7 @@ import { sharedActorRegionOf } from "../../cluster/topology/namespace-regions.ts
 import { contextMaxClock, contextUnion, isContext } from "../../algorithms/version/causal-context.ts";
 import { type Dot, type Version, sharedDot } from "../../algorithms/version/dot.ts";
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
-import { hasLive, latestClock } from "../../algorithms/version/record.ts";
+import { hasLive, latestClock, excludesPlainWrites } from "../../algorithms/version/record.ts";
 import { mergeRecords } from "../../algorithms/version/reconcile.ts";
 import {
   type SeenContext,
@@ -37,7 +37,7 @@ import type { CoordinatorDeps } from "../operation/coordination.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import type { GetHandler, GetResult, PutRequest } from "../request/request.ts";
 import { type BuiltWrite, coverAlso, writeOver, writeWith } from "./build-record.ts";
-import { ReplicatedWrite, type WriteDetails } from "./replicated-write.ts";
+import { ReplicatedWrite, type WriteDetails, POLICY_CHANGED } from "./replicated-write.ts";
 import { LOST, NO_CAPACITY, STILL_CORRUPT, type WriteHandler, receiptFor } from "./write-outcome.ts";
 import type { WritePlacement } from "./write-placement.ts";
 
@@ -151,7 +151,9 @@ export class PutOperation
     const { request, seen, found } = this.#write;
     const held = this.#found === null ? entry.latest : mergeRecords(entry.latest, this.#found);
     if (found === null) this.#existed = hasLive(held, this.deps.clock.nowMs());
-    if (seen !== null && !this.#canApply(held, seen)) this.#readForContext();
+    // A record of the new policy can reach this member before the topology does.
+    if (excludesPlainWrites(held)) this.refuse("EPOCH", POLICY_CHANGED);
+    else if (seen !== null && !this.#canApply(held, seen)) this.#readForContext();
     else if (request.kind === "delete" && seen === null && found === null && !this.#existed)
       this.refuse(
         "QUORUM",

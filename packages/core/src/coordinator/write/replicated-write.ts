@@ -25,6 +25,8 @@ export type WriteSettings = Pick<PutRequest, "namespace" | "w" | "durability" | 
 /** The parts of a write's result that a subclass supplies. */
 export type WriteDetails = Omit<WriteOutcome, "code" | "text" | "coordinator">;
 
+export const POLICY_CHANGED = "the namespace's policy was changed during the write";
+
 export abstract class ReplicatedWrite extends CoordinatorOperation {
   protected where: WritePlacement;
   /** This member's own copy of the write. Null if it is neither a replica nor a fallback for the write, and stores nothing. */
@@ -74,7 +76,7 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     // While the write was waiting, this region may have begun to hand its data over, or the key's partition may have moved.
     if (this.deps.placement.isHandedOver(this.#settings.namespace))
       this.refuse(HANDED_OVER.code, HANDED_OVER.text);
-    if (this.#placementEpoch < this.deps.topology.epoch) this.onTopology();
+    this.onTopology();
     if (this.deps.disk.isStalled) this.onDiskStalled();
     if (this.isDone) return;
     const { reachable, asked } = this.replication;
@@ -185,6 +187,8 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     const { self, placement, topology } = this.deps;
     const { namespace, w: asked, durability } = this.#settings;
     const slot = slotOfRecordKey(this.where.storageKey);
+    // Sending the write again could get it acknowledged although the first write under the new policy has not seen it.
+    if (placement.hasChangedPolicy(namespace)) this.refuse("EPOCH", POLICY_CHANGED);
     if (this.isDone || placement.sinceOf(slot) <= this.#placementEpoch) return;
     const { members, extra } = placement.electorateOf(namespace, slot);
     if (placement.isHandedOver(namespace) || members.length === 0) {

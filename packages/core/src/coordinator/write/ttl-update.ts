@@ -7,12 +7,17 @@ import type { Bytes } from "../../base/bytes.ts";
 import { QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
 import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer.ts";
 import { type Version, typeOf } from "../../algorithms/version/dot.ts";
-import { isLiveVersion, latestClock, versionsOf } from "../../algorithms/version/record.ts";
+import {
+  isLiveVersion,
+  latestClock,
+  versionsOf,
+  excludesPlainWrites,
+} from "../../algorithms/version/record.ts";
 import { updateTtl } from "../../algorithms/version/reconcile.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import type { GetHandler, GetResult, PutRequest } from "../request/request.ts";
-import { ReplicatedWrite, type WriteDetails } from "./replicated-write.ts";
+import { ReplicatedWrite, type WriteDetails, POLICY_CHANGED } from "./replicated-write.ts";
 import type { WriteHandler } from "./write-outcome.ts";
 import type { WritePlacement } from "./write-placement.ts";
 
@@ -55,6 +60,7 @@ export class TtlUpdate extends ReplicatedWrite implements GetHandler, TimestampW
     if (result.code !== "OK") this.refuse(result.code, result.text);
     else if (this.isOverdue) this.onTimer();
     else if (result.record === null) this.finish("OK", "");
+    else if (excludesPlainWrites(result.record)) this.refuse("EPOCH", POLICY_CHANGED);
     else this.#onFound(result, result.record);
   }
 

@@ -7,7 +7,7 @@ import { OUTCOMES, type OutcomeCode } from "../../base/outcome.ts";
 import { utf8Decode, utf8Encode } from "../../base/utf8.ts";
 import type { Limits } from "../../model/limits.ts";
 import { type MemberId, type MemberInfo, addressText } from "../../model/member.ts";
-import type { NamespaceInfo } from "../../model/namespace.ts";
+import type { NamespaceInfo, NamespaceId } from "../../model/namespace.ts";
 import type { Epoch, Topology } from "../../model/topology.ts";
 import type { Events } from "../../ports/events.ts";
 import { hasQuorum } from "../../algorithms/quorum/regions.ts";
@@ -44,6 +44,8 @@ import {
   type TopologyChange,
   noQuorumText,
 } from "./proposal.ts";
+import { Delay } from "../../control/timers.ts";
+import { pauseWrites } from "../../coordinator/write/write-pause.ts";
 
 export interface NamespaceRequest extends RegionalNamespaceSpec {
   readonly timeoutMs: number;
@@ -73,6 +75,7 @@ export const REMOVED =
   "this member was removed from the cluster; if it was declared lost, keep its data directory, which may hold writes that no other member has";
 
 const STEP_MS = 5_000;
+const DRAIN_MS = 400;
 
 /** A step that has been refused for this long is reported. A refusal that has not recurred for this long is dropped. */
 const LASTING_MS = 3_000;
@@ -145,13 +148,25 @@ export class TopologyChanges {
     else if (change.kind === "abandon") this.#abandon(change, timeoutMs, ended);
     else if (this.#seemsDoneInMinority(change))
       ended("QUORUM", `${noQuorumText(this.deps.topology)}; run 'kvorum status' for the next step`);
-    else
-      this.propose(
-        (current) => this.#afterChange(current, change),
-        timeoutMs,
-        (code, text) =>
-          ended(code, code === "QUORUM" ? `${text}; run 'kvorum status' for the next step` : text),
-      );
+    else if (change.kind === "policy" && this.#afterChange(this.deps.topology.current, change)?.ok === true)
+      this.#drainWrites(change.namespace, () => this.#proposeRequest(change, timeoutMs - DRAIN_MS, ended));
+    else this.#proposeRequest(change, timeoutMs, ended);
+  }
+
+  #proposeRequest(change: TopologyRequest, timeoutMs: number, ended: ChangeEnded): void {
+    this.propose(
+      (current) => this.#afterChange(current, change),
+      timeoutMs,
+      (code, text) =>
+        ended(code, code === "QUORUM" ? `${text}; run 'kvorum status' for the next step` : text),
+    );
+  }
+
+  /** Pauses the namespace's plain writes at all reachable members, and gives those in flight the time to finish. */
+  #drainWrites(namespace: NamespaceId, drained: () => void): Delay {
+    const { topology, calls, timers } = this.deps;
+    for (const { id } of topology.members) calls.call(id, pauseWrites, { namespace }, () => undefined);
+    return new Delay(timers, DRAIN_MS, drained);
   }
 
   /**

@@ -29,6 +29,7 @@ import { keepWinner, losersOf, winnerOf } from "../../algorithms/version/last-wr
 import { versionCount } from "../../algorithms/version/record-layout.ts";
 import { ConflictIndex, type IndexedConflict } from "./conflict-index.ts";
 import { ConflictScan } from "./conflict-scan.ts";
+import { isMergeRecord } from "../../algorithms/version/record.ts";
 
 /** Ledger statistics for status reports. */
 export interface ConflictStatus {
@@ -121,7 +122,7 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
   /** Under `lww`, logs the record's losing versions and returns the record with only its winner. Otherwise returns it unchanged. */
   reduce(storageKey: Bytes, record: Bytes): Bytes {
     if (versionCount(record) < 2) return record;
-    if (this.#deps.placement.policyOf(namespaceOfRecordKey(storageKey)) !== "lww") return record;
+    if (isMergeRecord(record) || !this.#deps.placement.isLww(namespaceOfRecordKey(storageKey))) return record;
     const winner = winnerOf(record);
     assert(winner !== null, "a record with versions must have a winner");
     for (const loser of losersOf(record)) this.#enter(storageKey, "concurrent", loser, winner.dot, "fsync");
