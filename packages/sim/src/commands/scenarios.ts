@@ -12,6 +12,7 @@ import { restoreScenario } from "../scenarios/restores.ts";
 import type { CoreCode } from "../environment/core-code.ts";
 import { print } from "./print.ts";
 import { streamingScenario } from "../scenarios/streaming.ts";
+import { policyScenario } from "../scenarios/policies.ts";
 
 export const STRESS_SCENARIOS: Readonly<Record<string, (seed: number, code: CoreCode) => readonly string[]>> =
   {
@@ -22,6 +23,7 @@ export const STRESS_SCENARIOS: Readonly<Record<string, (seed: number, code: Core
     majority: majorityScenario,
     members: membershipScenario,
     merge: mergeScenario,
+    policies: policyScenario,
     regions: regionScenario,
     restores: restoreScenario,
     streaming: streamingScenario,

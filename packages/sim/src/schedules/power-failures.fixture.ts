@@ -117,6 +117,7 @@ class Run {
     this.#repeat(["FencePeers reply", "StreamRecords reply"], () => this.#wipeInIsolatedRegion());
     this.#repeat(["FreeExpired reply"], () => this.#expireDuringOutage());
     this.#repeat(["Purge reply"], () => this.#purge());
+    this.#repeat(["PauseWrites reply"], () => this.#changePolicy());
     if (this.problems.size > 0) return;
     this.#removeMember();
     this.#repeat(["Refuse", "ShareRevocations reply"], () => this.#restart(4, 5));
@@ -292,6 +293,21 @@ class Run {
     script.ended(script.remove(1, "deleted"));
     for (let seconds = 0; seconds < 120 && keysOnDisks(this.#sim).has("deleted"); seconds++)
       this.#sim.pass(1_000);
+  }
+
+  #changePolicy(): void {
+    const spec = {
+      name: `local-${this.#keys++}`,
+      policy: "lww",
+      n: 3,
+      regions: ["region-1"],
+      timeoutMs: 1_000,
+    };
+    this.#api(1)?.createNamespace(spec, { onNamespaceCreated: ignore }, 0);
+    this.#sim.pass(500);
+    const namespace = this.#sim.latestTopology.namespaces.at(-1)?.id ?? 0;
+    this.#api(1)?.changeMembers({ kind: "policy", namespace, policy: "merge" }, 1_000, ignore);
+    this.#sim.pass(500);
   }
 
   #removeMember(): void {
