@@ -153,6 +153,8 @@ const CALLS_WITHOUT_PROMISES = new Set([
   "CompareRecords",
   "StreamRecords",
   "FetchAcceptors",
+  "FetchAcceptorsAsStored",
+  "PauseWrites",
   "ListConflicts",
   "ReadRecords",
   "AskForReport",

@@ -6,7 +6,12 @@
  */
 import type { Limits } from "../../model/limits.ts";
 import { SHARED_MEMBER, type MemberId, unknownAddresses } from "../../model/member.ts";
-import { LOST_REGION, type NamespaceInfo, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
+import {
+  LOST_REGION,
+  type NamespaceInfo,
+  SYSTEM_NAMESPACE,
+  allowsPlainWrites,
+} from "../../model/namespace.ts";
 import type { JournalReader, PreferenceList, Region, Topology } from "../../model/topology.ts";
 import { holdersOf } from "./placement.ts";
 import { fromAll, localMembers, systemNamespaceOf } from "./regions.ts";
@@ -14,6 +19,8 @@ import { isIntegerInRange, topologyProblems } from "./topology-problems.ts";
 import { lastIdOf, printable } from "./topology-text.ts";
 
 const REGION_ID_MAX = 0xffff;
+/** Epochs are stored as u32. The rest of that range is room for successors, some of which skip many epochs. */
+const EPOCH_MAX = 4_000_000_000;
 const READERS_MAX = 512;
 const READER = /^(backup|feed):[\w.-]{1,64} [\w.-]{1,64}$/;
 
@@ -37,6 +44,7 @@ export function topologyViolation(topology: Topology, limits: Limits, before?: T
     return "the namespace IDs are out of order or out of range";
   if (!areNumbered(regions, REGION_ID_MAX) || !areDistinct(regions.map(({ name }) => name)))
     return "the regions are out of order, or one is listed twice";
+  if (epoch > EPOCH_MAX) return `the epoch is ${epoch}; the limit is ${EPOCH_MAX}`;
   if (!isIntegerInRange(decidesSince, 0, epoch))
     return `the 'decides-since' field is ${decidesSince}, which is not a past or current epoch`;
   return (
@@ -71,11 +79,13 @@ function regionViolation({ regions = [], epoch }: Topology, { id, name, change }
 }
 
 function namespaceViolation({ epoch, regions: all = [] }: Topology, info: NamespaceInfo): string | null {
-  const { name, decision, change, regions = [] } = info;
+  const { name, decision, change, former, regions = [] } = info;
+  if (former !== undefined && (allowsPlainWrites(info.policy) || !allowsPlainWrites(former.policy)))
+    return `namespace ${name} cannot have changed its policy from '${former.policy}' to '${info.policy}'`;
   const { regions: deciding = [], from = deciding, damaged = [] } = decision ?? {};
   // A removed region may still be named as a source of data.
   const named = [...regions, ...deciding, ...from, ...damaged, change?.region, change?.other];
-  const epochs = [decision?.since, decision?.actorEpoch, change?.since];
+  const epochs = [decision?.since, decision?.actorEpoch, change?.since, former?.actorEpoch];
   // A region that is listed twice would vote twice.
   const hasMajority = (list: readonly number[]): boolean => {
     const seated = list.filter((region) => region !== LOST_REGION);
