@@ -57,3 +57,34 @@ test("a new database stays within the regions of the default namespace", () => {
   expect(cluster.ask(1, "SELECT 1 ; INCR k")).toBe(1);
   expect(cluster.ask(2, "SELECT 1")).toMatch(/^-UNSUPPORTED namespace db1 is stored only in region-1/);
 });
+
+test("a deleted database starts empty and without feeds, and its old connections must select it again", () => {
+  const cluster = new VirtualCluster({ members: 3 });
+  expect(cluster.ask(2, "SELECT 1 ; SET k old ; KV.FEED CREATE mirror")).toBe("OK");
+  expect(cluster.ask(1, "KV.ADMIN DELETE-NAMESPACE default")).toMatch(/cannot be deleted/);
+  expect(cluster.ask(1, "KV.ADMIN DELETE-NAMESPACE db1 2")).toContain('"name":"db1"');
+  expect(cluster.site.sim.latestTopology.readers).toEqual([]);
+  expect(cluster.ask(3, "SELECT 1 ; SETNX k new")).toBe(1);
+  expect(cluster.ask(3, "KV.FEED CREATE mirror")).toBe("OK");
+  expect(cluster.ask(1, "KV.ADMIN DELETE-NAMESPACE db1 2")).toMatch(/^-ERR no such namespace/);
+  for (const command of ["GET k", "INCR k", "DBSIZE", "SCAN 0", "FLUSHDB"])
+    expect(cluster.ask(2, command)).toMatch(/^-ERR the selected namespace was deleted/);
+  expect(cluster.ask(2, "INFO keyspace")).toContain("# Keyspace");
+  expect(cluster.ask(2, "SELECT 1 ; GET k")).toBe("new");
+});
+
+test("a deletion waits for a member whose release is unknown", () => {
+  const cluster = new VirtualCluster({ members: 3 });
+  cluster.ask(2, "SELECT 1");
+  cluster.site.sim.member(3).kill();
+  const { sim } = cluster.site;
+  sim.member(1).kill();
+  sim.member(1).boot();
+  sim.passUntil(60_000, () => sim.isFullyUp([1, 2]));
+  let refusal = "";
+  sim
+    .member(1)
+    .process?.api?.changeMembers({ kind: "delete", namespace: 2 }, 1_000, (_, text) => (refusal = text));
+  expect(refusal).toMatch(/have not connected to this member since it started: member-3;/);
+  expect(cluster.ask(2, "KV.ADMIN DELETE-NAMESPACE db1")).toContain('"name":"db1"');
+});

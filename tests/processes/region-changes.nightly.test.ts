@@ -43,7 +43,14 @@ function commands(): readonly string[][] {
 }
 
 test("one region is added and another is removed without losing writes", async () => {
-  const dev = await sandbox.dev("--port-base", String(ports.base));
+  const dev = await sandbox.dev(
+    "--namespace",
+    "default:merge",
+    "--namespace",
+    "locks:strong",
+    "--port-base",
+    String(ports.base),
+  );
   const there = `${HOST}:${ports.base + 50}`;
   const first = new Redis(ports.base + 1, HOST);
   for (let i = 0; i < KEYS; i++) await first.set(`kept-${i}`, String(i));

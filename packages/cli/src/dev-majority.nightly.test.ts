@@ -1,5 +1,5 @@
 /**
- * Follows the CLI's advice while a majority of regions decides, through a network partition and the loss, addition, and removal of
+ * Checks that a `strong` namespace follows the majority of regions through a network partition and the loss, addition, and removal of
  * a region.
  */
 import { eventually } from "@kvorum/testkit";
@@ -24,17 +24,15 @@ async function done(command: string): Promise<string> {
   return out;
 }
 
-/** Runs the command for the namespace `locks` that `text` advises. */
-const follow = (text: string) => done(/kvorum (namespace deciders locks [\w,-]+)/.exec(text)?.[1] ?? text);
-
-test("the advised commands set up a majority of regions, and restore it after a region is lost", async () => {
+test("a strong namespace follows the majority while regions are lost, added and removed", async () => {
   const dev = await sandbox.dev("--regions", "3", "--members", "1", "--port-base", String(base));
   expect((await at(2, "namespace create locks --policy strong")).code).toBe(0);
   expect((await at(2, "namespace deciders locks region-1,region-2")).err).toContain("at least three");
   expect((await at(2, "namespace deciders default region-1,region-2,region-3")).err).toContain(
     "'strong' policy",
   );
-  expect(await follow(await status())).toBe(
+  await done("namespace deciders locks region-1");
+  expect(await done("namespace deciders locks auto")).toContain(
     "a majority of region-1, region-2, region-3 decides conditional writes for namespace locks\n",
   );
 
@@ -55,23 +53,28 @@ test("the advised commands set up a majority of regions, and restore it after a 
   expect(loss).toContain("may lack the latest ones. The affected namespaces are: default.");
   expect(loss).toContain("would lose no acknowledged write: locks.");
   expect(loss).not.toContain("alone");
-  expect(await done("region lost region-1 --yes")).toContain(
-    "requests need a response from all of the remaining regions (region-2, region-3)",
-  );
+  await done("region lost region-1 --yes");
   expect(JSON.parse((await at(2, "namespace list --json")).out)).toMatchObject([
     { decides: ["region-2"], before: [] },
-    { decides: [null, "region-2", "region-3"], before: [] },
+    { decides: ["region-2"], before: [] },
   ]);
 
   expect((await at(2, "region add region-4")).code).toBe(0);
   expect(await say("add", "region-4")).toMatchObject({ code: 0 });
   expect(await done("region add region-4")).toBe("region-4 is serving clients\n");
-  await follow(await status());
   expect((await at(2, "namespace list")).out).toContain("a majority of region-2, region-3, region-4\n");
   expect(await lock(4, "door")).toBe(1);
 
-  await follow((await at(2, "region remove region-3")).err);
   await done("region remove region-3");
   expect([await lock(4, "door"), await lock(4, "gate")]).toEqual([1, 0]);
+
+  expect(await at(2, "namespace delete locks")).toMatchObject({
+    code: 4,
+    err: expect.stringContaining("(about 2)"),
+  });
+  await done("namespace delete locks --yes");
+  await done("namespace create locks --policy strong --regions region-2");
+  expect(await done("namespace regions locks all")).toBe("locks is in all current and future regions\n");
+  expect(await lock(4, "door")).toBe(0);
   await dev.stop();
 });

@@ -60,6 +60,7 @@ export type { ExchangeStatus, PartitionStatus } from "./member/background-status
 export type { Address, MemberAddresses, MemberId, MemberInfo } from "./model/member.ts";
 export {
   CONFLICT_POLICIES,
+  DELETED_NAMESPACE_TEXT,
   type ConflictPolicy,
   DATABASE_MAX,
   type NamespaceId,
@@ -184,7 +185,7 @@ export type { StorageRefusal } from "./storage/journal/recovery-refusal.ts";
 export { bucketStart, slotStart, successorOf, treeSpace } from "./storage/keyspace.ts";
 export { type Task, TaskError, all, attempt, runTask, wait } from "./base/task.ts";
 export { type Codec, decode, encode } from "./replication/calls/codec.ts";
-export { BACKUP_PREFIX, FEED_PREFIX, type JournalReader } from "./model/topology.ts";
+export { BACKUP_PREFIX, FEED_PREFIX, type JournalReader, isDeletedNamespace } from "./model/topology.ts";
 export type { Changes } from "./backup/changes/changes.ts";
 export { type FollowedNamespace, NEVER } from "./backup/changes/coverage.ts";
 export { type ExportPage, type ExportRequest, exportFormat } from "./backup/changes/export-page.ts";

@@ -2,7 +2,12 @@
 export { decodeItems } from "./base/items.ts";
 export { OUTCOMES } from "./base/outcome.ts";
 export { ADDRESS_ATTEMPT_MS, DEFAULT_LIMITS, VALUE_BYTES_CEILING } from "./model/limits.ts";
-export { CONFLICT_POLICIES, type ConflictPolicy, MULTI_KEY_MODES } from "./model/namespace.ts";
+export {
+  CONFLICT_POLICIES,
+  type ConflictPolicy,
+  MULTI_KEY_MODES,
+  deletionProblem,
+} from "./model/namespace.ts";
 export { olderFormatText } from "./model/older-format.ts";
 export { splitBrainText } from "./model/split-brain.ts";
 export { ITEMS_PER_FIELD, VALUE_TYPES, type ValueType } from "./model/value-type.ts";

@@ -13,6 +13,7 @@ import { seatsText } from "@kvorum/server/findings/deciders";
 import { regionChangeText } from "@kvorum/server/findings/region-handovers";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
+import { addDelete } from "./namespace-delete.ts";
 
 /** Timeout for changes to a namespace. The member's own timeout is shorter, so it answers first. */
 const CREATE_MS = 60_000;
@@ -104,6 +105,7 @@ export function addNamespaces(program: Command, terminal: Terminal): void {
     });
   addSet(namespace, terminal);
   addChanges(namespace, terminal);
+  addDelete(namespace, terminal);
 }
 
 function withSettingOptions(command: Command): Command {

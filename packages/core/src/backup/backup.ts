@@ -331,6 +331,7 @@ export class Backup {
       const kept = yield* prune(archive, contents, since);
       adopt(kept);
       if (kept.length > 0) log.discardBefore(Math.min(...kept.map(({ beganStamp }) => beganStamp)));
+      log.coverage.forgetDeleted(Math.min(since.ms, ...kept.map(({ endedMs }) => endedMs)));
     }
     if (onAudited !== undefined) yield* onAudited();
     return (contents?.chunks.length ?? 0) + (contents?.parts.length ?? 0);

@@ -1,6 +1,6 @@
 /** Determines the points in time that an archive can restore, from its object names and latest chunk headers. */
 import type { Task } from "../base/task.ts";
-import { type FollowedNamespace, NEVER, completeUntil } from "./changes/coverage.ts";
+import { type FollowedNamespace, NEVER, completeUntil, deletionsIn } from "./changes/coverage.ts";
 import type { NamespaceId } from "../model/namespace.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
 import { msOfHlc } from "../algorithms/version/hlc.ts";
@@ -301,6 +301,16 @@ export function namespacesOf({ streams }: BackupCatalog): FollowedNamespace[] {
     known.set(namespace.id, { ...newest, absentMs: Math.max(newest.absentMs, namespace.absentMs) });
   }
   return [...known.values()].sort((a, b) => a.id - b.id);
+}
+
+/** The time at which a backup first noticed that a namespace was deleted; `NEVER` if the namespace still exists. */
+export function deletedMsOf({ streams }: BackupCatalog, namespace: NamespaceId): number {
+  const all = headersOf(streams).map(({ coverage }) => coverage);
+  const noticed = all.flatMap(({ gaps }) => deletionsIn(gaps)).filter((gap) => gap.namespace === namespace);
+  if (noticed.length > 0) return Math.min(...noticed.map(({ fromMs }) => fromMs));
+  // A stream that ended before the deletion still lists the namespace, and one that began afterward never did.
+  const last = all.find(({ namespaces }) => namespaces.some(({ id }) => id === namespace));
+  return last !== undefined && all.some(({ epoch }) => epoch > last.epoch) ? last.lastChecked.ms + 1 : NEVER;
 }
 
 /** The name prefixes of the snapshots that are entirely missing from their streams. */

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { STREAM, finish, momentAt } from "./archive.fixture.ts";
-import { type ChoiceRequest, choose, usersAt } from "./restore-selection.ts";
+import { type ChoiceRequest, choose, usersAt, namespacesNamed } from "./restore-selection.ts";
 import type { ChunkFields, Stored } from "./objects.fixture.ts";
 import { archiveWith, snapshot, chunk, namespace, stampAt, users } from "./objects.fixture.ts";
 import { Omissions } from "./omissions.ts";
@@ -139,4 +139,21 @@ test("all omitted keys are counted, and the first thousand are named", () => {
   const omissions = new Omissions();
   for (let count = 0; count < 1_001; count++) omissions.addKey("are too large", "default", Uint8Array.of(1));
   expect(omissions).toMatchObject({ isEmpty: false, keys: [{ count: 1_001, keys: { length: 1_000 } }] });
+});
+
+test("a reused name means the namespace that had it at the restore point", () => {
+  const deleted = [namespace(), namespace({ id: 2, name: "carts", absentMs: 40 })];
+  const gaps = [{ namespace: 2, fromMs: 42, toStamp: LATEST }];
+  const reused = [...deleted, namespace({ id: 3, name: "carts" })];
+  const idsAt = (name: string | null, atMs: number) =>
+    namespacesNamed(archiveWith(a({ namespaces: reused, gaps })).catalog, name, atMs).map(({ id }) => id);
+  expect([idsAt("carts", 30), idsAt("carts", 50), idsAt(null, 30), idsAt(null, LATEST)]).toEqual([
+    [2],
+    [3],
+    [1, 2],
+    [1, 3],
+  ]);
+  const objects = a({ namespaces: deleted, gaps });
+  expect([30, 41, LATEST].map((atMs) => warnings(objects, [atMs]).length)).toEqual([0, 1, 0]);
+  expect(() => warnings(objects, [LATEST], { namespace: "carts" })).toThrow(/was deleted.* --at 4/);
 });

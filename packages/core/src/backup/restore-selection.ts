@@ -12,6 +12,7 @@ import {
   missingSnapshots,
   namespacesOf,
   periodsOf,
+  deletedMsOf,
 } from "./catalog.ts";
 import type { Omissions } from "./omissions.ts";
 import { type RestoreAssessment, LATEST, assess } from "./plan.ts";
@@ -42,7 +43,8 @@ export function choose(
 ): RestoreSelection {
   const { slots, instants, allowsIncomplete, timeText } = request;
   mustHaveNoForeignObjects(catalog);
-  const named = namespacesNamed(catalog, request.namespace);
+  const named = namespacesNamed(catalog, request.namespace, instants.at(-1));
+  for (const namespace of named) mustNotBeDeleted(catalog, namespace, request);
   // A namespace that has moved to a region without a backup must not keep the others from being restored.
   const namespaces = named.filter(({ name, absentMs }) => {
     if (request.namespace !== null || (instants.at(-1) ?? 0) < absentMs || absentMs === NEVER) return true;
@@ -105,10 +107,39 @@ export function warningsOf(
   ];
 }
 
-/** The namespace with this name, or all namespaces in the archive if the name is null. Throws `TaskError`. */
-export function namespacesNamed(catalog: BackupCatalog, name: string | null): FollowedNamespace[] {
+function isDeletedAt(catalog: BackupCatalog, { id }: FollowedNamespace, atMs: number): boolean {
+  const deletedMs = deletedMsOf(catalog, id);
+  return deletedMs !== NEVER && deletedMs <= atMs;
+}
+
+function mustNotBeDeleted(
+  catalog: BackupCatalog,
+  namespace: FollowedNamespace,
+  request: ChoiceRequest,
+): void {
+  if (!isDeletedAt(catalog, namespace, request.instants.at(-1) ?? LATEST)) return;
+  const last = periodsOf(catalog, [namespace.id], request.slots).at(-1);
+  const advice =
+    last === undefined
+      ? "the archive has no complete copy of it"
+      : `to restore its last state, use --at ${request.timeText(last.toMs)}`;
+  throw new TaskError("NAMESPACE", `namespace ${namespace.name} was deleted; nothing was written; ${advice}`);
+}
+
+/**
+ * The namespace with this name, or all that were not deleted by `atMs` if the name is null. A name that was reused means the namespace
+ * that had it at that time, or else the last one that had it. Throws `TaskError`.
+ */
+export function namespacesNamed(
+  catalog: BackupCatalog,
+  name: string | null,
+  atMs = LATEST,
+): FollowedNamespace[] {
   const known = namespacesOf(catalog);
-  const named = known.filter((namespace) => name === null || namespace.name === name);
+  const left = known.filter((namespace) => !isDeletedAt(catalog, namespace, atMs));
+  const holderOf = (wanted: string): FollowedNamespace | undefined =>
+    left.find((each) => each.name === wanted) ?? known.findLast((each) => each.name === wanted);
+  const named = (name === null ? left : known).filter((each) => each === holderOf(name ?? each.name));
   if (known.length === 0) throw incomplete(catalog, "the archive has no backup yet");
   if (named.length === 0)
     throw new TaskError(

@@ -117,3 +117,17 @@ export function withSettings(info: NamespaceInfo, settings: NamespaceSettings): 
     ...(database === 0 ? {} : { database }),
   };
 }
+
+export const DELETED_NAMESPACE_TEXT =
+  "the selected namespace was deleted; nothing was done; reconnect, or select a database (SELECT) or namespace (KV.USE) again";
+
+type Replicated = Pick<NamespaceInfo, "name" | "n">;
+
+/** Returns why one of a cluster's `namespaces` cannot be deleted, or null if it can. */
+export function deletionProblem(namespaces: readonly Replicated[], { name, n }: Replicated): string | null {
+  if (name === "default")
+    return "the namespace default cannot be deleted; nothing was changed; to delete its keys, use FLUSHDB";
+  // The replication factors in use determine the layout of the hash trees, and are the only ones that new namespaces may have.
+  if (namespaces.some((other) => other.name !== name && other.n === n)) return null;
+  return `${name} is the last namespace with replication factor ${n}, and the cluster must keep one; nothing was changed; first run: kvorum namespace create spare-${n} --n ${n}`;
+}

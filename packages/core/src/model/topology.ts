@@ -3,7 +3,7 @@
  * with the next epoch.
  */
 import type { MemberId, MemberInfo } from "./member.ts";
-import type { DecidingRegions, NamespaceInfo } from "./namespace.ts";
+import type { DecidingRegions, NamespaceId, NamespaceInfo } from "./namespace.ts";
 
 /** Topologies are numbered from 1; 0 means none yet. */
 export type Epoch = number;
@@ -96,6 +96,8 @@ export interface Topology {
   readonly members: readonly MemberInfo[];
   /** The namespaces, sorted by ID. */
   readonly namespaces: readonly NamespaceInfo[];
+  /** The highest ID of a deleted namespace, kept so that no ID is reused. Absent or 0 if none was deleted. */
+  readonly lastDeleted?: NamespaceId;
   /** Replicas per partition and region: the largest n of any namespace, or fewer if there have never been enough hosts. */
   readonly replicas: number;
   /** The preference list of each partition: 16 to 16,384 lists, a power of two. With several regions, the lists of `region`. */
@@ -119,4 +121,18 @@ export interface Topology {
   readonly readers?: readonly JournalReader[];
   /** A 16-byte digest of the topology's canonical text (`topologyText`). */
   readonly digest: Uint8Array;
+}
+
+/** The highest namespace ID ever issued. */
+export function lastNamespaceIdOf({ namespaces, lastDeleted = 0 }: Topology): NamespaceId {
+  return Math.max(lastDeleted, namespaces.at(-1)?.id ?? 0);
+}
+
+/** Whether a namespace existed and has been deleted. False for one whose creation the topology does not include yet. */
+export function isDeletedNamespace(topology: Topology, namespace: NamespaceId): boolean {
+  return (
+    namespace > 0 &&
+    namespace <= lastNamespaceIdOf(topology) &&
+    !topology.namespaces.some(({ id }) => id === namespace)
+  );
 }

@@ -102,6 +102,7 @@ export class Transcript {
       this.#cluster.at(atOf(options)).member?.createNamespace(request, { onNamespaceCreated }, 0);
       this.#wait(`namespace ${subject}`, () => text);
     },
+    "delete-namespace": ({ subject }) => this.#change({ kind: "delete", namespace: Number(subject) }),
     backup: () => this.#readers.beginBackup(),
     journal: ({ subject }) => this.#say(this.#readers.journal(Number(subject))),
     export: ({ subject, options }) => this.#say(this.#readers.export(atOf(options), subject)),
@@ -229,11 +230,8 @@ export class Transcript {
       Number(options.get("regions") ?? 1),
     );
     this.#cluster.hasCertificates = isOn("tls");
-    if (isOn("majority")) {
-      const regions = this.#cluster.topology.regions?.map(({ name }) => name) ?? [];
-      this.#cluster.change(1, { kind: "decide", namespace: 1, regions });
-      this.#cluster.run(3_000);
-    }
+    // A majority of regions takes a `strong` namespace over shortly after the cluster has formed.
+    if (isOn("majority")) this.#cluster.run(3_000);
     this.#readers = new ChangeReaders(this.#cluster);
     this.#cluster.onDelivery = (from, to, bytes) => this.#messages.read(from, to, bytes);
   }
@@ -242,6 +240,7 @@ export class Transcript {
     const { subject, options } = command;
     const answer = this.#cluster.put(atOf(options), keyOf(command), valueOf(command), {
       kind,
+      namespace: Number(options.get("namespace") ?? 1),
       expiryMs: kind === "expire" ? 1_700_000_000_000 + DAY_MS : 0,
       w: Number(options.get("w") ?? QUORUM),
       context: options.get("context") === "read" ? this.#context : null,

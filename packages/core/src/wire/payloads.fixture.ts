@@ -144,6 +144,7 @@ function fullTopology(plain: Topology): Required<Topology> {
     epoch: 9,
     origin: "0a0b",
     lastId: 11,
+    lastDeleted: 0,
     members: plain.members.map((member, at): Required<MemberInfo> => ({
       ...member,
       state: states[at] ?? "lost",

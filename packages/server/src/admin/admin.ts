@@ -35,7 +35,7 @@ import { auditRestore, changeReader, replyNote, topologyOf } from "./backup.ts";
 import { addMember, changeMembers, moves } from "./change-members.ts";
 import { createNamespace } from "./create-namespace.ts";
 import { membersOf } from "./members-of.ts";
-import { changeNamespace, decidersOf, namespacesOf } from "./namespaces-of.ts";
+import { changeNamespace, decidersOf, deleteNamespace, namespacesOf } from "./namespaces-of.ts";
 import { replyHistory, replyOverview } from "./overview.ts";
 import { changeRegions, regionsOf } from "./regions-of.ts";
 import { leaseRestart, restartSafe } from "./restart.ts";
@@ -140,6 +140,7 @@ const CHANGES: readonly Subcommand[] = [
     "PLACE-NAMESPACE": "Choose the regions that store a namespace",
     "SET-NAMESPACE": "Change a namespace's settings",
   }),
+  ...changes(deleteNamespace, { "DELETE-NAMESPACE": "Delete a namespace and all its data" }),
   ...changes(changeRegions, { "ADD-REGION": "Add a region", "REMOVE-REGION": "Remove a region" }),
   ...changes(changeMembers, {
     "SET-WEIGHT": "Change a member's share of the data",

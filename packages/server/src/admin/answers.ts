@@ -426,6 +426,7 @@ export const ADMIN_ANSWERS = {
   }),
   "CREATE-NAMESPACE": namespace,
   "DECIDE-NAMESPACE": decided,
+  "DELETE-NAMESPACE": namespace,
   /**
    * `voters` has a list of members for each region that votes on changes of the cluster. A change needs a majority in a majority of
    * the lists. `system` is about the system namespace, which holds the users and the positions of feeds.

@@ -17,6 +17,7 @@ import {
   regionNames,
   namesOfRegions,
   regionsWith,
+  runTask,
   systemNamespaceOf,
   votersOf,
 } from "@kvorum/core";
@@ -81,6 +82,8 @@ function answerOf(member: MemberApi, info: NamespaceInfo): AdminAnswers["NAMESPA
   };
 }
 
+const NO_SUCH_NAMESPACE = "ERR no such namespace; list the namespaces with KV.ADMIN NAMESPACES";
+
 const USAGES = {
   "DECIDE-NAMESPACE":
     "a namespace name, then 'auto', one region, or a comma-separated list of three or more regions",
@@ -124,8 +127,7 @@ export function changeNamespace(
   const name = utf8(argument(words, 0));
   const find = (): NamespaceInfo | undefined => member.topology.namespaces.find((each) => each.name === name);
   const namespace = find()?.id;
-  if (namespace === undefined)
-    return slot.error("ERR no such namespace; list the namespaces with KV.ADMIN NAMESPACES");
+  if (namespace === undefined) return slot.error(NO_SUCH_NAMESPACE);
   const list = utf8(argument(words, 1));
   // A region that is itself named `auto` or `all` takes precedence. The keyword still works in capitals.
   const isKeyword =
@@ -140,7 +142,36 @@ export function changeNamespace(
     (ended) => member.changeMembers(change, changeTimeoutMs(member), ended),
     () => {
       const info = find();
-      if (info !== undefined) replyAnswer(slot, verb, answerOf(member, info));
+      if (info === undefined) slot.error(NO_SUCH_NAMESPACE);
+      else replyAnswer(slot, verb, answerOf(member, info));
     },
+  );
+}
+
+/**
+ * `DELETE-NAMESPACE name [id]` deletes a namespace and its feeds. With `id`, a repeated request cannot delete a namespace that has
+ * been created under the same name in the meantime.
+ */
+export function deleteNamespace(
+  member: MemberApi,
+  slot: ReplySlot,
+  verb: "DELETE-NAMESPACE",
+  words: readonly Bytes[],
+): void {
+  const [name, id, ...rest] = words.map(utf8);
+  if (name === undefined || rest.length > 0)
+    return slot.error(`ERR KV.ADMIN ${verb} takes a namespace name, and optionally its ID`);
+  const info = member.topology.namespaces.find(
+    (each) => each.name === name && (id === undefined || id === String(each.id)),
+  );
+  if (info === undefined) return slot.error(NO_SUCH_NAMESPACE);
+  const answer = namespaceAnswer(member, info);
+  slot.change(
+    (ended) =>
+      member.changeMembers({ kind: "delete", namespace: info.id }, changeTimeoutMs(member), (code, text) => {
+        if (code === "OK") runTask(member.changes.feeds.dropOrphans(), () => ended(code, text));
+        else ended(code, text);
+      }),
+    () => replyAnswer(slot, verb, answer),
   );
 }

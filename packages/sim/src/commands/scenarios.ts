@@ -1,6 +1,7 @@
 /** Runs many seeds of a stress scenario, which constantly injects the random faults that matter to one mechanism. */
 import * as core from "@kvorum/core";
 import { backupScenario } from "../scenarios/backups.ts";
+import { deletionScenario } from "../scenarios/deletions.ts";
 import { duelScenario } from "../scenarios/duels.ts";
 import { tombstoneGcScenario } from "../scenarios/tombstone-gc.ts";
 import { grayFailureScenario } from "../scenarios/gray-failures.ts";
@@ -16,6 +17,7 @@ import { streamingScenario } from "../scenarios/streaming.ts";
 export const STRESS_SCENARIOS: Readonly<Record<string, (seed: number, code: CoreCode) => readonly string[]>> =
   {
     backups: backupScenario,
+    deletions: deletionScenario,
     duels: duelScenario,
     "gray-failures": grayFailureScenario,
     "tombstone-gc": tombstoneGcScenario,

@@ -33,11 +33,14 @@ class Scenario {
   #victim = "";
   /** Members that are to be abandoned. Those that still run are isolated from all others. */
   #doomed: readonly MemberId[] = [];
+  /** Whether the operator never chooses deciding regions, so that they have to follow all changes by themselves. */
+  readonly #isAutomatic: boolean;
 
   constructor(seed: number, code: CoreCode) {
     const random = new Prng(seed).fork("storm");
     const { script, regionNumbers } = drawCluster(seed, code, random);
     this.#random = random;
+    this.#isAutomatic = seed % 3 === 0;
     this.#regionNumbers = regionNumbers;
     this.#sim = script.sim;
     this.#keys = new StrongKeys(script, random.fork("clients"));
@@ -50,6 +53,8 @@ class Scenario {
     try {
       sim.boot();
       this.#await("the cluster forms", () => sim.isFullyUp(sim.memberIds));
+      const deciders = (): number => sim.latestTopology.namespaces[0]?.decision?.regions.length ?? 1;
+      this.#await("a majority takes over", () => this.#regions.length < 3 || deciders() > 1);
       this.#decideByAll();
       this.#withoutTwoMembers();
       this.#round();
@@ -265,6 +270,7 @@ class Scenario {
   }
 
   #otherList(): TopologyRequest {
+    if (this.#isAutomatic) return this.#otherWeight();
     const names = shuffled(this.#random, this.#regions);
     const regions =
       names.length < 3 || oneIn(this.#random, 3)
@@ -294,7 +300,7 @@ class Scenario {
     const sim = this.#sim;
     const regions = names.length < 3 ? names.slice(0, 1) : shuffled(this.#random, names);
     if (this.#regions.length === 1) return;
-    this.#change({ kind: "decide", namespace: NAMESPACE, regions });
+    if (!this.#isAutomatic) this.#change({ kind: "decide", namespace: NAMESPACE, regions });
     this.#await("the takeover ends", () => sim.isSettled(sim.memberIds));
   }
 

@@ -61,6 +61,7 @@ export function readTopology(
     epoch: Number(settings.get("epoch")),
     origin: settings.get("origin") ?? "",
     lastId: Number(settings.get("last-id") ?? 0),
+    lastDeleted: Number(settings.get("last-deleted") ?? 0),
     replicas: Number(settings.get("replicas")),
     isPaused: settings.get("moves") === "paused",
     decidesSince: Number(settings.get("decides-since") ?? 0),

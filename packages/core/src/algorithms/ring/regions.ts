@@ -16,6 +16,7 @@ export function seenFrom(topology: Topology, name: string): Topology {
     regions = [],
     origin = "",
     lastId = 0,
+    lastDeleted = 0,
     isPaused = false,
     decidesSince = 0,
     announced = "",
@@ -30,6 +31,7 @@ export function seenFrom(topology: Topology, name: string): Topology {
     epoch,
     origin,
     lastId,
+    lastDeleted,
     members,
     namespaces,
     replicas,
@@ -209,7 +211,10 @@ export function automaticDeciders(topology: Topology, info: NamespaceInfo): read
     change === undefined && isServedIn(info, id) ? id : [],
   );
   const current = decisionOf(topology, info).regions.filter((id) => serving.includes(id));
-  return decidingAmong([...new Set([...current, ...serving])]);
+  // A witness stores the fewest namespaces. It comes last, so that it does not decide alone after another region is lost.
+  const storedIn = (id: RegionId): number => topology.namespaces.filter((each) => isIn(each, id)).length;
+  const added = serving.filter((id) => !current.includes(id)).toSorted((a, b) => storedIn(b) - storedIn(a));
+  return decidingAmong([...current, ...added]);
 }
 
 export function hasAutomaticDeciders(topology: Topology, info: NamespaceInfo): boolean {

@@ -33,7 +33,10 @@ export function topologyViolation(topology: Topology, limits: Limits, before?: T
     return `replicas is ${replicas}; it must be an integer from 1 to ${limits.replicasMax}`;
   if (!areNumbered(members, SHARED_MEMBER - 1) || !isIntegerInRange(lastIdOf(topology), 1, SHARED_MEMBER - 1))
     return "the member IDs are out of order or out of range";
-  if (!areNumbered(namespaces, SYSTEM_NAMESPACE - 1))
+  if (
+    !areNumbered(namespaces, SYSTEM_NAMESPACE - 1) ||
+    !isIntegerInRange(topology.lastDeleted ?? 0, 0, SYSTEM_NAMESPACE - 1)
+  )
     return "the namespace IDs are out of order or out of range";
   if (!areNumbered(regions, REGION_ID_MAX) || !areDistinct(regions.map(({ name }) => name)))
     return "the regions are out of order, or one is listed twice";

@@ -14,7 +14,7 @@ export interface Changes {
   /** Reads this member's journal. `EPOCH` means that its topology does not list the reader. */
   journal(request: JournalRequest): Task<JournalPage>;
   export(request: ExportRequest): Task<ExportPage>;
-  readonly feeds: Pick<Feeds, "create" | "drop" | "read" | "acknowledge">;
+  readonly feeds: Pick<Feeds, "create" | "drop" | "dropOrphans" | "read" | "acknowledge">;
   /** Reads a note: a small value that tools keep in the cluster, such as the progress of a restore. */
   note(name: string): Task<Bytes | null>;
   /** Compare-and-set of a note, with null for none. Returns false if the note is not `before`. */

@@ -242,3 +242,22 @@ test("gaps are merged only if they overlap, belong to the same namespace, and ar
 test("the last known time moves backward only for a valid reading that is more than a second earlier", () => {
   expect([0, 3_999, 4_000].map((ms) => advanced(at(5_000), at(ms)).ms)).toEqual([5_000, 3_999, 5_000]);
 });
+
+test("a deleted namespace is complete until it was last seen, and stays listed until it is forgotten", () => {
+  const coverage = following({ ...TOPOLOGY, namespaces: [NAMESPACE, { ...NAMESPACE, id: 2 }] });
+  for (const epoch of [2, 3]) coverage.onTopology({ ...TOPOLOGY, epoch, lastDeleted: 2 }, at(epoch * 1_000));
+  read(coverage, [1, 2, 3, 4], 3_000);
+  coverage.forgetDeleted(2_000);
+  expect([1, 2].map((id) => completeMs(coverage, 0, id))).toEqual([3_000, 1_000]);
+  coverage.forgetDeleted(2_001);
+  expect(coverage.state).toMatchObject({ namespaces: [{ id: 1 }], gaps: [] });
+});
+
+test("a namespace that has returned to all regions unseen may have been absent", () => {
+  const coverage = following();
+  coverage.onTopology(
+    { ...TOPOLOGY, epoch: 20, namespaces: [{ ...NAMESPACE, wasRestricted: true }] },
+    at(9_000),
+  );
+  expect(coverage.state.gaps).toMatchObject([{ namespace: 1, fromMs: 1_000 }]);
+});

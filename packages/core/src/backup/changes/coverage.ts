@@ -22,7 +22,7 @@ import {
 import type { MemberId } from "../../model/member.ts";
 import type { NamespaceId, NamespaceInfo } from "../../model/namespace.ts";
 import { CONFLICT_POLICIES } from "../../model/namespace.ts";
-import type { Epoch, PreferenceList, Topology } from "../../model/topology.ts";
+import { type Epoch, type PreferenceList, type Topology, isDeletedNamespace } from "../../model/topology.ts";
 import type { JournalTime } from "../../ports/journal-tail.ts";
 import { isServedIn, localMembers } from "../../algorithms/ring/regions.ts";
 import { HLC_TICKS, msOfHlc } from "../../algorithms/version/hlc.ts";
@@ -78,7 +78,7 @@ export interface CoverageState {
   readonly marginMs: number;
   readonly cursors: readonly Cursor[];
   readonly holes: readonly UnreadPeriod[];
-  /** The permanent gaps. */
+  /** The permanent gaps. One that never ends records the deletion of its namespace; see `deletionsIn`. */
   readonly gaps: readonly CoverageGap[];
   readonly namespaces: readonly FollowedNamespace[];
 }
@@ -206,6 +206,19 @@ export class Coverage {
     this.#state = { ...this.#state, gaps: this.#state.gaps.filter(({ toStamp }) => toStamp >= stamp) };
   }
 
+  /** Forgets the namespaces that were deleted before the time `ms`. */
+  forgetDeleted(ms: number): void {
+    const { gaps, namespaces } = this.#state;
+    const gone = new Set(
+      deletionsIn(gaps).flatMap(({ namespace, fromMs }) => (fromMs < ms ? namespace : [])),
+    );
+    this.#state = {
+      ...this.#state,
+      gaps: gaps.filter(({ namespace }) => !gone.has(namespace)),
+      namespaces: namespaces.filter(({ id }) => !gone.has(id)),
+    };
+  }
+
   /** The gaps that may still close. One of them always begins where the journals have been read to, and never ends. */
   openGaps(): CoverageGap[] {
     const { lastChecked, holes, namespaces } = this.#state;
@@ -286,6 +299,11 @@ export class Coverage {
         absentMs: isServed ? NEVER : absentMs,
       };
     });
+    // A deleted namespace stays listed, so that earlier points in time can still be restored.
+    for (const known of before.filter(({ id }) => isDeletedNamespace(topology, id))) {
+      namespaces.push({ ...known, absentMs: Math.min(known.absentMs, lastChecked.ms) });
+      gaps.push({ namespace: known.id, fromMs: now.ms, toStamp: NEVER });
+    }
     this.#state = { ...this.#state, namespaces, gaps: joined([...this.#state.gaps, ...gaps]) };
   }
 
@@ -359,6 +377,11 @@ export class Coverage {
     const sharedStamp = Math.max(this.#unseenStamp, this.#shared.get(pairOf(one, other)) ?? 0);
     return sharedStamp > 0 && sharedStamp >= sinceStamp - this.#margin;
   }
+}
+
+/** Selects the permanent gaps that stand for deleted namespaces. Each begins when the reader noticed the deletion. */
+export function deletionsIn(gaps: readonly CoverageGap[]): CoverageGap[] {
+  return gaps.filter(({ toStamp }) => toStamp === NEVER);
 }
 
 /** The time until which all writes of a namespace are known, given a snapshot that has those acknowledged before `snapshotStamp`. */

@@ -14,8 +14,8 @@ import { Delay, type Timers } from "../../control/timers.ts";
 import type { Coordinator } from "../../coordinator/coordinator.ts";
 import type { GetResult, ScanResult } from "../../coordinator/request/request.ts";
 import type { MemberId } from "../../model/member.ts";
-import type { NamespaceId } from "../../model/namespace.ts";
-import { FEED_PREFIX } from "../../model/topology.ts";
+import { type NamespaceId, DELETED_NAMESPACE_TEXT } from "../../model/namespace.ts";
+import { FEED_PREFIX, isDeletedNamespace } from "../../model/topology.ts";
 import type { Peers } from "../../replication/replica/peers.ts";
 import type { SlotRange } from "../../algorithms/ring/placement.ts";
 import { slotOf } from "../../algorithms/ring/slot.ts";
@@ -180,7 +180,10 @@ export class FeedReader {
   #poll(): { readonly stamp: number; readonly ms: number } {
     const { topology, clock } = this.#deps;
     const now = { stamp: clock.reading(), ms: clock.nowMs() };
+    if (isDeletedNamespace(topology, this.saved.namespace))
+      throw new TaskError("INVALID", DELETED_NAMESPACE_TEXT);
     this.#coverage.onTopology(topology.current, now);
+    this.#coverage.forgetDeleted(NEVER);
     return now;
   }
 

@@ -11,8 +11,8 @@ import { type Task, TaskError, wait } from "../../base/task.ts";
 import { decode, encode } from "../../replication/calls/codec.ts";
 import { slotCursor } from "../../coordinator/scan/scan-cursor.ts";
 import { memberOf } from "../../model/member.ts";
-import type { NamespaceId } from "../../model/namespace.ts";
-import { FEED_PREFIX } from "../../model/topology.ts";
+import { type NamespaceId, DELETED_NAMESPACE_TEXT } from "../../model/namespace.ts";
+import { FEED_PREFIX, isDeletedNamespace } from "../../model/topology.ts";
 import type { TopologyChanges } from "../../membership/moves/topology-changes.ts";
 import type { Random } from "../../ports/random.ts";
 import { isServedIn } from "../../algorithms/ring/regions.ts";
@@ -72,6 +72,8 @@ const CURSORS_KEPT = 256;
 const POLL_EVERY_MS = 50;
 const CHECK_EVERY_MS = 1_000;
 const CHANGE_MS = 5_000;
+/** Matches no feed, so that only the feed of a deleted namespace can be dropped with it. */
+const NO_NAMESPACE: NamespaceId = 0;
 
 /** Each method throws `TaskError`, whose code is an `OutcomeCode` or `GAP`. */
 export class Feeds {
@@ -94,7 +96,9 @@ export class Feeds {
       );
     this.#checkServed(scope.namespace);
     const exists = failure("CONFLICT", `feed ${name} already exists; read it, or drop it first`);
-    if ((yield* readAgreed(coordinator, FEED_PREFIX + name)) !== null) throw exists;
+    const stored = yield* readAgreed(coordinator, FEED_PREFIX + name);
+    if (stored !== null && !this.#isOrphan(stored)) throw exists;
+    if (stored !== null) yield* this.drop(name, NO_NAMESPACE);
     yield* this.#list(name, this.#region, true);
     const scan = wantsSnapshot ? slotCursor(scope.slots.first) : null;
     const empty = {
@@ -114,7 +118,7 @@ export class Feeds {
   *drop(name: string, namespace: NamespaceId): Task<boolean> {
     const { coordinator, topology } = this.#deps;
     const stored = yield* readAgreed(coordinator, FEED_PREFIX + name);
-    if (stored !== null) this.#check(name, stored, namespace);
+    if (stored !== null && !this.#isOrphan(stored)) this.#check(name, stored, namespace);
     if (stored !== null && !(yield* replaceAgreed(coordinator, FEED_PREFIX + name, stored, null)))
       return yield* this.drop(name, namespace);
     this.#sessions.delete(name);
@@ -122,6 +126,20 @@ export class Feeds {
     const listed = topology.readers.filter((reader) => reader.name === FEED_PREFIX + name);
     for (const { region } of listed) yield* this.#list(name, region, false);
     return stored !== null || listed.length > 0;
+  }
+
+  /** Drops the feeds of deleted namespaces. If that fails, a client can drop them from any namespace. */
+  *dropOrphans(): Task {
+    const { coordinator, topology } = this.#deps;
+    for (const { name } of topology.readers.filter((reader) => reader.name.startsWith(FEED_PREFIX))) {
+      const stored = yield* readAgreed(coordinator, name);
+      if (stored !== null && this.#isOrphan(stored))
+        yield* this.drop(name.slice(FEED_PREFIX.length), NO_NAMESPACE);
+    }
+  }
+
+  #isOrphan(stored: Bytes): boolean {
+    return isDeletedNamespace(this.#deps.topology, decode(feedState, stored)?.namespace ?? NO_NAMESPACE);
   }
 
   *read(request: FeedReadRequest): Task<FeedPage> {
@@ -254,6 +272,7 @@ export class Feeds {
     const { placement, topology, isRecovering } = this.#deps;
     const info = placement.namespace(namespace);
     if (isRecovering() || placement.regionChange !== null) throw failure("LOADING");
+    if (isDeletedNamespace(topology, namespace)) throw failure("INVALID", DELETED_NAMESPACE_TEXT);
     if (info === null || !isServedIn(info, topology.region))
       throw failure("INVALID", "this region does not serve the namespace");
   }
@@ -261,6 +280,8 @@ export class Feeds {
   #check(name: string, stored: Bytes, namespace: NamespaceId): FeedState {
     const state = decode(feedState, stored);
     if (state === null) throw failure("CORRUPT", `the state of feed ${name} cannot be read`);
+    if (isDeletedNamespace(this.#deps.topology, state.namespace))
+      throw failure("INVALID", `the namespace of feed ${name} was deleted; drop the feed`);
     if (state.namespace !== namespace)
       throw failure("INVALID", `feed ${name} belongs to another namespace; select that namespace first`);
     return state;

@@ -9,7 +9,15 @@ import {
   type NamespaceInfo,
   SYSTEM_NAMESPACE,
 } from "../../model/namespace.ts";
-import type { Electorate, Epoch, Move, RegionChange, RegionId, Topology } from "../../model/topology.ts";
+import {
+  type Electorate,
+  type Epoch,
+  type Move,
+  type RegionChange,
+  type RegionId,
+  type Topology,
+  isDeletedNamespace,
+} from "../../model/topology.ts";
 import { electorateOf, partitionOfSlot, preferenceListOf } from "../../algorithms/ring/placement.ts";
 import {
   decisionOf,
@@ -84,10 +92,10 @@ export class KeyPlacement {
     return info !== undefined && isIn(info, region);
   }
 
-  /** Whether the namespace exists but is restricted to other regions, so that this region must not hold its data. */
+  /** Whether the namespace was deleted or is restricted to other regions, so that this region must not hold its data. */
   isElsewhere(namespace: NamespaceId): boolean {
     const info = this.#current().get(namespace);
-    return info !== undefined && !this.#isHere(info);
+    return info === undefined ? isDeletedNamespace(this.#topology, namespace) : !this.#isHere(info);
   }
 
   /** Whether this region is handing over the namespace, or all its data, and therefore acknowledges no more requests for it. */
@@ -121,8 +129,8 @@ export class KeyPlacement {
   /** Whether this region decides conditional writes of a namespace, alone or with others. */
   decidesHere(namespace: NamespaceId): boolean {
     const { region = 0 } = this.#topology;
-    if (this.policyOf(namespace) === "merge")
-      return !this.isHandedOver(namespace) && !this.isElsewhere(namespace);
+    if (this.isElsewhere(namespace)) return false;
+    if (this.policyOf(namespace) === "merge") return !this.isHandedOver(namespace);
     const { regions, from } = this.decisionOf(namespace);
     return from === undefined && (region === 0 || regions.includes(region));
   }

@@ -1,7 +1,7 @@
 /** The member's current topology. It changes while the member runs, so read it at each use and do not cache its fields. */
 import { assert } from "../../base/assert.ts";
 import type { MemberAddresses, MemberId, MemberInfo } from "../../model/member.ts";
-import type { DecidingRegions, NamespaceInfo } from "../../model/namespace.ts";
+import type { DecidingRegions, NamespaceId, NamespaceInfo } from "../../model/namespace.ts";
 import type {
   Epoch,
   JournalReader,
@@ -41,6 +41,10 @@ export class LiveTopology implements Topology {
 
   get lastId(): MemberId {
     return lastIdOf(this.#current);
+  }
+
+  get lastDeleted(): NamespaceId {
+    return this.#current.lastDeleted ?? 0;
   }
 
   get origin(): string {

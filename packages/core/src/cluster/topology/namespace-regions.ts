@@ -60,14 +60,14 @@ export function listOf({ n, regions }: Pick<NamespaceInfo, "n" | "regions">): st
 }
 
 /**
- * Whether namespaces that shared a region list (`listOf`) still share one, and none gained or lost its list. Otherwise
- * the digests, which are kept for each list, must be recomputed.
+ * Whether namespaces that shared a region list (`listOf`) still share one, and none was deleted, or gained or lost its list.
+ * Otherwise the digests, which are kept for each list, must be recomputed.
  */
 export function staysGrouped(before: readonly NamespaceInfo[], now: readonly NamespaceInfo[]): boolean {
   const listsBefore = new Map<string, string>();
   return before.every((info) => {
     const next = now.find(({ id }) => id === info.id);
-    if (next === undefined) return true;
+    if (next === undefined) return false;
     const [list, nextList] = [listOf(info), listOf(next)];
     const others = listsBefore.get(list) ?? nextList;
     listsBefore.set(list, others);

@@ -16,8 +16,9 @@ import {
   type NamespaceInfo,
   type NamespaceSettings,
   withSettings,
+  SYSTEM_NAMESPACE,
 } from "../../model/namespace.ts";
-import type { PreferenceList, Topology } from "../../model/topology.ts";
+import { type PreferenceList, type Topology, lastNamespaceIdOf } from "../../model/topology.ts";
 import { readTopology } from "../../algorithms/ring/read-topology.ts";
 import {
   type Lists,
@@ -70,6 +71,7 @@ type Changed =
   | "replicas"
   | "members"
   | "lastId"
+  | "lastDeleted"
   | "namespaces"
   | "isPaused"
   | "decidesSince"
@@ -94,12 +96,21 @@ export function followedBy(topology: Topology, changes: Changes, epoch = topolog
     announced = "",
     readers = [],
     systemDecision,
+    lastDeleted = 0,
   } = topology;
   const { preferenceLists = topology.preferenceLists, regions = topology.regions ?? [] } = changes;
   const lists = withLists({ regions, region: changes.region ?? topology.region ?? 0 }, preferenceLists);
   const lastId = lastIdOf(topology);
   const same = { cluster, lastId, members, namespaces, replicas, isPaused, decidesSince, announced, readers };
-  const next = { ...same, systemDecision, ...changes, ...lists, epoch, origin: originOf(topology) } as const;
+  const next = {
+    ...same,
+    systemDecision,
+    lastDeleted,
+    ...changes,
+    ...lists,
+    epoch,
+    origin: originOf(topology),
+  } as const;
   return { ...next, digest: topologyDigest(topologyText(next)) };
 }
 
@@ -200,7 +211,12 @@ export function withNamespace(
     const text = `replication factor ${spec.n} is not available; use one of the replication factors that the cluster was initialized with: ${numbers.join(" or ")}`;
     return { ok: false, text };
   }
-  const id = topology.namespaces.reduce((highest, namespace) => Math.max(highest, namespace.id), 0) + 1;
+  const id = lastNamespaceIdOf(topology) + 1;
+  if (id === SYSTEM_NAMESPACE)
+    return {
+      ok: false,
+      text: `a cluster can create at most ${id - 1} namespaces, including deleted ones; reuse an existing namespace`,
+    };
   const created = withSettings(
     { id, name: spec.name, policy: policyNamed(spec.policy) ?? "siblings", n: spec.n },
     spec,

@@ -27,6 +27,7 @@ import {
   withMember,
   withNamespaceSettings,
 } from "./succession.ts";
+import { withoutNamespace } from "./namespace-deletion.ts";
 
 export type TopologyRequest =
   /** Adds a member. `replaces` names a member that is lost permanently and whose place the new one takes, or is null. */
@@ -49,6 +50,8 @@ export type TopologyRequest =
   | { readonly kind: "place"; readonly namespace: NamespaceId; readonly regions: readonly string[] | null }
   /** Changes settings of the namespace. */
   | { readonly kind: "set"; readonly namespace: NamespaceId; readonly settings: NamespaceSettings }
+  /** Deletes the namespace and all its data. */
+  | { readonly kind: "delete"; readonly namespace: NamespaceId }
   /** Adds or removes the named region. */
   | { readonly kind: "add-region"; readonly region: string }
   | { readonly kind: "remove-region"; readonly region: string }
@@ -85,6 +88,7 @@ export function afterChange(
       ? withAllRegions(topology, change.namespace)
       : withNamespaceRegions(topology, change.namespace, change.regions);
   if (change.kind === "set") return withNamespaceSettings(topology, change.namespace, change.settings);
+  if (change.kind === "delete") return withoutNamespace(topology, change.namespace);
   if (change.kind === "add-region") return withRegion(topology, change.region, limits);
   if (change.kind === "remove-region") return withoutRegion(topology, change.region);
   if (change.kind === "add") return withAdded(topology, change.spec, change.replaces, limits);

@@ -4,9 +4,8 @@ import type { MemberId } from "../../model/member.ts";
 import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import type { Electorate, Epoch } from "../../model/topology.ts";
 import { type Ballot, NO_BALLOT } from "../../algorithms/paxos/ballot.ts";
-import { QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
 import type { QuorumTally } from "../../algorithms/quorum/poll.ts";
-import { hasQuorum, tallyOf } from "../../algorithms/quorum/regions.ts";
+import { hasQuorum, majorityOf, tallyOf } from "../../algorithms/quorum/regions.ts";
 import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
 import { sharedActorRegionOf } from "../../cluster/topology/namespace-regions.ts";
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
@@ -63,7 +62,9 @@ export abstract class ProposalFrame extends CoordinatorOperation {
 
   /** Switches to the current replicas if the key's partition has moved, so that earlier votes are void. Returns whether it has. */
   protected follow(): boolean {
-    if (this.#ballotEpoch === this.#currentBallotEpoch) return false;
+    // The deletion of a namespace leaves the key without replicas, but fences no partition.
+    const isGone = this.deps.placement.isElsewhere(namespaceOfRecordKey(this.where.storageKey));
+    if (!isGone && this.#ballotEpoch === this.#currentBallotEpoch) return false;
     this.#take(this.#placementOf(this.where.storageKey));
     return true;
   }
@@ -114,7 +115,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
   #placementOf(storageKey: Bytes): WritePlacement {
     const { placement } = this.deps;
     const { members, extra } = placement.electorateOfRecordKey(storageKey);
-    const w = replicasNeeded(QUORUM, members.length, extra);
+    const w = majorityOf({ members, extra });
     return { storageKey, replicas: members, fallbacks: [], w, extra, epoch: this.deps.topology.epoch };
   }
 

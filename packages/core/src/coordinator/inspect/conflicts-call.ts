@@ -8,7 +8,7 @@ import {
   type ConflictQuery,
   type ConflictRow,
 } from "../../replication/ledger/conflict-page.ts";
-import type { Topology } from "../../model/topology.ts";
+import { type Topology, isDeletedNamespace } from "../../model/topology.ts";
 import { regionOf } from "../../algorithms/ring/regions.ts";
 import { decodeConflict } from "../../storage/conflict-row.ts";
 import type { KeyPlacement } from "../../cluster/topology/key-placement.ts";
@@ -33,8 +33,12 @@ export const listConflicts = defineCall({
   serve(deps: ListConflictsDeps, query, caller) {
     const region = regionOf(deps.topology, caller.peer);
     // Hide entries of namespaces that the caller's region does not store: such data must not reach that region (ADR 37).
-    const isShown = ({ row }: ConflictRow): boolean =>
-      caller.peer === deps.self || deps.placement.isIn(region, decodeConflict(row)?.namespace ?? 0);
+    const isShown = ({ row }: ConflictRow): boolean => {
+      const namespace = decodeConflict(row)?.namespace ?? 0;
+      return caller.peer === deps.self
+        ? !isDeletedNamespace(deps.topology, namespace)
+        : deps.placement.isIn(region, namespace);
+    };
     const onConflictPage = (rows: readonly ConflictRow[], through: ConflictCursor | null): void =>
       void caller.reply({ rows: rows.filter(isShown), through });
     if (deps.ledger.readers >= CONFLICT_READERS_MAX) caller.refuse("OVERLOADED");

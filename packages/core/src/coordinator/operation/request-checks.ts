@@ -3,13 +3,14 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { programBytesMax } from "../../model/limits.ts";
 import type { MemberId } from "../../model/member.ts";
-import { type NamespaceId, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
+import { type NamespaceId, SYSTEM_NAMESPACE, DELETED_NAMESPACE_TEXT } from "../../model/namespace.ts";
 import { elsewhereText, isIn, isServedIn, regionOf } from "../../algorithms/ring/regions.ts";
 import { TEXT_LENGTH_MAX } from "../../algorithms/ring/topology-text.ts";
 import { slotOf } from "../../algorithms/ring/slot.ts";
 import { recordKey } from "../../storage/keyspace.ts";
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
 import type { CoordinatorDeps } from "./coordination.ts";
+import { isDeletedNamespace } from "../../model/topology.ts";
 
 /** The placement of a request's key in the cluster. */
 export interface RequestPlacement {
@@ -67,7 +68,11 @@ export class RequestChecks {
   namespaceRefusal(namespace: NamespaceId): Refusal | null {
     const { topology, placement, self } = this.#deps;
     const info = placement.namespace(namespace);
-    if (info === null) return { code: "INVALID", text: "there is no such namespace" };
+    if (info === null)
+      return {
+        code: "INVALID",
+        text: isDeletedNamespace(topology, namespace) ? DELETED_NAMESPACE_TEXT : "there is no such namespace",
+      };
     if (info.regions === undefined) return null;
     const region = regionOf(topology, self);
     if (isServedIn(info, region)) return null;

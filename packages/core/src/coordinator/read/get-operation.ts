@@ -111,9 +111,11 @@ export class GetOperation
     this.#key = storageKey;
     const { members: replicas, extra } = deps.placement.electorateIn(region, storageKey);
     this.#replicas = replicas;
-    this.r = replicasNeeded(request.r, replicas.length, extra);
+    // A key has no replicas if its namespace was deleted while the request waited. The read then fails in `start`.
+    const count = Math.max(1, replicas.length);
+    this.r = replicasNeeded(request.r, count, extra);
     this.#startEpoch = deps.topology.epoch;
-    this.#quorum = new ReadQuorum(replicas.length, this.r);
+    this.#quorum = new ReadQuorum(count, this.r);
     this.#answers = replicas.map(() => null);
     this.#startMs = deps.timers.nowMs();
     this.#deadlineMs = this.#startMs + request.timeoutMs;

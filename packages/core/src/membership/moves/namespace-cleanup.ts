@@ -1,7 +1,7 @@
 /**
  * Removes this member's data of namespaces that its region no longer stores (ADR 38). Such data exists when a namespace
- * has left the region, or when the directory is a copy from before it left. Other regions follow the progress in the
- * topology (`cluster/topology/namespace-region-change.ts`).
+ * was deleted or has left the region, or when the directory is a copy from before it left. Other regions follow the
+ * progress in the topology (`cluster/topology/namespace-region-change.ts`).
  *
  * The set of cleared namespaces is stored on disk, so a member resumes after a crash, and clears again after a restore. So is the
  * time at which a namespace arrived: a restored member uses it to determine whether its records are from before the namespace left
@@ -15,7 +15,7 @@ import type { Timers } from "../../control/timers.ts";
 import type { Hints } from "../../repair/hints/hints.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { NamespaceId } from "../../model/namespace.ts";
-import type { Topology } from "../../model/topology.ts";
+import { type Topology, lastNamespaceIdOf } from "../../model/topology.ts";
 import type { Durability, StorageHandler } from "../../ports/storage.ts";
 import { isIn, regionOf } from "../../algorithms/ring/regions.ts";
 import { metadataKey } from "../../storage/keyspace.ts";
@@ -150,12 +150,12 @@ export class NamespaceCleanup extends Timer {
     return this.#discarding !== null || this.#sinceMs.size > 0 || this.#awaited().length > 0;
   }
 
-  /** The namespaces that this member's region does not store. A gap in the IDs is one that was lost and created again. */
+  /** The namespaces that this member's region does not store. A gap in the IDs is one that was deleted. */
   #absent(): readonly NamespaceId[] {
     const { topology, self } = this.#deps;
     const region = regionOf(topology, self);
     const stored = new Set(topology.namespaces.filter((info) => isIn(info, region)).map(({ id }) => id));
-    const length = topology.namespaces.at(-1)?.id ?? 0;
+    const length = lastNamespaceIdOf(topology);
     return Array.from({ length }, (_, index) => index + 1).filter((id) => !stored.has(id));
   }
 

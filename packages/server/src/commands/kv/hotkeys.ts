@@ -1,5 +1,5 @@
 /** KV.HOTKEYS: lists the keys that get the most requests at this member. */
-import { EMPTY_BYTES, type Bytes, type HotKey } from "@kvorum/core";
+import { EMPTY_BYTES, type Bytes, type HotKey, isDeletedNamespace } from "@kvorum/core";
 import { latin1, wholeNumber } from "../../protocol/arguments.ts";
 import { command, type Command } from "../session/command.ts";
 import { isWord } from "../../protocol/command-table.ts";
@@ -38,7 +38,8 @@ function hotKeys(session: Session, slot: ReplySlot, args: readonly Bytes[]): voi
 function shown({ frontend, user }: Session, kind: "reads" | "writes", count: number): ReplyValue {
   const { topology, hotRequests } = frontend.member;
   const names = new Map(topology.namespaces.map(({ id, name }) => [id, name]));
-  const mayUse = ({ namespace }: HotKey): boolean => user.permissions?.mayUse(namespace, topology) !== false;
+  const mayUse = ({ namespace }: HotKey): boolean =>
+    !isDeletedNamespace(topology, namespace) && user.permissions?.mayUse(namespace, topology) !== false;
   return hotRequests
     .hottest(kind, Infinity)
     .filter(mayUse)

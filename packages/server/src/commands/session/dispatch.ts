@@ -1,5 +1,5 @@
 /** Finds the command of a request, or the error text that refuses it. */
-import { type Bytes, bytesEqual } from "@kvorum/core";
+import { type Bytes, bytesEqual, isDeletedNamespace, DELETED_NAMESPACE_TEXT } from "@kvorum/core";
 import { keyCount, keysAmong, usedKeyCount } from "../../access/key-flags.ts";
 import { fitsArity, wrongArity } from "../../programs/commands/key-command.ts";
 import { isRedisOnly } from "../../access/redis-only.ts";
@@ -50,9 +50,17 @@ export function refusal(session: RequestOrigin, found: CommandInfo | null, reque
   let text = refusalText(frontend, found, request);
   if (text === "" && user.permissions !== null && found !== null)
     text = denial(session, user.permissions, found, request.args);
-  if (text === "" && found?.effect !== "none") text = choice.refusal;
+  if (text === "" && found?.effect !== "none") text = choice.refusal || deletionRefusal(session);
   if (text !== "") countRejected(session, found, request.args);
   return text;
+}
+
+/** A connection stays in a deleted namespace, so that a watched key or a cursor is never applied to another one with the same name. */
+function deletionRefusal({ frontend, namespace }: RequestOrigin): string {
+  const { topology } = frontend.member;
+  // The comparison spares most commands the search through the namespaces.
+  const isDeleted = namespace <= (topology.lastDeleted ?? 0) && isDeletedNamespace(topology, namespace);
+  return isDeleted ? `ERR ${DELETED_NAMESPACE_TEXT}` : "";
 }
 
 function countRejected(

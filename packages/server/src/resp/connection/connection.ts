@@ -6,7 +6,14 @@
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { type Address, type Bytes, type NamespaceId, PAUSED, RequestAge } from "@kvorum/core";
+import {
+  type Address,
+  type Bytes,
+  type NamespaceId,
+  PAUSED,
+  RequestAge,
+  isDeletedNamespace,
+} from "@kvorum/core";
 import { BudgetAccounts } from "../../admission/budget.ts";
 import type { CloseReason } from "../../admission/disconnects.ts";
 import type { Command } from "../../commands/session/command.ts";
@@ -205,10 +212,11 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     const isUnauthenticated = permissions?.isKnown === false;
     this.#limits = isUnauthenticated ? unauthenticatedLimits : limits;
     this.#parser.setLimits(this.#limits, isUnauthenticated);
-    // Stay in a selected database even if the user may not use it: its commands must fail, not reach other keys.
+    // Stay in a selected database or deleted namespace even if the user may not use it: its commands must fail, not reach other keys.
     if (
       permissions === null ||
       this.choice.database !== 0 ||
+      isDeletedNamespace(member.topology, this.namespace) ||
       permissions.mayUse(this.namespace, member.topology)
     )
       return;

@@ -1,0 +1,61 @@
+/** Schedules in which the deciding regions of a `strong` namespace change without an operator (ADR 111). */
+import type { TopologyRequest } from "@kvorum/core";
+import type { CoreCode } from "../environment/core-code.ts";
+import { patch } from "../mutants/mutant.ts";
+import { lockBy } from "./chosen-write.fixture.ts";
+import { MajorityFixture, singles } from "./majority.fixture.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+/** Forms regions of one member each, in which Alice then takes the lock. */
+function locked(code: CoreCode, regions: number): MajorityFixture {
+  const m = new MajorityFixture(code, singles(regions));
+  m.awaitTakeover();
+  if (m.ended(m.ask(2, lockBy("alice"))).code !== "OK") throw new Error("Alice does not get the lock");
+  return m;
+}
+
+function askForLock(m: MajorityFixture, member: number): string[] {
+  m.sim.pass(3_000);
+  const { code } = m.ended(m.ask(member, lockBy("bob")));
+  return code === "CONDITION" ? [] : [`Bob's request ends in ${code}`];
+}
+
+function cutOffFirst(code: CoreCode): string[] {
+  const m = locked(code, 3);
+  m.isolate([1]);
+  return askForLock(m, 3);
+}
+
+/** The first of four regions goes, and the other three must then tolerate another failure. */
+function shrink(code: CoreCode): string[] {
+  const requests: TopologyRequest[] = [
+    { kind: "abandon", members: [1] },
+    { kind: "remove-region", region: "region-1" },
+    { kind: "place", namespace: 1, regions: ["region-2", "region-3", "region-4"] },
+  ];
+  return requests.flatMap((request) => {
+    const m = locked(code, 4);
+    // A planned change also has to work while the second region is unreachable.
+    m.isolate([request.kind === "abandon" ? 1 : 2]);
+    const outcome = m.codeOf(m.request(3, request));
+    if (outcome !== "OK") return `${request.kind} ends in ${outcome}`;
+    m.awaitTakeover();
+    for (const member of [1, 2]) m.isolate([member]);
+    return askForLock(m, 4);
+  });
+}
+
+testPlanted([
+  {
+    bug: "one region keeps deciding a strong namespace of the first topology",
+    problem: /Bob's request ends in QUORUM/,
+    patches: [patch("membership/moves/first-majority.ts", "keys > MEMBER_KEYS_MAX", "true")],
+    run: cutOffFirst,
+  },
+  {
+    bug: "a region that is gone still counts toward the size of the majority",
+    problem: /Bob's request ends in QUORUM/,
+    patches: [patch("cluster/topology/decisions.ts", "!followsRegions(before, known)", "true")],
+    run: shrink,
+  },
+]);
