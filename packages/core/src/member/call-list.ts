@@ -1,7 +1,7 @@
 /** Every background call that a member answers. A new call is added here; `npm run protocol` then raises the protocol number. */
 import { shareRevocations } from "../access/revocations-call.ts";
 import { fetchUsers } from "../access/user-list.ts";
-import { fetchAcceptors } from "../repair/antientropy/acceptor-fetch.ts";
+import { fetchAcceptors, fetchAcceptorsAsStored } from "../repair/antientropy/acceptor-fetch.ts";
 import { compareRecords } from "../repair/antientropy/range-sync.ts";
 import { childDigests, partitionDigests, slotDigests } from "../repair/antientropy/digest-calls.ts";
 import { askForReport } from "../replication/calls/reports.ts";
@@ -20,6 +20,7 @@ import { storeRecords } from "../repair/pages/merge-page.ts";
 import { proposeTopology } from "../membership/voting/topology-proposer.ts";
 import { voteOnTopology } from "../membership/voting/voter.ts";
 import { streamRecords } from "../repair/streaming/stream-sender.ts";
+import { pauseWrites } from "../coordinator/write/write-pause.ts";
 
 export const CALLS = [
   partitionDigests,
@@ -28,6 +29,8 @@ export const CALLS = [
   compareRecords,
   streamRecords,
   fetchAcceptors,
+  fetchAcceptorsAsStored,
+  pauseWrites,
   gcPrepare,
   purge,
   getGcHistory,

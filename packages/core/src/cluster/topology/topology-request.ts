@@ -1,7 +1,7 @@
 /** Topology changes that an operator can request: members, their weights, partition moves, and regions. */
 import type { Limits } from "../../model/limits.ts";
 import type { MemberId, MemberInfo } from "../../model/member.ts";
-import type { NamespaceId, NamespaceInfo, NamespaceSettings } from "../../model/namespace.ts";
+import type { NamespaceId, NamespaceInfo, NamespaceSettings, ConflictPolicy } from "../../model/namespace.ts";
 import type { Epoch, JournalReader, PreferenceList, Region, Topology } from "../../model/topology.ts";
 import { hostCount } from "../../algorithms/ring/domains.ts";
 import {
@@ -28,6 +28,7 @@ import {
   withNamespaceSettings,
 } from "./succession.ts";
 import { withoutNamespace } from "./namespace-deletion.ts";
+import { withPolicy } from "./policy-change.ts";
 
 export type TopologyRequest =
   /** Adds a member. `replaces` names a member that is lost permanently and whose place the new one takes, or is null. */
@@ -52,6 +53,8 @@ export type TopologyRequest =
   | { readonly kind: "set"; readonly namespace: NamespaceId; readonly settings: NamespaceSettings }
   /** Deletes the namespace and all its data. */
   | { readonly kind: "delete"; readonly namespace: NamespaceId }
+  /** Changes the namespace's conflict policy. */
+  | { readonly kind: "policy"; readonly namespace: NamespaceId; readonly policy: ConflictPolicy }
   /** Adds or removes the named region. */
   | { readonly kind: "add-region"; readonly region: string }
   | { readonly kind: "remove-region"; readonly region: string }
@@ -91,6 +94,7 @@ export function afterChange(
   if (change.kind === "delete") return withoutNamespace(topology, change.namespace);
   if (change.kind === "add-region") return withRegion(topology, change.region, limits);
   if (change.kind === "remove-region") return withoutRegion(topology, change.region);
+  if (change.kind === "policy") return withPolicy(topology, change.namespace, change.policy);
   if (change.kind === "add") return withAdded(topology, change.spec, change.replaces, limits);
   const member = topology.members.find(({ id }) => id === change.member);
   if (change.kind === "remove")
