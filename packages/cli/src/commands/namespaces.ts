@@ -15,6 +15,7 @@ import { SURVIVES_TEXTS, type Survival, survivalOf } from "@kvorum/server/findin
 import { limitsText } from "../output/survival.ts";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
+import { addDelete } from "./namespace-delete.ts";
 
 /** Timeout for changes to a namespace. The member's own timeout is shorter, so it answers first. */
 const CREATE_MS = 60_000;
@@ -111,6 +112,7 @@ export function addNamespaces(program: Command, terminal: Terminal): void {
     });
   addSet(namespace, terminal);
   addChanges(namespace, terminal);
+  addDelete(namespace, terminal);
 }
 
 function withSettingOptions(command: Command): Command {

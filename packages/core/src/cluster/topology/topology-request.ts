@@ -27,6 +27,7 @@ import {
   withMember,
   withNamespaceSettings,
 } from "./succession.ts";
+import { withoutNamespace } from "./namespace-deletion.ts";
 import { withPolicy } from "./policy-change.ts";
 
 export type TopologyRequest =
@@ -50,6 +51,8 @@ export type TopologyRequest =
   | { readonly kind: "place"; readonly namespace: NamespaceId; readonly regions: readonly string[] | null }
   /** Changes settings of the namespace. */
   | { readonly kind: "set"; readonly namespace: NamespaceId; readonly settings: NamespaceSettings }
+  /** Deletes the namespace and all its data. */
+  | { readonly kind: "delete"; readonly namespace: NamespaceId }
   /** Changes the namespace's conflict policy. */
   | { readonly kind: "policy"; readonly namespace: NamespaceId; readonly policy: ConflictPolicy }
   /** Adds or removes the named region. */
@@ -88,6 +91,7 @@ export function afterChange(
       ? withAllRegions(topology, change.namespace)
       : withNamespaceRegions(topology, change.namespace, change.regions);
   if (change.kind === "set") return withNamespaceSettings(topology, change.namespace, change.settings);
+  if (change.kind === "delete") return withoutNamespace(topology, change.namespace);
   if (change.kind === "add-region") return withRegion(topology, change.region, limits);
   if (change.kind === "remove-region") return withoutRegion(topology, change.region);
   if (change.kind === "policy") return withPolicy(topology, change.namespace, change.policy);
