@@ -1,5 +1,6 @@
 // Generates docs/console.png: the console of a local cluster under the --demo load, with one member killed. Arguments such as
 // --port-base are passed to kvorum dev. Run it on an idle machine with the Inter font installed (Debian: fonts-inter).
+// With --regions 3 --wan-latency-ms 80, it generates docs/console-regions.png instead, with one region cut off.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -14,6 +15,19 @@ const HANG_MS = 600_000;
 /** The charts cover five minutes. Waiting this long keeps the first minute, when the JIT compiler is still busy, out of them. */
 const WARM_UP_MS = 300_000;
 const AFTER_FAILURE_MS = 60_000;
+const { file, viewport, failure, headline } = process.argv.includes("--regions")
+  ? {
+      file: "console-regions.png",
+      viewport: { width: 1280, height: 800 },
+      failure: { verb: "isolate", member: "region-1" },
+      headline: "region-1 cannot be reached",
+    }
+  : {
+      file: "console.png",
+      viewport: { width: 1248, height: 940 },
+      failure: { verb: "kill", member: "member-3" },
+      headline: "no further member failure can be tolerated",
+    };
 const root = fileURLToPath(new URL("..", import.meta.url));
 const browser = await launchChromium(HANG_MS);
 const dir = mkdtempSync(join(tmpdir(), "kvorum-picture-"));
@@ -40,7 +54,7 @@ async function consoleUrl() {
 try {
   const address = await consoleUrl();
   dev.stdout.resume();
-  const page = await browser.newPage({ viewport: { width: 1248, height: 1040 } });
+  const page = await browser.newPage({ viewport });
   page.setDefaultTimeout(HANG_MS);
   console.log("Warming up the cluster. The screenshot will be ready in about six minutes.");
   await sleep(WARM_UP_MS);
@@ -50,11 +64,11 @@ try {
   await fetch(`${address}dev/action`, {
     method: "POST",
     headers: { "content-type": "application/json" },
-    body: JSON.stringify({ verb: "kill", member: "member-3" }),
+    body: JSON.stringify(failure),
   });
   await sleep(AFTER_FAILURE_MS);
   await page.goto(address);
-  await page.getByText("no further member failure can be tolerated").waitFor();
+  await page.getByText(headline).waitFor();
   await page
     .locator(".chart")
     .last()
@@ -62,7 +76,7 @@ try {
     .first()
     .waitFor();
   await page.locator(".load").waitFor();
-  await page.screenshot({ path: join(root, "docs", "console.png") });
+  await page.screenshot({ path: join(root, "docs", file) });
   // A busy machine causes failed requests and high latencies, so print the figures for review.
   for (const text of await page.locator(".chart figcaption, .load").allInnerTexts())
     console.log(text.replaceAll(/\s+/g, " "));

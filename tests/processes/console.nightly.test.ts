@@ -274,13 +274,22 @@ describe("the console", needs("chromium"), () => {
 
     await press(page, "Isolate region-3");
     await row(3).getByText("(isolated)").waitFor();
-    await row(3).getByText("their deciding region, region-1, cannot be reached").waitFor();
-    const rejection =
-      /cannot reach region-1, region-2\. Rejected locally: conditional .* default; cluster changes.* all commands in namespace demo/;
-    await card(page, "Needs attention").getByText(rejection).waitFor();
+    const locksIn = (side: Page, cells: string): Promise<void> =>
+      card(side, "What works where")
+        .getByRole("row", { name: `${cells} a region` })
+        .getByText("locks")
+        .waitFor();
+    await locksIn(page, "available available unknown");
+    const traffic = await card(page, "Traffic").boundingBox();
+    expect(traffic === null ? Infinity : traffic.y + traffic.height).toBeLessThan(800);
     const isolated = await open(3);
     await headline(isolated, "Some commands are rejected in region-3");
-    await card(isolated, "Needs attention").getByText(rejection).waitFor();
+    await locksIn(isolated, "unknown unknown no quorum");
+    await card(isolated, "Needs attention").locator("summary").click();
+    await isolated.getByText("This is only the view from region-3").waitFor();
+    await isolated.getByRole("link", { name: "Namespaces", exact: true }).click();
+    await card(isolated, "locks").getByText("no quorum").waitFor();
+    await expectAccessible(isolated);
     const diverged = await eventually(async () => {
       const [first, third] = [await seenIn(1), await seenIn(3)];
       expect(first.apples).toBeGreaterThan(third.apples + 3);
@@ -299,13 +308,17 @@ describe("the console", needs("chromium"), () => {
         expect(visits).toBeGreaterThanOrEqual(apples + pears + plums);
       }
     });
-    await row(3).getByText("QUORUM").waitFor({ state: "detached" });
+    // The console has used a member of region-1 so far, and must switch to the larger side.
+    await sandbox.run("dev", "partition", "region-1", "--dir", "regions");
+    await locksIn(page, "unknown available available");
+    await press(page, "Heal network");
+    await locksIn(page, "available available available");
   });
 
   test("shows a key's merged value and the siblings on its replicas", async () => {
     const run = async (...words: string[]): Promise<string> =>
       (await sandbox.run(...words, "--dir", "regions")).out;
-    expect(await run("namespace", "list")).toMatch(/demo +merge +\d +every region\n/);
+    expect(await run("namespace", "list")).toMatch(/demo +merge .* every region +a region\n/);
     // region-1 would store the merged value, so it remains isolated.
     for (const region of ["region-1", "region-2"]) await run("dev", "partition", region);
     for (const member of [2, 3]) {

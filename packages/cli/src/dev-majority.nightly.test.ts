@@ -49,11 +49,9 @@ test("a strong namespace follows the majority while regions are lost, added and 
   await eventually(async () => {
     const text = await status();
     expect(text).toContain(
-      "region-1 cannot reach region-2, region-3. Rejected locally: reads and writes in namespace locks; cluster changes",
+      "region-1 cannot reach region-2, region-3. Rejected in region-1: reads and writes in namespace locks; cluster changes",
     );
-    expect(text).toMatch(
-      /region-2, region-3 cannot reach region-1\. .* Still served: all commands in namespace locks/,
-    );
+    expect(text).toMatch(/Rejected in region-2, region-3: conditional writes \(.*\) in namespace default\./);
   });
   expect([await lock(1, "door"), await lock(3, "door")]).toEqual([4, 0]);
 
@@ -68,10 +66,16 @@ test("a strong namespace follows the majority while regions are lost, added and 
     { decides: ["region-2"], before: [] },
   ]);
 
-  expect((await at(2, "region add region-4")).code).toBe(0);
+  expect(await at(2, "region add region-4")).toMatchObject({
+    code: 4,
+    err: expect.stringContaining("kvorum namespace set default --policy merge"),
+  });
+  expect((await at(2, "region add region-4 --yes")).code).toBe(0);
   expect(await say("add", "region-4")).toMatchObject({ code: 0 });
-  expect(await done("region add region-4")).toBe("region-4 is serving clients\n");
-  expect((await at(2, "namespace list")).out).toContain("a majority of region-2, region-3, region-4\n");
+  expect(await done("region add region-4 --yes")).toBe("region-4 is serving clients\n");
+  expect((await at(2, "namespace list")).out).toMatch(
+    /a majority of region-2, region-3, region-4 +a region\n/,
+  );
   expect(await lock(4, "door")).toBe(1);
 
   await done("region remove region-3");

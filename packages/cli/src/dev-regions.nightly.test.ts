@@ -33,10 +33,8 @@ test("both regions keep serving during a network partition, and catch up afterwa
   expect((await at(3, "get", "cart")).out).toBe("apples\n");
   await eventually(async () => {
     const { out } = await sandbox.run("status", "--dir", "far");
-    expect(out).toContain("region-1 and region-2 cannot reach each other");
-    expect(out.replaceAll(/\s+/g, " ")).toContain(
-      "if region-1 were destroyed now, these writes would never reach region-2",
-    );
+    expect(out).toContain("region-1 cannot reach region-2.");
+    expect(out.replaceAll(/\s+/g, " ")).toContain("replication from region-1 to region-2 is");
   });
   // Conditional writes are decided by region-1, so they fail in region-2 during the cut.
   const refused = await at(4, "put", "lock", "mine", "--if-absent");
@@ -64,7 +62,7 @@ test("both regions keep serving during a network partition, and catch up afterwa
   const letters = ["--namespace", "letters"];
   const created = await at(3, "namespace", "create", "letters", "--regions", "region-1");
   expect(created.out).toContain("in region-1 only");
-  expect((await at(3, "namespace", "list")).out).toMatch(/letters +siblings +3 +region-1 +region-1\n/);
+  expect((await at(3, "namespace", "list")).out).toMatch(/letters +siblings +3 +region-1 +region-1 /);
   expect((await at(1, "put", "ann", "dear", ...letters)).code).toBe(0);
   const unreachable = await at(3, "get", "ann", ...letters);
   expect(unreachable).toMatchObject({ code: 4, out: "" });

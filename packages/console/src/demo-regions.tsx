@@ -21,7 +21,6 @@ export function DemoRegions(): JSX.Element | null {
     <b>{countText(view.visits)}</b>,
     cartText(view),
     <Outcome error={view.error} />,
-    <Outcome error={view.errorInDefault} />,
   ]);
   return (
     <Card
@@ -39,11 +38,7 @@ export function DemoRegions(): JSX.Element | null {
         changes are merged.
       </p>
       <div class="demo">
-        <Table
-          label="Values in each region"
-          headers={["Region", "Visits", "Cart", "Writes in demo", "INCR in default, for comparison"]}
-          rows={rows}
-        />
+        <Table label="Values in each region" headers={["Region", "Visits", "Cart", "Writes"]} rows={rows} />
       </div>
     </Card>
   );

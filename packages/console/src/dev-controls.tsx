@@ -27,7 +27,6 @@ export interface DevState {
     readonly visits: number;
     readonly cart: Readonly<Record<string, number>>;
     readonly error: string | null;
-    readonly errorInDefault: string | null;
   }[];
 }
 

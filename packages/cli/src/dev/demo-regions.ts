@@ -1,20 +1,18 @@
 /**
  * What `kvorum dev --demo` adds when there are several regions. Each region has a client that talks only to its own members. Once a
  * second, it counts a visit and puts its own kind of fruit into a shared cart, both in a `merge` namespace, and then reads them.
- * For comparison it also increments a key in `default`, where one region decides.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Reply, Unanswered, type Words } from "../client/connection.ts";
 import { Failover } from "../client/failover.ts";
 import { EXIT, Failure, errorMessageOf } from "../shell/failure.ts";
 
-/** The latest results of a region's client. Each error is empty if the latest attempt has succeeded, and null until the first has ended. */
+/** The latest results of a region's client. `error` is empty if the latest attempt has succeeded, and null until the first has ended. */
 export interface RegionView {
   readonly region: string;
   visits: number;
   cart: Record<string, number>;
   error: string | null;
-  errorInDefault: string | null;
 }
 
 const NAMESPACE = "demo";
@@ -29,8 +27,7 @@ const COMMAND_MS = 6_000;
 export class DemoRegions {
   readonly views: readonly RegionView[];
   readonly #serversOf: (region: string) => readonly string[];
-  /** Each namespace has its own connections, so that a request that waits for another region delays nothing else. */
-  readonly #failovers = { default: new Failover(), [NAMESPACE]: new Failover() };
+  readonly #failover = new Failover();
   #creation: Promise<unknown> | null = null;
 
   /** Starts a client in each of `regions`. */
@@ -41,26 +38,18 @@ export class DemoRegions {
       visits: 0,
       cart: {},
       error: null,
-      errorInDefault: null,
     }));
-    for (const [at, view] of this.views.entries()) {
-      void this.#repeat(view, "error", () => this.#visit(view, FRUITS[at] ?? view.region));
-      void this.#repeat(view, "errorInDefault", () => this.#call(view, "default", ["INCR", "demo:visits"]));
-    }
+    for (const [at, view] of this.views.entries()) void this.#repeat(view, FRUITS[at] ?? view.region);
   }
 
   stop(): void {
-    for (const failover of Object.values(this.#failovers)) failover.close();
+    this.#failover.close();
   }
 
-  async #repeat(
-    view: RegionView,
-    outcome: "error" | "errorInDefault",
-    step: () => Promise<unknown>,
-  ): Promise<void> {
-    while (!this.#failovers.default.isClosed) {
+  async #repeat(view: RegionView, fruit: string): Promise<void> {
+    while (!this.#failover.isClosed) {
       await untilPhase(0);
-      view[outcome] = await step().then(() => "", errorMessageOf);
+      view.error = await this.#visit(view, fruit).then(() => "", errorMessageOf);
     }
   }
 
@@ -106,7 +95,7 @@ export class DemoRegions {
       if (error instanceof Failure && error.exitCode !== EXIT.unknown) return false;
       throw error;
     };
-    const failover = this.#failovers[namespace];
+    const failover = this.#failover;
     const served = await failover.atFirst(
       failover.byHealth(this.#serversOf(region)),
       { timeoutsMs: SELECT_MS, onFailure },

@@ -110,7 +110,7 @@ export function policyCommands({ name, decides, regions }: Namespace, stored: re
 }
 
 export const POLICY_CHANGE_COST =
-  'Only one region serves the namespace during the change, so first read "Change a namespace\'s policy" in docs/guarantees.md';
+  "Only one region stores and serves the namespace during the change, so move its clients there first. After removing a region, wait a few minutes for it to delete its copy";
 
 function isStoredIn({ regions }: Namespace, region: string): boolean {
   return regions?.includes(region) ?? true;
