@@ -69,12 +69,14 @@ test.each([
   ["SET $key ann NX PX 30000", "SET $key bob NX PX 30000", true],
   ["SETNX $key ann ; EXPIRE $key 30", "SETNX $key bob", true],
   ["SET $key ann NX EX 30", "SET $key bob NX EX 30 ; DEL $key", true],
-  ["SET $key old NX ; DEL $key ; SET $key ann NX", "SET $key old NX ; DEL $key ; SET $key bob NX", true],
+  ["SET $key a ; DEL $key ; SET $key ann NX EX 30", "SET $key a ; DEL $key ; SET $key bob NX EX 30", true],
+  // The key's name is derived from the commands, so it contains "lock" here.
+  ["SETNX $key lock-1", "SETNX $key lock-2", true],
+  ["SET $key red", "SET $key blue", false],
   ["SET $key 0 NX EX 30 ; INCR $key", "SET $key 0 NX EX 30 ; INCR $key", false],
-  ["SET $key old ; SET $key ann", "SET $key old ; SET $key bob", false],
-  ["SET $key ann", "DEL $key", false],
-  ["APPEND $key ann", "APPEND $key bob", false],
-  ["HSET $key f ann", "HSET $key f bob", false],
+  ["SET $key old ; SET $key ann EX 30", "SET $key old ; SET $key bob EX 30", false],
+  ["SET $key ann EX 30", "DEL $key", false],
+  ["HSET $key lock ann", "HSET $key lock bob", false],
 ])("%s, concurrent with %s, is reported as a lock that was granted twice: %s", (far, here, isReported) => {
   const key = (far + here).replaceAll(/\W/g, "");
   const reports = (): string =>

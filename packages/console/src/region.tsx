@@ -79,7 +79,9 @@ export function Region({ overview, name }: { overview: Overview; name: string })
     >
       <div class="region">
         {ring === undefined || overview.regions.length > 1 ? (
-          <Links links={overview.links.filter(({ from }) => from === name)} />
+          <div class="links">
+            <Links links={overview.links.filter(({ from }) => from === name)} />
+          </div>
         ) : (
           <Ring ring={ring} members={members} layout={layout} />
         )}

@@ -162,7 +162,7 @@ function partitionedSummary(
   unreachable: readonly Topology[],
 ): HealthSummary {
   const [here, there] = [reached, unreachable].map((views) =>
-    views.map((view) => regionIn(view)?.name).join(", "),
+    views.map((view) => regionIn(view)?.name).join(views.length === 2 ? " and " : ", "),
   );
   const namespaces = unreachable[0]?.namespaces ?? [];
   const missing = namespaces.filter((info) => !reached.some(({ region = 0 }) => isIn(info, region)));

@@ -29,9 +29,7 @@ export function outageErrors(
   const causes = [
     ...groupsOf(silent, reachers).map(([by, regions]) => {
       const [subject, them] =
-        regions.length === 1
-          ? [`region ${regions.join()} is`, "it"]
-          : [`regions ${regions.join(", ")} are`, "them"];
+        regions.length === 1 ? [`${regions.join()} is`, "it"] : [`${regions.join(", ")} are`, "them"];
       return by === ""
         ? `${subject} down or cut off from ${responding.join(", ")}.`
         : `${subject} not reachable from here, but ${by} can reach ${them}.`;
@@ -40,7 +38,11 @@ export function outageErrors(
   ];
   if (causes.length === 0) return [];
   const affected = placement.regions
-    .filter(({ name, state }) => state === "serving" && cuts.some(({ from }) => from === name))
+    .filter(
+      ({ name, state }) =>
+        state === "serving" &&
+        cuts.some(({ from, to }) => from === name || (to === name && responding.includes(name))),
+    )
     .map(({ name }) => name);
   const effects = groupsOf(affected, (region) => rejectedIn(region, seen, links, placement).join("; ")).map(
     ([rejected, regions]) =>
@@ -93,7 +95,11 @@ export function countingFor(
   seen: readonly ObservedMember[],
   links: readonly RegionLink[],
 ): ObservedMember[] {
-  const cut = cutFrom(links, region);
+  // A request needs both directions of a link.
+  const cut = [
+    ...cutFrom(links, region),
+    ...links.flatMap(({ from, to, isCut }) => (isCut && to === region ? from : [])),
+  ];
   const peers = seen.flatMap(({ member, status }) => (member.region === region ? (status?.peers ?? []) : []));
   const up = new Set(peers.filter(({ state }) => state === "up").map(({ name }) => name));
   return seen.filter(

@@ -97,10 +97,10 @@ test("healthy regions serve everything that they store, and every link has a rou
 
 test("a dead region is one error", () => {
   const { table, findings } = consoleAt(4, isolating(1, 2, 3));
-  expect(findings.errors).toEqual([`region au is down or cut off from eu, us. ${IN_OTHERS}`]);
+  expect(findings.errors).toEqual([`au is down or cut off from eu, us. ${IN_OTHERS}`]);
   expect(table).toEqual(["unknown plain plain", "unknown all all", "unknown all absent"]);
   expect(consoleAt(4, isolating(7, 8, 9)).findings.errors).toEqual([
-    "region us is down or cut off from au, eu. All requests still work in au, eu.",
+    "us is down or cut off from au, eu. All requests still work in au, eu.",
   ]);
 });
 
@@ -110,9 +110,14 @@ test("a network partition is one error if both sides respond", () => {
   ]);
 });
 
+test("a link that is broken in one direction has the same effects", () => {
+  const { errors } = findingsWith((id) => statusOf(id, (from, to) => from <= 3 && to > 3));
+  expect(errors).toEqual([`au cannot reach eu, us. ${IN_AU} ${IN_OTHERS}`]);
+});
+
 test("a region that only the observer cannot reach is not reported as down", () => {
   expect(findingsWith((id) => (id > 3 ? statusOf(id, isolating()) : null)).errors).toEqual([
-    "region au is not reachable from here, but eu, us can reach it.",
+    "au is not reachable from here, but eu, us can reach it.",
   ]);
   const { table, findings } = consoleAt(4, (a, b) => [a, b].map(regionOf).sort().join() === "au,eu");
   expect(table[0]).toBe("unknown plain all");

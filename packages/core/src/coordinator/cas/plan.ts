@@ -4,7 +4,7 @@
  */
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
-import { isDoubleGrant } from "../../algorithms/merge/double-grant.ts";
+import { isCreatedTwice } from "../../algorithms/merge/double-grant.ts";
 import { BLANK_STATE, needsJoin } from "../../algorithms/merge/join.ts";
 import { type RecordedOutcome, Outcomes } from "../../algorithms/paxos/outcomes.ts";
 import { NO_BALLOT } from "../../algorithms/paxos/ballot.ts";
@@ -36,7 +36,7 @@ export interface ProposalPlan {
   readonly losers: readonly {
     readonly version: Version;
     readonly by: Dot;
-    readonly isDoubleGrant: boolean;
+    readonly isCreatedTwice: boolean;
   }[];
   /**
    * False if nothing changes. The jobs can then be answered without an accept phase, once a majority is known to hold the record.
@@ -241,6 +241,6 @@ function losersOf(record: Bytes | null, joined: BuiltWrite): ProposalPlan["loser
   return joined.overwritten.map((version) => ({
     version,
     by: joined.version.dot,
-    isDoubleGrant: isDoubleGrant(versionsOf(record), version),
+    isCreatedTwice: isCreatedTwice(versionsOf(record), version),
   }));
 }

@@ -460,7 +460,8 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
     const carried = this.jobs.flatMap(({ envelope }) => (envelope.carried?.length ? [envelope.carried] : []));
     const displaced = [...this.#promises.expiredByMerge(carried), ...plan.losers];
     for (const { version, by } of displaced) ledger.noteDisplaced(storageKey, version, by);
-    if (plan.losers.some(({ isDoubleGrant }) => isDoubleGrant)) ledger.noteDoubleGrant(storageKey);
+    for (const each of plan.losers)
+      if (each.isCreatedTwice) ledger.noteCreatedTwice(storageKey, each.version);
     const overwrites = newWritesOf(plan).filter(({ overwritten }) => overwritten.length > 0);
     for (const written of overwrites) written.note(ledger, storageKey, "fsync");
     return displaced.length + overwrites.length > 0;

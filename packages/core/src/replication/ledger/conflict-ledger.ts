@@ -24,6 +24,7 @@ import {
   namespaceOfRecordKey,
 } from "../../storage/keyspace.ts";
 import type { Reducer } from "../../storage/records/reducer.ts";
+import { looksLikeLock } from "../../algorithms/merge/double-grant.ts";
 import type { Dot, Version } from "../../algorithms/version/dot.ts";
 import { type HybridClock, HLC_TICKS, msOfHlc } from "../../algorithms/version/hlc.ts";
 import { keepWinner, losersOf, winnerOf } from "../../algorithms/version/last-writer.ts";
@@ -150,7 +151,9 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     this.#enter(storageKey, "concurrent", version, by, "fsync");
   }
 
-  noteDoubleGrant(storageKey: Bytes): void {
+  /** Notes that a logged `loser` created its key while another region created the key too. */
+  noteCreatedTwice(storageKey: Bytes, loser: Version): void {
+    if (!looksLikeLock(keyOfRecordKey(storageKey), loser)) return;
     this.#doubleGrantMs.set(namespaceOfRecordKey(storageKey), msOfHlc(this.#deps.clock.reading()));
   }
 
