@@ -10,7 +10,7 @@ export const NO_CHANGES: Changes = {
   clusterId: () => 1,
   journal: loading,
   export: loading,
-  feeds: { create: loading, drop: loading, read: loading, acknowledge: loading },
+  feeds: { create: loading, drop: loading, dropOrphans: loading, read: loading, acknowledge: loading },
   note: loading,
   replaceNote: loading,
 };
