@@ -7,7 +7,7 @@ import { type MemberId, Prng, type TopologyRequest } from "@kvorum/core";
 import type { CoreCode } from "../environment/core-code.ts";
 import type { DiskCopy } from "../environment/disk.ts";
 import { pick, pickFrom, oneIn, between } from "../environment/draws.ts";
-import { change, addRegion } from "../schedules/regions.fixture.ts";
+import { change, addRegion } from "./topology-steps.ts";
 import { NAMESPACE } from "../workloads/key-bytes.ts";
 import { BackupCluster } from "./backups.ts";
 import { LIMITS } from "./majority-cluster.ts";
@@ -36,6 +36,7 @@ class Scenario {
     const options = {
       ...batchesOf(seed),
       policy: seed % 4 < 2 ? "siblings" : "lww",
+      regions: 3,
       regionNumbers: REGION_NUMBERS,
       spares: REGION_NUMBERS.length - FIRST.length,
       limits: { ...LIMITS, redialMsMax: 200, hintsMax: pick(random, [0, LIMITS.hintsMax]) },

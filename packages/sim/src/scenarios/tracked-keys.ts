@@ -97,7 +97,7 @@ export class TrackedKeys {
       context: command === "sibling" ? (this.#emptyContexts.get(key) ?? "") : null,
       expiryMs,
       w: QUORUM,
-      fallbacks: "never",
+      fallbacks: "deny",
       durability: "fsync",
       timeoutMs: TIMEOUT_MS,
       wantReceipt: false,
