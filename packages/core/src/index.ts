@@ -60,6 +60,7 @@ export type { ExchangeStatus, PartitionStatus } from "./member/background-status
 export type { Address, MemberAddresses, MemberId, MemberInfo } from "./model/member.ts";
 export {
   CONFLICT_POLICIES,
+  allowsPlainWrites,
   type ConflictPolicy,
   DATABASE_MAX,
   type NamespaceId,

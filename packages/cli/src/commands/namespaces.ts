@@ -19,13 +19,15 @@ const CREATE_MS = 60_000;
 const POLL_INTERVAL_MS = 200;
 
 const POLICIES_HELP = `
-Policies (docs/active-active.md); the policy cannot be changed later:
+Policies (docs/active-active.md):
   siblings  keeps concurrent values; one region decides INCR, HSET and SET NX
   lww       last write wins: like 'siblings', but keeps only the newest value
   strong    all regions see one value; with three or more regions, any one
             of them can fail; use it for locks
   merge     active-active: counters, hashes and sets merge across regions;
             locks and conditional writes are enforced only within each region`;
+
+const MERGE_NOTE = "Locks and conditional writes are enforced only within each region.\n";
 
 const DECIDES_HELP = `
 Examples (docs/conditional-writes.md):
@@ -41,6 +43,7 @@ Examples (docs/conditional-writes.md):
       that store the namespace, updated as regions are added or removed.`;
 
 interface SetOptions extends CommonOptions {
+  readonly policy?: string;
   readonly multiKey?: string;
   readonly database?: string;
 }
@@ -99,8 +102,7 @@ export function addNamespaces(program: Command, terminal: Terminal): void {
       terminal.out(
         `namespace ${value.name} is ready, with policy ${value.policy} and ${value.n} replicas${where}\n`,
       );
-      if (value.policy === "merge")
-        terminal.out("Locks and conditional writes are enforced only within each region.\n");
+      if (value.policy === "merge") terminal.out(MERGE_NOTE);
     });
   addSet(namespace, terminal);
   addChanges(namespace, terminal);
@@ -131,12 +133,26 @@ function addSet(namespace: Command, terminal: Terminal): void {
       "Change a namespace's settings on all members. Settings that are not specified are left unchanged.",
     )
     .argument("<name>")
+    .addOption(
+      new Option(
+        "--policy <policy>",
+        "change the policy of a 'siblings' or 'lww' namespace that is stored in one region; cannot be undone",
+      )
+        .choices(["merge", "strong"])
+        .conflicts(["multiKey", "database"]),
+    )
+    .addHelpText("after", POLICIES_HELP)
     .action(async (name: string, options: SetOptions) => {
-      const words = settingWords(options);
-      if (words.length === 0) throw usage("specify --multi-key or --database; nothing was changed");
+      const { policy } = options;
+      const words = policy === undefined ? settingWords(options) : ["POLICY", policy];
+      if (words.length === 0) throw usage("specify --policy, --multi-key or --database; nothing was changed");
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
       const { value, json } = await askAdmin(servers, CREATE_MS, "SET-NAMESPACE", [name, ...words]);
       if (options.json === true) return printJson(terminal, json);
+      if (policy !== undefined)
+        return terminal.out(
+          `namespace ${name} has the policy ${policy}\n${policy === "merge" ? MERGE_NOTE : ""}`,
+        );
       const keys =
         value.multiKey === "batch"
           ? "runs multi-key transactions as batches"

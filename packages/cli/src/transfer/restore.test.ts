@@ -220,7 +220,7 @@ test.each([
   [
     { name: "default", policy: "lww" },
     false,
-    /^4 .*'siblings' policy in the archive but the 'lww'.* setup --policy siblings;/,
+    /^4 .*'siblings' policy in the archive but the 'lww'.* --into OTHER;/,
   ],
   [{ name: "second", policy: "merge" }, false, /^4 .*but the 'merge'.* --namespace second --into OTHER;/],
   [{ name: "second" }, true, /^4 namespace second was restricted .* kvorum namespace regions second NAMES;/],

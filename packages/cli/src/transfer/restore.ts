@@ -1,5 +1,7 @@
 /** `kvorum restore --at`: runs core's restore against a cluster, and then adds the archive's users. */
 import {
+  type ConflictPolicy,
+  allowsPlainWrites,
   type FollowedNamespace,
   LATEST,
   Omissions,
@@ -124,10 +126,8 @@ async function mustMatchSettings(link: RegionLink, sources: readonly FollowedNam
     if (source === undefined) continue;
     if (source.policy !== policy)
       throw mismatch(
-        `namespace ${name} has the '${source.policy}' policy in the archive but the '${policy}' policy in this cluster, and a policy cannot be changed later`,
-        name === "default"
-          ? `create the cluster again with: kvorum setup --policy ${source.policy}`
-          : `restore into a new namespace with --namespace ${name} --into OTHER`,
+        `namespace ${name} has the '${source.policy}' policy in the archive but the '${policy}' policy in this cluster`,
+        policyAdvice(source, policy as ConflictPolicy),
       );
     if (source.isBound && regions === null && (await link.admin("REGIONS")).length > 1)
       throw mismatch(
@@ -135,6 +135,12 @@ async function mustMatchSettings(link: RegionLink, sources: readonly FollowedNam
         `choose the regions with: kvorum namespace regions ${name} NAMES`,
       );
   }
+}
+
+function policyAdvice({ name, policy }: FollowedNamespace, current: ConflictPolicy): string {
+  return allowsPlainWrites(current) && !allowsPlainWrites(policy)
+    ? `change the policy with: kvorum namespace set ${name} --policy ${policy}`
+    : `restore into a new namespace with --namespace ${name} --into OTHER`;
 }
 
 function mismatch(text: string, fix: string): Failure {

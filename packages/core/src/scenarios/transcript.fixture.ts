@@ -79,6 +79,8 @@ export class Transcript {
         );
       }
     },
+    policy: ({ subject }) =>
+      this.#change({ kind: "policy", namespace: 1, policy: subject as ConflictPolicy }),
     put: (command) => this.#put(command, "put"),
     delete: (command) => this.#put(command, "delete"),
     expire: (command) => this.#put(command, "expire"),

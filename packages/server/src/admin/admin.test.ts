@@ -87,10 +87,11 @@ test("SET-NAMESPACE passes on only the settings that it names", async () => {
     ),
   );
   const usage =
-    "-ERR KV.ADMIN SET-NAMESPACE takes a namespace name, then MULTI-KEY or DATABASE or both, each with a value\r\n";
+    "-ERR KV.ADMIN SET-NAMESPACE takes a namespace name, then MULTI-KEY or DATABASE or both, or else POLICY, each with a value\r\n";
   await expectConversation(frontend, [
     ["KV.ADMIN SET-NAMESPACE default", usage],
-    ["KV.ADMIN SET-NAMESPACE default POLICY lww", usage],
+    ["KV.ADMIN SET-NAMESPACE default POLICY merge DATABASE 1", usage],
+    ["KV.ADMIN SET-NAMESPACE default POLICY weak", "-ERR POLICY must be 'merge' or 'strong'\r\n"],
     ["KV.ADMIN SET-NAMESPACE default MULTI-KEY atomic", "-ERR MULTI-KEY must be 'batch' or 'refuse'\r\n"],
     [
       "KV.ADMIN CREATE-NAMESPACE carts DATABASE 0",

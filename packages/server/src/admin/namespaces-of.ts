@@ -1,7 +1,7 @@
 /**
  * The `KV.ADMIN` subcommands for namespaces. `NAMESPACES` lists them. `DECIDE-NAMESPACE name eu,us,asia` makes these regions decide
  * the namespace's conditional writes. `PLACE-NAMESPACE name eu,us` keeps the namespace in exactly these regions.
- * `SET-NAMESPACE name [MULTI-KEY batch|refuse] [DATABASE n|none]` changes its settings.
+ * `SET-NAMESPACE name [MULTI-KEY batch|refuse] [DATABASE n|none]` changes its settings, and `SET-NAMESPACE name POLICY merge|strong` its policy.
  */
 import {
   type Bytes,
@@ -10,6 +10,7 @@ import {
   type TopologyRequest,
   type NamespaceInfo,
   type NamespaceSettings,
+  CONFLICT_POLICIES,
   DATABASE_MAX,
   MULTI_KEY_MODES,
   decisionOf,
@@ -85,7 +86,7 @@ const USAGES = {
   "DECIDE-NAMESPACE":
     "a namespace name, then 'auto', one region, or a comma-separated list of three or more regions",
   "PLACE-NAMESPACE": "a namespace name, then 'all' or a comma-separated list of all its regions",
-  "SET-NAMESPACE": "a namespace name, then MULTI-KEY or DATABASE or both, each with a value",
+  "SET-NAMESPACE": "a namespace name, then MULTI-KEY or DATABASE or both, or else POLICY, each with a value",
 } as const;
 
 /** Parses pairs of a setting and its value. Returns an error reply if a value is invalid, and `usage` for any other word. */
@@ -107,6 +108,18 @@ export function settingsOf(words: readonly Bytes[], usage: string): NamespaceSet
   return { multiKey, database };
 }
 
+/** Parses the options of `SET-NAMESPACE`, or returns an error reply. */
+function settingChangeOf(words: readonly Bytes[], usage: string) {
+  if (words.length === 2 && isWord(argument(words, 0), "policy")) {
+    const policy = CONFLICT_POLICIES.find((each) => isWord(argument(words, 1), each));
+    return policy === undefined
+      ? "ERR POLICY must be 'merge' or 'strong'"
+      : ({ kind: "policy", policy } as const);
+  }
+  const settings = settingsOf(words, usage);
+  return typeof settings === "string" ? settings : ({ kind: "set", settings } as const);
+}
+
 /**
  * Runs a subcommand that changes a namespace, and replies once all reachable members know of the change. Data is copied
  * afterward, while the other region is reachable.
@@ -119,7 +132,7 @@ export function changeNamespace(
 ): void {
   const usage = `ERR KV.ADMIN ${verb} takes ${USAGES[verb]}`;
   if (verb === "SET-NAMESPACE" ? words.length < 3 : words.length !== 2) return slot.error(usage);
-  const settings = verb === "SET-NAMESPACE" ? settingsOf(words.slice(1), usage) : null;
+  const settings = verb === "SET-NAMESPACE" ? settingChangeOf(words.slice(1), usage) : null;
   if (typeof settings === "string") return slot.error(settings);
   const name = utf8(argument(words, 0));
   const find = (): NamespaceInfo | undefined => member.topology.namespaces.find((each) => each.name === name);
@@ -134,7 +147,7 @@ export function changeNamespace(
   const regions = isKeyword ? null : list.split(",");
   const change: TopologyRequest =
     settings !== null
-      ? { kind: "set", namespace, settings }
+      ? { ...settings, namespace }
       : { kind: verb === "DECIDE-NAMESPACE" ? "decide" : "place", namespace, regions };
   slot.change(
     (ended) => member.changeMembers(change, changeTimeoutMs(member), ended),

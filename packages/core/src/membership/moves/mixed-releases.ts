@@ -34,6 +34,7 @@ export function releaseProblem(
 
 function needsUpgrade(change: TopologyRequest, { namespaces, epoch }: Topology): boolean {
   if (change.kind === "place" && change.regions === null) return true;
+  if (change.kind === "policy") return true;
   // An older member would let a region leave before the others have taken over its namespaces.
   const beginsTakeover = namespaces.some(
     ({ decision }) => decision?.since === epoch && decision.from !== undefined,

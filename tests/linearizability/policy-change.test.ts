@@ -1,0 +1,70 @@
+/** Checks with real Redis commands that a change of policy is invisible to clients, and that its refusals can be followed. */
+import { expect, test } from "vitest";
+import { VirtualCluster } from "./cluster.fixture.ts";
+
+const FAR_FUTURE = 4_000_000_000;
+
+/** For each type: the commands that create a key, the command that reads it, and possible first writes after the change. */
+const TYPES = [
+  [
+    "SET @ 5",
+    "GET @",
+    ["INCR @", "INCRBYFLOAT @ 0.5", "APPEND @ x", "SET @ 6 NX", "SET @ 6 KEEPTTL", "GETDEL @"],
+  ],
+  ["INCR @ ; INCR @", "GET @", ["DECR @", "WATCH @ ; MULTI ; INCR @ ; EXEC"]],
+  [
+    "HSET @ a 1 b 2 c 3 ; HDEL @ a",
+    "HGETALL @",
+    ["HINCRBY @ b 2", "HSET @ a 4", "HDEL @ b c", "HSETNX @ b 9"],
+  ],
+  ["SADD @ c a b", "SMEMBERS @", ["SADD @ a", "SADD @ d", "SREM @ a"]],
+  ["ZADD @ 3 c 1 a 2 b", "ZRANGE @ 0 -1 WITHSCORES", ["ZINCRBY @ 5 a", "ZADD @ 0 d", "ZPOPMIN @"]],
+  ["RPUSH @ a b", "LRANGE @ 0 -1", ["LPUSH @ c", "RPOP @"]],
+  ["SET @ 5 ; DEL @", "TYPE @", ["INCR @", "SADD @ a"]],
+  ["SET @ 5 PXAT 1", "TYPE @", ["INCR @", "HSET @ a 1"]],
+] as const;
+
+const CASES = TYPES.flatMap(([create, read, writes]) =>
+  [...writes, "DEL @", "PERSIST @", "SET @ 7"].map((write) => ({ create, read, write })),
+);
+
+test.each([
+  ["siblings", "merge"],
+  ["lww", "strong"],
+] as const)("commands have the same results before and after a change from %s to %s", (policy, next) => {
+  const cluster = new VirtualCluster({ members: 3, policy });
+  const run = (prefix: string, commandsOf: (each: (typeof CASES)[number]) => string[]) =>
+    CASES.map((each, at) =>
+      commandsOf(each).map((text) => [text, cluster.ask(1, text.replaceAll("@", `${prefix}${at}`))]),
+    );
+  const use = (prefix: string) => run(prefix, ({ read, write }) => [read, write, read, "EXPIRETIME @"]);
+  for (const prefix of ["before", "after"]) run(prefix, ({ create }) => [create, `EXPIREAT @ ${FAR_FUTURE}`]);
+  const expected = use("before");
+  for (const member of [2, 3])
+    expect(cluster.ask(member, `KV.ADMIN SET-NAMESPACE default POLICY ${next}`)).toContain(
+      `"policy":"${next}"`,
+    );
+  expect(use("after")).toEqual(expected);
+  expect(cluster.ask(1, `KV.ADMIN SET-NAMESPACE default POLICY ${policy}`)).toContain("can be changed only");
+});
+
+test("a change is refused while the release of a member is unknown", () => {
+  const cluster = new VirtualCluster({ members: 3 });
+  for (const member of [1, 3]) cluster.site.sim.member(member).kill();
+  cluster.start([1]);
+  expect(cluster.ask(1, "KV.ADMIN SET-NAMESPACE default POLICY merge")).toMatch(
+    /beta\.2.*member-3; nothing was changed/,
+  );
+  expect(cluster.ask(2, "KV.ADMIN SET-NAMESPACE default POLICY merge")).toContain('"policy":"merge"');
+});
+
+test("a namespace in two regions is restricted to one for the change, as the error advises", () => {
+  const cluster = new VirtualCluster({ members: 6, regions: 2 });
+  const change = "KV.ADMIN SET-NAMESPACE default POLICY merge";
+  cluster.ask(4, "SET count 5");
+  expect(cluster.ask(1, change)).toMatch(/kvorum namespace regions default region-1$/);
+  cluster.ask(1, "KV.ADMIN PLACE-NAMESPACE default region-1");
+  cluster.site.sim.pass(5_000);
+  expect(cluster.ask(1, change)).toContain('"policy":"merge"');
+  expect(cluster.ask(1, "INCR count")).toBe(6);
+});
