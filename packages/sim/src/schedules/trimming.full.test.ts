@@ -147,8 +147,8 @@ function recoveryOfIdleKeys(code: CoreCode): string[] {
   sim.pass(REST_MS);
   let received = 0;
   sim.network.onChunk = (_from, to, chunk) => void (received += to === 3 ? chunk.length : 0);
-  sim.member(3).loseDisk();
-  sim.member(3).bootEvenIfWiped();
+  sim.member(3).restore(null);
+  sim.member(3).boot();
   script.awaitFullyUp();
   const copies = received / keys / PUT.value.length;
   return copies < 1.6 ? checkSizeAtRest(sim, 0) : [`each value is received ${copies.toFixed(1)} times`];
