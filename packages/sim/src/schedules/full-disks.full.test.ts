@@ -83,6 +83,26 @@ test("the key count includes the keys that a full replica has rejected", () => {
 
 testPlanted([
   {
+    bug: "a recovery onto a full disk retries without a pause",
+    problem: /the value is fetched/,
+    patches: [patch("repair/antientropy/sync-scheduler.ts", 'code === "DISKFULL"', "false")],
+    run(code) {
+      const { script, sim, key } = formed(code, { limits: DEFAULT_LIMITS });
+      const valueBytes = 50_000;
+      script.ok(script.put(1, key, { valueBytes, replicas: 3 }));
+      let received = 0;
+      sim.network.onChunk = (_from, to, chunk) => void (received += to === 3 ? chunk.length : 0);
+      sim.member(3).restore(null);
+      sim.member(3).isAtReserve = true;
+      sim.member(3).boot();
+      sim.pass(5_000);
+      sim.member(3).isAtReserve = false;
+      script.awaitFullyUp();
+      const fetches = Math.floor(received / valueBytes);
+      return fetches < 30 ? [] : [`the value is fetched ${fetches} times`];
+    },
+  },
+  {
     bug: "one full disk decides the outcome of a conditional write",
     patches: [
       patch("coordinator/operation/disk-space.ts", "isDiskFull(member))) &&", "isDiskFull(member))) ||"),

@@ -85,6 +85,8 @@ interface ExchangeWorker {
 const POLL_MS = 50;
 /** An exchange that has run for this long is copying data. Polls, each of which visits all partitions, are then this rare. */
 const COPYING_MS = 1_000;
+/** An exchange that a full disk has ended is repeated only after this long, because each attempt reads many pages in vain. */
+const DISK_FULL_MS = 3_000;
 
 export class SyncScheduler extends Timer {
   readonly #deps: SyncSchedulerDeps;
@@ -97,6 +99,8 @@ export class SyncScheduler extends Timer {
   /** Peers whose metadata must be copied before the next exchange. See `copyMetadataFrom`. */
   readonly #needMetadata = new Set<MemberId>();
   readonly #lastBeganMs = new Map<MemberId, number>();
+  /** When a full disk last ended an exchange with each peer. */
+  readonly #diskFullMs = new Map<MemberId, number>();
   /** By member ID for peers of this region, by name for other regions: a new region may get the ID of one that has gone. */
   readonly #totals = new Map<MemberId | string, ExchangeTotals>();
 
@@ -225,7 +229,9 @@ export class SyncScheduler extends Timer {
     lastBeganMs: (peer: MemberId) => number,
   ): PlannedExchange | null {
     const isCandidate = (peer: MemberId): boolean =>
-      this.#deps.peers.linked(peer) && (this.#regionOf(peer) === undefined) === isLocal;
+      this.#deps.peers.linked(peer) &&
+      (this.#regionOf(peer) === undefined) === isLocal &&
+      (this.#diskFullMs.get(peer) ?? -Infinity) + DISK_FULL_MS <= this.#deps.timers.nowMs();
     const due = new Map<MemberId, Set<number>>();
     for (const goal of this.#goals.keys())
       for (const [partition, peers] of goal.awaited())
@@ -261,6 +267,7 @@ export class SyncScheduler extends Timer {
     const totals = this.totalsOf(this.#regionOf(peer) ?? peer);
     const onEnded = (code: OutcomeCode): void => {
       totals.lastCode = code;
+      if (code === "DISKFULL") this.#diskFullMs.set(peer, timers.nowMs());
       worker.isBusy = false;
       if (!worker.wasForGoal) worker.routine.schedule();
       else for (const goal of this.#goals.keys()) goal.onExchanged?.();
