@@ -5,7 +5,7 @@
 import { type Bytes, EMPTY_BYTES, bytesEqual } from "../base/bytes.ts";
 import { type Task, TaskError, attempt, runTask, wait } from "../base/task.ts";
 import { encode } from "../replication/calls/codec.ts";
-import { NEVER, completeUntil } from "./changes/coverage.ts";
+import { NEVER, completeUntil, type CoverageGap } from "./changes/coverage.ts";
 import type { ExportPage } from "./changes/export-page.ts";
 import type { ReaderReport } from "./changes/journal-call.ts";
 import { bytesOfRows } from "../repair/pages/record-page.ts";
@@ -132,7 +132,7 @@ export class Backup {
   #onStored(header: ChunkHeader): void {
     const { events } = this.#deps.host;
     this.#measure(header);
-    const gapStamp = Math.max(0, ...header.coverage.gaps.map(({ toStamp }) => toStamp));
+    const gapStamp = lastEndOf(header.coverage.gaps);
     const newest = [...this.#newestSnapshots().values()];
     const timeline = new ClockTimeline(header.steps);
     const hasGap = newest.some(({ beganStamp }) => beganStamp <= gapStamp);
@@ -208,10 +208,7 @@ export class Backup {
       lasting.some(({ namespace, fromMs, toStamp }) => namespace === 0 && fromMs === 0 && toStamp === NEVER)
     )
       return null;
-    const gapStamp = Math.max(
-      0,
-      ...[...gaps, ...lasting].map(({ toStamp }) => (toStamp === NEVER ? 0 : toStamp)),
-    );
+    const gapStamp = lastEndOf([...gaps, ...lasting]);
     if (log.now.stamp <= gapStamp) return null;
     // A snapshot needs the log from the margin before it on, so after a lost chunk it has to wait for that long.
     if (log.now.stamp - marginMs * HLC_TICKS <= this.#logAfter) return null;
@@ -336,4 +333,9 @@ export class Backup {
     if (onAudited !== undefined) yield* onAudited();
     return (contents?.chunks.length ?? 0) + (contents?.parts.length ?? 0);
   }
+}
+
+/** The stamp after which a snapshot closes these gaps. No snapshot closes an endless one, such as that of a deleted namespace. */
+function lastEndOf(gaps: readonly CoverageGap[]): number {
+  return Math.max(0, ...gaps.map(({ toStamp }) => (toStamp === NEVER ? 0 : toStamp)));
 }

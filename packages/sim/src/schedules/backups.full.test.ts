@@ -295,7 +295,28 @@ const REPLAY = "backup/replay.ts";
 const EXPORT = "backup/changes/export-page.ts";
 const FEED = "backup/changes/feed-reader.ts";
 
+function deleteNamespace(code: CoreCode): readonly string[] {
+  const scene = new BackupFixture(code).backUp();
+  const api = scene.sim.member(1).process?.api;
+  api?.createNamespace(
+    { name: "carts", policy: "lww", n: 3, timeoutMs: 1_000 },
+    { onNamespaceCreated: () => undefined },
+    0,
+  );
+  scene.put();
+  scene.backUp();
+  api?.changeMembers({ kind: "delete", namespace: 2 }, 1_000, () => undefined);
+  scene.put();
+  return [...scene.checkWithoutGap(), ...scene.backup.events.filter((name) => name === "backup-gap")];
+}
+
 testPlanted([
+  {
+    bug: "a deleted namespace counts as a gap",
+    problem: /backup-gap/,
+    patches: [patch("backup/backup.ts", "toStamp === NEVER ? 0 : toStamp", "toStamp")],
+    run: deleteNamespace,
+  },
   {
     bug: "the log is read from one journal",
     problem: /restored: a read missed an acknowledged write/,
