@@ -61,6 +61,7 @@ export type { Address, MemberAddresses, MemberId, MemberInfo } from "./model/mem
 export {
   CONFLICT_POLICIES,
   DELETED_NAMESPACE_TEXT,
+  allowsPlainWrites,
   type ConflictPolicy,
   DATABASE_MAX,
   type NamespaceId,
