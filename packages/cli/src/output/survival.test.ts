@@ -12,14 +12,12 @@ function clusterOf(
   const region = { state: "serving", other: "", ready: 0, members: 3, hosts: 3, hostsNeeded: 3 };
   const settings = { id: 1, name: "a", policy: "merge", n: 3, multiKey: "refuse", database: null } as const;
   return {
-    regions: names
-      .split(" ")
-      .map((name) => ({
-        ...region,
-        name,
-        isWitness: name === "tie",
-        tolerates: ["nothing", "nothing", "zone"],
-      })),
+    regions: names.split(" ").map((name) => ({
+      ...region,
+      name,
+      isWitness: name === "tie",
+      tolerates: ["nothing", "nothing", "zone"],
+    })),
     namespaces: changes.map((change) => ({
       ...settings,
       regions: null,
@@ -68,7 +66,7 @@ test.each<[string, Partial<Namespace>, string]>([
 
 test("namespaces with the same limit share a warning", () => {
   expect(survivalTexts(clusterOf("eu us", lww, { ...lww, name: "b" }), "warning")).toEqual([
-    expect.stringMatching(/^namespace a does not survive the loss of us.* The same applies to b$/),
+    expect.stringMatching(/^namespace a does not survive the loss of us.* The same applies to b\./),
   ]);
 });
 

@@ -48,14 +48,12 @@ export function dependencyRefusal({ namespaces, regions }: Cluster, region: stri
   if (dependent.length === 0 || existing.includes(region)) return null;
   const needed = [...new Set(dependent.map(({ decides }) => decides[0] ?? existing[0]))].join(" or ");
   const timing =
-    existing.length === 1
-      ? "The policy is easiest to change now, while there is only one region"
-      : POLICY_CHANGE_COST;
+    existing.length === 1 ? "This is easiest now, while there is only one region" : POLICY_CHANGE_COST;
   const lines = [
     `${namespacesText(dependent)} would not survive the loss of ${needed}; nothing was changed.`,
     wrapped(
       "  ",
-      `Commands such as INCR, HSET and SET NX would fail in every region. ${timing}. ${POLICY_CHOICE}:`,
+      `Commands such as INCR, HSET and SET NX would fail in every region. ${POLICY_CHOICE}. ${timing}:`,
     ),
     ...dependent
       .flatMap((each) => policyCommands(each, each.regions ?? existing))

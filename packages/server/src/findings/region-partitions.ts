@@ -50,7 +50,12 @@ export function outageErrors(
         ? `All requests still work in ${regions.join(", ")}.`
         : `Rejected in ${regions.join(", ")}: ${rejected}.`,
   );
-  return [[...causes, ...effects].join(" ")];
+  const stranded = placement.namespaces.filter(
+    ({ regions }) =>
+      regions !== null && regions.length > 0 && regions.every((region) => silent.includes(region)),
+  );
+  const loss = stranded.length === 0 ? [] : [`No responding region stores ${namespacesText(stranded)}.`];
+  return [[...causes, ...effects, ...loss].join(" ")];
 }
 
 function groupsOf(regions: readonly string[], keyOf: (region: string) => string): [string, string[]][] {

@@ -38,7 +38,7 @@ export interface Survival {
 }
 
 export const POLICY_CHOICE =
-  "Choose 'merge' (local speed; locks hold within a region) or 'strong' (locks hold everywhere; requests cross regions)";
+  "Change the policy to 'merge' (local speed; locks hold within a region) or 'strong' (locks hold everywhere; requests cross regions)";
 
 export function survivalOf(namespace: Namespace, { regions }: Pick<Cluster, "regions">): Survival {
   const { name, policy, n, decides, change } = namespace;
@@ -75,19 +75,20 @@ export function survivalOf(namespace: Namespace, { regions }: Pick<Cluster, "reg
 
 /** Describes the limits of one level. Namespaces with the same limit share a text, which has the commands for the first. */
 export function survivalTexts(cluster: Cluster, level: Limit["level"]): string[] {
-  const groups = new Map<string, { text: string; others: Namespace[] }>();
+  const groups = new Map<string, { text: string; remedy: string; others: Namespace[] }>();
   for (const namespace of cluster.namespaces)
     for (const { cause, remedy } of survivalOf(namespace, cluster).limits.filter(
       (each) => each.level === level,
     )) {
-      const key = `${namespace.regions?.join()} ${cause}`;
+      const key = `${namespace.policy} ${namespace.regions?.join()} ${cause}`;
       const group = groups.get(key);
       if (group === undefined)
-        groups.set(key, { text: `namespace ${namespace.name} ${cause}. ${remedy}`, others: [] });
+        groups.set(key, { text: `namespace ${namespace.name} ${cause}`, remedy, others: [] });
       else group.others.push(namespace);
     }
-  return [...groups.values()].map(({ text, others }) =>
-    others.length === 0 ? text : `${text}. The same applies to ${namesText(others)}`,
+  return [...groups.values()].map(
+    ({ text, remedy, others }) =>
+      `${text}. ${others.length === 0 ? "" : `The same applies to ${namesText(others)}. `}${remedy}`,
   );
 }
 
@@ -152,7 +153,7 @@ function regionLimit(
     return {
       level: "warning",
       cause: `${failure}: with the '${policy}' policy, commands such as INCR, HSET and SET NX would fail in every region`,
-      remedy: `${POLICY_CHOICE}. ${POLICY_CHANGE_COST}. Then run: ${policyCommands(namespace, stored).join("; ")}`,
+      remedy: `${POLICY_CHOICE}. ${POLICY_CHANGE_COST}. Run, one at a time: ${policyCommands(namespace, stored).join("; ")}`,
     };
   if (hasLostRegion || stored.length >= MAJORITY_REGIONS_MIN) {
     const reason = hasLostRegion

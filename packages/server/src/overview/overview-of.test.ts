@@ -104,6 +104,12 @@ test("a dead region is one error", () => {
   ]);
 });
 
+test("a namespace is named if all its regions are silent", () => {
+  expect(consoleAt(7, isolating(7, 8, 9)).findings.errors).toEqual([
+    expect.stringContaining("No responding region stores namespace carts."),
+  ]);
+});
+
 test("a network partition is one error if both sides respond", () => {
   expect(findingsWith((id) => statusOf(id, isolating(1, 2, 3))).errors).toEqual([
     `au cannot reach eu, us. ${IN_AU} ${IN_OTHERS}`,
