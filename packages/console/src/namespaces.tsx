@@ -135,7 +135,7 @@ function NamespaceCard(props: {
       </>,
     ],
     ["Database", databaseOf(namespace) ?? "none"],
-    ["Replicas per region", n],
+    ["Replication factor", n],
     ["Survives the loss of", <Survives survival={survival} />],
     ...cells.map((value, at) => [overview.regions[at]?.name, <Cell value={value} />]),
   ];

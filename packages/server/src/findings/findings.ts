@@ -70,11 +70,22 @@ function nextSteps(
   hasRegions: boolean,
 ): string[] {
   const view = minorityView(seen);
-  if (view === null) return advice.map(adviceText);
+  if (view === null) return advice.map((each) => silentRegionText(seen, each) ?? adviceText(each));
   // One region is more likely to be cut off than all the others are to have stopped.
   const kept = advice.filter((each) => !hasRegions || each.kind !== "start" || each.lastCopies !== undefined);
   return [
     `This is only the view from ${view}, and the rest of the cluster may still be serving. Check the network, and whether the other members are running. On one of their machines, run: kvorum status`,
     ...kept.map(adviceText),
   ];
+}
+
+/** Replaces the advice to start members if they make up whole regions, which may only be cut off. Null for any other advice. */
+function silentRegionText(seen: readonly ObservedMember[], advice: AdviceRow): string | null {
+  if (advice.kind !== "start" || advice.lastCopies !== undefined) return null;
+  const regions = new Set(
+    seen.flatMap(({ member }) => (advice.members.includes(member.name) ? member.region : [])),
+  );
+  if (regions.size === 0 || seen.some(({ member, status }) => status !== null && regions.has(member.region)))
+    return null;
+  return `Check the network to ${[...regions].join(", ")}, and whether the members there are running. They catch up automatically when they reconnect. Then check again: kvorum status`;
 }

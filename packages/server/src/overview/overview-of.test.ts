@@ -98,6 +98,7 @@ test("healthy regions serve everything that they store, and every link has a rou
 test("a dead region is one error", () => {
   const { table, findings } = consoleAt(4, isolating(1, 2, 3));
   expect(findings.errors).toEqual([`au is down or cut off from eu, us. ${IN_OTHERS}`]);
+  expect(findings.next).toEqual([expect.stringMatching(/^Check the network to au, /)]);
   expect(table).toEqual(["unknown plain plain", "unknown all all", "unknown all absent"]);
   expect(consoleAt(4, isolating(7, 8, 9)).findings.errors).toEqual([
     "us is down or cut off from au, eu. All requests still work in au, eu.",
