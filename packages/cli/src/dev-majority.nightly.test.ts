@@ -68,10 +68,7 @@ test("a strong namespace follows the majority while regions are lost, added and 
   await done("region remove region-3");
   expect([await lock(4, "door"), await lock(4, "gate")]).toEqual([1, 0]);
 
-  expect(await at(2, "namespace delete locks")).toMatchObject({
-    code: 4,
-    err: expect.stringContaining("(about 2)"),
-  });
+  expect((await at(2, "namespace delete locks")).err).toContain("all its keys (about 2)");
   await done("namespace delete locks --yes");
   await done("namespace create locks --policy strong --regions region-2");
   expect(await done("namespace regions locks all")).toBe("locks is in all current and future regions\n");

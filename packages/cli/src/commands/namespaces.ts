@@ -305,10 +305,12 @@ async function prepareRemoval(
   terminal.err(
     `${name} is now restricted to ${all.join(", ")}; waiting for the members to rebuild their hash trees\n`,
   );
-  const slotsLeft = async (server: string): Promise<number> =>
-    (await askAdmin([server], ADMIN_MS, "EXCHANGES")).value.slotsUnknown;
   while ((await queryEachMember(servers, slotsLeft)).some(({ answer }) => (answer ?? 0) > 0))
     await sleep(POLL_INTERVAL_MS);
+}
+
+async function slotsLeft(server: string): Promise<number> {
+  return (await askAdmin([server], ADMIN_MS, "EXCHANGES")).value.slotsUnknown;
 }
 
 /**

@@ -88,9 +88,8 @@ export function backgroundOf(
   const stepping = { ...common, links, changes, hints, log, sync, isRecovering };
   const moves = new Moves({ ...stepping, ...stores, ...servers, calls, hashTrees, handedOver });
   const joins = new BackgroundJoins(coordination, hashTrees.trees, coordinator.conditionals);
-  const handovers = new HandoverSync(stepping);
-  const majority = new FirstMajority({ ...stepping, hashTrees });
-  const steppers = [actorFloor, joins, holdings, planner, moves, handovers, majority, cleanup, journalServer];
+  const handovers = [new HandoverSync(stepping), new FirstMajority({ ...stepping, hashTrees })];
+  const steppers = [actorFloor, joins, holdings, planner, moves, ...handovers, cleanup, journalServer];
 
   const exposed = { log, sync, hashTrees, hints, regions, scrub, gcServer, tombstoneGc, journalServer };
   const others = { joins, recovery, planner, holdings, actorFloor, trimmer, streamed };

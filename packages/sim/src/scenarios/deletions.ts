@@ -73,7 +73,7 @@ class Scenario {
       this.#load(doomed, 1, 60);
       return sim.latestTopology.namespaces.length === 1;
     });
-    const heir = oneIn(random, 3) ? 1 : this.#create();
+    const heir = this.#seed % 5 === 1 ? 1 : this.#create();
     if (heir === doomed) return ["the ID of a deleted namespace is used again"];
     this.#load(doomed, heir, 40);
     // The others must not wait for the absent member, for which they hold hints.

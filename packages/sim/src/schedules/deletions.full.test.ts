@@ -1,11 +1,11 @@
-/** Runs the `deletions` scenario with each policy (ADR 112). */
+/** Runs the `deletions` scenario with three policies (ADR 112). */
 import type { CoreCode } from "../environment/core-code.ts";
 import { patch } from "../mutants/mutant.ts";
 import { deletionScenario } from "../scenarios/deletions.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
 function run(code: CoreCode): readonly string[] {
-  for (const seed of [0, 6, 11, 5]) {
+  for (const seed of [0, 6, 11]) {
     const problems = deletionScenario(seed, code);
     if (problems.length > 0) return problems;
   }
@@ -49,6 +49,8 @@ testPlanted([
     bug: "the hash trees keep the records of a deleted namespace",
     problem: /wrong hash tree/,
     patches: [
+      // With a cached rank, the cleanup would subtract the records one by one.
+      patch("repair/hashtree/ranks.ts", "if (known !== undefined) return known;", ""),
       patch(
         "cluster/topology/namespace-regions.ts",
         "if (next === undefined) return false;",

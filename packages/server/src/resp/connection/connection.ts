@@ -6,14 +6,7 @@
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import {
-  type Address,
-  type Bytes,
-  type NamespaceId,
-  PAUSED,
-  RequestAge,
-  isDeletedNamespace,
-} from "@kvorum/core";
+import { type Address, type Bytes, type NamespaceId, PAUSED, RequestAge } from "@kvorum/core";
 import { BudgetAccounts } from "../../admission/budget.ts";
 import type { CloseReason } from "../../admission/disconnects.ts";
 import type { Command } from "../../commands/session/command.ts";
@@ -213,13 +206,9 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Que
     this.#limits = isUnauthenticated ? unauthenticatedLimits : limits;
     this.#parser.setLimits(this.#limits, isUnauthenticated);
     // Stay in a selected database or deleted namespace even if the user may not use it: its commands must fail, not reach other keys.
-    if (
-      permissions === null ||
-      this.choice.database !== 0 ||
-      isDeletedNamespace(member.topology, this.namespace) ||
-      permissions.mayUse(this.namespace, member.topology)
-    )
+    if (this.choice.database !== 0 || !member.topology.namespaces.some(({ id }) => id === this.namespace))
       return;
+    if (permissions === null || permissions.mayUse(this.namespace, member.topology)) return;
     const own = member.topology.namespaces.find(({ id }) => permissions.mayUse(id, member.topology));
     if (own !== undefined) this.namespace = own.id;
   }
