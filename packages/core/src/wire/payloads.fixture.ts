@@ -106,9 +106,21 @@ export function payloadSamples(): Record<string, string> {
     // Each initial member computes the first topology by itself, so its placement is part of the protocol too.
     firstTopology: topologyText(plain),
     laterTopology: text,
+    changedNamespaces: topologyText({
+      ...plain,
+      lastDeleted: 3,
+      namespaces: plain.namespaces.map((info) => ({ ...info, policy: "strong", ...NAMESPACE_CHANGES })),
+    }),
     topologyDigest: hex(topologyDigest(text)),
   };
 }
+
+/** The fields that protocol 18 has added. They have their own sample, so that the sample of protocol 17 stays as it is. */
+const NAMESPACE_CHANGES = {
+  isPinned: true,
+  wasRestricted: true,
+  former: { policy: "lww", actorEpoch: 1 },
+} as const;
 
 /**
  * Builds a topology with every optional field set, consistent or not. `Required` breaks the build when a new field is missing here.
@@ -127,7 +139,7 @@ function fullTopology(plain: Topology): Required<Topology> {
     preferenceLists: [list, { replicas: [1], fallbacks: [], since: 2 }],
     change: { kind: "syncing", other: 1, since: 7, ready: [2, 3] },
   };
-  const carts: Required<Omit<NamespaceInfo, "isPinned" | "wasRestricted">> = {
+  const carts: Required<Omit<NamespaceInfo, keyof typeof NAMESPACE_CHANGES>> = {
     id: 2,
     name: "carts",
     policy: "strong",
