@@ -5,6 +5,7 @@
 import { eventually } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { sandboxForFile } from "./kvorum-process.fixture.ts";
+import { textLike } from "./matching.fixture.ts";
 
 const { sandbox, base } = await sandboxForFile();
 
@@ -68,7 +69,7 @@ test("a strong namespace follows the majority while regions are lost, added and 
 
   expect(await at(2, "region add region-4")).toMatchObject({
     code: 4,
-    err: expect.stringContaining("kvorum namespace set default --policy merge"),
+    err: textLike("kvorum namespace set default --policy merge"),
   });
   expect((await at(2, "region add region-4 --yes")).code).toBe(0);
   expect(await say("add", "region-4")).toMatchObject({ code: 0 });

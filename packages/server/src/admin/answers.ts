@@ -4,6 +4,7 @@
  */
 import { z } from "zod";
 import { REFUSAL_REASONS } from "../observability/refused.ts";
+import { ADVICE } from "./advice-answer.ts";
 
 /** Array schema whose inferred type is read-only, for both the server and the CLI. */
 function list<T extends z.ZodType>(item: T): z.ZodReadonly<z.ZodArray<T>> {
@@ -41,38 +42,6 @@ const member = z.object({
   arriving: number,
   leaving: number,
 });
-
-/** An action that an operator has to take. The type `Advice` in core documents each kind. */
-const advice = z.discriminatedUnion("kind", [
-  z.object({
-    kind: z.enum(["start", "remove-lost", "abandon", "await-repair", "resume-moves"]),
-    members: list(text),
-    lastCopies: number.optional(),
-  }),
-  z.object({
-    kind: z.literal("region-lost"),
-    region: text,
-    members: list(text),
-    lastCopies: number.optional(),
-  }),
-  z.object({ kind: z.literal("split-brain"), member: text, other: text }),
-  z.object({
-    kind: z.literal("repair-blocked"),
-    members: list(text),
-    cause: z.enum(["voters", "handover", "replicas"]),
-    awaited: list(text),
-  }),
-  z.object({
-    kind: z.literal("handover-blocked"),
-    subject: z.enum(["decision", "namespace", "region"]),
-    name: text,
-    awaited: list(text),
-  }),
-  z.object({ kind: z.literal("add-members"), region: text, count: number, replicas: number, left: number }),
-  z.object({ kind: z.literal("keep-copy"), member: text, partitions: number }),
-  z.object({ kind: z.literal("free-disk"), member: text }),
-  z.object({ kind: z.literal("step-refused"), member: text, code: text, text }),
-]);
 
 /** The partition moves that remain until every member has its share. */
 const moves = z.object({
@@ -489,7 +458,7 @@ export const ADMIN_ANSWERS = {
   "RESTART-SAFE": z.object({ missing: list(text), hasCorruptBlock: z.boolean(), isLeased: z.boolean() }),
   "RESTART-LEASE": z.object({ leaseMs: number }),
   /** Actions that an operator has to take, as far as the replying member can see. */
-  ADVICE: list(advice),
+  ADVICE: list(ADVICE),
   "ADD-REGION": list(regionState),
   REGIONS: list(regionState),
   "REMOVE-REGION": list(regionState),
