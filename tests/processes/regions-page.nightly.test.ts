@@ -243,7 +243,7 @@ describe("two regions and a witness", NEEDS, () => {
   });
 
   test("Prometheus finds and scrapes all nine members", needs("promtool"), async () => {
-    await follow("ssh root@tie /usr/sbin/useradd --system prometheus");
+    await follow("ssh root@tie 'id prometheus || /usr/sbin/useradd --system prometheus'");
     await follow(blockWith(folder, "production.md", "user set monitor").replace("@metrics", "@tie"));
     await follow(
       "ssh root@tie 'prometheus --config.file /etc/prometheus/orchard/scrape.yaml >log 2>&1 & echo $! >pid'",
