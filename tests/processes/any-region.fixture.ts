@@ -38,7 +38,8 @@ export async function expectToSurvive(
   const outage = `${deployment.regions.join("-")}-${failed}-${fault}`;
   await run(outage);
   const end = await deployment[fault](failed);
-  const used = await run(outage, failed).finally(end);
+  const used = await run(outage, failed).catch(String);
+  await end();
   expect(used.trim()).toBe(
     [0, 1].flatMap((database) => others.map((region) => `${region}/${database}`)).join(" "),
   );

@@ -232,7 +232,20 @@ function listText(namespaces: readonly (NamespaceRow & Pick<Survival, "survives"
   const hasRestricted = namespaces.some(({ regions }) => regions !== null);
   const hasSettings = namespaces.some(({ multiKey, database }) => multiKey === "batch" || database !== null);
   const rows = namespaces.map(
-    ({ id, name, policy, n, multiKey, database, regions, decides, before, change, isAutomatic, survives }) => {
+    ({
+      id,
+      name,
+      policy,
+      n,
+      multiKey,
+      database,
+      regions,
+      decides,
+      before,
+      change,
+      isAutomatic,
+      survives,
+    }) => {
       const settings = hasSettings ? [multiKey, String(database ?? "")] : [];
       const decider = `${seatsText(decides)}${isAutomatic === false ? " (pinned)" : ""}${before.length === 0 ? "" : ` (taking over from ${seatsText(before)})`}`;
       const region = policy === "merge" && regions?.length !== 0 ? "every region" : decider;

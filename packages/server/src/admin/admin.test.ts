@@ -83,7 +83,7 @@ test("SET-NAMESPACE passes on only the settings that it names", async () => {
   await json(frontend, "SET-NAMESPACE", "default", "DATABASE", "none");
   expect(frontend.member.requestLog).toEqual(
     [{ multiKey: "batch" }, { database: 0 }].map((settings) =>
-      JSON.stringify({ kind: "set", namespace: 1, settings }),
+      JSON.stringify({ namespace: 1, kind: "set", settings }),
     ),
   );
   const usage =

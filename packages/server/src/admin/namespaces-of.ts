@@ -149,7 +149,7 @@ export function changeNamespace(
   const regions = isKeyword ? null : list.split(",");
   const change: TopologyRequest =
     settings !== null
-      ? { ...settings, namespace }
+      ? { namespace, ...settings }
       : { kind: verb === "DECIDE-NAMESPACE" ? "decide" : "place", namespace, regions };
   slot.change(
     (ended) => member.changeMembers(change, changeTimeoutMs(member), ended),

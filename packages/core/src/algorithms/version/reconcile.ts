@@ -36,15 +36,7 @@ import {
 } from "./dot.ts";
 import { msOfHlc } from "./hlc.ts";
 import { type SeenContext, hasSeen } from "./seen-context.ts";
-import {
-  contextOf,
-  encodeRecord,
-  isLiveVersion,
-  isMergeRecord,
-  isOvertaken,
-  versionsOf,
-  excludesPlainWrites,
-} from "./record.ts";
+import { contextOf, encodeRecord, isLiveVersion, isMergeRecord, isOvertaken, versionsOf } from "./record.ts";
 import {
   annexLength,
   ENTRY_BYTES,
@@ -57,6 +49,7 @@ import {
   versionCount,
   versionIsTombstone,
   versionActorIndex,
+  excludesPlainWrites,
 } from "./record-layout.ts";
 
 /** Whether a context covers a dot. */

@@ -21,6 +21,7 @@
  */
 import { type Bytes } from "../../base/bytes.ts";
 import { crc32c } from "../../base/crc32c.ts";
+import { NO_PLAIN_WRITES } from "./dot.ts";
 
 export const RECORD_FORMAT = 2;
 export const FIXED_BYTES = 16;
@@ -126,6 +127,18 @@ export function versionFlags(record: Bytes, at: number): number {
 export function annexBytes(flags: number, actors = 0): number {
   if (flags === HAS_MERGE) return MERGE_BYTES + actors * MERGE_ACTOR_BYTES;
   return ((flags & HAS_TERM) === 0 ? 0 : TERM_BYTES) + ((flags & HAS_BASE) === 0 ? 0 : BASE_BYTES);
+}
+
+/**
+ * Whether a record (or its metadata) was written under `merge`, or after a change of policy to `strong`. Such a record supersedes
+ * every other one, which can only stem from before a change of policy (ADR 110).
+ */
+export function excludesPlainWrites(record: Bytes | null): boolean {
+  if (record === null || annexLength(record) === 0) return false;
+  const flags = versionFlags(record, versionAt(record, 0));
+  if ((flags & HAS_BASE) === 0) return flags === HAS_MERGE;
+  const baseAt = versionAt(record, versionCount(record)) + annexBytes(flags & HAS_TERM);
+  return readU32(record, baseAt + BASE_BYTES - 4) === NO_PLAIN_WRITES;
 }
 
 export function versionClock(record: Bytes, at: number): number {

@@ -22,7 +22,6 @@ import {
   compareStamps,
   sharedDot,
   stampOf,
-  NO_PLAIN_WRITES,
 } from "./dot.ts";
 import {
   HAS_BASE,
@@ -74,18 +73,6 @@ export function isMetadataOnly(record: Bytes): boolean {
 /** Whether a record (or its metadata) has versions of a `merge` namespace. */
 export function isMergeRecord(record: Bytes): boolean {
   return annexLength(record) > 0 && versionFlags(record, versionAt(record, 0)) === HAS_MERGE;
-}
-
-/**
- * Whether a record (or its metadata) was written under `merge`, or after a change of policy to `strong`. Such a record supersedes
- * every other one, which can only stem from before a change of policy (ADR 110).
- */
-export function excludesPlainWrites(record: Bytes | null): boolean {
-  if (record === null || annexLength(record) === 0) return false;
-  const flags = versionFlags(record, versionAt(record, 0));
-  if ((flags & HAS_BASE) === 0) return flags === HAS_MERGE;
-  const baseAt = versionAt(record, versionCount(record)) + annexBytes(flags & HAS_TERM);
-  return readU32(record, baseAt + STAMP_BYTES) === NO_PLAIN_WRITES;
 }
 
 /**

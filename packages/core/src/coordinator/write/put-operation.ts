@@ -24,7 +24,7 @@ import { sharedActorRegionOf } from "../../cluster/topology/namespace-regions.ts
 import { contextMaxClock, contextUnion, isContext } from "../../algorithms/version/causal-context.ts";
 import { type Dot, type Version, sharedDot } from "../../algorithms/version/dot.ts";
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
-import { hasLive, latestClock, excludesPlainWrites } from "../../algorithms/version/record.ts";
+import { hasLive, latestClock } from "../../algorithms/version/record.ts";
 import { mergeRecords } from "../../algorithms/version/reconcile.ts";
 import {
   type SeenContext,
@@ -40,6 +40,7 @@ import { type BuiltWrite, coverAlso, writeOver, writeWith } from "./build-record
 import { ReplicatedWrite, type WriteDetails, POLICY_CHANGED } from "./replicated-write.ts";
 import { LOST, NO_CAPACITY, STILL_CORRUPT, type WriteHandler, receiptFor } from "./write-outcome.ts";
 import type { WritePlacement } from "./write-placement.ts";
+import { excludesPlainWrites } from "../../algorithms/version/record-layout.ts";
 
 /** A write whose clock round is over. */
 export interface ReadyWrite {

@@ -7,12 +7,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
 import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer.ts";
 import { type Version, typeOf } from "../../algorithms/version/dot.ts";
-import {
-  isLiveVersion,
-  latestClock,
-  versionsOf,
-  excludesPlainWrites,
-} from "../../algorithms/version/record.ts";
+import { isLiveVersion, latestClock, versionsOf } from "../../algorithms/version/record.ts";
 import { updateTtl } from "../../algorithms/version/reconcile.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
 import { GetOperation } from "../read/get-operation.ts";
@@ -20,6 +15,7 @@ import type { GetHandler, GetResult, PutRequest } from "../request/request.ts";
 import { ReplicatedWrite, type WriteDetails, POLICY_CHANGED } from "./replicated-write.ts";
 import type { WriteHandler } from "./write-outcome.ts";
 import type { WritePlacement } from "./write-placement.ts";
+import { excludesPlainWrites } from "../../algorithms/version/record-layout.ts";
 
 export class TtlUpdate extends ReplicatedWrite implements GetHandler, TimestampWaiter {
   readonly #request: PutRequest;
