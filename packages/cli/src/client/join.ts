@@ -30,11 +30,32 @@ export async function joinCluster(choice: ConfigChoice, options: JoinOptions): P
     if (options.replace !== undefined && options.yes !== true)
       throw unconfirmed([abandonWarning([options.replace])]);
     const args = [...joining.words, ...replacing(options)];
-    const added = await asMember(choice, options, () =>
-      askAdmin(joining.servers, JOIN_MS, "ADD-MEMBER", args),
-    );
+    const added = await asMember(choice, options, () => addMember(joining.servers, args));
     joining.keep(added.value);
   });
+}
+
+/**
+ * If a whole region has lost its disks, all of `servers` may be recovering, and waiting for the very member that asks. They cannot add
+ * it, but they know the members of regions that were added after the configuration was written.
+ */
+async function addMember(
+  servers: readonly string[],
+  args: readonly string[],
+): Promise<AdminReply<"ADD-MEMBER">> {
+  try {
+    return await askAdmin(servers, JOIN_MS, "ADD-MEMBER", args);
+  } catch (error) {
+    if (!(error instanceof Unreachable) || error.cause !== "loading") throw error;
+    const { value: members } = await askAdmin(servers, ADMIN_MS, "MEMBERS").catch(() =>
+      Promise.reject(error),
+    );
+    const others = members.flatMap(({ resp, reachable }) =>
+      reachable && !servers.includes(resp) ? [resp] : [],
+    );
+    if (others.length === 0) throw error;
+    return askAdmin(others, JOIN_MS, "ADD-MEMBER", args);
+  }
 }
 
 /** Dry run of a join: returns the partition moves that it would cause. Null if the member has joined already. */
