@@ -280,17 +280,19 @@ describe("two regions and a witness", NEEDS, () => {
 describe("a cluster that began in one region", NEEDS, () => {
   useRegions(["eu", "us", "witness"], 2);
 
-  test("gets a second region and a witness by the printed steps, and survives the loss of its first", async () => {
+  test("gets a second region and a witness by the printed steps", async () => {
     // After losing its disk, each of these machines waits for the second process of the other.
     await follow("for machine in eu-1 eu-2; do ssh root@$machine 'echo 4 >/etc/cores'; done");
     await machines.output(block("--policy merge").replaceAll(/ (--policy merge|(asia|us)[\w/-]+)/g, ""));
     await untilReply("eu", "set greeting hello", "OK");
+    await soon(async () => expect(await follow("kvorum status")).toContain("all 5 members are serving"));
+    await follow("kvorum moves --wait");
     await followSetup("--policy merge us/us-1 us/us-2 us/us-3 --witness tie");
     await follow(block("namespace set default"));
-    expect((await follow("kvorum members")).match(/\b\w+-\d\.p\d/g)?.toSorted()).toEqual([
-      "eu-1.p2",
-      "eu-2.p2",
-    ]);
+    await untilReply("us", "get greeting", "hello");
+  });
+
+  test("survives the loss of its first region, which then recovers", async () => {
     await expectToSurvive(deploymentOf("eu", "us", "witness"), "eu", "destroyed");
   });
 
