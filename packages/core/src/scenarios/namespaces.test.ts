@@ -152,7 +152,7 @@ it("an invalid request is rejected with the reason", () => {
   expect(create(cluster, 1, "default")).toEqual({ code: "OK", text: "", id: 1 });
   const texts = [create(cluster, 1, "default", 2), create(cluster, 1, "a b"), create(cluster, 1, "two", 2)];
   expect(texts.map(({ code, text }) => `${code} ${text}`)).toEqual([
-    "INVALID namespace default already exists, with policy 'siblings' and replication factor 3; to change it, run: kvorum namespace set default",
+    "INVALID namespace default already exists, with policy 'siblings' and replication factor 3",
     "INVALID namespace name is a b; it must be 1 to 64 letters, digits, dots, dashes or underscores",
     "INVALID replication factor 2 is not available; use one of the replication factors that the cluster was initialized with: 3",
   ]);

@@ -27,7 +27,8 @@ test("every metric named in the operations guide is exported to Prometheus", asy
   const { member, server, port } = await startFrontend();
   const status = member.status();
   const counters = { ...status.counters, failures: { QUORUM: 1 } };
-  member.status = () => ({ ...status, peers: [testPeer(2)], counters });
+  const conflicts = { ...status.conflicts, doubleGrants: [{ namespace: "default", lastMs: 1 }] };
+  member.status = () => ({ ...status, peers: [testPeer(2)], counters, conflicts });
   const client = await TestClient.connect(port);
   client.send("PING\r\n");
   await client.until((text) => text.includes("PONG"));

@@ -51,7 +51,9 @@ test.each<[string, string, string, Uint8Array, Partial<ConditionalRequest>]>([
   ["a put of another type", "OK", "OK", ONE, { type: "hash" }],
 ])("%s gives %s, and %s if the last writer wins", (_, code, lwwCode, record, request) => {
   expect(evaluate(record, { ...PUT, ...request }, RULES)?.code).toBe(code);
-  expect(evaluate(record, { ...PUT, ...request }, { ...RULES, policy: "lww" })?.code).toBe(lwwCode);
+  expect(evaluate(record, { ...PUT, ...request }, { ...RULES, policy: "lww", isLww: true })?.code).toBe(
+    lwwCode,
+  );
 });
 
 test("on a value without an expiry, PERSIST fails its condition and GETEX PERSIST does not", () => {

@@ -24,6 +24,7 @@ class Harness extends OneReplica {
     linked: (id) => !this.silent.includes(id),
     reachable: (id) => !this.silent.includes(id),
     epochOf: () => 1,
+    protocolOf: () => 18,
     rollbacks: { hasRestartedInIsolation: false } as PeerLinks["rollbacks"],
     behindTopology: () => [],
     onIterationEnd: vi.fn<() => void>(),
