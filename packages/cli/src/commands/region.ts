@@ -65,7 +65,10 @@ export function addRegion(program: Command, terminal: Terminal): void {
       const names = all.filter((member) => member.region === name).map((member) => member.name);
       if (names.length === 0) {
         const regions = [...new Set(all.map((member) => member.region))].join(", ");
-        throw usage(`there is no region ${name}`, `choose one of: ${regions}`);
+        throw usage(
+          `there is no region ${name}`,
+          `it may have been removed already; these remain: ${regions}`,
+        );
       }
       if (names.length === all.length)
         throw usage(`cannot remove region ${name}: it contains all of the cluster's members`);
