@@ -35,7 +35,7 @@ async function installedSettings(
   const named = server ?? env["KVORUM_SERVER"] ?? "";
   const isForDev = dir !== ".kvorum" || new DevDirectory(dir).holdsCluster();
   if (isForDev || (ca ?? env["KVORUM_CA"] ?? "") !== "" || !existsSync(INSTALLED_CONFIG)) return undefined;
-  // Nobody has asked for this file, so it must not break a command that can do without it.
+  // The default configuration file is optional, so a failure to read it must not break the command.
   const settings = await clientSettings(choiceOf(INSTALLED_CONFIG, {}, env)).catch(() => undefined);
   if (settings === undefined) return undefined;
   const { ownServer = LOOPBACK, passwordFile } = settings;

@@ -71,7 +71,7 @@ function nextSteps(
 ): string[] {
   const view = minorityView(seen);
   if (view === null) return advice.map((each) => silentRegionText(seen, each) ?? adviceText(each));
-  // One region is more likely to be cut off than all the others are to have stopped.
+  // A region that reaches no other region is probably cut off, because the others are unlikely to have all stopped.
   const kept = advice.filter((each) => !hasRegions || each.kind !== "start" || each.lastCopies !== undefined);
   return [
     `This is only the view from ${view}, and the rest of the cluster may still be serving. Check the network, and whether the other members are running. On one of their machines, run: kvorum status`,
