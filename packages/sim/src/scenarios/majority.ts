@@ -80,13 +80,14 @@ class Scenario {
     const lossStep = between(random, 3, STEPS - 5);
     const changeStep = lossStep + between(random, -3, 2);
     const stopClients = this.#keys.startClients();
+    const attempts: { outcome: string }[] = [];
     for (let step = 0; step < STEPS; step++) {
       for (const id of sim.memberIds)
         if (!this.#copies.has(id) || oneIn(random, 2 * STEPS))
           this.#copies.set(id, sim.member(id).disk.copy());
       this.#keys.poke();
       if (step === changeStep || (step > changeStep && oneIn(random, 4)))
-        this.#request(regionChange ?? this.#otherList());
+        attempts.push(this.#request(regionChange ?? this.#otherList()));
       sim.pass(between(random, 1, pick(random, [30, 300, 1_500])));
       if (step === lossStep) this.#loseData();
       this.#injectFault();
@@ -97,6 +98,15 @@ class Scenario {
     sim.pass(RESUMES_MS);
     stopClients();
     this.#settle();
+    // A removal with an unknown outcome may take effect with the next vote, so the operator repeats it, as the error advises.
+    if (
+      regionChange?.kind === "remove-region" &&
+      attempts.some(({ outcome }) => /^(UNKNOWN|TIMEOUT|$)/.test(outcome))
+    ) {
+      const repeated = this.#request(regionChange);
+      this.#await("the repeated removal is answered", () => repeated.outcome !== "");
+      this.#settle();
+    }
     // Finish adding any region that was announced.
     if (regionChange?.kind === "add-region" && !this.#regions.includes(regionChange.region)) {
       this.#change(regionChange);

@@ -69,12 +69,7 @@ export class TopologyProposal extends Timer {
       .flatMap(({ members }) => members)
       .find((member) => !this.#spent.has(member) && (member === self || links.reachable(member)));
     if (proposer === undefined) {
-      if (this.#isUnsure)
-        this.#end(
-          "UNKNOWN",
-          "the vote on this change was interrupted (outcome unknown); run the command again",
-        );
-      else this.#end(this.#refusal, this.#refusal === "QUORUM" ? noQuorumText(topology) : "");
+      this.#refuse(this.#refusal, this.#refusal === "QUORUM" ? noQuorumText(topology) : "");
       return;
     }
     const askedMs = timers.nowMs();
@@ -109,13 +104,16 @@ export class TopologyProposal extends Timer {
     // An epoch is decided only once, so a topology that no member would adopt must never be proposed.
     const fault = next?.ok === true ? successorViolation(topology, next.topology) : null;
     if (next === null) this.#end("OK", "");
-    else if (!next.ok) this.#end("INVALID", next.text);
+    else if (!next.ok) this.#refuse("INVALID", next.text);
     else if (fault === null) {
       this.#isUnsure &&= this.#epoch === next.topology.epoch;
       this.#epoch = next.topology.epoch;
       return topologyText(next.topology);
     } else
-      this.#end("INVALID", `the next topology would be invalid (${fault}); this is a bug: please report it`);
+      this.#refuse(
+        "INVALID",
+        `the next topology would be invalid (${fault}); this is a bug: please report it`,
+      );
     return null;
   }
 
@@ -144,6 +142,16 @@ export class TopologyProposal extends Timer {
       if (code !== "OK") this.#refusal = code;
     }
     timers.after(this, 0);
+  }
+
+  /** A refusal says that nothing was changed, which is not certain once a voter may have accepted an earlier attempt. */
+  #refuse(code: OutcomeCode, text: string): void {
+    if (this.#isUnsure)
+      this.#end(
+        "UNKNOWN",
+        "the vote on this change was interrupted (outcome unknown); run the command again",
+      );
+    else this.#end(code, text);
   }
 
   #end(code: OutcomeCode, text: string): void {
