@@ -8,6 +8,8 @@ import { askAdmin } from "./ask.ts";
 import { ADMIN_MS } from "./each-member.ts";
 
 const POLL_INTERVAL_MS = 300;
+/** Members that have just joined need a moment to connect, so a handover is reported as stalled only after this long. */
+const STALLED_AFTER_MS = 5_000;
 
 export async function askPlacement(servers: readonly string[]): Promise<Placement> {
   const [namespaces, regions, deciders] = await Promise.all([
@@ -27,6 +29,7 @@ export function handoverNotices(
   servers: readonly string[],
 ): (...notices: string[]) => Promise<void> {
   let reported: readonly string[] = [];
+  let progressedMs = performance.now();
   return async (...notices) => {
     const { value: advice } = await askAdmin(servers, ADMIN_MS, "ADVICE");
     const stuck = advice
@@ -35,7 +38,8 @@ export function handoverNotices(
         (each) =>
           `${adviceText(each)} Ctrl-C stops waiting but does not cancel the change. For the next step, run: kvorum status`,
       );
-    const lines = [...notices, ...stuck];
+    if (stuck.length === 0) progressedMs = performance.now();
+    const lines = [...notices, ...(performance.now() - progressedMs > STALLED_AFTER_MS ? stuck : [])];
     for (const line of lines) if (!reported.includes(line)) terminal.err(`${line}\n`);
     reported = lines;
   };

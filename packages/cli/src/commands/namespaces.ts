@@ -4,7 +4,7 @@ import { type Command, Option } from "commander";
 import { CONFLICT_POLICIES, DEFAULT_LIMITS, MULTI_KEY_MODES } from "@kvorum/core/terms";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { askAdmin } from "../client/ask.ts";
-import { ADMIN_MS, queryEachMember } from "../client/each-member.ts";
+import { ADMIN_MS } from "../client/each-member.ts";
 import { handoverNotices, takenOver, askPlacement } from "../client/takeovers.ts";
 import { EXIT, Failure, usage } from "../shell/failure.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
@@ -111,6 +111,11 @@ export function addNamespaces(program: Command, terminal: Terminal): void {
         `namespace ${value.name} is ready, with policy ${value.policy} and ${value.n} replicas${where}\n`,
       );
       if (value.policy === "merge") terminal.out(MERGE_NOTE);
+      if (regions !== undefined) return;
+      const placement = await askPlacement(servers);
+      terminal.err(
+        limitsText({ ...placement, namespaces: placement.namespaces.filter((each) => each.name === name) }),
+      );
     });
   addSet(namespace, terminal);
   addChanges(namespace, terminal);
@@ -176,7 +181,7 @@ function addChanges(namespace: Command, terminal: Terminal): void {
   withCommonOptions(namespace.command("deciders"))
     .summary("override the regions that decide conditional writes")
     .description(
-      "Set which regions must approve a namespace's conditional writes, such as INCR and SET NX. If you list several regions, each write needs a majority of them. The command waits until the new regions have taken over; conditional writes are rejected in the meantime. Namespaces with the 'merge' policy do not use this setting.",
+      "Set which regions must approve a namespace's conditional writes, such as INCR and SET NX. If you list several regions, each write needs a majority of them. The command waits until the new regions have taken over. Conditional writes are rejected in the meantime, unless the policy is 'strong'. Namespaces with the 'merge' policy do not use this setting.",
     )
     .argument("<name>")
     .argument("<regions>", "one region, three or more (such as eu,us,asia), or 'auto'")
@@ -246,7 +251,7 @@ function listText(namespaces: readonly (NamespaceRow & Pick<Survival, "survives"
       isAutomatic,
       survives,
     }) => {
-      const settings = hasSettings ? [multiKey, String(database ?? "")] : [];
+      const settings = hasSettings ? [multiKey, String(database ?? (name === "default" ? 0 : ""))] : [];
       const decider = `${seatsText(decides)}${isAutomatic === false ? " (pinned)" : ""}${before.length === 0 ? "" : ` (taking over from ${seatsText(before)})`}`;
       const region = policy === "merge" && regions?.length !== 0 ? "every region" : decider;
       const names = regions?.map((each) =>
@@ -299,40 +304,12 @@ async function place(
   name: string,
   regions: string,
 ): Promise<NamespaceRow> {
-  await prepareRemoval(terminal, servers, name, regions.split(","));
   for (;;) {
     const { server } = await askAdmin(servers, CREATE_MS, "PLACE-NAMESPACE", [name, regions]);
     const value = await placed(terminal, [server, ...servers], name);
     if (regions.toLowerCase() !== "all" || value.regions === null || value.regions.join() === regions)
       return value;
   }
-}
-
-/**
- * Members rebuild their hash trees when a namespace gets its first list of regions. A takeover would wait for that with requests
- * suspended, so the namespace first gets a list of all regions.
- */
-async function prepareRemoval(
-  terminal: Terminal,
-  servers: readonly string[],
-  name: string,
-  wanted: readonly string[],
-): Promise<void> {
-  const { namespaces, regions } = await askPlacement(servers);
-  const all = regions.flatMap((region) => (region.state === "announced" ? [] : region.name));
-  const isRemoval = wanted.length === all.length - 1 && wanted.every((region) => all.includes(region));
-  const known = namespaces.find((each) => each.name === name);
-  if (!isRemoval || known?.isAutomatic !== true || known.regions !== null) return;
-  await askAdmin(servers, CREATE_MS, "PLACE-NAMESPACE", [name, all.join()]);
-  terminal.err(
-    `${name} is now restricted to ${all.join(", ")}; waiting for the members to rebuild their hash trees\n`,
-  );
-  while ((await queryEachMember(servers, slotsLeft)).some(({ answer }) => (answer ?? 0) > 0))
-    await sleep(POLL_INTERVAL_MS);
-}
-
-async function slotsLeft(server: string): Promise<number> {
-  return (await askAdmin([server], ADMIN_MS, "EXCHANGES")).value.slotsUnknown;
 }
 
 /**

@@ -1,4 +1,5 @@
 /** Estimates the data loss from abandoning several members. */
+import { MAJORITY_REGIONS_MIN } from "@kvorum/core/terms";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { type Decision, type Placement, canVote, hasMajority } from "@kvorum/server/findings/deciders";
 import { abandonWarning } from "../shell/confirmation.ts";
@@ -88,6 +89,15 @@ export function decisionLines(
     const some = namespaces.filter((each) => (isLost(each.regions ?? []) ? "lost" : fateOf(each)) === fate);
     return some.length === 0 ? [] : `${text}: ${some.map(({ name }) => name).join(", ")}.`;
   });
+  const reduced = namespaces.filter(
+    (each) =>
+      fateOf(each) === "kept" &&
+      each.decides.filter((seat) => seat !== null && isLeft(seat)).length < MAJORITY_REGIONS_MIN,
+  );
+  if (reduced.length > 0)
+    lines.push(
+      `Until you add a region, these namespaces might not survive the loss of another one: ${reduced.map(({ name }) => name).join(", ")}.`,
+    );
   if (fateOf(deciders.system) === "restarted")
     lines.push("The most recent changes to ACL users could be lost.");
   if (!canVote(deciders, (voter) => others.some(({ name, reachable }) => name === voter && reachable)))

@@ -58,6 +58,7 @@ export function dependencyRefusal({ namespaces, regions }: Cluster, region: stri
     ...dependent
       .flatMap((each) => policyCommands(each, each.regions ?? existing))
       .map((command) => `    ${command}`),
+    "  For locks or money, use --policy strong instead.",
   ];
   return new Failure(
     EXIT.refused,

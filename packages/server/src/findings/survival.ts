@@ -38,7 +38,7 @@ export interface Survival {
 }
 
 export const POLICY_CHOICE =
-  "Change the policy to 'merge' (local speed; locks hold within a region) or 'strong' (locks hold everywhere; requests cross regions)";
+  "Change the policy, permanently, to 'merge' (local speed; locks hold within a region, and a destroyed region loses its latest writes) or 'strong' (requests cross regions; with three regions, locks hold everywhere and no write is lost)";
 
 export function survivalOf(namespace: Namespace, { regions }: Pick<Cluster, "regions">): Survival {
   const { name, policy, n, decides, change } = namespace;
