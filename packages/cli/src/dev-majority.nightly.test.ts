@@ -21,7 +21,7 @@ const lock = async (member: number, key: string) =>
 async function done(command: string): Promise<string> {
   const { code, out, err } = await at(2, command);
   expect(code, `${command}: ${err}`).toBe(0);
-  expect(await status()).not.toContain("are rejected until");
+  expect(await status()).not.toMatch(/are rejected until|are moving to/);
   return out;
 }
 

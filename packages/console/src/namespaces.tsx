@@ -18,7 +18,6 @@ const CELLS: Readonly<Record<Availability, readonly [Severity | null, label: str
     ],
     full: ["error", "disks full", "Reads work, but some or all keys accept no new values."],
     none: ["error", "no quorum", "Requests fail for some or all keys."],
-    paused: ["warning", "paused", "Requests are rejected until a change of regions completes."],
     moving: ["info", "moving", "The region rejects requests while it receives the data or hands it over."],
     absent: [null, "not stored", "Clients must connect to another region."],
     unknown: ["unknown", "unknown", "The region is unreachable from here, and may still be serving."],

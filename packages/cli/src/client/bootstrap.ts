@@ -55,7 +55,7 @@ export async function bootstrapCluster(
   }
 }
 
-/** Whether a majority of regions has taken over each `strong` namespace of a new cluster. Requests are rejected during that takeover. */
+/** Whether a majority of regions has taken over each `strong` namespace of a new cluster. Until then, it depends on the first region. */
 async function haveMajorities(server: string): Promise<boolean> {
   const { value: regions } = await askAdmin([server], ADMIN_MS, "REGIONS");
   if (regions.length < MAJORITY_REGIONS_MIN) return true;

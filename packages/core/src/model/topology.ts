@@ -45,6 +45,8 @@ export interface Electorate {
   readonly members: readonly MemberId[];
   /** 1 while the last of `members` is joining in a move, else 0. Each quorum then needs this many answers more than usual. */
   readonly extra: 0 | 1;
+  /** Set in a joint quorum (ADR 120) for a region that counts only among the old regions, or only among the new ones. */
+  readonly only?: "old" | "new";
 }
 
 /** Regions are numbered in order of name when the cluster forms. */

@@ -76,8 +76,8 @@ const namespace = z.object({
 });
 
 /**
- * A majority of the regions in `decides` decides conditional writes. During a takeover none does, and `before` has the regions that
- * did; otherwise it is empty. Null is the seat of a lost region, which still counts in the length of its list. Both lists are empty
+ * A majority of the regions in `decides` decides conditional writes. During a takeover, `before` has the previous
+ * regions; otherwise it is empty. Null is the seat of a lost region, which still counts in the length of its list. Both lists are empty
  * in a single-region cluster, and under `merge`, where every region decides.
  */
 const decision = z.object({ decides: list(text.nullable()), before: list(text.nullable()) });
@@ -377,7 +377,7 @@ const overview = z.object({
   /** Null if no moves are pending. */
   moves: moves.nullable(),
   /** For each namespace, the requests that work in each of `regions`. `overview/availability.ts` explains the values. */
-  availability: list(list(z.enum(["all", "plain", "full", "none", "paused", "moving", "absent", "unknown"]))),
+  availability: list(list(z.enum(["all", "plain", "full", "none", "moving", "absent", "unknown"]))),
   /** The link from each responding region to each other region, with the writes that it has yet to deliver. */
   links: list(
     z.object({

@@ -93,7 +93,9 @@ export function healthSummaryOf(topology: Topology, known: ClusterObservation): 
       ? "no further member failure can be tolerated"
       : `${NUMBERS[spare] ?? `${spare} more members`} can fail safely`;
   if (unreachable.length > 0) return partitionedSummary(name, reached, unreachable);
-  const paused = topology.namespaces.filter(({ decision }) => decision?.from !== undefined);
+  const paused = topology.namespaces.filter(
+    ({ policy, decision }) => policy !== "strong" && decision?.from !== undefined,
+  );
   if (paused.length > 0)
     return {
       level: "warning",

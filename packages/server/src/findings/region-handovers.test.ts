@@ -10,20 +10,26 @@ test("regions with no change in progress produce no findings", () => {
   expect(handoverFindings({ ...placementOf([], carts), regions }, [])).toEqual({ errors: [], warnings: [] });
 });
 
-test("takeovers are errors, with a cancel command only if they can be canceled", () => {
+test("a takeover is an error only if it suspends requests, and has a cancel command only if it can be canceled", () => {
   const placement = placementOf(
     ALL,
+    { ...carts, policy: "lww", before: ["eu"] },
     { ...carts, before: ALL },
     { ...carts, before: ["eu", "us", null] },
     { ...carts, decides: ALL, before: ALL },
   );
   const deciders = { voters: [], system: { decides: ALL, before: ["eu"] } };
-  const refused = "reads and writes in namespace carts are rejected until";
-  expect(handoverFindings({ ...placement, deciders }, []).errors).toEqual([
-    `${refused} us has taken over from a majority of eu, us, asia; to cancel the takeover: kvorum namespace deciders carts eu,us,asia`,
-    `${refused} us has taken over from a majority of eu, us, a lost region`,
-    `${refused} a majority of eu, us, asia has rebuilt the consensus state that was stored on the lost members`,
-    "user changes and feed reads are rejected until a majority of eu, us, asia has taken over from eu",
+  const { errors, warnings } = handoverFindings({ ...placement, deciders }, []);
+  expect(errors).toEqual([
+    expect.stringContaining("in namespace carts are rejected until us has taken over from eu; to cancel"),
+  ]);
+  const moving =
+    "reads and writes in namespace carts are moving to us; until the data is copied, they also need 2 of";
+  expect(warnings).toEqual([
+    `${moving} eu, us, asia; to cancel the takeover: kvorum namespace deciders carts eu,us,asia`,
+    `${moving} eu, us`,
+    "reads and writes in namespace carts need the regions that lost no data until the consensus state of the lost members has been rebuilt",
+    "user changes and feed reads are moving to a majority of eu, us, asia; until the data is copied, they also need eu",
   ]);
 });
 

@@ -15,9 +15,11 @@ export function handoverFindings(placement: Placement, advice: readonly AdviceRo
   const changes = regions.filter(
     ({ name, state }) => (state === "syncing" || state === "leaving") && !isStuck("region", name),
   );
+  const takeovers = takeoversOf(placement);
   return {
-    errors: takeoversOf(placement).map(({ text }) => text),
+    errors: takeovers.filter(({ isSuspended }) => isSuspended).map(({ text }) => text),
     warnings: [
+      ...takeovers.filter(({ isSuspended }) => !isSuspended).map(({ text }) => text),
       ...changes.map(({ name, state, other }) =>
         state === "syncing"
           ? `${name} is receiving data from ${other} and is not serving clients yet`
@@ -34,32 +36,41 @@ export function handoverFindings(placement: Placement, advice: readonly AdviceRo
 export const SYSTEM_NAME = "";
 
 /** Describes each takeover in progress, together with the name of its namespace. */
-export function takeoversOf({ namespaces, deciders }: Placement): { name: string; text: string }[] {
+export function takeoversOf({
+  namespaces,
+  deciders,
+}: Placement): { name: string; text: string; isSuspended: boolean }[] {
   const all = [
     ...namespaces.map((each) => ({ ...each, requests: decidedText([each]) })),
-    { ...deciders.system, name: SYSTEM_NAME, requests: SYSTEM_REQUESTS },
+    { ...deciders.system, name: SYSTEM_NAME, policy: "strong", requests: SYSTEM_REQUESTS },
   ];
   return all
     .filter(({ before }) => before.length > 0)
-    .map((each) => ({
-      name: each.name,
-      text: `${each.requests} are rejected until ${takeoverText(each.name, each)}`,
-    }));
+    .map((each) => {
+      const { name, policy, requests, decides, before } = each;
+      const isSuspended = policy !== "strong";
+      const previous = before.filter((region) => region !== null).join(", ");
+      const text = isSuspended
+        ? `${requests} are rejected until ${seatsText(decides)} has taken over from ${previous}`
+        : `${requests} are moving to ${seatsText(decides)}; until the data is copied, they also need ${before.length === 1 ? "" : `${Math.floor(before.length / 2) + 1} of `}${previous}`;
+      const rebuilding = `${requests} need the regions that lost no data until the consensus state of the lost members has been rebuilt`;
+      return {
+        name,
+        isSuspended,
+        text: !isSuspended && decides.join() === before.join() ? rebuilding : text + cancelText(name, each),
+      };
+    });
 }
 
-function takeoverText(
+function cancelText(
   name: string,
   { decides, before, isAutomatic }: Decision & { readonly isAutomatic?: boolean | undefined },
 ): string {
-  if (decides.join() === before.join())
-    return `${seatsText(decides)} has rebuilt the consensus state that was stored on the lost members`;
   // An automatic takeover from a region that is leaving cannot be canceled.
   const isForced = isAutomatic === true && before.some((region) => !decides.includes(region));
-  const canCancel = name !== SYSTEM_NAME && !isForced && !before.includes(null);
-  const cancel = canCancel
-    ? `; to cancel the takeover: kvorum namespace deciders ${name} ${before.join()}`
-    : "";
-  return `${seatsText(decides)} has taken over from ${seatsText(before)}${cancel}`;
+  const canCancel =
+    name !== SYSTEM_NAME && !isForced && !before.includes(null) && before.join() !== decides.join();
+  return canCancel ? `; to cancel the takeover: kvorum namespace deciders ${name} ${before.join()}` : "";
 }
 
 /** Describes a region that is receiving, handing over or deleting a namespace's data. */

@@ -80,18 +80,19 @@ function cutTexts(cuts: readonly RegionLink[]): string[] {
 
 /**
  * The requests for a namespace that work in `region`, if it can use the quorums of the regions for which `hasQuorum` holds. `plain`
- * stands for reads and writes without a condition. Takeovers are not considered.
+ * stands for reads and writes without a condition.
  */
 export function servedIn(
   region: string,
-  { policy, decides }: Pick<Namespace, "policy"> & Decision,
+  { policy, decides, before }: Pick<Namespace, "policy"> & Decision,
   hasQuorum: (region: string) => boolean,
 ): "all" | "plain" | "none" {
   const isDecided = decides.length === 0 ? hasQuorum(region) : hasMajority(decides, hasQuorum);
   // Only the strong policy works without a quorum in the client's own region.
-  if (policy === "strong") return isDecided ? "all" : "none";
+  if (policy === "strong")
+    return isDecided && (before.length === 0 || hasMajority(before, hasQuorum)) ? "all" : "none";
   if (!hasQuorum(region)) return "none";
-  return isDecided ? "all" : "plain";
+  return isDecided && before.length === 0 ? "all" : "plain";
 }
 
 /** The members that count in quorums for the clients of `region`. A member that is silent only to the observer counts too. */
@@ -127,16 +128,14 @@ function rejectedIn(
     );
   const failing = namespaces
     .filter(({ regions, change }) => (regions?.includes(region) ?? true) && change?.region !== region)
-    .filter((each) => each.before.length > 0 || servedIn(region, each, hasQuorum) !== "all");
+    .filter((each) => servedIn(region, each, hasQuorum) !== "all");
   const local = failing.filter(({ policy }) => policy !== "strong" && !hasQuorum(region));
   const { decides, before } = deciders.system;
   return [
     decidedText(failing.filter((each) => !local.includes(each))),
     local.length === 0 ? "" : `requests that need a local quorum in ${namespacesText(local)}`,
     canVote(deciders, (member) => counting.has(member)) ? "" : "cluster changes",
-    before.length === 0 && servedIn(region, { policy: "strong", decides, before }, hasQuorum) === "all"
-      ? ""
-      : SYSTEM_REQUESTS,
+    servedIn(region, { policy: "strong", decides, before }, hasQuorum) === "all" ? "" : SYSTEM_REQUESTS,
   ].filter((text) => text !== "");
 }
 

@@ -14,7 +14,6 @@ type Overview = AdminAnswers["OVERVIEW"];
  * - `plain`: reads and writes work, except for conditional writes.
  * - `full`: some keys accept no new values, because too many of their replicas are among the members with a `full` disk.
  * - `none`: some or all keys have no quorum.
- * - `paused`: a takeover suspends all requests.
  * - `moving`: the region is receiving the data or handing it over.
  * - `absent`: the region does not store the namespace.
  * - `unknown`: no member of the region responds.
@@ -39,15 +38,14 @@ export function availabilityOf(
   });
   return namespaces.map((namespace) =>
     columns.map(({ name, state, responds, reads, writes }) => {
-      const { n, policy, change, before } = namespace;
+      const { n, policy, change } = namespace;
       if (state === "announced" || namespace.regions?.includes(name) === false) return "absent";
       if (!responds) return "unknown";
       if (state !== "serving" || change?.region === name) return "moving";
       const served = servedIn(name, namespace, (region) => reads(region, n));
       if (served !== servedIn(name, namespace, (region) => writes(region, n)))
         return policy !== "strong" && writes(name, n) ? "plain" : "full";
-      if (served === "none" || before.length === 0) return served;
-      return policy === "strong" ? "paused" : "plain";
+      return served;
     }),
   );
 }

@@ -1,6 +1,9 @@
 /**
  * Quorums of several regions: a majority of the regions, each by a majority of its own electorate. Two such quorums have a region in
  * common, and in it a member (Kumar, "Hierarchical Quorum Consensus", 1991). See ADR 90.
+ *
+ * While the list of regions changes, a *joint* quorum consists of a quorum of the old list and one of the new list (Ongaro and
+ * Ousterhout, "In Search of an Understandable Consensus Algorithm", 2014, section 6). See ADR 120.
  */
 import type { MemberId } from "../../model/member.ts";
 import type { Electorate } from "../../model/topology.ts";
@@ -17,12 +20,19 @@ export function majorityOf({ members, extra }: Electorate): number {
   return members.length > extra ? replicasNeeded(QUORUM, members.length, extra) : Infinity;
 }
 
+/** The lists of regions of which a quorum needs a majority: two for a joint quorum, and otherwise one. */
+function listsOf(regions: readonly Electorate[]): readonly (readonly Electorate[])[] {
+  if (regions.every(({ only }) => only === undefined)) return [regions];
+  return [regions.filter(({ only }) => only !== "new"), regions.filter(({ only }) => only !== "old")];
+}
+
+function hasMajority(region: Electorate, counts: (member: MemberId) => boolean): boolean {
+  return region.members.filter((member) => counts(member)).length >= majorityOf(region);
+}
+
 /** Whether the members for which `counts` is true are a quorum of these regions. */
 export function hasQuorum(regions: readonly Electorate[], counts: (member: MemberId) => boolean): boolean {
-  return holdsForMajority(
-    regions,
-    (region) => region.members.filter((member) => counts(member)).length >= majorityOf(region),
-  );
+  return listsOf(regions).every((list) => holdsForMajority(list, (region) => hasMajority(region, counts)));
 }
 
 /**
@@ -38,25 +48,35 @@ export function cheapestQuorum(
   if (!hasQuorum(regions, isAble)) return null;
   const byPreference = (a: MemberId, b: MemberId): number =>
     Number(chosen.has(b)) - Number(chosen.has(a)) || cost(a) - cost(b);
-  return regions
-    .filter((region) => hasQuorum([region], isAble))
-    .map((region) => region.members.filter(isAble).sort(byPreference).slice(0, majorityOf(region)))
-    .sort((a, b) => byPreference(a.at(-1) ?? 0, b.at(-1) ?? 0))
-    .slice(0, Math.floor(regions.length / 2) + 1)
-    .flat();
+  const members = listsOf(regions).flatMap((list) =>
+    list
+      .filter((region) => hasMajority(region, isAble))
+      .map((region) => region.members.filter(isAble).sort(byPreference).slice(0, majorityOf(region)))
+      .sort((a, b) => byPreference(a.at(-1) ?? 0, b.at(-1) ?? 0))
+      .slice(0, Math.floor(list.length / 2) + 1)
+      .flat(),
+  );
+  return [...new Set(members)];
 }
 
 export function tallyOf(regions: readonly Electorate[]): QuorumTally {
-  const polls = regions.map((region) => new QuorumPoll(region.members, majorityOf(region)));
-  return polls.length === 1 && polls[0] !== undefined ? polls[0] : new RegionsPoll(polls);
+  const [first] = regions;
+  if (regions.length === 1 && first !== undefined) return pollOf(first);
+  return new RegionsPoll(listsOf(regions).map((list) => list.map((region) => pollOf(region))));
+}
+
+function pollOf(region: Electorate): QuorumPoll {
+  return new QuorumPoll(region.members, majorityOf(region));
 }
 
 /** Passes each answer to the polls of all regions, which ignore members that are not theirs. */
 class RegionsPoll implements QuorumTally {
+  readonly #lists: readonly (readonly QuorumPoll[])[];
   readonly #polls: readonly QuorumPoll[];
 
-  constructor(polls: readonly QuorumPoll[]) {
-    this.#polls = polls;
+  constructor(lists: readonly (readonly QuorumPoll[])[]) {
+    this.#lists = lists;
+    this.#polls = lists.flat();
   }
 
   reset(): void {
@@ -88,18 +108,22 @@ class RegionsPoll implements QuorumTally {
   }
 
   get isReached(): boolean {
-    return holdsForMajority(this.#polls, ({ isReached }) => isReached);
+    return this.#holdsForQuorum(({ isReached }) => isReached);
   }
 
   get isLost(): boolean {
-    return !holdsForMajority(this.#polls, ({ isLost }) => !isLost);
+    return !this.#holdsForQuorum(({ isLost }) => !isLost);
   }
 
   get needsMore(): boolean {
-    return !holdsForMajority(this.#polls, ({ needsMore }) => !needsMore);
+    return !this.#holdsForQuorum(({ needsMore }) => !needsMore);
   }
 
   get lastCorrupt(): MemberId {
     return this.#polls.find(({ lastCorrupt }) => lastCorrupt !== 0)?.lastCorrupt ?? 0;
+  }
+
+  #holdsForQuorum(holds: (poll: QuorumPoll) => boolean): boolean {
+    return this.#lists.every((list) => holdsForMajority(list, holds));
   }
 }

@@ -136,57 +136,85 @@ export class KeyPlacement {
     return this.decisionOfRecordKey(storageKey).from !== undefined;
   }
 
+  /** Whether a takeover suspends a namespace's conditional writes. A `strong` namespace uses joint quorums instead (ADR 120). */
+  isSuspended(namespace: NamespaceId): boolean {
+    return this.decisionOf(namespace).from !== undefined && this.policyOf(namespace) !== "strong";
+  }
+
+  /** Whether the quorums of a namespace's conditional writes consist of several regions. */
+  spansRegions(namespace: NamespaceId): boolean {
+    const { regions, from } = this.decisionOf(namespace);
+    return regions.length > 1 || (from !== undefined && !this.isSuspended(namespace));
+  }
+
   /** Whether this region decides conditional writes of a namespace, alone or with others. */
   decidesHere(namespace: NamespaceId): boolean {
     const { region = 0 } = this.#topology;
     if (this.isElsewhere(namespace)) return false;
     if (this.policyOf(namespace) === "merge") return !this.isHandedOver(namespace);
-    const { regions, from } = this.decisionOf(namespace);
-    return from === undefined && (region === 0 || regions.includes(region));
+    return (
+      !this.isSuspended(namespace) && (region === 0 || this.decisionOf(namespace).regions.includes(region))
+    );
   }
 
   /** Returns the Paxos acceptors of a key in each deciding region, for a member of one of those. */
   acceptorsOf(storageKey: Bytes): readonly Electorate[] {
-    const { regions } = this.decisionOfRecordKey(storageKey);
-    if (regions.length === 1) return [this.electorateOfRecordKey(storageKey)];
-    return this.#electoratesIn(regions, namespaceOfRecordKey(storageKey), slotOfRecordKey(storageKey));
+    const namespace = namespaceOfRecordKey(storageKey);
+    if (!this.spansRegions(namespace)) return [this.electorateOfRecordKey(storageKey)];
+    return this.#decidingElectorates(namespace, slotOfRecordKey(storageKey));
   }
 
-  /**
-   * Returns the replicas, by region, of which a listing of a slot needs a quorum in order to see what a read would see. Empty while
-   * a takeover suspends reads.
-   */
+  /** Returns the replicas, by region, of which a listing of a slot needs a quorum in order to see what a read would see. */
   readElectoratesOf(namespace: NamespaceId, slot: number): readonly Electorate[] {
     if (!isReadAcrossRegions(this.#topology, namespace)) return [this.electorateOf(namespace, slot)];
-    const { regions, from } = this.decisionOf(namespace);
-    return from === undefined ? this.#electoratesIn(regions, namespace, slot) : [];
+    return this.#decidingElectorates(namespace, slot);
   }
 
-  #electoratesIn(regions: readonly RegionId[], namespace: NamespaceId, slot: number): readonly Electorate[] {
+  #decidingElectorates(namespace: NamespaceId, slot: number): readonly Electorate[] {
+    const { regions, from, damaged = [] } = this.decisionOf(namespace);
     const { n = 0 } = this.namespace(namespace) ?? {};
     const partition = partitionOfSlot(slot, this.#topology.preferenceLists.length);
-    return regions.map((region) => {
+    const ofRegion = (region: RegionId): Electorate => {
       const view = this.#views.get(region);
       return view === undefined ? NO_ELECTORATE : electorateOf(view, n, partition);
-    });
+    };
+    if (from === undefined) return regions.map((region) => ofRegion(region));
+    // A damaged region may have lost its votes, so among the old regions it counts as lost.
+    const old = from.map((region) => (damaged.includes(region) ? LOST_REGION : region));
+    const isInBoth = (region: RegionId): boolean =>
+      region !== LOST_REGION && old.includes(region) && regions.includes(region);
+    return [
+      ...regions.map((region): Electorate =>
+        isInBoth(region) ? ofRegion(region) : { ...ofRegion(region), only: "new" },
+      ),
+      ...old
+        .filter((region) => !isInBoth(region))
+        .map((region): Electorate => ({ ...ofRegion(region), only: "old" })),
+    ];
   }
 
-  /** Returns the members that may propose conditional writes of a key, in order of preference; none during a takeover. */
+  /** Returns the members that may propose conditional writes of a key, in order of preference; none while those are suspended. */
   decidersOfRecordKey(storageKey: Bytes): readonly MemberId[] {
-    const { regions, from } = this.decisionOfRecordKey(storageKey);
-    const [region = 0] = regions;
-    if (from !== undefined) return [];
-    if (regions.length > 1) return this.acceptorsOf(storageKey).flatMap(({ members }) => members);
-    if (this.decidesHere(namespaceOfRecordKey(storageKey))) return this.replicasOfRecordKey(storageKey);
+    const namespace = namespaceOfRecordKey(storageKey);
+    const [region = 0] = this.decisionOf(namespace).regions;
+    if (this.isSuspended(namespace)) return [];
+    if (this.spansRegions(namespace))
+      return this.acceptorsOf(storageKey).flatMap(({ members, only }) => (only === "old" ? [] : members));
+    if (this.decidesHere(namespace)) return this.replicasOfRecordKey(storageKey);
     return region === this.#topology.region ? [] : this.electorateIn(region, storageKey).members;
   }
 
-  /** Returns the epoch that a key's ballots carry: the last in which its acceptors have changed, in any deciding region. */
+  /**
+   * Returns the epoch that a key's ballots carry: the last in which its acceptors have changed, in any deciding region. In a takeover,
+   * the old regions normally have the same epoch (`withSharedFences`). If a member of beta.2 has moved the partition in one of them,
+   * that region's epoch is higher, and its acceptors refuse all ballots.
+   */
   ballotEpochOf(storageKey: Bytes): Epoch {
-    const { regions } = this.decisionOfRecordKey(storageKey);
+    const { regions, from } = this.decisionOfRecordKey(storageKey);
     const slot = slotOfRecordKey(storageKey);
     if (regions.length === 1) return this.sinceOf(slot);
-    return Math.max(...regions.map((region) => (region === LOST_REGION ? 0 : this.sinceIn(region, slot))));
+    const epochs = regions.map((region) => (region === LOST_REGION ? 0 : this.sinceIn(region, slot)));
+    return Math.max(from === undefined ? 0 : this.sinceOf(slot), ...epochs);
   }
 
   /** Returns the members that form a key's quorums in `region`; null means this member's region. */

@@ -28,6 +28,7 @@ import {
   regionsWith,
   withLists,
   automaticDeciders,
+  withSharedFences,
 } from "../../algorithms/ring/regions.ts";
 import { topologyViolation } from "../../algorithms/ring/topology-violation.ts";
 import { policyNamed, topologyProblems } from "../../algorithms/ring/topology-problems.ts";
@@ -102,7 +103,7 @@ export function followedBy(topology: Topology, changes: Changes, epoch = topolog
   const lists = withLists({ regions, region: changes.region ?? topology.region ?? 0 }, preferenceLists);
   const lastId = lastIdOf(topology);
   const same = { cluster, lastId, members, namespaces, replicas, isPaused, decidesSince, announced, readers };
-  const next = {
+  const changed = {
     ...same,
     systemDecision,
     lastDeleted,
@@ -110,7 +111,9 @@ export function followedBy(topology: Topology, changes: Changes, epoch = topolog
     ...lists,
     epoch,
     origin: originOf(topology),
+    digest: topology.digest,
   } as const;
+  const next = { ...changed, ...withSharedFences(changed) };
   return { ...next, digest: topologyDigest(topologyText(next)) };
 }
 

@@ -213,13 +213,17 @@ export class ConditionalDispatch
 
   /** Whether a majority of several regions decides this request. */
   get #spansRegions(): boolean {
-    return this.deps.placement.decisionOf(this.request.namespace).regions.length > 1;
+    return this.deps.placement.spansRegions(this.request.namespace);
   }
 
   /** The longest round trip between the regions that decide together; 0 if one region decides. */
   get #spanMs(): number {
     const { peers, placement } = this.deps;
-    return this.#spansRegions ? farthestMs(peers, placement.decidersOfRecordKey(this.storageKey)) : 0;
+    if (!this.#spansRegions) return 0;
+    return farthestMs(
+      peers,
+      placement.acceptorsOf(this.storageKey).flatMap(({ members }) => members),
+    );
   }
 
   /** Sends the request to the proposer at `member`. Returns false if it was definitely not sent. */

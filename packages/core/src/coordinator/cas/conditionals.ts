@@ -32,6 +32,7 @@ import { FastSerialRead } from "./fast-serial-read.ts";
 import { ProposerHedges } from "./proposer-hedges.ts";
 import { Proposers } from "./proposers.ts";
 import { Reservations } from "./reservations.ts";
+import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
 
 const READ: ConditionalEnvelope = { id: 0, floor: 0, after: 0, mustRecord: false, run: 0, carried: null };
 
@@ -231,12 +232,13 @@ export class Conditionals implements ConditionalDispatchHost {
     else this.#proposers.submit(storageKey, new ConditionalJob(deps, asked));
   }
 
-  /** Returns a refusal if the deciding regions are unreachable or a takeover between regions is in progress, otherwise null. */
+  /** Returns a refusal if the deciding regions are unreachable or a takeover suspends the namespace, otherwise null. */
   #decidingRegionRefusal(storageKey: Bytes): Refusal | null {
     const { topology, placement, peers } = this.#deps;
     const { region = 0 } = topology;
-    const { regions, from } = placement.decisionOfRecordKey(storageKey);
-    if (from !== undefined) return { code: "QUORUM", text: takeoverText(this.#deps, storageKey) };
+    const { regions } = placement.decisionOfRecordKey(storageKey);
+    if (placement.isSuspended(namespaceOfRecordKey(storageKey)))
+      return { code: "QUORUM", text: takeoverText(this.#deps, storageKey) };
     if (region === 0 || regions.includes(region)) return null;
     const isThere = placement.decidersOfRecordKey(storageKey).some((member) => peers.reachable(member));
     return isThere ? null : { code: "QUORUM", text: unreachableText(this.#deps, storageKey) };

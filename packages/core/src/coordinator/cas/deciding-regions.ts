@@ -3,7 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import type { Peers } from "../../replication/replica/peers.ts";
-import { namesOfRegions } from "../../algorithms/ring/regions.ts";
+import { namesOfRegions, neededRegionsText } from "../../algorithms/ring/regions.ts";
 import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
 import { fullDisksLast } from "../operation/disk-space.ts";
@@ -34,12 +34,12 @@ export function takeoverText({ topology, placement }: CoordinatorDeps, storageKe
 
 export function unreachableText({ topology, placement }: CoordinatorDeps, storageKey: Bytes): string {
   const namespace = namespaceOfRecordKey(storageKey);
-  const { regions } = placement.decisionOf(namespace);
-  const names = namesOfRegions(topology, regions).join(", ");
+  const decision = placement.decisionOf(namespace);
+  const names = namesOfRegions(topology, decision.regions).join(", ");
   const what =
     namespace === SYSTEM_NAMESPACE ? "changes to users and feeds" : "conditional writes in this namespace";
-  if (regions.length > 1)
-    return `too few regions are reachable: ${what} need ${Math.floor(regions.length / 2) + 1} of the regions ${names}; nothing was written`;
+  if (placement.spansRegions(namespace))
+    return `too few regions are reachable: ${what} need ${neededRegionsText(topology, decision)}; nothing was written`;
   // A `strong` namespace needs one order for all regions, so `merge` would be bad advice.
   const hint =
     placement.policyOf(namespace) === "strong"

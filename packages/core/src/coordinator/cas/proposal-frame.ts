@@ -109,8 +109,12 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     return this.deps.placement.decidesHere(namespaceOfRecordKey(this.where.storageKey));
   }
 
+  /** With joint quorums, a takeover only changes the acceptors, as a move does. A batch then continues as long as the actor is the same. */
   get #decidingSince(): Epoch {
-    return this.deps.placement.decisionOfRecordKey(this.where.storageKey).since;
+    const { placement } = this.deps;
+    const namespace = namespaceOfRecordKey(this.where.storageKey);
+    const decision = placement.decisionOf(namespace);
+    return placement.policyOf(namespace) === "strong" ? decision.actorEpoch : decision.since;
   }
 
   #placementOf(storageKey: Bytes): WritePlacement {

@@ -4,7 +4,7 @@ import type { NamespaceId } from "../../model/namespace.ts";
 import type { Electorate, Topology } from "../../model/topology.ts";
 import { cheapestQuorum, majorityOf } from "../../algorithms/quorum/regions.ts";
 import { partitionOfSlot, slotsOfPartition } from "../../algorithms/ring/placement.ts";
-import { isReadAcrossRegions, namesOfRegions } from "../../algorithms/ring/regions.ts";
+import { isReadAcrossRegions, neededRegionsText } from "../../algorithms/ring/regions.ts";
 import type { KeyPlacement } from "../../cluster/topology/key-placement.ts";
 
 export interface ScanPlan {
@@ -50,10 +50,5 @@ export function shortageText(
     const able = electorate.members.filter((member) => cost(member) < Infinity);
     return `only ${able.length} of the ${majorityOf(electorate)} replicas needed for slot ${slot} are available`;
   }
-  const { regions, from } = placement.decisionOf(namespace);
-  if (from !== undefined)
-    return "the keys of this namespace cannot be listed while its deciding regions are changing";
-  const which =
-    regions.length === 1 ? "its deciding region," : `${Math.floor(regions.length / 2) + 1} of the regions`;
-  return `too few regions are reachable: listing the keys of this namespace needs ${which} ${namesOfRegions(topology, regions).join(", ")}`;
+  return `too few regions are reachable: listing the keys of this namespace needs ${neededRegionsText(topology, placement.decisionOf(namespace))}`;
 }

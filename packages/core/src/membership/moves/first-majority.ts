@@ -20,7 +20,7 @@ export interface FirstMajorityDeps extends ReleaseSources {
 }
 
 const POLL_MS = 100;
-/** A takeover suspends its namespace for a time that grows with the data. In an upgraded cluster with more keys, an operator starts it. */
+/** A majority makes every request cross regions. An upgraded cluster with more keys is in real use, so its operator chooses the time. */
 const MEMBER_KEYS_MAX = 10_000;
 
 export class FirstMajority extends Timer {

@@ -182,7 +182,7 @@ export class TopologyChanges {
   }
 
   /**
-   * Rejects a takeover that could not finish, because no region decides conditional writes until it does. Declaring a loss is never
+   * Rejects a takeover that could not finish, because conditional writes would fail until it does. Declaring a loss is never
    * rejected.
    */
   #afterChange(current: Topology, change: TopologyRequest): NextTopology | null {

@@ -401,5 +401,5 @@ export class Recovery extends Timer {
 
 function handoversOf(topology: Topology): string {
   const votes = decisionsOf(topology).filter((decision) => votesWithOthers(decision, topology.region ?? 0));
-  return [...takenOver(topology), ...votes].map(({ since }) => since).join();
+  return [...takenOver(topology).map(({ name }) => name), ...votes.map(({ since }) => since)].join();
 }

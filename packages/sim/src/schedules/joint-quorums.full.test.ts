@@ -1,0 +1,115 @@
+/** Schedules in which a `strong` namespace serves requests during a takeover (ADR 120). */
+import * as core from "@kvorum/core";
+import { expect, test } from "vitest";
+import type { CoreCode } from "../environment/core-code.ts";
+import { patch } from "../mutants/mutant.ts";
+import { lockBy } from "./chosen-write.fixture.ts";
+import { MajorityFixture, singles } from "./majority.fixture.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+const decideBy = (...regions: number[]): core.TopologyRequest => ({
+  kind: "decide",
+  namespace: 1,
+  regions: regions.map((id) => `region-${id}`),
+});
+
+test.each<[string, number[], core.TopologyRequest]>([
+  ["a majority takes over from one region", [1], decideBy(1, 2, 3)],
+  ["one region takes over from another", [1], decideBy(3)],
+  ["one region takes over from a majority", [1, 2, 3], decideBy(3)],
+  ["the first region is removed", [], { kind: "remove-region", region: "region-1" }],
+  ["the first region is declared lost", [], { kind: "abandon", members: [1, 2, 3] }],
+  ["most members of a region are declared lost", [], { kind: "abandon", members: [1, 2] }],
+])("no request fails while %s", (_, deciders, request) => {
+  const m = new MajorityFixture(core);
+  m.awaitTakeover();
+  if (deciders.length > 0) m.decidedBy(deciders);
+  if (request.kind === "abandon") m.isolate(request.members);
+  m.sim.pass(100);
+  const change = m.request(7, request);
+  const replies = [];
+  let during = 0;
+  for (let i = 0; change.code === "" || m.decision?.from !== undefined; i++) {
+    m.key = `lock-${i}`;
+    replies.push(m.ask(4 + (i % 6), lockBy("alice")));
+    if (m.decision?.from !== undefined) during++;
+    m.sim.pass(change.code === "" ? 2 : 20);
+  }
+  expect(during).toBeGreaterThan(5);
+  expect(replies.map((reply) => m.ended(reply).code).filter((code) => code !== "OK")).toEqual([]);
+});
+
+/** Begins a takeover by the second region from the first, and returns when all members know of it. */
+function inTakeover(code: CoreCode): MajorityFixture {
+  const m = new MajorityFixture(code, singles(3)).decidedBy([1]);
+  m.request(2, decideBy(2));
+  m.until("the takeover", () =>
+    [1, 2, 3].every((id) => m.topologyAt(id).namespaces[0]?.decision?.from !== undefined),
+  );
+  return m;
+}
+
+/** Alice asks the new region for the lock while it is cut off. The takeover is then canceled, and Bob asks the old region. */
+function cancel(code: CoreCode): string[] {
+  const m = inTakeover(code);
+  m.isolate([2]);
+  const alice = m.ended(m.ask(2, lockBy("alice")));
+  m.decidedBy([1], 1);
+  const bob = m.ended(m.ask(1, lockBy("bob")));
+  if (bob.code !== "OK") return [`Bob's request ends in ${bob.code}`];
+  return alice.code === "OK" ? ["the lock is granted twice"] : [];
+}
+
+/** Alice asks the old region for the lock while it is cut off. The other two have copied its data, and complete the takeover. */
+function complete(code: CoreCode): string[] {
+  const m = new MajorityFixture(code, singles(3)).decidedBy([1]);
+  m.request(1, decideBy(1, 2, 3));
+  m.until("the takeover", () =>
+    [2, 3].every((id) => m.topologyAt(id).namespaces[0]?.decision?.from !== undefined),
+  );
+  const reports = [2, 3].map((id) => m.holdWhen(id, [1], (lines) => lines.includes("ProposeTopology")));
+  m.until("the copies", () => reports.every(({ isHeld }) => isHeld));
+  m.isolate([1]);
+  const alice = m.ended(m.ask(1, lockBy("alice")));
+  m.awaitTakeover();
+  const bob = m.ended(m.ask(2, lockBy("bob")));
+  if (bob.code !== "OK") return [`Bob's request ends in ${bob.code}`];
+  return alice.code === "OK" ? ["the lock is granted twice"] : [];
+}
+
+/** Member 3 is cut off before it learns that its takeover was chosen. Its retry finds the regions unreachable. */
+function interruptVote(code: CoreCode): string[] {
+  const m = new MajorityFixture(code, singles(3)).decidedBy([1]);
+  const { epoch } = m.sim.latestTopology;
+  m.holdWhen(1, [3], () => true);
+  m.holdWhen(2, [3], () => true);
+  const change = m.request(3, decideBy(2));
+  m.until("the vote", () => m.sim.latestTopology.epoch > epoch);
+  m.isolate([3]);
+  return m.codeOf(change) === "UNKNOWN" ? [] : [`a change that took effect ends in ${change.code}`];
+}
+
+const QUORUMS = "algorithms/quorum/regions.ts";
+
+testPlanted([
+  {
+    bug: "a joint quorum leaves out the old regions",
+    problem: /granted twice/,
+    patches: [patch(QUORUMS, 'only !== "new"', 'only !== "old"')],
+    run: cancel,
+  },
+  {
+    bug: "a joint quorum leaves out the new regions",
+    problem: /granted twice/,
+    patches: [patch(QUORUMS, 'only !== "old"', 'only !== "new"')],
+    run: complete,
+  },
+  {
+    bug: "a change is reported as refused after a vote with an unknown outcome",
+    problem: /took effect ends in INVALID/,
+    patches: [
+      patch("membership/moves/proposal.ts", '#refuse("INVALID", next.text)', '#end("INVALID", next.text)'),
+    ],
+    run: interruptVote,
+  },
+]);
