@@ -260,7 +260,7 @@ function freed(code: CoreCode): string[] {
 
 const WALL_CLOCKS = "cluster/peers/wall-clocks.ts";
 const PEER_CLOCKS = "cluster/peers/peer-clocks.ts";
-const REQUEST_TIME = "coordinator/cas/request-time.ts";
+const REQUEST_TIME = "coordinator/cas/plan.ts";
 const fastDecider = (code: CoreCode): string[] => locks(code, DECIDER, "boot", 8_000);
 
 testPlanted([

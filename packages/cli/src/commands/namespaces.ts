@@ -1,21 +1,21 @@
 /** `kvorum namespace list | create | set | deciders | regions`. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, Option } from "commander";
-import { CONFLICT_POLICIES, DEFAULT_LIMITS, MULTI_KEY_MODES } from "@kvorum/core/terms";
+import { CONFLICT_POLICIES, DEFAULT_LIMITS, MULTI_KEY_MODES, deletionProblem } from "@kvorum/core/terms";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
-import { askAdmin } from "../client/ask.ts";
+import { seatsText } from "@kvorum/server/findings/deciders";
+import { regionChangeText } from "@kvorum/server/findings/region-handovers";
+import { SURVIVES_TEXTS, type Survival, survivalOf } from "@kvorum/server/findings/survival";
+import { askAdmin, ask } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
 import { handoverNotices, takenOver, askPlacement } from "../client/takeovers.ts";
 import { EXIT, Failure, usage } from "../shell/failure.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
-import { seatsText } from "@kvorum/server/findings/deciders";
-import { regionChangeText } from "@kvorum/server/findings/region-handovers";
-import { SURVIVES_TEXTS, type Survival, survivalOf } from "@kvorum/server/findings/survival";
 import { limitsText } from "../output/survival.ts";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
-import { addDelete } from "./namespace-delete.ts";
+import { withConfirmation, unconfirmed, type ConfirmationOptions } from "../shell/confirmation.ts";
 
 /** Timeout for changes to a namespace. The member's own timeout is shorter, so it answers first. */
 const CREATE_MS = 60_000;
@@ -326,4 +326,63 @@ async function placed(terminal: Terminal, servers: readonly string[], name: stri
     else return value;
     await sleep(POLL_INTERVAL_MS);
   }
+}
+
+/** The member's own timeout is shorter, so it answers first. */
+const DELETE_MS = 60_000;
+
+/** `kvorum namespace delete`. */
+function addDelete(namespace: Command, terminal: Terminal): void {
+  withConfirmation(withCommonOptions(namespace.command("delete")))
+    .summary("delete a namespace and all its data")
+    .description(
+      "Delete a namespace, its keys, and its feeds in all regions. Its name and database number can be reused immediately. Members free the disk space in the background.",
+    )
+    .argument("<name>")
+    .action(async (name: string, options: CommonOptions & ConfirmationOptions) => {
+      const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
+      const { value: all, server } = await askAdmin(servers, ADMIN_MS, "NAMESPACES");
+      const found = all.find((each) => each.name === name);
+      if (found === undefined)
+        throw usage(
+          `there is no namespace ${name}; nothing was changed`,
+          "list the namespaces with: kvorum namespace list",
+        );
+      const problem = deletionProblem(all, found);
+      if (problem !== null) throw usage(problem);
+      if (options.yes !== true) throw unconfirmed(lossOf(found, await keysText(server, name)));
+      const { json } = await askAdmin([server, ...servers], DELETE_MS, "DELETE-NAMESPACE", [
+        name,
+        String(found.id),
+      ]);
+      if (options.json === true) return printJson(terminal, json);
+      terminal.out(`namespace ${name} is deleted; members free its disk space in the background\n`);
+    });
+}
+
+/** The keys cannot be counted if the member's region does not serve the namespace, or the user may not read it. */
+async function keysText(server: string, namespace: string): Promise<string> {
+  try {
+    const { reply } = await ask([server], {
+      name: "DBSIZE",
+      words: [],
+      namespace,
+      timeoutMs: ADMIN_MS,
+      repeatable: true,
+    });
+    return typeof reply === "number"
+      ? `all its keys (about ${reply.toLocaleString("en-US")})`
+      : "all its keys";
+  } catch (error) {
+    if (error instanceof Failure) return "all its keys";
+    throw error;
+  }
+}
+
+function lossOf({ name, database }: AdminAnswers["DELETE-NAMESPACE"], keys: string): string[] {
+  return [
+    `Namespace ${name} would be deleted in every region, with ${keys}, its conflict ledger entries, and its feeds. Only a backup could bring the keys back.`,
+    `Connections that use it${database === null ? "" : ` (database ${database})`} would get errors.`,
+    `ACL rules that name ${name} would remain, and apply to a new namespace with that name.`,
+  ];
 }

@@ -44,9 +44,9 @@ import {
   WRITTEN,
   typeOfWrite,
 } from "./messages.ts";
-import { HANDOFF_DECODERS } from "./handoff-messages.ts";
 import { decodePaxosMessage } from "./paxos-messages.ts";
 import { readNumbers, readReceipt } from "./receipt.ts";
+import type { MemberId } from "../model/member.ts";
 
 export class MessageDecoder {
   readonly #handler: MessageHandler;
@@ -310,4 +310,28 @@ export class MessageDecoder {
     this.#handler.onCallReply(peer, id, code, body);
     return true;
   }
+}
+
+/** Decoders of the requests to keep a hint for a member or for the other regions. Each returns false for a malformed message. */
+const HANDOFF_DECODERS = {
+  [KEEP_HINT]: keepHint,
+  [KEEP_FOR_REGIONS]: keepForRegions,
+};
+
+function keepHint(reader: ByteReader, peer: MemberId, handler: MessageHandler): boolean {
+  const target = reader.u32();
+  const storageKey = reader.bytes(reader.u16());
+  if (!reader.complete) return false;
+  handler.onKeepHint(peer, target, storageKey);
+  return true;
+}
+
+function keepForRegions(reader: ByteReader, peer: MemberId, handler: MessageHandler): boolean {
+  const id = reader.u32();
+  const deadline = reader.u64();
+  const isAwaited = reader.u8();
+  const storageKey = reader.bytes(reader.u16());
+  if (!reader.complete || isAwaited > 1) return false;
+  handler.onKeepForRegions(peer, id, deadline, isAwaited === 1, storageKey);
+  return true;
 }

@@ -2,7 +2,8 @@
  * Implements the `Transport` port over TCP and TLS: dials and accepts connections, moves bytes, and bounds unsent
  * output. Core learns of a connection only after both ends have proven that they belong to the cluster.
  */
-import { type Server, type Socket, connect, createServer } from "node:net";
+import { type Server, type Socket, connect, createServer, type LookupFunction } from "node:net";
+import { connect, type TLSSocket } from "node:tls";
 import {
   addressText,
   type Address,
@@ -16,16 +17,16 @@ import {
   type Transport,
 } from "@kvorum/core";
 import type { Certificates } from "../tls/certificates.ts";
-import { rejectionOf } from "../tls/reasons.ts";
+import { rejectionOf, reasonOf } from "../tls/reasons.ts";
 import { READ_BYTES, readDirectly } from "./direct-socket.ts";
 import { PeerAuthenticator } from "./peer-authenticator.ts";
 import { NameLookup } from "./name-lookup.ts";
 import { LinkCompression } from "./link-compression.ts";
-import { dialTls } from "./dial-tls.ts";
 import { SecretProof, type ProofStep } from "./secret-proof.ts";
 import { SendPool } from "./send-pool.ts";
 import { TcpLink } from "./tcp-link.ts";
 import type { IterationScheduler } from "./iteration-scheduler.ts";
+import { certifiedNames, memberCertificateOf } from "../tls/certified-name.ts";
 
 export interface TcpLimits {
   /** Backpressure limit: while a link has more unsent bytes than this, `writer` returns null. */
@@ -393,4 +394,62 @@ export class TcpTransport implements Transport {
       link.socket.destroy();
     }
   }
+}
+
+interface TlsDialOptions {
+  readonly certificates: Certificates;
+  readonly address: Address;
+  readonly lookup: LookupFunction;
+  readonly msMax: number;
+  readonly onUp: (socket: TLSSocket, certificate: PeerCertificate) => void;
+  /** Called once if the connection fails. `isPlain` means that the peer reset the connection, as a member without TLS does. */
+  readonly onFailed: (reason: string, isPlain: boolean) => void;
+}
+
+const NO_MEMBER = "the remote certificate does not belong to a member of this cluster";
+
+/**
+ * Dials a peer over TLS and checks that it is a member of this cluster. Core, which knows the members' names, checks
+ * that it is the intended one.
+ */
+function dialTls(options: TlsDialOptions): TLSSocket {
+  const { certificates, address, msMax, onUp, onFailed } = options;
+  const { cluster } = certificates.identity;
+  let reason = "closed before the connection was established";
+  let isConnected = false;
+  let isPlain = false;
+  let isUp = false;
+  const socket = connect({
+    ...address,
+    lookup: options.lookup,
+    secureContext: certificates.context,
+    // Verify the member name in the certificate instead of the host name, because members can move between machines (ADR 29).
+    servername: "",
+    checkServerIdentity: (_host, { subjectaltname }) =>
+      certifiedNames(subjectaltname, cluster, "member").length === 0 ? new Error(NO_MEMBER) : undefined,
+  });
+  const timer = setTimeout(() => {
+    reason = `no secure connection to ${addressText(address)} within ${msMax} ms`;
+    socket.destroy();
+  }, msMax);
+  socket.once("connect", () => (isConnected = true));
+  socket.on("error", (error: NodeJS.ErrnoException) => {
+    // A host name with several addresses fails with an `AggregateError` that has one error per address.
+    reason =
+      error instanceof AggregateError
+        ? error.errors.map(String).join("; ")
+        : (rejectionOf(socket) ?? reasonOf(error));
+    isPlain = isConnected && error.code === "ECONNRESET";
+  });
+  socket.once("secureConnect", () => {
+    isUp = true;
+    clearTimeout(timer);
+    certificates.track(socket);
+    onUp(socket, memberCertificateOf(socket, cluster));
+  });
+  socket.once("close", () => {
+    clearTimeout(timer);
+    if (!isUp) onFailed(reason, isPlain);
+  });
+  return socket;
 }

@@ -37,11 +37,7 @@ testPlanted([
     bug: "the hints of a deleted namespace are kept",
     problem: /still stores/,
     patches: [
-      patch(
-        "repair/hints/readdressing.ts",
-        "placement.isElsewhere(namespaceOfRecordKey(storageKey))",
-        "false",
-      ),
+      patch("repair/hints/hints.ts", "placement.isElsewhere(namespaceOfRecordKey(storageKey))", "false"),
     ],
     run,
   },

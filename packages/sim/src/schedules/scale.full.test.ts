@@ -371,7 +371,7 @@ testPlanted([
   {
     bug: "two rebuilds share one read position",
     problem: /a builder does not seek during/,
-    patches: [patch("repair/hashtree/hash-tree-rebuild.ts", "if (this.#isBusy)\n            return;", "")],
+    patches: [patch("repair/hashtree/hash-trees.ts", "if (this.#isBusy)\n            return;", "")],
     run: corruptBlocks,
   },
   {

@@ -105,7 +105,7 @@ const BUGS: readonly (readonly [bug: string, problem: RegExp, ...patches: Patch[
   [
     "an exchange relies on an unflushed record",
     /by a page/,
-    patch("storage/records/unflushed-ranges.ts", "overlaps(each, range)", "false"),
+    patch("storage/records/record-store.ts", "overlaps(each, range)", "false"),
   ],
   [
     "a slot's digest includes unflushed records",

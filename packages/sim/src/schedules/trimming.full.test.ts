@@ -11,7 +11,7 @@ import { testPlanted } from "./planted.fixture.ts";
 import { addMember } from "./regions.fixture.ts";
 
 const TRIMMER = "repair/trimming/acceptor-trimmer.ts";
-const ROW = "repair/trimming/trim-row.ts";
+const ROW = "repair/trimming/acceptor-trimmer.ts";
 const LIMITS = { ...FAST_GC, requestTimeoutMs: 1_000, timeoutMsMax: 2_000, recordAgeMsMax: 6_000 };
 const REST_MS = 2 * LIMITS.recordAgeMsMax;
 const MERGE_ACTOR_BYTES = 24;

@@ -1,7 +1,13 @@
 /** Topology changes that an operator can request: members, their weights, partition moves, and regions. */
 import type { Limits } from "../../model/limits.ts";
 import type { MemberId, MemberInfo } from "../../model/member.ts";
-import type { NamespaceId, NamespaceInfo, NamespaceSettings, ConflictPolicy } from "../../model/namespace.ts";
+import {
+  type NamespaceId,
+  type NamespaceInfo,
+  type NamespaceSettings,
+  type ConflictPolicy,
+  deletionProblem,
+} from "../../model/namespace.ts";
 import type { Epoch, JournalReader, PreferenceList, Region, Topology } from "../../model/topology.ts";
 import { hostCount } from "../../algorithms/ring/domains.ts";
 import {
@@ -27,7 +33,6 @@ import {
   withMember,
   withNamespaceSettings,
 } from "./succession.ts";
-import { withoutNamespace } from "./namespace-deletion.ts";
 import { withPolicy } from "./policy-change.ts";
 
 export type TopologyRequest =
@@ -340,4 +345,20 @@ function withPartitions(topology: Topology, partitions: number, limits: Limits):
 
 function replaced(members: readonly MemberInfo[], member: MemberInfo): readonly MemberInfo[] {
   return members.map((each) => (each.id === member.id ? member : each));
+}
+
+/**
+ * Deletes a namespace (ADR 112). One epoch removes it from the topology, and no member has to report back: its ID is never issued
+ * again, so leftover rows are unreachable. Each member removes them by itself (`membership/moves/namespace-cleanup.ts`).
+ *
+ * Returns the next topology, without the namespace. Null if it has been deleted already.
+ */
+function withoutNamespace(topology: Topology, namespace: NamespaceId): NextTopology | null {
+  const info = topology.namespaces.find(({ id }) => id === namespace);
+  if (info === undefined) return null;
+  const text = deletionProblem(topology.namespaces, info);
+  if (text !== null) return { ok: false, text };
+  const namespaces = topology.namespaces.filter((each) => each !== info);
+  const lastDeleted = Math.max(namespace, topology.lastDeleted ?? 0);
+  return { ok: true, topology: followedBy(topology, { namespaces, lastDeleted }) };
 }

@@ -16,7 +16,7 @@ import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Epoch } from "../../model/topology.ts";
-import { QUORUM } from "../../algorithms/quorum/needed.ts";
+import { QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
 import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer.ts";
 import { channelFor } from "../../replication/replica/peers.ts";
 import { WATCH_AFTER_MS } from "../../replication/replica/probes.ts";
@@ -31,8 +31,9 @@ import type { GetHandler, GetResult } from "../request/request.ts";
 import { SILENCE_GRACE_PERIODS, mayTryElsewhere } from "../write/forward-operation.ts";
 import { type ConditionalEndHandler, failedOutcome } from "./conditional-job.ts";
 import { farthestMs, proposersOf } from "./deciding-regions.ts";
-import { importRecord } from "./import-record.ts";
 import type { ProposerHedges } from "./proposer-hedges.ts";
+import { isRecord, latestClock } from "../../algorithms/version/record.ts";
+import { ReplicatedWrite, type WriteDetails } from "../write/replicated-write.ts";
 
 /** The conditional writes of one key that this member's clients are still waiting for. */
 export interface PendingConditionals extends ByteKeyed {
@@ -450,5 +451,49 @@ export class ConditionalDispatch
     next.#previous = this.#previous;
     // Wake the next request through its timer. With direct calls, a long pipeline of failing requests would overflow the stack.
     if (next.#state === "parked") this.deps.timers.after(next, 0);
+  }
+}
+
+/**
+ * Stores the result of a conditional write, which another region has decided, at a majority of this region's replicas.
+ *
+ * Calls `ended` exactly once, even if no majority stored the record: the write is decided regardless, and the deciding
+ * region will deliver it here later. Retains `record`. `deadlineMs` is on the monotonic clock of `Timers`.
+ */
+function importRecord(
+  deps: CoordinatorDeps,
+  { namespace, timeoutMs }: ConditionalRequest,
+  storageKey: Bytes,
+  record: Bytes,
+  deadlineMs: number,
+  ended: () => void,
+): void {
+  const { members: replicas, extra } = deps.placement.electorateOfRecordKey(storageKey);
+  if (replicas.length === 0 || !isRecord(record) || !deps.clock.observe(latestClock(record))) {
+    ended();
+    return;
+  }
+  const w = replicasNeeded(QUORUM, replicas.length, extra);
+  const place = { storageKey, replicas, fallbacks: [], w, extra, epoch: deps.topology.epoch };
+  const settings = { namespace, w: QUORUM, durability: "fsync", timeoutMs } as const;
+  const write = new RecordImport(deps, settings, place, deadlineMs, { onWriteEnd: ended });
+  write.imported = record;
+  write.start();
+}
+
+class RecordImport extends ReplicatedWrite {
+  imported: Bytes | null = null;
+  protected override isEnqueued = true;
+
+  protected override prepare(): void {
+    if (this.imported !== null) this.send(this.imported, false);
+  }
+
+  protected override onReached(): void {
+    this.finish("OK", "");
+  }
+
+  protected override detailsOf(): WriteDetails {
+    return { existed: false, written: null };
   }
 }

@@ -8,7 +8,7 @@ import { isCreatedTwice } from "../../algorithms/merge/double-grant.ts";
 import { BLANK_STATE, needsJoin } from "../../algorithms/merge/join.ts";
 import { type RecordedOutcome, Outcomes } from "../../algorithms/paxos/outcomes.ts";
 import { NO_BALLOT } from "../../algorithms/paxos/ballot.ts";
-import { type Dot, type Version, compareStamps } from "../../algorithms/version/dot.ts";
+import { type Dot, type Version, compareStamps, issuerOf, termOf } from "../../algorithms/version/dot.ts";
 import { casActorAt } from "../../algorithms/version/cas-actor.ts";
 import { contextOf, versionsOf } from "../../algorithms/version/record.ts";
 import { mergeRecords } from "../../algorithms/version/reconcile.ts";
@@ -20,8 +20,8 @@ import type { Replication } from "../write/replication.ts";
 import { receiptFor } from "../write/write-outcome.ts";
 import type { ConditionalJob } from "./conditional-job.ts";
 import { actorClockIn, writeJoin } from "./merge-write.ts";
-import { atRequestTime } from "./request-time.ts";
 import { type BatchRules, type ConditionalEvaluation, evaluate } from "./evaluate.ts";
+import type { MemberId } from "../../model/member.ts";
 
 /** The results of a batch of jobs, valid if Paxos chooses `record` and `outcomes`. */
 export interface ProposalPlan {
@@ -243,4 +243,32 @@ function losersOf(record: Bytes | null, joined: BuiltWrite): ProposalPlan["loser
     by: joined.version.dot,
     isCreatedTwice: isCreatedTwice(versionsOf(record), version),
   }));
+}
+
+/**
+ * Chooses the time at which a conditional request judges expiry, which matters when the clocks of regions differ (ADR 101).
+ *
+ * Returns `rules` with the time of the client's region, so that it does not matter where the proposer is. The time is held back
+ * while the value is still live in the region that wrote it: otherwise a region that is ahead could take a lock from its holder.
+ */
+function atRequestTime(
+  rules: BatchRules,
+  requester: MemberId,
+  record: Bytes | null,
+  outcomes: Outcomes,
+): BatchRules {
+  const { nowMs, regionOffsetMs, policy, limits } = rules;
+  if (regionOffsetMs === null || policy === "merge") return rules;
+  let requestMs = nowMs + regionOffsetMs(requester);
+  for (const version of versionsOf(record)) {
+    const { kind, dot, expiryMs } = version;
+    if (kind !== "value" || expiryMs === 0 || expiryMs > requestMs) continue;
+    const { ttlUpdate } = termOf(version);
+    const last = ttlUpdate.clock > dot.clock ? ttlUpdate : { clock: dot.clock, member: issuerOf(dot) };
+    // The writer of a conditional write whose outcome has been dropped is unknown, and counts as a member of this region.
+    const writerMs = nowMs + regionOffsetMs(outcomes.requesterOf(last.clock) ?? last.member);
+    // A region that is behind by more than the limit is disconnected, and must not keep its locks for longer than a dead one.
+    if (expiryMs > writerMs && requestMs - writerMs <= limits.maxClockDriftMs) requestMs = expiryMs - 1;
+  }
+  return requestMs === nowMs ? rules : { ...rules, nowMs: requestMs };
 }

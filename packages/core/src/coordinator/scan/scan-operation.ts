@@ -11,7 +11,7 @@ import type { OutcomeCode } from "../../base/outcome.ts";
 import { needsJoin } from "../../algorithms/merge/join.ts";
 import type { MemberId } from "../../model/member.ts";
 import { QUORUM } from "../../algorithms/quorum/needed.ts";
-import { isReadAcrossRegions } from "../../algorithms/ring/regions.ts";
+import { isReadAcrossRegions, regionOf } from "../../algorithms/ring/regions.ts";
 import { WATCH_AFTER_MS } from "../../replication/replica/probes.ts";
 import type { ScanPageHandler } from "../../replication/replica/scan-server.ts";
 import { bucketStart, keyOfRecordKey, slotOfRecordKey, slotStart } from "../../storage/keyspace.ts";
@@ -34,8 +34,8 @@ import {
 } from "./scan-cursor.ts";
 import { type ScannedKey, corruptText, mergeScanned, needsRead } from "./scan-merge.ts";
 import { isValidPage } from "./scan-page.ts";
-import type { ScanPlan } from "./scan-plan.ts";
-import { type Avoided, ScanReplicas } from "./scan-replicas.ts";
+import { type ScanPlan, planScan, shortageText } from "./scan-plan.ts";
+import type { NamespaceId } from "../../model/namespace.ts";
 
 /** Rows requested beyond the wanted count, because the last bucket of a page may be incomplete and cannot be returned. */
 const SPARE_ROWS = 16;
@@ -449,5 +449,69 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     const isOver = cursor >= slotCursor(this.#request.slotEnd);
     const result = { code, text, keys: code === "OK" ? keys : [], cursor: isOver ? 0 : cursor };
     this.#handler.onScanned(this.#tag, result);
+  }
+}
+
+/** Which slow replicas are not to be asked. */
+type Avoided = "all" | "slowest" | "none";
+
+/** Tracks which replicas have failed or were slow during one SCAN call, and plans its rounds around them. */
+class ScanReplicas {
+  readonly #deps: CoordinatorDeps;
+  readonly #namespace: NamespaceId;
+  /** Replicas that have failed, and are not asked again in this call. */
+  readonly lost = new Set<MemberId>();
+  /** Replicas found slow in this call, which are asked only if there is no majority without them. */
+  readonly #slow = new Set<MemberId>();
+  /** The replicas that were found slow last. */
+  #slowest: readonly MemberId[] = [];
+
+  constructor(deps: CoordinatorDeps, namespace: NamespaceId) {
+    this.#deps = deps;
+    this.#namespace = namespace;
+  }
+
+  noteSlow(members: readonly MemberId[]): void {
+    for (const member of members) this.#slow.add(member);
+    this.#slowest = members;
+  }
+
+  plan(slot: number, slotEnd: number, partitions: number, avoided: Avoided): ScanPlan {
+    const { topology, placement, probes } = this.#deps;
+    const electoratesOf = (at: number) => placement.readElectoratesOf(this.#namespace, at);
+    return planScan(topology, electoratesOf, slot, slotEnd, partitions, (member) => {
+      if (avoided === "slowest" && this.#slowest.includes(member)) return Infinity;
+      if (avoided === "all" && (this.#slow.has(member) || probes.isSlow(member))) return Infinity;
+      return this.#costOf(member);
+    });
+  }
+
+  /** The members whose copies of a key count. */
+  of(storageKey: Bytes): readonly MemberId[] {
+    const regions = this.#deps.placement.readElectoratesOf(this.#namespace, slotOfRecordKey(storageKey));
+    return regions.length > 1 ? regions.flatMap(({ members }) => members) : (regions[0]?.members ?? []);
+  }
+
+  /** Probes those of the members that are in this region. Others could not answer within the few milliseconds that a probe allows. */
+  watch(members: readonly MemberId[]): void {
+    const { self, topology, probes } = this.#deps;
+    for (const member of members)
+      if (member !== self && regionOf(topology, member) === regionOf(topology, self)) probes.watch(member);
+  }
+
+  /** The longest round trip to a member of the plan, in ms. */
+  farthestMs({ members }: ScanPlan): number {
+    return Math.max(0, ...[...members].map((member) => this.#costOf(member)));
+  }
+
+  shortageAt(slot: number): string {
+    return shortageText(this.#deps, this.#namespace, slot, (member) => this.#costOf(member));
+  }
+
+  #costOf(member: MemberId): number {
+    const { self, peers } = this.#deps;
+    if (this.lost.has(member)) return Infinity;
+    if (member === self) return -1;
+    return peers.reachable(member) ? peers.roundTripMs(member) : Infinity;
   }
 }

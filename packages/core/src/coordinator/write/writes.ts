@@ -26,9 +26,9 @@ import { TtlUpdate } from "./ttl-update.ts";
 import { type CheckedWrite, ClockRound } from "./clock-round.ts";
 import { ForwardWrite } from "./forward-operation.ts";
 import { PutOperation, type ReadyWrite } from "./put-operation.ts";
-import { SharedWrites } from "./shared-writes.ts";
 import type { WriteOutcome, WriteHandler } from "./write-outcome.ts";
 import type { WritePlacement } from "./write-placement.ts";
+import { SharedRound, SharedRounds } from "../operation/shared-rounds.ts";
 
 /** Queue of the writes of one key that have not yet been coordinated or forwarded, in arrival order. */
 interface WriteQueue extends ByteKeyed {
@@ -290,4 +290,78 @@ function firstOf(members: readonly MemberId[], first: MemberId): readonly Member
 
 export function refuse(handler: WriteHandler, refusal: Refusal): void {
   handler.onWriteEnd({ ...refusal, existed: false, coordinator: 0, written: null });
+}
+
+/**
+ * Batches overwrites of one key: those that arrive while one is in flight share the next clock round, and only the last
+ * of them is stored. The others count as overwritten before anyone could read them, as if all had run in sequence. Each
+ * still gets its own dot.
+ */
+class SharedWrites extends SharedRounds<CheckedWrite> {
+  readonly #deps: CoordinatorDeps;
+  readonly #enter: (write: CheckedWrite) => void;
+
+  /** `enter` runs one write, which may represent a whole batch. */
+  constructor(deps: CoordinatorDeps, enter: (write: CheckedWrite) => void) {
+    super(deps.timers, true);
+    this.#deps = deps;
+    this.#enter = enter;
+  }
+
+  protected override newRound(asked: readonly [CheckedWrite, ...CheckedWrite[]]): SharedRound<CheckedWrite> {
+    return new WriteRound(this, asked, this.#deps, this.#enter);
+  }
+
+  protected override areAlike(a: CheckedWrite, b: CheckedWrite): boolean {
+    return (
+      a.request.durability === b.request.durability &&
+      a.request.fallbacks === b.request.fallbacks &&
+      a.request.w === b.request.w &&
+      a.mayForward === b.mayForward
+    );
+  }
+}
+
+class WriteRound extends SharedRound<CheckedWrite> implements WriteHandler {
+  readonly #deps: CoordinatorDeps;
+  readonly #enter: (write: CheckedWrite) => void;
+
+  constructor(
+    rounds: SharedWrites,
+    asked: readonly [CheckedWrite, ...CheckedWrite[]],
+    deps: CoordinatorDeps,
+    enter: (write: CheckedWrite) => void,
+  ) {
+    super(rounds, asked);
+    this.#deps = deps;
+    this.#enter = enter;
+  }
+
+  override begin(): void {
+    const { asked, deadlineMs } = this;
+    const { request: last, storageKey, place, placed, mayForward } = asked.at(-1) ?? asked[0];
+    const request =
+      asked.length === 1 ? last : { ...last, wantReceipt: asked.some((write) => write.request.wantReceipt) };
+    this.#enter({
+      storageKey,
+      request,
+      seen: null,
+      place,
+      placed,
+      deadlineMs,
+      mayForward,
+      handler: this,
+      round: this,
+    });
+  }
+
+  onWriteEnd(end: WriteOutcome): void {
+    this.end();
+    if (this.asked.length === 1) return this.asked[0].handler.onWriteEnd(end);
+    this.#deps.counters.sharedWrites += this.asked.length - 1;
+    for (const [at, { handler }] of this.asked.entries()) {
+      const written = end.replaced?.[at];
+      handler.onWriteEnd(written === undefined ? end : { ...end, written });
+    }
+  }
 }

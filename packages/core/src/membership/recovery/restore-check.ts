@@ -21,22 +21,23 @@ import { Timer } from "../../base/timer-wheel.ts";
 import type { Calls } from "../../replication/calls/calls.ts";
 import type { Timers } from "../../control/timers.ts";
 import type { MemberId } from "../../model/member.ts";
-import type { NamespaceId } from "../../model/namespace.ts";
+import { type NamespaceId, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import type { Epoch, Topology } from "../../model/topology.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Peers } from "../../replication/replica/peers.ts";
 import { RangeRemoval, type RangeRemovalDeps } from "../../replication/replica/range-removal.ts";
 import { type SlotRange, partitionOfSlot, slotsOfPartition } from "../../algorithms/ring/placement.ts";
 import { isIn, regionNameOf } from "../../algorithms/ring/regions.ts";
-import { namespaceOfRecordKey, slotOfRecordKey } from "../../storage/keyspace.ts";
+import { namespaceOfRecordKey, slotOfRecordKey, slotStart } from "../../storage/keyspace.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import type { GcServer } from "../../repair/tombstone-gc/gc-server.ts";
 import type { HashTrees } from "../../repair/hashtree/hash-trees.ts";
 import { type DirectoryReport, isKeptElsewhere } from "./last-copy.ts";
-import { logWritesSince } from "./discarded-writes.ts";
 import { fetchGcHistory } from "../../repair/tombstone-gc/gc-history-call.ts";
 import { isAskedIn } from "../../repair/tombstone-gc/gc-scope.ts";
 import type { Holdings } from "../../repair/tombstone-gc/holdings.ts";
+import { isRecord, versionsOf } from "../../algorithms/version/record.ts";
+import { RowScan } from "../../storage/row-scan.ts";
 
 /** For some namespaces, the clock of the latest purge request that left this region out, or 0 if none is known. */
 type NamespacePurges = ReadonlyMap<NamespaceId, number>;
@@ -441,4 +442,25 @@ function rangesOf(partitions: readonly number[], count: number): SlotRange[] {
     ranges.push({ first: before?.first ?? first, last });
   }
   return ranges;
+}
+
+/**
+ * Logs the writes that a rolled-back member accepted before it learned that its partitions are outdated (ADR 102). Those partitions
+ * are removed as a whole, and if the member's region was isolated, the newer replicas have never received these writes.
+ *
+ * Appends each version in `ranges` that is newer than the hybrid clock value `since` to the conflict ledger, and then calls `ended`.
+ */
+function logWritesSince(
+  { storage, store }: RangeRemovalDeps,
+  ranges: readonly SlotRange[],
+  since: number,
+  ended: () => void,
+): void {
+  const onRow = (key: Bytes, record: Bytes): void => {
+    if (namespaceOfRecordKey(key) === SYSTEM_NAMESPACE || !isRecord(record)) return;
+    for (const version of versionsOf(record))
+      if (version.dot.clock > since) store.reducer.noteDisplaced(key, version, version.dot);
+  };
+  const spaces = ranges.map(({ first, last }) => ({ from: slotStart(first), to: slotStart(last + 1) }));
+  new RowScan(storage, spaces, { onRow, onRowsRead: ended }).start();
 }

@@ -20,7 +20,6 @@ import { slotsOfPartition } from "../../algorithms/ring/placement.ts";
 import { regionOf } from "../../algorithms/ring/regions.ts";
 import type { KeySpace } from "../../storage/keyspace.ts";
 import { RangeQueue } from "./range-queue.ts";
-import { RECHECK_MS, patienceMsOf } from "./recheck.ts";
 import { type ExchangeCounts, RangeSync, type RangeSyncHost, type RangeSyncDeps } from "./range-sync.ts";
 import {
   type ExchangePurpose,
@@ -40,6 +39,7 @@ import {
   digestsOfChildren,
   treeOf,
 } from "./digest-calls.ts";
+import type { SlotTree } from "../hashtree/slot-tree.ts";
 
 export interface ExchangeDeps extends RangeSyncDeps {
   readonly timers: Timers;
@@ -407,4 +407,23 @@ export class Exchange extends Timer implements RangeSyncHost {
     if (!open.hasFailed && this.isWanted(share)) this.#inSync.push(share.partition);
     this.#open.delete(share.partition);
   }
+}
+
+/** The time between two comparisons of a leaf. */
+const RECHECK_MS = 30;
+const PATIENCE_MS_PER_KEY = 2;
+const PATIENCE_MS_MAX = 2_000;
+
+type SlotSize = Pick<SlotTree, "records" | "depth">;
+
+/**
+ * A write in flight looks like a difference, so an exchange compares differing leaves again before it reads them. A leaf has to be
+ * equal only once, and comparing costs 16 bytes, whereas reading costs up to thousands of rows at both members (ADR 107).
+ *
+ * How long to keep comparing the leaves of a slot. 0 if one member lacks far more records than writes in flight can explain.
+ */
+function patienceMsOf(own: SlotSize, theirs: SlotSize): number {
+  const [fewer, more] = [Math.min(own.records, theirs.records), Math.max(own.records, theirs.records)];
+  const leafKeys = fewer / nodesAt(Math.min(own.depth, theirs.depth));
+  return 2 * fewer < more ? 0 : Math.min(PATIENCE_MS_MAX, PATIENCE_MS_PER_KEY * leafKeys);
 }

@@ -7,7 +7,7 @@
  * that restarts every day still completes a pass.
  */
 import { assert } from "../../base/assert.ts";
-import { type Bytes, copyBytes } from "../../base/bytes.ts";
+import { type Bytes, copyBytes, compareBytes } from "../../base/bytes.ts";
 import { Timer } from "../../base/timer-wheel.ts";
 import type { Limits } from "../../model/limits.ts";
 import type { Budget, BudgetWaiter } from "../../control/budget.ts";
@@ -15,13 +15,14 @@ import type { Timers } from "../../control/timers.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Storage, StorageError, StorageHandler } from "../../ports/storage.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
-import { hashOfRecordKey, slotOfRecordKey, slotStart } from "../../storage/keyspace.ts";
+import { hashOfRecordKey, slotOfRecordKey, slotStart, metadataKey } from "../../storage/keyspace.ts";
 import type { RecordStore } from "../../storage/records/record-store.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import type { RecordRepairer } from "../../replication/replica/record-merge.ts";
 import { type HealHandler, healRecord } from "./heal-record.ts";
-import { SCRUB_KEY, decodeScrubPosition, encodeScrubPosition } from "./scrub-position.ts";
 import type { BuiltPage, TreeBuilder } from "./tree-builder.ts";
+import { ByteReader } from "../../base/byte-reader.ts";
+import { ByteWriter } from "../../base/byte-writer.ts";
 
 export interface ScrubDeps {
   readonly storage: Storage;
@@ -235,4 +236,38 @@ class Finding extends Timer implements HealHandler {
 /** A key's position in the key space, in slots: its slot plus the fraction of the slot that lies before it. */
 function positionOf(storageKey: Bytes): number {
   return slotOfRecordKey(storageKey) + hashOfRecordKey(storageKey) / 0x1_0000;
+}
+
+const SCRUB_KEY = metadataKey("scrub");
+
+const FORMAT = 1;
+
+interface ScrubPosition {
+  /** The storage key from which the scrub continues. Usually only a lower bound, such as a slot's start, not an existing key. */
+  readonly from: Bytes;
+  /** When the last complete pass ended, in ms since 1970; 0 if none has. */
+  readonly endedMs: number;
+}
+
+/**
+ * Encodes the position of the scrub, which is stored so that a restart continues from it.
+ *
+ * Layout: format u8, `endedMs` u64, then `from` as the remaining bytes.
+ */
+function encodeScrubPosition({ from, endedMs }: ScrubPosition): Bytes {
+  const writer = new ByteWriter(9 + from.length);
+  writer.u8(FORMAT);
+  writer.u64(endedMs);
+  writer.bytes(from);
+  return writer.copy();
+}
+
+/** Decodes a stored position; null if its format is unknown or its key is outside the record key space. */
+function decodeScrubPosition(bytes: Bytes): ScrubPosition | null {
+  const reader = new ByteReader(bytes);
+  if (reader.u8() !== FORMAT) return null;
+  const endedMs = reader.u64();
+  const from = bytes.slice(9);
+  const isThere = compareBytes(from, slotStart(0)) >= 0 && compareBytes(from, slotStart(SLOTS)) < 0;
+  return isThere ? { from, endedMs } : null;
 }

@@ -7,13 +7,20 @@
  */
 import { assert } from "../../base/assert.ts";
 import { Timer } from "../../base/timer-wheel.ts";
-import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { HintKeeper } from "../../replication/replica/hint-keeper.ts";
-import type { RecordRepairer } from "../../replication/replica/record-merge.ts";
+import type { RecordRepairer, Resumable, MergeDeps } from "../../replication/replica/record-merge.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
-import { hintKey, hintSpace, parseHintKey, slotOfRecordKey } from "../../storage/keyspace.ts";
+import {
+  hintKey,
+  hintSpace,
+  parseHintKey,
+  slotOfRecordKey,
+  type HintKeyFields,
+  namespaceOfRecordKey,
+} from "../../storage/keyspace.ts";
 import { RowScan, type RowScanHandler } from "../../storage/row-scan.ts";
 import { RecordStore } from "../../storage/records/record-store.ts";
 import type { RecordWatcher } from "../../storage/records/record-watcher.ts";
@@ -24,14 +31,15 @@ import type { Calls } from "../../replication/calls/calls.ts";
 import { storeRecords } from "../pages/merge-page.ts";
 import { type RecordPage, outcomesOf } from "../pages/record-page.ts";
 import type { Peers } from "../../replication/replica/peers.ts";
-import { CopyRemoval } from "./copy-removal.ts";
-import { HintCopyRepairer } from "./hint-copy-repairer.ts";
-import { type Hint, HintIndex } from "./hint-index.ts";
+import { type Hint, HintIndex, type TargetHints } from "./hint-index.ts";
 import { sinceOfRecord, sinceOfRow } from "./hint-row.ts";
 import { HintAlarm } from "./hint-alarm.ts";
-import { type ReaddressDeps, moveHint } from "./readdressing.ts";
 import { isRecord } from "../../algorithms/version/record.ts";
 import { HintTally, type TargetStatus } from "./hint-tally.ts";
+import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
+import type { Events } from "../../ports/events.ts";
+import type { KeyPlacement } from "../../cluster/topology/key-placement.ts";
+import { LocalMerge } from "../../replication/replica/local-merge.ts";
 
 export interface HintsDeps extends Omit<BacklogDeps, "sources" | "index">, ReaddressDeps {
   readonly peers: Peers;
@@ -336,5 +344,115 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, RowScanHa
     const backlog = this.#backlogOf(hint.target);
     if (hint.kind === "reference") backlog.drop(hint);
     else new CopyRemoval(this.copies, hint, backlog.hints, () => backlog.wake()).start();
+  }
+}
+
+/** Removes a hinted copy that its target has on disk, unless a newer write changed it meanwhile. */
+class CopyRemoval implements RecordHandler {
+  readonly #copies: RecordStore;
+  readonly #hint: Hint;
+  readonly #target: TargetHints;
+  readonly #revision: number;
+  readonly #ended: () => void;
+
+  constructor(copies: RecordStore, hint: Hint, target: TargetHints, ended: () => void) {
+    this.#copies = copies;
+    this.#hint = hint;
+    this.#target = target;
+    this.#revision = hint.revision;
+    this.#ended = ended;
+  }
+
+  start(): void {
+    this.#copies.withEntry(this.#hint.key, false, this, 0);
+  }
+
+  onEntry(_tag: number, entry: KeyEntry): void {
+    if (this.#hint.revision === this.#revision && !entry.corrupt) this.#copies.remove(entry, this, 0);
+    else {
+      if (!this.#hint.isRemoved) this.#target.enqueue(this.#hint, "old");
+      this.#ended();
+    }
+  }
+
+  onCommitted(): void {
+    // The removal need not be synced: if a crash loses it, the copy is just delivered once more.
+    this.#ended();
+  }
+}
+
+/** A corrupt hinted copy exists nowhere else, so it is dropped and reported. */
+class HintCopyRepairer implements RecordRepairer {
+  readonly #copies: RecordStore;
+  readonly #events: Events;
+
+  constructor(copies: RecordStore, events: Events) {
+    this.#copies = copies;
+    this.#events = events;
+  }
+
+  repair(entry: KeyEntry, resumed: Resumable | null): void {
+    if (!entry.replacing) {
+      const text =
+        "a hint (a write stored for an unavailable replica) is corrupt and was discarded; the replicas that acknowledged the write still have the data";
+      this.#events.event("error", "hint-corrupt", text, {});
+      this.#copies.replaceCorrupt(entry, null, NO_HANDLER, 0);
+    }
+    resumed?.resume(0);
+  }
+}
+
+const NO_HANDLER: RecordHandler = { onEntry: () => undefined, onCommitted: () => undefined };
+
+interface ReaddressDeps {
+  readonly self: MemberId;
+  readonly placement: KeyPlacement;
+  readonly storable: MergeDeps["storable"];
+  readonly clock: MergeDeps["clock"];
+  readonly limits: MergeDeps["limits"];
+  /** The store of this member's own records, and its repairer. */
+  readonly records: Pick<MergeDeps, "store" | "repairer">;
+}
+
+/**
+ * Moves a hint whose target is no longer a replica to the key's current replicas. `row` is its stored value. Calls `ended(true)` when
+ * the old hint can be removed, because it has been stored for them or its namespace has left this region, and `ended(false)` if it
+ * must be moved again later. Does not call `ended` if the hint needs no move.
+ */
+function moveHint(
+  deps: ReaddressDeps,
+  hints: HintKeeper,
+  { kind, target, storageKey }: HintKeyFields,
+  row: Bytes,
+  ended: (isMoved: boolean) => void,
+): void {
+  const { self, placement, storable, records, clock, limits } = deps;
+  const targets = placement.replicasOfRecordKey(storageKey);
+  if (placement.isElsewhere(namespaceOfRecordKey(storageKey))) {
+    ended(true);
+    return;
+  }
+  // The former replicas are unknown here, so the hint goes to all current ones. A removed namespace has no replicas.
+  if (targets.length === 0 || targets.includes(target)) return;
+  const key = copyBytes(storageKey);
+  if (kind === "reference") {
+    // A copying member takes references, but no copies: its move may be canceled, and a copy may be the only one of its write.
+    if (placement.isCopying(target, key)) return;
+    for (const replica of targets) if (replica !== self) hints.refer(replica, key);
+    ended(true);
+    return;
+  }
+  let left = targets.length;
+  const readNow = clock.reading();
+  const onKept = (code: string): void => {
+    if (code !== "OK") ended(false);
+    else if (--left === 0) ended(true);
+  };
+  for (const replica of targets) {
+    const own = { ...records, storable, clock, limits };
+    const kept = { ...own, store: hints.copies, repairer: hints.repairer };
+    if (replica === self) new LocalMerge(own, key, copyBytes(row), "fsync", readNow, onKept).start();
+    else
+      new LocalMerge(kept, hintKey("record", replica, key), copyBytes(row), "fsync", readNow, onKept).start();
   }
 }

@@ -8,7 +8,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { keyHash } from "../../base/byte-map.ts";
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { Timer } from "../../base/timer-wheel.ts";
 import type { Limits } from "../../model/limits.ts";
 import type { NamespaceId } from "../../model/namespace.ts";
@@ -16,12 +16,15 @@ import type { Timers } from "../../control/timers.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Durability, Storage, StorageError, StorageHandler } from "../../ports/storage.ts";
 import type { KeyPlacement } from "../../cluster/topology/key-placement.ts";
-import { type ConflictKind, encodeConflict } from "../../storage/conflict-row.ts";
+import { type ConflictKind, encodeConflict, decodeConflict } from "../../storage/conflict-row.ts";
 import {
   type ConflictPosition,
   conflictKey,
   keyOfRecordKey,
   namespaceOfRecordKey,
+  conflictSpace,
+  parseConflictKey,
+  recordKey,
 } from "../../storage/keyspace.ts";
 import type { Reducer } from "../../storage/records/reducer.ts";
 import { looksLikeLock } from "../../algorithms/merge/double-grant.ts";
@@ -30,8 +33,9 @@ import { type HybridClock, HLC_TICKS, msOfHlc } from "../../algorithms/version/h
 import { keepWinner, losersOf, winnerOf } from "../../algorithms/version/last-writer.ts";
 import { versionCount } from "../../algorithms/version/record-layout.ts";
 import { ConflictIndex, type IndexedConflict } from "./conflict-index.ts";
-import { ConflictScan } from "./conflict-scan.ts";
 import { isMergeRecord } from "../../algorithms/version/record.ts";
+import { RowScan, type RowScanHandler } from "../../storage/row-scan.ts";
+import { slotOf } from "../../algorithms/ring/slot.ts";
 
 /** Ledger statistics for status reports. */
 export interface ConflictStatus {
@@ -283,4 +287,42 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
 
 function positionName({ instant, number }: IndexedConflict): string {
   return `${instant} ${number}`;
+}
+
+/** Loads the index of the conflict ledger from storage, once after a start. */
+class ConflictScan implements RowScanHandler {
+  readonly #storage: Storage;
+  readonly #ended: (items: readonly IndexedConflict[]) => void;
+  readonly #items: IndexedConflict[] = [];
+
+  /**
+   * `ended` receives the entries on disk, oldest first. Corrupt rows are included, so that they count toward the
+   * limits until trimmed.
+   */
+  constructor(storage: Storage, ended: (items: readonly IndexedConflict[]) => void) {
+    this.#storage = storage;
+    this.#ended = ended;
+  }
+
+  start(): void {
+    new RowScan(this.#storage, [conflictSpace()], this).start();
+  }
+
+  onRow(key: Bytes, row: Bytes): void {
+    const position = parseConflictKey(key);
+    if (position === null) return;
+    const conflict = decodeConflict(row);
+    const about =
+      conflict === null ? EMPTY_BYTES : recordKey(slotOf(conflict.key), conflict.namespace, conflict.key);
+    this.#items.push({
+      ...position,
+      keyHash: keyHash(about),
+      bytes: key.length + row.length,
+    });
+  }
+
+  /** Read errors are ignored: unreadable ledger rows just go uncounted, and do not affect the member's records. */
+  onRowsRead(): void {
+    this.#ended(this.#items);
+  }
 }

@@ -14,10 +14,15 @@ import { freshStartAdvice } from "./fresh-start.ts";
 import { appliedKey, flushedKey, encodeMark, readMark } from "./engine-marks.ts";
 import { checkIdentity, type StorageIdentity } from "./identity.ts";
 import type { JournalStart } from "./journal.ts";
-import { RecoveryPage } from "./recovery-page.ts";
-import { findCorruption, scanSegment, type SegmentScan } from "./recovery-scan.ts";
 import type { StepRunner, IoSteps } from "./recovery-steps.ts";
-import { type EntryVisitor, readCommitGroupHeader, CommitGroupEntries } from "./commit-group-codec.ts";
+import {
+  type EntryVisitor,
+  readCommitGroupHeader,
+  CommitGroupEntries,
+  cutBytesOf,
+  isCommitGroupMagic,
+  GROUP_HEADER_BYTES,
+} from "./commit-group-codec.ts";
 import {
   readSegmentHeader,
   SEGMENT_HEADER_BYTES,
@@ -27,6 +32,7 @@ import {
   spareNumber,
 } from "./segment-header.ts";
 import type { Segment } from "./segment-log.ts";
+import { type ByteKeyed, ByteMap, keyHash } from "../../base/byte-map.ts";
 
 const PAGE_ROWS_MAX = 1024;
 const PAGE_BYTES_MAX = 4 * 1024 * 1024;
@@ -356,4 +362,90 @@ class Replay implements EntryVisitor {
   onRemoveRange(from: Bytes, to: Bytes): void {
     this.#range = [from, to];
   }
+}
+
+interface PageRow extends ByteKeyed {
+  /** The value to write; null to delete the key. */
+  readonly value: Bytes | null;
+}
+
+/** Collects replayed journal entries and keeps the last one of each key, so that the engine writes each key once per page. */
+class RecoveryPage {
+  #rows = new ByteMap<PageRow>();
+  #bytes = 0;
+
+  get rows(): number {
+    return this.#rows.size;
+  }
+
+  /** Total size of all added entries, including replaced ones, because the buffers that they point into are still in memory. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  add(key: Bytes, value: Bytes | null): void {
+    this.#rows.set({ key, hash: keyHash(key), value });
+    this.#bytes += key.length + (value?.length ?? 0);
+  }
+
+  /** Returns the rows to write to the engine, and empties the page. */
+  take(): { readonly keys: Bytes[]; readonly values: (Bytes | null)[] } {
+    const rows = [...this.#rows];
+    this.#rows = new ByteMap<PageRow>();
+    this.#bytes = 0;
+    return { keys: rows.map(({ key }) => key), values: rows.map(({ value }) => value) };
+  }
+}
+
+interface SegmentScan {
+  readonly commitGroups: number;
+  /** Byte offset just past the last valid commit group. */
+  readonly end: number;
+  /** Sequence of the last valid commit group; the segment's first sequence minus one if no commit group is valid. */
+  readonly lastSequence: number;
+  /** Bytes present of a partly written commit group after the last valid one; 0 if there is none. */
+  readonly cutBytes: number;
+  /** The highest flushed-through mark among the valid commit groups. */
+  readonly flushedThrough: number;
+}
+
+/**
+ * Scans a journal segment from the front, accepting valid commit groups of consecutive sequence up to the first invalid one. That
+ * commit group is either an unsynced tail or corruption: later commit groups decide, because each records how far the journal had
+ * been synced. (On why an unsynced tail can be in any state, see Pillai et al., "All File Systems Are Not Created Equal", OSDI
+ * 2014.)
+ */
+export function scanSegment(bytes: Bytes, firstSequence: number, seed: number): SegmentScan {
+  let at = SEGMENT_HEADER_BYTES;
+  let lastSequence = firstSequence - 1;
+  let flushedThrough = 0;
+  for (;;) {
+    const header = readCommitGroupHeader(bytes, at, seed, lastSequence + 1, lastSequence + 1);
+    if (header === null) break;
+    lastSequence = header.sequence;
+    flushedThrough = Math.max(flushedThrough, header.flushedThrough);
+    at += header.length;
+  }
+  const commitGroups = lastSequence - firstSequence + 1;
+  const cutBytes = cutBytesOf(bytes, at, lastSequence + 1);
+  return { commitGroups, end: at, lastSequence, cutBytes, flushedThrough };
+}
+
+/**
+ * Searches past the end of `scan` for proof of corruption: a valid commit group written after the first missing commit group had been
+ * synced. Returns that commit group's byte offset, or -1 if there is none and the journal simply ends there.
+ */
+export function findCorruption(bytes: Bytes, scan: SegmentScan, seed: number): number {
+  const missing = scan.lastSequence + 1;
+  const last = bytes.length - GROUP_HEADER_BYTES;
+  const highest = missing + Math.ceil((bytes.length - scan.end) / GROUP_HEADER_BYTES);
+  for (let at = scan.end; at <= last; at++) {
+    if (!isCommitGroupMagic(bytes, at)) continue;
+    const header = readCommitGroupHeader(bytes, at, seed, missing + 1, highest);
+    if (header === null) continue;
+    if (header.syncedThrough >= missing) return at;
+    // Skip the payload: a client's value could look like a commit group header.
+    at += header.length - 1;
+  }
+  return -1;
 }

@@ -15,7 +15,6 @@ import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { FileError, FileHandle, Files, FileHandler } from "../../ports/files.ts";
 import type { JournalPosition } from "../../ports/journal-tail.ts";
-import { journalFailureText, type JournalOperation } from "./journal-failure.ts";
 import {
   encodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
@@ -314,4 +313,27 @@ export class SegmentLog implements FileHandler {
     const number = isRemoval ? (this.#sealed[0]?.number ?? 0) : this.#number;
     this.#handler.onLogFailed(journalFailureText(OPERATIONS[tag] ?? "write", segmentName(number), error));
   }
+}
+
+type JournalOperation =
+  | "create"
+  | "write"
+  | "fsync"
+  | "close"
+  | "remove"
+  | "rename"
+  | "fsync of the directory of";
+
+const FULL = new Set(["ENOSPC", "EDQUOT"]);
+
+/** Error message for a failed write or fsync of the journal. */
+function journalFailureText(operation: JournalOperation, file: string, error: FileError): string {
+  const what = `${operation} ${file} failed (${error.code}: ${error.text})`;
+  if (FULL.has(error.code)) {
+    return `no space left on device: ${what}; the member is stopping to avoid acknowledging writes that it cannot store; free up space, then restart it`;
+  }
+  if (operation.startsWith("fsync")) {
+    return `fsync failed: ${what}; the member is stopping because the kernel may have discarded the data, and retrying the fsync would falsely report success; check the disk, then restart the member`;
+  }
+  return `${what}; the member is stopping to avoid acknowledging writes that it cannot store; check the disk, then restart it`;
 }

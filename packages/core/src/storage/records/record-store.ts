@@ -6,19 +6,17 @@
  */
 import { assert } from "../../base/assert.ts";
 import { ByteMap, keyHash } from "../../base/byte-map.ts";
-import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES, compareBytes } from "../../base/bytes.ts";
 import type { Durability, Storage, StorageError, StorageHandler } from "../../ports/storage.ts";
 import type { SlotRange } from "../../algorithms/ring/placement.ts";
 import { sameRecord } from "../../algorithms/version/reconcile.ts";
 import { isRecord } from "../../algorithms/version/record.ts";
-import { type KeySpace, isWithin, slotStart, slotOfRecordKey, successorOf } from "../keyspace.ts";
+import { type KeySpace, isWithin, slotStart, slotOfRecordKey, successorOf, overlaps } from "../keyspace.ts";
 import { KeyEntry, type RecordHandler, isInUse, isReady, isWhole } from "./key-entry.ts";
-import { PendingAppend } from "./pending-append.ts";
 import { RangeReaders, type RangeWatch } from "./range-watch.ts";
 import { NO_WATCHER, type RecordWatcher } from "./record-watcher.ts";
 import { KEEPS_ALL, type Reducer } from "./reducer.ts";
 import { type RecordCacheLimits, CommittedRecordCache } from "./committed-record-cache.ts";
-import { UnflushedRanges } from "./unflushed-ranges.ts";
 
 const LOAD = 0;
 const NOOP_HANDLER: RecordHandler = { onEntry: () => undefined, onCommitted: () => undefined };
@@ -456,5 +454,58 @@ export class RecordStore implements StorageHandler {
       this.#watcher.onCorrupt(oldest.key);
       return;
     }
+  }
+}
+
+/** An append of the record store that is in flight, with the handler to call when it completes. Instances are pooled. */
+class PendingAppend {
+  /** The key's entry; null once the append has completed and this object is free for reuse. */
+  entry: KeyEntry | null = null;
+  /** The appended record; empty for a removal. */
+  record: Bytes = EMPTY_BYTES;
+  durability: Durability = "fsync";
+  handler: RecordHandler | null = null;
+  tag = 0;
+  sequence = 0;
+  /** True if the reducer dropped versions from the record, which now exist only in the conflict ledger. */
+  drops = false;
+
+  /** Drops all references, so that the pooled object keeps nothing from being garbage collected. */
+  clear(): void {
+    this.entry = null;
+    this.record = EMPTY_BYTES;
+    this.handler = null;
+  }
+}
+
+/** The key ranges that may have ingested records which a crash would lose. No decision may rely on such a record. */
+class UnflushedRanges {
+  readonly #ranges = new Set<KeySpace & { readonly waiters: (() => void)[] }>();
+
+  /** Adds a range before its first record is ingested. Call the result when the engine has flushed its last one. */
+  add({ from, to }: KeySpace): () => void {
+    const range = { from, to, waiters: new Array<() => void>() };
+    this.#ranges.add(range);
+    return () => {
+      this.#ranges.delete(range);
+      for (const waiter of range.waiters) waiter();
+    };
+  }
+
+  has(key: Bytes): boolean {
+    for (const { from, to } of this.#ranges)
+      if (compareBytes(from, key) <= 0 && compareBytes(key, to) < 0) return true;
+    return false;
+  }
+
+  /** Calls `ended` when all records that have been ingested into `range` so far are durable, possibly before this returns. */
+  afterFlush(range: KeySpace, ended: () => void): void {
+    const awaited = [...this.#ranges].filter((each) => overlaps(each, range));
+    let left = awaited.length;
+    const onFlushed = (): void => {
+      if (--left === 0) ended();
+    };
+    if (left === 0) ended();
+    for (const { waiters } of awaited) waiters.push(onFlushed);
   }
 }
