@@ -12,7 +12,7 @@ export const SCAN_BUGS: readonly Mutant[] = [
   {
     name: "scan skips the rest of a range",
     description: "a page that covers part of a range is treated as covering all of it",
-    patches: [patch("coordinator/scan/scan-operation.ts", "const end = this.#end;", "const end = null;")],
+    patches: [patch("coordinator/scan/scan-operation.ts", "const end = this.end;", "const end = null;")],
     checkers: ["scans"],
     configSeed: 13,
   },

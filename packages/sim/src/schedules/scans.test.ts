@@ -143,9 +143,9 @@ testPlanted([
     problem: /is not found/,
     patches: [
       patch(
-        "coordinator/scan/scan-operation.ts",
-        "if (this.#answers.size === this.#asked.size)",
-        "if (this.#isSkipAhead || this.#answers.size === this.#asked.size)",
+        "coordinator/scan/paged-operation.ts",
+        "this.#pages.size < this.#asked.size",
+        "this.#rows > 0 && this.#pages.size < this.#asked.size",
       ),
     ],
     run: scanAfterAbsence,

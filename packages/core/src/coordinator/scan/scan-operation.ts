@@ -6,22 +6,20 @@
  * A `strong` namespace is scanned in its deciding regions, because the local replicas may lack acknowledged writes (ADR 103).
  */
 import { assert } from "../../base/assert.ts";
-import { type Bytes, bytesEqual, compareBytes, copyBytes } from "../../base/bytes.ts";
+import { type Bytes, compareBytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { needsJoin } from "../../algorithms/merge/join.ts";
 import type { MemberId } from "../../model/member.ts";
 import { QUORUM } from "../../algorithms/quorum/needed.ts";
 import { isReadAcrossRegions, regionOf } from "../../algorithms/ring/regions.ts";
 import { WATCH_AFTER_MS } from "../../replication/replica/probes.ts";
-import type { ScanPageHandler } from "../../replication/replica/scan-server.ts";
-import { bucketStart, keyOfRecordKey, slotOfRecordKey, slotStart } from "../../storage/keyspace.ts";
+import { bucketStart, keyOfRecordKey, slotOfRecordKey } from "../../storage/keyspace.ts";
 import { type Version, typeOf } from "../../algorithms/version/dot.ts";
 import { liveWinnerOf } from "../../algorithms/version/last-writer.ts";
 import { hasLive, newestLive } from "../../algorithms/version/record.ts";
-import { encodeScan } from "../../wire/encode.ts";
-import { type ScanRow, readScanRows } from "../../wire/scan-rows.ts";
+import type { ScanRow } from "../../wire/scan-rows.ts";
 import { GetOperation } from "../read/get-operation.ts";
-import { type CoordinatorDeps, CoordinatorOperation, countFailure } from "../operation/coordination.ts";
+import type { CoordinatorDeps } from "../operation/coordination.ts";
 import type { GetRequest, GetResult, GetHandler, ScanRequest, ScanHandler } from "../request/request.ts";
 import { ScanCollector } from "./scan-collector.ts";
 import {
@@ -33,9 +31,9 @@ import {
   slotOfBucket,
 } from "./scan-cursor.ts";
 import { type ScannedKey, corruptText, mergeScanned, needsRead } from "./scan-merge.ts";
-import { isValidPage } from "./scan-page.ts";
 import { type ScanPlan, planScan, shortageText } from "./scan-plan.ts";
 import type { NamespaceId } from "../../model/namespace.ts";
+import { PagedOperation } from "./paged-operation.ts";
 
 /** Rows requested beyond the wanted count, because the last bucket of a page may be incomplete and cannot be returned. */
 const SPARE_ROWS = 16;
@@ -75,7 +73,7 @@ const REMOTE_GROWTH = 8;
 
 type SerialRead = (request: GetRequest, handler: GetHandler, tag: number) => void;
 
-export class ScanOperation extends CoordinatorOperation implements ScanPageHandler, GetHandler {
+export class ScanOperation extends PagedOperation implements GetHandler {
   readonly #request: ScanRequest;
   readonly #serialRead: SerialRead;
   /** Whether the current round asks other regions, and the time that it allows for the distance. */
@@ -91,14 +89,6 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   /** Time after which a page counts as late, and when this round's pages were requested. */
   #lateMs: number;
   #askedMs = 0;
-  readonly #answers = new Map<MemberId, readonly ScanRow[]>();
-  #asked: ReadonlySet<MemberId> = new Set();
-  /** Storage key at which the current round starts. All lower keys are done. */
-  #from: Bytes;
-  /** The round's range ends before slot `#slotEnd`, and before storage key `#end` if a replica's page stopped earlier. */
-  #slotEnd = 0;
-  #end: Bytes | null = null;
-  #round = 0;
   /** The epoch of the topology by which this round was planned. */
   #planEpoch = 0;
   #rows: number;
@@ -116,7 +106,6 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   #maySkipAhead = true;
   /** Error to report if too few replicas remain: `QUORUM`, unless a replica failed with `CORRUPT` or `OVERLOADED`. */
   #lossCode: OutcomeCode = "QUORUM";
-  #isMerged = false;
   #done = false;
 
   constructor(
@@ -126,7 +115,12 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     handler: ScanHandler,
     tag: number,
   ) {
-    super(deps);
+    const { bucket } = positionOfCursor(request.cursor);
+    super(
+      deps,
+      request.namespace,
+      bucketStart(slotOfBucket(bucket), hashOfBucket(bucket), request.namespace),
+    );
     const { limits, timers } = deps;
     this.#request = request;
     this.#serialRead = serialRead;
@@ -142,37 +136,17 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
       KEY_BYTES_MAX,
       limits.scanBucketKeysMax,
     );
-    const { bucket } = positionOfCursor(request.cursor);
-    this.#from = bucketStart(slotOfBucket(bucket), hashOfBucket(bucket), request.namespace);
     this.#rows = Math.min(request.count + SPARE_ROWS, ROUND_ROWS_MAX, limits.scanPageRowsMax);
   }
 
   start(): void {
     this.deps.scanning.count++;
-    if (slotOfRecordKey(this.#from) >= this.#request.slotEnd) this.#finish("OK", "");
+    if (slotOfRecordKey(this.from) >= this.#request.slotEnd) this.#finish("OK", "");
     else this.#nextRound();
   }
 
-  override onScanned(peer: MemberId, code: OutcomeCode, next: Bytes, rows: Bytes): void {
-    this.#take(peer, code, next, rows);
-  }
-
-  /** Receives the page read from this member's own store. */
-  onScanPage(round: number, code: OutcomeCode, next: Bytes, rows: Bytes): void {
-    if (round === this.#round) this.#take(this.deps.self, code, next, rows);
-  }
-
-  /** Asks again, because the peer's page may have been lost with the link. */
-  override onBulkDown(peer: MemberId): void {
-    if (this.#isAwaited(peer) && this.#ask(peer) !== "OK") this.onPeerDown(peer);
-  }
-
-  override onPeerDown(peer: MemberId): void {
-    if (this.#isAwaited(peer)) this.#lose(peer, "QUORUM");
-  }
-
   override onPeerSilent(peer: MemberId): void {
-    if (this.#isAwaited(peer)) this.#bypass([peer], false);
+    if (this.awaited.includes(peer)) this.#bypass([peer], false);
   }
 
   override onPeerSlow(peer: MemberId): void {
@@ -182,7 +156,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   /** Restarts the current round, because the partitions may have other replicas now. */
   override onTopology(): void {
     // A new round registers again, so it is notified of the same topology again.
-    if (this.#done || this.#isMerged || this.id === 0 || this.#planEpoch === this.deps.topology.epoch) return;
+    if (this.awaited.length === 0 || this.#planEpoch === this.deps.topology.epoch) return;
     this.#replicas.lost.clear();
     this.#nextRound();
   }
@@ -195,7 +169,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
       );
       return;
     }
-    const waiting = [...this.#asked].filter((member) => this.#isAwaited(member));
+    const waiting = this.awaited;
     this.#replicas.watch(waiting);
     this.#setTimer();
     if (waiting.length > 0 && nowMs >= this.#askedMs + this.#distanceMs + this.#lateMs)
@@ -210,18 +184,14 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     if (--this.#reading === 0) this.#decide();
   }
 
-  #isAwaited(member: MemberId): boolean {
-    return !this.#done && !this.#isMerged && this.#asked.has(member) && !this.#answers.has(member);
-  }
-
   #plan(avoided: Avoided): ScanPlan {
-    const slot = slotOfRecordKey(this.#from);
+    const slot = slotOfRecordKey(this.from);
     const slotEnd = Math.min(this.#request.slotEnd, this.#isSkipAhead ? slot + SKIPPED_SLOTS_MAX : Infinity);
     return this.#replicas.plan(slot, slotEnd, this.#partitionsPerRound, avoided);
   }
 
   #nextRound(): void {
-    const slot = slotOfRecordKey(this.#from);
+    const slot = slotOfRecordKey(this.from);
     let plan = this.#plan("all");
     if (plan.slotEnd === slot) plan = this.#plan("slowest");
     if (plan.slotEnd === slot) plan = this.#plan("none");
@@ -230,38 +200,13 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
       this.#giveUp(this.#lossCode, this.#lossCode === "QUORUM" ? text : "");
       return;
     }
-    this.#round++;
     this.#planEpoch = this.deps.topology.epoch;
-    this.#answers.clear();
-    this.#asked = plan.members;
     this.#isRemote = isReadAcrossRegions(this.deps.topology, this.#request.namespace);
     this.#distanceMs = this.#isRemote ? 2 * this.#replicas.farthestMs(plan) : 0;
     this.#askedMs = this.deps.timers.nowMs();
-    this.#slotEnd = plan.slotEnd;
-    this.#end = null;
-    this.#isMerged = false;
-    this.register();
+    this.slotEnd = plan.slotEnd;
     this.#setTimer();
-    const round = this.#round;
-    for (const member of plan.members) {
-      const code = this.#ask(member);
-      if (code !== "OK") this.#lose(member, code);
-      // Stop if `#lose` has already ended the call or started another round.
-      if (this.#done || this.#round !== round) return;
-    }
-  }
-
-  #ask(member: MemberId): OutcomeCode {
-    const { self, scans, peers } = this.deps;
-    const { namespace } = this.#request;
-    const rows = this.#isSkipAhead ? 0 : this.#rows;
-    const page = { namespace, from: this.#from, to: slotStart(this.#slotEnd), rows };
-    if (member === self) return scans.read(page, this, this.#round);
-    const writer = peers.writer(member, "foreground");
-    if (writer === null) return "QUORUM";
-    const deadline = this.deadlineClock(this.#deadlineMs - this.deps.timers.nowMs());
-    encodeScan(writer, this.id, deadline, namespace, rows, this.#slotEnd, this.#from);
-    return "OK";
+    this.askForPages(plan.members, this.#isSkipAhead ? 0 : this.#rows, this.#deadlineMs);
   }
 
   /** Sets the timer that probes the awaited replicas: often until their pages are late, and rarely after that. */
@@ -273,25 +218,10 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     timers.at(this, Math.min(nextMs, this.#deadlineMs));
   }
 
-  #take(member: MemberId, code: OutcomeCode, next: Bytes, bytes: Bytes): void {
-    // Ignore `EPOCH`: this member's topology is stale, and `onTopology` asks again when the new one arrives.
-    if (!this.#isAwaited(member) || code === "EPOCH") return;
-    if (code !== "OK") return this.#lose(member, code);
-    const rows = readScanRows(copyBytes(bytes), this.#isSkipAhead ? 0 : this.#rows);
-    const range = { namespace: this.#request.namespace, from: this.#from, slotEnd: this.#slotEnd };
-    const isHere = this.#isSkipAhead && bytesEqual(next, this.#from);
-    if (rows === null || !(isHere || isValidPage(range, rows, next))) {
-      this.#lose(member, "CORRUPT");
-      return;
-    }
-    this.#answers.set(member, rows);
-    if (next.length > 0 && (this.#end === null || compareBytes(next, this.#end) < 0))
-      this.#end = copyBytes(next);
-    if (this.#answers.size === this.#asked.size) this.#merge();
-  }
-
   /** Restarts the round without the failed `member`. */
-  #lose(member: MemberId, code: OutcomeCode): void {
+  protected onPageLost(member: MemberId, code: OutcomeCode): void {
+    // Ignore `EPOCH`: this member's topology is stale, and `onTopology` asks again when the new one arrives.
+    if (code === "EPOCH") return;
     if (code === "CORRUPT" || (code === "OVERLOADED" && this.#lossCode === "QUORUM")) this.#lossCode = code;
     this.#replicas.lost.add(member);
     this.#nextRound();
@@ -303,7 +233,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
    * timeout then doubles, so that the scan still ends where all replicas are slow.
    */
   #bypass(slow: readonly MemberId[], isLate: boolean): void {
-    const isPossible = (plan: ScanPlan): boolean => plan.slotEnd > slotOfRecordKey(this.#from);
+    const isPossible = (plan: ScanPlan): boolean => plan.slotEnd > slotOfRecordKey(this.from);
     this.#replicas.noteSlow(slow);
     if (isPossible(this.#plan("all"))) this.#late = isLate ? slow : [];
     else if (isLate && isPossible(this.#plan("slowest"))) {
@@ -324,11 +254,9 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     this.#late = [];
   }
 
-  #merge(): void {
+  protected onPages(pages: ReadonlyMap<MemberId, readonly ScanRow[]>): void {
     this.#noteOvertaken();
-    this.#isMerged = true;
-    this.#found = mergeScanned(this.#answers, this.#end, (key) => this.#replicas.of(key));
-    this.#answers.clear();
+    this.#found = mergeScanned(pages, this.end, (key) => this.#replicas.of(key));
     this.#reads.clear();
     this.#at = 0;
     this.#live = 0;
@@ -398,8 +326,8 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   /** After a round, either ends the call or starts the next round. */
   #advance(): void {
     const collector = this.#collector;
-    const end = this.#end;
-    if (end === null) collector.reach(slotBucket(this.#slotEnd));
+    const end = this.end;
+    if (end === null) collector.reach(slotBucket(this.slotEnd));
     else collector.reach(bucketOf(end));
     if (collector.isCrowded) {
       const { scanBucketKeysMax } = this.deps.limits;
@@ -407,18 +335,18 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
       this.#finish("LIMIT", text);
       return;
     }
-    const isOver = end === null && this.#slotEnd >= this.#request.slotEnd;
-    const isLong = this.#round >= this.deps.limits.scanRoundsMax && collector.hasMoved;
+    const isOver = end === null && this.slotEnd >= this.#request.slotEnd;
+    const isLong = this.round >= this.deps.limits.scanRoundsMax && collector.hasMoved;
     if (collector.isFull || isOver || isLong) {
       this.#finish("OK", "");
       return;
     }
-    const isAfterGap = this.#isSkipAhead && end !== null && compareBytes(end, this.#from) > 0;
+    const isAfterGap = this.#isSkipAhead && end !== null && compareBytes(end, this.from) > 0;
     if (this.#isSkipAhead && end !== null && !isAfterGap) this.#maySkipAhead = false;
     if (end === null) {
-      this.#from = bucketStart(this.#slotEnd, 0, this.#request.namespace);
+      this.from = bucketStart(this.slotEnd, 0, this.#request.namespace);
       this.#partitionsPerRound *= this.#isRemote ? REMOTE_GROWTH : 2;
-    } else this.#from = end;
+    } else this.from = end;
     const rows = isAfterGap ? ROWS_AFTER_GAP : Math.max(2 * this.#rows, collector.wanted + SPARE_ROWS);
     this.#rows = Math.min(
       Math.min(rows, ROUND_ROWS_MAX) * (this.#isRemote ? REMOTE_GROWTH : 1),
@@ -442,9 +370,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   #finish(code: OutcomeCode, text: string): void {
     if (this.#done) return;
     this.#done = true;
-    this.deps.scanning.count--;
-    this.retire();
-    if (code !== "OK") countFailure(this.deps.counters, code);
+    this.release(code);
     const { cursor, keys } = this.#collector;
     const isOver = cursor >= slotCursor(this.#request.slotEnd);
     const result = { code, text, keys: code === "OK" ? keys : [], cursor: isOver ? 0 : cursor };

@@ -10,16 +10,14 @@ import { type Bytes, compareBytes, copyBytes } from "../../base/bytes.ts";
 import { latin1Decode } from "../../base/utf8.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
-import type { ScanPageHandler } from "../../replication/replica/scan-server.ts";
 import { replicasOf, partitionOfSlot, slotsOfPartition } from "../../algorithms/ring/placement.ts";
-import { bucketStart, keyOfRecordKey, slotOfRecordKey, slotStart } from "../../storage/keyspace.ts";
-import { encodeScan } from "../../wire/encode.ts";
-import { type ScanRow, readScanRows } from "../../wire/scan-rows.ts";
-import { type CoordinatorDeps, CoordinatorOperation, countFailure } from "../operation/coordination.ts";
+import { bucketStart, keyOfRecordKey, slotOfRecordKey } from "../../storage/keyspace.ts";
+import type { ScanRow } from "../../wire/scan-rows.ts";
+import type { CoordinatorDeps } from "../operation/coordination.ts";
 import { heldKeys, type HeldKey } from "./scan-merge.ts";
-import { isValidPage } from "./scan-page.ts";
 import type { KeyDifference, VerifyRequest, VerifyHandler } from "../request/verify.ts";
 import { sameRecord } from "../../algorithms/version/reconcile.ts";
+import { PagedOperation } from "./paged-operation.ts";
 
 /** Maximum differing keys listed in one result. Further ones are only counted. */
 const NAMED_MAX = 64;
@@ -37,9 +35,7 @@ const ROUNDS_MAX = 256;
 /** Fraction of the request's timeout after which a replica that has not sent its page is skipped. */
 const REPLICA_TIMEOUT_SHARE = 0.25;
 
-type State = "asking" | "resting" | "waiting";
-
-export class VerifyOperation extends CoordinatorOperation implements ScanPageHandler {
+export class VerifyOperation extends PagedOperation {
   readonly #request: VerifyRequest;
   readonly #n: number;
   readonly #handler: VerifyHandler;
@@ -47,15 +43,9 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
   readonly #deadlineMs: number;
   /** Members that are skipped for the rest of this request, with the reason. */
   readonly #unavailable = new Map<MemberId, OutcomeCode>();
-  readonly #answers = new Map<MemberId, readonly ScanRow[]>();
-  #asked: ReadonlySet<MemberId> = new Set();
-  #state: State = "resting";
+  /** The replicas of the current range. */
+  #replicas: ReadonlySet<MemberId> = new Set();
   readonly #began: Bytes;
-  #from: Bytes;
-  /** The round's range ends before slot `#slotEnd`, and before storage key `#end` if a replica's page stopped earlier. */
-  #slotEnd = 0;
-  #end: Bytes | null = null;
-  #round = 0;
   #roundBeganMs = 0;
   #partitionsPerRound = 1;
   /** Keys that differed in the first comparison of this range. Null during that first comparison. */
@@ -64,17 +54,15 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
   #compared = 0;
   #different = 0;
   readonly #differences: KeyDifference[] = [];
-  #done = false;
 
   constructor(deps: CoordinatorDeps, request: VerifyRequest, n: number, handler: VerifyHandler, tag: number) {
-    super(deps);
+    super(deps, request.namespace, request.from ?? bucketStart(0, 0, request.namespace));
     this.#request = request;
     this.#n = n;
     this.#handler = handler;
     this.#tag = tag;
     this.#deadlineMs = deps.timers.nowMs() + request.timeoutMs;
-    this.#began = request.from ?? bucketStart(0, 0, request.namespace);
-    this.#from = this.#began;
+    this.#began = this.from;
   }
 
   start(): void {
@@ -82,38 +70,14 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
     this.#beginRound();
   }
 
-  override onScanned(peer: MemberId, code: OutcomeCode, next: Bytes, rows: Bytes): void {
-    this.#take(peer, code, next, rows);
-  }
-
-  /** Receives the page read from this member's own store. */
-  onScanPage(round: number, code: OutcomeCode, next: Bytes, rows: Bytes): void {
-    if (round === this.#round) this.#take(this.deps.self, code, next, rows);
-  }
-
-  /** Asks again, because the peer's page may have been lost with the link. */
-  override onBulkDown(peer: MemberId): void {
-    if (this.#isAwaited(peer) && this.#askOne(peer) !== "OK") this.onPeerDown(peer);
-  }
-
-  override onPeerDown(peer: MemberId): void {
-    if (this.#isAwaited(peer)) this.#lose([peer], "QUORUM");
-  }
-
   override onTimer(nowMs: number): void {
-    if (this.#state === "asking") {
-      const late = [...this.#asked].filter((member) => this.#isAwaited(member));
-      if (nowMs >= this.#deadlineMs) this.#stop();
-      else this.#lose(late, "TIMEOUT");
-    } else this.#beginRound();
-  }
-
-  #isAwaited(member: MemberId): boolean {
-    return this.#state === "asking" && this.#asked.has(member) && !this.#answers.has(member);
+    if (this.awaited.length === 0) return this.#beginRound();
+    if (nowMs >= this.#deadlineMs) return this.#stop();
+    for (const member of this.awaited) this.#unavailable.set(member, "TIMEOUT");
+    this.#ask();
   }
 
   #beginRound(): void {
-    this.#round++;
     this.#roundBeganMs = this.deps.timers.nowMs();
     this.#plan();
     this.#ask();
@@ -124,7 +88,7 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
     const { topology } = this.deps;
     const count = topology.preferenceLists.length;
     const members = new Set<MemberId>();
-    let slotEnd = slotOfRecordKey(this.#from);
+    let slotEnd = slotOfRecordKey(this.from);
     for (let i = 0; i < this.#partitionsPerRound && slotEnd < this.#request.untilSlot; i++) {
       const partition = partitionOfSlot(slotEnd, count);
       const replicas = replicasOf(topology, this.#n, partition);
@@ -132,73 +96,33 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
       for (const replica of replicas) members.add(replica);
       slotEnd = slotsOfPartition(partition, count).last + 1;
     }
-    this.#slotEnd = Math.min(slotEnd, this.#request.untilSlot);
-    this.#asked = members;
+    this.slotEnd = Math.min(slotEnd, this.#request.untilSlot);
+    this.#replicas = members;
   }
 
   /** Requests a page from each selected member that is reachable and has not failed before. */
   #ask(): void {
-    const { timers, self, peers } = this.deps;
-    this.#state = "asking";
-    this.#answers.clear();
-    this.#end = null;
-    this.register();
-    const able = [...this.#asked].filter((member) => !this.#unavailable.has(member));
-    for (const member of able)
-      if (member !== self && !peers.reachable(member)) this.#unavailable.set(member, "QUORUM");
-    this.#asked = new Set(able.filter((member) => !this.#unavailable.has(member)));
-    timers.at(
-      this,
-      Math.min(timers.nowMs() + REPLICA_TIMEOUT_SHARE * this.#request.timeoutMs, this.#deadlineMs),
-    );
-    for (const member of this.#asked) {
-      const code = this.#askOne(member);
-      if (code === "OK") continue;
-      this.#lose([member], code);
-      return;
+    const { timers, self, peers, limits } = this.deps;
+    const able = new Set<MemberId>();
+    for (const member of this.#replicas) {
+      if (this.#unavailable.has(member)) continue;
+      if (member === self || peers.reachable(member)) able.add(member);
+      else this.#unavailable.set(member, "QUORUM");
     }
-    this.#settle();
+    const untilMs = timers.nowMs() + REPLICA_TIMEOUT_SHARE * this.#request.timeoutMs;
+    timers.at(this, Math.min(untilMs, this.#deadlineMs));
+    this.askForPages(able, Math.min(ROWS_MAX, limits.scanPageRowsMax), untilMs);
   }
 
-  #askOne(member: MemberId): OutcomeCode {
-    const { self, scans, peers, limits } = this.deps;
-    const { namespace } = this.#request;
-    const rows = Math.min(ROWS_MAX, limits.scanPageRowsMax);
-    const page = { namespace, from: this.#from, to: slotStart(this.#slotEnd), rows };
-    if (member === self) return scans.read(page, this, this.#round);
-    const writer = peers.writer(member, "foreground");
-    if (writer === null) return "QUORUM";
-    const deadline = this.deadlineClock(REPLICA_TIMEOUT_SHARE * this.#request.timeoutMs);
-    encodeScan(writer, this.id, deadline, namespace, rows, this.#slotEnd, this.#from);
-    return "OK";
-  }
-
-  #take(member: MemberId, code: OutcomeCode, next: Bytes, bytes: Bytes): void {
-    if (!this.#isAwaited(member)) return;
-    const rows = code === "OK" ? readScanRows(copyBytes(bytes), this.deps.limits.scanPageRowsMax) : null;
-    const range = { namespace: this.#request.namespace, from: this.#from, slotEnd: this.#slotEnd };
-    if (rows === null || !isValidPage(range, rows, next)) {
-      this.#lose([member], code === "OK" ? "CORRUPT" : code);
-      return;
-    }
-    this.#answers.set(member, rows);
-    if (next.length > 0 && (this.#end === null || compareBytes(next, this.#end) < 0))
-      this.#end = copyBytes(next);
-    this.#settle();
-  }
-
-  /** Marks `members` as failed, and restarts the round without them. */
-  #lose(members: readonly MemberId[], code: OutcomeCode): void {
-    for (const member of members) this.#unavailable.set(member, code);
-    this.#round++;
+  /** Restarts the round without the failed `member`. */
+  protected onPageLost(member: MemberId, code: OutcomeCode): void {
+    this.#unavailable.set(member, code);
     this.#ask();
   }
 
-  #settle(): void {
-    if (this.#answers.size < this.#asked.size) return;
-    const keys = heldKeys(this.#answers, this.#end, (key) => this.deps.placement.replicasOfRecordKey(key));
-    const found = compareReplicas(keys, this.#asked);
-    this.#answers.clear();
+  protected onPages(pages: ReadonlyMap<MemberId, readonly ScanRow[]>): void {
+    const keys = heldKeys(pages, this.end, (key) => this.deps.placement.replicasOfRecordKey(key));
+    const found = compareReplicas(keys, new Set(pages.keys()));
     const { timers } = this.deps;
     if (this.#suspects !== null || found.differing.length === 0) {
       this.#accept(found);
@@ -209,7 +133,6 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
       return;
     }
     this.#suspects = new Set(found.differing.map(({ storageKey }) => latin1Decode(storageKey)));
-    this.#state = "waiting";
     timers.after(this, AGAIN_MS);
   }
 
@@ -219,12 +142,12 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
     this.#keys += keys;
     this.#compared += compared;
     for (const each of differing) if (suspects?.has(latin1Decode(each.storageKey)) === true) this.#note(each);
-    if (this.#end === null) {
+    if (this.end === null) {
       this.#partitionsPerRound *= 2;
-      this.#from = bucketStart(this.#slotEnd, 0, this.#request.namespace);
-    } else this.#from = this.#end;
-    const isOver = slotOfRecordKey(this.#from) >= this.#request.untilSlot;
-    const isLong = this.#round >= ROUNDS_MAX || this.deps.timers.nowMs() >= this.#deadlineMs;
+      this.from = bucketStart(this.slotEnd, 0, this.#request.namespace);
+    } else this.from = this.end;
+    const isOver = slotOfRecordKey(this.from) >= this.#request.untilSlot;
+    const isLong = this.round >= ROUNDS_MAX || this.deps.timers.nowMs() >= this.#deadlineMs;
     const isFull = this.#keys >= this.#request.count || this.#differences.length >= NAMED_MAX;
     if (isOver || isLong || isFull) this.#finish("OK");
     else this.#rest();
@@ -239,21 +162,16 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
   #rest(): void {
     const { timers } = this.deps;
     const tookMs = timers.nowMs() - this.#roundBeganMs;
-    this.#state = "resting";
     timers.after(this, Math.max(1, Math.min(REST_MS_MAX, REST * tookMs)));
   }
 
   /** Ends the request when time runs out: `OK` if it made any progress, otherwise `TIMEOUT`. */
   #stop(): void {
-    this.#finish(compareBytes(this.#from, this.#began) > 0 ? "OK" : "TIMEOUT");
+    this.#finish(compareBytes(this.from, this.#began) > 0 ? "OK" : "TIMEOUT");
   }
 
   #finish(code: OutcomeCode): void {
-    if (this.#done) return;
-    this.#done = true;
-    this.deps.scanning.count--;
-    this.retire();
-    if (code !== "OK") countFailure(this.deps.counters, code);
+    this.release(code);
     const unavailable = [...this.#unavailable].map(([member, why]) => ({ member, code: why }));
     this.#handler.onVerified(this.#tag, {
       code,
@@ -262,7 +180,7 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
       different: this.#different,
       differences: this.#differences,
       unavailable: unavailable.toSorted((a, b) => a.member - b.member),
-      next: slotOfRecordKey(this.#from) >= this.#request.untilSlot ? null : this.#from,
+      next: slotOfRecordKey(this.from) >= this.#request.untilSlot ? null : this.from,
     });
   }
 }
