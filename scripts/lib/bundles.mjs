@@ -17,11 +17,13 @@ export async function bundleCommand(root) {
   const { outputFiles } = await build({
     absWorkingDir: root,
     entryPoints: {
-      cli: "packages/cli/dist/main.js",
-      main: "packages/server/dist/main.js",
-      "bulk-thread": "packages/server/dist/bulk-thread.js",
+      cli: "packages/cli/src/main.ts",
+      "node-tuning": "packages/cli/src/host/node-tuning.ts",
+      main: "packages/server/src/main.ts",
+      "bulk-thread": "packages/server/src/bulk-thread.ts",
     },
     outdir: target,
+    conditions: ["@kvorum/source"],
     platform: "node",
     format: "esm",
     external: EXTERNAL,

@@ -11,19 +11,25 @@ function refuse(message) {
   process.exit(2);
 }
 
+/** @param {string} name @returns {Promise<unknown>} */
+function bundled(name) {
+  return import(`../dist/bundle/${name}.js`);
+}
+
 /** @param {readonly string[]} words */
 async function launch(words) {
   const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
   if (major < 20 || (major === 20 && minor < 19))
     refuse(`Node.js 20.19 or newer is required (found ${process.versions.node})`);
   const { existsSync } = await import("node:fs");
-  const bundle = "../dist/bundle/cli.js";
-  if (!existsSync(`${__dirname}/${bundle}`)) refuse("the project has not been built yet; run: npm run build");
+  if (!existsSync(`${__dirname}/../dist/bundle/cli.js`))
+    refuse("the project has not been built yet; run: npm run build");
   // Tune first, so that the program is loaded only once.
-  if (words[0] === "start") (await import("../dist/host/node-tuning.js")).tuneThisProcess();
-  /** @type {unknown} */
-  const loaded = await import(bundle);
-  const { main } = /** @type {typeof import("../dist/main.js")} */ (loaded);
+  if (words[0] === "start") {
+    const tuning = /** @type {typeof import("../dist/host/node-tuning.js")} */ (await bundled("node-tuning"));
+    tuning.tuneThisProcess();
+  }
+  const { main } = /** @type {typeof import("../dist/main.js")} */ (await bundled("cli"));
   await main(words);
 }
 

@@ -12,8 +12,8 @@ import { keyAnswerOf, keySummaryOf } from "./key-page.ts";
 
 /** Directory of the built console files. The path resolves both from `src` and from the CLI bundle. */
 const FOLDER = new URL(
-  "../dist/console/",
-  pathToFileURL(createRequire(import.meta.url).resolve("@kvorum/server")),
+  "./dist/console/",
+  pathToFileURL(createRequire(import.meta.url).resolve("@kvorum/server/package.json")),
 );
 
 const FILES = {
