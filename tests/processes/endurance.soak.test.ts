@@ -1,0 +1,127 @@
+/**
+ * Looks for leaks: runs a secure cluster with a backup under a steady load, and checks that memory, file descriptors and disk usage
+ * level off. Member 3 restarts regularly, and member 1, which is measured, never does. The charts are written to `REPORT` as Markdown.
+ */
+import { execFileSync } from "node:child_process";
+import { randomBytes, randomInt, randomUUID } from "node:crypto";
+import { readFileSync, readdirSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Redis } from "ioredis";
+import { expect, test } from "vitest";
+import type { DevJson } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { Site } from "./site.fixture.ts";
+
+const MINUTES = Number(process.env["KVORUM_SOAK_MINUTES"] ?? 120);
+const REPORT = join(tmpdir(), "kvorum-endurance.md");
+const RESTART_EVERY_MS = 180_000;
+/** Caches, the journal and the tombstones need this long to reach their steady sizes, so a shorter run is not judged for growth. */
+const JUDGED_FROM_MINUTES = 120;
+/** The peak of the last quarter may exceed that of the quarter before by this factor. */
+const GROWTH_MAX = 1.1;
+const UNLOCK = 'if redis.call("GET", KEYS[1]) == ARGV[1] then return redis.call("DEL", KEYS[1]) end return 0';
+
+const TITLES = {
+  memory: "Resident memory in MB",
+  descriptors: "Open file descriptors",
+  disk: "Data directory in MB",
+  p99: "99th percentile of latency in ms",
+};
+type Sample = Record<keyof typeof TITLES, number>;
+
+/** The requests of one page view. Sessions and rate limits always get new keys, which only expiry removes. */
+async function viewPage(client: Redis, latencies: number[]): Promise<void> {
+  const id = randomUUID();
+  const lock = `lock:${randomInt(100)}`;
+  const limit = `limit:${randomInt(100)}:${Math.floor(Date.now() / 10_000)}`;
+  const requests = [
+    () => client.set(`session:${id}`, randomBytes(4_000), "EX", 60),
+    () => client.get(`session:${id}`),
+    () => client.multi().incr(limit).expire(limit, 20).exec(),
+    () => client.set(lock, id, "PX", 5_000, "NX"),
+    () => client.eval(UNLOCK, 1, lock, id),
+    () => client.incr("views"),
+  ];
+  for (const request of requests) {
+    const beganMs = performance.now();
+    await request();
+    latencies.push(performance.now() - beganMs);
+  }
+}
+
+function sampleOf(site: Site, latencies: readonly number[]): Sample {
+  const { members } = JSON.parse(readFileSync(site.sandbox.path(".kvorum", "dev.json"), "utf8")) as DevJson;
+  const { pid = 0, data = "" } = members[0] ?? {};
+  const [, memoryKb] = /VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8")) ?? [];
+  // A compaction may remove a file while `du` runs, which makes it fail although its total is good.
+  const usage = execFileSync("sh", ["-c", 'du -sm "$0" || true', data], { encoding: "utf8" });
+  return {
+    memory: Number(memoryKb) / 1_024,
+    descriptors: readdirSync(`/proc/${pid}/fd`).length,
+    disk: Number.parseInt(usage, 10),
+    p99: latencies.toSorted((a, b) => a - b)[Math.floor(0.99 * latencies.length)] ?? 0,
+  };
+}
+
+function chartsOf(samples: readonly Sample[]): string {
+  const charts = (["memory", "descriptors", "disk", "p99"] as const).map((name) => {
+    const values = samples.map((sample) => Math.round(sample[name]));
+    return [
+      "```mermaid",
+      "xychart-beta",
+      `  title "${TITLES[name]}"`,
+      `  x-axis "Minutes" 1 --> ${values.length}`,
+      `  y-axis 0 --> ${Math.max(...values)}`,
+      `  line [${values.join(", ")}]`,
+      "```\n",
+    ].join("\n");
+  });
+  return charts.join("\n");
+}
+
+test("a member's resources level off under a steady load", { timeout: (MINUTES + 15) * 60_000 }, async () => {
+  const site = await Site.start("--secure");
+  site.begin("backup run --to archive");
+  const clients = [await site.client(1), await site.client(2)];
+  const stop = new AbortController();
+  const failures: string[] = [];
+  const latencies: number[] = [];
+  let views = 0;
+  const repeat = async (pauseMs: number, work: () => Promise<unknown>): Promise<void> => {
+    while (await sleep(pauseMs, true, { signal: stop.signal }).catch(() => false))
+      await work().catch((error: unknown) => failures.push(String(error)));
+  };
+  const view = (client: Redis): Promise<number> => viewPage(client, latencies).then(() => views++);
+  const loops = [
+    ...clients.map((client) => repeat(100, () => view(client))),
+    repeat(500, async () => {
+      const client = await site.client(1);
+      await view(client).finally(() => client.disconnect());
+    }),
+    repeat(RESTART_EVERY_MS, async () => {
+      await site.run(`dev ${randomInt(2) === 0 ? "stop" : "kill"} 3`);
+      await site.run("dev start 3");
+    }),
+  ];
+  const samples: Sample[] = [];
+  while (samples.length < MINUTES) {
+    await sleep(60_000);
+    samples.push(sampleOf(site, latencies.splice(0)));
+    writeFileSync(REPORT, chartsOf(samples));
+  }
+  stop.abort();
+  await Promise.all(loops);
+
+  expect.soft(failures).toEqual([]);
+  expect.soft(await clients[0]?.get("views")).toBe(String(views));
+  await site.backedUp(1);
+  if (MINUTES < JUDGED_FROM_MINUTES) return;
+  const quarter = Math.floor(MINUTES / 4);
+  // Latency is only charted, because it depends on the machine's other work.
+  for (const name of ["memory", "descriptors", "disk"] as const) {
+    const values = samples.map((sample) => sample[name]);
+    const earlier = Math.max(...values.slice(-2 * quarter, -quarter));
+    expect.soft(Math.max(...values.slice(-quarter)), TITLES[name]).toBeLessThanOrEqual(GROWTH_MAX * earlier);
+  }
+});
