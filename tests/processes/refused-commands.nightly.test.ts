@@ -22,7 +22,7 @@ async function isStored(db: number): Promise<boolean> {
   onTestFinished(() => client.disconnect());
   await client
     .multi()
-    .set("a", "1")
+    .incr("a")
     .set("b", "2")
     .exec()
     .catch(() => null);

@@ -50,7 +50,7 @@ export function addDev(program: Command, terminal: Terminal, done: (code: ExitCo
       "base for port numbers: member N uses base+N for Redis clients, base+100+N for HTTP, and base+200+N for peers (default: 7400)",
       wholeNumber(1, PORT_BASE_MAX),
     )
-    .option("--allow-flush", "enable FLUSHALL and FLUSHDB, which are rejected by default")
+    .option("--allow-flush", "enable FLUSHALL, and FLUSHDB in every database")
     .option("--secure", "enable TLS and require a generated password")
     .action(async (options: DevOptions) => {
       const { runDev } = await import("../dev/run-dev.ts");

@@ -100,7 +100,7 @@ export function writeConfig(
     dir: directory.dataDir(name),
     members,
     namespaces,
-    allowFlush: settings.allowFlush,
+    ...(settings.allowFlush ? { allowFlush: true } : {}),
     ...(settings.secure
       ? { tls: { dir: directory.certificatesDir }, passwordFile: directory.passwordFile }
       : {}),

@@ -318,7 +318,10 @@ describe("settings are accepted only within their ranges", () => {
   });
 
   test("FLUSHALL and compression are controlled by strict booleans", () => {
-    expect([parse(valid).allowFlush, parse(`${valid}allowFlush: true\n`).allowFlush]).toEqual([false, true]);
+    expect([parse(valid).allowFlush, parse(`${valid}allowFlush: true\n`).allowFlush]).toEqual([
+      undefined,
+      true,
+    ]);
     expect(errors(`${valid}allowFlush: sometimes\n`)[0]).toContain("allowFlush: ");
     expect(
       [parse(valid), parse(`${valid}compressRegionTraffic: false\n`)].map(

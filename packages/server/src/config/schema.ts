@@ -77,7 +77,7 @@ const namespace = z.strictObject({
     .enum(MULTI_KEY_MODES)
     .default("refuse")
     .describe(
-      "Whether `MULTI`, `RENAME` and `COPY` across multiple keys are rejected or run as a non-atomic batch.",
+      "Whether `RENAME`, `COPY` and [all transactions](resp.md#multi-key-transactions) can use several keys, as a non-atomic batch.",
     ),
   database: z
     .int()
@@ -184,7 +184,12 @@ export const configSchema = z.strictObject({
     .enum(["cluster", "standalone"])
     .default("cluster")
     .describe("Server mode that `INFO` and `HELLO` report to [client libraries](libraries.md)."),
-  allowFlush: z.boolean().default(false).describe("Enable `FLUSHALL` and `FLUSHDB`."),
+  allowFlush: z
+    .boolean()
+    .optional()
+    .describe(
+      "Enable or disable `FLUSHALL` and `FLUSHDB` everywhere. If unset, [only caches can be flushed](resp.md#flushall).",
+    ),
   compressRegionTraffic: z.boolean().default(true).describe("Compress replication traffic between regions."),
   insecure: z
     .boolean()

@@ -11,7 +11,7 @@ import { Abort, KeyState } from "../programs/commands/key-state.ts";
 import { KEY_COMMANDS } from "../programs/commands/table.ts";
 import { digestOf } from "../programs/lua/engine.ts";
 import { SCRIPT_BYTES_MAX, applyCommand } from "../programs/script-runner.ts";
-import { SERVER_COMMANDS } from "../commands/server/server.ts";
+import { SERVER_COMMANDS, clearsCache } from "../commands/server/server.ts";
 import { COMMANDS } from "./table.ts";
 import { argument, latin1 } from "../protocol/arguments.ts";
 import { isError } from "../protocol/reply.ts";
@@ -108,7 +108,7 @@ export class CompatibilityChecker {
     const isScript = found.group === "scripting" && found.keyCountAt > 0;
     return [
       ...argumentFindings(found, args),
-      ...(isScript ? this.#beginScript(found, args, keys) : keyFindings(found, args, keys)),
+      ...(isScript ? this.#beginScript(found, args, keys) : keyFindings(found, observed, keys)),
       ...this.#inTransaction(found, observed),
     ];
   }
@@ -156,17 +156,24 @@ export class CompatibilityChecker {
       return transaction.watch(database, keys)?.hasOthers === true
         ? problem("WATCH and its transaction together use more than one key")
         : [];
-    return name === "exec" && keys.length > 1 ? batch("a transaction") : [];
+    if (name !== "exec" || keys.length <= 1) return [];
+    return transaction.hasOnlyCacheCommands
+      ? warning("a transaction on several keys is not atomic, and is rejected in a strong namespace")
+      : batch("a transaction");
   }
 }
 
-function keyFindings(found: Command, args: readonly Bytes[], keys: readonly Bytes[]): CompatibilityFinding[] {
+function keyFindings(
+  found: Command,
+  { args, database }: ObservedCommand,
+  keys: readonly Bytes[],
+): CompatibilityFinding[] {
   const name = found.name.toUpperCase();
-  if (SERVER_COMMANDS.includes(found))
+  if (SERVER_COMMANDS.includes(found) && !clearsCache(name, database))
     return [
       {
         level: "setting",
-        text: `${name} is disabled by default; when enabled, it deletes only the selected database`,
+        text: `${name} is disabled by default in this database; when enabled, it deletes only the selected database`,
         needs: "allowFlush",
       },
     ];

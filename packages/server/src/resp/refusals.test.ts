@@ -20,7 +20,7 @@ test.each(
       "select 16; get a",
     ],
     ["config set maxmemory 1", "config set hz 1", "acl save", "acl setuser joe (+get)"],
-    ["multi; select 1", "multi; sunion a b", "multi; get a; get b", "watch a; multi; get b"],
+    ["multi; select 1", "multi; sunion a b", "multi; incr a; incr b", "watch a; multi; get b"],
     [`setex a ${TOO_LATE} v`, `expire a ${TOO_LATE}`, "setrange a 9999999 v"],
   ].flat(),
 )("%s returns an error code that makes phpredis throw", async (commands) => {

@@ -58,7 +58,7 @@ export function makeFrontend(deps: FrontendDeps = {}): Omit<TestFrontend, "port"
     },
     slowRequestMs: deps.slowRequestMs ?? 0,
     redisMode: deps.redisMode ?? "cluster",
-    allowFlush: deps.allowFlush ?? false,
+    allowFlush: deps.allowFlush,
     limits: deps.resp ?? {},
     tlsAcceptor: deps.tlsAcceptor ?? null,
     acceptsUserCertificates: true,

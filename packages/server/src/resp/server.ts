@@ -67,8 +67,8 @@ export interface RespServerOptions {
   readonly space: Compactor;
   /** Commands that take at least this long are logged. 0 disables the log. */
   readonly slowRequestMs: number;
-  /** Whether FLUSHALL and FLUSHDB are enabled. */
-  readonly allowFlush: boolean;
+  /** Whether FLUSHALL and FLUSHDB are enabled. If undefined, only FLUSHDB in databases 1 to 15 is. */
+  readonly allowFlush: boolean | undefined;
   readonly redisMode?: RedisMode;
   /** Password of the user `default` until the cluster has stored that user. Null if no password is needed until then. */
   readonly initialPassword?: string | null;
@@ -105,7 +105,7 @@ export class RespServer implements CommandContext {
   readonly release: string;
   readonly host: () => HostStatus;
   readonly space: Compactor;
-  readonly allowFlush: boolean;
+  readonly allowFlush: boolean | undefined;
   readonly redisMode: RedisMode;
   readonly newDatabases = new NewDatabases();
   readonly writer = new ReplyWriter();

@@ -20,15 +20,53 @@ function left({ member }: TestFrontend, count: number): number {
   ).length;
 }
 
-test("is rejected unless enabled, and the error names the setting", async () => {
-  const frontend = await startFrontend();
-  const words = (name: string): string =>
-    `-UNSUPPORTED ${name} is disabled because it deletes every key; to enable it, set allowFlush: true in this member's configuration\r\n`;
-  await expectConversation(frontend, [
-    ["flushall", words("FLUSHALL")],
-    ["flushdb async", words("FLUSHDB")],
-  ]);
-  expect(frontend.member.requestLog).toEqual([]);
+async function withDatabases(deps: Parameters<typeof startFrontend>[0] = {}): Promise<TestFrontend> {
+  const frontend = await startFrontend(deps);
+  frontend.member.changeNamespaces({ database: 3 });
+  for (const database of [1, 15, 16]) frontend.member.addNamespace(`db${database}`, { database });
+  frontend.member.addNamespace("locks", { database: 2, policy: "strong" });
+  return frontend;
+}
+
+test.each([
+  "select 1; flushdb",
+  "select 15; flushdb async",
+  "acl setuser app on nopass ~* +@application +flushdb resetnamespaces namespace:db1; auth app x; select 1; flushdb",
+])("%s needs no setting", async (line) => {
+  const commands = line.split("; ");
+  expect(await repliesTo(await withDatabases(), ...commands)).toBe(OK.repeat(commands.length));
+});
+
+test.each([
+  ["flushdb", "only FLUSHDB in databases 1 to 15"],
+  ["select 1; flushall", "only FLUSHDB in databases 1 to 15"],
+  ["select 16; flushdb", "only FLUSHDB in databases 1 to 15"],
+  ["select 1; reset; flushdb", "only FLUSHDB in databases 1 to 15"],
+  ["select 1; kv.use default; flushdb", "only FLUSHDB in databases 1 to 15"],
+  ["set a 1; flushdb; select 1", "only FLUSHDB in databases 1 to 15"],
+  ["select 1; select 17; flushdb", "last SELECT failed"],
+  ["select 2; flushdb", "in strong namespaces"],
+  ["select 3; flushdb", "the same keys as database 0"],
+  ["acl setuser app on nopass ~* +@application allnamespaces; auth app x; select 1; flushdb", "NOPERM"],
+  ["acl setuser app on nopass ~app:* +@all allnamespaces; auth app x; select 1; flushdb", "NOPERM"],
+])("%s deletes nothing by default", async (line, reason) => {
+  const frontend = await withDatabases();
+  frontend.member.answering = "later";
+  expect(await repliesTo(frontend, ...line.split("; "))).toContain(reason);
+  expect(frontend.member.requestLog.filter((each) => each.startsWith("scan"))).toEqual([]);
+});
+
+test("allowFlush: false protects every database", async () => {
+  const frontend = await withDatabases({ allowFlush: false });
+  expect(await repliesTo(frontend, "select 1", "flushdb")).toContain("disabled by allowFlush: false");
+});
+
+test("a namespace that loses its number is protected from the connections that have selected it", async () => {
+  const frontend = await withDatabases();
+  const client = await TestClient.connect(frontend.port);
+  await client.ask("SELECT 1\r\n", OK);
+  frontend.member.changeNamespaces({ database: 100 });
+  expect(await client.ask("FLUSHDB\r\n", "-")).toMatch(/^-UNSUPPORTED/);
 });
 
 test("deletes every key, page by page, and replies when all are deleted", async () => {

@@ -1,10 +1,11 @@
 /** FLUSHALL and FLUSHDB. */
-import type { Bytes } from "@kvorum/core";
+import type { Bytes, NamespaceInfo } from "@kvorum/core";
 import { argument } from "../../protocol/arguments.ts";
 import { audit } from "../session/audit.ts";
 import { command, type Command } from "../session/command.ts";
 import { isWord } from "../../protocol/command-table.ts";
 import { Flush } from "../keyspace/flush.ts";
+import { AUTOMATIC_DATABASE_MAX } from "../session/new-databases.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { Session } from "../session/session.ts";
 
@@ -16,7 +17,7 @@ export const SERVER_COMMANDS: readonly Command[] = ["flushall", "flushdb"].map((
     arity: -1,
     flags: ["write"],
     group,
-    summary: "Delete every key in the namespace, one by one; requires the allowFlush setting",
+    summary: "Delete every key in the namespace, one by one; restricted by the allowFlush setting",
     effect: "write",
     run: (session, slot, args) => flush(session, slot, args, name.toUpperCase()),
     acl: { categories: ["keyspace", "dangerous"] },
@@ -26,11 +27,13 @@ export const SERVER_COMMANDS: readonly Command[] = ["flushall", "flushdb"].map((
 /** Runs FLUSHALL or FLUSHDB. `ASYNC` and `SYNC` are accepted and ignored: the reply always comes after the keys are deleted. */
 function flush(session: Session, slot: ReplySlot, args: readonly Bytes[], name: string): void {
   const { frontend, namespace, address } = session;
-  const { name: what = "" } = frontend.member.topology.namespaces.find(({ id }) => id === namespace) ?? {};
+  const info = frontend.member.topology.namespaces.find(({ id }) => id === namespace);
+  const what = info?.name ?? "";
   audit(session, slot, "flush", `${name} in namespace ${what}`);
-  if (!frontend.allowFlush) {
+  const reason = protectionOf(session, name, info);
+  if (reason !== "") {
     slot.error(
-      `UNSUPPORTED ${name} is disabled because it deletes every key; to enable it, set allowFlush: true in this member's configuration`,
+      `UNSUPPORTED ${name} is disabled ${reason}; nothing was deleted; to enable it everywhere, set allowFlush: true in this member's configuration`,
     );
     return;
   }
@@ -41,6 +44,22 @@ function flush(session: Session, slot: ReplySlot, args: readonly Bytes[], name: 
   const text = `a client is deleting all keys in namespace ${what}`;
   frontend.events.event("warn", "flush", text, { command: name, namespace: what, address });
   new Flush(session, slot).resume();
+}
+
+/** Whether the command `name`, in upper case, is the way in which libraries clear a cache that has a database of its own (ADR 117). */
+export function clearsCache(name: string, database: number): boolean {
+  return name === "FLUSHDB" && database >= 1 && database <= AUTOMATIC_DATABASE_MAX;
+}
+
+/** Returns why the connection may not flush its namespace, as the end of "FLUSHDB is disabled …", or "" if it may. */
+function protectionOf({ frontend, choice }: Session, name: string, info: NamespaceInfo | undefined): string {
+  if (frontend.allowFlush !== undefined) return frontend.allowFlush ? "" : "by allowFlush: false";
+  // An operator may have taken the number from the namespace since SELECT, in order to protect it.
+  if (!clearsCache(name, choice.database) || info?.database !== choice.database)
+    return `because only FLUSHDB in databases 1 to ${AUTOMATIC_DATABASE_MAX} is allowed by default`;
+  if (info.name === "default") return `because database ${choice.database} has the same keys as database 0`;
+  // With several regions, database 1 often holds the locks, and is also where Laravel expects its cache.
+  return info.policy === "strong" ? "in strong namespaces" : "";
 }
 
 function isFlushWord(word: Bytes): boolean {

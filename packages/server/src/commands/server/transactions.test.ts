@@ -17,11 +17,42 @@ async function execOf(frontend: TestFrontend, commands: string): Promise<string>
   return text.slice(text.lastIndexOf(QUEUED) + QUEUED.length);
 }
 
-test("a transaction on several keys is rejected, and the error names the setting", async () => {
+const REJECTED = /^-EXECABORT .*: UNSUPPORTED .* nothing was written; .* default --multi-key batch\r\n$/m;
+
+test.each(["siblings", "lww", "merge"] as const)(
+  "under %s, a transaction that only reads, sets, deletes and expires strings may use several keys",
+  async (policy) => {
+    const frontend = await startFrontend();
+    frontend.member.changeNamespaces({ policy });
+    // An earlier transaction of the connection does not count.
+    const commands =
+      "MULTI; INCR n; EXEC; MULTI; MSET a 1 b 2; EXPIRE a 9; SET nx nx EX 9; DEL b; GET a; EXEC";
+    expect(await execOf(frontend, commands)).toBe(array(OK, ":1\r\n", OK, ":1\r\n", bulk("1")));
+  },
+);
+
+test.each([
+  "DECRBY a 1; INCRBY b 1",
+  "HSET a f 1; HSET b f 1",
+  "SADD index a; SET a 1",
+  "SET a 1; SET b 1; INCR a",
+  "SET a 1; SET b 1 EX 9 NX",
+  "SET a 1; SET b 1 IFEQ 0",
+  "SET a 1; SETNX b 1",
+  "SET a 1; EVAL return(1) 1 b",
+])("the transaction %s is rejected, and the error names the setting", async (commands) => {
   const frontend = await startFrontend();
-  expect(await execOf(frontend, "MULTI; SET a 1; SET b 2; EXEC")).toMatch(
-    /^-(UNSUPPORTED .* nothing was written; .* default --multi-key batch\r\n)-EXECABORT .*: \1$/,
-  );
+  expect(await execOf(frontend, `MULTI; ${commands}; EXEC`)).toMatch(REJECTED);
+  expect(frontend.member.requestLog).toEqual([]);
+});
+
+test("a strong namespace rejects every transaction on several keys, even one that was queued under its former policy", async () => {
+  const frontend = await startFrontend();
+  const client = await TestClient.connect(frontend.port);
+  await client.ask("MULTI\r\nMSET a 1 b 1\r\n", OK + QUEUED);
+  frontend.member.changeNamespaces({ policy: "strong" });
+  expect(await client.ask("EXEC\r\n", "-EXECABORT")).toMatch(/^-EXECABORT/);
+  expect(await execOf(frontend, "MULTI; GET a; GET b; EXEC")).toMatch(REJECTED);
   expect(frontend.member.requestLog).toEqual([]);
 });
 

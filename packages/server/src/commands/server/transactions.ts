@@ -1,6 +1,6 @@
 /**
- * MULTI, EXEC, DISCARD, WATCH and UNWATCH. A transaction on one key is atomic and linearizable. One on several keys is refused,
- * unless the namespace allows it to run as a batch (ADR 73).
+ * MULTI, EXEC, DISCARD, WATCH and UNWATCH. A transaction on one key is atomic and linearizable. One on several keys runs as a
+ * batch, which is atomic per key, or is refused (ADR 73 and 117).
  */
 import { type Bytes, fingerprintOf } from "@kvorum/core";
 import { isOwnRefusal } from "../../programs/commands/key-command.ts";
@@ -9,7 +9,7 @@ import { withScripts } from "../keyspace/with-scripts.ts";
 import { type Command, command } from "../session/command.ts";
 import type { KeyAccess } from "../session/command-info.ts";
 import { callerOf, fillConditional } from "../session/conditional-call.ts";
-import { ORDERED_KEYS_MAX, denial } from "../session/dispatch.ts";
+import { ORDERED_KEYS_MAX, batchRefusal, denial } from "../session/dispatch.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { Session } from "../session/session.ts";
 import { ONE_WATCH } from "../session/transaction.ts";
@@ -168,6 +168,9 @@ function abortText(session: Session): string {
     const denied = permissions === null ? "" : denial(session, permissions, each.command, each.args);
     if (denied !== "") return denied;
   }
+  // The namespace's policy and settings may have changed too.
+  const refusal = batchRefusal(session);
+  if (refusal !== "") return `${DISCARDED}: ${refusal}`;
   if (watched === null || (!watched.hasOthers && watched.namespace === session.namespace)) return "";
   if (!watched.hasOthers) session.frontend.refused.add("watch");
   return `${DISCARDED}: ${ONE_WATCH}`;

@@ -115,6 +115,16 @@ export function multiKeyRefusal(
   return `UNSUPPORTED ${subject} uses several keys, but operations are atomic only per key; nothing was written; to allow non-atomic batches, run: kvorum namespace set ${name} --multi-key batch`;
 }
 
+/** Returns "" if the namespace accepts the commands queued so far as one transaction or batch, and otherwise the error reply. */
+export function batchRefusal(session: Pick<Session, "frontend" | "namespace" | "transaction">): string {
+  const { frontend, namespace, transaction } = session;
+  if (transaction.keys.size <= 1) return "";
+  const info = frontend.member.topology.namespaces.find(({ id }) => id === namespace);
+  if (info?.policy === "strong") return multiKeyRefusal(session, "a transaction in a strong namespace");
+  if (transaction.hasOnlyCacheCommands) return "";
+  return multiKeyRefusal(session, "a transaction that does more than get, set, delete and expire strings");
+}
+
 /**
  * Queues a command after MULTI. Returns "", or the error reply that aborts the transaction. A second key is refused here and not only
  * by EXEC, because phpredis does not report the errors of EXEC.
@@ -130,7 +140,7 @@ export function queue(
   if (error.startsWith("UNSUPPORTED")) frontend.refused.add("transaction", found.name);
   if (error !== "") return error;
   const { keys, watched } = transaction;
-  if (watched === null) return keys.size > 1 ? multiKeyRefusal(session, "the transaction") : "";
+  if (watched === null) return batchRefusal(session);
   if ([...keys.values()].every((key) => bytesEqual(key, watched.key))) return "";
   if (!watched.hasOthers) frontend.refused.add("watch");
   return ONE_WATCH;

@@ -14,7 +14,7 @@ test("each kind of refusal is counted once, by a name and never by an argument",
   const xadd = ["eval", "return redis.call('xadd', KEYS[1], 1, 'm')", "1", "a"];
   const said = [
     ["pfadd l v", "PFADD l v", "client tracking on", "my-password"],
-    ["multi", "set a 1", "set b 1", "exec"],
+    ["multi", "incr a", "incr b", "exec"],
     ["multi", "dbsize", "exec"],
     ["watch a b", "multi", "exec", "watch a", "multi", "set b 1", "exec"],
     [
@@ -58,7 +58,7 @@ test("the number of tracked names is limited, and names expire after ten minutes
 
 test("a refusal is no longer reported once a setting has removed its cause", async () => {
   const frontend = await startFrontend();
-  expect(await refusedAfter(frontend, "multi", "del a b", "exec", "select 16")).toHaveLength(2);
+  expect(await refusedAfter(frontend, "multi", "incr a", "incr b", "exec", "select 16")).toHaveLength(2);
   frontend.member.changeNamespaces({ multiKey: "batch", database: 16 });
-  expect(await refusedAfter(frontend, "select 16", "multi", "del a b", "exec")).toEqual([]);
+  expect(await refusedAfter(frontend, "select 16", "multi", "incr a", "incr b", "exec")).toEqual([]);
 });

@@ -161,8 +161,8 @@ export interface ServerContext extends IterationEnd {
   readonly release: string;
   /** Returns the current status of the process and the machine. */
   readonly host: () => HostStatus;
-  /** Whether FLUSHALL and FLUSHDB are enabled. */
-  readonly allowFlush: boolean;
+  /** Whether FLUSHALL and FLUSHDB are enabled. If undefined, only FLUSHDB in databases 1 to 15 is. */
+  readonly allowFlush: boolean | undefined;
   readonly redisMode: RedisMode;
   readonly newDatabases: NewDatabases;
   /** When the frontend began to listen, as Unix time in ms. */

@@ -1,6 +1,7 @@
 /** What a connection has queued since MULTI, and the key that it watches. `commands/server/transactions.ts` runs them. */
 import { type Bytes, DEFAULT_LIMITS, type NamespaceId, bytesEqual, copyBytes } from "@kvorum/core";
 import { keysAmong, usedKeyCount } from "../../access/key-flags.ts";
+import { hasCondition } from "../../programs/commands/set-options.ts";
 import { KEY_COMMANDS } from "../../programs/commands/table.ts";
 import type { RespLimits } from "../../config/limits.ts";
 import { argument, latin1 } from "../../protocol/arguments.ts";
@@ -10,6 +11,16 @@ import type { CommandInfo } from "./command-info.ts";
 /** Why WATCH is limited: if two clients watched a and b, and each wrote the other one, both would succeed. */
 export const ONE_WATCH =
   "UNSUPPORTED only one key can be watched, and it must be the transaction's only key, because operations are atomic only per key; nothing was written";
+
+/**
+ * The commands that read, set, delete and expire strings. Caching libraries wrap them in MULTI only to save round trips. Increments,
+ * conditions and collections are missing, because they suggest an invariant between keys, as in a transfer or an index (ADR 117).
+ */
+const CACHE_COMMANDS: ReadonlySet<string> = new Set(
+  `get mget strlen getrange substr digest exists touch type ttl pttl expiretime pexpiretime
+  set mset setex psetex getset del unlink getdel expire pexpire expireat pexpireat persist getex
+  ping echo time unwatch`.split(/\s+/),
+);
 
 export interface QueuedCommand {
   readonly command: CommandInfo;
@@ -32,6 +43,8 @@ export class Transaction {
   commands: QueuedCommand[] | null = null;
   /** The different keys of `commands`, by their Latin-1 text. */
   readonly keys = new Map<string, Bytes>();
+  /** Whether `commands` only read, set, delete and expire strings. Such a transaction may use several keys by default. */
+  hasOnlyCacheCommands = true;
   /** Memory that `commands` hold. */
   bytes = 0;
   /** The error of the first command that was refused since MULTI, after which EXEC runs nothing. */
@@ -59,6 +72,7 @@ export class Transaction {
     this.bytes += args.reduce((sum, arg) => sum + arg.length + ARGUMENT_COST_BYTES, 0);
     if (this.bytes > commandBytesMax)
       return `TOOLARGE the transaction exceeds the limit of ${commandBytesMax} bytes (commandBytesMax)`;
+    this.hasOnlyCacheCommands &&= CACHE_COMMANDS.has(name) && !(name === "set" && hasCondition(args));
     this.commands?.push({ command, args: copies });
     // Discard the commands of a failed transaction, because the client may keep sending indefinitely.
     if (this.failure !== null) this.#drop();
@@ -103,6 +117,7 @@ export class Transaction {
   #drop(): void {
     this.commands &&= [];
     this.keys.clear();
+    this.hasOnlyCacheCommands = true;
     this.bytes = 0;
   }
 }

@@ -89,6 +89,13 @@ export function accessOfSet(args: readonly Bytes[]): "overwrite" | "exclusive" |
   return access;
 }
 
+/** Whether SET with these arguments writes only if the key is absent, is present, or passes a comparison. */
+export function hasCondition(args: readonly Bytes[]): boolean {
+  return args
+    .slice(3)
+    .some((word) => isWord(word, "nx") || isWord(word, "xx") || comparisonOf(word) !== null);
+}
+
 /** SET requires read permission only with an option that returns the old value or compares with it. */
 export function keyFlagsOfSet(args: readonly Bytes[]): KeyFlags {
   const reads = args.some((word, at) => at >= 3 && (isWord(word, "get") || comparisonOf(word) !== null));
