@@ -143,7 +143,7 @@ export class Connection {
       await Promise.all([
         namespace === undefined ? null : this.#redis.call("KV.USE", namespace),
         checkNodes &&
-          this.#redis.call("CLUSTER", "NODES").then((nodes) => checkNodes(String(nodes)), ignoreErrorReply),
+          askNodes((name, ...words) => this.#redis.call(name, words)).then(checkNodes, ignoreErrorReply),
         // A user without this permission still works, but a planned stop may then interrupt a write.
         this.#redis
           .call("CLIENT", "MAINT_NOTIFICATIONS", "on", "moving-endpoint-type", "none")
@@ -160,6 +160,21 @@ export class Connection {
         return errorOfReply(why.startsWith("NOAUTH") ? "NOAUTH the member requires a password" : why);
       return refusal("UNAVAILABLE", `${this.address}: ${plainReason(why)}`);
     }
+  }
+}
+
+/**
+ * Lists the members of a region, in the format of `CLUSTER NODES`. That command is tried first, because older members and the ACL
+ * rules written for them do not know `KV.NODES`.
+ */
+export async function askNodes(
+  send: (name: string, ...words: string[]) => Promise<unknown>,
+): Promise<string> {
+  try {
+    return String(await send("CLUSTER", "NODES"));
+  } catch (error) {
+    if (!messageOf(error).includes("cluster support disabled")) throw error;
+    return String(await send("KV.NODES"));
   }
 }
 

@@ -1,5 +1,5 @@
 /** Finds the members of a region, keeps connections to some of them, and chooses a live one for each request. */
-import { Connection, hostAndPort, type Settings } from "./connection.ts";
+import { Connection, askNodes, hostAndPort, type Settings } from "./connection.ts";
 import { type KvorumError, refusal, unless } from "./errors.ts";
 
 /** Any member serves any key, so a client of a large cluster needs only a sample of them. */
@@ -152,11 +152,12 @@ export class Members {
     const [connection] = this.alive();
     if (connection === undefined) return;
     this.#discoverMs = nowMs + DISCOVER_EVERY_MS;
-    const nodes = await unless("NOPERM", null, connection.send(["CLUSTER", "NODES"]));
+    const asking = askNodes((...words) => connection.send(words));
+    const nodes = await unless("NOPERM", null, asking);
     if (nodes === null) this.#discoverMs = Infinity;
     else {
-      this.#checkRegion((nodes as Buffer).toString());
-      this.#listed = shuffled(addressesIn((nodes as Buffer).toString()));
+      this.#checkRegion(nodes);
+      this.#listed = shuffled(addressesIn(nodes));
     }
   }
 }

@@ -73,5 +73,5 @@ function problemText(source: string, { path, line, text }: ConfigProblem): strin
   return path === "" ? `${location}: ${text}` : `${location}: ${path}: ${text}`;
 }
 
-/** The server mode that `INFO`, `HELLO` and `CONFIG GET` report. All commands work in both modes. */
+/** The kind of Redis server that clients see. Standalone mode disables the cluster commands and `MOVED`. */
 export type RedisMode = ConfigShape["redisMode"];

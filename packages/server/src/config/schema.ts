@@ -183,7 +183,7 @@ export const configSchema = z.strictObject({
   redisMode: z
     .enum(["cluster", "standalone"])
     .default("cluster")
-    .describe("Server mode that `INFO` and `HELLO` report to [client libraries](libraries.md)."),
+    .describe("Whether clients see a Redis Cluster or a [standalone Redis](resp.md#standalone-mode)."),
   allowFlush: z
     .boolean()
     .optional()

@@ -4,7 +4,7 @@ import { ACL_COMMAND } from "../commands/server/acl.ts";
 import { ADMIN_COMMAND } from "../admin/admin.ts";
 import { BACKUP_COMMANDS } from "../admin/backup.ts";
 import { CLIENT_COMMAND } from "../commands/server/client.ts";
-import { CLUSTER_COMMAND } from "../commands/server/cluster.ts";
+import { CLUSTER_COMMAND, NODES_COMMAND } from "../commands/server/cluster.ts";
 import { COMMAND_COMMAND } from "../commands/server/command.ts";
 import { CONFIG_COMMAND } from "../commands/server/config.ts";
 import { CONFLICTS_COMMAND } from "../commands/kv/conflicts.ts";
@@ -50,5 +50,6 @@ export const COMMANDS = new CommandTable([
   INFO_COMMAND,
   LATENCY_COMMAND,
   MEMORY_COMMAND,
+  NODES_COMMAND,
   SLOWLOG_COMMAND,
 ]);

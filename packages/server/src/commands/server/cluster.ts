@@ -1,7 +1,7 @@
 /** CLUSTER: the topology in the form that Redis Cluster clients expect. */
 import { SLOTS, localMembers, slotOf, type MemberInfo } from "@kvorum/core";
 import { argument } from "../../protocol/arguments.ts";
-import type { Command } from "../session/command.ts";
+import { type Command, command } from "../session/command.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { ReplyValue } from "../../protocol/reply-writer.ts";
 import type { ServerContext, Session } from "../session/session.ts";
@@ -61,6 +61,17 @@ export const CLUSTER_COMMAND: Command = container({
       run: replySlots,
     },
   ],
+});
+
+/** kvorum's own client finds the members of its region with KV.NODES where standalone mode disables CLUSTER NODES. */
+export const NODES_COMMAND: Command = command({
+  name: "kv.nodes",
+  arity: 1,
+  flags: ["loading", "stale"],
+  group: "kvorum",
+  summary: "Return the reply of CLUSTER NODES, even in standalone mode",
+  run: ({ frontend }, slot) => slot.verbatim(nodesText(frontend)),
+  acl: { deniedWith: ["cluster", "cluster|nodes"] },
 });
 
 function replySlots({ frontend: { cluster } }: Session, slot: ReplySlot): void {

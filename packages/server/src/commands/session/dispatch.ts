@@ -13,7 +13,7 @@ import type { CommandTable } from "../../protocol/command-table.ts";
 import type { RespLimits } from "../../config/limits.ts";
 import type { RequestParser } from "../../protocol/parser.ts";
 import { LIST } from "../../admission/read-window.ts";
-import type { ServerContext, Session } from "./session.ts";
+import { type ServerContext, type Session, redisModeOf } from "./session.ts";
 import { ONE_WATCH } from "./transaction.ts";
 
 /** Maximum length of a client's input that an error reply echoes. */
@@ -50,9 +50,20 @@ export function refusal(session: RequestOrigin, found: CommandInfo | null, reque
   let text = refusalText(frontend, found, request);
   if (text === "" && user.permissions !== null && found !== null)
     text = denial(session, user.permissions, found, request.args);
+  if (found?.group === "cluster") text = standaloneRefusal(session, text);
   if (text === "" && found?.effect !== "none") text = choice.refusal || deletionRefusal(session);
   if (text !== "") countRejected(session, found, request.args);
   return text;
+}
+
+/**
+ * Clients such as rueidis ignore the mode in INFO, and take any answer to CLUSTER SLOTS for a cluster. Returns Redis's error in
+ * standalone mode, unless `refused` is an error that Redis would give first. No cluster command is supported inside MULTI.
+ */
+function standaloneRefusal(session: RequestOrigin, refused: string): string {
+  if (redisModeOf(session) === "cluster" || session.transaction.isOpen) return refused;
+  const isValidInRedis = refused === "" || refused.startsWith("UNSUPPORTED");
+  return isValidInRedis ? "ERR This instance has cluster support disabled" : refused;
 }
 
 /** A connection stays in a deleted namespace, so that a watched key or a cursor is never applied to another one with the same name. */

@@ -112,7 +112,7 @@ export function scopeOf({
  * The Redis mode reported to a connection. Some libraries switch to a cluster client when they see `cluster`, and
  * such clients support only database 0.
  */
-export function redisModeOf({ frontend, choice }: Session): RedisMode {
+export function redisModeOf({ frontend, choice }: Pick<Session, "frontend" | "choice">): RedisMode {
   return choice.database === 0 ? frontend.redisMode : "standalone";
 }
 
