@@ -15,3 +15,11 @@ test("rejections from 1,000 members produce one message per reason", () => {
   ]);
   expect(refusedTexts([])).toEqual([]);
 });
+
+test("a disabled flush has its own advice", () => {
+  const subjects = ["flushdb", "msetnx on several keys"];
+  expect(refusedTexts(subjects.map((subject) => ({ reason: "unknown", subject, count: 1 })))).toEqual([
+    expect.stringMatching(/\(FLUSHDB: 1\); .* its own database/),
+    expect.stringContaining("(MSETNX on several keys: 1); disable"),
+  ]);
+});

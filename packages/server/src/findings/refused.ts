@@ -15,9 +15,17 @@ interface Wording {
   readonly advice: (subject: string) => string;
 }
 
-const commandName = (name: string): string => name.replace("|", " ").toUpperCase();
+const commandName = (subject: string): string =>
+  subject.replace(/^\S+/, (name) => name.replace("|", " ").toUpperCase());
 
-const WORDINGS: Readonly<Record<RefusedCommand["reason"], Wording>> = {
+type Topic = RefusedCommand["reason"] | "flush";
+
+/** Members count a disabled flush as an unsupported command, but it needs other advice. */
+function topicOf({ reason, subject }: RefusedCommand): Topic {
+  return reason === "unknown" && subject.startsWith("flush") ? "flush" : reason;
+}
+
+const WORDINGS: Readonly<Record<Topic, Wording>> = {
   "multi-key": {
     what: "MULTI, RENAME or COPY on several keys",
     named: (name) => `in ${name}`,
@@ -29,6 +37,12 @@ const WORDINGS: Readonly<Record<RefusedCommand["reason"], Wording>> = {
     named: (number) => `database ${number}`,
     advice: (number) =>
       `these clients cannot access any keys; create the namespace: kvorum namespace create db${number || "N"} --database ${number || "N"}`,
+  },
+  flush: {
+    what: "attempts to clear a protected database",
+    named: commandName,
+    advice: () =>
+      "a cache may still hold stale entries; give it its own database from 1 to 15 that is not strong, where FLUSHDB is allowed by default, or set allowFlush: true on every member",
   },
   unknown: {
     what: "unsupported commands",
@@ -58,9 +72,9 @@ const WORDINGS: Readonly<Record<RefusedCommand["reason"], Wording>> = {
 
 /** `refusals` are those of all members together. */
 export function refusedTexts(refusals: readonly RefusedCommand[]): string[] {
-  return Object.entries(WORDINGS).flatMap(([reason, { what, named, advice }]) => {
+  return Object.entries(WORDINGS).flatMap(([topic, { what, named, advice }]) => {
     const counts = new Map<string, number>();
-    for (const { subject, count } of refusals.filter((each) => each.reason === reason))
+    for (const { subject, count } of refusals.filter((each) => topicOf(each) === topic))
       counts.set(subject, (counts.get(subject) ?? 0) + count);
     const total = [...counts.values()].reduce((sum, count) => sum + count, 0);
     if (total === 0) return [];

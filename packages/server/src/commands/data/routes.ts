@@ -87,10 +87,11 @@ function deciding(found: KeyCommand): Command["run"] {
     // A call without keys, or whose last key lacks its value, is malformed. The command itself has Redis's error for that.
     if (keys?.length === 0 || (args.length - 1) % found.step !== 0)
       replyWith(slot, () => applyCommand(found, new KeyState(null, 0, limits), args));
-    else if (keys?.some((other) => !bytesEqual(other, key)) === true)
+    else if (keys?.some((other) => !bytesEqual(other, key)) === true) {
+      session.frontend.refused.add("unknown", `${found.name} on several keys`);
       slot.error(
         `UNSUPPORTED ${name} supports only one key, because operations are atomic only per key; nothing was written; send a command for each key`,
       );
-    else runProgram(session, slot, key, { protocol: slot.protocol, caller: null, commands: [args] }, true);
+    } else runProgram(session, slot, key, { protocol: slot.protocol, caller: null, commands: [args] }, true);
   };
 }

@@ -62,3 +62,12 @@ test("a refusal is no longer reported once a setting has removed its cause", asy
   frontend.member.changeNamespaces({ multiKey: "batch", database: 16 });
   expect(await refusedAfter(frontend, "select 16", "multi", "incr a", "incr b", "exec")).toEqual([]);
 });
+
+test.each([
+  ["flushdb", "flushdb"],
+  ["msetnx a 1 b 1", "msetnx on several keys"],
+  ["rpoplpush a b", "rpoplpush on several keys"],
+  ["copy a b db 1", "copy to another database"],
+])("%s is counted, although kvorum has that command", async (command, subject) => {
+  expect(await refusedAfter(await startFrontend(), command)).toEqual([`unknown ${subject} 1`]);
+});
