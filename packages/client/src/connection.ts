@@ -1,9 +1,8 @@
 /** The client's connection to a member. It never reconnects, queues or resends, so it is always clear whether a command was sent. */
-import { Redis } from "ioredis";
 import type { Word } from "./codecs.ts";
-import { connectorTo } from "./connector.ts";
 import { KvorumError, errorOfReply, refusal } from "./errors.ts";
 import type { ConnectOptions } from "./options.ts";
+import { type SingleConnection, singleConnection } from "./single-connection.ts";
 
 /** The start of the notice that a member pushes a second before a planned stop. */
 const MOVING = Buffer.from(">4\r\n$6\r\nMOVING\r\n");
@@ -26,7 +25,7 @@ export class Connection {
   readonly opened: Promise<KvorumError | null>;
   /** Resolves when the socket is closed. */
   readonly ended: Promise<void>;
-  readonly #redis: Redis;
+  readonly #redis: SingleConnection;
   readonly #timeoutMs: number;
   #isPrepared = false;
   #isRetired = false;
@@ -51,20 +50,7 @@ export class Connection {
     this.address = address;
     this.#timeoutMs = Math.max(timeoutMs, GIVE_UP_MS_MIN);
     this.#neededUntilMs = performance.now() + this.#timeoutMs;
-    this.#redis = new Redis({
-      Connector: connectorTo(hostAndPort(address), tls),
-      username,
-      password,
-      tls,
-      replyMapping: "resp3",
-      lazyConnect: true,
-      retryStrategy: null,
-      enableOfflineQueue: false,
-      autoResendUnfulfilledCommands: false,
-      enableReadyCheck: false,
-      disableClientInfo: true,
-      connectTimeout: 0,
-    });
+    this.#redis = singleConnection(hostAndPort(address), { username, password, tls, replyMapping: "resp3" });
     this.ended = new Promise((resolve) => this.#redis.once("end", resolve));
     this.opened = this.#open(namespace, onAnswer, checkNodes);
   }

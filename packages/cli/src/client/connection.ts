@@ -1,9 +1,9 @@
 /** A RESP connection to one member. */
 import { isIP } from "node:net";
 import { createSecureContext } from "node:tls";
+import type { SingleConnection } from "@kvorum/client/single-connection";
 import { ADDRESS_ATTEMPT_MS, OUTCOMES } from "@kvorum/core/terms";
 import { parseAddress } from "@kvorum/server";
-import type { Redis } from "ioredis";
 import { EXIT, Failure, errorMessageOf, type ExitCode } from "../shell/failure.ts";
 import { type Access, currentAccess, repairAccess } from "./access.ts";
 
@@ -46,9 +46,9 @@ export class Unanswered extends Error {
 
 export class Connection {
   readonly server: string;
-  readonly #redis: Redis;
+  readonly #redis: SingleConnection;
 
-  private constructor(server: string, redis: Redis) {
+  private constructor(server: string, redis: SingleConnection) {
     this.server = server;
     this.#redis = redis;
   }
@@ -76,26 +76,9 @@ export class Connection {
   ): Promise<Connection> {
     const address = parseAddress(server);
     if (address === null) throw new Unanswered(server, "invalid address", false);
-    const { Redis } = (await import("ioredis")).default;
+    const { singleConnection } = await import("@kvorum/client/single-connection");
+    const redis = singleConnection(address, { tls: tls ?? undefined, protocol: 2 });
     const isName = isIP(address.host) === 0;
-    const redis = new Redis({
-      ...address,
-      // Node sends no server name (SNI) by default, but proxies route by it.
-      ...(tls === null ? {} : { tls: { ...(isName ? { servername: address.host } : {}), ...tls } }),
-      // Accept both IPv4 and IPv6 addresses for a host name.
-      family: 0,
-      lazyConnect: true,
-      protocol: 2,
-      connectTimeout: 0,
-      retryStrategy: () => null,
-      maxRetriesPerRequest: 0,
-      autoResendUnfulfilledCommands: false,
-      enableReadyCheck: false,
-      enableOfflineQueue: false,
-      disableClientInfo: true,
-      // With the default timeout, a failed connection keeps the process alive for two seconds.
-      disconnectTimeout: 50,
-    });
     let reason = "";
     redis.on("error", (error) => (reason = errorMessageOf(error)));
     const connection = new Connection(server, redis);

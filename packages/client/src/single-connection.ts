@@ -1,0 +1,59 @@
+/** The ioredis connection underneath both this client and the `kvorum` command. Not part of the published interface. */
+import { type Socket, connect, getDefaultAutoSelectFamilyAttemptTimeout, isIP } from "node:net";
+import { type ConnectionOptions, connect as connectTls } from "node:tls";
+import { AbstractConnector, Redis, type RedisOptions } from "ioredis";
+
+/** The wait for each address of a host name. Node's default of 250 ms abandons the only working address of a distant member. */
+const ADDRESS_ATTEMPT_MS = 1_000;
+
+interface Address {
+  readonly host: string;
+  readonly port: number;
+}
+
+export type SingleConnection = Redis;
+
+/**
+ * Creates a connection that never reconnects, queues or resends, so that a write is sent at most once. The caller opens it with
+ * `connect()`, and enforces all timeouts.
+ */
+export function singleConnection(
+  address: Address,
+  options: Pick<RedisOptions, "tls" | "username" | "password" | "protocol" | "replyMapping">,
+): SingleConnection {
+  return new Redis({
+    ...options,
+    Connector: connectorTo(address, options.tls),
+    lazyConnect: true,
+    retryStrategy: null,
+    enableOfflineQueue: false,
+    autoResendUnfulfilledCommands: false,
+    enableReadyCheck: false,
+    disableClientInfo: true,
+    connectTimeout: 0,
+  });
+}
+
+/** The connector of ioredis passes on too few options to override Node's defaults. */
+function connectorTo(
+  { host, port }: Address,
+  tls: ConnectionOptions | undefined,
+): new () => AbstractConnector {
+  const attemptMs = Math.max(ADDRESS_ATTEMPT_MS, getDefaultAutoSelectFamilyAttemptTimeout());
+  const options = { host, port, autoSelectFamilyAttemptTimeout: attemptMs };
+  // Node sends no server name (SNI) by default, but proxies route by it.
+  const servername = isIP(host) === 0 ? host : "";
+  return class extends AbstractConnector {
+    constructor() {
+      super(0);
+    }
+
+    override connect(): Promise<Socket> {
+      return new Promise((resolve) => {
+        const socket = tls ? connectTls({ ...options, servername, ...tls }) : connect(options);
+        this.stream = socket.once("error", (error: Error) => (this.firstError = error));
+        resolve(socket);
+      });
+    }
+  };
+}
