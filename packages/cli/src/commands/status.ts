@@ -3,13 +3,7 @@ import type { Command } from "commander";
 import { adviceOfEach } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
 import { isLoginFailure } from "../client/connection.ts";
-import {
-  ADMIN_MS,
-  noAnswer,
-  queryEachMember,
-  type MemberResult,
-  type MemberRow,
-} from "../client/each-member.ts";
+import { ADMIN_MS, noAnswer, queryEachMember, type MemberRow } from "../client/each-member.ts";
 import { askPlacement } from "../client/takeovers.ts";
 import { EXIT, Failure, type ExitCode } from "../shell/failure.ts";
 import type { Placement } from "@kvorum/server/findings/deciders";
@@ -36,7 +30,6 @@ import { wrapped } from "../output/wrap.ts";
 /** A member's status, together with the raw JSON that it sent. */
 interface Answered extends ObservedMember {
   readonly raw: unknown;
-  readonly copies: readonly Copy[];
 }
 
 interface StatusOptions extends CommonOptions {
@@ -49,6 +42,7 @@ interface StatusSnapshot {
   readonly seen: readonly Answered[];
   readonly health: Health;
   readonly placement: Placement;
+  readonly copies: readonly Copy[];
 }
 
 const WATCH_MS = 2_000;
@@ -64,42 +58,50 @@ export function addStatus(program: Command, terminal: Terminal, done: (code: Exi
     .option("--members", "show every problem and every member, even in a large cluster")
     .action(async (options: StatusOptions) => {
       if (options.watch === true) return watch(options, terminal);
-      const { seen, health, placement } = await poll(options, terminal);
-      if (options.json === true) printJson(terminal, jsonOf(seen, health, placement));
+      const snapshot = await poll(options, terminal);
+      const { seen, health, placement } = snapshot;
+      if (options.json === true) printJson(terminal, jsonOf(snapshot));
       else terminal.out(statusText(seen, health, options) + survivalSection(placement));
       done(health.errors.length === 0 ? EXIT.yes : EXIT.no);
     });
 }
 
+/**
+ * Asks every member directly. The console's overview is gathered by one member over its peer links, so it cannot tell a member
+ * that is down from one that is cut off (ADR 76). Both are judged by `findingsOf`.
+ */
 async function poll(options: StatusOptions, terminal: Terminal): Promise<StatusSnapshot> {
   const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
-  const results = await queryEachMember(servers, async (server) => {
-    const { value, json } = await askAdmin([server], ADMIN_MS, "STATUS");
-    return { raw: json, status: value };
-  });
+  const results = await queryEachMember(servers, (server) => askAdmin([server], ADMIN_MS, "STATUS"));
   // Skip removed members: they stay in the list until the others know that they have stopped.
-  const members = results.filter(({ member }) => member.state !== "left");
-  const moves = await pendingMoves(members);
-  const seen = members.map(({ member, answer, error }): Answered => {
-    if (answer === null) return { member, raw: null, status: null, copies: [], error };
-    const copies = copiesOf([{ member, status: answer.status }], moves);
-    const status = { ...answer.status, maintenance: { ...answer.status.maintenance, goals: copies } };
-    return { member, raw: answer.raw, status, copies, error };
-  });
+  const seen = results
+    .filter(({ member }) => member.state !== "left")
+    .map(({ member, answer, error }) => ({
+      member,
+      error,
+      status: answer?.value ?? null,
+      raw: answer?.json ?? null,
+    }));
   const answering = seen.flatMap(({ member, status }) => (status === null ? [] : [member.resp]));
   // An isolated member may have missed changes, so the one with the latest topology is asked.
   const [latest] = seen.toSorted((a, b) => (b.status?.epoch ?? -1) - (a.status?.epoch ?? -1));
-  const [placement, advice] = await Promise.all([
+  const [placement, advice, moves] = await Promise.all([
     placementOf(answering.filter((server) => server === latest?.member.resp)),
     adviceOfEach(answering),
+    pendingMoves(seen),
   ]);
-  return { seen, placement, health: findingsOf(seen, placement, advice) };
+  return {
+    seen,
+    placement,
+    copies: copiesOf(seen, moves),
+    health: findingsOf(seen, placement, advice, moves),
+  };
 }
 
 /** Planning is costly in a large cluster, so the moves are fetched only while some run. Null if none do, or the request fails. */
-async function pendingMoves(results: readonly MemberResult<unknown>[]) {
-  const asked = results.find(({ answer }) => answer !== null)?.member;
-  if (asked === undefined || results.every(({ member }) => member.arriving === 0)) return null;
+async function pendingMoves(seen: readonly ObservedMember[]) {
+  const asked = seen.find(({ status }) => status !== null)?.member;
+  if (asked === undefined || seen.every(({ member }) => member.arriving === 0)) return null;
   const reply = await askAdmin([asked.resp], ADMIN_MS, "MOVES").catch(() => null);
   return reply?.value ?? null;
 }
@@ -118,10 +120,11 @@ async function watch(options: StatusOptions, terminal: Terminal): Promise<void> 
   await repeat(terminal, WATCH_MS, async () => {
     const at = new Date().toISOString();
     try {
-      const { seen, health, placement } = await poll(options, terminal);
+      const snapshot = await poll(options, terminal);
+      const { seen, health, placement } = snapshot;
       const text =
         options.json === true
-          ? `${JSON.stringify({ at, ...jsonOf(seen, health, placement) })}\n`
+          ? `${JSON.stringify({ at, ...jsonOf(snapshot) })}\n`
           : `${at}  ${statusText(seen, health, { ...options, before })}${survivalSection(placement)}\n`;
       before = seen;
       return text;
@@ -137,11 +140,8 @@ async function watch(options: StatusOptions, terminal: Terminal): Promise<void> 
   });
 }
 
-function jsonOf(
-  seen: readonly Answered[],
-  { errors, warnings, next = [], refused = [] }: Health,
-  placement: Placement,
-): object {
+function jsonOf({ seen, health, placement, copies }: StatusSnapshot): object {
+  const { errors, warnings, next = [], refused = [] } = health;
   return {
     healthy: errors.length === 0,
     errors,
@@ -152,7 +152,7 @@ function jsonOf(
       name: each.name,
       survives: survivalOf(each, placement).survives,
     })),
-    copies: seen.flatMap(({ copies }) => copies),
+    copies,
     members: seen.map(({ member, raw, error }) => ({
       id: member.id,
       name: member.name,

@@ -1,5 +1,7 @@
 /** All findings that `kvorum status` and the console report about a cluster. Both call this module, so they cannot disagree. */
+import type { AdminAnswers } from "../admin/answers.ts";
 import { type AdviceRow, adviceText, missedIn } from "./advice.ts";
+import { copiesOf } from "./copies.ts";
 import type { Placement } from "./deciders.ts";
 import { doubleGrantWarnings } from "./double-grants.ts";
 import { type Health, type ObservedMember, healthOf, minorityView } from "./health.ts";
@@ -12,13 +14,16 @@ import { handoverFindings } from "./region-handovers.ts";
 import { sharedHosts } from "./shared-hosts.ts";
 import { survivalTexts } from "./survival.ts";
 
+/** `moves` are the pending moves, if there are any. They complete the progress that each member reports for its current batch. */
 export function findingsOf(
   seen: readonly ObservedMember[],
   placement: Placement,
   advice: readonly AdviceRow[],
+  moves: AdminAnswers["MOVES"] | null = null,
 ): Required<Health> {
   const links = regionLinksOf(seen);
-  const { errors, warnings, ok = [] } = healthOf(seen, links);
+  const completed = seen.map((one) => withLaterBatches(one, moves));
+  const { errors, warnings, ok = [] } = healthOf(completed, links);
   const { namespaces } = placement;
   const handovers = handoverFindings(placement, advice);
   const members = seen.map(({ member }) => member);
@@ -62,6 +67,12 @@ export function findingsOf(
     refused: refusedTexts(seen.flatMap(({ status }) => status?.refused ?? [])),
     ok,
   };
+}
+
+function withLaterBatches(one: ObservedMember, moves: AdminAnswers["MOVES"] | null): ObservedMember {
+  if (one.status === null) return one;
+  const maintenance = { ...one.status.maintenance, goals: copiesOf([one], moves) };
+  return { ...one, status: { ...one.status, maintenance } };
 }
 
 function nextSteps(

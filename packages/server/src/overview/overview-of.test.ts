@@ -69,7 +69,7 @@ function consoleAt(self: number, isCut: IsCut, full: readonly number[] = []) {
     const idle = { rates: { reads: 0, writes: 0 }, hotKeys: { reads: [], writes: [] }, events: [] };
     return [id, { status, advice, ...idle }];
   });
-  const overview = overviewOf(member, new Map(reports));
+  const overview = overviewOf(member, new Map(reports), null);
   return { ...overview, table: overview.availability.map((row) => row.join(" ")) };
 }
 

@@ -31,7 +31,8 @@ const HOT_KEYS_MAX = 100;
 export function overviewOf(
   member: MemberApi,
   reports: ReadonlyMap<MemberId, MemberReport>,
-): Omit<Overview, "moves" | "refreshMs"> {
+  moves: Overview["moves"],
+): Omit<Overview, "refreshMs"> {
   const { id: self, topology } = member;
   const all = membersOf(member).map((row): Reported => {
     const report = reports.get(row.id);
@@ -66,6 +67,7 @@ export function overviewOf(
     adviceOf(member, seen, isMinority).filter(
       (each) => each.kind !== "start" || !each.members.every((name) => joining.includes(name)),
     ),
+    moves,
   );
   const names = regionNames(topology);
   return {
@@ -73,6 +75,7 @@ export function overviewOf(
     epoch: topology.epoch,
     nowMs: member.nowMs(),
     health,
+    moves,
     findings: {
       errors: shortened(errors),
       next: shortened([...next, ...joining.map(joiningText)]),

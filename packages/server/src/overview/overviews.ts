@@ -123,7 +123,7 @@ export class Overviews {
       const kept = this.#reports.get(id);
       return kept === undefined ? [] : [[id, kept.report] as const];
     });
-    return { ...overviewOf(member, new Map(reports)), moves: this.#moves(), refreshMs };
+    return { ...overviewOf(member, new Map(reports), this.#moves()), refreshMs };
   }
 
   /** Planning is costly in a large cluster, so it is done only from the first sign of moves until none remain. */
