@@ -50,7 +50,7 @@ export class Connection {
     this.address = address;
     this.#timeoutMs = Math.max(timeoutMs, GIVE_UP_MS_MIN);
     this.#neededUntilMs = performance.now() + this.#timeoutMs;
-    this.#redis = singleConnection(hostAndPort(address), { username, password, tls, replyMapping: "resp3" });
+    this.#redis = singleConnection(hostAndPort(address), { username, password, tls });
     this.ended = new Promise((resolve) => this.#redis.once("end", resolve));
     this.opened = this.#open(namespace, onAnswer, checkNodes);
   }

@@ -11,7 +11,7 @@ interface Address {
   readonly port: number;
 }
 
-export type SingleConnection = Redis;
+export type SingleConnection = Redis<"legacy" | "resp3">;
 
 /**
  * Creates a connection that never reconnects, queues or resends, so that a write is sent at most once. The caller opens it with
@@ -19,10 +19,11 @@ export type SingleConnection = Redis;
  */
 export function singleConnection(
   address: Address,
-  options: Pick<RedisOptions, "tls" | "username" | "password" | "protocol" | "replyMapping">,
+  options: Pick<RedisOptions, "tls" | "username" | "password" | "protocol">,
 ): SingleConnection {
   return new Redis({
     ...options,
+    replyMapping: options.protocol === 2 ? "legacy" : "resp3",
     Connector: connectorTo(address, options.tls),
     lazyConnect: true,
     retryStrategy: null,
