@@ -47,6 +47,7 @@ const isolating =
   (...ids: number[]): IsCut =>
   (a, b) =>
     ids.includes(a) !== ids.includes(b);
+const IDLE = { rates: { reads: 0, writes: 0 }, hotKeys: { reads: [], writes: [] }, events: [] };
 const canned = new MemoryMember().status();
 
 function statusOf(self: number, isCut: IsCut): StatusRow {
@@ -66,8 +67,7 @@ function consoleAt(self: number, isCut: IsCut, full: readonly number[] = []) {
   const reports = IDS.filter((id) => !isCut(self, id)).map((id): [number, MemberReport] => {
     const status = trimmed(statusOf(id, isCut), missed, member.topology.members);
     const advice = full.includes(id) ? [{ kind: "free-disk", member: `member-${id}` } as const] : [];
-    const idle = { rates: { reads: 0, writes: 0 }, hotKeys: { reads: [], writes: [] }, events: [] };
-    return [id, { status, advice, ...idle }];
+    return [id, { status, advice, ...IDLE }];
   });
   const overview = overviewOf(member, new Map(reports), null);
   return { ...overview, table: overview.availability.map((row) => row.join(" ")) };
@@ -185,4 +185,22 @@ test("a lock that two regions granted is reported once, for a day, with the data
     expect.stringMatching(/namespace carts.* 23h ago.* database 1 \(namespace locks\)/),
   ]);
   expect(warnings(25)).toEqual([]);
+});
+
+test("the progress of a move includes its later batches, as in kvorum status", () => {
+  const counts = { partitions: 1, verified: 0, keys: 9, bytes: 100, remainingBytes: 100 };
+  const goals = [{ name: "move", awaited: [], absent: [], ...counts }];
+  const status = { ...statusOf(1, isolating()), maintenance: { ...canned.maintenance, goals } };
+  const members = [{ name: "member-1", partitions: 0, goal: 4 }];
+  const moves = {
+    replicas: 4,
+    bytes: 800,
+    minDurationMs: 0,
+    moving: 1,
+    awaited: [],
+    members,
+    isPaused: false,
+  };
+  const { findings } = overviewOf(memberOf(1), new Map([[1, { status, advice: [], ...IDLE }]]), moves);
+  expect(JSON.stringify(findings)).toContain("move on member-1: 10% of");
 });
