@@ -82,7 +82,18 @@ export interface Library {
   readonly name: string;
   readonly language: Language;
   readonly documented: string;
-  readonly needsBatch: boolean;
+  /** The databases in which the library is checked. */
+  readonly databases: readonly number[];
+}
+
+/** The only database with a setting, `--multi-key batch`. */
+export const BATCH_DATABASE = 2;
+
+function databasesOf(name: string, settings: string): number[] {
+  if (settings.includes("batch")) return [BATCH_DATABASE];
+  // Laravel's default configuration keeps the cache in database 1.
+  if (settings.includes("standalone") || name.startsWith("Laravel")) return [1];
+  return settings.includes("clear") ? [0, 1] : [0];
 }
 
 export const LIBRARIES: readonly Library[] = [
@@ -90,7 +101,7 @@ export const LIBRARIES: readonly Library[] = [
 ].map(([, name = "", languageName = "", documented = "", settings = ""]) => {
   const language = LANGUAGES[languageName];
   if (language === undefined) throw new Error(`${name} has the unknown language ${languageName}`);
-  return { name, language, documented, needsBatch: settings.includes("batch") };
+  return { name, language, documented, databases: databasesOf(name, settings) };
 });
 
 export function pinnedVersionOf({ name, language: { pins, beforeVersion } }: Library): string | undefined {

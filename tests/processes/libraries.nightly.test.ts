@@ -1,5 +1,5 @@
 /**
- * Runs each library of docs/libraries.md, unmodified and with the settings of its row: while one of three members hangs, and
+ * Runs each library of docs/libraries.md, unmodified and with only the settings of its row: while one of three members hangs, and
  * in each of three regions that are partitioned from each other.
  *
  * A check (`libraries/checks.mjs` and its like) is a process that repeats one round, with new keys each time. It prints
@@ -11,7 +11,13 @@ import { once } from "node:events";
 import { text } from "node:stream/consumers";
 import { eventually, LocalCluster, needs, orHang } from "@kvorum/testkit";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { LIBRARIES, type Library, installLibraries, stepInRegions } from "./libraries.fixture.ts";
+import {
+  BATCH_DATABASE,
+  LIBRARIES,
+  type Library,
+  installLibraries,
+  stepInRegions,
+} from "./libraries.fixture.ts";
 import { field } from "./requests.fixture.ts";
 
 let cluster: LocalCluster;
@@ -19,7 +25,7 @@ let cluster: LocalCluster;
 beforeAll(() => installLibraries());
 
 async function start(regions: number, ...namespaces: string[]): Promise<void> {
-  const options = ["--allow-flush", ...namespaces.flatMap((namespace) => ["--namespace", namespace])];
+  const options = namespaces.flatMap((namespace) => ["--namespace", namespace]);
   cluster = await LocalCluster.start({ regions, options });
   // The longest timeout, so that a busy machine fails no request. One that waits for an unavailable member still fails.
   for (const member of cluster.members) cluster.configure(member, "limits: { requestTimeoutMs: 60000 }");
@@ -28,11 +34,11 @@ async function start(regions: number, ...namespaces: string[]): Promise<void> {
   const client = await cluster.connected(1);
   if (regions > 1) await eventually(() => client.call("KV.ADMIN", "SET-NAMESPACE", "locks", "DATABASE", "3"));
   await eventually(() =>
-    client.call("KV.ADMIN", "SET-NAMESPACE", "cache", "MULTI-KEY", "batch", "DATABASE", "1"),
+    client.call("KV.ADMIN", "SET-NAMESPACE", "cache", "MULTI-KEY", "batch", "DATABASE", BATCH_DATABASE),
   );
   for (const member of cluster.members) {
     const other = await cluster.connected(member);
-    await eventually(() => other.select(1));
+    for (const database of [1, BATCH_DATABASE]) await eventually(() => other.select(database));
   }
 }
 
@@ -52,9 +58,12 @@ async function tagsAt(member: number): Promise<string[]> {
 }
 
 /** Runs a library's check at the member `first` and the next one. `disturb` is called after the first round. */
-async function runCheck(library: Library, first: number, disturb?: () => Promise<void>): Promise<unknown> {
-  // Laravel keeps its cache in a database other than 0 by default. Nothing but SELECT creates database 2.
-  const database = library.needsBatch ? 1 : library.name.startsWith("Laravel") ? 2 : 0;
+async function runCheck(
+  library: Library,
+  database: number,
+  first: number,
+  disturb?: () => Promise<void>,
+): Promise<unknown> {
   const urls = [first, first + 1].map((member) => `${urlOf(member)}/${database}`);
   const [program, ...words] = library.language.check;
   const check = spawn(program, [...words, library.name, ...urls, ...(await tagsAt(first))]);
@@ -74,10 +83,11 @@ describe("while a member hangs", () => {
   afterAll(() => cluster.dispose());
 
   for (const library of LIBRARIES)
-    test(`${library.name} works`, needs(...library.language.needs), async () => {
-      await cluster.clearFaults();
-      expect(await runCheck(library, 1, () => cluster.do("pause", 3))).toEqual(PASSED);
-    });
+    for (const database of library.databases)
+      test(`${library.name} works in database ${database}`, needs(...library.language.needs), async () => {
+        await cluster.clearFaults();
+        expect(await runCheck(library, database, 1, () => cluster.do("pause", 3))).toEqual(PASSED);
+      });
 });
 
 describe("in merge namespaces of three regions", () => {
@@ -114,10 +124,6 @@ describe("in merge namespaces of three regions", () => {
       const [here, there] = [await cluster.connected(1), await cluster.connected(4)];
       await eventually(() => here.call("ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all"));
       await eventually(() => there.auth("app", "secret"));
-      for (const member of cluster.members) {
-        const client = await cluster.connected(member);
-        await eventually(() => client.select(2));
-      }
       await cutRegions();
     });
 
@@ -136,7 +142,8 @@ describe("in merge namespaces of three regions", () => {
     for (const library of LIBRARIES)
       for (const [region, first] of FIRSTS.entries())
         test(`${library.name} works in region ${region + 1}`, needs(...library.language.needs), async () => {
-          expect(await runCheck(library, first)).toEqual(PASSED);
+          for (const database of library.databases)
+            expect(await runCheck(library, database, first)).toEqual(PASSED);
         });
   });
 });

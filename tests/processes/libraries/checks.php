@@ -94,7 +94,10 @@ $checks = [
             same((int) (new RateLimiter(cacheAt(1)))->attempts($key), LIMIT + 4);
             excludes("$key:lock", fn ($member, $act) => cacheAt($member)->lock("$key:lock", HOUR)->block(HOUR, $act));
         }
-        refused(fn () => cacheAt(0)->putMany(array_fill_keys($keys, 1), HOUR));
+        // A worker keeps its connection, on which putMany must leave no transaction open.
+        [$worker, $held] = [cacheAt(0), "$keys[0]:held"];
+        same([cacheAt(1)->lock($held, HOUR)->get(), $worker->putMany(array_fill_keys($keys, 1), HOUR)], [true, true]);
+        same([$worker->lock($held, HOUR)->get(), $worker->put($keys[0], 'x', HOUR), cacheAt(1)->get($keys[0])], [false, true, 'x']);
         refused(fn () => connect(0)->setbit($keys[0], 1, true));
         refused(fn () => connect(0)->eval("return redis.call('get', KEYS[2])", 3, ...$keys));
     },

@@ -84,7 +84,13 @@ def use_django_cache(here, there, keys):
     here.set(c, 5)
     same([there.incr(c, 10), here.decr(c), here.incr_version(c), there.get(c, version=2)], [15, 14, 2, 14])
     same([here.delete(a), there.has_key(a), there.has_key(b)], [True, False, True])
-    here.clear()
+    if sys.argv[2].endswith("/0"):
+        with raises(redis.ResponseError, "databases 1 to 15"):
+            here.clear()
+        here.delete_many(keys)
+        here.delete(c, version=2)
+    else:
+        here.clear()
     same([there.get_many(keys), there.get(c, version=2)], [{}, None])
 
 
@@ -183,6 +189,22 @@ def check_langchain():
     return run
 
 
+def check_string_pipeline():
+    def run(keys):
+        pipeline = CLIENTS[0].pipeline()
+        for key in keys:
+            pipeline.set(key, key).expire(key, HOUR)
+        same(pipeline.execute(), [True] * 6)
+        for key in keys:
+            expires_in(key, 1)
+        same(WITNESS.pipeline().mget(keys).delete(*keys).execute(), [[key.encode() for key in keys], 3])
+        with raises(redis.ResponseError, "several keys"):
+            CLIENTS[0].pipeline().decr(keys[0]).incr(keys[1]).execute()
+        same(CLIENTS[0].exists(*keys), 0)
+
+    return run
+
+
 def check_pipeline():
     def fill(client, keys):
         pipeline = client.pipeline()
@@ -217,8 +239,6 @@ def check_lock_and_watch():
     def run(keys):
         concurrently(increment, keys, CLIENTS * 2)
         same([CLIENTS[0].pipeline().get(key).delete(key).execute() for key in keys], [[b"8", 1]] * 3)
-        with raises(redis.ResponseError, "several keys"):
-            CLIENTS[0].pipeline().set(keys[0], 1).set(keys[1], 1).execute()
         same(WITNESS.exists(*keys), 0)
         excludes(keys, lambda member, key: CLIENTS[member].lock(key, timeout=HOUR))
 
@@ -286,7 +306,8 @@ CHECKS = {
     "limits: fixed window": check_limits,
     "limits: moving window": check_moving_window,
     "LangChain: history, store": check_langchain,
-    "redis-py: pipeline()": check_pipeline,
+    "redis-py: pipeline()": check_string_pipeline,
+    "redis-py: any pipeline()": check_pipeline,
     "redis-py: Lock, WATCH": check_lock_and_watch,
     "Feast: online store": check_feast,
 }

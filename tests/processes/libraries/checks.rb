@@ -9,6 +9,8 @@ require "securerandom"
 HOUR = 3600
 URLS = ARGV[1, 2]
 TAGS = ARGV[3..]
+# Without a namespace, `clear` sends FLUSHDB, which database 0 rejects.
+NAMESPACE = URLS[0].end_with?("/0") ? "rails" : nil
 
 def same(found, wanted)
   raise "#{found.inspect} is not #{wanted.inspect}" unless found == wanted
@@ -17,7 +19,7 @@ end
 # By default, Rails treats errors as misses.
 STORES = (URLS * 2).map do |url|
   ActiveSupport::Cache::RedisCacheStore.new(
-    url: url, namespace: "rails", connect_timeout: HOUR, read_timeout: HOUR, write_timeout: HOUR,
+    url: url, namespace: NAMESPACE, connect_timeout: HOUR, read_timeout: HOUR, write_timeout: HOUR,
     error_handler: ->(exception:, **) { raise exception }
   )
 end
@@ -34,7 +36,7 @@ def round
   keys.each do |key|
     threads = STORES.map { |store| Thread.new { Array.new(3) { store.increment("#{key}:hits", 1, expires_in: HOUR) } } }
     same threads.flat_map(&:value).sort, (1..12).to_a
-    same there.redis.ttl("rails:#{key}:hits").fdiv(HOUR).ceil, 1
+    same there.redis.ttl([*NAMESPACE, key, "hits"].join(":")).fdiv(HOUR).ceil, 1
   end
   here.delete_matched("*:hits")
   same [there.read("#{a}:hits", raw: true), there.read(b)], [nil, 1]

@@ -165,7 +165,9 @@ function addSet(namespace: Command, terminal: Terminal): void {
       const keys =
         value.multiKey === "batch"
           ? "runs multi-key transactions as batches"
-          : "rejects multi-key transactions";
+          : value.policy === "strong"
+            ? "rejects multi-key transactions"
+            : "accepts multi-key transactions only if they get, set, delete, or expire strings";
       const database = value.database ?? (name === "default" ? 0 : null);
       const number = database === null ? "has no database number" : `is database ${database}`;
       terminal.out(`namespace ${name} ${keys}, and ${number}\n`);
