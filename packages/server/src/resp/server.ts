@@ -365,9 +365,9 @@ export class RespServer implements CommandContext {
   /** Closes the connections whose password or certificate was revoked, so that their clients reconnect with a current one. */
   #closeRevoked(): void {
     for (const connection of this.#connections) {
-      const { user, guest, isSuspended } = connection;
-      // HTTP authenticates each request anew. A suspended client may be changing its own password, and must get the reply.
-      if (isSuspended || this.#local.has(connection)) continue;
+      const { user, guest, login } = connection;
+      // HTTP authenticates each request anew. A client may be changing its own password, and must get the reply.
+      if (login.isChanging || this.#local.has(connection)) continue;
       // A revoked member certificate has no permissions. A new connection stays open briefly, to be told the reason.
       if (user.certificate !== undefined && Date.now() - connection.connectedMs < REVOKED_GRACE_MS) continue;
       if (user.isRevoked === true || guest.isRevoked === true)

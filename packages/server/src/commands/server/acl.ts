@@ -251,9 +251,9 @@ function answer<Result>(
   work: Promise<Result>,
   reply: (result: Result) => void,
 ): void {
-  if (session !== null) session.isSuspended = true;
+  if (session !== null) session.login.beginChange();
   const end = (error: string, write: () => void): void => {
-    if (session !== null) session.isSuspended = false;
+    if (session !== null) session.login.endChange();
     slot.report(error);
     if (slot.wanted()) write();
   };

@@ -39,9 +39,9 @@ export function logIn(
 ): void {
   if (session.guest.certificate !== undefined && session.guest.isRevoked === true)
     return slot.error(CERTIFICATE_REVOKED);
-  session.isSuspended = true;
+  session.login.beginChange();
   const end = (answer: () => void): void => {
-    session.isSuspended = false;
+    session.login.endChange();
     if (slot.wanted()) answer();
   };
   session.frontend.authenticator.check(name, password, session.address).then(

@@ -21,9 +21,9 @@ export function select(session: Session, slot: ReplySlot, args: readonly Bytes[]
   const found = lookUp(session, database);
   if (found === USERS_UNKNOWN) session.choice.retry = () => retry(session, database);
   if (found !== null) return answer(found);
-  session.isSuspended = true;
+  session.login.beginChange();
   create(session, database, (error) => {
-    session.isSuspended = false;
+    session.login.endChange();
     if (!slot.wanted()) return;
     // The proposal also fails if an operator has just given the number to another namespace, which is then the right one.
     const created = lookUp(session, database);

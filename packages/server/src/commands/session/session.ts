@@ -45,8 +45,8 @@ export interface Session {
   readonly user: User;
   /** The user of the connection before a login. */
   readonly guest: User;
-  /** Whether a password check, a change of users or the creation of a database is in progress. No further command starts until it ends. */
-  isSuspended: boolean;
+  /** Brackets a password check, a change of users or the creation of a database. No further command starts in between. */
+  readonly login: { beginChange(): void; endChange(): void };
   /** Switches the connection to `user`, and applies that user's limits. */
   become(user: User): void;
   /** The namespace that the connection's keys belong to. */

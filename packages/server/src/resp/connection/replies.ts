@@ -2,33 +2,63 @@
  * Sends the replies of one connection in the order of its commands. A reply that is ready early is parked until all
  * earlier replies are sent.
  */
-import type { Bytes } from "@kvorum/core";
-import type { Output } from "./output.ts";
+import type { Duplex } from "node:stream";
+import { type Bytes, assert } from "@kvorum/core";
+import { Output } from "./output.ts";
 import { ReplyRing } from "./reply-ring.ts";
 import type { ReplySlot, SlotPool } from "../../commands/session/reply-slot.ts";
 import { PAGE_BYTES, type ReplyWriter } from "../../protocol/reply-writer.ts";
+import type { ServerContext } from "../../commands/session/session.ts";
+import { DirectWriter } from "../../transport/direct-socket.ts";
 
-export class ReplySequencer {
+/**
+ * - `open`: replies are sent as they become ready.
+ * - `ended`: the last reply has been sent, and the socket is half closed.
+ * - `dropped`: the socket is gone, and so are the unsent replies.
+ */
+type RepliesState = "open" | "ended" | "dropped";
+
+export class Replies {
   readonly ring = new ReplyRing();
+  readonly output: Output;
+  #state: RepliesState = "open";
+  readonly #socket: Duplex;
   readonly #writer: ReplyWriter;
   readonly #slots: SlotPool;
-  readonly #output: Output;
   /** Total size of the parked replies, which wait for the replies of earlier commands. */
   #parkedBytes = 0;
 
-  constructor(writer: ReplyWriter, slots: SlotPool, output: Output) {
-    this.#writer = writer;
-    this.#slots = slots;
-    this.#output = output;
+  /** `onTaken` is called whenever the socket has completed all writes. */
+  constructor(frontend: ServerContext, socket: Duplex, onTaken: () => void) {
+    this.#socket = socket;
+    this.#writer = frontend.writer;
+    this.#slots = frontend.slots;
+    this.output = new Output(
+      frontend.blocks,
+      socket,
+      () => frontend.nowMs(),
+      onTaken,
+      new DirectWriter(socket),
+    );
+  }
+
+  get state(): RepliesState {
+    return this.#state;
+  }
+
+  /** Whether every command has been answered, and its reply handed to the socket. */
+  get areSent(): boolean {
+    return this.ring.length === 0 && this.output.isHandedOver;
   }
 
   /** Bytes of replies not yet sent to the client, including parked replies. */
   get unsent(): number {
-    return this.#output.unsent + this.#parkedBytes;
+    return this.output.unsent + this.#parkedBytes;
   }
 
   /** Takes the reply just written for `slot` from the writer. Sends it if `slot` is the oldest command, and parks it otherwise. */
   take(slot: ReplySlot): void {
+    assert(this.#state === "open", "no reply follows the last one");
     const writer = this.#writer;
     if (this.ring.first() !== slot) {
       writer.park(slot);
@@ -44,12 +74,20 @@ export class ReplySequencer {
 
   /** Sends a RESP3 push message, which answers no command, between two replies. */
   push(bytes: Bytes): void {
-    this.#output.append(bytes, 0, bytes.length);
+    this.output.append(bytes, 0, bytes.length);
+  }
+
+  end(): void {
+    assert(this.#state === "open" && this.areSent, "a socket is ended once, after its last reply");
+    this.#state = "ended";
+    this.#socket.end();
   }
 
   /** Discards all unsent replies after the client has disconnected. */
   drop(): void {
-    this.#output.discard();
+    assert(this.#state !== "dropped", "replies are dropped once");
+    this.#state = "dropped";
+    this.output.discard();
     for (let slot = this.ring.first(); slot !== null; slot = this.ring.first()) {
       this.ring.shift();
       if (!slot.done) continue;
@@ -69,7 +107,7 @@ export class ReplySequencer {
   }
 
   #send(bytes: Bytes, from: number, to: number): void {
-    if (bytes.length > PAGE_BYTES) this.#output.adopt(bytes.subarray(from, to));
-    else this.#output.append(bytes, from, to);
+    if (bytes.length > PAGE_BYTES) this.output.adopt(bytes.subarray(from, to));
+    else this.output.append(bytes, from, to);
   }
 }

@@ -1,0 +1,79 @@
+/** The reading side of one connection: takes bytes from the socket, and keeps them until they are parsed. */
+import { Buffer } from "node:buffer";
+import type { Duplex } from "node:stream";
+import { RequestAge, assert } from "@kvorum/core";
+import type { ServerContext } from "../../commands/session/session.ts";
+import { RequestParser } from "../../protocol/parser.ts";
+import { READ_BYTES, readDirectly } from "../../transport/direct-socket.ts";
+
+/**
+ * - `reading`: bytes are taken from the socket as they arrive.
+ * - `paused`: bytes are left in the socket, which slows the client down (backpressure).
+ * - `ended`: the client has closed its side. Its requests are still answered.
+ */
+type InputState = "reading" | "paused" | "ended";
+
+export class Input {
+  readonly parser: RequestParser;
+  readonly age = new RequestAge();
+  #state: InputState = "reading";
+  readonly #frontend: ServerContext;
+  readonly #socket: Duplex;
+  /** Whether the last chunk filled the read buffer, so that more input may be waiting in the socket. */
+  #isMoreUnread = false;
+
+  constructor(frontend: ServerContext, socket: Duplex) {
+    this.#frontend = frontend;
+    this.#socket = socket;
+    this.parser = new RequestParser(frontend.limits);
+  }
+
+  get state(): InputState {
+    return this.#state;
+  }
+
+  /** Whether the parser has consumed all bytes that have arrived. They may have ended in the middle of a request. */
+  get isDrained(): boolean {
+    return !this.#isMoreUnread && this.parser.unreadBytes === 0;
+  }
+
+  start(onChunk: (chunk: Buffer) => void, onEnd: () => void): void {
+    const socket = this.#socket;
+    if (!readDirectly(socket, (borrowed) => onChunk(this.#copyOf(borrowed)))) socket.on("data", onChunk);
+    socket.on("end", () => {
+      this.#state = "ended";
+      onEnd();
+    });
+  }
+
+  push(chunk: Buffer, nowMs: number, isDrained: boolean): void {
+    // If input stopped in the middle of a command, the rest of an old pipeline may have waited in the client's send buffer.
+    this.age.onRead(nowMs, this.#frontend.member.lateMs(), isDrained && !this.parser.unfinished);
+    this.#isMoreUnread = chunk.length >= READ_BYTES;
+    this.parser.push(chunk);
+  }
+
+  pause(): void {
+    assert(this.#state === "reading", "only a socket that is being read is paused");
+    this.#state = "paused";
+    this.#socket.pause();
+  }
+
+  resume(): void {
+    if (this.#state !== "paused") return;
+    this.#state = "reading";
+    this.#socket.resume();
+  }
+
+  /**
+   * Copies a chunk out of the shared read buffer, because arguments are views into the chunk and outlive the read. A
+   * slice of Node's buffer pool keeps the whole pool alive, which no budget counts, so chunks that can pile up behind
+   * others get their own memory.
+   */
+  #copyOf(borrowed: Uint8Array): Buffer {
+    const isFirst = !this.parser.unfinished && this.parser.unreadBytes === 0;
+    const copy = isFirst ? Buffer.allocUnsafe(borrowed.length) : Buffer.allocUnsafeSlow(borrowed.length);
+    copy.set(borrowed);
+    return copy;
+  }
+}

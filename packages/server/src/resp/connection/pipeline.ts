@@ -1,0 +1,511 @@
+/**
+ * Order and admission for one connection: takes commands from the parser, and starts, queues or refuses each of them. A command that
+ * must wait for its key is queued (`KeyOrder`), and the commands behind it continue. Any other wait blocks the whole pipeline.
+ */
+import { type Bytes, PAUSED, assert } from "@kvorum/core";
+import { keyCount } from "../../access/key-flags.ts";
+import type { BudgetAccounts } from "../../admission/budget.ts";
+import type { CloseReason } from "../../admission/disconnects.ts";
+import { GroupMembership } from "../../admission/fair-share.ts";
+import type { Resumable } from "../../admission/iteration-end.ts";
+import { IterationShare } from "../../admission/iteration-shares.ts";
+import type { QueuedReader } from "../../admission/read-queue.ts";
+import { ReadWindow } from "../../admission/read-window.ts";
+import type { KeyAccess } from "../../commands/session/command-info.ts";
+import { NO_COMMAND_ROW } from "../../commands/session/command-meter.ts";
+import type { Command, CommandContext } from "../../commands/session/command.ts";
+import {
+  LOAD_SHED_ERROR,
+  accessOf,
+  findCommand,
+  keysIn,
+  overload,
+  queue,
+  refusal,
+  valuesOf,
+} from "../../commands/session/dispatch.ts";
+import { countRead } from "../../commands/session/frontend-stats.ts";
+import type { ReplySlot, SlotOwner } from "../../commands/session/reply-slot.ts";
+import type { Session } from "../../commands/session/session.ts";
+import { SlotRedirect } from "../../commands/session/slot-redirect.ts";
+import { LOW_MEMORY_PAUSE_BYTES } from "../../config/limits.ts";
+import { ARGUMENT_COST_BYTES, type RequestParser } from "../../protocol/parser.ts";
+import type { ReplyWriter } from "../../protocol/reply-writer.ts";
+import { BacklogWatch } from "./backlog-watch.ts";
+import type { Input } from "./input.ts";
+import { KeyOrder, Queued, type Wait } from "./key-order.ts";
+import type { Login } from "./login.ts";
+import type { Replies } from "./replies.ts";
+
+/** Commands of an open loop that do not count against its share of an iteration. Most are refused, which is cheap and must keep up. */
+const SHED_AT_ONCE = 256;
+
+const QUEUED = { status: "QUEUED" };
+
+/**
+ * The reason why no further command can start:
+ *
+ * - `login`: an earlier command is changing the session.
+ * - `order`: earlier commands must end first.
+ * - `window`: the connection has as many commands in flight as it may.
+ * - `turn`: the connection has had its share of this event-loop iteration.
+ * - `memory`: the connection's own commands or replies hold too much memory.
+ * - `readBudget`: the reads of all connections hold too much memory.
+ */
+type Blocker = "login" | "order" | "window" | "turn" | "memory" | "readBudget";
+
+/** An `idle` pipeline waits for input. It is `starting` only within `#advance`. */
+type PipelineState = "idle" | "starting" | Blocker;
+
+/** The connection, as its pipeline sees it. */
+export interface PipelineHost extends Session, Resumable {
+  readonly frontend: CommandContext;
+  readonly input: Input;
+  readonly login: Login;
+  readonly replies: Replies;
+  readonly accounts: BudgetAccounts;
+  readonly acceptsCommands: boolean;
+  ageMs: number;
+  lastCommand: string;
+  onReply(): void;
+  refuseUnfinished(reason: CloseReason, text: string): void;
+}
+
+export class Pipeline implements SlotOwner, QueuedReader {
+  readonly writer: ReplyWriter;
+  readonly backlog: BacklogWatch;
+  readonly reads: ReadWindow;
+  #state: PipelineState = "idle";
+  /** Whether the parser holds a complete command that could not start yet. */
+  #isHolding = false;
+  /** Whether the connection will be resumed at the end of an iteration. */
+  #isScheduled = false;
+  /** Whether the command being parsed arrived with no earlier input waiting. If so, it is possibly not pipelined. */
+  #isAlone = false;
+  readonly #session: PipelineHost;
+  readonly #frontend: CommandContext;
+  readonly #parser: RequestParser;
+  readonly #replies: Replies;
+  readonly #order: KeyOrder;
+  readonly #share = new IterationShare();
+  readonly #membership: GroupMembership;
+  readonly #redirect: SlotRedirect;
+  /** The keys and access of the command just parsed. One object is reused, to avoid an allocation per command. */
+  readonly #keyAccess: KeyAccess = { access: "none", namespace: 0, keys: null };
+
+  constructor(session: PipelineHost) {
+    const { frontend, input, replies } = session;
+    const { outputBytesMax, inFlightBytesMax } = frontend.limits;
+    this.#session = session;
+    this.#frontend = frontend;
+    this.#parser = input.parser;
+    this.#replies = replies;
+    this.writer = frontend.writer;
+    this.backlog = new BacklogWatch(session, input.parser, replies.ring);
+    this.reads = new ReadWindow(outputBytesMax / 2, frontend.member.limits.maxValueBytes, inFlightBytesMax);
+    this.#order = new KeyOrder(replies.ring);
+    this.#redirect = new SlotRedirect(frontend.slotMasters);
+    this.#membership = new GroupMembership(frontend.fairShare.light, () => this.#schedule());
+  }
+
+  get isBlocked(): boolean {
+    return this.#state !== "idle" && this.#state !== "starting";
+  }
+
+  /** Whether every complete command that has arrived has been started, queued or refused. */
+  get isDrained(): boolean {
+    return !this.#isHolding && this.#session.input.isDrained;
+  }
+
+  get closed(): boolean {
+    return this.#replies.state === "dropped";
+  }
+
+  get isBatch(): boolean {
+    return this.#session.user.account.workload === "batch";
+  }
+
+  get waitTimeoutMs(): number {
+    return this.#session.defaults.timeoutMs;
+  }
+
+  /** Takes a chunk of input, and starts its commands unless the pipeline is blocked. */
+  push(chunk: Buffer, nowMs: number): void {
+    const { input } = this.#session;
+    const { isDrained } = this;
+    input.push(chunk, nowMs, isDrained);
+    this.#order.backdateQueued(input.age.sentMs);
+    this.backlog.onInput(nowMs, chunk, isDrained);
+    this.#isAlone = isDrained;
+    if (this.#state === "idle") this.#advance(false);
+  }
+
+  /** Schedules `resume` for the end of the iteration, because whatever a command waits for may have cleared. */
+  wake(): void {
+    if (this.isBlocked || this.#order.next !== null) this.#schedule();
+  }
+
+  resume(): void {
+    assert(this.#isScheduled, "a pipeline is resumed once each time that it is scheduled");
+    this.#isScheduled = false;
+    this.#advance(true);
+  }
+
+  /** Moves the connection to the group that fits its user and its recent load. */
+  regroup(): void {
+    const { batch, openLoops, heavy, light } = this.#frontend.fairShare;
+    if (this.isBatch) this.#membership.endIteration(batch);
+    else if (this.backlog.isShedding) this.#membership.endIteration(openLoops);
+    else this.#membership.endIteration(this.#share.isHeavy ? heavy : light);
+  }
+
+  /** Called periodically, because blocked commands may not start until the member has forgotten a pause that they waited through. */
+  sweep(): void {
+    if (this.isBlocked || this.#order.queued.size > 0) this.#checkForPause();
+  }
+
+  /** Replies with the error `text` to the command that timed out waiting for capacity in the `ReadQueue`. */
+  refuseRead(text: string): void {
+    if (this.#order.next !== null) {
+      this.#frontend.stats.commandsShed++;
+      this.#membership.begin();
+      this.#order.beginNext(({ slot }) => slot.error(text));
+    } else if (this.#isHolding) {
+      this.#isHolding = false;
+      this.#shed(text, findCommand(this.#frontend.commands, this.#parser.args));
+    }
+    this.wake();
+  }
+
+  /** Answers the command just parsed with an error, without running it. */
+  refuse(text: string, found: Command | null): null {
+    const { transaction, namespace } = this.#session;
+    transaction.onRefused(found?.name ?? "", namespace, this.#parser.args, text);
+    this.#slotFor(found).error(text);
+    return null;
+  }
+
+  /** Discards the input that has been neither started nor queued. */
+  dropInput(): void {
+    this.#parser.abandon();
+    this.#isHolding = false;
+  }
+
+  /** Releases the commands that have not started. Those that have are released by `abandoned`. */
+  onClosed(): void {
+    this.dropInput();
+    for (const { slot } of this.#order.queued) {
+      this.#session.accounts.inFlight.add(-slot.heldBytes);
+      this.#frontend.slots.give(slot);
+    }
+    this.#order.clear();
+    this.#frontend.reads.remove(this);
+    this.#membership.onClosed();
+  }
+
+  onRead(hasValue: boolean): void {
+    countRead(this.#frontend.stats, hasValue);
+  }
+
+  settled(slot: ReplySlot): void {
+    const { writer, fairShare, meter, reads, stats } = this.#frontend;
+    if (slot.access !== "none") fairShare.onAnswered(this.#membership.group);
+    meter.ended(slot.row, slot.column, slot.startedMs);
+    this.#replies.ring.ended(slot);
+    this.#order.ended(slot);
+    const bytes = writer.end - writer.from;
+    const seenBytes = Math.max(bytes, slot.seenBytes);
+    this.reads.ended(slot.values, seenBytes);
+    reads.learn(slot.values, seenBytes);
+    this.#release(slot);
+    stats.bytesOut += bytes;
+    this.#replies.take(slot);
+    this.#session.onReply();
+    this.wake();
+  }
+
+  abandoned(slot: ReplySlot): void {
+    assert(this.closed, "a reply is abandoned only after its client has gone");
+    this.#release(slot);
+    this.#frontend.slots.give(slot);
+  }
+
+  delayed(slot: ReplySlot): void {
+    if (!this.closed) this.#order.makeExclusive(slot);
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#frontend.later(this.#session, !this.#share.isHeavy);
+  }
+
+  /** Gives the connection a turn. `isDue` says that it has waited for one. */
+  #advance(isDue: boolean): void {
+    const { shares, reads } = this.#frontend;
+    const before = this.#state;
+    assert(before !== "starting", "a command does not start other commands");
+    this.#state = "starting";
+    this.#share.enter(shares, isDue);
+    const after = this.#startCommands();
+    this.#state = after;
+    if (after === "turn") this.#schedule();
+    this.#share.leave(shares, this.isBatch || (after === "window" && this.backlog.isLong));
+    this.regroup();
+    if (before === "readBudget" && after !== "readBudget") reads.remove(this);
+  }
+
+  /** Parses and starts commands until the input runs out or something blocks them. */
+  #startCommands(): "idle" | Blocker {
+    const { shares } = this.#frontend;
+    let uncounted = this.backlog.isShedding ? SHED_AT_ONCE : 0;
+    for (;;) {
+      const queuedBlocker = this.#startQueued();
+      if (queuedBlocker !== null) return queuedBlocker;
+      if (!this.#session.acceptsCommands) return "idle";
+      if (!this.#fitsWindow()) return "window";
+      if (!this.#fitsMemory()) return "memory";
+      const isMore = this.#isHolding || this.#parser.unreadBytes > 0;
+      if (isMore && uncounted-- <= 0 && !this.#share.take(shares)) return "turn";
+      if (!this.#isHolding && !this.#parse()) return "idle";
+      const blocker = this.#dispatch();
+      this.#isHolding = blocker !== null;
+      if (blocker !== null) return blocker;
+    }
+  }
+
+  /** Returns whether the parser has found another command. */
+  #parse(): boolean {
+    const session = this.#session;
+    const step = this.#parser.next();
+    if (step === "broken") session.refuseUnfinished("protocol", `ERR ${this.#parser.error}`);
+    if (step === "more" && session.input.state === "ended") session.closeAfterReplies();
+    return step === "command";
+  }
+
+  /** Starts the queued commands whose keys are free. If one of them is blocked, new commands must wait too. */
+  #startQueued(): Blocker | null {
+    const { shares, limits, meter } = this.#frontend;
+    const replies = this.#replies;
+    for (let next = this.#order.next; next !== null; next = this.#order.next) {
+      const { slot, command, args } = next;
+      // For the oldest command, ignore the replies parked behind it. They cannot be sent before it has run, so counting
+      // them could deadlock.
+      const unsent = replies.ring.first() === slot ? replies.output.unsent : replies.unsent;
+      const values = valuesOf(command, keyCount(command, args));
+      if (unsent > this.#unsentBytesMax(limits.outputPauseBytes) || !this.#fitsReply(values, unsent))
+        return "memory";
+      if (!this.#share.take(shares)) return "turn";
+      const readBytes = this.#chargeRead(values);
+      if (readBytes === null) return "readBudget";
+      slot.startedMs = meter.clock.nowMs();
+      this.#checkForPause();
+      const ageMs = Math.max(0, Math.ceil(this.#frontend.nowMs() - next.sentMs));
+      this.#order.beginNext(() => this.#start(command, slot, args, values, readBytes, ageMs));
+    }
+    return null;
+  }
+
+  #fitsWindow(): boolean {
+    const { limits, fairShare } = this.#frontend;
+    const unanswered = this.#replies.ring.length;
+    if (unanswered >= limits.inFlightMax) return false;
+    // A command whose parsing has begun was admitted then.
+    if (this.#isHolding || this.#parser.unfinished || this.#parser.unreadBytes === 0) return true;
+    // The excess commands of an open loop are refused instead of delayed.
+    if (this.backlog.isShedding) return true;
+    return this.#membership.admits(unanswered, fairShare.share(this.#membership.group));
+  }
+
+  #fitsMemory(): boolean {
+    const { inFlightBytesMax, outputPauseBytes } = this.#frontend.limits;
+    if (this.#session.accounts.inFlight.bytes >= inFlightBytesMax) return false;
+    return this.#replies.unsent <= this.#unsentBytesMax(outputPauseBytes);
+  }
+
+  #fitsReply(values: number, unsent: number): boolean {
+    return this.reads.admits(values, unsent, this.#unsentBytesMax(this.#frontend.limits.outputBytesMax));
+  }
+
+  /** Returns the limit on this connection's unsent bytes: `bytesMax`, or less while the shared output budget is tight. */
+  #unsentBytesMax(bytesMax: number): number {
+    return this.#frontend.budgets.output.isTight ? Math.min(bytesMax, LOW_MEMORY_PAUSE_BYTES) : bytesMax;
+  }
+
+  /** Checks the command just parsed, and passes it to the transaction or to admission. Returns null unless it must be tried again. */
+  #dispatch(): Blocker | null {
+    const session = this.#session;
+    if (session.login.isChanging) return "login";
+    const { args } = this.#parser;
+    const found = findCommand(this.#frontend.commands, args);
+    const text = refusal(session, found, this.#parser);
+    if (found === null || text !== "") return this.refuse(text, found);
+    if (session.transaction.isOpen && !found.duringMulti) {
+      const error = queue(session, found, args, session.login.limits);
+      if (error !== "") return this.refuse(error, found);
+      this.#slotFor(found).reply(QUEUED);
+      return null;
+    }
+    const keys = keyCount(found, args);
+    const moved = this.#redirection(found, keys === 1 ? args[found.firstKey] : undefined);
+    if (moved !== "") return this.refuse(moved, found);
+    const keyAccess = this.#keyAccess;
+    // Use half the threshold, because the choice of the bulk link depends on the whole record, not only on the value.
+    keyAccess.access = accessOf(found, args, this.#frontend.member.limits.bulkBytesMin / 2);
+    keyAccess.namespace = session.namespace;
+    keyAccess.keys = keysIn(found, args);
+    const values = found.keyAccess?.(session, keyAccess) ?? valuesOf(found, keys);
+    const blocker = this.#admit(found, keyAccess, values);
+    if (blocker === null && keyAccess.access !== "none")
+      this.backlog.pattern.onCommand(keyAccess.access === "read");
+    keyAccess.keys = null;
+    return blocker;
+  }
+
+  /** Returns the `MOVED` error for a command whose only key is `key`, or "". */
+  #redirection({ group }: Command, key: Bytes | undefined): string {
+    const isAlone = this.#isAlone && this.#parser.unreadBytes === 0;
+    this.#isAlone = false;
+    // Never redirect kvorum's own commands: clients do not know their key positions, and send them to any member. Nor
+    // WATCH, which belongs to the connection on which the transaction follows.
+    if (key === undefined || group === "kvorum" || group === "transactions") return "";
+    return this.#redirect.moved(key, isAlone, this.#frontend.meter.clock.nowMs());
+  }
+
+  #admit(found: Command, keyAccess: KeyAccess, values: number): Blocker | null {
+    const { transaction, input } = this.#session;
+    const heldBytes = this.#parser.keptBytes + transaction.bytes;
+    if (keyAccess.access === "none") {
+      // KV.USE, AUTH or KV.DEFAULTS would change the meaning of the queued commands.
+      if (!found.isStateless && this.#order.queued.size > 0) return "order";
+    } else {
+      const wait = this.#order.waitOf(keyAccess, found, this.#session);
+      if (this.#isExcess(wait)) return this.#shed(LOAD_SHED_ERROR, found);
+      // EXEC is never queued: the commands behind it must find its transaction closed.
+      if (wait === "hold" || (wait === "queue" && transaction.isOpen)) return "order";
+      if (wait === "queue") return this.#enqueue(found, keyAccess);
+      if (!this.#fitsReply(values, this.#replies.unsent)) return "memory";
+      const { inFlight } = this.#frontend.budgets;
+      if (inFlight.bytes + heldBytes > inFlight.bytesMax) return this.#shed(overload(inFlight), found);
+    }
+    const readBytes = this.#chargeRead(values);
+    if (readBytes === null) return "readBudget";
+    const slot = this.#takeIn(found, keyAccess, heldBytes);
+    this.#checkForPause();
+    const ageMs = input.age.isLate ? input.age.ms(this.#frontend.nowMs()) : 0;
+    this.#start(found, slot, this.#parser.args, values, readBytes, ageMs);
+    return null;
+  }
+
+  /** Whether the client is an open loop, and is over its share, has a backlog, or would wait for a key and delay later replies. */
+  #isExcess(wait: Wait): boolean {
+    const { meter, fairShare } = this.#frontend;
+    if (!this.backlog.isShedding) return false;
+    const nowMs = meter.clock.nowMs();
+    if (!fairShare.isFull(this.#membership) && !this.backlog.pattern.isBehind(nowMs)) return wait !== "none";
+    this.backlog.pattern.onRefused(nowMs);
+    return true;
+  }
+
+  #shed(text: string, found: Command | null): null {
+    this.#frontend.stats.commandsShed++;
+    return this.refuse(text, found);
+  }
+
+  /** Queues the parsed command behind its keys. While half of the in-flight budget is used, it blocks the pipeline instead. */
+  #enqueue(found: Command, keyAccess: KeyAccess): Blocker | null {
+    const { args } = this.#parser;
+    const bytes = args.reduce((sum, arg) => sum + arg.length + ARGUMENT_COST_BYTES, 0);
+    const { inFlight } = this.#frontend.budgets;
+    if (2 * (inFlight.bytes + bytes) > inFlight.bytesMax) return "order";
+    const slot = this.#takeIn(found, keyAccess, bytes);
+    const queued = new Queued(slot, found, args, this.#replies.ring.begun, this.#session.input.age.sentMs);
+    slot.keys = keysIn(found, queued.args);
+    this.#order.enqueue(queued);
+    found.onQueued?.(this.#session, queued.args);
+    return null;
+  }
+
+  /** Commands that have been read but not started age during a pause of the process, just as they would have in the socket. */
+  #checkForPause(): void {
+    const { age } = this.#session.input;
+    const lateMs = this.#frontend.member.lateMs();
+    if (lateMs === 0 || age.isLate) return;
+    age.onRead(this.#frontend.nowMs(), lateMs, false);
+    this.#order.backdateQueued(age.sentMs);
+  }
+
+  /** Charges a read of `values` values to the shared read budget. Returns the bytes charged, or null if the read must wait. */
+  #chargeRead(values: number): number | null {
+    const { reads } = this.#frontend;
+    const bytes = this.reads.charge(values, reads.typicalBytes);
+    return bytes === 0 || reads.admits(this, bytes) ? bytes : null;
+  }
+
+  /** Allocates a command's reply slot, appends it to the reply order, and charges `heldBytes` to the in-flight budget. */
+  #takeIn(found: Command, keyAccess: KeyAccess, heldBytes: number): ReplySlot {
+    const slot = this.#frontend.slots.take();
+    slot.take(this, this.#session.protocol, found.row, this.#frontend.meter.clock.nowMs());
+    slot.access = keyAccess.access;
+    slot.namespace = keyAccess.namespace;
+    slot.keys = keyAccess.keys;
+    slot.heldBytes = heldBytes;
+    this.#session.accounts.inFlight.add(heldBytes);
+    this.#replies.ring.push(slot);
+    this.#order.add(slot);
+    this.#frontend.stats.commands++;
+    this.#session.lastCommand = found.name;
+    return slot;
+  }
+
+  #start(
+    found: Command,
+    slot: ReplySlot,
+    args: readonly Bytes[],
+    values: number,
+    readBytes: number,
+    ageMs: number,
+  ): void {
+    const session = this.#session;
+    slot.values = values;
+    slot.readBytes = readBytes;
+    this.reads.began(values);
+    this.#membership.begin();
+    if (slot.access === "conditional")
+      slot.conditionalCall.follows = this.#order.predecessorOf(slot)?.conditionalCall ?? null;
+    session.ageMs = slot.access === "none" || slot.access === "read" ? 0 : ageMs;
+    if (session.ageMs === 0) found.run(session, slot, args);
+    else this.#runDelayed(found, slot, args);
+  }
+
+  /** Runs a write with the rest of its timeout, or refuses it if nothing is left. */
+  #runDelayed(found: Command, slot: ReplySlot, args: readonly Bytes[]): void {
+    const session = this.#session;
+    const { defaults } = session;
+    const timeoutMs = defaults.timeoutMs - session.ageMs;
+    // kvorum's own commands can carry a longer timeout. Core refuses them if that has run out too.
+    if (timeoutMs <= 0 && found.group !== "kvorum") {
+      session.transaction.onRefused(found.name, session.namespace, args);
+      slot.fail(PAUSED.code, PAUSED.text);
+      return;
+    }
+    session.defaults = { ...defaults, timeoutMs };
+    found.run(session, slot, args);
+    session.defaults = defaults;
+  }
+
+  /** Takes a reply slot for a command that is answered immediately. */
+  #slotFor(found: Command | null): ReplySlot {
+    const slot = this.#frontend.slots.take();
+    slot.take(this, this.#session.protocol, found?.row ?? NO_COMMAND_ROW, this.#frontend.meter.clock.nowMs());
+    this.#replies.ring.push(slot);
+    this.#membership.begin();
+    return slot;
+  }
+
+  #release(slot: ReplySlot): void {
+    this.#session.accounts.inFlight.add(-slot.heldBytes);
+    if (slot.readBytes > 0) this.#frontend.reads.give(slot.readBytes);
+    this.#membership.end();
+  }
+}
