@@ -77,7 +77,7 @@ const namespace = z.strictObject({
     .enum(MULTI_KEY_MODES)
     .default("refuse")
     .describe(
-      "Whether `MULTI`, `RENAME` and `COPY` across multiple keys are rejected or run as a non-atomic batch.",
+      "Whether `RENAME`, `COPY` and [all transactions](resp.md#multi-key-transactions) can use several keys, as a non-atomic batch.",
     ),
   database: z
     .int()
@@ -183,8 +183,13 @@ export const configSchema = z.strictObject({
   redisMode: z
     .enum(["cluster", "standalone"])
     .default("cluster")
-    .describe("Server mode that `INFO` and `HELLO` report to [client libraries](libraries.md)."),
-  allowFlush: z.boolean().default(false).describe("Enable `FLUSHALL` and `FLUSHDB`."),
+    .describe("Whether clients see a Redis Cluster or a [standalone Redis](resp.md#standalone-mode)."),
+  allowFlush: z
+    .boolean()
+    .optional()
+    .describe(
+      "Enable or disable `FLUSHALL` and `FLUSHDB` everywhere. If unset, [only caches can be flushed](resp.md#flushall).",
+    ),
   compressRegionTraffic: z.boolean().default(true).describe("Compress replication traffic between regions."),
   insecure: z
     .boolean()
