@@ -263,6 +263,8 @@ export class Pipeline implements SlotOwner, QueuedReader {
       const queuedBlocker = this.#startQueued();
       if (queuedBlocker !== null) return queuedBlocker;
       if (!this.#session.acceptsCommands) return "idle";
+      // Even parsing must wait, because the limits on a request depend on the user.
+      if (this.#session.login.isChanging) return "login";
       if (!this.#fitsWindow()) return "window";
       if (!this.#fitsMemory()) return "memory";
       const isMore = this.#isHolding || this.#parser.unreadBytes > 0;
@@ -335,7 +337,6 @@ export class Pipeline implements SlotOwner, QueuedReader {
   /** Checks the command just parsed, and passes it to the transaction or to admission. Returns null unless it must be tried again. */
   #dispatch(): Blocker | null {
     const session = this.#session;
-    if (session.login.isChanging) return "login";
     const { args } = this.#parser;
     const found = findCommand(this.#frontend.commands, args);
     const text = refusal(session, found, this.#parser);
