@@ -44,17 +44,20 @@ export function logIn(
     session.login.endChange();
     if (slot.wanted()) answer();
   };
+  const refuse = (error: string): void => {
+    const { users } = session.frontend;
+    if (error === USERS_UNKNOWN) session.become(untilUsersAreKnown(users));
+    // The password may be right, so the commands behind it must not run as the previous user, in that user's namespace.
+    else if (!error.startsWith("WRONGPASS")) session.become({ ...users.guest, permissions: users.nobody });
+    slot.error(error);
+  };
   session.frontend.authenticator.check(name, password, session.address).then(
     (user) =>
       end(() => {
-        if (typeof user === "string") {
-          if (user === USERS_UNKNOWN) session.become(untilUsersAreKnown(session.frontend.users));
-          slot.error(user);
-          return;
-        }
+        if (typeof user === "string") return refuse(user);
         session.become(user);
         reply();
       }),
-    (error: unknown) => end(() => slot.error(`ERR the password could not be checked: ${String(error)}`)),
+    (error: unknown) => end(() => refuse(`ERR the password could not be checked: ${String(error)}`)),
   );
 }

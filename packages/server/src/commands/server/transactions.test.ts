@@ -113,7 +113,6 @@ test("a transaction that exceeds a limit runs none of its commands", async () =>
     ["multi", OK],
     ["mset a 1 b 1", QUEUED],
     ["set c 1", "-TOOLARGE the transaction exceeds the limit of 2 keys (keysMax)\r\n"],
-    ["set a 1", QUEUED],
     [
       "exec",
       "-EXECABORT Transaction discarded because of: TOOLARGE the transaction exceeds the limit of 2 keys (keysMax)\r\n",

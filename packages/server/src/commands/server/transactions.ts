@@ -12,15 +12,13 @@ import { callerOf, fillConditional } from "../session/conditional-call.ts";
 import { ORDERED_KEYS_MAX, batchRefusal, denial } from "../session/dispatch.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { Session } from "../session/session.ts";
-import { ONE_WATCH } from "../session/transaction.ts";
+import { DISCARDED, ONE_WATCH } from "../session/transaction.ts";
 
 const shared = {
   group: "transactions",
   flags: ["noscript", "loading", "stale", "fast"],
   duringMulti: true,
 } as const;
-
-const DISCARDED = "EXECABORT Transaction discarded because of";
 
 export const TRANSACTION_COMMANDS: readonly Command[] = [
   command({
@@ -32,7 +30,7 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     run({ transaction }, slot) {
       if (transaction.isOpen) slot.error("ERR MULTI calls can not be nested");
       else {
-        transaction.commands = [];
+        transaction.begin();
         slot.ok();
       }
     },
@@ -120,7 +118,7 @@ function watch(session: Session, slot: ReplySlot, args: readonly Bytes[]): void 
 function keyAccessOfExec({ transaction, frontend }: Session, keyAccess: KeyAccess): number {
   const { commands, keys, watched, bytes } = transaction;
   const all = watched === null ? [...keys.values()] : [...keys.values(), watched.key];
-  if (commands === null || all.length === 0) return 0;
+  if (!transaction.isOpen || all.length === 0) return 0;
   const isWrite = commands.some((each) => each.command.effect === "write" && each.command.firstKey > 0);
   const isOneSmall = keys.size === 1 && watched === null && bytes < frontend.member.limits.bulkBytesMin / 2;
   keyAccess.access = !isWrite ? "read" : isOneSmall ? "conditional" : "exclusive";
@@ -131,7 +129,7 @@ function keyAccessOfExec({ transaction, frontend }: Session, keyAccess: KeyAcces
 function exec(session: Session, slot: ReplySlot): void {
   const { transaction, frontend } = session;
   const { commands, watched } = transaction;
-  if (commands === null) {
+  if (!transaction.isOpen) {
     slot.error("ERR EXEC without MULTI");
     return;
   }
@@ -159,12 +157,10 @@ function exec(session: Session, slot: ReplySlot): void {
 /** The error with which EXEC refuses the whole transaction, or "". */
 function abortText(session: Session): string {
   const { failure, commands, watched } = session.transaction;
-  // Some clients show only the error of EXEC, so it repeats a reason that Redis would not have had.
-  if (failure !== null)
-    return isOwnRefusal(failure) ? `${DISCARDED}: ${failure}` : `${DISCARDED} previous errors.`;
+  if (failure !== "") return failure;
   // The user's permissions may have changed since the commands were queued.
   const { permissions } = session.user;
-  for (const each of commands ?? []) {
+  for (const each of commands) {
     const denied = permissions === null ? "" : denial(session, permissions, each.command, each.args);
     if (denied !== "") return denied;
   }

@@ -1,5 +1,13 @@
 /** What a connection has queued since MULTI, and the key that it watches. `commands/server/transactions.ts` runs them. */
-import { type Bytes, DEFAULT_LIMITS, type NamespaceId, bytesEqual, copyBytes } from "@kvorum/core";
+import {
+  type Bytes,
+  DEFAULT_LIMITS,
+  EMPTY_BYTES,
+  type NamespaceId,
+  assert,
+  bytesEqual,
+  copyBytes,
+} from "@kvorum/core";
 import { keysAmong, usedKeyCount } from "../../access/key-flags.ts";
 import { hasCondition } from "../../programs/commands/set-options.ts";
 import { KEY_COMMANDS } from "../../programs/commands/table.ts";
@@ -7,6 +15,7 @@ import type { RespLimits } from "../../config/limits.ts";
 import { argument, latin1 } from "../../protocol/arguments.ts";
 import { ARGUMENT_COST_BYTES } from "../../protocol/parser.ts";
 import type { CommandInfo } from "./command-info.ts";
+import { isRedisOnly } from "../../access/redis-only.ts";
 
 /** Why WATCH is limited: if two clients watched a and b, and each wrote the other one, both would succeed. */
 export const ONE_WATCH =
@@ -21,6 +30,8 @@ const CACHE_COMMANDS: ReadonlySet<string> = new Set(
   set mset setex psetex getset del unlink getdel expire pexpire expireat pexpireat persist getex
   ping echo time unwatch`.split(/\s+/),
 );
+
+export const DISCARDED = "EXECABORT Transaction discarded because of";
 
 export interface QueuedCommand {
   readonly command: CommandInfo;
@@ -38,25 +49,55 @@ export interface Watch {
   hasOthers: boolean;
 }
 
+/**
+ * - `none`: outside MULTI.
+ * - `queuing`: commands are queued for EXEC.
+ * - `failed`: a command got an error that Redis would give too. As there, later commands get QUEUED, and EXEC runs nothing.
+ * - `aborted`: kvorum refused a command that Redis accepts. Clients do not expect that, and some never send EXEC or DISCARD. They
+ *   would take QUEUED for the success of their next commands, so those get an error (ADR 115).
+ */
+type TransactionState = "none" | "queuing" | "failed" | "aborted";
+
 export class Transaction {
-  /** Null outside MULTI. */
-  commands: QueuedCommand[] | null = null;
+  #state: TransactionState = "none";
+  commands: QueuedCommand[] = [];
   /** The different keys of `commands`, by their Latin-1 text. */
   readonly keys = new Map<string, Bytes>();
   /** Whether `commands` only read, set, delete and expire strings. Such a transaction may use several keys by default. */
   hasOnlyCacheCommands = true;
   /** Memory that `commands` hold. */
   bytes = 0;
-  /** The error of the first command that was refused since MULTI, after which EXEC runs nothing. */
-  failure: string | null = null;
+  /** The refusal that aborted the transaction. */
+  #reason = "";
   watched: Watch | null = null;
 
   get isOpen(): boolean {
-    return this.commands !== null;
+    return this.#state !== "none";
+  }
+
+  /** The error with which EXEC refuses the transaction because of an earlier command, or "". */
+  get failure(): string {
+    // Some clients show only the error of EXEC, so it repeats a reason that Redis would not have had.
+    if (this.#state === "aborted") return `${DISCARDED}: ${this.#reason}`;
+    return this.#state === "failed" ? `${DISCARDED} previous errors.` : "";
+  }
+
+  begin(): void {
+    assert(this.#state === "none" && this.commands.length === 0, "transactions are not nested");
+    this.#state = "queuing";
+  }
+
+  /** Whether a command goes to `add` instead of running. */
+  intercepts({ name, duringMulti }: CommandInfo): boolean {
+    if (this.#state === "none") return false;
+    return !duringMulti || (this.#state === "aborted" && (name === "multi" || name === "watch"));
   }
 
   /** Queues a command. Returns an error reply if it cannot be part of a transaction, else "". */
   add(command: CommandInfo, args: readonly Bytes[], { commandBytesMax, keysMax }: RespLimits): string {
+    assert(this.isOpen, "commands are queued only after MULTI");
+    if (this.#state === "aborted")
+      return `EXECABORT this connection is still in a transaction that was rejected, so nothing was done; send DISCARD to leave it; the reason was: ${this.#reason}`;
     const { name, group, keyCountAt } = command;
     const known = KEY_COMMANDS.find(argument(args, 0));
     if (known === null && name !== "unwatch" && !(group === "scripting" && keyCountAt > 0))
@@ -73,15 +114,15 @@ export class Transaction {
     if (this.bytes > commandBytesMax)
       return `TOOLARGE the transaction exceeds the limit of ${commandBytesMax} bytes (commandBytesMax)`;
     this.hasOnlyCacheCommands &&= CACHE_COMMANDS.has(name) && !(name === "set" && hasCondition(args));
-    this.commands?.push({ command, args: copies });
+    this.commands.push({ command, args: copies });
     // Discard the commands of a failed transaction, because the client may keep sending indefinitely.
-    if (this.failure !== null) this.#drop();
+    if (this.#state === "failed") this.#drop();
     return "";
   }
 
-  /** Registers the keys of a WATCH, before they are read. */
-  watch(namespace: NamespaceId, [first, ...others]: readonly Bytes[]): Watch | null {
-    if (first === undefined) return null;
+  /** Registers the keys of a WATCH, before they are read. A WATCH whose first key was too large to store has none. */
+  watch(namespace: NamespaceId, [first = EMPTY_BYTES, ...others]: readonly Bytes[]): Watch {
+    assert(!this.isOpen, "keys are watched only outside MULTI");
     const watch = (this.watched ??= {
       namespace,
       // A refused WATCH may name a key of any size, and no budget counts this copy.
@@ -99,25 +140,36 @@ export class Transaction {
    * Called for every command that is refused without running. A client may send a whole transaction before it reads a reply, so
    * EXEC must not succeed after a part of it, or its WATCH, was refused.
    */
-  onRefused(name: string, namespace: NamespaceId, args: readonly Bytes[], error = ""): void {
-    if (name === "exec") this.end();
-    else if (this.isOpen) {
-      this.failure ??= error;
-      this.#drop();
-    } else if (name === "watch") this.watch(namespace, args.slice(1));
+  onRefused(name: string, namespace: NamespaceId, args: readonly Bytes[], error: string): void {
+    if (!this.isOpen && name !== "watch" && name !== "multi") return;
+    const isExpected = wouldRedisRefuse(args, error);
+    if (name === "exec" || (name === "discard" && !isExpected)) this.end();
+    else if (!this.isOpen && name === "watch") {
+      if (args.length > 1 || !isExpected) this.watch(namespace, args.slice(1));
+    } else if (!isExpected && this.#state !== "aborted") {
+      this.#state = "aborted";
+      this.#reason = error;
+    } else if (this.#state === "queuing") this.#state = "failed";
+    this.#drop();
   }
 
   end(): void {
     this.#drop();
-    this.commands = null;
-    this.failure = null;
+    this.#state = "none";
     this.watched = null;
   }
 
   #drop(): void {
-    this.commands &&= [];
+    this.commands = [];
     this.keys.clear();
     this.hasOnlyCacheCommands = true;
     this.bytes = 0;
   }
+}
+
+/** Whether Redis has the same reason to refuse a request. The list is of Redis's reasons, so that a new one of kvorum's is safe. */
+function wouldRedisRefuse([name = EMPTY_BYTES]: readonly Bytes[], error: string): boolean {
+  if (error.startsWith("ERR unknown command"))
+    return !isRedisOnly(latin1(name.subarray(0, 64)).toLowerCase());
+  return /^(ERR unknown subcommand|ERR wrong number|NOAUTH|NOPERM (?!.*this namespace))/.test(error);
 }

@@ -41,6 +41,7 @@ import type { Replies } from "./replies.ts";
 const SHED_AT_ONCE = 256;
 
 const QUEUED = { status: "QUEUED" };
+const TOO_LATE = `${PAUSED.code} ${PAUSED.text}`;
 
 /**
  * The reason why no further command can start:
@@ -341,7 +342,7 @@ export class Pipeline implements SlotOwner, QueuedReader {
     const found = findCommand(this.#frontend.commands, args);
     const text = refusal(session, found, this.#parser);
     if (found === null || text !== "") return this.refuse(text, found);
-    if (session.transaction.isOpen && !found.duringMulti) {
+    if (session.transaction.intercepts(found)) {
       const error = queue(session, found, args, session.login.limits);
       if (error !== "") return this.refuse(error, found);
       this.#slotFor(found).reply(QUEUED);
@@ -486,8 +487,8 @@ export class Pipeline implements SlotOwner, QueuedReader {
     const timeoutMs = defaults.timeoutMs - session.ageMs;
     // kvorum's own commands can carry a longer timeout. Core refuses them if that has run out too.
     if (timeoutMs <= 0 && found.group !== "kvorum") {
-      session.transaction.onRefused(found.name, session.namespace, args);
-      slot.fail(PAUSED.code, PAUSED.text);
+      session.transaction.onRefused(found.name, session.namespace, args, TOO_LATE);
+      slot.error(TOO_LATE);
       return;
     }
     session.defaults = { ...defaults, timeoutMs };
