@@ -42,7 +42,7 @@ test("writes that waited during a pause are refused, and the error says that not
   await until("all requests are answered", () => answers.split("\r\n").length > 7 * KEYS);
   expect(new Set(answers.trimEnd().split("\r\n"))).toEqual(
     new Set([
-      "-OVERLOADED this member was paused for so long that the request may already have timed out; nothing was written",
+      "-OVERLOADED this member was paused or busy for so long that the request may already have timed out; nothing was written",
     ]),
   );
   patient.destroy();

@@ -74,7 +74,7 @@ export {
 } from "./model/namespace.ts";
 export type { Epoch, PreferenceList, Topology } from "./model/topology.ts";
 export type { BudgetStatus } from "./control/budget.ts";
-export { RequestAge } from "./control/request-age.ts";
+export { RequestClock } from "./control/request-clock.ts";
 export type { EventFields, EventLevel, Events } from "./ports/events.ts";
 export type { Durability, Storage, StorageSizes, StorageHandler } from "./ports/storage.ts";
 export { ALL, EACH_QUORUM, QUORUM, replicasNeeded } from "./algorithms/quorum/needed.ts";

@@ -9,10 +9,6 @@ import type { MemoryBudget } from "./budget.ts";
 export interface QueuedReader {
   /** Called when the budget may have capacity. The reader should call `admits` again. */
   wake(): void;
-  /** Called when the read has waited for `waitTimeoutMs` without getting capacity. `text` is the error reply. */
-  refuseRead(text: string): void;
-  /** How long the reader's command may wait for capacity, in ms. */
-  readonly waitTimeoutMs: number;
 }
 
 /** Initial estimate of a value's size, before any value has been read. */
@@ -117,16 +113,10 @@ export class ReadQueue {
     return first !== undefined && this.#nowMs() - first.sinceMs > STARVED_MS;
   }
 
-  /** Refuses the reads that have waited too long, and wakes any that now fit, so that no wake-up is lost. */
-  sweep(nowMs: number): void {
-    for (const queue of [this.#small, this.#large]) {
-      for (const [reader, { sinceMs }] of queue.waiting) {
-        if (nowMs - sinceMs < reader.waitTimeoutMs) continue;
-        queue.waiting.delete(reader);
-        reader.refuseRead(this.#text());
-      }
-      this.#wake(queue);
-    }
+  /** Wakes the reads that now fit, so that no wake-up is lost. */
+  sweep(): void {
+    this.#wake(this.#small);
+    this.#wake(this.#large);
   }
 
   /**
@@ -142,8 +132,8 @@ export class ReadQueue {
     }
   }
 
-  /** Builds the error reply for a read that timed out waiting for capacity. */
-  #text(): string {
+  /** The error reply for a read that timed out waiting for capacity. */
+  get refusal(): string {
     const { bytes, bytesMax } = this.#reading;
     return (
       `OVERLOADED not enough memory for this read: reads in progress use ${bytes} of ${bytesMax} bytes, and client ` +

@@ -119,18 +119,23 @@ test("a write whose deadline passed while the process was paused is rejected", a
   expect(member.requestLog).toEqual([]);
 });
 
-test("a pipelined write that was read before a long pause is rejected, even if it starts much later", async () => {
-  const { port, member } = await startHttp({}, { answering: "held" });
-  const write = head("PUT", KEY, "Content-Length: 0", "Connection: close");
-  const { all } = await raw(port, head("GET", KEY).repeat(2) + write);
-  for (const late of [6_000, 0]) {
-    await untilTrue(() => member.held === 1);
-    member.late = late;
-    if (late === 0) member.answering = "inside";
-    member.release();
-  }
-  expect(await all).toMatch(/503 .*was paused/s);
-  expect(member.puts).toEqual([]);
+test("writes behind a slow request keep the deadlines of their arrival, and none ends in 408", async () => {
+  let nowMs = 0;
+  const { port, member } = await startHttp({ headersMs: 200 }, { answering: "held", nowMs: () => nowMs });
+  const sweep = vi.spyOn(HttpInputThrottle.prototype, "sweep");
+  onTestFinished(() => sweep.mockRestore());
+  // The padding makes the first slice of input end within these headers.
+  const late = head("PUT", KEY, `Padding: ${"x".repeat(600)}`);
+  const { socket, all } = await raw(
+    port,
+    head("GET", KEY) + late + head("PUT", "/v1/kv/default/patient?timeoutMs=9000"),
+  );
+  await untilTrue(() => member.held === 1 && sweep.mock.calls.length > 20);
+  nowMs += 6_000;
+  socket.write(head("PUT", "/v1/kv/default/newer", "Connection: close"));
+  member.releaseAll("inside");
+  expect((await all).match(/(?<=HTTP\/1\.1 )\d+/g)).toEqual(["404", "503", "204", "204"]);
+  expect(member.puts.map(({ timeoutMs }) => timeoutMs)).toEqual([3_000, 5_000]);
 });
 
 test.each<[string, RequestInit, RegExp]>([

@@ -2,7 +2,6 @@
 import { once } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import type { RequestAge } from "@kvorum/core";
 import type { Account } from "../access/account.ts";
 import { certifiedUser } from "../access/certified-user.ts";
 import { USERS_UNKNOWN, type User } from "../access/users.ts";
@@ -37,9 +36,9 @@ export class HttpAuthenticator {
     return this.#frontend.users.isClosed;
   }
 
-  /** Notes in `age` how long the input that has just been read may have waited. */
-  onRead(age: RequestAge, isDrained: boolean): void {
-    age.onRead(this.#frontend.nowMs(), this.#frontend.member.lateMs(), isDrained);
+  /** The monotonic clock that all clients share. */
+  get nowMs(): () => number {
+    return this.#frontend.nowMs;
   }
 
   /**
@@ -49,14 +48,12 @@ export class HttpAuthenticator {
   async admit(
     { socket, headers }: IncomingMessage,
     response: ServerResponse,
-    age: RequestAge,
+    ageMs: () => number,
   ): Promise<void> {
-    const admitted = this.#admitted.get(socket) ?? this.#open(socket);
+    const admitted = this.#admitted.get(socket) ?? this.#open(socket, ageMs);
     const { client, login } = admitted;
     const { session } = client;
-    // A pipelined request may have been read before a pause of this process, and waited through it.
-    this.onRead(age, false);
-    client.begin(response, age);
+    client.begin(response);
     if (session.guest.isRevoked === true) {
       response.setHeader("connection", "close");
       throw this.#denial(
@@ -139,10 +136,10 @@ export class HttpAuthenticator {
     clearTimeout(timer);
   }
 
-  #open(socket: Socket): Admitted {
+  #open(socket: Socket, ageMs: () => number): Admitted {
     if (this.#isLeaving || socket.destroyed)
       throw HttpProblem.of("LOADING this member is stopping; try another member");
-    const admitted = { client: new HttpSession(this.#frontend, socket), login: null };
+    const admitted = { client: new HttpSession(this.#frontend, socket, ageMs), login: null };
     this.#admitted.set(socket, admitted);
     socket.once("close", () => this.#admitted.delete(socket));
     return admitted;

@@ -5,7 +5,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
-import { type Bytes, type MemberApi, PAUSED, RequestAge } from "@kvorum/core";
+import type { Bytes, MemberApi } from "@kvorum/core";
 import type { AuditLog } from "../access/audit-log.ts";
 import type { PasswordAuthenticator } from "../access/password-authenticator.ts";
 import type { User, Users } from "../access/users.ts";
@@ -25,7 +25,7 @@ export interface Frontend {
   readonly acceptsUserCertificates: boolean;
   readonly authenticator: PasswordAuthenticator;
   readonly nowMs: () => number;
-  openLocal(pipe: Duplex, socket: Socket, holder: BudgetHolder): LocalSession | string;
+  openLocal(pipe: Duplex, socket: Socket, holder: BudgetHolder, ageMs: () => number): LocalSession | string;
   closing(reason: CloseReason, text: string, address: string): void;
   arm(): void;
 }
@@ -67,12 +67,11 @@ export class HttpSession implements BudgetHolder {
   #namespace: { readonly name: string; readonly reply: Promise<ReadReply> } | null = null;
   /** The response to the current request; null between requests. */
   #response: ServerResponse | null = null;
-  #age = new RequestAge();
   #refuseBody: ((problem: HttpProblem) => void) | null = null;
   #isLeaving = false;
 
-  /** Throws `HttpProblem` if the member cannot accept another client. */
-  constructor(frontend: Frontend, socket: Socket) {
+  /** Throws `HttpProblem` if the member cannot accept another client. `ageMs` gives the age of the current request. */
+  constructor(frontend: Frontend, socket: Socket, ageMs: () => number) {
     this.#frontend = frontend;
     this.#socket = socket;
     this.#accounts = new BudgetAccounts(frontend.budgets);
@@ -89,7 +88,7 @@ export class HttpSession implements BudgetHolder {
         destroyed(null);
       },
     });
-    const session = frontend.openLocal(this.#pipe, socket, this);
+    const session = frontend.openLocal(this.#pipe, socket, this, ageMs);
     if (typeof session === "string") throw HttpProblem.of(session);
     this.session = session;
     session.protocol = 3;
@@ -105,10 +104,9 @@ export class HttpSession implements BudgetHolder {
     return this.#accounts.unsent.bytes;
   }
 
-  /** Begins a request. The previous one must have ended. `age` says how long this one may have waited unread. */
-  begin(response: ServerResponse, age: RequestAge): void {
+  /** Begins a request. The previous one must have ended. */
+  begin(response: ServerResponse): void {
     this.#response = response;
-    this.#age = age;
     if (this.#isLeaving) response.setHeader("connection", "close");
     response.once("finish", () => {
       this.#accounts.unsent.set(0);
@@ -141,16 +139,6 @@ export class HttpSession implements BudgetHolder {
     }
     if (reply instanceof ErrorReply) throw HttpProblem.of(reply.text, WRITES.has(words[0]));
     return reply;
-  }
-
-  /**
-   * The time that a write has left of `timeoutMs`, after the request may have waited during a pause of this process. Throws
-   * `HttpProblem` if none is left, because the write could then replace a value that the same client has written since.
-   */
-  timeLeftMs(timeoutMs = this.#frontend.member.limits.requestTimeoutMs): number {
-    const leftMs = timeoutMs - this.#age.ms(this.#frontend.nowMs());
-    if (leftMs <= 0) throw HttpProblem.of(`${PAUSED.code} ${PAUSED.text}`);
-    return leftMs;
   }
 
   /** Reads the body of the current request. Rejects with `HttpProblem`; `limit` names `bytesMax` in its text. */

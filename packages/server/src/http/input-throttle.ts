@@ -2,63 +2,137 @@
  * Sits between a socket and Node's HTTP parser. Node parses all buffered input in one go: thousands of pipelined requests, which cost
  * seconds and hundreds of megabytes if a few connections do it. So the parser gets small slices, and none while a complete request
  * waits for its response. The rest stays in the socket, which is then not read (backpressure).
+ *
+ * Only this class knows when a request arrived and who has delayed it since, so it also stamps requests and times their arrival.
  */
 import { type IncomingMessage, STATUS_CODES, type ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { RequestAge } from "@kvorum/core";
+import { type MemberApi, RequestClock } from "@kvorum/core";
 import { destroyAfter } from "../transport/destroy-after.ts";
 import type { HttpLimits } from "./limits.ts";
 import { PROBLEM_TYPE, HttpProblem } from "./problem.ts";
+import { READ_BYTES } from "../transport/direct-socket.ts";
 
 /** A slice holds at most 32 requests. Within a body, slices are larger. */
 const SLICE_BYTES = 512;
 const BODY_SLICE_BYTES = 4_096;
 
+const TIMED_OUT = "ERR_HTTP_REQUEST_TIMEOUT";
+
 const LINGER_MS = 1_000;
 const LINGER_BYTES_MAX = 16 * 1024 * 1024;
 
+/** The part of a request that the parser waits for. A new connection owes its first headers. */
+type Receiving = "nothing" | "headers" | "body";
+
+interface ThrottleDeps {
+  readonly limits: HttpLimits;
+  readonly member: Pick<MemberApi, "lateMs">;
+  readonly nowMs: () => number;
+}
+
 export class HttpInputThrottle {
-  /** How long the connection's requests may have waited unread during a pause of this process. */
-  readonly age = new RequestAge();
+  readonly #deps: ThrottleDeps;
+  readonly #clock: RequestClock;
   readonly #socket: Socket;
   readonly #parse: (slice: Buffer) => void;
   /** The requests whose responses have not been sent, oldest first. */
-  readonly #unanswered: IncomingMessage[] = [];
+  readonly #unanswered: { readonly request: IncomingMessage; readonly stamp: number }[] = [];
+  #newest: IncomingMessage | null = null;
+  #receiving: Receiving = "headers";
+  /** How long the member has waited for the client to complete its request. */
+  #receivingMs = 0;
+  #stampedBytes = 0;
+  #parsedBytes = 0;
   #isHolding = false;
   /** The error response to unparsable input. It is sent after the responses to all earlier requests. */
   #refusal: HttpProblem | null = null;
 
-  /** Node's server must have taken the socket already. `onRead` updates `age`; `isDrained` says that no earlier input waits. */
-  constructor(socket: Socket, onRead: (age: RequestAge, isDrained: boolean) => void) {
+  /** Node's server must have taken the socket already. */
+  constructor(socket: Socket, deps: ThrottleDeps) {
+    this.#deps = deps;
+    this.#clock = new RequestClock(deps.nowMs());
     this.#socket = socket;
     [this.#parse] = socket.listeners("data") as [(slice: Buffer) => void];
     // Adding a listener also makes Node stop reading the socket directly into its parser.
-    socket.removeAllListeners("data").on("data", (chunk: Buffer) => {
-      onRead(this.age, !this.#isHolding && this.#unanswered.length === 0);
-      this.#feed(chunk);
-    });
+    socket.removeAllListeners("data").on("data", (chunk: Buffer) => this.#onChunk(chunk));
     // Node calls this after a response with `Connection: close`.
     socket.destroySoon = () => this.#closeLingering();
   }
 
+  /** How much of its timeout the request being served has used. */
+  readonly ageMs = (): number => {
+    const [current] = this.#unanswered;
+    return current === undefined ? 0 : this.#clock.ageMs(current.stamp, this.#deps.nowMs());
+  };
+
   /** Notes a request that the parser has found. */
   add(request: IncomingMessage, response: ServerResponse): void {
-    this.#unanswered.push(request);
+    this.#unanswered.push({ request, stamp: this.#clock.stampOf(this.#parsedBytes) });
+    this.#newest = request;
     response.once("finish", () => {
       this.#unanswered.shift();
+      this.#clock.onProgress(this.#deps.nowMs());
       // Continue in the next iteration, so that other clients are served in between.
       if (this.#isHolding || this.#refusal !== null) setImmediate(() => this.#resumeParsing());
     });
   }
 
   /** Responds to a parser error (`code`), and closes the connection. */
-  refuse(code: string, limits: HttpLimits): void {
-    this.#refusal ??= problemOf(code, limits);
+  refuse(code: string): void {
+    this.#refusal ??= problemOf(code, this.#deps.limits);
     this.#resumeParsing();
   }
 
+  /** Called every `checkIntervalMs`. Counting calls instead of reading a clock keeps a pause of this process from timing clients out. */
+  sweep(nowMs: number, lateMs: number): void {
+    const { checkIntervalMs, headersMs, requestMs } = this.#deps.limits;
+    this.#stamp(0);
+    if (this.#isBufferFull || this.#receiving !== "nothing") this.#clock.onUnread(lateMs);
+    else this.#clock.onListening();
+    if (this.#isBusy) return;
+    this.#clock.onProgress(nowMs);
+    if (this.#receiving === "nothing") return;
+    this.#receivingMs += checkIntervalMs;
+    if (this.#receivingMs > Math.min(requestMs, this.#receiving === "headers" ? headersMs : Infinity))
+      this.refuse(TIMED_OUT);
+  }
+
   get #isBusy(): boolean {
-    return this.#unanswered[0]?.complete === true;
+    return this.#unanswered[0]?.request.complete === true;
+  }
+
+  /** Whether Node has stopped reading, so that input may be waiting in the kernel. */
+  get #isBufferFull(): boolean {
+    return this.#socket.readableLength >= this.#socket.readableHighWaterMark;
+  }
+
+  #onChunk(chunk: Buffer): void {
+    if (this.#unanswered.length === 0) this.#clock.onProgress(this.#deps.nowMs());
+    const isNew = this.#stamp(chunk.length);
+    this.#feed(chunk);
+    const isCutOff = this.#isHolding ? this.#isBufferFull : this.#receiving !== "nothing";
+    if (isNew && !isCutOff && chunk.length < READ_BYTES) this.#clock.onDrained();
+  }
+
+  /** Stamps the new input in the socket's buffer and in a chunk just taken from it. Returns whether there was any. */
+  #stamp(chunkBytes: number): boolean {
+    const bytes = this.#parsedBytes + chunkBytes + this.#socket.readableLength;
+    if (bytes <= this.#stampedBytes) return false;
+    this.#clock.onRead(this.#deps.nowMs(), this.#deps.member.lateMs(), this.#stampedBytes);
+    this.#stampedBytes = bytes;
+    return true;
+  }
+
+  #parseSlice(slice: Buffer): void {
+    const before = this.#newest;
+    const wasInBody = this.#receiving === "body";
+    this.#parse(slice);
+    this.#parsedBytes += slice.length;
+    const isAnother = this.#newest !== before;
+    if (this.#newest?.complete === false) this.#receiving = "body";
+    else this.#receiving = wasInBody || isAnother ? "nothing" : "headers";
+    if (this.#receiving === "nothing" || (wasInBody && isAnother)) this.#receivingMs = 0;
   }
 
   #feed(chunk: Buffer): void {
@@ -73,7 +147,7 @@ export class HttpInputThrottle {
     ) {
       if (socket.writableEnded || socket.destroyed) return;
       const end = at + (this.#unanswered.length === 0 ? SLICE_BYTES : BODY_SLICE_BYTES);
-      this.#parse(chunk.subarray(at, end));
+      this.#parseSlice(chunk.subarray(at, end));
       at = end;
     }
     this.#isHolding = at < chunk.length && !socket.writableEnded;
@@ -110,7 +184,7 @@ export class HttpInputThrottle {
 }
 
 function problemOf(code: string, { headersMs, requestMs, headerBytesMax }: HttpLimits): HttpProblem {
-  if (code === "ERR_HTTP_REQUEST_TIMEOUT")
+  if (code === TIMED_OUT)
     return new HttpProblem(
       408,
       `headers must arrive within ${headersMs} ms, and the whole request within ${requestMs} ms (receiveTimeoutMs)`,

@@ -164,10 +164,9 @@ async function sendIf(
 async function send(
   { client, namespace, key }: KeyTarget,
   value: Bytes | null,
-  { w, durability, fallbacks, context, ttlMs, type, timeoutMs }: WriteOptions,
+  { w, durability, fallbacks, context, ttlMs, type, timeoutMs: timeout }: WriteOptions,
   condition: readonly string[],
 ): Promise<KeyWriteResult> {
-  const timeout = client.timeLeftMs(timeoutMs);
   const words = [...wordsOf({ w, durability, fallbacks, context, ttl: ttlMs, type, timeout }), ...condition];
   if (value === null) {
     const { existed, receipt } = DELETED.parse(await client.call(namespace, ["KV.DEL", key, ...words]));

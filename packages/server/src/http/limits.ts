@@ -13,7 +13,7 @@ export interface HttpLimits {
   readonly idleMs: number;
   /** Socket inactivity timeout during a request, which ends a client that does not read its response. */
   readonly silentMs: number;
-  /** How often Node checks connections against `headersMs` and `requestMs`. */
+  /** How often connections are checked against `headersMs` and `requestMs`. `RequestClock` takes 900 ms without a check for a pause. */
   readonly checkIntervalMs: number;
   /** Large enough for the longest percent-encoded key plus the longest context. */
   readonly headerBytesMax: number;
@@ -28,7 +28,7 @@ export const HTTP_LIMITS: HttpLimits = {
   requestMs: 30_000,
   idleMs: 72_000,
   silentMs: 90_000,
-  checkIntervalMs: 1_000,
+  checkIntervalMs: 500,
   headerBytesMax: 48 * 1024,
   headersMax: 100,
   metricsKeptMs: 200,

@@ -55,7 +55,8 @@ export class HttpServer {
   readonly #throttle = new EventThrottle();
   /** Unauthenticated connections, oldest first. */
   readonly #unauthenticated = new Set<Socket>();
-  readonly #inputThrottles = new WeakMap<Socket, HttpInputThrottle>();
+  readonly #inputThrottles = new Map<Socket, HttpInputThrottle>();
+  #sweeper: NodeJS.Timeout | undefined;
   /** Number of connections closed because of `unauthenticatedMax`. */
   refused = 0;
   #cachedMetrics: Promise<string> | null = null;
@@ -75,12 +76,14 @@ export class HttpServer {
   /** Resolves to the bound port, which the system chooses if `port` is 0. Rejects with the system's error. */
   async listen(host: string, port: number): Promise<number> {
     await this.#app.listen({ host, port });
+    this.#sweeper = setInterval(() => this.#sweep(), this.#limits.checkIntervalMs).unref();
     const address = this.#app.server.address();
     return typeof address === "object" && address !== null ? address.port : port;
   }
 
   /** Closes the listener and all connections. Never rejects. */
   async close(): Promise<void> {
+    clearInterval(this.#sweeper);
     // Close unfinished TLS handshakes first, because the server's `close` would wait for those sockets too.
     this.#tlsAcceptor?.close();
     try {
@@ -90,6 +93,12 @@ export class HttpServer {
     }
   }
 
+  #sweep(): void {
+    const nowMs = this.#auth.nowMs();
+    const lateMs = this.#member.lateMs();
+    for (const throttle of this.#inputThrottles.values()) throttle.sweep(nowMs, lateMs);
+  }
+
   #compose(): FastifyInstance {
     const limits = this.#limits;
     const app = fastify({
@@ -97,16 +106,16 @@ export class HttpServer {
       forceCloseConnections: true,
       connectionTimeout: limits.silentMs,
       keepAliveTimeout: limits.idleMs,
-      requestTimeout: limits.requestMs,
+      // Node would blame a client for the time that its request waits behind another one, so `HttpInputThrottle` times requests.
+      requestTimeout: 0,
       http: {
-        headersTimeout: Math.min(limits.headersMs, limits.requestMs),
-        connectionsCheckingInterval: limits.checkIntervalMs,
+        headersTimeout: 0,
         maxHeaderSize: limits.headerBytesMax,
         requireHostHeader: false,
       },
       routerOptions: { maxParamLength: 6 * limits.headerBytesMax },
       rewriteUrl: ({ url = "" }) => escapeKeyInUrl(url),
-      clientErrorHandler: ({ code }, socket) => this.#inputThrottles.get(socket)?.refuse(code, limits),
+      clientErrorHandler: ({ code }, socket) => this.#inputThrottles.get(socket)?.refuse(code),
       frameworkErrors: (_error, _request, reply) => {
         sendProblem(reply, new HttpProblem(400, "the request URL is malformed"));
       },
@@ -173,11 +182,12 @@ export class HttpServer {
       this.refused++;
     }
     unauthenticated.add(socket);
-    socket.once("close", () => unauthenticated.delete(socket));
-    this.#inputThrottles.set(
-      socket,
-      new HttpInputThrottle(socket, (age, isDrained) => this.#auth.onRead(age, isDrained)),
-    );
+    const deps = { limits: this.#limits, member: this.#member, nowMs: this.#auth.nowMs };
+    this.#inputThrottles.set(socket, new HttpInputThrottle(socket, deps));
+    socket.once("close", () => {
+      unauthenticated.delete(socket);
+      this.#inputThrottles.delete(socket);
+    });
   }
 
   /** Checks a request before any of its body is read, and lets it wait until the connection's earlier requests are answered. */
@@ -199,7 +209,7 @@ export class HttpServer {
     const inputThrottle = this.#inputThrottles.get(raw.socket);
     if (inputThrottle === undefined || raw.socket.writableEnded)
       throw new HttpProblem(400, "the connection has been closed");
-    await this.#auth.admit(raw, reply.raw, inputThrottle.age);
+    await this.#auth.admit(raw, reply.raw, inputThrottle.ageMs);
     this.#unauthenticated.delete(raw.socket);
   }
 

@@ -65,7 +65,7 @@ function change(
   words: readonly (Bytes | string)[],
   { ttlMs, timeoutMs }: Pick<schemas.WriteOptions, "ttlMs" | "timeoutMs">,
 ): Promise<unknown> {
-  const options = wordsOf({ ttl: ttlMs, timeout: client.timeLeftMs(timeoutMs) });
+  const options = wordsOf({ ttl: ttlMs, timeout: timeoutMs });
   return client.call(namespace, [name, key, ...words, ...options]);
 }
 

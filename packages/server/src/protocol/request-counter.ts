@@ -19,6 +19,10 @@ export class RequestCounter {
   /** Bytes of the current argument that are still to come, including its CR LF. */
   #skipBytes = 0;
 
+  get isBetweenRequests(): boolean {
+    return this.#line === "none" && this.#skipBytes === 0;
+  }
+
   push(chunk: Bytes): void {
     let at = this.#skipBytes;
     while (at < chunk.length) {

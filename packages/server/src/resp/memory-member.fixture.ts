@@ -37,6 +37,7 @@ import {
   type PutHandler,
   type PutRequest,
   type PutResult,
+  PAUSED,
   QUORUM,
   type ScanHandler,
   type ScanRequest,
@@ -146,6 +147,8 @@ export class MemoryMember implements MemberApi {
       handler.onPut(tag, this.#write(request));
       return;
     }
+    if (request.timeoutMs <= 0)
+      return handler.onPut(tag, { ...PAUSED, existed: false, value: null, receipt: null });
     this.requestLog.push(`${request.kind} ${textOf(request.key)}`);
     this.puts.push({ ...request });
     // Apply writes in arrival order, as a real coordinator does. Only the answers can be reordered.

@@ -26,12 +26,8 @@ class Harness {
   readonly output = new MemoryBudget(200 * UNIT);
   readonly queue = new ReadQueue(this.reading, this.output, 10 * UNIT, () => this.nowMs);
 
-  reader(name: string, waitTimeoutMs = 1_000): QueuedReader {
-    return {
-      wake: () => void this.callbacks.push(`${name} woken`),
-      refuseRead: (text) => void this.callbacks.push(`${name}: ${text.split(" ")[0]}`),
-      waitTimeoutMs,
-    };
+  reader(name: string): QueuedReader {
+    return { wake: () => void this.callbacks.push(`${name} woken`) };
   }
 }
 
@@ -87,8 +83,6 @@ describe("the read queue", () => {
     const callbacks: string[] = [];
     const reader: QueuedReader = {
       wake: () => void callbacks.push("woken"),
-      refuseRead: () => undefined,
-      waitTimeoutMs: 1,
     };
     expect([queue.admits(reader, 15 * MIB), queue.admits(reader, 15 * MIB)]).toEqual([true, false]);
     queue.endIteration();
@@ -96,23 +90,6 @@ describe("the read queue", () => {
     expect([queue.admits(reader, 15 * MIB), queue.admits(reader, MIB)]).toEqual([true, false]);
     queue.endIteration();
     expect([1, 2, 3, 4, 5].map(() => queue.admits(reader, MIB))).toEqual([true, true, true, true, false]);
-  });
-
-  test("rejects timed-out readers, removes disconnected readers, and wakes the next reader", () => {
-    const harness = new Harness();
-    const [hasty, gone, patient] = [
-      harness.reader("hasty", 10),
-      harness.reader("gone"),
-      harness.reader("patient"),
-    ];
-    harness.queue.admits(harness.reader("first"), 60 * UNIT);
-    for (const reader of [hasty, gone, patient]) expect(harness.queue.admits(reader, 30 * UNIT)).toBe(false);
-    harness.queue.sweep(9);
-    harness.queue.sweep(10);
-    expect(harness.callbacks).toEqual(["hasty: OVERLOADED"]);
-    harness.queue.remove(gone);
-    harness.queue.give(60 * UNIT);
-    expect(harness.callbacks.slice(1)).toEqual(["patient woken"]);
   });
 });
 

@@ -304,15 +304,16 @@ export class RespServer implements CommandContext {
 
   /**
    * Opens a connection over `pipe` for the client at `socket`, which speaks HTTP. It counts like any other, and so does the memory
-   * of `holder`. Returns an error reply if the connection limit is reached.
+   * of `holder`. `ageMs` gives the age of the current request. Returns an error reply if the connection limit is reached.
    */
-  openLocal(pipe: Duplex, socket: Socket, holder: BudgetHolder): Session | string {
+  openLocal(pipe: Duplex, socket: Socket, holder: BudgetHolder, ageMs: () => number): Session | string {
     if (this.port === 0) return "LOADING this member is starting; try another member";
     if (!this.#hasCapacity()) {
       this.disconnects.refused("maxConnections", this.#fullText, addressOf(socket));
       return `OVERLOADED ${this.#fullText}; nothing was done`;
     }
     const connection = this.open(pipe, socket);
+    connection.input.httpAgeMs = ageMs;
     this.#local.set(connection, holder);
     return connection;
   }
@@ -343,13 +344,15 @@ export class RespServer implements CommandContext {
     this.scanQueues.lists.sweep(nowMs);
     this.scanQueues.pages.sweep(nowMs);
     this.counts.sweep(nowMs);
-    this.reads.sweep(nowMs);
+    this.reads.sweep();
     this.fairShare.sweep();
     this.statistics.sweep(nowMs);
     this.#closeRevoked();
+    const lateMs = this.member.lateMs();
     for (const connection of this.#connections) {
-      connection.sweep();
-      const limit = connection.overdue(nowMs);
+      connection.sweep(nowMs, lateMs);
+      // After a pause of this process, the sockets must be served before their clients can be blamed for a delay.
+      const limit = lateMs > 2 * SWEEP_MS ? null : connection.overdue(nowMs);
       if (limit === null) continue;
       const passed = `${this.limits[limit]} ms (${limit})`;
       if (limit === "receiveTimeoutMs") {

@@ -9,7 +9,7 @@ import {
   type PutResult,
   type PutHandler,
   type ReadRepair,
-  RequestAge,
+  RequestClock,
   issuerOf,
 } from "@kvorum/core";
 import type { ScheduledTarget } from "../environment/scheduler.ts";
@@ -268,9 +268,9 @@ class Call implements ScheduledTarget, GetHandler, PutHandler, ConditionalHandle
     const { nowUs } = this.#sim.scheduler;
     const { kind, replicas, repairsFirst, durability, fallbacks, context, ttlMs, valueBytes } = this.#spec;
     this.#isLate = nowUs > this.#operation.invokedUs + this.#operation.timeoutUs + LATE_US;
-    const age = new RequestAge();
-    age.onRead(nowUs / 1000, api.lateMs(), true);
-    const timeoutMs = this.#spec.timeoutMs - (kind === "get" ? 0 : age.ms(nowUs / 1000));
+    const clock = new RequestClock(0);
+    clock.onRead(0, api.lateMs(), 0);
+    const timeoutMs = this.#spec.timeoutMs - (kind === "get" ? 0 : clock.ageMs(clock.stampOf(0), 0));
     const key = keyBytes(this.#operation.key);
     const { namespace = NAMESPACE } = this.#spec;
     const terms = { namespace, key, w: replicas, durability, fallbacks, timeoutMs };

@@ -31,7 +31,7 @@ export const NO_REPLICAS: Refusal = { code: "QUORUM", text: "this key has no rep
 /** Refusal for a request whose deadline has passed, or may have, before this member could start it. */
 export const PAUSED: Refusal = {
   code: "OVERLOADED",
-  text: "this member was paused for so long that the request may already have timed out; nothing was written",
+  text: "this member was paused or busy for so long that the request may already have timed out; nothing was written",
 };
 
 /**

@@ -53,12 +53,9 @@ export interface Session {
   namespace: NamespaceId;
   /** Tracks a failed `SELECT` or `KV.USE`, after which commands on keys are refused. */
   readonly choice: KeyspaceChoice;
-  /**
-   * Request options set by `KV.DEFAULTS`. While a write starts that waited unread during a pause of the process,
-   * `timeoutMs` is reduced by `ageMs`.
-   */
+  /** Request options set by `KV.DEFAULTS`. While a write starts, `timeoutMs` is the time left until its deadline. */
   defaults: RequestDefaults;
-  /** How long the write now starting may have waited unread during a pause of the process. Normally 0. */
+  /** How much of its timeout the write now starting has already used (`RequestClock`). Normally 0. */
   readonly ageMs: number;
   readonly transaction: Transaction;
   protocol: Protocol;

@@ -1,9 +1,7 @@
 /** Measures the backlog of one connection, and decides whether to shed its excess load (ADR 92). */
-import type { Bytes } from "@kvorum/core";
 import { SendPattern } from "../../admission/send-pattern.ts";
 import { BACKLOG_BYTES, INTERACTIVE_SHED_AFTER_MS } from "../../config/limits.ts";
-import type { RequestParser } from "../../protocol/parser.ts";
-import { RequestCounter } from "../../protocol/request-counter.ts";
+import type { Input } from "./input.ts";
 import type { Session } from "../../commands/session/session.ts";
 import type { ReplyRing } from "./reply-ring.ts";
 
@@ -11,14 +9,13 @@ export class BacklogWatch {
   readonly pattern = new SendPattern();
   /** Whether the socket was paused after the last chunk while memory for input was tight. */
   isCapped = false;
-  readonly #received = new RequestCounter();
   readonly #session: Session;
-  readonly #parser: RequestParser;
+  readonly #input: Input;
   readonly #ring: ReplyRing;
 
-  constructor(session: Session, parser: RequestParser, ring: ReplyRing) {
+  constructor(session: Session, input: Input, ring: ReplyRing) {
     this.#session = session;
-    this.#parser = parser;
+    this.#input = input;
     this.#ring = ring;
   }
 
@@ -42,19 +39,18 @@ export class BacklogWatch {
   /** Whether the backlog is more than a few commands. */
   get isLong(): boolean {
     return (
-      this.#parser.unreadBytes > BACKLOG_BYTES ||
+      this.#input.parser.unreadBytes > BACKLOG_BYTES ||
       this.#unanswered > this.#session.frontend.limits.iterationShareMax
     );
   }
 
   /** Number of requests that have arrived and have no reply yet, including those that wait to be parsed. */
   get #unanswered(): number {
-    return this.#received.count - this.#parser.begun + this.#ring.length;
+    return this.#input.unparsed + this.#ring.length;
   }
 
   /** Takes every chunk before the parser does. `isDrained` says that no earlier input is waiting. */
-  onInput(nowMs: number, chunk: Bytes, isDrained: boolean): void {
-    this.#received.push(chunk);
+  onInput(nowMs: number, isDrained: boolean): void {
     const { graceMs } = this;
     if (graceMs === 0) this.pattern.onInput(nowMs, null);
     else

@@ -345,58 +345,55 @@ describe("connection lifecycle", () => {
   });
 });
 
-test("writes that were read ahead before a long pause of the process are rejected", async () => {
-  const { client, member, server } = await startWithClient({ answering: "held", resp: { inFlightMax: 2 } });
-  const input = "GET a\r\nGET b\r\n" + `SET k ${"v".repeat(10_000)}\r\n`.repeat(20);
-  client.send(input);
-  await untilTrue(() => server.stats.bytesIn === input.length);
-  member.late = 6_000;
-  member.releaseAll("inside");
-  const replies = await client.until((text) => text.split("\r\n").length > 22);
-  expect([replies.match(/was paused/g)?.length, member.puts]).toEqual([20, []]);
-});
-
-describe("a write that was read before a long pause, but had not started, is rejected", () => {
-  const waits = [
-    ["the in-flight limit", "GET a\r\nGET b\r\nSET k v\r\n"],
-    ["its key", "GET k\r\nSET k v\r\n"],
-    ["the commands before its transaction", "GET k\r\nMULTI\r\nSET k v\r\nEXEC\r\n"],
-  ];
-
-  async function waiting(input: string) {
-    const frontend = await startWithClient({ answering: "held", resp: { inFlightMax: 2 }, nowMs: () => 0 });
-    frontend.client.send(`${input}PING\r\n`);
-    await untilTrue(() => frontend.server.stats.bytesIn > input.length);
-    frontend.member.late = 6_000;
-    return frontend;
-  }
-
-  async function expectRejected({ client, member }: Awaited<ReturnType<typeof waiting>>): Promise<void> {
+describe.each([
+  ["the in-flight limit", "GET a\r\nGET b\r\nSET k v\r\n"],
+  ["its key", "GET k\r\nSET k v\r\n"],
+  ["its key, with a timeout of its own", "GET k\r\nKV.PUT k v TIMEOUT 2000\r\n"],
+  ["the commands before its transaction", "GET k\r\nMULTI\r\nSET k v\r\nEXEC\r\n"],
+])("a write that waits for %s is rejected after its deadline, and a newer one is not", (_what, input) => {
+  test.each([
+    ["in a pause of the process", 6_000],
+    ["behind a slow request", 500],
+  ])("%s", async (_why, sweepMs) => {
+    let nowMs = 0;
+    const { client, member, server } = await startWithClient({
+      answering: "held",
+      resp: { inFlightMax: 2 },
+      nowMs: () => nowMs,
+    });
+    client.send(input);
+    await untilTrue(() => server.stats.bytesIn === input.length);
+    while (nowMs < 6_000) {
+      nowMs += sweepMs;
+      server.sweep();
+    }
+    client.send("SET newer v\r\nPING\r\n");
     member.releaseAll("inside");
     expect(await client.until((text) => text.endsWith("+PONG\r\n"))).toMatch(/-OVERLOADED .* was paused/);
-    expect(member.requestLog.filter((asked) => !asked.startsWith("get "))).toEqual([]);
+    expect(member.requestLog.filter((asked) => !asked.startsWith("get "))).toEqual(["put newer"]);
+  });
+});
+
+test.each([
+  [1_500, 30],
+  [6_000, 1],
+])("after a pause of %d ms in a long pipeline, %d of its 30 writes have run", async (pauseMs, written) => {
+  let nowMs = 0;
+  const { client, member, server } = await startWithClient({
+    answering: "held",
+    resp: { inFlightMax: 1 },
+    nowMs: () => nowMs,
+  });
+  client.send("SET k v\r\n".repeat(30));
+  await untilTrue(() => member.held === 1);
+  nowMs += pauseMs;
+  member.late = pauseMs;
+  for (; member.held > 0; nowMs += 500) {
+    member.release();
+    server.flush();
+    member.late = 0;
   }
-
-  test.each(waits)("if it waited for %s", async (_what, input) => {
-    await expectRejected(await waiting(input));
-  });
-
-  test.each(waits)("if it still waited for %s when the pause was long over", async (_what, input) => {
-    const frontend = await waiting(input);
-    frontend.server.sweep();
-    frontend.member.late = 0;
-    await expectRejected(frontend);
-  });
-
-  test("if the pause began in the middle of its pipeline", async () => {
-    const { client, member } = await startWithClient();
-    member.lateMs = () => (member.puts.length === 0 ? 0 : 6_000);
-    client.send("SET a v\r\nSET b v\r\nPING\r\n");
-    expect(await client.until((text) => text.endsWith("+PONG\r\n"))).toMatch(
-      /^\+OK\r\n-OVERLOADED .* was paused/,
-    );
-    expect(member.requestLog).toEqual(["put a"]);
-  });
+  expect(member.puts).toHaveLength(written);
 });
 
 test("the rest of a pipeline that arrives slowly after a long pause is rejected, and later writes are accepted", async () => {

@@ -225,6 +225,7 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
     assert(this.#isFlushScheduled, "a connection is flushed once each time that it is scheduled");
     this.#isFlushScheduled = false;
     if (replies.state !== "open") return;
+    this.input.clock.onProgress(replies.output.takenMs);
     replies.output.flush();
     if (this.#phase === "leaving" && this.#isQuiet) this.#phase = "closing";
     if (this.#phase !== "closing" || !replies.areSent) return;
@@ -241,8 +242,10 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
     this.#pipeline.wake();
   }
 
-  sweep(): void {
-    this.#pipeline.sweep();
+  /** Called periodically, with the result of `MemberApi.lateMs`. */
+  sweep(nowMs: number, lateMs: number): void {
+    this.input.sweep(lateMs);
+    this.#pipeline.sweep(nowMs);
   }
 
   /** Returns the timeout that this connection has exceeded, or null. */

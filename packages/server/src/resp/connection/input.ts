@@ -1,10 +1,11 @@
-/** The reading side of one connection: takes bytes from the socket, and keeps them until they are parsed. */
+/** The reading side of one connection: takes bytes from the socket, stamps them for their deadline, and keeps them until they are parsed. */
 import { Buffer } from "node:buffer";
 import type { Duplex } from "node:stream";
-import { RequestAge, assert } from "@kvorum/core";
+import { RequestClock, assert } from "@kvorum/core";
 import type { ServerContext } from "../../commands/session/session.ts";
 import { RequestParser } from "../../protocol/parser.ts";
 import { READ_BYTES, readDirectly } from "../../transport/direct-socket.ts";
+import { RequestCounter } from "../../protocol/request-counter.ts";
 
 /**
  * - `reading`: bytes are taken from the socket as they arrive.
@@ -15,7 +16,10 @@ type InputState = "reading" | "paused" | "ended";
 
 export class Input {
   readonly parser: RequestParser;
-  readonly age = new RequestAge();
+  readonly clock: RequestClock;
+  /** Set if the commands come from HTTP. Returns the age of the request behind them, whose deadline they share. */
+  httpAgeMs: (() => number) | null = null;
+  readonly #received = new RequestCounter();
   #state: InputState = "reading";
   readonly #frontend: ServerContext;
   readonly #socket: Duplex;
@@ -26,6 +30,7 @@ export class Input {
     this.#frontend = frontend;
     this.#socket = socket;
     this.parser = new RequestParser(frontend.limits);
+    this.clock = new RequestClock(frontend.nowMs());
   }
 
   get state(): InputState {
@@ -37,6 +42,11 @@ export class Input {
     return !this.#isMoreUnread && this.parser.unreadBytes === 0;
   }
 
+  /** Number of requests that have arrived, and that the parser has not reached. */
+  get unparsed(): number {
+    return this.#received.count - this.parser.begun;
+  }
+
   start(onChunk: (chunk: Buffer) => void, onEnd: () => void): void {
     const socket = this.#socket;
     if (!readDirectly(socket, (borrowed) => onChunk(this.#copyOf(borrowed)))) socket.on("data", onChunk);
@@ -46,11 +56,22 @@ export class Input {
     });
   }
 
-  push(chunk: Buffer, nowMs: number, isDrained: boolean): void {
-    // If input stopped in the middle of a command, the rest of an old pipeline may have waited in the client's send buffer.
-    this.age.onRead(nowMs, this.#frontend.member.lateMs(), isDrained && !this.parser.unfinished);
-    this.#isMoreUnread = chunk.length >= READ_BYTES;
+  push(chunk: Buffer, nowMs: number): void {
+    const received = this.#received;
+    this.clock.onRead(nowMs, this.httpAgeMs?.() ?? this.#frontend.member.lateMs(), received.count + 1);
+    received.push(chunk);
     this.parser.push(chunk);
+    this.#isMoreUnread = chunk.length >= READ_BYTES;
+    // If input stopped in the middle of a command, the rest of an old pipeline may be waiting in the client's send buffer.
+    const isCutOff = this.#isMoreUnread || !received.isBetweenRequests || this.#socket.readableLength > 0;
+    if (!isCutOff || this.httpAgeMs !== null) this.clock.onDrained();
+  }
+
+  /** Called periodically, with the result of `MemberApi.lateMs`. */
+  sweep(lateMs: number): void {
+    if (this.httpAgeMs !== null) return;
+    if (this.#state === "paused" || !this.#received.isBetweenRequests) this.clock.onUnread(lateMs);
+    else this.clock.onListening();
   }
 
   pause(): void {

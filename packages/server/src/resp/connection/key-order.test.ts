@@ -131,22 +131,6 @@ describe("order", () => {
     }
     expect(followed()).toEqual([-1, -1, -1, -1, -1, 4]);
   });
-
-  test("a queued write does not begin after a pause that outlasted its timeout", async () => {
-    const frontend = await held("GET a; SET a 1");
-    const { member, server, client } = frontend;
-    // Send one PING during the pause and one after it. The second ends the pause, but only for commands that arrive later.
-    for (const lateMs of [60_000, 0]) {
-      member.lateMs = () => lateMs;
-      const { bytesIn } = server.stats;
-      client.send("PING\r\n");
-      await untilTrue(() => server.stats.bytesIn > bytesIn);
-    }
-    expect(rounds(frontend)).toBe("a");
-    expect(await client.until((text) => text.endsWith("PONG\r\n+PONG\r\n"))).toMatch(
-      /^\$-1\r\n-OVERLOADED this member was paused for so long that the request may already have timed out/,
-    );
-  });
 });
 
 describe("bounds", () => {
@@ -211,7 +195,7 @@ describe("bounds", () => {
 
   test("a queued read that gets no read budget times out, and later commands continue", async () => {
     let nowMs = 0;
-    const frontend = await held("SET a 1; GET a; SET a 2", { nowMs: () => nowMs });
+    const frontend = await held("SET a 1; GET a; EXISTS a", { nowMs: () => nowMs });
     const { member, server, client } = frontend;
     server.budgets.reading.bytes += server.budgets.reading.bytesMax;
     expect(rounds(frontend)).toBe("a");
@@ -219,7 +203,7 @@ describe("bounds", () => {
     server.sweep();
     server.flush();
     expect(rounds(frontend)).toBe("a");
-    expect(await client.until((text) => text.endsWith(`ms\r\n${OK}`))).toMatch(
+    expect(await client.until((text) => text.endsWith("ms\r\n:1\r\n"))).toMatch(
       /^\+OK\r\n-OVERLOADED not enough memory for this read/,
     );
   });

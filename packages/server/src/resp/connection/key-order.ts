@@ -30,21 +30,18 @@ export class Queued {
   readonly args: readonly Bytes[];
   /** Position of the command in the connection's pipeline. */
   readonly sequence: number;
-  /**
-   * After a pause of the process, the earliest time at which the client may have sent the command (monotonic ms).
-   * Otherwise `Infinity`.
-   */
-  sentMs: number;
+  /** When the command was read, on the connection's `RequestClock`. */
+  readonly stamp: number;
   /** Number of keys that the command still waits for. */
   missing = 0;
 
   /** Copies the arguments: they are views, and would keep whole chunks of input alive for as long as the command waits. */
-  constructor(slot: ReplySlot, command: Command, args: readonly Bytes[], sequence: number, sentMs: number) {
+  constructor(slot: ReplySlot, command: Command, args: readonly Bytes[], sequence: number, stamp: number) {
     this.slot = slot;
     this.command = command;
     this.args = args.map((arg) => copyBytes(arg));
     this.sequence = sequence;
-    this.sentMs = sentMs;
+    this.stamp = stamp;
   }
 }
 
@@ -138,15 +135,6 @@ export class KeyOrder {
       queue.waiting.push(queued);
       this.#advance(queue);
     }
-  }
-
-  /**
-   * Records that the queued commands may have been sent as early as `sentMs` (see `Queued.sentMs`). A queued write must
-   * not start after its client has given up, even if the pause is long over by then.
-   */
-  backdateQueued(sentMs: number): void {
-    if (sentMs === Infinity) return;
-    for (const queued of this.#queued) queued.sentMs = Math.min(queued.sentMs, sentMs);
   }
 
   /** Moves the command `next` from waiting to running, and calls `begin`, which must start or answer it. */

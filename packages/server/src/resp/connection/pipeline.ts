@@ -79,6 +79,8 @@ export class Pipeline implements SlotOwner, QueuedReader {
   #state: PipelineState = "idle";
   /** Whether the parser holds a complete command that could not start yet. */
   #isHolding = false;
+  /** When the command in the parser was read, on the connection's `RequestClock`. */
+  #stamp = 0;
   /** Whether the connection will be resumed at the end of an iteration. */
   #isScheduled = false;
   /** Whether the command being parsed arrived with no earlier input waiting. If so, it is possibly not pipelined. */
@@ -102,7 +104,7 @@ export class Pipeline implements SlotOwner, QueuedReader {
     this.#parser = input.parser;
     this.#replies = replies;
     this.writer = frontend.writer;
-    this.backlog = new BacklogWatch(session, input.parser, replies.ring);
+    this.backlog = new BacklogWatch(session, input, replies.ring);
     this.reads = new ReadWindow(outputBytesMax / 2, frontend.member.limits.maxValueBytes, inFlightBytesMax);
     this.#order = new KeyOrder(replies.ring);
     this.#redirect = new SlotRedirect(frontend.slotMasters);
@@ -126,17 +128,13 @@ export class Pipeline implements SlotOwner, QueuedReader {
     return this.#session.user.account.workload === "batch";
   }
 
-  get waitTimeoutMs(): number {
-    return this.#session.defaults.timeoutMs;
-  }
-
   /** Takes a chunk of input, and starts its commands unless the pipeline is blocked. */
   push(chunk: Buffer, nowMs: number): void {
     const { input } = this.#session;
     const { isDrained } = this;
-    input.push(chunk, nowMs, isDrained);
-    this.#order.backdateQueued(input.age.sentMs);
-    this.backlog.onInput(nowMs, chunk, isDrained);
+    if (isDrained && this.#replies.ring.length === 0) input.clock.onProgress(nowMs);
+    input.push(chunk, nowMs);
+    this.backlog.onInput(nowMs, isDrained);
     this.#isAlone = isDrained;
     if (this.#state === "idle") this.#advance(false);
   }
@@ -160,14 +158,19 @@ export class Pipeline implements SlotOwner, QueuedReader {
     else this.#membership.endIteration(this.#share.isHeavy ? heavy : light);
   }
 
-  /** Called periodically, because blocked commands may not start until the member has forgotten a pause that they waited through. */
-  sweep(): void {
-    if (this.isBlocked || this.#order.queued.size > 0) this.#checkForPause();
+  /** Called periodically. Waiting for a turn, for input, or for the client to read does not count toward a deadline. */
+  sweep(nowMs: number): void {
+    if (this.#state === "readBudget") this.#expireRead();
+    else if (this.#membership.inFlight === 0 || this.#replies.output.unsent > 0)
+      this.#session.input.clock.onProgress(nowMs);
   }
 
-  /** Replies with the error `text` to the command that timed out waiting for capacity in the `ReadQueue`. */
-  refuseRead(text: string): void {
-    if (this.#order.next !== null) {
+  /** Refuses the read that waits for memory, if it has reached its deadline. */
+  #expireRead(): void {
+    const { next } = this.#order;
+    if (this.#ageMs(next?.stamp ?? this.#stamp) < this.#session.defaults.timeoutMs) return;
+    const text = this.#frontend.reads.refusal;
+    if (next !== null) {
       this.#frontend.stats.commandsShed++;
       this.#membership.begin();
       this.#order.beginNext(({ slot }) => slot.error(text));
@@ -281,6 +284,7 @@ export class Pipeline implements SlotOwner, QueuedReader {
   #parse(): boolean {
     const session = this.#session;
     const step = this.#parser.next();
+    this.#stamp = session.input.clock.stampOf(this.#parser.begun);
     if (step === "broken") session.refuseUnfinished("protocol", `ERR ${this.#parser.error}`);
     if (step === "more" && session.input.state === "ended") session.closeAfterReplies();
     return step === "command";
@@ -291,7 +295,7 @@ export class Pipeline implements SlotOwner, QueuedReader {
     const { shares, limits, meter } = this.#frontend;
     const replies = this.#replies;
     for (let next = this.#order.next; next !== null; next = this.#order.next) {
-      const { slot, command, args } = next;
+      const { slot, command, args, stamp } = next;
       // For the oldest command, ignore the replies parked behind it. They cannot be sent before it has run, so counting
       // them could deadlock.
       const unsent = replies.ring.first() === slot ? replies.output.unsent : replies.unsent;
@@ -302,9 +306,7 @@ export class Pipeline implements SlotOwner, QueuedReader {
       const readBytes = this.#chargeRead(values);
       if (readBytes === null) return "readBudget";
       slot.startedMs = meter.clock.nowMs();
-      this.#checkForPause();
-      const ageMs = Math.max(0, Math.ceil(this.#frontend.nowMs() - next.sentMs));
-      this.#order.beginNext(() => this.#start(command, slot, args, values, readBytes, ageMs));
+      this.#order.beginNext(() => this.#start(command, slot, args, values, readBytes, stamp));
     }
     return null;
   }
@@ -375,7 +377,7 @@ export class Pipeline implements SlotOwner, QueuedReader {
   }
 
   #admit(found: Command, keyAccess: KeyAccess, values: number): Blocker | null {
-    const { transaction, input } = this.#session;
+    const { transaction } = this.#session;
     const heldBytes = this.#parser.keptBytes + transaction.bytes;
     if (keyAccess.access === "none") {
       // KV.USE, AUTH or KV.DEFAULTS would change the meaning of the queued commands.
@@ -393,9 +395,7 @@ export class Pipeline implements SlotOwner, QueuedReader {
     const readBytes = this.#chargeRead(values);
     if (readBytes === null) return "readBudget";
     const slot = this.#takeIn(found, keyAccess, heldBytes);
-    this.#checkForPause();
-    const ageMs = input.age.isLate ? input.age.ms(this.#frontend.nowMs()) : 0;
-    this.#start(found, slot, this.#parser.args, values, readBytes, ageMs);
+    this.#start(found, slot, this.#parser.args, values, readBytes, this.#stamp);
     return null;
   }
 
@@ -421,20 +421,15 @@ export class Pipeline implements SlotOwner, QueuedReader {
     const { inFlight } = this.#frontend.budgets;
     if (2 * (inFlight.bytes + bytes) > inFlight.bytesMax) return "order";
     const slot = this.#takeIn(found, keyAccess, bytes);
-    const queued = new Queued(slot, found, args, this.#replies.ring.begun, this.#session.input.age.sentMs);
+    const queued = new Queued(slot, found, args, this.#replies.ring.begun, this.#stamp);
     slot.keys = keysIn(found, queued.args);
     this.#order.enqueue(queued);
     found.onQueued?.(this.#session, queued.args);
     return null;
   }
 
-  /** Commands that have been read but not started age during a pause of the process, just as they would have in the socket. */
-  #checkForPause(): void {
-    const { age } = this.#session.input;
-    const lateMs = this.#frontend.member.lateMs();
-    if (lateMs === 0 || age.isLate) return;
-    age.onRead(this.#frontend.nowMs(), lateMs, false);
-    this.#order.backdateQueued(age.sentMs);
+  #ageMs(stamp: number): number {
+    return this.#session.input.clock.ageMs(stamp, this.#frontend.nowMs());
   }
 
   /** Charges a read of `values` values to the shared read budget. Returns the bytes charged, or null if the read must wait. */
@@ -466,7 +461,7 @@ export class Pipeline implements SlotOwner, QueuedReader {
     args: readonly Bytes[],
     values: number,
     readBytes: number,
-    ageMs: number,
+    stamp: number,
   ): void {
     const session = this.#session;
     slot.values = values;
@@ -475,7 +470,8 @@ export class Pipeline implements SlotOwner, QueuedReader {
     this.#membership.begin();
     if (slot.access === "conditional")
       slot.conditionalCall.follows = this.#order.predecessorOf(slot)?.conditionalCall ?? null;
-    session.ageMs = slot.access === "none" || slot.access === "read" ? 0 : ageMs;
+    // A late read does no harm, and its client may still want the reply.
+    session.ageMs = slot.access === "none" || slot.access === "read" ? 0 : this.#ageMs(stamp);
     if (session.ageMs === 0) found.run(session, slot, args);
     else this.#runDelayed(found, slot, args);
   }
