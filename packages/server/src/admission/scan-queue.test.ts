@@ -2,7 +2,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { TestClient, request, startFrontend, type TestFrontend } from "../resp/resp-server.fixture.ts";
-import type { Resumable } from "./iteration-end.ts";
+import type { Resumable } from "./turns.ts";
 import { ScanQueue, type ScanQueueJob } from "./scan-queue.ts";
 
 /** Test rig: a `ScanQueue` whose iterations end when the test says so, and scan jobs that log their callbacks in `callbacks`. */

@@ -3,7 +3,7 @@
  * owners (connections) are served round-robin. Time in the queue counts toward the deadline.
  */
 import { assert } from "@kvorum/core";
-import type { Resumable, IterationEnd } from "./iteration-end.ts";
+import type { Resumable, IterationEnd } from "./turns.ts";
 
 export interface ScanQueueJob {
   /** Deadline for leaving the queue, in ms of the frontend's monotonic clock. */

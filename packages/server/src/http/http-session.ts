@@ -9,7 +9,7 @@ import type { Bytes, MemberApi } from "@kvorum/core";
 import type { AuditLog } from "../access/audit-log.ts";
 import type { PasswordAuthenticator } from "../access/password-authenticator.ts";
 import type { User, Users } from "../access/users.ts";
-import { BudgetAccounts, type MemoryBudgets, type BudgetHolder } from "../admission/budget.ts";
+import { BudgetAccounts, type MemoryBudgets, type BudgetHolder } from "../admission/memory.ts";
 import type { CloseReason } from "../admission/disconnects.ts";
 import { ByteCollector } from "../protocol/byte-collector.ts";
 import { ErrorReply, type ReadReply, ReplyReader } from "../protocol/reply-reader.ts";

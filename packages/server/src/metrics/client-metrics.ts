@@ -1,7 +1,7 @@
 /** Metrics for client connections, their commands and their buffers. */
 import type { MemberApi } from "@kvorum/core";
 import type { LargeCollections } from "../observability/large-collections.ts";
-import type { MemoryBudgets } from "../admission/budget.ts";
+import type { MemoryBudgets } from "../admission/memory.ts";
 import { CLOSE_REASONS, REFUSE_REASONS, type Disconnects } from "../admission/disconnects.ts";
 import type { RespLimits } from "../config/limits.ts";
 import { REFUSAL_REASONS } from "../observability/refused.ts";

@@ -85,6 +85,27 @@ describe("with the default grace period", () => {
   });
 });
 
+test.each([1, 8, 100])(
+  "at five times the capacity over %d connections, replies take under a second after 5 s",
+  (count) => {
+    const load = new VirtualLoad(PER_MS);
+    load.iterationMs = 25;
+    load.connect(count, (index) => openLoop(() => (5 * PER_MS) / count, index / count), writes("v", 2));
+    load.run(5 * SECOND);
+    const { answered, p99Ms, refusedP99Ms } = load.run(SECOND);
+    expect(Math.max(p99Ms, refusedP99Ms)).toBeLessThan(SECOND);
+    expect(answered.length).toBeGreaterThan(0.7 * PER_MS * SECOND);
+  },
+);
+
+test("a client whose rate keeps rising at a constant latency, as from another region, is not rejected", () => {
+  const load = new VirtualLoad(PER_MS);
+  load.iterationMs = 60;
+  let perMs = 0;
+  load.connect(1, () => openLoop(() => (perMs += 0.0005), 0));
+  expect(load.run(5 * SECOND).refused).toEqual([]);
+});
+
 test("once a member is shedding load, another open-loop client is rejected after a third of the grace period", () => {
   const load = new VirtualLoad(1);
   load.connect(1, () => () => 2);

@@ -2,8 +2,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { untilTrue } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
-import { MemoryBudget } from "../admission/budget.ts";
-import { ReadQueue, type QueuedReader } from "../admission/read-queue.ts";
+import { MemoryBudget, ReadQueue, type QueuedReader } from "../admission/memory.ts";
 import {
   request,
   startFrontend,
@@ -41,12 +40,14 @@ describe("the read queue", () => {
     expect([queue.admits(b, 30 * UNIT), queue.admits(c, 20 * UNIT)]).toEqual([false, false]);
     for (let i = 0; i < 3; i++) expect(queue.admits(small, 10 * UNIT)).toBe(true);
     queue.give(50 * UNIT);
+    queue.endIteration();
     expect(harness.callbacks).toEqual(["b woken"]);
     // Reader `c` would fit, but must not overtake `b`.
     expect(queue.admits(c, 20 * UNIT)).toBe(false);
     expect(queue.admits(b, 30 * UNIT)).toBe(true);
     expect(harness.reading.bytes).toBe(60 * UNIT);
     queue.give(10 * UNIT);
+    queue.endIteration();
     expect(harness.callbacks).toEqual(["b woken", "c woken"]);
   });
 

@@ -16,23 +16,27 @@ import { PasswordAuthenticator } from "../access/password-authenticator.ts";
 import { Users } from "../access/users.ts";
 import { BlockPool } from "../admission/block-pool.ts";
 import type { Compactor } from "../storage/space-reclaimer.ts";
-import { MemoryBudget, type MemoryBudgets, type BudgetHolder } from "../admission/budget.ts";
+import {
+  MemoryBudget,
+  type MemoryBudgets,
+  type BudgetHolder,
+  ReadQueue,
+  evictOverBudget,
+} from "../admission/memory.ts";
 import { Disconnects, type CloseReason } from "../admission/disconnects.ts";
 import { ClusterView, defaultNamespace } from "../commands/session/cluster-view.ts";
 import { SlotMasters } from "../commands/session/slot-redirect.ts";
 import { CommandMeter } from "../commands/session/command-meter.ts";
 import { COMMANDS } from "../registry/table.ts";
 import { Connection } from "./connection/connection.ts";
-import { FairShare } from "../admission/fair-share.ts";
+import { FairShare } from "../admission/window.ts";
 import { RespListener } from "./listener.ts";
 import { respLimits, unauthenticatedLimits, type RespLimits } from "../config/limits.ts";
 import { SlotPool } from "../commands/session/reply-slot.ts";
-import { ReadAhead } from "../admission/read-ahead.ts";
-import { ReadQueue } from "../admission/read-queue.ts";
 import { ReplyWriter } from "../protocol/reply-writer.ts";
 import type { CommandContext } from "../commands/session/command.ts";
 import type { Session, ScanQueues } from "../commands/session/session.ts";
-import type { Flushable, Resumable } from "../admission/iteration-end.ts";
+import { type Flushable, type Lane, type Resumable, IterationShares } from "../admission/turns.ts";
 import type { FrontendStats } from "../commands/session/frontend-stats.ts";
 import { KnownScripts } from "../commands/session/known-scripts.ts";
 import { RedisPrograms } from "../programs/programs.ts";
@@ -44,9 +48,6 @@ import { RefusedCommands } from "../commands/session/refused-commands.ts";
 import { SharedCounts } from "../commands/session/shared-counts.ts";
 import { Statistics } from "../commands/session/statistics.ts";
 import type { TlsAcceptorFactory } from "../tls/client-acceptor.ts";
-import { evictOverBudget } from "../admission/eviction.ts";
-import { ResumeQueue } from "../admission/resume-queue.ts";
-import { IterationShares } from "../admission/iteration-shares.ts";
 import { ScanQueue } from "../admission/scan-queue.ts";
 import { Overviews } from "../overview/overviews.ts";
 import { TrafficRecorder } from "../overview/traffic.ts";
@@ -119,7 +120,6 @@ export class RespServer implements CommandContext {
   readonly reads: ReadQueue;
   readonly programs: RedisPrograms;
   readonly scripts: KnownScripts;
-  readonly readAhead: ReadAhead;
   readonly nowMs: () => number;
   readonly stats: FrontendStats = {
     connections: 0,
@@ -154,7 +154,6 @@ export class RespServer implements CommandContext {
   #nextId = 1;
   #sweeper: NodeJS.Timeout | null = null;
   #dirty: Flushable[] = [];
-  readonly #waiting: ResumeQueue;
 
   constructor(options: RespServerOptions) {
     this.member = options.member;
@@ -176,7 +175,6 @@ export class RespServer implements CommandContext {
     this.nowMs = options.nowMs ?? (() => systemClock.monoMs());
     this.fairShare = new FairShare(this.limits, options.idleMs);
     this.shares = new IterationShares(this.limits, this.nowMs);
-    this.#waiting = new ResumeQueue(this.shares);
     const { unfinishedTotalBytesMax, inFlightTotalBytesMax, outputTotalBytesMax } = this.limits;
     this.budgets = {
       unfinished: new MemoryBudget(unfinishedTotalBytesMax),
@@ -184,8 +182,7 @@ export class RespServer implements CommandContext {
       output: new MemoryBudget(outputTotalBytesMax),
       reading: new MemoryBudget(outputTotalBytesMax / 2),
     };
-    const { unfinished, reading, output } = this.budgets;
-    this.readAhead = new ReadAhead(unfinished, this.nowMs);
+    const { reading, output } = this.budgets;
     this.reads = new ReadQueue(reading, output, options.member.limits.maxValueBytes, this.nowMs);
     const { scanPagesMax, scanListsMax, scanCountsMax } = this.limits;
     this.scanQueues = {
@@ -284,7 +281,7 @@ export class RespServer implements CommandContext {
     this.fairShare.onIterationEnd(nowMs, this.shares.hasLightClients(nowMs));
     // Send finished replies first, so that they do not wait while other connections are resumed.
     this.#send();
-    if (!this.#waiting.resumeSome()) return;
+    if (!this.shares.resumeSome()) return;
     // Schedule another iteration: the member starts the requests of the resumed connections only then.
     this.#iteration.arm();
     this.meter.clock.invalidate();
@@ -322,8 +319,8 @@ export class RespServer implements CommandContext {
     this.#iteration.arm();
   }
 
-  later(waiting: Resumable, isLight = false): void {
-    this.#waiting.add(waiting, isLight);
+  later(waiting: Resumable, lane: Lane = "heavy"): void {
+    this.shares.lanes[lane].push(waiting);
     this.#iteration.arm();
   }
 
@@ -344,7 +341,7 @@ export class RespServer implements CommandContext {
     this.scanQueues.lists.sweep(nowMs);
     this.scanQueues.pages.sweep(nowMs);
     this.counts.sweep(nowMs);
-    this.reads.sweep();
+    this.reads.endIteration();
     this.fairShare.sweep();
     this.statistics.sweep(nowMs);
     this.#closeRevoked();

@@ -142,11 +142,15 @@ export class VirtualLoad {
   idleShare = 0;
   /** Maximum bytes that the server reads from a socket at a time. Defaults to Node's read size. */
   chunkBytes = 65_536;
+  /** Length of an event-loop iteration. On a saturated member, storage and peers fill most of it. */
+  iterationMs = 1;
   readonly #member: MemoryMember;
   readonly #server: RespServer;
   readonly #perMs: number;
   readonly #clients: VirtualClient[] = [];
   #accept: (socket: Socket) => void = () => undefined;
+  /** The time that refusals have taken in this iteration. */
+  #refusingMs = (): number => 0;
   #nowMs = 1;
   #idleMs = 0;
   /** Unused capacity: how many more requests the member may answer now. */
@@ -157,7 +161,7 @@ export class VirtualLoad {
     this.#perMs = perMs;
     const { member, server } = makeFrontend({
       resp,
-      nowMs: () => this.#nowMs,
+      nowMs: () => this.#nowMs + this.#refusingMs(),
       idleMs: () => this.#idleMs,
       tlsAcceptor: (onClient) => {
         this.#accept = onClient;
@@ -208,21 +212,27 @@ export class VirtualLoad {
       client.read(this.#nowMs, tally);
       client.send(this.#nowMs);
     }
-    const { commandsShed } = this.#server.stats;
+    if (this.#nowMs % 500 === 0) this.#server.sweep();
+    if (this.#nowMs % this.iterationMs !== 0) return;
+    const { stats } = this.#server;
+    const { commandsShed } = stats;
+    const cost = (): number => REFUSAL_COST * (stats.commandsShed - commandsShed);
+    this.#refusingMs = () => Math.min(this.iterationMs - 1, cost() / this.#perMs);
     for (const { socket } of this.#clients) socket.deliver(this.chunkBytes);
     this.#server.flush();
-    if (this.isStuck) this.#idleMs++;
+    if (this.isStuck) this.#idleMs += this.iterationMs;
     else this.#answer();
     this.#server.flush();
-    this.#credit -= REFUSAL_COST * (this.#server.stats.commandsShed - commandsShed);
+    this.#credit -= cost();
+    this.#refusingMs = () => 0;
   }
 
   #answer(): void {
     this.#idleMs += this.idleShare;
-    this.#credit += this.#perMs;
+    this.#credit += this.#perMs * this.iterationMs;
     for (; this.#member.held > 0 && this.#credit >= 1; this.#credit--) this.#member.release();
     if (this.#member.held > 0 || this.#credit <= 0) return;
-    this.#idleMs += Math.min(1, this.#credit / this.#perMs);
+    this.#idleMs += Math.min(this.iterationMs, this.#credit / this.#perMs);
     this.#credit = 0;
   }
 }

@@ -18,7 +18,7 @@ import { fillDelete } from "../session/calls.ts";
 import { KeyGather } from "./key-gather.ts";
 import { PutCall, failureText, type ReplySlot } from "../session/reply-slot.ts";
 import { scopeOf, type Scope } from "../session/session.ts";
-import type { Resumable } from "../../admission/iteration-end.ts";
+import type { Resumable } from "../../admission/turns.ts";
 
 /** Number of keys scanned and deleted per page. */
 const PAGE_KEYS = 1_000;

@@ -13,8 +13,8 @@ import {
 import { countRead } from "../session/frontend-stats.ts";
 import { type PutCall, failureText, type ReplySlot } from "../session/reply-slot.ts";
 import type { ServerContext } from "../session/session.ts";
-import type { FairShareGroup } from "../../admission/fair-share.ts";
-import type { Resumable } from "../../admission/iteration-end.ts";
+import type { FairShareGroup } from "../../admission/window.ts";
+import type { Resumable } from "../../admission/turns.ts";
 
 /** Sends one request per key, a bounded number at a time. Subclasses build the requests and handle the results. */
 export abstract class KeyGather implements Resumable {

@@ -1,7 +1,7 @@
 /** Collects the values of a command on several keys, within the memory limits of its connection and of all connections. */
 import { OUTCOMES, copyBytes, type Bytes, type GetResult } from "@kvorum/core";
 import type { MultiReadCollector } from "./key-gather.ts";
-import type { ReadQueue } from "../../admission/read-queue.ts";
+import type { ReadQueue } from "../../admission/memory.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { Session } from "../session/session.ts";
 

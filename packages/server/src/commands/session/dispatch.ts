@@ -6,13 +6,12 @@ import { isRedisOnly } from "../../access/redis-only.ts";
 import type { Denial, Permissions } from "../../access/permissions.ts";
 import { USERS_UNKNOWN } from "../../access/users.ts";
 import { latin1 } from "../../protocol/arguments.ts";
-import type { MemoryBudget } from "../../admission/budget.ts";
+import { type MemoryBudget, LIST } from "../../admission/memory.ts";
 import type { CommandAccess, KeyAccess, CommandInfo } from "./command-info.ts";
 import { NO_COMMAND_ROW } from "./command-meter.ts";
 import type { CommandTable } from "../../protocol/command-table.ts";
 import type { RespLimits } from "../../config/limits.ts";
 import type { RequestParser } from "../../protocol/parser.ts";
-import { LIST } from "../../admission/read-window.ts";
 import { type ServerContext, type Session, redisModeOf } from "./session.ts";
 import { ONE_WATCH } from "./transaction.ts";
 

@@ -8,7 +8,7 @@ import type { PasswordAuthenticator } from "../../access/password-authenticator.
 import type { User, Users } from "../../access/users.ts";
 import type { BlockPool } from "../../admission/block-pool.ts";
 import type { Compactor } from "../../storage/space-reclaimer.ts";
-import type { MemoryBudgets } from "../../admission/budget.ts";
+import type { MemoryBudgets, ReadQueue } from "../../admission/memory.ts";
 import type { CloseReason } from "../../admission/disconnects.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import type { SlotMasters } from "./slot-redirect.ts";
@@ -19,10 +19,8 @@ import type { FrontendStats } from "./frontend-stats.ts";
 import type { KeyspaceChoice } from "./keyspace-choice.ts";
 import type { NewDatabases } from "./new-databases.ts";
 import type { RedisMode } from "../../config/member-config.ts";
-import type { FairShare } from "../../admission/fair-share.ts";
+import type { FairShare } from "../../admission/window.ts";
 import type { RespLimits } from "../../config/limits.ts";
-import type { ReadAhead } from "../../admission/read-ahead.ts";
-import type { ReadQueue } from "../../admission/read-queue.ts";
 import type { SlotPool } from "./reply-slot.ts";
 import type { KnownScripts } from "./known-scripts.ts";
 import type { Transaction } from "./transaction.ts";
@@ -33,8 +31,7 @@ import type { RestartLease } from "./restart-lease.ts";
 import type { RefusedCommands } from "./refused-commands.ts";
 import type { RequestDefaults } from "./request-defaults.ts";
 import type { Statistics } from "./statistics.ts";
-import type { Flushable, IterationEnd } from "../../admission/iteration-end.ts";
-import type { IterationShares } from "../../admission/iteration-shares.ts";
+import type { Flushable, IterationEnd, IterationShares } from "../../admission/turns.ts";
 import type { ScanQueue } from "../../admission/scan-queue.ts";
 
 export interface Session {
@@ -153,7 +150,6 @@ export interface ServerContext extends IterationEnd {
   readonly authenticator: PasswordAuthenticator;
   readonly auditLog: AuditLog;
   readonly accessLog: AccessLog;
-  readonly readAhead: ReadAhead;
   /** Release version of kvorum. */
   readonly release: string;
   /** Returns the current status of the process and the machine. */

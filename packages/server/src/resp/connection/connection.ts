@@ -6,9 +6,9 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { type Address, type NamespaceId, assert } from "@kvorum/core";
 import type { User } from "../../access/users.ts";
-import { BudgetAccounts, type BudgetHolder } from "../../admission/budget.ts";
+import { BudgetAccounts, type BudgetHolder } from "../../admission/memory.ts";
 import type { CloseReason } from "../../admission/disconnects.ts";
-import type { Flushable } from "../../admission/iteration-end.ts";
+import type { Flushable } from "../../admission/turns.ts";
 import type { CommandContext } from "../../commands/session/command.ts";
 import { unread } from "../../commands/session/dispatch.ts";
 import { KeyspaceChoice } from "../../commands/session/keyspace-choice.ts";
@@ -27,6 +27,9 @@ import { Replies } from "./replies.ts";
 
 /** A client that has sent nothing for this long counts as idle, and can be disconnected immediately before a planned stop. */
 const AT_REST_MS = 100;
+
+/** A client that accepts no output for this long may be blocked in a send. A slow link needs about as long for one write. */
+const BLOCKED_IN_SEND_MS = 200;
 
 /**
  * A connection only moves down this list.
@@ -156,16 +159,8 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
     this.#pipeline.push(chunk, nowMs);
     this.#timeouts.onInput(nowMs, input.parser.begun);
     this.#chargeInput();
-    if (
-      this.#pipeline.isBlocked &&
-      input.state === "reading" &&
-      !this.#isWatched &&
-      !frontend.readAhead.admits(this)
-    ) {
-      input.pause();
-      frontend.readAhead.watch(this);
-    }
-    this.#pipeline.backlog.isCapped = input.state === "paused" && frontend.budgets.unfinished.isTight;
+    if (this.#pipeline.isBlocked && input.state === "reading" && !this.#readsAhead) input.pause();
+    this.#pipeline.shedder.isCapped = input.state === "paused" && frontend.budgets.unfinished.isTight;
     frontend.arm();
   }
 
@@ -186,22 +181,20 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
     this.#chargeInput();
     const { isBlocked } = this.#pipeline;
     if (!isBlocked) this.#timeouts.onReadAgain(this.frontend.nowMs());
-    if (!isBlocked || this.#isWatched) this.resumeReading();
+    if (!isBlocked || this.#readsAhead) this.input.resume();
   }
 
-  /** Resumes reading from the socket, whether or not commands can start. */
-  resumeReading(): void {
-    this.frontend.readAhead.remove(this);
-    this.input.resume();
-  }
-
-  /** Whether to keep reading from a delayed client for open-loop detection: how much it sends shows whether it waits for replies. */
-  get #isWatched(): boolean {
-    const { budgets, limits } = this.frontend;
+  /** Whether to keep reading from the socket although commands cannot start. */
+  get #readsAhead(): boolean {
+    const { frontend, stuckMs } = this;
+    const { unfinished } = frontend.budgets;
+    // A client that sends a whole pipeline before it reads any reply would block in its send forever.
+    if (stuckMs < Infinity && frontend.nowMs() - stuckMs >= BLOCKED_IN_SEND_MS) return !unfinished.isOver;
+    // How much a delayed client sends shows whether it waits for replies.
     return (
-      this.#pipeline.backlog.graceMs > 0 &&
-      this.replies.unsent <= limits.outputPauseBytes &&
-      !budgets.unfinished.isTight
+      this.#pipeline.graceMs > 0 &&
+      this.replies.unsent <= frontend.limits.outputPauseBytes &&
+      !unfinished.isTight
     );
   }
 
@@ -231,7 +224,7 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
     if (this.#phase !== "closing" || !replies.areSent) return;
     replies.end();
     // Keep reading for a moment. Closing with unread input resets the connection, and the client would lose the last reply.
-    this.resumeReading();
+    this.input.resume();
     destroyAfter(this.#socket, this.frontend.limits.lingerMs);
   }
 
@@ -246,6 +239,7 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
   sweep(nowMs: number, lateMs: number): void {
     this.input.sweep(lateMs);
     this.#pipeline.sweep(nowMs);
+    if (this.input.state === "paused" && this.#readsAhead) this.input.resume();
   }
 
   /** Returns the timeout that this connection has exceeded, or null. */
@@ -313,7 +307,6 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
     this.#pipeline.onClosed();
     this.accounts.unfinished.set(0);
     this.accounts.unsent.set(0);
-    this.frontend.readAhead.remove(this);
     this.#onClosed(this);
   }
 }

@@ -4,13 +4,10 @@
  */
 import { type Bytes, PAUSED, assert } from "@kvorum/core";
 import { keyCount } from "../../access/key-flags.ts";
-import type { BudgetAccounts } from "../../admission/budget.ts";
+import { type BudgetAccounts, type QueuedReader, ReadWindow } from "../../admission/memory.ts";
 import type { CloseReason } from "../../admission/disconnects.ts";
-import { GroupMembership } from "../../admission/fair-share.ts";
-import type { Resumable } from "../../admission/iteration-end.ts";
-import { IterationShare } from "../../admission/iteration-shares.ts";
-import type { QueuedReader } from "../../admission/read-queue.ts";
-import { ReadWindow } from "../../admission/read-window.ts";
+import { GroupMembership } from "../../admission/window.ts";
+import { type Resumable, IterationShare } from "../../admission/turns.ts";
 import type { KeyAccess } from "../../commands/session/command-info.ts";
 import { NO_COMMAND_ROW } from "../../commands/session/command-meter.ts";
 import type { Command, CommandContext } from "../../commands/session/command.ts";
@@ -28,17 +25,14 @@ import { countRead } from "../../commands/session/frontend-stats.ts";
 import type { ReplySlot, SlotOwner } from "../../commands/session/reply-slot.ts";
 import type { Session } from "../../commands/session/session.ts";
 import { SlotRedirect } from "../../commands/session/slot-redirect.ts";
-import { LOW_MEMORY_PAUSE_BYTES } from "../../config/limits.ts";
+import { LOW_MEMORY_PAUSE_BYTES, BACKLOG_BYTES, INTERACTIVE_SHED_AFTER_MS } from "../../config/limits.ts";
 import { ARGUMENT_COST_BYTES, type RequestParser } from "../../protocol/parser.ts";
 import type { ReplyWriter } from "../../protocol/reply-writer.ts";
-import { BacklogWatch } from "./backlog-watch.ts";
 import type { Input } from "./input.ts";
-import { KeyOrder, Queued, type Wait } from "./key-order.ts";
+import { KeyOrder, Queued } from "./key-order.ts";
 import type { Login } from "./login.ts";
 import type { Replies } from "./replies.ts";
-
-/** Commands of an open loop that do not count against its share of an iteration. Most are refused, which is cheap and must keep up. */
-const SHED_AT_ONCE = 256;
+import { Shedder, type Backlog } from "../../admission/shedding.ts";
 
 const QUEUED = { status: "QUEUED" };
 const TOO_LATE = `${PAUSED.code} ${PAUSED.text}`;
@@ -72,9 +66,9 @@ export interface PipelineHost extends Session, Resumable {
   refuseUnfinished(reason: CloseReason, text: string): void;
 }
 
-export class Pipeline implements SlotOwner, QueuedReader {
+export class Pipeline implements SlotOwner, QueuedReader, Backlog {
   readonly writer: ReplyWriter;
-  readonly backlog: BacklogWatch;
+  readonly shedder: Shedder;
   readonly reads: ReadWindow;
   #state: PipelineState = "idle";
   /** Whether the parser holds a complete command that could not start yet. */
@@ -104,7 +98,7 @@ export class Pipeline implements SlotOwner, QueuedReader {
     this.#parser = input.parser;
     this.#replies = replies;
     this.writer = frontend.writer;
-    this.backlog = new BacklogWatch(session, input, replies.ring);
+    this.shedder = new Shedder(this, frontend.fairShare);
     this.reads = new ReadWindow(outputBytesMax / 2, frontend.member.limits.maxValueBytes, inFlightBytesMax);
     this.#order = new KeyOrder(replies.ring);
     this.#redirect = new SlotRedirect(frontend.slotMasters);
@@ -128,13 +122,41 @@ export class Pipeline implements SlotOwner, QueuedReader {
     return this.#session.user.account.workload === "batch";
   }
 
+  /** A client that has set a longer timeout than the default is assumed to prefer waiting to being refused. */
+  get graceMs(): number {
+    const { user, defaults } = this.#session;
+    const { member, limits } = this.#frontend;
+    const { workload } = user.account;
+    if (workload === "batch" || defaults.timeoutMs > member.limits.requestTimeoutMs) return 0;
+    if (workload === "interactive") return Math.min(limits.shedLoadAfterMs, INTERACTIVE_SHED_AFTER_MS);
+    return this.shedder.isReader ? limits.shedLoadAfterMs : 0;
+  }
+
+  get unanswered(): number {
+    return this.#session.input.unparsed + this.#replies.ring.length;
+  }
+
+  get answered(): number {
+    return this.#replies.ring.answered;
+  }
+
+  get oldestMs(): number {
+    return this.#replies.ring.first()?.startedMs ?? Infinity;
+  }
+
+  get #hasLongBacklog(): boolean {
+    return (
+      this.#parser.unreadBytes > BACKLOG_BYTES || this.unanswered > this.#frontend.limits.iterationShareMax
+    );
+  }
+
   /** Takes a chunk of input, and starts its commands unless the pipeline is blocked. */
   push(chunk: Buffer, nowMs: number): void {
     const { input } = this.#session;
     const { isDrained } = this;
     if (isDrained && this.#replies.ring.length === 0) input.clock.onProgress(nowMs);
     input.push(chunk, nowMs);
-    this.backlog.onInput(nowMs, isDrained);
+    this.shedder.onInput(nowMs, isDrained);
     this.#isAlone = isDrained;
     if (this.#state === "idle") this.#advance(false);
   }
@@ -154,7 +176,7 @@ export class Pipeline implements SlotOwner, QueuedReader {
   regroup(): void {
     const { batch, openLoops, heavy, light } = this.#frontend.fairShare;
     if (this.isBatch) this.#membership.endIteration(batch);
-    else if (this.backlog.isShedding) this.#membership.endIteration(openLoops);
+    else if (this.shedder.isShedding) this.#membership.endIteration(openLoops);
     else this.#membership.endIteration(this.#share.isHeavy ? heavy : light);
   }
 
@@ -241,7 +263,8 @@ export class Pipeline implements SlotOwner, QueuedReader {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    this.#frontend.later(this.#session, !this.#share.isHeavy);
+    if (this.shedder.isShedding) this.#frontend.later(this.#session, "shedding");
+    else this.#frontend.later(this.#session, this.#share.isHeavy ? "heavy" : "light");
   }
 
   /** Gives the connection a turn. `isDue` says that it has waited for one. */
@@ -254,7 +277,7 @@ export class Pipeline implements SlotOwner, QueuedReader {
     const after = this.#startCommands();
     this.#state = after;
     if (after === "turn") this.#schedule();
-    this.#share.leave(shares, this.isBatch || (after === "window" && this.backlog.isLong));
+    this.#share.leave(shares, this.isBatch || (after === "window" && this.#hasLongBacklog));
     this.regroup();
     if (before === "readBudget" && after !== "readBudget") reads.remove(this);
   }
@@ -262,7 +285,7 @@ export class Pipeline implements SlotOwner, QueuedReader {
   /** Parses and starts commands until the input runs out or something blocks them. */
   #startCommands(): "idle" | Blocker {
     const { shares } = this.#frontend;
-    let uncounted = this.backlog.isShedding ? SHED_AT_ONCE : 0;
+    const { isShedding } = this.shedder;
     for (;;) {
       const queuedBlocker = this.#startQueued();
       if (queuedBlocker !== null) return queuedBlocker;
@@ -272,7 +295,7 @@ export class Pipeline implements SlotOwner, QueuedReader {
       if (!this.#fitsWindow()) return "window";
       if (!this.#fitsMemory()) return "memory";
       const isMore = this.#isHolding || this.#parser.unreadBytes > 0;
-      if (isMore && uncounted-- <= 0 && !this.#share.take(shares)) return "turn";
+      if (isMore && !(isShedding && shares.sheddingLeft-- > 0) && !this.#share.take(shares)) return "turn";
       if (!this.#isHolding && !this.#parse()) return "idle";
       const blocker = this.#dispatch();
       this.#isHolding = blocker !== null;
@@ -318,7 +341,7 @@ export class Pipeline implements SlotOwner, QueuedReader {
     // A command whose parsing has begun was admitted then.
     if (this.#isHolding || this.#parser.unfinished || this.#parser.unreadBytes === 0) return true;
     // The excess commands of an open loop are refused instead of delayed.
-    if (this.backlog.isShedding) return true;
+    if (this.shedder.isShedding) return true;
     return this.#membership.admits(unanswered, fairShare.share(this.#membership.group));
   }
 
@@ -360,8 +383,7 @@ export class Pipeline implements SlotOwner, QueuedReader {
     keyAccess.keys = keysIn(found, args);
     const values = found.keyAccess?.(session, keyAccess) ?? valuesOf(found, keys);
     const blocker = this.#admit(found, keyAccess, values);
-    if (blocker === null && keyAccess.access !== "none")
-      this.backlog.pattern.onCommand(keyAccess.access === "read");
+    if (blocker === null && keyAccess.access !== "none") this.shedder.onCommand(keyAccess.access === "read");
     keyAccess.keys = null;
     return blocker;
   }
@@ -384,7 +406,8 @@ export class Pipeline implements SlotOwner, QueuedReader {
       if (!found.isStateless && this.#order.queued.size > 0) return "order";
     } else {
       const wait = this.#order.waitOf(keyAccess, found, this.#session);
-      if (this.#isExcess(wait)) return this.#shed(LOAD_SHED_ERROR, found);
+      if (this.shedder.refuses(this.#frontend.meter.clock.nowMs(), this.#membership, wait !== "none"))
+        return this.#shed(LOAD_SHED_ERROR, found);
       // EXEC is never queued: the commands behind it must find its transaction closed.
       if (wait === "hold" || (wait === "queue" && transaction.isOpen)) return "order";
       if (wait === "queue") return this.#enqueue(found, keyAccess);
@@ -397,16 +420,6 @@ export class Pipeline implements SlotOwner, QueuedReader {
     const slot = this.#takeIn(found, keyAccess, heldBytes);
     this.#start(found, slot, this.#parser.args, values, readBytes, this.#stamp);
     return null;
-  }
-
-  /** Whether the client is an open loop, and is over its share, has a backlog, or would wait for a key and delay later replies. */
-  #isExcess(wait: Wait): boolean {
-    const { meter, fairShare } = this.#frontend;
-    if (!this.backlog.isShedding) return false;
-    const nowMs = meter.clock.nowMs();
-    if (!fairShare.isFull(this.#membership) && !this.backlog.pattern.isBehind(nowMs)) return wait !== "none";
-    this.backlog.pattern.onRefused(nowMs);
-    return true;
   }
 
   #shed(text: string, found: Command | null): null {

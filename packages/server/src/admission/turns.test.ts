@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { IterationShare, IterationShares } from "./iteration-shares.ts";
+import { IterationShare, IterationShares } from "./turns.ts";
 
 function setUp(limits: Partial<IterationShares["limits"]> = {}) {
   const clock = { nowMs: 1000 };

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { LIST, ReadWindow } from "./read-window.ts";
+import { LIST, ReadWindow } from "./memory.ts";
 
 const MIB = 1 << 20;
 

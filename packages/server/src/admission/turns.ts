@@ -4,6 +4,26 @@
  */
 import type { RespLimits } from "../config/limits.ts";
 
+/** Deferred work that continues at the end of the event-loop iteration. */
+export interface Resumable {
+  resume(): void;
+}
+
+/** A connection with output to send at the end of the event-loop iteration. */
+export interface Flushable {
+  flush(): void;
+}
+
+/** The queue in which work waits for its turn. Behind 200 heavy connections, a light one would wait for 100 ms. */
+export type Lane = "light" | "heavy" | "shedding";
+
+export interface IterationEnd {
+  /** Monotonic time in ms. */
+  nowMs(): number;
+  /** Resumes `waiting` at the end of the iteration. The default lane is `heavy`. */
+  later(waiting: Resumable, lane?: Lane): void;
+}
+
 /** Commands between two clock readings. Reading the clock costs about as much as parsing a PING. */
 const CLOCK_READ_INTERVAL = 16;
 
@@ -16,6 +36,12 @@ const LIGHT_ACTIVE_MS = 50;
  */
 const BURST_COST_ITERATIONS = 4;
 const CREDIT_MAX = 32 * BURST_COST_ITERATIONS;
+
+/**
+ * Commands of open loops that an iteration takes beyond its time limit. Most are refused, which is cheap, and a backlog shrinks only
+ * if that is much faster than their arrival.
+ */
+const SHED_PER_ITERATION = 4_096;
 
 type Bounds = Pick<
   RespLimits,
@@ -31,6 +57,9 @@ export class IterationShares {
   iteration = 1;
   /** When a light connection (one that stayed within its share) was last served. */
   lightServedMs = Number.NEGATIVE_INFINITY;
+  /** The rest of `SHED_PER_ITERATION`. */
+  sheddingLeft = SHED_PER_ITERATION;
+  readonly lanes: Readonly<Record<Lane, Resumable[]>> = { light: [], heavy: [], shedding: [] };
   #beganMs = -1;
   #steps = 0;
   #isLong = false;
@@ -46,6 +75,29 @@ export class IterationShares {
     this.#beganMs = -1;
     this.#steps = 0;
     this.#isLong = false;
+    this.sheddingLeft = SHED_PER_ITERATION;
+  }
+
+  /** Resumes work until the iteration is used up, but at least one entry of each lane. Returns false if nothing was waiting. */
+  resumeSome(): boolean {
+    const { light, heavy, shedding } = this.lanes;
+    const waiting = light.length + heavy.length + shedding.length;
+    this.isCrowded = waiting > 1;
+    if (waiting === 0) return false;
+    // Work that is queued during this call waits for the next iteration.
+    const heavyCount = heavy.length;
+    this.#resume(light, light.length);
+    this.#resume(heavy, heavyCount);
+    this.#resume(shedding, shedding.length);
+    return true;
+  }
+
+  #resume(lane: Resumable[], count: number): void {
+    if (count === 0) return;
+    let resumed = 0;
+    do lane[resumed++]?.resume();
+    while (resumed < count && (lane === this.lanes.shedding ? this.sheddingLeft > 0 : !this.isLong()));
+    lane.splice(0, resumed);
   }
 
   /** Whether the current iteration has used up its time limit, which is shorter while light connections are active. */

@@ -4,6 +4,7 @@
  * pace (an open loop) grows until all its requests time out. A large batch looks like an open loop until it is sent, so detection
  * takes time.
  */
+import type { FairShare, GroupMembership } from "./window.ts";
 
 /** A client counts as delayed when its oldest unanswered request is older than this. */
 const LATE_MS = 50;
@@ -23,26 +24,23 @@ const RELAPSE_MS = 3_000;
 const WRITES_PER_READ = 32;
 const READ_CREDIT_MAX = 16 * WRITES_PER_READ;
 
-/** State of a connection at the moment when new input arrives. */
-export interface ClientBacklog {
-  /** How long the backlog may grow before its client counts as an open loop. */
+/** The requests that one connection has received and not answered. */
+export interface Backlog {
+  /** How long the backlog may grow before its client counts as an open loop. 0 for a client that must not be refused. */
   readonly graceMs: number;
-  /** Whether all commands of earlier input have been started or queued. */
-  readonly isDrained: boolean;
-  /** Whether the member has left input in the socket for lack of memory, so that `unanswered` is only a lower bound. */
-  readonly isCapped: boolean;
-  /** Whether the member already refuses other clients. This one then gets their capacity, which masks the growth of its backlog. */
-  readonly isOverloaded: boolean;
   readonly unanswered: number;
   /** Number of requests answered since the connection was opened. */
   readonly answered: number;
-  /** Start time of the oldest request in flight; the current time if there is none. */
+  /** Start time of the oldest request in flight, or `Infinity`. */
   readonly oldestMs: number;
 }
 
-export class SendPattern {
-  /** Whether the client keeps sending without waiting for replies, so that its backlog grows. */
-  isOpenLoop = false;
+export class Shedder {
+  /** Whether the member has left input in the socket for lack of memory, so that the backlog is longer than it seems. */
+  isCapped = false;
+  readonly #backlog: Backlog;
+  readonly #window: FairShare;
+  #isOpenLoop = false;
   #readCredit = 0;
   #refusedMs = -Infinity;
   /** When input last arrived, and when it did so with no earlier input waiting. */
@@ -59,6 +57,15 @@ export class SendPattern {
   #answeredBefore = 0;
   #baseline = 0;
 
+  constructor(backlog: Backlog, window: FairShare) {
+    this.#backlog = backlog;
+    this.#window = window;
+  }
+
+  get isShedding(): boolean {
+    return this.#isOpenLoop && this.#backlog.graceMs > 0;
+  }
+
   /** A client that reads checks its replies, and so notices a refusal. One that only writes may be a loader that does not. */
   get isReader(): boolean {
     return this.#readCredit > WRITES_PER_READ;
@@ -69,27 +76,30 @@ export class SendPattern {
     this.#readCredit = Math.max(0, Math.min(READ_CREDIT_MAX, credit));
   }
 
-  /** Updates the classification when input arrives. `backlog` is null for a client that must not be refused. */
-  onInput(nowMs: number, backlog: ClientBacklog | null): void {
-    if (backlog === null || nowMs - this.#refusedMs > CALM_MS) this.isOpenLoop = false;
-    if (backlog?.isDrained === true) this.#drainedMs = nowMs;
-    if (backlog === null || (backlog.isDrained && nowMs - backlog.oldestMs < LATE_MS)) {
+  /** Updates the classification when input arrives. `isDrained` says that all earlier commands have been started or queued. */
+  onInput(nowMs: number, isDrained: boolean): void {
+    const isExempt = this.#backlog.graceMs === 0;
+    if (isExempt || nowMs - this.#refusedMs > CALM_MS) this.#isOpenLoop = false;
+    if (isDrained) this.#drainedMs = nowMs;
+    if (isExempt || (isDrained && nowMs - this.#backlog.oldestMs < LATE_MS)) {
       this.#peak = 0;
       this.#peakMs = -Infinity;
-    } else if (nowMs - this.#refusedMs < RELAPSE_MS) this.isOpenLoop = true;
-    else if (this.#keepsGrowing(nowMs, backlog)) {
-      this.isOpenLoop = true;
+    } else if (nowMs - this.#refusedMs < RELAPSE_MS) this.#isOpenLoop = true;
+    else if (this.#keepsGrowing(nowMs)) {
+      this.#isOpenLoop = true;
       this.#refusedMs = nowMs;
     }
     this.#inputMs = nowMs;
   }
 
-  #keepsGrowing(nowMs: number, backlog: ClientBacklog): boolean {
-    const { graceMs, unanswered, answered, oldestMs, isCapped, isOverloaded } = backlog;
+  #keepsGrowing(nowMs: number): boolean {
+    const { graceMs, unanswered, answered, oldestMs } = this.#backlog;
+    // While other clients are refused, this one gets their capacity, which masks the growth of its backlog.
+    const isOverloaded = this.#window.openLoops.busy > 0;
     if (answered > this.#answered) this.#answeredMs = nowMs;
     this.#answered = answered;
     // Growth that was gradual until it was masked is assumed to continue. A batch fills the memory as fast as the network can.
-    const growsUnseen = (isCapped || isOverloaded) && this.#peakMs - this.#sinceMs >= graceMs / 3;
+    const growsUnseen = (this.isCapped || isOverloaded) && this.#peakMs - this.#sinceMs >= graceMs / 3;
     if (unanswered <= this.#peak && !growsUnseen) return false;
     // Start over after a pause in the growth, and behind a request that hangs: that is a fault or a slow command, not load.
     const pauseMs = (growsUnseen ? this.#inputMs : nowMs) - this.#peakMs;
@@ -107,12 +117,12 @@ export class SendPattern {
     return grownMs >= neededMs && waitMs >= neededMs / 6 && this.#peak > GROWTH * this.#baseline + FEW;
   }
 
-  /** Whether the connection's input has been backed up for more than half of `LATE_MS`. */
-  isBehind(nowMs: number): boolean {
-    return nowMs - this.#drainedMs > LATE_MS / 2;
-  }
-
-  onRefused(nowMs: number): void {
+  /** Whether to refuse a command: its client is an open loop, and is over its share, has a backlog, or `mustWait` for a key. */
+  refuses(nowMs: number, membership: GroupMembership, mustWait: boolean): boolean {
+    if (!this.isShedding) return false;
+    // Commands wait for keys at any load, so such a wait does not prolong the shedding.
+    if (!this.#window.isFull(membership) && nowMs - this.#drainedMs <= LATE_MS / 2) return mustWait;
     this.#refusedMs = nowMs;
+    return true;
   }
 }

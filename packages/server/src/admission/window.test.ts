@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { FairShare, type FairShareGroup, GroupMembership } from "./fair-share.ts";
+import { FairShare, type FairShareGroup, GroupMembership } from "./window.ts";
 
 const LIMITS = { fairShareMax: 100, fairShareMin: 4, fairShareHeavyMax: 12, fairShareBatchMax: 80 };
 

@@ -60,7 +60,7 @@ export class FairShare {
   readonly heavy = new FairShareGroup();
   /** Connections of batch users. They have a window while other users are active. */
   readonly batch = new FairShareGroup();
-  /** Connections whose excess load is shed (`isFull`) instead of delayed; see `SendPattern`. */
+  /** Connections whose excess load is shed (`isFull`) instead of delayed; see `Shedder`. */
   readonly openLoops = new FairShareGroup();
   readonly #limits: Bounds;
   readonly #idleMs: () => number;
