@@ -200,7 +200,7 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
 
   onReply(): void {
     const { unsent } = this.replies;
-    const { limits } = this.login;
+    const limits = this.login.replyLimits;
     this.accounts.unsent.set(unsent);
     if (unsent > limits.outputBytesMax) this.closeNow("clientOutputBuffer", unread(unsent, limits));
     else this.#scheduleFlush();

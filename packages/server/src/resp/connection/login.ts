@@ -14,7 +14,8 @@ type LoginState = "anonymous" | "authenticated" | "changing";
 
 export class Login {
   user: User;
-  limits: RespLimits;
+  /** The limits on replies. They never tighten again, because replies from before a RESET may still be unsent. */
+  replyLimits: RespLimits;
   #state: LoginState = "anonymous";
   readonly #frontend: CommandContext;
   readonly #parser: RequestParser;
@@ -23,7 +24,7 @@ export class Login {
     this.#frontend = frontend;
     this.#parser = parser;
     this.user = guest;
-    this.limits = frontend.unauthenticatedLimits;
+    this.replyLimits = frontend.unauthenticatedLimits;
   }
 
   get isChanging(): boolean {
@@ -45,8 +46,9 @@ export class Login {
     this.user = user;
     this.#state = stateOf(user);
     const isAnonymous = this.#state === "anonymous";
-    this.limits = isAnonymous ? this.#frontend.unauthenticatedLimits : this.#frontend.limits;
-    this.#parser.setLimits(this.limits, isAnonymous);
+    const { limits, unauthenticatedLimits } = this.#frontend;
+    if (!isAnonymous) this.replyLimits = limits;
+    this.#parser.setLimits(isAnonymous ? unauthenticatedLimits : limits, isAnonymous);
   }
 }
 

@@ -368,7 +368,7 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     const text = refusal(session, found, this.#parser);
     if (found === null || text !== "") return this.refuse(text, found);
     if (session.transaction.intercepts(found)) {
-      const error = queue(session, found, args, session.login.limits);
+      const error = queue(session, found, args, this.#frontend.limits);
       if (error !== "") return this.refuse(error, found);
       this.#slotFor(found).reply(QUEUED);
       return null;
