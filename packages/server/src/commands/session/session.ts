@@ -8,7 +8,7 @@ import type { PasswordAuthenticator } from "../../access/password-authenticator.
 import type { User, Users } from "../../access/users.ts";
 import type { BlockPool } from "../../admission/block-pool.ts";
 import type { Compactor } from "../../storage/space-reclaimer.ts";
-import type { MemoryBudgets } from "../../admission/budget.ts";
+import type { MemoryBudgets, ReadQueue } from "../../admission/memory.ts";
 import type { CloseReason } from "../../admission/disconnects.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import type { SlotMasters } from "./slot-redirect.ts";
@@ -19,10 +19,8 @@ import type { FrontendStats } from "./frontend-stats.ts";
 import type { KeyspaceChoice } from "./keyspace-choice.ts";
 import type { NewDatabases } from "./new-databases.ts";
 import type { RedisMode } from "../../config/member-config.ts";
-import type { FairShare } from "../../admission/fair-share.ts";
+import type { FairShare } from "../../admission/window.ts";
 import type { RespLimits } from "../../config/limits.ts";
-import type { ReadAhead } from "../../admission/read-ahead.ts";
-import type { ReadQueue } from "../../admission/read-queue.ts";
 import type { SlotPool } from "./reply-slot.ts";
 import type { KnownScripts } from "./known-scripts.ts";
 import type { Transaction } from "./transaction.ts";
@@ -33,8 +31,7 @@ import type { RestartLease } from "./restart-lease.ts";
 import type { RefusedCommands } from "./refused-commands.ts";
 import type { RequestDefaults } from "./request-defaults.ts";
 import type { Statistics } from "./statistics.ts";
-import type { Flushable, IterationEnd } from "../../admission/iteration-end.ts";
-import type { IterationShares } from "../../admission/iteration-shares.ts";
+import type { Flushable, IterationEnd, IterationShares } from "../../admission/turns.ts";
 import type { ScanQueue } from "../../admission/scan-queue.ts";
 
 export interface Session {
@@ -45,20 +42,17 @@ export interface Session {
   readonly user: User;
   /** The user of the connection before a login. */
   readonly guest: User;
-  /** Whether a password check, a change of users or the creation of a database is in progress. No further command starts until it ends. */
-  isSuspended: boolean;
+  /** Brackets a password check, a change of users or the creation of a database. No further command starts in between. */
+  readonly login: { beginChange(): void; endChange(): void };
   /** Switches the connection to `user`, and applies that user's limits. */
   become(user: User): void;
   /** The namespace that the connection's keys belong to. */
   namespace: NamespaceId;
   /** Tracks a failed `SELECT` or `KV.USE`, after which commands on keys are refused. */
   readonly choice: KeyspaceChoice;
-  /**
-   * Request options set by `KV.DEFAULTS`. While a write starts that waited unread during a pause of the process,
-   * `timeoutMs` is reduced by `ageMs`.
-   */
+  /** Request options set by `KV.DEFAULTS`. While a write starts, `timeoutMs` is the time left until its deadline. */
   defaults: RequestDefaults;
-  /** How long the write now starting may have waited unread during a pause of the process. Normally 0. */
+  /** How much of its timeout the write now starting has already used (`RequestClock`). Normally 0. */
   readonly ageMs: number;
   readonly transaction: Transaction;
   protocol: Protocol;
@@ -156,7 +150,6 @@ export interface ServerContext extends IterationEnd {
   readonly authenticator: PasswordAuthenticator;
   readonly auditLog: AuditLog;
   readonly accessLog: AccessLog;
-  readonly readAhead: ReadAhead;
   /** Release version of kvorum. */
   readonly release: string;
   /** Returns the current status of the process and the machine. */
