@@ -1,6 +1,7 @@
 import { type Bytes, slotOf } from "@kvorum/core";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { MemoryMember } from "../../resp/memory-member.fixture.ts";
+import { TestClient, startFrontend } from "../../resp/resp-server.fixture.ts";
 import { ClusterView } from "./cluster-view.ts";
 import { SlotMasters, SlotRedirect } from "./slot-redirect.ts";
 
@@ -104,4 +105,20 @@ test("a client that reads keys in the order of SCAN, or in reverse, is served", 
     const { ask } = start();
     expect(order.filter((key) => ask(key) !== "")).toEqual([]);
   }
+});
+
+test.each([
+  [{}, 0, "-MOVED"],
+  [{}, 1, "$-1"],
+  [{ redisMode: "standalone" }, 0, "$-1"],
+] as const)("with %j, a client in database %d that routes by slot gets %s", async (deps, database, reply) => {
+  const { member, server, port } = await startFrontend(deps);
+  member.addNamespace("cache", { database: 1 });
+  const now = vi.spyOn(server.meter.clock, "nowMs").mockReturnValue(1_000);
+  const client = await TestClient.connect(port);
+  await client.ask(`SELECT ${database}\r\n`, "+OK\r\n");
+  for (const key of OWN) await client.ask(`GET ${String(key)}\r\n`, "$-1\r\n");
+  now.mockReturnValue(60_000);
+  expect(await client.ask(`GET ${String(FOREIGN)}\r\n`, "$-1\r\n")).toContain(reply);
+  now.mockRestore();
 });

@@ -23,7 +23,7 @@ import {
 } from "../../commands/session/dispatch.ts";
 import { countRead } from "../../commands/session/frontend-stats.ts";
 import type { ReplySlot, SlotOwner } from "../../commands/session/reply-slot.ts";
-import type { Session } from "../../commands/session/session.ts";
+import { type Session, redisModeOf } from "../../commands/session/session.ts";
 import { SlotRedirect } from "../../commands/session/slot-redirect.ts";
 import { LOW_MEMORY_PAUSE_BYTES, BACKLOG_BYTES, INTERACTIVE_SHED_AFTER_MS } from "../../config/limits.ts";
 import { ARGUMENT_COST_BYTES, type RequestParser } from "../../protocol/parser.ts";
@@ -395,6 +395,7 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     // Never redirect kvorum's own commands: clients do not know their key positions, and send them to any member. Nor
     // WATCH, which belongs to the connection on which the transaction follows.
     if (key === undefined || group === "kvorum" || group === "transactions") return "";
+    if (redisModeOf(this.#session) === "standalone") return "";
     return this.#redirect.moved(key, isAlone, this.#frontend.meter.clock.nowMs());
   }
 
