@@ -1,21 +1,21 @@
 /** `kvorum namespace list | create | set | deciders | regions`. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, Option } from "commander";
-import { CONFLICT_POLICIES, DEFAULT_LIMITS, MULTI_KEY_MODES } from "@kvorum/core/terms";
+import { CONFLICT_POLICIES, DEFAULT_LIMITS, MULTI_KEY_MODES, deletionProblem } from "@kvorum/core/terms";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
-import { askAdmin } from "../client/ask.ts";
-import { ADMIN_MS, queryEachMember } from "../client/each-member.ts";
+import { seatsText } from "@kvorum/server/findings/deciders";
+import { regionChangeText } from "@kvorum/server/findings/region-handovers";
+import { SURVIVES_TEXTS, type Survival, survivalOf } from "@kvorum/server/findings/survival";
+import { askAdmin, ask } from "../client/ask.ts";
+import { ADMIN_MS } from "../client/each-member.ts";
 import { handoverNotices, takenOver, askPlacement } from "../client/takeovers.ts";
 import { EXIT, Failure, usage } from "../shell/failure.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
-import { seatsText } from "@kvorum/server/findings/deciders";
-import { regionChangeText } from "@kvorum/server/findings/region-handovers";
-import { SURVIVES_TEXTS, type Survival, survivalOf } from "@kvorum/server/findings/survival";
 import { limitsText } from "../output/survival.ts";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
-import { addDelete } from "./namespace-delete.ts";
+import { withConfirmation, unconfirmed, type ConfirmationOptions } from "../shell/confirmation.ts";
 
 /** Timeout for changes to a namespace. The member's own timeout is shorter, so it answers first. */
 const CREATE_MS = 60_000;
@@ -111,6 +111,11 @@ export function addNamespaces(program: Command, terminal: Terminal): void {
         `namespace ${value.name} is ready, with policy ${value.policy} and ${value.n} replicas${where}\n`,
       );
       if (value.policy === "merge") terminal.out(MERGE_NOTE);
+      if (regions !== undefined) return;
+      const placement = await askPlacement(servers);
+      terminal.err(
+        limitsText({ ...placement, namespaces: placement.namespaces.filter((each) => each.name === name) }),
+      );
     });
   addSet(namespace, terminal);
   addChanges(namespace, terminal);
@@ -178,7 +183,7 @@ function addChanges(namespace: Command, terminal: Terminal): void {
   withCommonOptions(namespace.command("deciders"))
     .summary("override the regions that decide conditional writes")
     .description(
-      "Set which regions must approve a namespace's conditional writes, such as INCR and SET NX. If you list several regions, each write needs a majority of them. The command waits until the new regions have taken over; conditional writes are rejected in the meantime. Namespaces with the 'merge' policy do not use this setting.",
+      "Set which regions must approve a namespace's conditional writes, such as INCR and SET NX. If you list several regions, each write needs a majority of them. The command waits until the new regions have taken over. Conditional writes are rejected in the meantime, unless the policy is 'strong'. Namespaces with the 'merge' policy do not use this setting.",
     )
     .argument("<name>")
     .argument("<regions>", "one region, three or more (such as eu,us,asia), or 'auto'")
@@ -248,7 +253,7 @@ function listText(namespaces: readonly (NamespaceRow & Pick<Survival, "survives"
       isAutomatic,
       survives,
     }) => {
-      const settings = hasSettings ? [multiKey, String(database ?? "")] : [];
+      const settings = hasSettings ? [multiKey, String(database ?? (name === "default" ? 0 : ""))] : [];
       const decider = `${seatsText(decides)}${isAutomatic === false ? " (pinned)" : ""}${before.length === 0 ? "" : ` (taking over from ${seatsText(before)})`}`;
       const region = policy === "merge" && regions?.length !== 0 ? "every region" : decider;
       const names = regions?.map((each) =>
@@ -301,40 +306,12 @@ async function place(
   name: string,
   regions: string,
 ): Promise<NamespaceRow> {
-  await prepareRemoval(terminal, servers, name, regions.split(","));
   for (;;) {
     const { server } = await askAdmin(servers, CREATE_MS, "PLACE-NAMESPACE", [name, regions]);
     const value = await placed(terminal, [server, ...servers], name);
     if (regions.toLowerCase() !== "all" || value.regions === null || value.regions.join() === regions)
       return value;
   }
-}
-
-/**
- * Members rebuild their hash trees when a namespace gets its first list of regions. A takeover would wait for that with requests
- * suspended, so the namespace first gets a list of all regions.
- */
-async function prepareRemoval(
-  terminal: Terminal,
-  servers: readonly string[],
-  name: string,
-  wanted: readonly string[],
-): Promise<void> {
-  const { namespaces, regions } = await askPlacement(servers);
-  const all = regions.flatMap((region) => (region.state === "announced" ? [] : region.name));
-  const isRemoval = wanted.length === all.length - 1 && wanted.every((region) => all.includes(region));
-  const known = namespaces.find((each) => each.name === name);
-  if (!isRemoval || known?.isAutomatic !== true || known.regions !== null) return;
-  await askAdmin(servers, CREATE_MS, "PLACE-NAMESPACE", [name, all.join()]);
-  terminal.err(
-    `${name} is now restricted to ${all.join(", ")}; waiting for the members to rebuild their hash trees\n`,
-  );
-  while ((await queryEachMember(servers, slotsLeft)).some(({ answer }) => (answer ?? 0) > 0))
-    await sleep(POLL_INTERVAL_MS);
-}
-
-async function slotsLeft(server: string): Promise<number> {
-  return (await askAdmin([server], ADMIN_MS, "EXCHANGES")).value.slotsUnknown;
 }
 
 /**
@@ -351,4 +328,63 @@ async function placed(terminal: Terminal, servers: readonly string[], name: stri
     else return value;
     await sleep(POLL_INTERVAL_MS);
   }
+}
+
+/** The member's own timeout is shorter, so it answers first. */
+const DELETE_MS = 60_000;
+
+/** `kvorum namespace delete`. */
+function addDelete(namespace: Command, terminal: Terminal): void {
+  withConfirmation(withCommonOptions(namespace.command("delete")))
+    .summary("delete a namespace and all its data")
+    .description(
+      "Delete a namespace, its keys, and its feeds in all regions. Its name and database number can be reused immediately. Members free the disk space in the background.",
+    )
+    .argument("<name>")
+    .action(async (name: string, options: CommonOptions & ConfirmationOptions) => {
+      const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
+      const { value: all, server } = await askAdmin(servers, ADMIN_MS, "NAMESPACES");
+      const found = all.find((each) => each.name === name);
+      if (found === undefined)
+        throw usage(
+          `there is no namespace ${name}; nothing was changed`,
+          "list the namespaces with: kvorum namespace list",
+        );
+      const problem = deletionProblem(all, found);
+      if (problem !== null) throw usage(problem);
+      if (options.yes !== true) throw unconfirmed(lossOf(found, await keysText(server, name)));
+      const { json } = await askAdmin([server, ...servers], DELETE_MS, "DELETE-NAMESPACE", [
+        name,
+        String(found.id),
+      ]);
+      if (options.json === true) return printJson(terminal, json);
+      terminal.out(`namespace ${name} is deleted; members free its disk space in the background\n`);
+    });
+}
+
+/** The keys cannot be counted if the member's region does not serve the namespace, or the user may not read it. */
+async function keysText(server: string, namespace: string): Promise<string> {
+  try {
+    const { reply } = await ask([server], {
+      name: "DBSIZE",
+      words: [],
+      namespace,
+      timeoutMs: ADMIN_MS,
+      repeatable: true,
+    });
+    return typeof reply === "number"
+      ? `all its keys (about ${reply.toLocaleString("en-US")})`
+      : "all its keys";
+  } catch (error) {
+    if (error instanceof Failure) return "all its keys";
+    throw error;
+  }
+}
+
+function lossOf({ name, database }: AdminAnswers["DELETE-NAMESPACE"], keys: string): string[] {
+  return [
+    `Namespace ${name} would be deleted in every region, with ${keys}, its conflict ledger entries, and its feeds. Only a backup could bring the keys back.`,
+    `Connections that use it${database === null ? "" : ` (database ${database})`} would get errors.`,
+    `ACL rules that name ${name} would remain, and apply to a new namespace with that name.`,
+  ];
 }
