@@ -3,7 +3,7 @@
  * output. Core learns of a connection only after both ends have proven that they belong to the cluster.
  */
 import { type Server, type Socket, connect, createServer, type LookupFunction } from "node:net";
-import { connect, type TLSSocket } from "node:tls";
+import { connect as connectTls, type TLSSocket } from "node:tls";
 import {
   addressText,
   type Address,
@@ -419,7 +419,7 @@ function dialTls(options: TlsDialOptions): TLSSocket {
   let isConnected = false;
   let isPlain = false;
   let isUp = false;
-  const socket = connect({
+  const socket = connectTls({
     ...address,
     lookup: options.lookup,
     secureContext: certificates.context,
