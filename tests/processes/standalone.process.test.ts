@@ -26,7 +26,7 @@ test(
     const redis = await RedisServer.start();
     onTestFinished(() => redis.dispose());
     const [container] = (await clientAt(redis.port).call("COMMAND", "INFO", "cluster")) as CommandInfo[];
-    const subcommands = (container?.at(-1) as CommandInfo[]).map(
+    const subcommands = ((container?.at(-1) ?? []) as CommandInfo[]).map(
       ([name, arity]) => name.replace("|", " ") + " 1".repeat(Math.abs(arity) - 2),
     );
     expect(subcommands).toContain("cluster slots");
