@@ -16,23 +16,27 @@ import { PasswordAuthenticator } from "../access/password-authenticator.ts";
 import { Users } from "../access/users.ts";
 import { BlockPool } from "../admission/block-pool.ts";
 import type { Compactor } from "../storage/space-reclaimer.ts";
-import { MemoryBudget, type MemoryBudgets, type BudgetHolder } from "../admission/budget.ts";
+import {
+  MemoryBudget,
+  type MemoryBudgets,
+  type BudgetHolder,
+  ReadQueue,
+  evictOverBudget,
+} from "../admission/memory.ts";
 import { Disconnects, type CloseReason } from "../admission/disconnects.ts";
 import { ClusterView, defaultNamespace } from "../commands/session/cluster-view.ts";
 import { SlotMasters } from "../commands/session/slot-redirect.ts";
 import { CommandMeter } from "../commands/session/command-meter.ts";
 import { COMMANDS } from "../registry/table.ts";
 import { Connection } from "./connection/connection.ts";
-import { FairShare } from "../admission/fair-share.ts";
+import { FairShare } from "../admission/window.ts";
 import { RespListener } from "./listener.ts";
 import { respLimits, unauthenticatedLimits, type RespLimits } from "../config/limits.ts";
 import { SlotPool } from "../commands/session/reply-slot.ts";
-import { ReadAhead } from "../admission/read-ahead.ts";
-import { ReadQueue } from "../admission/read-queue.ts";
 import { ReplyWriter } from "../protocol/reply-writer.ts";
 import type { CommandContext } from "../commands/session/command.ts";
 import type { Session, ScanQueues } from "../commands/session/session.ts";
-import type { Flushable, Resumable } from "../admission/iteration-end.ts";
+import { type Flushable, type Lane, type Resumable, IterationShares } from "../admission/turns.ts";
 import type { FrontendStats } from "../commands/session/frontend-stats.ts";
 import { KnownScripts } from "../commands/session/known-scripts.ts";
 import { RedisPrograms } from "../programs/programs.ts";
@@ -44,9 +48,6 @@ import { RefusedCommands } from "../commands/session/refused-commands.ts";
 import { SharedCounts } from "../commands/session/shared-counts.ts";
 import { Statistics } from "../commands/session/statistics.ts";
 import type { TlsAcceptorFactory } from "../tls/client-acceptor.ts";
-import { evictOverBudget } from "../admission/eviction.ts";
-import { ResumeQueue } from "../admission/resume-queue.ts";
-import { IterationShares } from "../admission/iteration-shares.ts";
 import { ScanQueue } from "../admission/scan-queue.ts";
 import { Overviews } from "../overview/overviews.ts";
 import { TrafficRecorder } from "../overview/traffic.ts";
@@ -67,8 +68,8 @@ export interface RespServerOptions {
   readonly space: Compactor;
   /** Commands that take at least this long are logged. 0 disables the log. */
   readonly slowRequestMs: number;
-  /** Whether FLUSHALL and FLUSHDB are enabled. */
-  readonly allowFlush: boolean;
+  /** Whether FLUSHALL and FLUSHDB are enabled. If undefined, only FLUSHDB in databases 1 to 15 is. */
+  readonly allowFlush: boolean | undefined;
   readonly redisMode?: RedisMode;
   /** Password of the user `default` until the cluster has stored that user. Null if no password is needed until then. */
   readonly initialPassword?: string | null;
@@ -105,7 +106,7 @@ export class RespServer implements CommandContext {
   readonly release: string;
   readonly host: () => HostStatus;
   readonly space: Compactor;
-  readonly allowFlush: boolean;
+  readonly allowFlush: boolean | undefined;
   readonly redisMode: RedisMode;
   readonly newDatabases = new NewDatabases();
   readonly writer = new ReplyWriter();
@@ -119,7 +120,6 @@ export class RespServer implements CommandContext {
   readonly reads: ReadQueue;
   readonly programs: RedisPrograms;
   readonly scripts: KnownScripts;
-  readonly readAhead: ReadAhead;
   readonly nowMs: () => number;
   readonly stats: FrontendStats = {
     connections: 0,
@@ -154,7 +154,6 @@ export class RespServer implements CommandContext {
   #nextId = 1;
   #sweeper: NodeJS.Timeout | null = null;
   #dirty: Flushable[] = [];
-  readonly #waiting: ResumeQueue;
 
   constructor(options: RespServerOptions) {
     this.member = options.member;
@@ -176,7 +175,6 @@ export class RespServer implements CommandContext {
     this.nowMs = options.nowMs ?? (() => systemClock.monoMs());
     this.fairShare = new FairShare(this.limits, options.idleMs);
     this.shares = new IterationShares(this.limits, this.nowMs);
-    this.#waiting = new ResumeQueue(this.shares);
     const { unfinishedTotalBytesMax, inFlightTotalBytesMax, outputTotalBytesMax } = this.limits;
     this.budgets = {
       unfinished: new MemoryBudget(unfinishedTotalBytesMax),
@@ -184,8 +182,7 @@ export class RespServer implements CommandContext {
       output: new MemoryBudget(outputTotalBytesMax),
       reading: new MemoryBudget(outputTotalBytesMax / 2),
     };
-    const { unfinished, reading, output } = this.budgets;
-    this.readAhead = new ReadAhead(unfinished, this.nowMs);
+    const { reading, output } = this.budgets;
     this.reads = new ReadQueue(reading, output, options.member.limits.maxValueBytes, this.nowMs);
     const { scanPagesMax, scanListsMax, scanCountsMax } = this.limits;
     this.scanQueues = {
@@ -284,7 +281,7 @@ export class RespServer implements CommandContext {
     this.fairShare.onIterationEnd(nowMs, this.shares.hasLightClients(nowMs));
     // Send finished replies first, so that they do not wait while other connections are resumed.
     this.#send();
-    if (!this.#waiting.resumeSome()) return;
+    if (!this.shares.resumeSome()) return;
     // Schedule another iteration: the member starts the requests of the resumed connections only then.
     this.#iteration.arm();
     this.meter.clock.invalidate();
@@ -304,15 +301,16 @@ export class RespServer implements CommandContext {
 
   /**
    * Opens a connection over `pipe` for the client at `socket`, which speaks HTTP. It counts like any other, and so does the memory
-   * of `holder`. Returns an error reply if the connection limit is reached.
+   * of `holder`. `ageMs` gives the age of the current request. Returns an error reply if the connection limit is reached.
    */
-  openLocal(pipe: Duplex, socket: Socket, holder: BudgetHolder): Session | string {
+  openLocal(pipe: Duplex, socket: Socket, holder: BudgetHolder, ageMs: () => number): Session | string {
     if (this.port === 0) return "LOADING this member is starting; try another member";
     if (!this.#hasCapacity()) {
       this.disconnects.refused("maxConnections", this.#fullText, addressOf(socket));
       return `OVERLOADED ${this.#fullText}; nothing was done`;
     }
     const connection = this.open(pipe, socket);
+    connection.input.httpAgeMs = ageMs;
     this.#local.set(connection, holder);
     return connection;
   }
@@ -321,8 +319,8 @@ export class RespServer implements CommandContext {
     this.#iteration.arm();
   }
 
-  later(waiting: Resumable, isLight = false): void {
-    this.#waiting.add(waiting, isLight);
+  later(waiting: Resumable, lane: Lane = "heavy"): void {
+    this.shares.lanes[lane].push(waiting);
     this.#iteration.arm();
   }
 
@@ -343,13 +341,15 @@ export class RespServer implements CommandContext {
     this.scanQueues.lists.sweep(nowMs);
     this.scanQueues.pages.sweep(nowMs);
     this.counts.sweep(nowMs);
-    this.reads.sweep(nowMs);
+    this.reads.endIteration();
     this.fairShare.sweep();
     this.statistics.sweep(nowMs);
     this.#closeRevoked();
+    const lateMs = this.member.lateMs();
     for (const connection of this.#connections) {
-      connection.sweep();
-      const limit = connection.overdue(nowMs);
+      connection.sweep(nowMs, lateMs);
+      // After a pause of this process, the sockets must be served before their clients can be blamed for a delay.
+      const limit = lateMs > 2 * SWEEP_MS ? null : connection.overdue(nowMs);
       if (limit === null) continue;
       const passed = `${this.limits[limit]} ms (${limit})`;
       if (limit === "receiveTimeoutMs") {
@@ -365,9 +365,9 @@ export class RespServer implements CommandContext {
   /** Closes the connections whose password or certificate was revoked, so that their clients reconnect with a current one. */
   #closeRevoked(): void {
     for (const connection of this.#connections) {
-      const { user, guest, isSuspended } = connection;
-      // HTTP authenticates each request anew. A suspended client may be changing its own password, and must get the reply.
-      if (isSuspended || this.#local.has(connection)) continue;
+      const { user, guest, login } = connection;
+      // HTTP authenticates each request anew. A client may be changing its own password, and must get the reply.
+      if (login.isChanging || this.#local.has(connection)) continue;
       // A revoked member certificate has no permissions. A new connection stays open briefly, to be told the reason.
       if (user.certificate !== undefined && Date.now() - connection.connectedMs < REVOKED_GRACE_MS) continue;
       if (user.isRevoked === true || guest.isRevoked === true)
