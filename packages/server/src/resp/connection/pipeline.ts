@@ -189,6 +189,8 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
 
   /** Refuses the read that waits for memory, if it has reached its deadline. */
   #expireRead(): void {
+    // Until the scheduled turn, the next command may be another one than that read.
+    if (this.#isScheduled) return;
     const { next } = this.#order;
     if (this.#ageMs(next?.stamp ?? this.#stamp) < this.#session.defaults.timeoutMs) return;
     const text = this.#frontend.reads.refusal;
