@@ -47,7 +47,7 @@ function lineOf(client: Session, nowMs: number): string {
     ["sub", 0],
     ["psub", 0],
     ["ssub", 0],
-    ["multi", client.transaction.commands?.length ?? -1],
+    ["multi", client.transaction.isOpen ? client.transaction.commands.length : -1],
     ["qbuf", client.unfinishedBytes],
     ["qbuf-free", 0],
     ["argv-mem", 0],
