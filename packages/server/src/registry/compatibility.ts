@@ -148,12 +148,12 @@ export class CompatibilityChecker {
       const error = transaction.add(found, args, RESP_LIMITS);
       return error === "" ? [] : problem(error.replace(/^\w+ /, ""));
     }
-    if (name === "multi") transaction.commands = [];
+    if (name === "multi" && !transaction.isOpen) transaction.begin();
     else if (["exec", "discard", "unwatch", "reset", "quit"].includes(name))
       this.#transactions.delete(client);
     const keys = name === "exec" ? [...transaction.keys.values()] : args.slice(1);
-    if (name === "watch" || (name === "exec" && transaction.watched !== null))
-      return transaction.watch(database, keys)?.hasOthers === true
+    if (name === "watch" || (name === "exec" && transaction.watched !== null && keys.length > 0))
+      return transaction.watch(database, keys).hasOthers
         ? problem("WATCH and its transaction together use more than one key")
         : [];
     if (name !== "exec" || keys.length <= 1) return [];

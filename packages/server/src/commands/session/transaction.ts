@@ -122,7 +122,6 @@ export class Transaction {
 
   /** Registers the keys of a WATCH, before they are read. A WATCH whose first key was too large to store has none. */
   watch(namespace: NamespaceId, [first = EMPTY_BYTES, ...others]: readonly Bytes[]): Watch {
-    assert(!this.isOpen, "keys are watched only outside MULTI");
     const watch = (this.watched ??= {
       namespace,
       // A refused WATCH may name a key of any size, and no budget counts this copy.
