@@ -85,11 +85,15 @@ describe("with the default grace period", () => {
   });
 });
 
-test.each([1, 8, 100])(
-  "at five times the capacity over %d connections, replies take under a second after 5 s",
-  (count) => {
+test.each([
+  [1, 25],
+  [8, 100],
+  [100, 100],
+])(
+  "at five times the capacity over %d connections, with iterations of %d ms, replies take under a second after 5 s",
+  (count, iterationMs) => {
     const load = new VirtualLoad(PER_MS);
-    load.iterationMs = 25;
+    load.iterationMs = iterationMs;
     load.connect(count, (index) => openLoop(() => (5 * PER_MS) / count, index / count), writes("v", 2));
     load.run(5 * SECOND);
     const { answered, p99Ms, refusedP99Ms } = load.run(SECOND);
