@@ -59,7 +59,7 @@ test("backup, restore, undo, import, export and feed", needs("redis-server", "re
   expect(await contentsOf(store)).toEqual({ ...before, "user:43": "since until -1" });
 
   await old.set("from-redis", "1");
-  await reader.run("import redis");
+  expect(errorOutputOf(await reader.begin("import redis").ended, 6)).toContain("exist only in kvorum");
   expect(await store.get("from-redis")).toBe("1");
   await reader.run("create sessions");
   const following = reader.begin("--follow");

@@ -12,18 +12,12 @@ import { parseConfig } from "../../packages/server/src/config/parse-config.ts";
 import { startFrontend } from "../../packages/server/src/resp/resp-server.fixture.ts";
 import { TestAuthority } from "../../packages/server/src/tls/certificates.fixture.ts";
 import { read } from "../conventions/sources.ts";
-import { atWork, startRedis, startRedisCluster } from "./check.fixture.ts";
+import { atWork, send, startRedis, startRedisCluster } from "./check.fixture.ts";
 import { clientAt } from "./site.fixture.ts";
 
 const REDIS = needs("redis-server", "redis-tools");
 const MIB = 1024 * 1024;
 const { maxCollectionBytes } = DEFAULT_LIMITS;
-
-/** Sends commands that are separated by semicolons, one after the other. */
-async function send(client: Redis, lines: string): Promise<void> {
-  for (const [name = "", ...words] of lines.split("; ").map((line) => line.split(" ")))
-    await client.call(name, ...words);
-}
 
 /** Checks a server while `work` runs once. `text` is the output without its line breaks. It must not have the word "secret". */
 async function check(
@@ -221,10 +215,64 @@ test("an incomplete check never looks like a clean one", REDIS, async () => {
   // The check runs in this process, so it cannot read while this waits.
   const flood = `head -c 9000000 /dev/zero | redis-cli -p ${port} -x echo > /dev/null; sleep 2`;
   await expectGap("faster than they could be read", port, () => execFileSync("sh", ["-c", flood]));
+  await expectGap("close to its memory limit", port, "GET a; CONFIG SET maxmemory 1mb", {
+    commands: Infinity,
+  });
+  await admin.config("SET", "maxmemory", 0);
   await send(admin, "XLEN s; EVAL return 0");
   await expectGap("EVAL, XLEN .not supported", port);
   await send(admin, "CONFIG RESETSTAT");
   expect((await check(port, "GET a", { keys: 2 })).code).toBe(0);
+});
+
+test.each<[name: string, before: string, repeated: string, after: string, isReported: boolean]>([
+  ["a hash that lists every cache key", "PING", "SET k# secret EX 60; HSET c secret# 0", "PING", true],
+  ["a set that the tests delete in the end", "PING", "SADD c secret#", "DEL c", true],
+  ["a list whose TTL is renewed", "PING", "RPUSH c secret; EXPIRE c 9999", "PING", true],
+  [
+    "a sorted set that a script fills",
+    "PING",
+    "EVAL redis.call('zadd',KEYS[1],'NX',1,'secret#') 1 c",
+    "PING",
+    true,
+  ],
+  ["a string in another database", "PING", "SELECT 2; APPEND c secret", "PING", true],
+  ["a hash whose fields are updated", "HSET c f# 1", "HSET c f# secret", "PING", false],
+  ["a hash that expires soon", "PING", "HSET c f# 1", "EXPIRE c 9999", false],
+  ["a trimmed list", "PING", "LPUSH c secret; LTRIM c 0 99", "PING", false],
+  ["a queue", "PING", "LPUSH c secret; RPOP c", "PING", false],
+  ["a set whose members are removed again", "PING", "SADD c m#; SREM c m#", "PING", false],
+])("growth is judged correctly for %s", REDIS, async (_, before, repeated, after, isReported) => {
+  const port = await startRedis();
+  const twelveTimes = (lines: string): string =>
+    Array.from({ length: 12 }, (_each, at) => lines.replaceAll("#", String(at))).join("; ");
+  await send(clientAt(port), twelveTimes(before));
+  const { code, text } = await check(port, `${twelveTimes(repeated)}; ${after}`);
+  expect([code, /kept growing.* key c in database/.test(text)]).toEqual([0, isReported]);
+});
+
+test("a collection that passes the limit during the watch requires a setting", REDIS, async () => {
+  const half = "x".repeat(maxCollectionBytes / 2);
+  const { text } = await check(await startRedis(), `HSET c a ${half}; HSET c b ${half}`);
+  expect(text).toMatch(/Requires configuration: - a hash is larger .* key c .*maxCollectionBytes: /);
+});
+
+test("standalone mode is advised if a client may switch to cluster mode", REDIS, async () => {
+  const port = await startRedis();
+  expect((await check(port, "INFO; MGET a b")).text).toContain("on every member: redisMode: standalone");
+  expect((await check(port, "MGET a b")).text).toMatch(/needs review: .* set redisMode: standalone/);
+  for (const lines of ["INFO memory; GET a", "SELECT 1; INFO; MGET a b"])
+    expect((await check(port, lines)).text).not.toContain("standalone");
+  const [master] = await startRedisCluster();
+  expect((await check(master, "INFO; MGET {b}1 {b}2")).text).not.toContain("standalone");
+});
+
+test("the watch ends if Redis stays slow", REDIS, async () => {
+  const port = await startRedis("--enable-debug-command", "yes");
+  const slowDown = async (client: Redis): Promise<void> => {
+    while (String(await client.client("LIST")).includes("flags=O")) await send(client, "DEBUG SLEEP 0.3");
+  };
+  expect((await check(port, slowDown, { commands: Infinity })).text).toContain("kept responding slowly");
 });
 
 test("every master of a cluster is examined and watched", REDIS, async () => {

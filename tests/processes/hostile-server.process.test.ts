@@ -19,9 +19,7 @@ const HONEST: Replies = {
   SCAN: page(0, 1),
   TYPE: "+set",
   SCARD: ":1",
-  STRLEN: ":0",
   MEMORY: ":1",
-  GET: "-WRONGTYPE",
   SMEMBERS: "*1\r\n+a",
   PTTL: ":-1",
   MONITOR: "-ERR",
@@ -94,6 +92,14 @@ test("an import stops at a malformed reply instead of starting over", async () =
     expect(errorOutputOf(ended, 4)).toContain("has the wrong format");
   }
   expect(await site.contents(1)).toEqual({});
+});
+
+test("an import from a source that never stops changing is incomplete", async () => {
+  const site = await Site.start("--members", "1");
+  const source = await serverWith({ SMEMBERS: (call) => `*1\r\n+${call}` });
+  expect(errorOutputOf(await site.begin(`import redis://${source}`).ended, 6)).toContain(
+    "still receiving writes",
+  );
 });
 
 test("a member's replies are escaped without changing their value in JSON, and are validated", async () => {

@@ -46,6 +46,7 @@ test(
     await application();
     for (const each of imports) expect((await each.stop()).code).toBe(0);
     expect(await contentsAt(site.base + 1)).toEqual(await contentsAt(old));
+    expect(await reader.run("--compare")).toContain("3 equal, 0 repaired, 0 different");
     [main, sessions] = databasesAt(site.base + 1);
     for (const each of [main, sessions]) await each.call("KV.DEFAULTS", "TIMEOUT", "60000");
     await application();

@@ -3,17 +3,12 @@ import { execFile, spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { eventually, IS_NIGHTLY, needs, pause, RedisServer, until } from "@kvorum/testkit";
+import { eventually, IS_NIGHTLY, needs, pause, until } from "@kvorum/testkit";
 import { Cluster } from "ioredis";
 import { expect, onTestFinished, test } from "vitest";
 import { Running } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { startRedis } from "./check.fixture.ts";
 import { Site, clientAt, errorOutputOf, contentsOf, underLoad } from "./site.fixture.ts";
-
-async function startRedis(...options: string[]): Promise<number> {
-  const server = await RedisServer.start(...options);
-  onTestFinished(() => server.dispose());
-  return server.port;
-}
 
 test(
   "a Redis Cluster is counted, imported and followed under load",

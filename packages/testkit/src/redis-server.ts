@@ -17,7 +17,7 @@ export function redisServerVersion(): string {
 }
 
 /** Shell wrapper that stops the server when stdin closes, which also happens if the test process crashes. */
-const keeper = 'redis-server "$@" & server=$!; cat >/dev/null; kill "$server"; wait "$server"';
+const keeper = '"$@" & server=$!; cat >/dev/null; kill "$server"; wait "$server"';
 
 export class RedisServer {
   readonly port: number;
@@ -25,17 +25,22 @@ export class RedisServer {
   readonly #keeper: ChildProcess;
 
   /** `options` are further arguments of the program. */
-  static async start(...options: string[]): Promise<RedisServer> {
-    const server = new RedisServer(await freePort(), options);
-    await until("redis-server answers", () => server.#answers());
+  static start(...options: string[]): Promise<RedisServer> {
+    return RedisServer.startProgram(PROGRAM, ...options);
+  }
+
+  /** Like `start`, for another version or a compatible server. */
+  static async startProgram(program: string, ...options: string[]): Promise<RedisServer> {
+    const server = new RedisServer(program, await freePort(), options);
+    await until(`${program} answers`, () => server.#answers());
     return server;
   }
 
-  private constructor(port: number, options: readonly string[]) {
+  private constructor(program: string, port: number, options: readonly string[]) {
     this.port = port;
     this.#dir = mkdtempSync(join(tmpdir(), "kvorum-redis-"));
     const words = ["--port", String(port), "--bind", "127.0.0.1", "--dir", this.#dir, "--save", ""];
-    this.#keeper = spawn("/bin/sh", ["-c", keeper, "keeper", ...words, ...options], {
+    this.#keeper = spawn("/bin/sh", ["-c", keeper, "keeper", program, ...words, ...options], {
       stdio: ["pipe", "ignore", "ignore"],
     });
   }

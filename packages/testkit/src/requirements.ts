@@ -82,6 +82,7 @@ const REQUIREMENTS = {
     probe: "redis-server --version | grep -F ' v=7.'",
     advice: `${debian("redis-server")}, or install redis-server=7 from conda-forge; replies are compared with Redis 7`,
   },
+  "redis-server-8": programs(`${condaForge("redis-server=8")} as redis-server-8`, "redis-server-8"),
   "redis-tools": programs(debian("redis-tools"), "redis-cli", "redis-benchmark"),
   ruby: {
     probe: "ruby -r active_support -r redis -e 0",
@@ -94,6 +95,7 @@ const REQUIREMENTS = {
     advice: `be root on a machine with /dev/net/tun, and ${debian("iproute2 python3")}`,
     needsRoot: true,
   },
+  "valkey-server-9": programs(`${condaForge("valkey-server=9")} as valkey-server-9`, "valkey-server-9"),
 } satisfies Record<string, Requirement>;
 
 type Name = keyof typeof REQUIREMENTS;

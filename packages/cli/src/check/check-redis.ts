@@ -1,15 +1,12 @@
 /** `kvorum check redis://…`: examines keys, then watches commands, and only reads. See docs/migrating.md. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { z } from "zod";
 import { type ExitCode, Failure } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { RedisNode, type RedisAddress } from "../transfer/redis-source.ts";
 import { withProgress } from "../transfer/with-progress.ts";
+import { KeySizes } from "./key-sizes.ts";
 import { CompatibilityReport } from "./report.ts";
-import { examineKeys } from "./sample-keys.ts";
 import { ServerWatch } from "./server-watch.ts";
-
-const KEEP_ALIVE_MS = 2_000;
 
 export interface CheckOptions {
   /** How many keys are examined in each database of each master. */
@@ -35,19 +32,15 @@ export async function checkRedis(
   terminal: Terminal,
   interrupted: AbortSignal,
 ): Promise<ExitCode> {
-  const nodes = await RedisNode.allAt(address);
+  const nodes = await RedisNode.allAt(address, (text) => terminal.err(text));
   const report = new CompatibilityReport();
   const check = { options, database: address.isDbNamed ? address.db : null, report, terminal, interrupted };
-  // Redis may close idle connections (its setting `timeout`), and these are needed again after the watch.
-  const keepAlive = setInterval(
-    () => void Promise.allSettled(nodes.map((node) => node.info("cluster"))),
-    KEEP_ALIVE_MS,
-  );
+  const servers = new Map(nodes.map((node) => [node, new KeySizes(node, report)]));
   try {
-    for (const node of nodes) await attempt(report, "keys", sample(node, check));
-    if (!interrupted.aborted) await watch(nodes, check);
+    for (const [node, sizes] of servers) await attempt(report, "keys", sample(node, sizes, check));
+    if (!interrupted.aborted) await watch(servers, check);
+    for (const sizes of servers.values()) await attempt(report, "keys", sizes.examineWritten());
   } finally {
-    clearInterval(keepAlive);
     for (const node of nodes) node.close();
   }
   if (interrupted.aborted)
@@ -69,22 +62,20 @@ async function attempt(report: CompatibilityReport, subject: string, work: Promi
 
 async function sample(
   node: RedisNode,
+  sizes: KeySizes,
   { options, database, report, terminal, interrupted }: Check,
 ): Promise<void> {
-  // From Redis 7.2 on, this keeps the reads from changing which keys are evicted first.
-  await node.ask(z.unknown(), "CLIENT", "NO-TOUCH", "ON");
   for (const line of (await node.info("keyspace")).matchAll(/^db(\d+):keys=(\d+)/gm)) {
     const [number, size] = [Number(line[1]), Number(line[2])];
     if (database !== null && number !== database) continue;
     report.databases.add(number);
-    // Database 0 is listed first, so it never has to be selected.
-    if (number !== 0) await node.select(number);
+    await node.select(number);
     const where = `database ${number} at ${node.title}`;
     await withProgress(terminal, async (show) => {
       let done = 0;
       for await (const keys of node.keys()) {
         if (interrupted.aborted) return;
-        await examineKeys(node, number, keys.slice(0, options.keys - done), report);
+        await sizes.examine(number, keys.slice(0, options.keys - done));
         done += keys.length;
         if (done > options.keys) {
           report.gaps.add(
@@ -99,7 +90,7 @@ async function sample(
 }
 
 async function watch(
-  nodes: readonly RedisNode[],
+  servers: ReadonlyMap<RedisNode, KeySizes>,
   { options, database, report, terminal, interrupted }: Check,
 ): Promise<void> {
   const over = new AbortController();
@@ -109,8 +100,8 @@ async function watch(
     if (report.commands === options.commands) end();
   };
   const watches: ServerWatch[] = [];
-  for (const node of nodes) {
-    const each = new ServerWatch(node, report);
+  for (const [node, sizes] of servers) {
+    const each = new ServerWatch(node, sizes, report);
     if (await attempt(report, "commands", each.start(database, onCommand, end))) watches.push(each);
   }
   if (watches.length === 0) return;

@@ -32,6 +32,7 @@ export class Monitor {
   isAccepted = false;
   readonly #socket: Duplex;
   #timer: NodeJS.Timeout;
+  #closeReason = "the connection was lost; run the check again";
 
   constructor(socket: Duplex, onCommand: (command: ObservedCommand) => void) {
     this.#socket = socket;
@@ -48,6 +49,12 @@ export class Monitor {
     if (this.#socket.destroyed) return;
     this.#timer = setTimeout(() => this.#socket.destroy(), REPLY_MS);
     this.#socket.write("*1\r\n$4\r\nQUIT\r\n");
+  }
+
+  /** Ends at once, which makes Redis free the output that has not been read. */
+  abort(reason: string): void {
+    this.#closeReason = reason;
+    this.#socket.destroy();
   }
 
   async #read(onCommand: (command: ObservedCommand) => void, onAccepted: () => void): Promise<string | null> {
@@ -87,7 +94,7 @@ export class Monitor {
         onAccepted();
       }
     }
-    return "the connection was lost; run the check again";
+    return this.#closeReason;
   }
 }
 

@@ -39,7 +39,8 @@ export class CompatibilityReport {
   readonly #entries = new Map<string, Entry>();
   readonly #batches = new Set<number>();
   readonly #limits = new Map<SizeLimit, number>();
-  #allowsFlush = false;
+  /** Top-level lines for kvorum.yaml. */
+  readonly #switches = new Set<string>();
 
   /** `example` names a key, a script, a client or a server. */
   add({ level, text, needs }: CompatibilityFinding, example: string, database = 0, count = 1): void {
@@ -49,7 +50,8 @@ export class CompatibilityReport {
     if (entry.examples.length < EXAMPLES_MAX && !entry.examples.includes(example))
       entry.examples.push(example);
     if (needs === "batch") this.#batches.add(database);
-    else if (needs === "allowFlush") this.#allowsFlush = true;
+    else if (needs === "allowFlush") this.#switches.add("allowFlush: true");
+    else if (needs === "standalone") this.#switches.add("redisMode: standalone");
     else if (needs !== undefined) {
       // Leave room for the largest value to double.
       const bytes = Math.min(2 ** Math.ceil(Math.log2(2 * needs.bytes)), CEILINGS[needs.limit]);
@@ -94,8 +96,10 @@ export class CompatibilityReport {
           ...(this.#batches.has(number) ? [`kvorum namespace set ${name} --multi-key batch`] : []),
         ];
       });
-    const flush = this.#allowsFlush ? ["allowFlush: true"] : [];
-    return { configuration: limits.length === 0 ? flush : [...flush, "limits:", ...limits], commands };
+    return {
+      configuration: [...this.#switches, ...(limits.length === 0 ? [] : ["limits:", ...limits])],
+      commands,
+    };
   }
 }
 

@@ -2,6 +2,7 @@
  * Watches the commands of one Redis server. `INFO` adds what `MONITOR` does not show: administrative commands, commands from before the
  * check, and clients that have subscribed earlier and now only wait.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import {
   CompatibilityChecker,
   type CompatibilityFinding,
@@ -9,23 +10,32 @@ import {
   isMissing,
 } from "@kvorum/server/compatibility";
 import { z } from "zod";
-import { BYTES_LIST, type RedisNode } from "../transfer/redis-source.ts";
+import { BYTES_LIST, type RedisNode, unstable } from "../transfer/redis-source.ts";
+import { EXPIRING_FIELDS, type KeySizes } from "./key-sizes.ts";
 import { Monitor } from "./monitor.ts";
 import type { CompatibilityReport } from "./report.ts";
 
 /** Commands that the check sends itself, and that a later check must not mistake for the application's. */
-const OWN = /^(monitor|pubsub|pubsub\|channels)$/;
+const OWN = /^(hpttl|monitor|pubsub|pubsub\|channels)$/;
 /** Commands whose compatibility cannot be determined from their names alone. */
 const COMPOUND = /^(eval|exec$|watch$)/;
 /** Up to this many channels are listed, to see whether all belong to tools such as Sentinel. */
 const CHANNELS_MAX = 10;
 /** The reply to `COMMAND INFO` for one command: its name, arity, flags, and more. */
 const COMMAND_INFO = z.tuple([z.tuple([z.unknown(), z.unknown(), BYTES_LIST], z.unknown()).nullable()]);
+const PROBE_EVERY_MS = 100;
+/** The watch ends when slow responses outnumber fast ones by this many, so that a single stall does not end it. */
+const SLOW_PROBES_MAX = 30;
+const NEAR_LIMIT =
+  "Redis is close to its memory limit, and the output of MONITOR could exceed it; raise maxmemory, or check a test server";
+/** Commands whose reply tells a library whether the server is a cluster, and commands that cluster clients restrict to one slot. */
+const ASKS_FOR_MODE = /^(cluster .*|info (|all|cluster|default|everything|server))$/;
+const SPANS_SLOTS = /^(mget|mset|multi)$/;
 
 const SIGNS: readonly (readonly [inInfo: RegExp, level: CompatibilityFinding["level"], text: string])[] = [
   [/^blocked_clients:[1-9]/m, "problem", "clients are waiting in blocking commands, which are not supported"],
   [/^tracking_clients:[1-9]/m, "problem", "clients use CLIENT TRACKING, which is not supported"],
-  [/subexpiry=[1-9]/, "problem", "hashes have fields that expire, which is not supported"],
+  [/(subexpiry|keys_with_volatile_items)=[1-9]/, "problem", EXPIRING_FIELDS],
   [
     /^maxmemory:[1-9][^]{0,1000}^maxmemory_policy:(allkeys|volatile)/m,
     "warning",
@@ -45,14 +55,20 @@ const SIGNS: readonly (readonly [inInfo: RegExp, level: CompatibilityFinding["le
 
 export class ServerWatch {
   readonly #node: RedisNode;
+  readonly #sizes: KeySizes;
   readonly #report: CompatibilityReport;
   readonly #checker = new CompatibilityChecker();
   /** Commands that `MONITOR` has shown, named as in `INFO commandstats`. */
   readonly #seen = new Set<string>();
+  /** The clients that have asked for the server's mode, the latest that also used keys, and the latest that may span slots. */
+  readonly #askedForMode = new Set<string>();
+  #detectingClient: string | null = null;
+  #multiKeyClient: string | null = null;
   #monitor: Monitor | null = null;
   #before = new Map<string, number>();
 
-  constructor(node: RedisNode, report: CompatibilityReport) {
+  constructor(node: RedisNode, sizes: KeySizes, report: CompatibilityReport) {
+    this.#sizes = sizes;
     this.#node = node;
     this.#report = report;
   }
@@ -63,8 +79,10 @@ export class ServerWatch {
 
   /** Begins to check the commands in `database`, or in all if that is null. `onEnd` is called when an accepted `MONITOR` ends. */
   async start(database: number | null, onCommand: () => void, onEnd: () => void): Promise<void> {
+    await this.#node.probe();
+    if (this.#node.throttle.isNearLimit) throw unstable(NEAR_LIMIT);
     const monitor = new Monitor(await this.#node.openSocket(), (command) => {
-      const [name = "", second] = command.args
+      const [name = "", second = ""] = command.args
         .slice(0, 2)
         .map((word) => String.fromCodePoint(...word.subarray(0, 32)).toLowerCase());
       // For a command that kvorum partially supports, only the subcommand counts as seen.
@@ -72,12 +90,17 @@ export class ServerWatch {
         isMissing(command.args) && !isMissing(command.args.slice(0, 1)) ? `${name}|${second}` : name,
       );
       if (database !== null && command.database !== database) return;
+      if (ASKS_FOR_MODE.test(`${name} ${second}`)) this.#askedForMode.add(command.client);
+      this.#sizes.observe(name, command);
       this.#add(name, command);
       onCommand();
     });
     this.#monitor = monitor;
     await monitor.started;
     if (monitor.isAccepted) void monitor.ended.then(onEnd);
+    this.#guardServer(monitor).catch(() =>
+      monitor.abort("the memory usage of Redis could not be read; run the check again"),
+    );
     this.#before = callsIn(await this.#node.info("commandstats"));
   }
 
@@ -92,6 +115,7 @@ export class ServerWatch {
       report.gaps.add(`${node.title} is a replica, which sees only the effects of writes; check its master`);
     for (const [sign, level, text] of SIGNS)
       if (sign.test(info)) report.add({ level, text }, `server ${node.title}`);
+    this.#adviseMode();
     await this.#inspectChannels(info);
     await this.#inspectCalls(callsIn(info));
   }
@@ -112,7 +136,39 @@ export class ServerWatch {
         checker.script === undefined ? `client ${client}` : `script ${checker.script}`,
         database,
       );
-    if (checker.commandsOnKeys > commandsOnKeys) report.databases.add(database);
+    if (database === 0 && SPANS_SLOTS.test(name)) this.#multiKeyClient = client;
+    if (checker.commandsOnKeys === commandsOnKeys) return;
+    report.databases.add(database);
+    if (database === 0 && this.#askedForMode.has(client)) this.#detectingClient = client;
+  }
+
+  /** Ends the watch if Redis gets close to its memory limit, or stays slow. */
+  async #guardServer(monitor: Monitor): Promise<void> {
+    const state = { isOver: false };
+    void monitor.ended.then(() => (state.isOver = true));
+    let slowProbes = 0;
+    while (!state.isOver) {
+      await this.#node.probe();
+      if (this.#node.throttle.isNearLimit) monitor.abort(NEAR_LIMIT);
+      slowProbes = Math.max(0, slowProbes + (this.#node.throttle.isSlow ? 1 : -1));
+      if (slowProbes > SLOW_PROBES_MAX)
+        monitor.abort("Redis kept responding slowly; run the check when traffic is lower");
+      await sleep(PROBE_EVERY_MS);
+    }
+  }
+
+  /** Members report cluster mode in database 0. One sign is worth a warning, because a client may have connected before the watch. */
+  #adviseMode(): void {
+    const client = this.#detectingClient ?? this.#multiKeyClient;
+    if (this.#node.isCluster || client === null) return;
+    const risk =
+      "kvorum reports cluster mode, in which libraries such as LangChain reject commands on several keys";
+    this.#report.add(
+      this.#detectingClient !== null && this.#multiKeyClient !== null
+        ? { level: "setting", text: `a client reads the server's mode, and ${risk}`, needs: "standalone" }
+        : { level: "warning", text: `${risk}; if your library detects the mode, set redisMode: standalone` },
+      `client ${client}`,
+    );
   }
 
   async #inspectChannels(info: string): Promise<void> {

@@ -26,10 +26,16 @@ interface RestoreChoices extends CommonOptions, ArchiveOptions, RestoreOptions {
 
 export function addTransfers(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
   addRestore(program, terminal, done);
+  addImport(program, terminal, done);
+  addExport(program, terminal, done);
+  addFeed(program, terminal);
+}
+
+function addImport(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
   withKeyOptions(program.command("import"))
     .summary("import keys from Redis or an export file")
     .description(
-      "Import keys from a Redis server or cluster, or from a file written by kvorum export. Existing keys are overwritten.",
+      "Import keys from a Redis server or cluster, or from a file written by kvorum export. Existing keys are overwritten. An import from Redis ends by comparing both sides, and exits with 6 unless they are equal.",
     )
     .argument(
       "<source>",
@@ -40,10 +46,16 @@ export function addTransfers(program: Command, terminal: Terminal, done: (code: 
       "--skip-unsupported",
       "skip keys that have unsupported types or exceed size limits; exits with 6 if any are skipped",
     )
+    .addOption(
+      new Option("--compare", "only compare Redis with the namespace, and write nothing").conflicts([
+        "follow",
+        "skipUnsupported",
+      ]),
+    )
     .action(async (source: string, options: CommonOptions & ImportOptions) => {
       if (!/^rediss?:\/\//.test(source)) {
-        if (options.follow === true || options.skipUnsupported === true)
-          throw usage("--follow and --skip-unsupported require a redis:// source");
+        if (options.follow === true || options.compare === true || options.skipUnsupported === true)
+          throw usage("--follow, --compare and --skip-unsupported require a redis:// source");
         const { importFile } = await import("../transfer/files.ts");
         return done(
           await audited(`import from ${source}`, options, terminal, (link) =>
@@ -56,12 +68,13 @@ export function addTransfers(program: Command, terminal: Terminal, done: (code: 
         import("../transfer/redis-source.ts"),
       ]);
       const address = parseRedisUrl(source, terminal.env);
-      done(
-        await audited(`import from ${new URL(source).host}`, options, terminal, (link) =>
-          importRedis(link, address, options, terminal),
-        ),
-      );
+      const run = (link: RegionLink): Promise<ExitCode> => importRedis(link, address, options, terminal);
+      if (options.compare === true) done(await withLink(options, terminal, run));
+      else done(await audited(`import from ${new URL(source).host}`, options, terminal, run));
     });
+}
+
+function addExport(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
   withKeyOptions(program.command("export"))
     .summary("export keys and values to standard output")
     .description(
@@ -82,7 +95,6 @@ export function addTransfers(program: Command, terminal: Terminal, done: (code: 
       const { exportKeys } = await import("../transfer/files.ts");
       done(await withLink(options, terminal, (link) => exportKeys(link, options, terminal)));
     });
-  addFeed(program, terminal);
 }
 
 function addFeed(program: Command, terminal: Terminal): void {

@@ -30,17 +30,20 @@ export function conclude(
     printJson(terminal, { ...json, isComplete: isEmpty, omitted, warnings });
   }
   if (isEmpty) return EXIT.yes;
-  const lines = [
-    "kvorum: the result is incomplete:",
+  terminal.err(`kvorum: the result is incomplete:\n${omissionLines(omissions, json !== null).join("\n")}\n`);
+  return EXIT.incomplete;
+}
+
+/** Describes omissions in indented lines. `hasJson` says whether `--json` would list more of the keys. */
+export function omissionLines({ keys, warnings }: Omissions, hasJson: boolean): string[] {
+  return [
     ...warnings.map((warning) => `  ${warning}`),
     ...keys.flatMap(({ reason, count, keys: named }) => [
       `  keys that ${reason} (${count} in total):`,
       ...named.slice(0, PRINTED_MAX).map(({ namespace, key }) => `    ${namespace}: ${shownBytes(key, 60)}`),
       ...(count > PRINTED_MAX
-        ? [`    and ${count - PRINTED_MAX} more${json === null ? "" : `; --json lists ${named.length}`}`]
+        ? [`    and ${count - PRINTED_MAX} more${hasJson ? `; --json lists ${named.length}` : ""}`]
         : []),
     ]),
   ];
-  terminal.err(`${lines.join("\n")}\n`);
-  return EXIT.incomplete;
 }

@@ -1,20 +1,13 @@
-/** Reads keys from a Redis server, or from all masters of a Redis Cluster. */
+/** Connections to a Redis server, or to all masters of a Redis Cluster, for `import` and `check`. */
 import type { Duplex } from "node:stream";
-import {
-  ITEM_EXTRA_BYTES,
-  SLOTS,
-  type SlotRange,
-  VALUE_TYPES,
-  type ValueType,
-  encodeItems,
-  slotOf,
-} from "@kvorum/core";
+import { setTimeout as sleep } from "node:timers/promises";
+import { SLOTS, type SlotRange, slotOf } from "@kvorum/core";
 import { z } from "zod";
 import type { Words } from "../client/connection.ts";
 import { EXIT, Failure, usage, errorMessageOf } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
-import type { KeyState, Value } from "./key-writer.ts";
 import { ErrorReply, InvalidReply, RedisConnection } from "./redis-connection.ts";
+import { SourceThrottle } from "./source-throttle.ts";
 
 export interface RedisAddress {
   readonly host: string;
@@ -51,78 +44,93 @@ export function parseRedisUrl(text: string, env: Terminal["env"]): RedisAddress 
 
 /** Errors of a Redis Cluster whose slots move, and of a server that is starting or failing over. */
 const TRANSIENT = /^(MOVED|ASK|TRYAGAIN|CLUSTERDOWN|LOADING|MASTERDOWN|BUSY) /;
-const SCAN_KEYS = 500;
-/** A scan may take this many pages more than its keys explain, which covers ten million expired keys. */
+/** A scan begins with small pages, because the size of the keys is not known yet. */
+const SCAN_KEYS_FIRST = 4;
+const SCAN_KEYS_MAX = 1_000;
+/** A scan may take this many pages more than its keys explain, which covers twenty million expired keys. */
 const SPARE_PAGES = 20_000;
 /** A scan may return this many keys more than twice the size of the database, which changes while it is scanned. */
 const SPARE_KEYS = 100_000;
-const TYPE_CHANGES_MAX = 100;
+/** Redis may close idle connections (its setting `timeout`), for example while another master is being read. */
+const KEEP_ALIVE_MS = 2_000;
+const NOTICE_EVERY_MS = 60_000;
+/** How long a replica may take to receive what its master has, and how many replicas may lie between the two. */
+const REPLICA_WAIT_MS = 10_000;
+const REPLICA_POLL_MS = 50;
+const REPLICA_CHAIN_MAX = 8;
 const TEXT_BYTES_MAX = 1024 * 1024;
 
 /** The shapes of replies. Lists of keys or items are checked as a whole, because an error for each item would take too much memory. */
-const BYTES = z.custom<Buffer>((reply) => Buffer.isBuffer(reply));
+export const BYTES = z.custom<Buffer>((reply) => Buffer.isBuffer(reply));
 export const BYTES_LIST = z.custom<Buffer[]>(
   (reply) => Array.isArray(reply) && reply.every((item) => Buffer.isBuffer(item)),
 );
 const TEXT = BYTES.refine(({ length }) => length <= TEXT_BYTES_MAX).transform(String);
 export const COUNT = z.int().min(0);
-const TIME = z.number();
 const TYPE = TEXT.pipe(z.string().regex(/^[\w-]{1,32}$/));
 const SCAN_PAGE = z.tuple([TEXT, BYTES_LIST.refine(({ length }) => length <= SPARE_KEYS)]);
 const HOST = TEXT.pipe(z.string().regex(/^[\w.:%?-]{0,255}$/)).nullable();
 const SLOT_RANGE = z.tuple([COUNT, COUNT, z.tuple([HOST, COUNT.max(65_535)], z.unknown())], z.unknown());
 const SLOT_RANGES = z.array(z.unknown()).max(SLOTS).pipe(z.array(SLOT_RANGE));
 
-/** The commands that measure and that read a value of each type. The reply of the latter has the items of the stored form. */
-const COMMANDS = {
-  string: { length: "STRLEN", value: "GET", after: [] },
-  hash: { length: "HLEN", value: "HGETALL", after: [] },
-  set: { length: "SCARD", value: "SMEMBERS", after: [] },
-  zset: { length: "ZCARD", value: "ZRANGE", after: ["0", "-1", "WITHSCORES"] },
-  list: { length: "LLEN", value: "LRANGE", after: ["0", "-1"] },
-} as const;
-
-/** The type that Redis calls `name`, if kvorum has it. */
-export function supportedType(name: string | undefined): ValueType | undefined {
-  return VALUE_TYPES.find((type) => type === name);
+/** The value of a field in the output of `INFO`. */
+export function infoField(info: string, name: string): string | undefined {
+  return new RegExp(`^${name}:(.*)`, "m").exec(info)?.[1];
 }
 
-/** Redis before 7.2 prints 0.1 with 17 digits, which would count against the size limit of the sorted set. */
-function withShortScores(items: readonly Buffer[]): Buffer[] {
-  return items.map((item, at) => {
-    const score = at % 2 === 1 ? Number(item.toString()) : Number.NaN;
-    return Number.isFinite(score) ? Buffer.from(String(score)) : item;
-  });
+/** A failure of the source after which starting over may help. */
+export function unstable(message: string): Failure {
+  return new Failure(EXIT.unreachable, "SOURCE", message, "try again when Redis is stable");
 }
 
-/** A connection to one Redis master. Every method rejects with a `Failure`, whose code is `SOURCE` if starting over may help. */
+export function isUnstable(error: unknown): error is Failure {
+  return error instanceof Failure && error.code === "SOURCE";
+}
+
+export async function sizeOf(nodes: readonly RedisNode[]): Promise<number> {
+  return (await Promise.all(nodes.map((node) => node.size()))).reduce((sum, size) => sum + size, 0);
+}
+
+/** Returns a text that changes when slots move or a server fails over. Rejects unless `nodes` hold all keys now. */
+export async function layoutOf(nodes: readonly RedisNode[]): Promise<string> {
+  const layouts = await Promise.all(nodes.map((node) => node.layout()));
+  if (layouts.reduce((sum, { slots }) => sum + slots, 0) !== SLOTS)
+    throw unstable("slots of the Redis Cluster have moved to another master");
+  return layouts.map(({ text }) => text).join("\n");
+}
+
+/** A connection to one Redis server. Every method rejects with a `Failure`, whose code is `SOURCE` if starting over may help. */
 export class RedisNode {
+  readonly throttle = new SourceThrottle();
+  /** Redis before 7 reports only the remaining TTL. */
+  hasExpireTime = false;
+  isCluster = false;
   readonly #address: RedisAddress;
   readonly #slots: SlotRange[];
   readonly #redis: RedisConnection;
+  readonly #notify: (line: string) => void;
+  readonly #keepAlive = setInterval(() => void this.info("cluster").catch(() => null), KEEP_ALIVE_MS);
   #listener: RedisConnection | null = null;
-  /** Redis before 7 reports only the remaining TTL. */
-  #hasExpireTime = false;
+  #database = 0;
+  #isReplica = false;
+  #hasFieldTtls = true;
+  #notifiedMs = -Infinity;
 
-  /** Connects to the server, and if that is part of a cluster, to all masters instead. */
-  static async allAt(address: RedisAddress): Promise<RedisNode[]> {
-    const nodes = [new RedisNode(address, [{ first: 0, last: SLOTS - 1 }])];
+  /** Connects to the server, and if that is part of a cluster, to all masters instead. `notify` prints notices about backing off. */
+  static async allAt(address: RedisAddress, notify: (line: string) => void): Promise<RedisNode[]> {
+    const nodes = [new RedisNode(address, [{ first: 0, last: SLOTS - 1 }], notify)];
     try {
       const [seed] = nodes as [RedisNode];
       await seed.#open();
-      if (!(await seed.info("cluster")).includes("cluster_enabled:1")) return nodes.splice(0);
+      if (!seed.isCluster) return nodes.splice(0);
       const slots = await seed.#call(SLOT_RANGES, ["CLUSTER", "SLOTS"]);
       if (slots.reduce((sum, [first, last]) => sum + last + 1 - first, 0) < SLOTS)
-        throw new Failure(
-          EXIT.unreachable,
-          "SOURCE",
-          `not all slots of the cluster at ${seed.title} have a master`,
-        );
+        throw unstable(`not all slots of the cluster at ${seed.title} have a master`);
       const masters = new Map<string, RedisNode>();
       for (const [first, last, [host, port]] of slots) {
         const master =
           masters.get(`${host} ${port}`) ??
-          new RedisNode({ ...address, host: host || address.host, port }, []);
+          new RedisNode({ ...address, host: host || address.host, port }, [], notify);
         masters.set(`${host} ${port}`, master);
         master.#slots.push({ first, last });
       }
@@ -134,7 +142,8 @@ export class RedisNode {
     }
   }
 
-  private constructor(address: RedisAddress, slots: SlotRange[]) {
+  private constructor(address: RedisAddress, slots: SlotRange[], notify: (line: string) => void) {
+    this.#notify = notify;
     this.#slots = slots;
     this.#address = address;
     this.#redis = new RedisConnection(address);
@@ -149,8 +158,12 @@ export class RedisNode {
     return this.#slots.some(({ first, last }) => first <= slot && slot <= last);
   }
 
-  size(): Promise<number> {
-    return this.#call(COUNT, ["DBSIZE"]);
+  /** The size of the database or, if `DBSIZE` is not allowed, of all databases. */
+  async size(): Promise<number> {
+    const size = await this.ask(COUNT, "DBSIZE");
+    if (size !== null) return size;
+    const lines = [...(await this.info("keyspace")).matchAll(/^db\d+:keys=(\d+)/gm)];
+    return lines.reduce((sum, [, keys]) => sum + Number(keys), 0);
   }
 
   info(section: string): Promise<string> {
@@ -158,16 +171,50 @@ export class RedisNode {
   }
 
   async select(database: number): Promise<void> {
-    await this.#call(TEXT, ["SELECT", String(database)]);
+    if (database !== this.#database) await this.#call(TEXT, ["SELECT", String(database)]);
+    this.#database = database;
   }
 
   /** Sends an optional command. Resolves to null if Redis lacks or forbids it. */
   async ask<Result>(shape: z.ZodType<Result>, ...command: Words): Promise<Result | null> {
-    try {
-      return await this.#call(shape.nullable(), command);
-    } catch (error) {
-      if (error instanceof Failure && error.code === "REDIS") return null;
-      throw error;
+    const [reply] = await this.askEach([command]);
+    return reply === null ? null : this.parsed(shape, reply, command[0]);
+  }
+
+  /** Pipelines optional commands. A reply is null if Redis lacks or forbids the command. */
+  async askEach(commands: readonly Words[]): Promise<unknown[]> {
+    return (await this.#guarded(this.#redis.send(commands))).map((reply) => {
+      if (!(reply instanceof ErrorReply)) return reply;
+      if (TRANSIENT.test(reply.message)) throw this.#failure(reply);
+      return null;
+    });
+  }
+
+  /** Updates `throttle` with the server's memory usage and response time. */
+  async probe(): Promise<void> {
+    const startMs = performance.now();
+    const info = await this.info("memory");
+    const bytes = (name: string): number => Number(infoField(info, name)) || 0;
+    // A replica leaves eviction to its master, and ignores its own limit.
+    const limitBytes = this.#isReplica ? 0 : bytes("maxmemory");
+    this.throttle.observe(
+      bytes("used_memory") - bytes("mem_not_counted_for_evict"),
+      limitBytes,
+      performance.now() - startMs,
+    );
+  }
+
+  /** Splits `items` into batches that the server can afford at that moment, and pauses before each if it is under pressure. */
+  async *batches<Item>(items: readonly Item[], bytesOf: (item: Item) => number): AsyncGenerator<Item[]> {
+    for (let end = 0; end < items.length;) {
+      await this.#backOff();
+      const start = end;
+      let bytes = 0;
+      for (; end < items.length; end++) {
+        bytes += bytesOf(items[end] as Item);
+        if (end > start && bytes > this.throttle.batchBytes) break;
+      }
+      yield items.slice(start, end);
     }
   }
 
@@ -178,69 +225,112 @@ export class RedisNode {
 
   /** Scans the database. Rejects if the scan goes on for much longer than the database's size explains. */
   async *keys(): AsyncGenerator<Buffer[]> {
-    let size = await this.#reportedSize();
+    let size = await this.size();
     let found = 0;
+    let count = SCAN_KEYS_FIRST;
     for (let cursor = "0", pages = 1; ; pages++) {
-      const [next, keys] = await this.#call(SCAN_PAGE, ["SCAN", cursor, "COUNT", String(SCAN_KEYS)]);
+      const [next, keys] = await this.#call(SCAN_PAGE, ["SCAN", cursor, "COUNT", String(count)]);
       if (keys.length > 0) yield keys;
       if (next === "0") return;
       found += keys.length;
-      if (found > 2 * size + SPARE_KEYS) size = await this.#reportedSize();
+      if (found > 2 * size + SPARE_KEYS) size = await this.size();
       if (next === cursor || found > 2 * size + SPARE_KEYS || pages > Math.min(found, size) + SPARE_PAGES)
-        throw this.#invalid(
+        throw this.invalid(
           `SCAN does not end (${found} keys in ${pages} pages, for a database of ${size} keys)`,
         );
       cursor = next;
+      const keyBytes = keys.reduce((sum, { length }) => sum + length, 0) / Math.max(1, keys.length);
+      count = Math.min(4 * count, SCAN_KEYS_MAX, Math.ceil(this.throttle.batchBytes / keyBytes));
     }
   }
 
-  /** The type of each key, `none` if it has gone, and its length: the bytes of a string, or the entries of a collection. */
-  async describe(keys: readonly Buffer[]): Promise<{ type: string; length: number }[]> {
-    const types = (await this.#pipeline(keys.map((key) => ["TYPE", key]))).map((reply) =>
-      this.#parsed(TYPE, reply, "TYPE"),
+  /** The type of each key, which is `none` if the key does not exist. */
+  async types(keys: readonly Buffer[]): Promise<{ key: Buffer; type: string }[]> {
+    const types: { key: Buffer; type: string }[] = [];
+    for await (const batch of this.batches(keys, ({ length }) => length)) {
+      const replies = await this.pipeline(batch.map((key) => ["TYPE", key]));
+      for (const [at, key] of batch.entries())
+        types.push({ key, type: this.parsed(TYPE, replies[at], "TYPE") });
+    }
+    return types;
+  }
+
+  /** Takes the keys of hashes with their fields, and returns the keys in which a field has a TTL. */
+  async withExpiringFields(hashes: ReadonlyMap<Buffer, readonly Buffer[]>): Promise<Set<Buffer>> {
+    if (!this.#hasFieldTtls) return new Set();
+    try {
+      const replies = await this.pipeline(
+        [...hashes].map(([key, fields]) => ["HPTTL", key, "FIELDS", String(fields.length), ...fields]),
+      );
+      return new Set(
+        [...hashes.keys()].filter((_, at) =>
+          [replies[at]].flat().some((ttl) => typeof ttl === "number" && ttl >= 0),
+        ),
+      );
+    } catch (error) {
+      // Products number their versions differently, so the command itself tells whether fields can expire.
+      if (!/unknown command/i.test(errorMessageOf(error))) throw error;
+      this.#hasFieldTtls = false;
+      return new Set();
+    }
+  }
+
+  /** The output of `INFO replication`. Rejects if the server is a replica without a link to its master. */
+  async replication(): Promise<string> {
+    const info = await this.info("replication");
+    if (infoField(info, "master_link_status") !== "down") return info;
+    throw new Failure(
+      EXIT.refused,
+      "SOURCE",
+      `${this.title} is a replica whose link to its master is down, so its keys may be out of date`,
+      "import from the master",
     );
-    const lengths = await this.#pipeline(
-      keys.map((key, at) => [COMMANDS[supportedType(types[at]) ?? "string"].length, key]),
-    );
-    return types.map((type, at) => ({
-      type,
-      length: this.#parsed(COUNT, lengths[at] ?? 0, "a length query"),
-    }));
+  }
+
+  /** The number of slots that the server itself claims, and its part of `layoutOf`. */
+  async layout(): Promise<{ slots: number; text: string }> {
+    const history = infoField(await this.replication(), "master_replid") ?? "";
+    if (!this.isCluster) return { slots: SLOTS, text: history };
+    const [line = ""] = /^\S+ \S+ myself.*/m.exec(await this.#call(TEXT, ["CLUSTER", "NODES"])) ?? [];
+    const [epoch, , ...ranges] = line.trim().split(" ").slice(6);
+    if (ranges.some((range) => range.startsWith("[")))
+      throw unstable(`a slot is being migrated to or from ${this.title}`);
+    const bounds = ranges.map((range) => range.split("-").map(Number));
+    const slots = bounds.reduce((sum, [first = 0, last = first]) => sum + last + 1 - first, 0);
+    return { slots, text: [history, epoch, ...ranges].join(" ") };
   }
 
   /**
-   * The state of each key, in no order. A key that cannot be imported has no value, and is listed in `others` too: it has another type, or
-   * is a collection of more than `maxCollectionBytes`.
+   * Waits until a replica has every write that its master has now. Resolves to null then, or if the server is a master, and otherwise to
+   * the reason for doubt. The master is asked, because a replica reports a stalled link as up for a minute.
    */
-  async read(
-    keys: readonly Buffer[],
-    nowMs: number,
-    maxCollectionBytes: number,
-  ): Promise<{ states: KeyState[]; others: Buffer[] }> {
-    const [states, others] = [new Array<KeyState>(), new Array<Buffer>()];
-    // Most keys are strings, so that is tried first. A key is read again whenever its type is not the expected one.
-    let due = keys.map((key): [Buffer, ValueType] => [key, "string"]);
-    for (let changes = 0; due.length > 0; changes++) {
-      if (changes > TYPE_CHANGES_MAX) throw this.#invalid("a key never has the type that TYPE reports");
-      const values = await this.#values(due, nowMs);
-      const mistaken: Buffer[] = [];
-      for (const [at, [key, type]] of due.entries()) {
-        const found = values[at];
-        if (found === undefined) mistaken.push(key);
-        else if (found === null) states.push({ key, values: [] });
-        else if (type !== "string" && found.value.length > maxCollectionBytes) others.push(key);
-        else states.push({ key, values: [found] });
-      }
-      due = [];
-      for (const [at, { type, length }] of (await this.describe(mistaken)).entries()) {
-        const [key, taken] = [mistaken[at] as Buffer, type === "none" ? "string" : supportedType(type)];
-        // Reading millions of members would block Redis, so the member count is checked first.
-        if (taken === undefined || (taken !== "string" && length * ITEM_EXTRA_BYTES > maxCollectionBytes))
-          others.push(key);
-        else due.push([key, taken]);
+  async awaitMaster(): Promise<string | null> {
+    let own = await this.replication();
+    let upstream = own;
+    for (let hops = 0; infoField(upstream, "master_host") !== undefined; hops++) {
+      const host = infoField(upstream, "master_host") ?? "";
+      const port = this.parsed(COUNT.max(65_535), Number(infoField(upstream, "master_port")), "INFO");
+      if (hops === REPLICA_CHAIN_MAX) return "its chain of replicas does not end at a master";
+      const master = new RedisNode({ ...this.#address, host, port }, [], this.#notify);
+      try {
+        await master.#logIn(master.#redis);
+        upstream = await master.replication();
+      } catch (error) {
+        return errorMessageOf(error);
+      } finally {
+        master.close();
       }
     }
-    return { states: [...states, ...others.map((key) => ({ key, values: [] }))], others };
+    if (infoField(upstream, "master_replid") !== infoField(own, "master_replid"))
+      return "the server at its master's address has a different replication ID";
+    const untilMs = performance.now() + REPLICA_WAIT_MS;
+    while (Number(infoField(own, "master_repl_offset")) < Number(infoField(upstream, "master_repl_offset"))) {
+      if (performance.now() > untilMs)
+        return `it is more than ${REPLICA_WAIT_MS / 1_000} s behind its master`;
+      await sleep(REPLICA_POLL_MS);
+      own = await this.replication();
+    }
+    return null;
   }
 
   /**
@@ -262,46 +352,56 @@ export class RedisNode {
   }
 
   close(): void {
+    clearInterval(this.#keepAlive);
     this.#redis.close();
     this.#listener?.close();
   }
 
-  /** Reads keys of expected types. A value is null if the key has gone, and undefined if it has another type. */
-  async #values(
-    keys: readonly (readonly [Buffer, ValueType])[],
-    nowMs: number,
-  ): Promise<(Value | null | undefined)[]> {
-    const replies = await this.#pipeline(
-      keys.flatMap(
-        ([key, type]) =>
-          [
-            [COMMANDS[type].value, key, ...COMMANDS[type].after],
-            [this.#hasExpireTime ? "PEXPIRETIME" : "PTTL", key],
-          ] as const,
-      ),
-    );
-    return keys.map(([, type], at) => {
-      const reply = replies[2 * at];
-      if (reply === undefined) return undefined;
-      const time = this.#parsed(TIME, replies[2 * at + 1], "a TTL query");
-      if (reply === null || time === -2) return null;
-      const content = this.#parsed<Buffer | Buffer[]>(
-        type === "string" ? BYTES : BYTES_LIST,
-        reply,
-        COMMANDS[type].value,
-      );
-      if (type !== "string" && content.length === 0) return null;
-      const value = Buffer.isBuffer(content)
-        ? content
-        : Buffer.from(encodeItems(type === "zset" ? withShortScores(content) : content));
-      return { type, value, expiryMs: time < 0 ? 0 : this.#hasExpireTime ? time : nowMs + time };
+  /** The reply to a command on a key of the wrong type is undefined. */
+  async pipeline(commands: readonly Words[]): Promise<unknown[]> {
+    return (await this.#guarded(this.#redis.send(commands))).map((reply) => {
+      if (!(reply instanceof ErrorReply)) return reply;
+      if (reply.message.startsWith("WRONGTYPE")) return undefined;
+      throw this.#failure(reply);
     });
+  }
+
+  parsed<Result>(shape: z.ZodType<Result>, reply: unknown, command: string): Result {
+    const result = shape.safeParse(reply);
+    if (!result.success) throw this.invalid(`the result of ${command} has the wrong format`);
+    return result.data;
+  }
+
+  invalid(reason: string): Failure {
+    return new Failure(
+      EXIT.refused,
+      "REPLY",
+      `the server at ${this.title} sent an unusable reply: ${reason}`,
+      "check that the URL points directly to a Redis server that you trust",
+    );
+  }
+
+  async #backOff(): Promise<void> {
+    await this.probe();
+    const { pauseMs, isNearLimit } = this.throttle;
+    if (pauseMs === 0) return;
+    if (performance.now() - this.#notifiedMs > NOTICE_EVERY_MS) {
+      this.#notifiedMs = performance.now();
+      this.#notify(
+        `backing off: ${this.title} is ${isNearLimit ? "close to its memory limit" : "responding slowly"}\n`,
+      );
+    }
+    await sleep(pauseMs);
   }
 
   async #open(): Promise<void> {
     await this.#logIn(this.#redis);
-    if (this.#address.db !== 0) await this.select(this.#address.db);
-    this.#hasExpireTime = Number(/redis_version:(\d+)/.exec(await this.info("server"))?.[1]) >= 7;
+    await this.select(this.#address.db);
+    this.hasExpireTime = Number(/redis_version:(\d+)/.exec(await this.info("server"))?.[1]) >= 7;
+    this.isCluster = infoField(await this.info("cluster"), "cluster_enabled") === "1";
+    this.#isReplica = infoField(await this.info("replication"), "role") === "slave";
+    // From Redis 7.2 on, NO-TOUCH keeps the reads from changing which keys are evicted first.
+    await this.ask(z.unknown(), "CLIENT", "NO-TOUCH", "ON");
   }
 
   async #openListener(): Promise<RedisConnection> {
@@ -321,42 +421,10 @@ export class RedisNode {
       throw this.#failure(reply);
   }
 
-  /** The size of the database or, if `DBSIZE` is not allowed, of all databases. */
-  async #reportedSize(): Promise<number> {
-    const size = await this.ask(COUNT, "DBSIZE");
-    if (size !== null) return size;
-    const lines = [...(await this.info("keyspace")).matchAll(/^db\d+:keys=(\d+)/gm)];
-    return lines.reduce((sum, [, keys]) => sum + Number(keys), 0);
-  }
-
   async #call<Result>(shape: z.ZodType<Result>, command: Words, connection = this.#redis): Promise<Result> {
     const [reply] = await this.#guarded(connection.send([command]));
     if (reply instanceof ErrorReply) throw this.#failure(reply);
-    return this.#parsed(shape, reply, command[0]);
-  }
-
-  /** The reply to a command on a key of the wrong type is undefined. */
-  async #pipeline(commands: readonly Words[]): Promise<unknown[]> {
-    return (await this.#guarded(this.#redis.send(commands))).map((reply) => {
-      if (!(reply instanceof ErrorReply)) return reply;
-      if (reply.message.startsWith("WRONGTYPE")) return undefined;
-      throw this.#failure(reply);
-    });
-  }
-
-  #parsed<Result>(shape: z.ZodType<Result>, reply: unknown, command: string): Result {
-    const result = shape.safeParse(reply);
-    if (!result.success) throw this.#invalid(`the result of ${command} has the wrong format`);
-    return result.data;
-  }
-
-  #invalid(reason: string): Failure {
-    return new Failure(
-      EXIT.refused,
-      "REPLY",
-      `the server at ${this.title} sent an unusable reply: ${reason}`,
-      "check that the URL points directly to a Redis server that you trust",
-    );
+    return this.parsed(shape, reply, command[0]);
   }
 
   #guarded<Result>(promise: Promise<Result>): Promise<Result> {
@@ -364,7 +432,7 @@ export class RedisNode {
   }
 
   #failure(error: unknown): Failure {
-    if (error instanceof InvalidReply) return this.#invalid(error.message);
+    if (error instanceof InvalidReply) return this.invalid(error.message);
     // The error for an unknown command quotes its arguments, which for AUTH are the password.
     const text = errorMessageOf(error).replace(/, with args .*/s, "");
     if (/^(NOAUTH|WRONGPASS)/.test(text))
@@ -376,11 +444,6 @@ export class RedisNode {
       );
     if (error instanceof ErrorReply && !TRANSIENT.test(text))
       return new Failure(EXIT.refused, "REDIS", `Redis at ${this.title} returned an error: ${text}`);
-    return new Failure(
-      EXIT.unreachable,
-      "SOURCE",
-      `cannot read from Redis at ${this.title}: ${text}`,
-      "try again when Redis is stable",
-    );
+    return unstable(`cannot read from Redis at ${this.title}: ${text}`);
   }
 }

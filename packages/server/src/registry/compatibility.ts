@@ -32,7 +32,11 @@ export interface CompatibilityFinding {
   /** A `problem` requires an application change, a `setting` requires a configuration change, and a `warning` needs manual review. */
   readonly level: "problem" | "setting" | "warning";
   readonly text: string;
-  readonly needs?: "batch" | "allowFlush" | { readonly limit: SizeLimit; readonly bytes: number };
+  readonly needs?:
+    | "batch"
+    | "allowFlush"
+    | "standalone"
+    | { readonly limit: SizeLimit; readonly bytes: number };
 }
 
 export interface ObservedCommand {
