@@ -1,9 +1,8 @@
 /** The client's connection to a member. It never reconnects, queues or resends, so it is always clear whether a command was sent. */
-import { Redis } from "ioredis";
 import type { Word } from "./codecs.ts";
-import { connectorTo } from "./connector.ts";
 import { KvorumError, errorOfReply, refusal } from "./errors.ts";
 import type { ConnectOptions } from "./options.ts";
+import { type SingleConnection, singleConnection } from "./single-connection.ts";
 
 /** The start of the notice that a member pushes a second before a planned stop. */
 const MOVING = Buffer.from(">4\r\n$6\r\nMOVING\r\n");
@@ -26,7 +25,7 @@ export class Connection {
   readonly opened: Promise<KvorumError | null>;
   /** Resolves when the socket is closed. */
   readonly ended: Promise<void>;
-  readonly #redis: Redis;
+  readonly #redis: SingleConnection;
   readonly #timeoutMs: number;
   #isPrepared = false;
   #isRetired = false;
@@ -51,20 +50,7 @@ export class Connection {
     this.address = address;
     this.#timeoutMs = Math.max(timeoutMs, GIVE_UP_MS_MIN);
     this.#neededUntilMs = performance.now() + this.#timeoutMs;
-    this.#redis = new Redis({
-      Connector: connectorTo(hostAndPort(address), tls),
-      username,
-      password,
-      tls,
-      replyMapping: "resp3",
-      lazyConnect: true,
-      retryStrategy: null,
-      enableOfflineQueue: false,
-      autoResendUnfulfilledCommands: false,
-      enableReadyCheck: false,
-      disableClientInfo: true,
-      connectTimeout: 0,
-    });
+    this.#redis = singleConnection(hostAndPort(address), { username, password, tls });
     this.ended = new Promise((resolve) => this.#redis.once("end", resolve));
     this.opened = this.#open(namespace, onAnswer, checkNodes);
   }
@@ -143,7 +129,7 @@ export class Connection {
       await Promise.all([
         namespace === undefined ? null : this.#redis.call("KV.USE", namespace),
         checkNodes &&
-          this.#redis.call("CLUSTER", "NODES").then((nodes) => checkNodes(String(nodes)), ignoreErrorReply),
+          askNodes((name, ...words) => this.#redis.call(name, words)).then(checkNodes, ignoreErrorReply),
         // A user without this permission still works, but a planned stop may then interrupt a write.
         this.#redis
           .call("CLIENT", "MAINT_NOTIFICATIONS", "on", "moving-endpoint-type", "none")
@@ -160,6 +146,21 @@ export class Connection {
         return errorOfReply(why.startsWith("NOAUTH") ? "NOAUTH the member requires a password" : why);
       return refusal("UNAVAILABLE", `${this.address}: ${plainReason(why)}`);
     }
+  }
+}
+
+/**
+ * Lists the members of a region, in the format of `CLUSTER NODES`. That command is tried first, because older members and the ACL
+ * rules written for them do not know `KV.NODES`.
+ */
+export async function askNodes(
+  send: (name: string, ...words: string[]) => Promise<unknown>,
+): Promise<string> {
+  try {
+    return String(await send("CLUSTER", "NODES"));
+  } catch (error) {
+    if (!messageOf(error).includes("cluster support disabled")) throw error;
+    return String(await send("KV.NODES"));
   }
 }
 

@@ -6,14 +6,13 @@ import { isRedisOnly } from "../../access/redis-only.ts";
 import type { Denial, Permissions } from "../../access/permissions.ts";
 import { USERS_UNKNOWN } from "../../access/users.ts";
 import { latin1 } from "../../protocol/arguments.ts";
-import type { MemoryBudget } from "../../admission/budget.ts";
+import { type MemoryBudget, LIST } from "../../admission/memory.ts";
 import type { CommandAccess, KeyAccess, CommandInfo } from "./command-info.ts";
 import { NO_COMMAND_ROW } from "./command-meter.ts";
 import type { CommandTable } from "../../protocol/command-table.ts";
 import type { RespLimits } from "../../config/limits.ts";
 import type { RequestParser } from "../../protocol/parser.ts";
-import { LIST } from "../../admission/read-window.ts";
-import type { ServerContext, Session } from "./session.ts";
+import { type ServerContext, type Session, redisModeOf } from "./session.ts";
 import { ONE_WATCH } from "./transaction.ts";
 
 /** Maximum length of a client's input that an error reply echoes. */
@@ -50,9 +49,20 @@ export function refusal(session: RequestOrigin, found: CommandInfo | null, reque
   let text = refusalText(frontend, found, request);
   if (text === "" && user.permissions !== null && found !== null)
     text = denial(session, user.permissions, found, request.args);
+  if (found?.group === "cluster") text = standaloneRefusal(session, text);
   if (text === "" && found?.effect !== "none") text = choice.refusal || deletionRefusal(session);
   if (text !== "") countRejected(session, found, request.args);
   return text;
+}
+
+/**
+ * Clients such as rueidis ignore the mode in INFO, and take any answer to CLUSTER SLOTS for a cluster. Returns Redis's error in
+ * standalone mode, unless `refused` is an error that Redis would give first. No cluster command is supported inside MULTI.
+ */
+function standaloneRefusal(session: RequestOrigin, refused: string): string {
+  if (redisModeOf(session) === "cluster" || session.transaction.isOpen) return refused;
+  const isValidInRedis = refused === "" || refused.startsWith("UNSUPPORTED");
+  return isValidInRedis ? "ERR This instance has cluster support disabled" : refused;
 }
 
 /** A connection stays in a deleted namespace, so that a watched key or a cursor is never applied to another one with the same name. */
@@ -115,6 +125,16 @@ export function multiKeyRefusal(
   return `UNSUPPORTED ${subject} uses several keys, but operations are atomic only per key; nothing was written; to allow non-atomic batches, run: kvorum namespace set ${name} --multi-key batch`;
 }
 
+/** Returns "" if the namespace accepts the commands queued so far as one transaction or batch, and otherwise the error reply. */
+export function batchRefusal(session: Pick<Session, "frontend" | "namespace" | "transaction">): string {
+  const { frontend, namespace, transaction } = session;
+  if (transaction.keys.size <= 1) return "";
+  const info = frontend.member.topology.namespaces.find(({ id }) => id === namespace);
+  if (info?.policy === "strong") return multiKeyRefusal(session, "a transaction in a strong namespace");
+  if (transaction.hasOnlyCacheCommands) return "";
+  return multiKeyRefusal(session, "a transaction that does more than get, set, delete and expire strings");
+}
+
 /**
  * Queues a command after MULTI. Returns "", or the error reply that aborts the transaction. A second key is refused here and not only
  * by EXEC, because phpredis does not report the errors of EXEC.
@@ -130,7 +150,7 @@ export function queue(
   if (error.startsWith("UNSUPPORTED")) frontend.refused.add("transaction", found.name);
   if (error !== "") return error;
   const { keys, watched } = transaction;
-  if (watched === null) return keys.size > 1 ? multiKeyRefusal(session, "the transaction") : "";
+  if (watched === null) return batchRefusal(session);
   if ([...keys.values()].every((key) => bytesEqual(key, watched.key))) return "";
   if (!watched.hasOthers) frontend.refused.add("watch");
   return ONE_WATCH;
