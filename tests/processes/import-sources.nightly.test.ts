@@ -34,7 +34,7 @@ async function followUnderLoad(
     const { code, out } = await site.begin(`check ${urlOf(port)} --commands 200`).ended;
     expect({ code, out }).toEqual({
       code: checkCode,
-      out: expect.stringContaining("kept growing") as string,
+      out: expect.stringMatching(/^Examined [1-9]\d* keys, and [1-9]\d* commands/) as string,
     });
   });
   for (const node of writer instanceof Cluster ? writer.nodes() : [writer, clientAt(port)])
