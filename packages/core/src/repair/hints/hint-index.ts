@@ -22,8 +22,8 @@ export class Hint implements ByteKeyed, LruNode<Hint> {
   readonly target: MemberId;
   /** Storage key of the hinted record: a view into `key`. */
   readonly storageKey: Bytes;
-  /** Time of the first write that this hint covers, in ms since 1970. */
-  readonly sinceMs: number;
+  /** Time of the first write that this hint covers, in ms since 1970. Only `TargetHints.renew` changes it. */
+  sinceMs: number;
   /** Size of the hint on disk, including its key. */
   bytes: number;
   /** Incremented by every write that this hint covers, so that a delivery can tell whether it sent the latest. */
@@ -86,6 +86,13 @@ export class TargetHints {
     this.counts[kind]--;
     this.bytes[kind] -= bytes;
     this.#ages.remove(sinceMs);
+  }
+
+  /** Records that the hint's writes from before `sinceMs` have been delivered. */
+  renew(hint: Hint, sinceMs: number): void {
+    this.#ages.remove(hint.sinceMs);
+    hint.sinceMs = Math.max(hint.sinceMs, sinceMs);
+    this.#ages.add(hint.sinceMs);
   }
 
   enqueue(hint: Hint, name: QueueName): void {

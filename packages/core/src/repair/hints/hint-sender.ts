@@ -192,7 +192,7 @@ export class HintSender extends Timer implements BudgetWaiter {
   #send(receivers: readonly MemberId[], hints: readonly Hint[], isUrgent: boolean): void {
     const { clock, sources, budget } = this.#deps;
     const isOld = this.#name === "old";
-    const revisions = hints.map(({ revision }) => revision);
+    const sent = { revisions: hints.map(({ revision }) => revision), readMs: clock.readingMs() };
     const records = hints.map(({ kind, key, storageKey }) => {
       return { ...sources[kind], key: kind === "record" ? key : storageKey, storageKey };
     });
@@ -205,7 +205,7 @@ export class HintSender extends Timer implements BudgetWaiter {
       else for (const hint of rest) this.#putBack(hint);
       const page = { rows, deadline, isOld, isCatchingUp: isOld && this.#host.isCatchingUp() };
       this.#call(receivers, page, (delivered) =>
-        this.#onDelivered(hints, revisions, gathered, delivered, isUrgent),
+        this.#onDelivered(hints, sent, gathered, delivered, isUrgent),
       );
       if (rest.length > 0) this.wake();
     });
@@ -232,7 +232,7 @@ export class HintSender extends Timer implements BudgetWaiter {
 
   #onDelivered(
     hints: readonly Hint[],
-    revisions: readonly number[],
+    { revisions, readMs }: { readonly revisions: readonly number[]; readonly readMs: number },
     { found }: GatheredPage,
     { codes, atMajority }: Delivered,
     isUrgent: boolean,
@@ -246,6 +246,8 @@ export class HintSender extends Timer implements BudgetWaiter {
       if (code !== "OK") failure = code;
       isAnyDone ||= code === "OK" || REFUSALS.has(code);
       this.#settle(hint, revisions[i] ?? 0, code, typeof row === "number" && atMajority[row] === true);
+      // A key that is written during every delivery never leaves the backlog, but its region is not falling behind.
+      if (code === "OK" && hint.kind === "region" && !hint.isRemoved) this.#host.hints.renew(hint, readMs);
     }
     if (!isUrgent) this.#endPage(isAnyDone);
     this.#host.onPage(failure);
