@@ -192,7 +192,12 @@ export { type FollowedNamespace, NEVER } from "./backup/changes/coverage.ts";
 export { type ExportPage, type ExportRequest, exportFormat } from "./backup/changes/export-page.ts";
 export type { FeedEvent } from "./backup/changes/feed-reader.ts";
 export type { FeedPage } from "./backup/changes/feeds.ts";
-export { type JournalPage, type JournalRequest, readJournal } from "./backup/changes/journal-call.ts";
+export {
+  type JournalPage,
+  type JournalRequest,
+  type ReportedGap,
+  readJournal,
+} from "./backup/changes/journal-call.ts";
 export {
   type Archive,
   RESTORE_TESTS,
@@ -201,10 +206,19 @@ export {
   slotsOfShard,
   shardsIn,
 } from "./backup/archive.ts";
+export {
+  type ReplicationLag,
+  lagWarnings,
+  replicationLag,
+  writersOf,
+} from "./backup/changes/replication-lag.ts";
+export { type NamespaceChange, Rebuild, type TargetAdmin, servingRegion } from "./backup/rebuild.ts";
+export { confirmedPeriods } from "./backup/regions.ts";
 export { Backup } from "./backup/backup.ts";
 export {
   type BackupCatalog,
   type Period,
+  catalogOfRegion,
   endMsOf,
   missingSnapshots,
   periodsOf,
@@ -230,7 +244,7 @@ export {
   hasPrefix,
 } from "./backup/restore.ts";
 export { type RestoreTestResult, runRestoreTest } from "./backup/restore-test.ts";
-export { changesBetween, checkObjects, historyOf } from "./backup/inspect.ts";
+export { changesBetween, checkObjects, discardedKeys, historyOf } from "./backup/inspect.ts";
 export type { BackedUpRegion, BackupHost } from "./backup/ports.ts";
 export { type KeyRecords, type Replayed, type Spill, replay } from "./backup/replay.ts";
 export { liveValues, undoOf } from "./backup/values.ts";

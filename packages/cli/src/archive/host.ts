@@ -22,7 +22,8 @@ export function regionOf(link: RegionLink): BackedUpRegion {
   return {
     topology: () => awaited(link.topology()),
     register: ({ name, region }) => awaited(link.admin("ADD-BACKUP", name, region).then(() => undefined)),
-    journal: (member, request) => awaited(link.journal(member, request)),
+    journal: (member, request, gap) => awaited(link.journal(member, request, gap)),
+    lag: () => awaited(link.lag()),
     export: (request) => awaited(link.export(request)),
     users: () => awaited(usersOf(link)),
   };

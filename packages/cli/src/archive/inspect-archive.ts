@@ -67,7 +67,10 @@ export async function verifyArchive(
   const restoreTest =
     link === null || errors.length > 0 ? null : await testRestoreOnce(link, archive, ALL_SLOTS);
   if (restoreTest !== null && restoreTest.different.length > 0) errors.push(restoreTestText(restoreTest));
-  const restoreTestedMs = restoreTest?.different.length === 0 ? restoreTest.atMs : catalog.restoreTestedMs;
+  const restoreTestedMs =
+    restoreTest?.different.length === 0 && restoreTest.compared > 0
+      ? restoreTest.atMs
+      : catalog.restoreTestedMs;
   const [streams, names] = [catalog.streams.map(streamName), namespaces.map(({ name }) => name)];
   if (options.json === true)
     printJson(terminal, {
@@ -111,7 +114,7 @@ export function mustMatchCluster({ manifest, url }: OpenArchive, link: RegionLin
     );
 }
 
-async function readableCatalog(archive: OpenArchive): Promise<BackupCatalog> {
+export async function readableCatalog(archive: OpenArchive): Promise<BackupCatalog> {
   mustBeReadable(archive);
   const catalog = await promised(readCatalog(archive));
   advised(() => mustHaveNoForeignObjects(catalog));

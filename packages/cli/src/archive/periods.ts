@@ -11,7 +11,7 @@ import {
   TaskError,
   choose,
   namespacesNamed,
-  periodsOf,
+  confirmedPeriods,
 } from "@kvorum/core";
 import { exactText } from "../output/printable.ts";
 import { EXIT, Failure, usage } from "../shell/failure.ts";
@@ -54,7 +54,7 @@ export function chosenNamespaces(catalog: BackupCatalog, name: string | undefine
 }
 
 export function completePeriods(catalog: BackupCatalog, namespaces: readonly FollowedNamespace[]): Period[] {
-  return periodsOf(
+  return confirmedPeriods(
     catalog,
     namespaces.map(({ id }) => id),
     ALL_SLOTS,

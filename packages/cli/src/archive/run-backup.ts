@@ -130,6 +130,7 @@ async function testRestoreDaily(
     try {
       const restoreTest = await testRestoreOnce(link, archive, slots);
       const hasPassed = restoreTest.different.length === 0;
+      if (hasPassed && restoreTest.compared === 0) continue;
       backup.hasFailedRestoreTest = !hasPassed;
       if (hasPassed) backup.restoreTestedMs = restoreTest.atMs;
       host.events.event(
@@ -151,8 +152,8 @@ async function testRestoreDaily(
   }
 }
 
-/** Test-restores an eighth of the slots, chosen at random, but at most 16 MiB of their keys. */
-export function testRestoreOnce(
+/** Test-restores an eighth of the slots, chosen at random, but at most 16 MiB of their keys. If they have none, all slots are used. */
+export async function testRestoreOnce(
   link: RegionLink,
   archive: OpenArchive,
   slots: SlotRange,
@@ -168,17 +169,28 @@ export function testRestoreOnce(
     export: (request: Parameters<RegionLink["export"]>[0]) =>
       awaited(link.withRetries(() => link.export(request))),
   };
-  return withSpill((spill) =>
-    promised(
-      runRestoreTest(
-        { region, regionName: link.cluster.region, archive, host: hostOf({ event: () => undefined }), spill },
-        { first, last },
+  const test = (sample: SlotRange): Promise<RestoreTestResult> =>
+    withSpill((spill) =>
+      promised(
+        runRestoreTest(
+          {
+            region,
+            regionName: link.cluster.region,
+            archive,
+            host: hostOf({ event: () => undefined }),
+            spill,
+          },
+          sample,
+        ),
       ),
-    ),
-  );
+    );
+  const result = await test({ first, last });
+  return result.compared + result.different.length > 0 ? result : test(slots);
 }
 
 export function restoreTestText({ atMs, slots, compared, changed, different }: RestoreTestResult): string {
+  if (compared + different.length === 0)
+    return "the restore test does not count, because the cluster has no unchanged key to compare";
   const what = `test-restored slots ${slots.first} to ${slots.last} as of ${exactText(atMs)}`;
   if (different.length === 0)
     return `${what}: ${compared} keys match the cluster, and ${changed} were skipped because they were changing`;

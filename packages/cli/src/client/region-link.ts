@@ -8,12 +8,15 @@ import {
   type JournalPage,
   type JournalRequest,
   OUTCOMES,
+  type ReplicationLag,
+  type ReportedGap,
   type Topology,
   decode,
   encode,
   exportFormat,
   readJournal,
   readTopology,
+  replicationLag,
   seenFrom,
   unknownAddresses,
 } from "@kvorum/core";
@@ -43,7 +46,8 @@ export class RegionLink {
   readonly #first: string;
   #addresses = new Map<number, string>();
   #spread: string[] = [];
-  readonly #failover = new Failover();
+  readonly #failover: Failover;
+  readonly #otherRegions = new Map<string, RegionLink>();
   readonly #notify: (line: string) => void;
   #notifiedMs = 0;
 
@@ -70,7 +74,13 @@ export class RegionLink {
     }
   }
 
-  private constructor(first: string, cluster: AdminAnswers["TOPOLOGY"], notify: (line: string) => void) {
+  private constructor(
+    first: string,
+    cluster: AdminAnswers["TOPOLOGY"],
+    notify: (line: string) => void,
+    failover = new Failover(),
+  ) {
+    this.#failover = failover;
     this.#notify = notify;
     this.#first = first;
     this.cluster = cluster;
@@ -80,6 +90,34 @@ export class RegionLink {
   /** The cluster's time, in ms since 1970. */
   nowMs(): number {
     return Date.now() + this.#offsetMs;
+  }
+
+  /** A link to another region of the same cluster, which is closed together with this one. */
+  async inRegion(region = this.cluster.region): Promise<RegionLink> {
+    const known = region === this.cluster.region ? this : this.#otherRegions.get(region);
+    if (known !== undefined) return known;
+    const members = (await this.admin("MEMBERS")).filter(
+      (each) => each.region === region && each.state !== "lost",
+    );
+    const { server, value } = await askAdmin(
+      members.map(({ resp }) => resp),
+      ADMIN_MS,
+      "TOPOLOGY",
+    ).catch((error: unknown) => {
+      if (!isTransient(error)) throw error;
+      throw new Failure(
+        EXIT.unreachable,
+        "UNREACHABLE",
+        `region ${region} stores a namespace that ${this.cluster.region} does not, but ${errorMessageOf(error)}`,
+        "run the command on a machine that can reach the addresses shown by: kvorum members",
+      );
+    });
+    if (value.clusterId !== this.cluster.clusterId)
+      throw new Failure(EXIT.refused, "FOREIGN", `${server} belongs to another cluster`);
+    const link = new RegionLink(server, value, this.#notify, this.#failover);
+    await link.#learnAddresses([server]);
+    this.#otherRegions.set(region, link);
+    return link;
   }
 
   async admin<Verb extends AdminVerb>(verb: Verb, ...words: string[]): Promise<AdminAnswers[Verb]> {
@@ -99,7 +137,11 @@ export class RegionLink {
     return seenFrom(topology, this.cluster.region);
   }
 
-  async journal(member: number, request: JournalRequest): Promise<JournalPage> {
+  async journal(
+    member: number,
+    request: JournalRequest,
+    { gapFromMs, gapToMs }: ReportedGap,
+  ): Promise<JournalPage> {
     // An address change does not create a new topology, so addresses are refreshed after a failure.
     const known = this.#addresses.get(member);
     if (known === undefined || this.#failover.hasFailed(known)) await this.#learnAddresses(this.#servers());
@@ -111,12 +153,33 @@ export class RegionLink {
         "the member has not started yet or has been removed",
       );
     const words = bufferOf(encode(readJournal.request, request));
-    return pageOf(
-      readJournal.reply,
-      await this.#failover.at(server, CONNECT_MS, (connection) =>
-        connection.call(CALL_MS, "KV.JOURNAL", words),
-      ),
-    );
+    const read = (...gap: string[]): Promise<Reply> =>
+      this.#failover.at(server, CONNECT_MS, (connection) =>
+        connection.call(CALL_MS, "KV.JOURNAL", words, ...gap),
+      );
+    if (gapToMs === 0) return pageOf(readJournal.reply, await read());
+    const reply = await read(String(gapFromMs), String(gapToMs)).catch((error: unknown) => {
+      if (isUnknownRequest(error)) return read();
+      throw error;
+    });
+    return pageOf(readJournal.reply, reply);
+  }
+
+  async lag(): Promise<ReplicationLag> {
+    try {
+      return pageOf(
+        replicationLag,
+        await this.atAny((connection) => connection.call(CALL_MS, "KV.EXPORT", "LAG")),
+      );
+    } catch (error) {
+      throw isUnknownRequest(error)
+        ? new Failure(
+            EXIT.refused,
+            "UNSUPPORTED",
+            "a member runs 1.0.0-beta.2, which does not report the lag of other regions",
+          )
+        : error;
+    }
   }
 
   /** `namespace` is the name of the requested namespace, if it is one. */
@@ -193,6 +256,11 @@ export function isTransient(error: unknown): boolean {
       isLoginFailure(error) ||
       Object.values(OUTCOMES).some(({ resp, retriable }) => retriable && resp === error.code))
   );
+}
+
+/** Whether a member has rejected arguments that were added after 1.0.0-beta.2. */
+function isUnknownRequest(error: unknown): boolean {
+  return error instanceof Failure && error.code === "ERR";
 }
 
 function pageOf<Page>(codec: Codec<Page>, reply: Reply): Page {

@@ -124,6 +124,17 @@ function addInspection(backup: Command, terminal: Terminal, done: (code: ExitCod
       const { printLog } = await import("../archive/inspect-archive.ts");
       await printLog(await archiveOf(options, terminal), options, terminal);
     });
+  withArchiveOptions(backup.command("lost"))
+    .summary("list the writes that were lost with a region")
+    .description(
+      "Print the keys with writes that a lost region had not replicated, with their last values in that region, in the format of kvorum export.",
+    )
+    .argument("<region>")
+    .option("--namespace <name>", 'namespace of the keys (default: "default")')
+    .action(async (region: string, options: ArchiveOptions & { namespace?: string }) => {
+      const { printLostWrites } = await import("../transfer/lost-writes.ts");
+      done(await printLostWrites(await archiveOf(options, terminal), region, options, terminal));
+    });
   withArchiveOptions(backup.command("history"))
     .summary("show the past values of a key")
     .description("Show the past values of a key. Exits with 1 if the key is not in the archive.")

@@ -141,7 +141,7 @@ function addRestore(program: Command, terminal: Terminal, done: (code: ExitCode)
     .option("--incomplete", "restore the available data even if some writes and deletes are missing")
     .option(
       "--keep-target-settings",
-      "restore even if an existing namespace has another policy or lacks the backup's region restriction",
+      "keep the policies and regions of existing namespaces, even if the archived ones differ",
     )
     .action(async (options: RestoreChoices) => {
       const { at, undo: period } = options;

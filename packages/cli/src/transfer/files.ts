@@ -9,13 +9,15 @@ import {
   hasPrefix,
   keyOfRecordKey,
   liveValues,
+  lagWarnings,
+  writersOf,
   slotOfRecordKey,
 } from "@kvorum/core";
 import type { ConflictPolicy } from "@kvorum/core/terms";
 import { ALL_SLOTS } from "../archive/periods.ts";
 import type { RegionLink } from "../client/region-link.ts";
 import { bufferOf } from "../client/tasks.ts";
-import { type ExitCode, usage, errorMessageOf } from "../shell/failure.ts";
+import { type ExitCode, usage, errorMessageOf, Failure } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { keyCount } from "../output/key-count.ts";
 import { conclude } from "./conclude.ts";
@@ -33,6 +35,7 @@ export async function exportKeys(
   const { id, name, policy } = await namespaceNamed(link, options.namespace);
   const { first, last } = options.slots ?? ALL_SLOTS;
   const [prefix, omissions] = [Buffer.from(options.prefix ?? ""), new Omissions()];
+  for (const text of await missingRegions(link, id)) omissions.addWarning(text);
   let keys = 0;
   await withProgress(terminal, async (show) => {
     for (let from = bucketStart(first, 0, 0); from.length > 0;) {
@@ -64,6 +67,21 @@ export async function exportKeys(
   });
   terminal.sync();
   return conclude(terminal, options, { text: `exported ${keyCount(keys)}\n`, json: null }, omissions);
+}
+
+/** Returns a warning for each region whose writes an export may lack. A `strong` namespace is read from its deciding regions. */
+async function missingRegions(link: RegionLink, namespace: number): Promise<string[]> {
+  const topology = await link.topology();
+  const info = topology.namespaces.find(({ id }) => id === namespace);
+  if (info === undefined || info.policy === "strong") return [];
+  const writers = writersOf(topology, info);
+  if (writers.writers.length < 2) return [];
+  try {
+    return lagWarnings(writers, link.cluster.region, (await link.withRetries(() => link.lag())).regions);
+  } catch (error) {
+    if (!(error instanceof Failure) || error.code !== "UNSUPPORTED") throw error;
+    return [`writes made in other regions may be missing: ${error.message}`];
+  }
 }
 
 /** `path` is a file, or `-` for standard input. Keys that exist are overwritten. */

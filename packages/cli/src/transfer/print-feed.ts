@@ -29,6 +29,8 @@ interface Reading {
   cursor: string[];
   /** The errors that were reported since the last page. */
   reasons: FailureReasons;
+  /** The warnings of the last page, so that each is printed once. */
+  warnings: readonly string[];
   /** True once lines have gone into a pipe. No later cursor may be acknowledged, because it would cover them. */
   hasUnconfirmed: boolean;
   /** Resolves to whether the lines are known to have arrived. */
@@ -78,7 +80,13 @@ export async function runFeed(
     await terminal.drain(lines);
     return terminal.sync();
   };
-  const state: Reading = { cursor: [], reasons: new FailureReasons(), hasUnconfirmed: false, deliver };
+  const state: Reading = {
+    cursor: [],
+    warnings: [],
+    reasons: new FailureReasons(),
+    hasUnconfirmed: false,
+    deliver,
+  };
   for (;;) {
     try {
       await link.atAny((connection) => print(connection, name, namespace, state, terminal));
@@ -129,6 +137,13 @@ async function print(
         `kvorum: changes written to a pipe are not acknowledged, so the next run repeats these changes; to acknowledge them, use: kvorum feed ${name} --exec COMMAND\n`,
       );
     }
+    const warnings = page.isNull("warnings") ? [] : page.texts("warnings");
+    for (const text of warnings)
+      if (!state.warnings.includes(text))
+        terminal.err(`kvorum: ${text}; the feed catches up when that is resolved\n`);
+    if (warnings.length === 0 && state.warnings.length > 0)
+      terminal.err("kvorum: the feed receives all changes again\n");
+    state.warnings = warnings;
     state.cursor = ["CURSOR", page.text("cursor")];
     state.reasons = new FailureReasons();
     if (state.hasUnconfirmed) continue;

@@ -73,11 +73,12 @@ class Cluster {
     const connection = { pipeline, call: this.importUsers };
     const withRetries = (attempt: () => Promise<unknown>): unknown =>
       attempt().catch((error: Error) => (isTransient(error) ? attempt() : Promise.reject(error)));
-    const link = {
-      cluster: { clusterId: 1 },
+    const link: RegionLink = {
+      cluster: { clusterId: 1, region: "a" },
+      inRegion: async () => link,
       nowMs: () => this.nowMs,
       withRetries,
-      topology: async () => ({ namespaces: [] }),
+      topology: async () => this.#topology(),
       admin: async (...words: string[]) => this.#admin(words),
       export: async (request: ExportRequest) => ({ rows: this.#rows(request), next: [] }),
       atAny: (use: (connection: object) => unknown) => use(connection),
@@ -93,6 +94,20 @@ class Cluster {
       (code) => `${code} ${text}`,
       ({ exitCode, message, next }: Failure) => `${exitCode} ${text}${message}; ${next}`,
     );
+  }
+
+  #topology() {
+    const namespaces = this.namespaces.map(({ regions: _, multiKey, database, ...rest }) => ({
+      ...rest,
+      ...(multiKey === "batch" ? { multiKey } : {}),
+      ...(database === null ? {} : { database }),
+    }));
+    return {
+      namespaces,
+      members: [],
+      region: 1,
+      regions: this.regions.map((name, at) => ({ id: at + 1, name })),
+    };
   }
 
   #execute(namespace: string, [verb, key, value = "", ...rest]: string[]): unknown {
@@ -125,7 +140,6 @@ class Cluster {
 
   #admin([verb, name = "", ...words]: string[]): unknown {
     const [text, found] = [this.#notes.get(name) ?? "", this.namespaces.find((each) => each.name === name)];
-    if (verb === "REGIONS") return this.regions;
     if (verb === "MEMBERS") return [];
     if (verb === "NOTE" && words[0] === text) this.#notes.set(name, words[1] ?? "");
     const settings = { multiKey: words[1], database: words[3] === "none" ? null : Number(words[3]) };
@@ -210,8 +224,13 @@ test.each<[string, Partial<Cluster>, boolean, RegExp]>([
     false,
     /ago\nbug;/,
   ],
-  ["does not choose regions for a restricted namespace", {}, true, /^2 .*second was restricted/s],
-  ["creates a restricted namespace in the only region", { regions: ["a"] }, true, /^0 /],
+  [
+    "does not choose regions for a restricted namespace",
+    { regions: ["b", "c"] },
+    true,
+    /^4 .*second was restricted/s,
+  ],
+  ["creates a restricted namespace in the only region", { regions: ["b"] }, true, /^0 /],
 ])("a restore %s", async (_, change, isBound, output) => {
   expect(await Object.assign(new Cluster(), change).run(archiveOf(KEYS, { isBound }), 5_000)).toMatch(output);
 });
@@ -231,6 +250,7 @@ test.each([
       new Cluster(),
       archiveOf([written(2_000, "a", "x"), written(2_000, "c2", "z")], { isBound }),
     ];
+    cluster.regions = ["b", "c"];
     cluster.namespaces = [{ id: 1, ...PLAIN, ...existing }];
     expect(await cluster.run(archive, 5_000)).toMatch(output);
     expect([cluster.values, cluster.namespaces.length]).toEqual(["", 1]);

@@ -20,7 +20,9 @@ import {
   namespaceOfRecordKey,
   readCatalog,
   regionsWith,
+  periodsOf,
   replay,
+  servingRegion,
   undoOf,
 } from "@kvorum/core";
 import { withSpill } from "../archive/host.ts";
@@ -43,6 +45,8 @@ import { withProgress } from "./with-progress.ts";
 
 /** A running backup catches up to the current time within this time. */
 const WAIT_MS_MAX = 30_000;
+/** A region without a backup confirms its writes within this time, unless it is cut off. The undo then proceeds with a warning. */
+const CONFIRMING_MS_MAX = 5_000;
 const BATCH_KEYS = 128;
 const BATCHES_AT_ONCE = 4;
 
@@ -73,7 +77,7 @@ export async function undo(
   const catalog = await caughtUp(archive, { fromMs: period.fromMs, toMs: nowMs }, options, terminal);
   const { namespaces: sources } = choiceOf(catalog, instants, options, omissions);
   await warnOfCuts(link, sources, omissions);
-  const undoer = new Undoer(link, sources, options.yes === true, omissions);
+  const undoer = new Undoer(await withLinks(link, sources), options.yes === true, omissions);
   const prefix = Buffer.from(options.prefix ?? "");
   const { slots = ALL_SLOTS } = options;
   const groups = groupsOf(
@@ -119,6 +123,27 @@ export async function undo(
   ]);
 }
 
+/** A namespace, and a link to a region that serves it. */
+interface LinkedNamespace extends FollowedNamespace {
+  readonly link: RegionLink;
+}
+
+async function withLinks(
+  link: RegionLink,
+  sources: readonly FollowedNamespace[],
+): Promise<LinkedNamespace[]> {
+  const topology = await link.topology();
+  const linked: LinkedNamespace[] = [];
+  for (const source of sources) {
+    const info = topology.namespaces.find(({ id }) => id === source.id);
+    linked.push({
+      ...source,
+      link: await link.inRegion(info && servingRegion(topology, info, link.cluster.region)),
+    });
+  }
+  return linked;
+}
+
 /** A change that was made in a partitioned region cannot be undone here, and would arrive afterwards. */
 async function warnOfCuts(
   link: RegionLink,
@@ -146,20 +171,21 @@ async function caughtUp(
   for (let isFirst = true; ; isFirst = false) {
     const catalog = await promised(readCatalog(archive));
     const sources = chosenNamespaces(catalog, options.namespace);
-    const latest = completePeriods(catalog, sources).at(-1);
+    const ids = sources.map(({ id }) => id);
+    const latest = periodsOf(catalog, ids, ALL_SLOTS).at(-1);
+    const confirmedMs = completePeriods(catalog, sources).at(-1)?.toMs ?? 0;
+    const isConfirming =
+      confirmedMs < period.toMs &&
+      (latest?.toMs ?? 0) >= period.toMs &&
+      (latest?.toMs ?? 0) - confirmedMs < CONFIRMING_MS_MAX;
     const isBehind = latest !== undefined && latest.fromMs <= period.fromMs && latest.toMs < period.toMs;
-    if (isBehind && performance.now() < untilMs) {
+    if ((isBehind || isConfirming) && performance.now() < untilMs) {
       if (isFirst) terminal.err(`waiting for the backup to catch up (at most ${WAIT_MS_MAX / 1000} s)\n`);
       await sleep(500);
       continue;
     }
     if (!isBehind || options.incomplete === true) return catalog;
-    const { incomplete } = assess(
-      catalog,
-      sources.map(({ id }) => id),
-      ALL_SLOTS,
-      [period.toMs],
-    );
+    const { incomplete } = assess(catalog, ids, ALL_SLOTS, [period.toMs]);
     const regions = [...new Set(incomplete.map(({ region }) => region))].filter(Boolean).join(" and ");
     throw new Failure(
       EXIT.refused,
@@ -171,27 +197,20 @@ async function caughtUp(
 }
 
 class Undoer {
-  readonly #link: RegionLink;
-  readonly #sources: readonly FollowedNamespace[];
+  readonly #sources: readonly LinkedNamespace[];
   readonly #writes: boolean;
   readonly counts = { restored: 0, deleted: 0, already: 0, left: 0 };
   readonly #omissions: Omissions;
 
-  constructor(
-    link: RegionLink,
-    sources: readonly FollowedNamespace[],
-    writes: boolean,
-    omissions: Omissions,
-  ) {
+  constructor(sources: readonly LinkedNamespace[], writes: boolean, omissions: Omissions) {
     this.#omissions = omissions;
-    this.#link = link;
     this.#sources = sources;
     this.#writes = writes;
   }
 
   async take(keys: Replayed["keys"]): Promise<void> {
-    const nowMs = this.#link.nowMs();
-    for (const { id, name, policy } of this.#sources) {
+    for (const { id, name, policy, link } of this.#sources) {
+      const nowMs = link.nowMs();
       const changes = keys.flatMap(({ key, records }): Change[] => {
         const change = namespaceOfRecordKey(key) === id ? undoOf(records, policy, nowMs) : null;
         return change === null ? [] : [{ key: Buffer.from(keyOfRecordKey(key)), ...change }];
@@ -199,7 +218,7 @@ class Undoer {
       const work = async (): Promise<void> => {
         while (changes.length > 0) {
           const batch = new Set(changes.splice(-BATCH_KEYS));
-          await this.#link.withRetries(() => this.#undo(name, batch));
+          await link.withRetries(() => this.#undo(link, name, batch));
         }
       };
       await Promise.all(Array.from({ length: BATCHES_AT_ONCE }, work));
@@ -207,9 +226,9 @@ class Undoer {
   }
 
   /** Takes the changes that are done out of `batch`. After a failure the rest is read again, so nothing is written twice. */
-  async #undo(namespace: string, batch: Set<Change>): Promise<void> {
+  async #undo(link: RegionLink, namespace: string, batch: Set<Change>): Promise<void> {
     const call = (commands: readonly Words[]) =>
-      this.#link.atAny((connection) => inNamespace(connection, namespace, commands));
+      link.atAny((connection) => inNamespace(connection, namespace, commands));
     const end = (change: Change, outcome: keyof Undoer["counts"]): void => {
       batch.delete(change);
       // The archive shows no later write, so a key that still has its earlier value has yet to receive the change.

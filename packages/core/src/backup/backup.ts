@@ -7,7 +7,7 @@ import { type Task, TaskError, attempt, runTask, wait } from "../base/task.ts";
 import { encode } from "../replication/calls/codec.ts";
 import { NEVER, completeUntil, type CoverageGap } from "./changes/coverage.ts";
 import type { ExportPage } from "./changes/export-page.ts";
-import type { ReaderReport } from "./changes/journal-call.ts";
+import { type ReaderReport, NO_GAP } from "./changes/journal-call.ts";
 import { bytesOfRows } from "../repair/pages/record-page.ts";
 import { bucketStart } from "../storage/keyspace.ts";
 import { HLC_TICKS } from "../algorithms/version/hlc.ts";
@@ -24,12 +24,21 @@ import {
   shardsIn,
   usersName,
 } from "./archive.ts";
-import { logAfter, reaches, readCatalog, timeOfSnapshot } from "./catalog.ts";
+import {
+  logAfter,
+  reaches,
+  readCatalog,
+  timeOfSnapshot,
+  type Period,
+  united,
+  intersected,
+} from "./catalog.ts";
 import { ClockTimeline } from "./clock-steps.ts";
 import { LogFollower } from "./log-follower.ts";
 import type { BackedUpRegion, BackupHost } from "./ports.ts";
 import { prune } from "./prune.ts";
 import { FailureReporter } from "./failure-reporter.ts";
+import { NO_HISTORY, confirmationOf } from "./history.ts";
 
 export interface BackupDeps {
   readonly region: BackedUpRegion;
@@ -78,6 +87,10 @@ export class Backup {
   hasFailedRestoreTest = false;
   /** Set while the stream contains a foreign or damaged object, which makes restores fail. */
   #hasBadObject = false;
+  #log: LogFollower | null = null;
+  /** The time until which the regions without a stream of their own have confirmed their writes. */
+  #confirmedMs = NEVER;
+  #gap = NO_GAP;
 
   constructor(deps: BackupDeps) {
     this.#deps = deps;
@@ -88,7 +101,10 @@ export class Backup {
   /** The state of this backup, which members show in their status and metrics. */
   report(): ReaderReport {
     const isRestorable = !this.hasFailedRestoreTest && !this.#hasBadObject;
-    return { completeMs: isRestorable ? this.completeMs : 0, restoreTestedMs: this.restoreTestedMs };
+    return {
+      completeMs: isRestorable ? Math.min(this.completeMs, this.#confirmedMs) : 0,
+      restoreTestedMs: this.restoreTestedMs,
+    };
   }
 
   /** Runs until the process ends. Throws `TaskError` if the archive cannot be read at startup, or belongs to a different cluster. */
@@ -104,29 +120,67 @@ export class Backup {
     if (chain !== null) this.#measure(chain.header);
     const report = (): ReaderReport => this.report();
     const onStored = (header: ChunkHeader): void => this.#onStored(header);
-    const log = new LogFollower({ ...this.#deps, failures: this.#failures, report, onStored }, chain);
+    const log = new LogFollower(
+      { ...this.#deps, failures: this.#failures, report, gap: () => this.#gap, onStored },
+      chain,
+    );
+    this.#log = log;
     const ended = yield* wait<TaskError | void>((resume) => {
       const upkeep = [this.#renewSnapshots(log), this.#keepUsers(log), this.#keepAuditing(log)];
-      for (const task of [log.followMembers(), log.storeChunks(), ...upkeep]) runTask(task, resume);
+      for (const task of [log.followMembers(), log.followRegions(), log.storeChunks(), ...upkeep])
+        runTask(task, resume);
     });
     if (ended instanceof TaskError) throw ended;
   }
 
   #measure(header: ChunkHeader): void {
     const served = header.coverage.namespaces.filter(({ absentMs }) => absentMs === NEVER);
-    const untilMs = new Map<number, number>();
-    const timeline = new ClockTimeline(header.steps);
+    const { history = NO_HISTORY, coverage } = header;
+    // Until the topology is known, any other region may depend on this one.
+    const others =
+      this.#log?.dependentRegions ?? header.regions.filter((name) => name !== this.#deps.stream.region);
+    const confirmations = others.map((region) => confirmationOf(history, region));
     this.#header = header;
+    this.completeMs = this.#periodsOf(header, served).at(-1)?.toMs ?? 0;
+    this.#confirmedMs = Math.min(...confirmations.map(({ through }) => through.ms));
+    // The gaps of a replicated namespace are times at which only other regions stored it.
+    const periods = this.#periodsOf(header, [
+      { id: 0 },
+      ...served.filter(({ n, isBound }) => n === 1 && !isBound),
+    ]);
+    const [first, previous, last] = [periods[0], periods.at(-2), periods.at(-1)];
+    const found = confirmations
+      .flatMap(({ delays }) => delays)
+      .map(({ from, to }) => ({ gapFromMs: Math.max(from.ms, first?.fromMs ?? NEVER), gapToMs: to.ms }));
+    if (previous !== undefined && last !== undefined)
+      found.push({ gapFromMs: previous.toMs, gapToMs: last.fromMs });
+    if (
+      last !== undefined &&
+      coverage.gaps.some(({ namespace, fromMs }) => namespace === 0 && fromMs >= last.toMs)
+    )
+      found.push({ gapFromMs: last.toMs, gapToMs: coverage.lastChecked.ms });
+    this.#gap =
+      found
+        .filter(({ gapFromMs, gapToMs }) => gapFromMs < gapToMs)
+        .sort((a, b) => b.gapToMs - a.gapToMs)[0] ?? NO_GAP;
+  }
+
+  /** The periods in which the stream has all of its region's writes to these namespaces. */
+  #periodsOf(
+    { gaps, coverage, steps }: ChunkHeader,
+    namespaces: readonly { readonly id: number }[],
+  ): Period[] {
+    const timeline = new ClockTimeline(steps);
+    const byShard = new Map(this.#shards.map((shard) => [shard, new Array<Period>()]));
     for (const snapshot of this.#snapshots) {
-      const { shard, beganStamp } = snapshot;
+      const fromMs = timeOfSnapshot({ timeline }, snapshot);
       const toMs = Math.min(
-        ...served.map(({ id }) => completeUntil(header.gaps, id, beganStamp)),
-        header.coverage.lastChecked.ms,
+        ...namespaces.map(({ id }) => completeUntil(gaps, id, snapshot.beganStamp)),
+        coverage.lastChecked.ms,
       );
-      if (toMs >= timeOfSnapshot({ timeline }, snapshot))
-        untilMs.set(shard, Math.max(toMs, untilMs.get(shard) ?? 0));
+      if (fromMs <= toMs) byShard.get(snapshot.shard)?.push({ fromMs, toMs });
     }
-    this.completeMs = Math.min(...this.#shards.map((shard) => untilMs.get(shard) ?? 0));
+    return [...byShard.values()].map((own) => united(own)).reduce((common, own) => intersected(common, own));
   }
 
   #onStored(header: ChunkHeader): void {
@@ -173,6 +227,8 @@ export class Backup {
     const { archive, host, stream, region, everyMs } = this.#deps;
     while (log.now.stamp === 0) yield* host.sleep(POLL_EVERY_MS);
     for (; ; yield* host.sleep(everyMs)) {
+      // The newest list of any stream is restored, so a region that is cut off must not store its outdated one again.
+      if (log.usersStamp > 0 && log.mayHaveOldUsers) continue;
       const body = yield* attempt(region.users());
       this.#failures.note("the user list", body);
       if (body instanceof TaskError || (this.#users !== null && bytesEqual(body, this.#users.body))) continue;

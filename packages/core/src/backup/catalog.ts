@@ -26,6 +26,7 @@ import {
   shardsIn,
 } from "./archive.ts";
 import { ClockTimeline } from "./clock-steps.ts";
+import { type StreamHistory, NO_HISTORY, type Layout } from "./history.ts";
 
 /** An unbroken series of chunks, oldest first, with the header of the last. A log has several after a fork or a lost object. */
 export interface ChunkChain {
@@ -44,6 +45,18 @@ export interface StreamContents extends BackupStream {
   /** Newest first. */
   readonly users: UserList[];
   timeline: ClockTimeline;
+  history: StreamHistory;
+  /** Oldest first. A region can be removed several times, because its name can be used again. */
+  removals: readonly Removal[];
+}
+
+/** The removal of a stream's region from the cluster. Any writes that the region had not delivered by then were discarded. */
+interface Removal {
+  /** The time until which the region is known to have delivered its writes, and the time at which a backup noticed the removal. */
+  readonly confirmedMs: number;
+  readonly removedMs: number;
+  /** From this stamp on, the stream follows a new region of the same name. `NEVER` if it does not. */
+  readonly resumedStamp: number;
 }
 
 export interface BackupCatalog {
@@ -85,6 +98,8 @@ export function* readCatalog(archive: Archive, only: BackupStream | null = null)
       parts: [],
       users: [],
       timeline: new ClockTimeline([]),
+      history: NO_HISTORY,
+      removals: [],
     };
     streams.set(streamName(stream), stream);
     if (named.kind === "chunk") stream.chunks.push(named.chunk);
@@ -106,6 +121,11 @@ export function* readCatalog(archive: Archive, only: BackupStream | null = null)
     for (const stamp of absentUserLists(stream))
       if (stamp > (stream.users.at(-1)?.stamp ?? 0)) missing.push(`${streamName(stream)}/users/${stamp}-*`);
   }
+  for (const stream of streams.values()) {
+    stream.removals = removalsOf(stream, [...streams.values()]);
+    if (stream.removals.length === 0)
+      stream.removals = yield* searchRemoval(archive, stream, [...streams.values()]);
+  }
   const restoreTestedMs = Math.max(0, ...notes.map(restoreTestMsOf).filter((ms) => ms > 0));
   const noted = new Set(notes);
   const damaged = names.filter((name) => noted.has(DAMAGED + name));
@@ -117,6 +137,89 @@ export function* readCatalog(archive: Archive, only: BackupStream | null = null)
     damaged,
     restoreTestedMs,
   };
+}
+
+/** The streams of one region on their own. They restore that region's copy of the data, whatever other regions had or decided. */
+export function catalogOfRegion(catalog: BackupCatalog, region: string): BackupCatalog {
+  const own = catalog.streams.filter((stream) => stream.region === region);
+  return { ...catalog, streams: own.map((stream) => ({ ...stream, history: NO_HISTORY, removals: [] })) };
+}
+
+/** A region was removed if a layout with a higher epoch has none of the members that its stream followed. */
+function removalsOf(stream: StreamContents, streams: readonly StreamContents[]): Removal[] {
+  const membersIn = ({ regions }: Layout) => regions.find(({ name }) => name === stream.region);
+  const own = stream.history.layouts.filter((layout) => membersIn(layout) !== undefined);
+  return own.flatMap((layout, at) => {
+    const isWithout = (later: Layout): boolean =>
+      later.epoch > layout.epoch &&
+      (membersIn(later)?.firstId ?? Infinity) > (membersIn(layout)?.lastId ?? 0);
+    const next = own[at + 1];
+    if (next !== undefined && !isWithout(next)) return [];
+    const witnesses = streams
+      .filter(({ region }) => region !== stream.region)
+      .flatMap(({ history: { layouts }, timeline }) => {
+        const found = layouts.find(isWithout);
+        return found === undefined
+          ? []
+          : { found, seenMs: timeline.timeOf(found.seen), isFirst: found === layouts[0] };
+      });
+    if (witnesses.length === 0 && (next === undefined || next.regions.length === 1)) return [];
+    const removedMs = Math.min(
+      ...witnesses.map(({ seenMs }) => seenMs),
+      next === undefined ? NEVER : stream.timeline.timeOf(next.seen),
+    );
+    // A stream that began after the removal cannot tell when the region was cut off.
+    const confirmed = witnesses.filter(({ isFirst }) => !isFirst).map(({ found }) => found.confirmedMs);
+    return {
+      confirmedMs: confirmed.length === 0 ? removedMs : Math.max(...confirmed),
+      removedMs,
+      resumedStamp: next?.seen.stamp ?? NEVER,
+    };
+  });
+}
+
+/** Streams of 1.0.0-beta.2 have no history. A binary search finds the first chunk of another stream that no longer lists the region. */
+function* searchRemoval(
+  archive: Archive,
+  stream: StreamContents,
+  streams: readonly StreamContents[],
+): Task<Removal[]> {
+  const epoch = stream.chains[0]?.header.coverage.epoch ?? Infinity;
+  const isWithout = ({ regions, coverage }: ChunkHeader): boolean =>
+    coverage.epoch > epoch && !regions.includes(stream.region);
+  const witness = streams.find(({ chains: [chain] }) => chain !== undefined && isWithout(chain.header));
+  if (witness === undefined) return [];
+  const chunks = witness.chains[0]?.chunks ?? [];
+  const removal = { confirmedMs: NEVER, removedMs: endMsOf(witness), resumedStamp: NEVER };
+  for (let low = 0, high = chunks.length - 1; low < high;) {
+    const middle = Math.floor((low + high) / 2);
+    const name = chunkName(witness, chunks[middle] as LogChunk);
+    const header = decoded(chunkHeader, name, yield* archive.header(name));
+    const checkedMs = witness.timeline.timeOf(header.coverage.lastChecked);
+    if (isWithout(header)) {
+      high = middle;
+      removal.removedMs = checkedMs;
+    } else {
+      low = middle + 1;
+      removal.confirmedMs = checkedMs;
+    }
+  }
+  return [removal];
+}
+
+/** In a restore to `atMs`, the stream's objects from before this stamp belong to a region that had been removed. 0 if none do. */
+export function discardedBefore({ removals }: StreamContents, atMs: number): number {
+  return removals.findLast(({ removedMs }) => removedMs <= atMs)?.resumedStamp ?? 0;
+}
+
+/** The periods from each removal of the stream's region until the shard has a snapshot of its successor. */
+function removedPeriods(stream: StreamContents, shard: number): Period[] {
+  return stream.removals.map(({ removedMs, resumedStamp }) => {
+    const first = stream.snapshots.findLast(
+      (each) => each.shard === shard && each.beganStamp >= resumedStamp,
+    );
+    return { fromMs: removedMs, toMs: first === undefined ? NEVER : timeOfSnapshot(stream, first) };
+  });
 }
 
 /** The stamps of the user lists that are referenced in the stream but missing from it. */
@@ -152,6 +255,7 @@ function* readChains(archive: Archive, stream: StreamContents): Task<string[]> {
   }
   stream.chains.sort((a, b) => b.header.coverage.lastChecked.stamp - a.header.coverage.lastChecked.stamp);
   stream.timeline = new ClockTimeline(stream.chains.flatMap(({ header }) => header.steps));
+  stream.history = stream.chains[0]?.header.history ?? NO_HISTORY;
   // Pruning removes the oldest chunks, but none that a snapshot needs.
   const neededFrom = Math.min(...stream.snapshots.map(({ logFrom }) => logFrom));
   const orphans = stream.chunks.filter(
@@ -218,24 +322,41 @@ export function exemptPeriods(
   shard: number,
   namespace: NamespaceId,
 ): Period[] {
-  const own = headersOf(streamsOf(catalog, shard).filter((stream) => stream.region === region));
+  const streams = streamsOf(catalog, shard).filter((stream) => stream.region === region);
+  const own = headersOf(streams);
   const [header] = own;
   if (header === undefined) return [];
   const isRemoved = headersOf(catalog.streams)[0]?.regions.includes(region) === false;
-  // A namespace with one replica also has a gap of its own after any hole.
-  const isLone = header.coverage.namespaces.find(({ id }) => id === namespace)?.n === 1;
+  // A namespace with one replica also has a gap of its own after any hole. Only a history shows whether other regions cover it.
+  const isLone =
+    header.history === undefined && header.coverage.namespaces.find(({ id }) => id === namespace)?.n === 1;
   const absences = header.coverage.gaps.filter((gap) => gap.namespace === namespace && !isLone);
   const { absentMs = NEVER } = header.coverage.namespaces.find(({ id }) => id === namespace) ?? {};
   return united([
     { fromMs: 0, toMs: Math.min(...own.map(({ beganMs }) => beganMs)) },
     ...absences.map(({ fromMs, toStamp }) => ({ fromMs, toMs: msOfHlc(toStamp) })),
     ...(absentMs === NEVER ? [] : [{ fromMs: absentMs, toMs: NEVER }]),
+    ...streams
+      .map((stream) => removedPeriods(stream, shard))
+      .reduce((common, each) => intersected(common, each)),
     ...(isRemoved ? [{ fromMs: completeUntil(header.gaps, namespace, NEVER), toMs: NEVER }] : []),
   ]);
 }
 
+export function isExemptAt(
+  catalog: BackupCatalog,
+  region: string,
+  shard: number,
+  namespace: NamespaceId,
+  atMs: number,
+): boolean {
+  return exemptPeriods(catalog, region, shard, namespace).some(
+    ({ fromMs, toMs }) => fromMs < atMs && atMs <= toMs,
+  );
+}
+
 /** The latest header of each stream, newest first. */
-function headersOf(streams: readonly StreamContents[]): ChunkHeader[] {
+export function headersOf(streams: readonly StreamContents[]): ChunkHeader[] {
   return streams
     .flatMap(({ chains }) => chains[0]?.header ?? [])
     .sort(
@@ -271,7 +392,7 @@ export function periodsOf(
   return namespaces.length === 0 ? [] : periods;
 }
 
-function intersected(periods: readonly Period[], others: readonly Period[]): Period[] {
+export function intersected(periods: readonly Period[], others: readonly Period[]): Period[] {
   return periods
     .flatMap((one) =>
       others.map((other) => ({

@@ -3,7 +3,7 @@ import { type Bytes, EMPTY_BYTES, bytesEqual } from "../base/bytes.ts";
 import { type Task, TaskError, attempt } from "../base/task.ts";
 import { type JournalChange, readChanges } from "./changes/journal-call.ts";
 import { SLOTS } from "../algorithms/ring/slot.ts";
-import { slotOfRecordKey } from "../storage/keyspace.ts";
+import { slotOfRecordKey, keyOfRecordKey } from "../storage/keyspace.ts";
 import { msOfHlc } from "../algorithms/version/hlc.ts";
 import { sameRecord } from "../algorithms/version/reconcile.ts";
 import {
@@ -16,8 +16,12 @@ import {
   partNames,
   usersName,
 } from "./archive.ts";
-import { type BackupCatalog, type Period, timeOfSnapshot } from "./catalog.ts";
-import { mergeArchived, sameJoin } from "./values.ts";
+import { type BackupCatalog, type Period, timeOfSnapshot, catalogOfRegion, periodsOf } from "./catalog.ts";
+import { mergeArchived, sameJoin, liveValues, sameValues } from "./values.ts";
+import type { FollowedNamespace } from "./changes/coverage.ts";
+import { LATEST, type RestoreSource, planShard, assess } from "./plan.ts";
+import { replay } from "./replay.ts";
+import type { RestoreDeps, RestoredKey } from "./restore.ts";
 
 /** The hybrid clock of a journal entry is never this far behind its time. */
 const BEHIND_MS_MAX = 60_000;
@@ -73,6 +77,66 @@ export function* historyOf(
     if (!sameRecord(before, merged)) states.push({ ms, record: merged });
   }
   return states.filter(({ ms, record }, at) => !sameJoin(states[at - 1]?.record ?? null, record, ms));
+}
+
+/**
+ * Passes to `visit` the keys with writes that only a removed region had, each with its last values there (none for a delete). Throws with
+ * the code `REGION` if the archive cannot tell.
+ */
+export function* discardedKeys(
+  { archive, catalog, spill, omissions }: Pick<RestoreDeps, "archive" | "catalog" | "spill" | "omissions">,
+  region: string,
+  { id, policy }: FollowedNamespace,
+  visit: (keys: readonly RestoredKey[]) => Task,
+): Task {
+  const removal = catalog.streams
+    .flatMap((stream) => (stream.region === region ? stream.removals : []))
+    .at(-1);
+  if (removal === undefined)
+    throw new TaskError(
+      "REGION",
+      `the archive does not show that ${region} was removed; it needs a backup of that region, and a later one of another region`,
+    );
+  const { removedMs, resumedStamp } = removal;
+  const removed = catalogOfRegion(catalog, region).streams.map((stream) => ({
+    ...stream,
+    snapshots: stream.snapshots.filter(({ beganStamp }) => beganStamp < resumedStamp),
+  }));
+  const others = catalog.streams.filter((stream) => stream.region !== region);
+  const resumed = catalog.streams
+    .flatMap(({ history }) => history.layouts)
+    .find(({ seen }) => seen.stamp === resumedStamp);
+  const instants = [removedMs, Math.max(removedMs, resumed?.checkedMs ?? LATEST)];
+  const slots = { first: 0, last: SLOTS - 1 };
+  if (
+    !periodsOf({ ...catalog, streams: others }, [id], slots).some(
+      ({ fromMs, toMs }) => fromMs <= removedMs && removedMs <= toMs,
+    )
+  )
+    omissions.addWarning(
+      `no other region has a complete backup from when ${region} was removed, so some of these writes may not have been lost`,
+    );
+  if (!assess({ ...catalog, streams: removed }, [id], slots, [LATEST]).isIntact)
+    omissions.addWarning(`the backup of ${region} is missing objects, so more writes may have been lost`);
+  const sourcesOf = (shard: number): RestoreSource[] =>
+    [others, removed].flatMap((streams, only) => {
+      const { sources } = planShard({ ...catalog, streams }, shard, id, { fromMs: removedMs, toMs: LATEST });
+      return sources.map((source) => ({ ...source, only }));
+    });
+  const options = { namespaces: [id], slots, instants, accepts: () => true, sourcesOf };
+  yield* replay(archive, catalog, options, spill, function* ({ keys }) {
+    yield* visit(
+      keys.flatMap(({ key, records: [kept = null, own = null] }) => {
+        if (own === null || sameRecord(kept, mergeArchived(kept, own))) return [];
+        const values = liveValues(own, policy, removedMs);
+        const isUnwritten =
+          sameValues(values, liveValues(kept, policy, removedMs)) &&
+          sameValues(values, liveValues(mergeArchived(kept, own), policy, removedMs));
+        return isUnwritten ? [] : { key: keyOfRecordKey(key), values };
+      }),
+    );
+    return true;
+  });
 }
 
 /**

@@ -1,17 +1,25 @@
 /** Follows the journals of all members of a region, and stores their entries as the chunks of a stream's log. */
 import { type Task, TaskError, attempt, runTask } from "../base/task.ts";
 import { encode } from "../replication/calls/codec.ts";
-import { Coverage, NOTHING_COVERED, CLOCK_STEP_MS, advanced } from "./changes/coverage.ts";
+import {
+  Coverage,
+  NOTHING_COVERED,
+  CLOCK_STEP_MS,
+  advanced,
+  completeUntil,
+  NEVER,
+} from "./changes/coverage.ts";
 import {
   type JournalPage,
   type JournalCursor,
   type ReaderReport,
   readChanges,
+  type ReportedGap,
 } from "./changes/journal-call.ts";
 import { type MemberId, memberOf } from "../model/member.ts";
 import type { Topology } from "../model/topology.ts";
 import type { JournalTime } from "../ports/journal-tail.ts";
-import { regionNames } from "../algorithms/ring/regions.ts";
+import { regionNames, regionsWith, systemNamespaceOf } from "../algorithms/ring/regions.ts";
 import { HLC_TICKS } from "../algorithms/version/hlc.ts";
 import {
   type Archive,
@@ -26,6 +34,15 @@ import { ChunkBuffer } from "./chunk-buffer.ts";
 import { type ClockStep, withStep } from "./clock-steps.ts";
 import type { BackedUpRegion, BackupHost } from "./ports.ts";
 import type { FailureReporter } from "./failure-reporter.ts";
+import { regionsToConfirm, writersOf, type ReplicationLag } from "./changes/replication-lag.ts";
+import {
+  type StreamHistory,
+  NO_HISTORY,
+  historySince,
+  withLayout,
+  withConfirmation,
+  confirmationOf,
+} from "./history.ts";
 
 export interface LogFollowerDeps {
   readonly region: BackedUpRegion;
@@ -38,6 +55,7 @@ export interface LogFollowerDeps {
   /** The longest time between two chunks. */
   readonly everyMs: number;
   readonly report: () => ReaderReport;
+  readonly gap: () => ReportedGap;
   readonly onStored: (header: ChunkHeader) => void;
 }
 
@@ -45,6 +63,10 @@ const CHUNK_BYTES = 16 * 1024 * 1024;
 /** The polling interval for a member whose journal has been read to the end. */
 const ASK_EVERY_MS = 400;
 const STEP_MS = 100;
+/** A region that is connected has always confirmed its writes up to this long ago. */
+const CONFIRMED_WITHIN_MS = 5_000;
+/** The latest time that a member has reported is too old to date a change after this long. */
+const SILENT_MS = 3_000;
 const RETRY_MS = 1_000;
 /** A clock step that predates all snapshots is still needed, to show that a snapshot was taken while the clock was wrong. */
 const STEPS_KEPT_MS = 7 * 86_400_000;
@@ -73,6 +95,13 @@ export class LogFollower {
   /** The positions in the last stored chunk. Members may drop nothing after them, or a crash of this process would leave holes. */
   #saved: ReadonlyMap<MemberId, JournalCursor | null>;
   readonly #followed = new Set<MemberId>();
+  #history: StreamHistory;
+  /** When a member last answered, and when one last did so under a topology that this process knows, in monotonic ms. */
+  #answeredMs: number;
+  #heardMs: number;
+  /** The regions that have been unreachable, each with the last such time in monotonic ms, until all their writes are accounted for. */
+  readonly #unreachableMs = new Map<string, number>();
+  #reachable: readonly string[] = [];
   #asking = 0;
   #dueMs = 0;
 
@@ -88,16 +117,48 @@ export class LogFollower {
     this.usersStamp = chain?.header.usersStamp ?? 0;
     this.#readings = new Map([...this.coverage.cursors].map(([member, { through }]) => [member, through]));
     this.#saved = this.#positions();
+    this.#history = chain?.header.history ?? NO_HISTORY;
+    this.#answeredMs = deps.host.nowMs();
+    this.#heardMs = deps.host.nowMs() - this.#history.silentMs;
   }
 
-  /** Discards the gaps that ended before `stamp`, and much older clock steps. */
+  /** Discards the gaps and the history from before `stamp`, and much older clock steps. */
   discardBefore(stamp: number): void {
+    const { namespaces, marginMs } = this.coverage.state;
     this.coverage.discardGaps(stamp);
+    this.#history = historySince(this.#history, stamp - marginMs * HLC_TICKS, (id) =>
+      namespaces.some((each) => each.id === id),
+    );
     this.#steps = this.#steps.filter(({ to }) => to.stamp >= stamp - STEPS_KEPT_MS * HLC_TICKS);
   }
 
   get loggedBytes(): number {
     return this.#loggedBytes;
+  }
+
+  /** The other regions whose writes reach the archive only through this stream's region, because they have no stream of their own. */
+  get dependentRegions(): string[] {
+    const { reader, stream } = this.#deps;
+    const topology = this.#topology;
+    if (topology === null) return [];
+    // The name of a process that follows only some slots has them after a dot.
+    const read = (topology.readers ?? [])
+      .filter(({ name }) => name.split(".")[0] === reader.split(".")[0])
+      .map(({ region }) => region);
+    const stored = topology.namespaces.filter((info) => regionsWith(topology, info).includes(stream.region));
+    return [
+      ...new Set(
+        stored.flatMap((info) => regionsToConfirm(writersOf(topology, info), [stream.region, ...read])),
+      ),
+    ];
+  }
+
+  /** Whether the regions that cannot be reached could have changed the users on their own. */
+  get mayHaveOldUsers(): boolean {
+    const topology = this.#topology;
+    if (topology === null) return true;
+    const current = [this.#deps.stream.region, ...this.#reachable];
+    return regionsToConfirm(writersOf(topology, systemNamespaceOf(topology)), current).length > 0;
   }
 
   /** Causes the next chunk to be stored as soon as all members have been read again. */
@@ -110,18 +171,85 @@ export class LogFollower {
     const { host, failures } = this.#deps;
     for (;;) {
       // The moment is taken first: the topology has to be at least as new as that of each member that has reported it.
-      const [now, epoch] = [this.now, this.#epoch];
+      const [now, epoch, answeredMs] = [this.now, this.#epoch, this.#answeredMs];
+      const isSilent = (): boolean => host.nowMs() - answeredMs > SILENT_MS;
+      // If no member answers, all of them may have been replaced.
+      this.#isUnknown ||= isSilent();
       const outcome = yield* attempt(this.#topologySince(epoch));
       if (outcome instanceof TaskError && outcome.code === "FOREIGN") throw outcome;
       failures.note("the cluster", outcome);
       // A resumed log needs the cluster's time first, to date the changes that happened while no backup process was running.
-      const isDated = now.stamp > 0 || this.#last === null;
+      const isDated = (now.stamp > 0 && !isSilent()) || (now.stamp === 0 && this.#last === null);
       if (!(outcome instanceof TaskError) && outcome.epoch >= epoch && isDated)
-        this.coverage.onTopology(outcome, now);
+        this.#onTopology(outcome, now);
       for (const member of this.coverage.cursors.keys())
         if (!this.#followed.has(member)) runTask(this.#follow(member), () => this.#followed.delete(member));
       if (!isDated) yield* this.#learnTime();
-      yield* host.sleep(outcome instanceof TaskError ? RETRY_MS : STEP_MS);
+      yield* host.sleep(outcome instanceof TaskError || isSilent() ? RETRY_MS : STEP_MS);
+    }
+  }
+
+  #onTopology(topology: Topology, now: JournalTime): void {
+    const { epoch, lastChecked } = this.coverage.state;
+    if (topology.epoch < epoch) return;
+    const last = this.#history.layouts.at(-1);
+    if (now.stamp > 0 && (topology.epoch > epoch || last === undefined)) {
+      const confirmed = (last?.regions ?? []).map(({ name }) => this.#confirmedMsOf(name));
+      const times = {
+        seen: now,
+        checkedMs: lastChecked.ms,
+        confirmedMs: Math.min(this.#readMs, ...confirmed),
+      };
+      this.#history = withLayout(this.#history, topology, times);
+    }
+    if (now.stamp > lastChecked.stamp) this.#heardMs = this.#deps.host.nowMs();
+    this.coverage.onTopology(topology, now);
+  }
+
+  /** The time up to which the journals of this region have been read. */
+  get #readMs(): number {
+    return completeUntil(this.coverage.openGaps(), 0, NEVER);
+  }
+
+  #confirmedMsOf(region: string): number {
+    return region === this.#deps.stream.region ? NEVER : confirmationOf(this.#history, region).through.ms;
+  }
+
+  /** Keeps asking the other regions how far they have delivered their writes. */
+  *followRegions(): Task {
+    const { region, host, failures } = this.#deps;
+    for (; ; yield* host.sleep(ASK_EVERY_MS)) {
+      if (this.#regions.length < 2) continue;
+      const lag = yield* attempt(region.lag());
+      failures.note("the replication status", lag);
+      // Members that cannot report a lag must not keep the users from being backed up.
+      this.#reachable = lag instanceof TaskError ? this.#regions : lag.regions.map((each) => each.region);
+      if (lag instanceof TaskError) continue;
+      // The delivered writes count only when they have been read from the journals too. A clock that was stepped back ends the wait.
+      while (this.#readMs < lag.answeredMs && lag.answeredMs < this.now.ms + CONFIRMED_WITHIN_MS)
+        yield* host.sleep(STEP_MS);
+      if (this.#readMs >= lag.answeredMs) this.#onLag(lag);
+    }
+  }
+
+  #onLag({ asked, regions }: ReplicationLag): void {
+    const { host, failures, stream } = this.#deps;
+    const { dependentRegions } = this;
+    for (const name of this.#regions.filter((each) => each !== stream.region)) {
+      const lag = regions.find(({ region }) => region === name);
+      const isLate = asked.ms - this.#confirmedMsOf(name) > CONFIRMED_WITHIN_MS;
+      const text =
+        "its latest writes have not reached this region, so the backup is not complete; see: kvorum status";
+      failures.note(
+        `region ${name}`,
+        isLate && dependentRegions.includes(name) ? new TaskError("QUORUM", text) : null,
+      );
+      if (lag === undefined && isLate) this.#unreachableMs.set(name, host.nowMs());
+      // After an outage, a silent member may hold a backlog that only anti-entropy delivers.
+      if (lag === undefined || host.nowMs() < (this.#unreachableMs.get(name) ?? -Infinity) + lag.repairMs)
+        continue;
+      const wasRepaired = this.#unreachableMs.delete(name) && lag.repairMs > 0;
+      this.#history = withConfirmation(this.#history, asked, wasRepaired ? { ...lag, timelyMs: 0 } : lag);
     }
   }
 
@@ -157,13 +285,22 @@ export class LogFollower {
       (each) => each.region === stream.region && !this.coverage.cursors.has(each.id),
     );
     for (const { id } of unknown) {
-      if (this.now.stamp > 0) return;
+      if (this.now.stamp > 0 && this.#deps.host.nowMs() - this.#answeredMs <= SILENT_MS) return;
       const page = yield* attempt(
-        region.journal(id, { reader, from: null, saved: null, slots: stream.slots, keysOf: 0, ...report() }),
+        region.journal(
+          id,
+          { reader, from: null, saved: null, slots: stream.slots, keysOf: 0, ...report() },
+          this.#deps.gap(),
+        ),
       );
-      if (!(page instanceof TaskError))
-        [this.now, this.#epoch] = [advanced(this.now, page.now), Math.max(this.#epoch, page.epoch)];
+      if (!(page instanceof TaskError)) this.#onAnswer(page);
     }
+  }
+
+  #onAnswer({ now, epoch }: JournalPage): void {
+    this.now = advanced(this.now, now);
+    this.#epoch = Math.max(this.#epoch, epoch);
+    this.#answeredMs = this.#deps.host.nowMs();
   }
 
   *#follow(member: MemberId): Task {
@@ -188,7 +325,7 @@ export class LogFollower {
         ...report(),
       };
       this.#asking++;
-      const page = yield* attempt(region.journal(member, request));
+      const page = yield* attempt(region.journal(member, request, this.#deps.gap()));
       this.#asking--;
       if (!cursor.isRetired) failures.note(title, page);
       if (page instanceof TaskError) {
@@ -206,8 +343,7 @@ export class LogFollower {
       this.#buffer.add(page.changes);
       this.#watchClock(member, page);
       this.coverage.onPage(member, page);
-      this.now = advanced(this.now, page.now);
-      this.#epoch = Math.max(this.#epoch, page.epoch);
+      this.#onAnswer(page);
       if (!page.isMore) yield* host.sleep(ASK_EVERY_MS);
     }
   }
@@ -248,6 +384,7 @@ export class LogFollower {
       regions: this.#regions,
       steps: this.#steps,
       usersStamp: this.usersStamp,
+      history: { ...this.#history, silentMs: Math.floor(host.nowMs() - this.#heardMs) },
     };
     const positions = this.#positions();
     for (;;) {

@@ -18,8 +18,11 @@ import {
   reaches,
   timeOfSnapshot,
   united,
+  discardedBefore,
+  isExemptAt,
 } from "./catalog.ts";
 import type { ClockTimeline } from "./clock-steps.ts";
+import { regionsAboutToBeLost, confirmedRegions, splitRegions } from "./regions.ts";
 
 /** The instant of a restore that takes the newest state of every key. */
 export const LATEST = NEVER;
@@ -39,6 +42,8 @@ export interface RestoreSource {
   readonly chunks: readonly LogChunk[];
   /** Bytes of the stream's log since the snapshot began. */
   readonly loggedBytes: number;
+  /** If set, the records count only for the instant with this index. */
+  readonly only?: number;
 }
 
 export interface ShardPlan {
@@ -47,6 +52,8 @@ export interface ShardPlan {
   readonly completeMs: ReadonlyMap<string, number>;
   /** False if no stream has a snapshot and the log that follows it. */
   readonly isIntact: boolean;
+  /** The removed regions whose streams are used, because no other stream has the keys. */
+  readonly removed: readonly string[];
 }
 
 /** The snapshots with which a stream is complete for longest, newest first. */
@@ -69,24 +76,20 @@ export function planShard(
   period: Period,
 ): ShardPlan {
   const isLatest = period.toMs === LATEST;
-  const streams = streamsOf(catalog, shard);
+  const all = streamsOf(catalog, shard);
+  const removed = all
+    .filter((stream) => discardedBefore(stream, period.toMs) > 0)
+    .map(({ region }) => region);
+  // Once a region has been removed, its stream would bring back the writes that the cluster discarded with it.
+  const discards =
+    removed.length > 0 &&
+    all.some(({ region }) => !isExemptAt(catalog, region, shard, namespace, period.toMs));
+  const floorOf = (stream: StreamContents): number => (discards ? discardedBefore(stream, period.toMs) : 0);
+  const streams = all.filter((stream) => floorOf(stream) !== NEVER);
   const candidates = streams
-    .map((stream) => candidateOf(stream, shard, namespace, period))
+    .map((stream) => candidateOf(stream, shard, namespace, period, floorOf(stream)))
     .sort((a, b) => b.completeMs - a.completeMs);
-  const merged: StreamCandidate[] = [];
-  let snapshotByMs = period.fromMs;
-  for (const candidate of candidates.filter(({ snapshots }) => snapshots.length > 0)) {
-    // A tombstone stays for longer than the margin after the last region has stored it (ADR 27).
-    const safeMs = candidate.completeMs + (candidate.stream.chains[0]?.header.coverage.marginMs ?? 0);
-    if (
-      !merged.every(({ stream, snapshots }) =>
-        snapshots.some((snapshot) => timeOfSnapshot(stream, snapshot) <= safeMs),
-      )
-    )
-      continue;
-    if (merged.length > 0) snapshotByMs = Math.min(snapshotByMs, safeMs);
-    merged.push(candidate);
-  }
+  const { merged, snapshotByMs } = mergeable(candidates, period.fromMs);
   const sources = merged.flatMap(({ stream, snapshots }) => {
     const snapshot =
       snapshots.find((each) => timeOfSnapshot(stream, each) <= snapshotByMs) ?? snapshots.at(-1) ?? null;
@@ -94,13 +97,17 @@ export function planShard(
     // The newest snapshot may have writes that the log does not have yet.
     const extra = isLatest && newest !== null && newest !== snapshot ? [newest] : [];
     return [
-      sourceOf(stream, snapshot, 1),
-      ...extra.map((each) => ({ ...sourceOf(stream, each, 1), snapshotMs: timeOfSnapshot(stream, each) })),
+      sourceOf(stream, snapshot, floorOf(stream)),
+      ...extra.map((each) => ({
+        ...sourceOf(stream, each, floorOf(stream)),
+        snapshotMs: timeOfSnapshot(stream, each),
+      })),
     ];
   });
   const logFrom = Math.max(1, ...sources.map(({ snapshot }) => snapshot?.logFrom ?? 0));
   for (const candidate of candidates)
-    if (!merged.includes(candidate)) sources.push(sourceOf(candidate.stream, null, logFrom));
+    if (!merged.includes(candidate))
+      sources.push(sourceOf(candidate.stream, null, Math.max(logFrom, floorOf(candidate.stream))));
   assert(
     streams.every((stream) => sources.some((source) => source.stream === stream)),
     "every stream of a shard contributes to its restore",
@@ -118,7 +125,29 @@ export function planShard(
   // If no region is needed, some region must still have the keys.
   if (completeMs.size === 0)
     completeMs.set(candidates[0]?.stream.region ?? "", merged.find(isWhole)?.completeMs ?? 0);
-  return { sources, completeMs, isIntact: merged.some(isWhole) };
+  return { sources, completeMs, isIntact: merged.some(isWhole), removed: discards ? [] : removed };
+}
+
+/** Selects the candidates whose snapshots can be merged, and the time by which those snapshots should have been taken. */
+function mergeable(
+  candidates: readonly StreamCandidate[],
+  fromMs: number,
+): { merged: StreamCandidate[]; snapshotByMs: number } {
+  const merged: StreamCandidate[] = [];
+  let snapshotByMs = fromMs;
+  for (const candidate of candidates.filter(({ snapshots }) => snapshots.length > 0)) {
+    // A tombstone stays for longer than the margin after the last region has stored it (ADR 27).
+    const safeMs = candidate.completeMs + (candidate.stream.chains[0]?.header.coverage.marginMs ?? 0);
+    if (
+      !merged.every(({ stream, snapshots }) =>
+        snapshots.some((snapshot) => timeOfSnapshot(stream, snapshot) <= safeMs),
+      )
+    )
+      continue;
+    if (merged.length > 0) snapshotByMs = Math.min(snapshotByMs, safeMs);
+    merged.push(candidate);
+  }
+  return { merged, snapshotByMs };
 }
 
 function candidateOf(
@@ -126,9 +155,10 @@ function candidateOf(
   shard: number,
   namespace: NamespaceId,
   period: Period,
+  floorStamp: number,
 ): StreamCandidate {
   const usable = stream.snapshots
-    .filter((snapshot) => snapshot.shard === shard)
+    .filter((snapshot) => snapshot.shard === shard && snapshot.beganStamp >= floorStamp)
     .filter((snapshot) => period.toMs === LATEST || timeOfSnapshot(stream, snapshot) <= period.fromMs)
     .map((snapshot) => ({
       snapshot,
@@ -147,7 +177,7 @@ function sourceOf(stream: StreamContents, snapshot: BackupSnapshot | null, logFr
     stream,
     timeline,
     snapshot,
-    logFrom: snapshot?.logFrom ?? logFrom,
+    logFrom: Math.max(snapshot?.logFrom ?? 0, logFrom),
     snapshotMs: 0,
     chunks,
     loggedBytes,
@@ -158,10 +188,16 @@ function sourceOf(stream: StreamContents, snapshot: BackupSnapshot | null, logFr
 export interface RestoreAssessment {
   /** The instant that is restored. For `LATEST`, this is where the archive ends. */
   readonly atMs: number;
-  /** The result has all writes of all backed-up regions until this time; 0 if there is no such time. */
+  /** The result has all writes of all regions until this time; 0 if there is no such time. */
   readonly completeMs: number;
   /** The regions of which writes may be missing, each with the time until which it is complete. */
   readonly incomplete: readonly { readonly region: string; readonly completeMs: number }[];
+  /** The same for regions without a backup of their own, whose writes had not reached a region with one. */
+  readonly unconfirmed: RestoreAssessment["incomplete"];
+  /** The regions whose writes are included although the cluster may have discarded them. */
+  readonly discarded: readonly string[];
+  /** The regions that went on as separate clusters, of which only one is restored. */
+  readonly split: readonly string[];
   /** The periods around the instants in which the cluster's clock was stepped. */
   readonly uncertain: readonly Period[];
   readonly isIntact: boolean;
@@ -181,19 +217,37 @@ export function assess(
   const restoreTestedMs = uncertainPeriods(catalog).length === 0 ? catalog.restoreTestedMs : 0;
   const atMs = isLatest ? Math.max(restoreTestedMs, ...catalog.streams.map(endMsOf)) : period.toMs;
   const regions = new Map<string, number>();
+  const discarded = new Set(instants.flatMap((ms) => regionsAboutToBeLost(catalog, ms)));
+  // A backup that could not read any member does not know whether the cluster kept accepting writes.
+  const stoppedMs = Math.max(
+    atMs,
+    ...catalog.streams
+      .filter((stream) => discardedBefore(stream, LATEST) !== NEVER)
+      .map((stream) => endMsOf(stream) + stream.history.silentMs),
+  );
+  const neededMsOf = (instant: number): number => (isLatest ? stoppedMs - STREAM_LAG_MS : instant);
+  const confirmed = instants.flatMap((instant) =>
+    [...confirmedRegions(catalog, namespaces, slots, instant)]
+      .filter(([, ms]) => ms < instant)
+      .map(([region, completeMs]) => ({ region, completeMs, instant })),
+  );
   let isIntact = true;
   for (const namespace of namespaces)
     for (const shard of shardsIn(slots, catalog.shards)) {
       const plan = planShard(catalog, shard, namespace, period);
       isIntact &&= plan.isIntact;
+      for (const region of plan.removed) discarded.add(region);
       for (const [region, ms] of plan.completeMs)
         regions.set(region, Math.min(ms, regions.get(region) ?? ms));
     }
   return {
     atMs,
-    completeMs: Math.min(atMs, ...regions.values()),
+    completeMs: Math.min(atMs, ...regions.values(), ...confirmed.map(({ completeMs }) => completeMs)),
+    unconfirmed: confirmed.filter(({ completeMs, instant }) => completeMs < neededMsOf(instant)),
+    split: splitRegions(catalog, period.toMs),
+    discarded: [...discarded],
     incomplete: [...regions]
-      .filter(([, ms]) => ms === 0 || ms < (isLatest ? atMs - STREAM_LAG_MS : atMs))
+      .filter(([, ms]) => ms === 0 || ms < neededMsOf(atMs))
       .map(([region, completeMs]) => ({ region, completeMs })),
     uncertain: uncertainPeriods(catalog).filter(({ fromMs, toMs }) =>
       instants.some((ms) => fromMs <= ms && ms <= toMs),

@@ -2,11 +2,12 @@
 import type { Bytes } from "../base/bytes.ts";
 import type { Task } from "../base/task.ts";
 import type { ExportPage, ExportRequest } from "./changes/export-page.ts";
-import type { JournalPage, JournalRequest } from "./changes/journal-call.ts";
+import type { JournalPage, JournalRequest, ReportedGap } from "./changes/journal-call.ts";
 import type { MemberId } from "../model/member.ts";
 import type { JournalReader, Topology } from "../model/topology.ts";
 import type { Events } from "../ports/events.ts";
 import type { Random } from "../ports/random.ts";
+import type { ReplicationLag } from "./changes/replication-lag.ts";
 
 /** The backup's access to one region of a cluster. Each method ends within seconds, and throws `TaskError` if it fails. */
 export interface BackedUpRegion {
@@ -14,7 +15,8 @@ export interface BackedUpRegion {
   topology(): Task<Topology>;
   /** Registers the reader in the topology. */
   register(reader: JournalReader): Task;
-  journal(member: MemberId, request: JournalRequest): Task<JournalPage>;
+  journal(member: MemberId, request: JournalRequest, gap: ReportedGap): Task<JournalPage>;
+  lag(): Task<ReplicationLag>;
   export(request: ExportRequest): Task<ExportPage>;
   /** The cluster's users and their permissions, as a document that core does not interpret. */
   users(): Task<Bytes>;

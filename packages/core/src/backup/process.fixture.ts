@@ -59,6 +59,7 @@ export function started(first: Setting = {}) {
   const region: BackedUpRegion = {
     topology: () => call("topology", () => atOnce({ ...TOPOLOGY, ...given.topology })),
     register: () => call("register", () => atOnce(undefined)),
+    lag: () => call("lag", () => atOnce({ asked: clocksAt(nowMs), answeredMs: 0, regions: [] })),
     users: () => call("users", () => atOnce(given.users ?? EMPTY_BYTES)),
     journal(member, { from }) {
       const now = clocksAt(nowMs);

@@ -72,6 +72,19 @@ test("a restore test compares all pages with its own region's stream, and does n
   expect(restoreTestAt(5_000)).toMatchObject({ compared: 2, different: [] });
 });
 
+test("a restore test that compares no key is not recorded", () => {
+  const { archive } = archiveWith([snapshot(10), chunk(1, 9_000)]);
+  const host = {
+    nowMs: () => 0,
+    sleep: () => atOnce(undefined),
+    random: { u32: () => 0 },
+    events: { event: () => undefined },
+  };
+  const region = { export: ({ from }: ExportRequest) => atOnce(pageOf([], from)) };
+  finish(runRestoreTest({ region, regionName: "a", archive, host, spill }, STREAM.slots));
+  expect(finish(archive.list("restore-tests/"))).toEqual([]);
+});
+
 test.each([
   [[], [1]],
   [[{ from: momentAt(9_000), to: { ...momentAt(9_001), ms: 1 } }], [0, 1, 2]],

@@ -47,6 +47,8 @@ export interface ReplayOptions {
   readonly accepts: (storageKey: Bytes) => boolean;
   /** Whether to fill in `KeyRecords.later`. */
   readonly keepsLater?: boolean;
+  /** Replaces the plan of each shard. */
+  readonly sourcesOf?: (shard: number) => readonly RestoreSource[];
 }
 
 /** A storage key, and its record at each instant. */
@@ -86,7 +88,7 @@ export function* replay(
   const period = { fromMs: instants[0] ?? 0, toMs: instants.at(-1) ?? 0 };
   const plan = shardsIn(slots, archive.shards).map((shard) => ({
     shard,
-    sources: planShard(catalog, shard, namespace, period).sources,
+    sources: options.sourcesOf?.(shard) ?? planShard(catalog, shard, namespace, period).sources,
   }));
   const sources = plan.flatMap((each) => each.sources);
   const sizeOf = ({ stream, snapshot, loggedBytes }: RestoreSource): number =>
@@ -111,10 +113,11 @@ export function* replay(
         for (const { rows } of yield* snapshot.pagesOf(from, to))
           for (const { key, value } of rows)
             if (positionOf(key) >= from && positionOf(key) < to && accepts(key))
-              keys.merge(key, value, snapshot.source.snapshotMs);
+              keys.merge(key, value, snapshot.source.snapshotMs, snapshot.source.only);
         yield* log.take(snapshot.source.stream, bucket, (piece) => {
           for (const { storageKey, record, stamp, ms } of readChanges(piece))
-            if (stamp >= snapshot.logFromOf(storageKey)) keys.merge(storageKey, record, ms);
+            if (stamp >= snapshot.logFromOf(storageKey))
+              keys.merge(storageKey, record, ms, snapshot.source.only);
         });
       }
       const share = Math.min(1, (to / POSITIONS_PER_SLOT - slots.first) / (slots.last + 1 - slots.first));
@@ -155,14 +158,15 @@ class Merger {
   }
 
   /** Merges a record that was stored at `ms` into the key's records of all instants from then on. */
-  merge(key: Bytes, record: Bytes, ms: number): void {
+  merge(key: Bytes, record: Bytes, ms: number, only?: number): void {
     const hash = keyHash(key);
     let known = this.found.get(key, hash);
     if (known === null)
       this.found.set((known = { key, hash, records: this.#instants.map(() => null), later: [] }));
     if (ms > this.#laterMs) known.later.push(record);
     for (const [at, instant] of this.#instants.entries())
-      if (ms <= instant) known.records[at] = mergeArchived(known.records[at] ?? null, record);
+      if (ms <= instant && at === (only ?? at))
+        known.records[at] = mergeArchived(known.records[at] ?? null, record);
   }
 }
 
@@ -258,6 +262,6 @@ class SnapshotReader {
       if (compareBytes(this.#pages[middle]?.from ?? storageKey, storageKey) <= 0) low = middle;
       else high = middle - 1;
     }
-    return this.#pages[low]?.logFrom ?? this.source.logFrom;
+    return Math.max(this.#pages[low]?.logFrom ?? 0, this.source.logFrom);
   }
 }

@@ -157,3 +157,16 @@ test("a reused name means the namespace that had it at the restore point", () =>
   expect([30, 41, LATEST].map((atMs) => warnings(objects, [atMs]).length)).toEqual([0, 1, 0]);
   expect(() => warnings(objects, [LATEST], { namespace: "carts" })).toThrow(/was deleted.* --at 4/);
 });
+
+test("an archive of 1.0.0-beta.2 shows the removal of a region only in the headers of its chunks", () => {
+  const log = [20, 30, 40, 50, 60].map((ms, at) =>
+    chunk(at + 1, ms, ms < 40 ? {} : { regions: ["a"], epoch: 2 }),
+  );
+  const objects = [snapshot(10), ...log, ...b(60)];
+  const regionsAt = (ms: number) =>
+    planShard(archiveWith(objects).catalog, 0, 1, { fromMs: ms, toMs: ms }).sources.map(
+      ({ stream }) => stream.region,
+    );
+  expect([25, 45, LATEST].map(regionsAt)).toEqual([["a", "b"], ["a"], ["a"]]);
+  expect([25, 35, 45].map((ms) => warnings(objects, [ms]).length)).toEqual([0, 1, 0]);
+});

@@ -13,9 +13,11 @@ import {
   namespacesOf,
   periodsOf,
   deletedMsOf,
+  discardedBefore,
 } from "./catalog.ts";
 import type { Omissions } from "./omissions.ts";
 import { type RestoreAssessment, LATEST, assess } from "./plan.ts";
+import { type ArchivedNamespace, isCreatedAfter, hasUndatedSettings, withSettingsAt } from "./regions.ts";
 
 export interface ChoiceRequest {
   /** The name of one namespace, or null for all. */
@@ -30,7 +32,7 @@ export interface ChoiceRequest {
 }
 
 export interface RestoreSelection extends Pick<RestoreAssessment, "atMs" | "completeMs"> {
-  readonly namespaces: readonly FollowedNamespace[];
+  readonly namespaces: readonly ArchivedNamespace[];
 }
 
 const NAMED_MAX = 3;
@@ -43,14 +45,20 @@ export function choose(
 ): RestoreSelection {
   const { slots, instants, allowsIncomplete, timeText } = request;
   mustHaveNoForeignObjects(catalog);
-  const named = namespacesNamed(catalog, request.namespace, instants.at(-1));
+  const atMs = instants.at(-1) ?? LATEST;
+  const named = namespacesNamed(catalog, request.namespace, atMs).filter(
+    ({ id }) => request.namespace !== null || !isCreatedAfter(catalog, id, atMs),
+  );
   for (const namespace of named) mustNotBeDeleted(catalog, namespace, request);
   // A namespace that has moved to a region without a backup must not keep the others from being restored.
-  const namespaces = named.filter(({ name, absentMs }) => {
-    if (request.namespace !== null || (instants.at(-1) ?? 0) < absentMs || absentMs === NEVER) return true;
+  const namespaces = named.filter(({ id, name, absentMs }) => {
+    if (request.namespace !== null || atMs < absentMs || absentMs === NEVER) return true;
     const since = absentMs === 0 ? "" : ` since ${timeText(absentMs)}`;
+    const isLost = namespacesOf(catalog).some((each) => each.id === id && each.absentMs === NEVER);
     omissions.addWarning(
-      `namespace ${name} was skipped: it has not been available in any backed-up region${since}`,
+      isLost
+        ? `namespace ${name} was skipped: the archive has it only from a region that was removed; restore its last state there with: --namespace ${name} --at latest`
+        : `namespace ${name} was skipped: it has not been available in any backed-up region${since}`,
     );
     return false;
   });
@@ -61,7 +69,7 @@ export function choose(
       catalog,
       "there is nothing to restore: this archive has no backup of any region that serves these namespaces",
     );
-  const isLatest = instants.at(-1) === LATEST;
+  const isLatest = atMs === LATEST;
   if (!allowsIncomplete && !isLatest) mustBeComplete(catalog, ids, request);
   if (!allowsIncomplete && !assessment.isIntact)
     throw incomplete(catalog, "the latest state cannot be restored because the archive is not complete");
@@ -71,11 +79,20 @@ export function choose(
       omissions.addWarning(
         `recent writes to namespace ${name} are missing because this archive has no backup of any region that serves the namespace`,
       );
+  for (const { id, name } of namespaces)
+    if (request.namespace === null && hasUndatedSettings(catalog, id, atMs))
+      omissions.addWarning(
+        `the settings of namespace ${name} changed around that time, while no backup was running; the earlier ones apply; check them with: kvorum namespace list`,
+      );
   assert(
     assessment.isIntact || !omissions.isEmpty,
     "a restore from an archive with missing objects reports a warning",
   );
-  return { namespaces, atMs: assessment.atMs, completeMs: assessment.completeMs };
+  return {
+    namespaces: withSettingsAt(catalog, namespaces, atMs),
+    atMs: assessment.atMs,
+    completeMs: assessment.completeMs,
+  };
 }
 
 /** Throws `TaskError` with the code `FOREIGN`. A foreign object may be a renamed one, without which the archive's data is wrong. */
@@ -89,7 +106,7 @@ export function mustHaveNoForeignObjects({ foreign }: BackupCatalog): void {
 
 /** Returns a warning for each kind of data that may be missing according to an assessment. */
 export function warningsOf(
-  { incomplete: regions, uncertain }: RestoreAssessment,
+  { incomplete: regions, unconfirmed, discarded, split, uncertain }: RestoreAssessment,
   timeText: ChoiceRequest["timeText"],
 ): string[] {
   return [
@@ -100,6 +117,19 @@ export function warningsOf(
         ? `${backup} is missing objects, or is too old to be merged with the other regions' backups, so some of its writes and deletes may be missing`
         : `${backup} is complete only until ${timeText(completeMs)}, so later writes and deletes may be missing`;
     }),
+    ...unconfirmed.map(
+      ({ region, completeMs }) =>
+        `writes made in region ${region}${completeMs === 0 ? "" : ` after ${timeText(completeMs)}`} may be missing: it had no backup of its own, and was unreachable or its replication was behind`,
+    ),
+    ...discarded.map(
+      (region) =>
+        `the result may include writes that the cluster discarded when region ${region} was removed; list them with: kvorum backup lost ${region}`,
+    ),
+    ...(split.length === 0
+      ? []
+      : [
+          `the regions ${split.join(" and ")} had declared each other lost, and only one side is restored; to choose the side, move the other side's folders out of the archive`,
+        ]),
     ...uncertain.map(
       ({ fromMs, toMs }) =>
         `the cluster's clock jumped, so restore points between ${timeText(fromMs)} and ${timeText(toMs)} are imprecise and may include too many or too few writes`,
@@ -135,7 +165,8 @@ export function namespacesNamed(
   name: string | null,
   atMs = LATEST,
 ): FollowedNamespace[] {
-  const known = namespacesOf(catalog);
+  const streams = catalog.streams.filter((stream) => discardedBefore(stream, atMs) !== NEVER);
+  const known = namespacesOf({ ...catalog, streams });
   const left = known.filter((namespace) => !isDeletedAt(catalog, namespace, atMs));
   const holderOf = (wanted: string): FollowedNamespace | undefined =>
     left.find((each) => each.name === wanted) ?? known.findLast((each) => each.name === wanted);
@@ -153,6 +184,7 @@ export function namespacesNamed(
 export function* usersAt(archive: Archive, { streams }: BackupCatalog, atMs: number): Task<Bytes> {
   const stored = streams
     .flatMap((stream) => stream.users.map((at) => ({ stream, at })))
+    .filter(({ stream, at }) => at.stamp >= discardedBefore(stream, atMs))
     .sort((a, b) => b.at.stamp - a.at.stamp);
   const before = stored.find(({ stream, at }) => stream.timeline.timeOf(at) <= atMs);
   const after = stored.findLast(({ at }) => at.stamp > (before?.at.stamp ?? 0));

@@ -12,7 +12,7 @@ import type { SlotRange } from "../algorithms/ring/placement.ts";
 import { bucketStart, namespaceOfRecordKey, slotOfRecordKey, slotStart } from "../storage/keyspace.ts";
 import { mergeRecords, sameRecord } from "../algorithms/version/reconcile.ts";
 import { type Archive, RESTORE_TESTS } from "./archive.ts";
-import { type BackupCatalog, namespacesOf, periodsOf, readCatalog } from "./catalog.ts";
+import { type BackupCatalog, namespacesOf, periodsOf, readCatalog, catalogOfRegion } from "./catalog.ts";
 import { markingDamage } from "./inspect.ts";
 import type { BackedUpRegion, BackupHost } from "./ports.ts";
 import { type Replayed, type Spill, replay } from "./replay.ts";
@@ -98,7 +98,8 @@ export function* runRestoreTest(deps: RestoreTestDeps, wanted: SlotRange): Task<
     for (const { key } of sample.records.values())
       if (namespaceOfRecordKey(key) === namespace) compare(key, null, null);
   }
-  if (result.different.length > 0) return result;
+  // A test that compared no key has proved nothing.
+  if (result.different.length > 0 || result.compared === 0) return result;
   const older = yield* archive.list(RESTORE_TESTS);
   yield* archive.put(`${RESTORE_TESTS}${result.atMs}`, EMPTY_BYTES, EMPTY_BYTES);
   for (const name of older) if (name !== `${RESTORE_TESTS}${result.atMs}`) yield* archive.remove(name);
@@ -134,8 +135,8 @@ function* completeFor(
 ): Task<[BackupCatalog, FollowedNamespace[]]> {
   for (const untilMs = host.nowMs() + WAIT_MS_MAX; ; yield* host.sleep(SLACK_MS)) {
     const whole = yield* readCatalog(archive);
-    const own = whole.streams.filter(({ region }) => region === regionName);
-    const catalog = own.length === 0 ? whole : { ...whole, streams: own };
+    const own = catalogOfRegion(whole, regionName);
+    const catalog = own.streams.length === 0 ? whole : own;
     const periods = periodsOf(catalog, sample.served, slots);
     const period = periods.find(({ toMs }) => toMs >= sample.toMs);
     if (period !== undefined && period.fromMs <= sample.fromMs)

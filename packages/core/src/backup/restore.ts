@@ -10,7 +10,6 @@ import { type Bytes, EMPTY_BYTES, bytesEqual } from "../base/bytes.ts";
 import { digest16 } from "../base/hash.ts";
 import { type Task, TaskError } from "../base/task.ts";
 import { hex, latin1Decode, utf8Encode } from "../base/utf8.ts";
-import type { FollowedNamespace } from "./changes/coverage.ts";
 import type { ExportPage, ExportRequest } from "./changes/export-page.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
@@ -24,8 +23,12 @@ import { LATEST, groupsOf } from "./plan.ts";
 import { type KeyRecords, type Replayed, type Spill, replay } from "./replay.ts";
 import { TargetReader } from "./target-reader.ts";
 import { combinationsOf, includes, liveValues } from "./values.ts";
+import type { ArchivedNamespace } from "./regions.ts";
 
-export type TargetNamespace = Pick<NamespaceInfo, "id" | "name" | "policy">;
+export interface TargetNamespace extends Pick<NamespaceInfo, "id" | "name" | "policy"> {
+  /** The region in which its keys are read and written. */
+  readonly region?: string;
+}
 
 /** The desired state of a key. Multiple values are siblings, oldest first. An empty list deletes the key. */
 export interface RestoredKey {
@@ -39,8 +42,9 @@ export interface RestoreTarget {
   nowMs(): number;
   namespaces(): Task<readonly TargetNamespace[]>;
   /** Creates a namespace like `source` unless it exists, and gives it the source's settings. */
-  prepare(source: FollowedNamespace, name: string): Task<TargetNamespace>;
-  export(request: ExportRequest): Task<ExportPage>;
+  prepare(source: ArchivedNamespace, name: string): Task<TargetNamespace>;
+  /** Reads in the region of `namespace`, which is one of those that the request covers. */
+  export(request: ExportRequest, namespace: TargetNamespace): Task<ExportPage>;
   /** Queues writes. A key that the cluster refuses is added to the restore's omissions. */
   write(namespace: TargetNamespace, keys: readonly RestoredKey[]): Task;
   /** Waits for all queued writes, and returns the number of keys that were refused so far. */
@@ -320,15 +324,17 @@ export class Restore {
     return pairs;
   }
 
-  /** Each `strong` namespace is read separately, because only such a request asks its deciding regions. */
+  /** The namespaces of one region are read together. A `strong` one is read alone, because only then are its deciding regions asked. */
   #readerOf(sourceIds: readonly number[]): Pick<TargetReader, "next"> {
     const { target, slots } = this.#deps;
     const namespaces = sourceIds.flatMap((id) => this.#targets.get(id) ?? []);
-    const strong = namespaces.flatMap(({ id, policy }) => (policy === "strong" ? [[id]] : []));
-    const others = namespaces.flatMap(({ id, policy }) => (policy === "strong" ? [] : id));
-    const readers = [others, ...strong]
-      .filter((ids) => ids.length > 0)
-      .map((ids) => new TargetReader((request) => target.export(request), ids, slots));
+    const groupOf = ({ id, policy, region }: TargetNamespace) => (policy === "strong" ? id : region);
+    const readers = [...new Map(namespaces.map((each) => [groupOf(each), each]))].map(
+      ([group, namespace]) => {
+        const ids = namespaces.filter((each) => groupOf(each) === group).map(({ id }) => id);
+        return new TargetReader((request) => target.export(request, namespace), ids, slots);
+      },
+    );
     return {
       *next(positionEnd) {
         for (const reader of readers) {

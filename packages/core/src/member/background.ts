@@ -69,7 +69,15 @@ export function backgroundOf(
   const { gcServer, expiredServer, tombstoneGc, expiredValues } = purging;
   const trimmer = new AcceptorTrimmer(coordination);
   const scrub = new Scrub({ ...common, ...stores, repairer, budget, builder: hashTrees.newBuilder() });
-  const delivering = { arrivals, calls, peers, hints, isRecovering, operations: coordination.operations };
+  const delivering = {
+    arrivals,
+    calls,
+    peers,
+    hints,
+    regions,
+    isRecovering,
+    operations: coordination.operations,
+  };
   const holdings = new Holdings({ ...common, calls, links, hashTrees, hints, gcServer, isRecovering });
   const planner = new Planner({ ...common, topology: changes.deps.topology, links, changes, hashTrees });
   const { writePause } = coordinator;

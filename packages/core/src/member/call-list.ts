@@ -21,6 +21,7 @@ import { proposeTopology } from "../membership/voting/topology-proposer.ts";
 import { voteOnTopology } from "../membership/voting/voter.ts";
 import { streamRecords } from "../repair/streaming/stream-sender.ts";
 import { pauseWrites } from "../coordinator/write/write-pause.ts";
+import { askForLag } from "../backup/changes/replication-lag.ts";
 
 export const CALLS = [
   partitionDigests,
@@ -43,6 +44,7 @@ export const CALLS = [
   hasNoOrphanedData,
   readJournal,
   readRecords,
+  askForLag,
   askForReport,
   voteOnTopology,
   proposeTopology,

@@ -169,8 +169,12 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       this.#serve();
     });
     this.#recovery = this.#background.recovery;
+    const { journalServer } = this.#background;
     const deciding = { topology, coordinator: this.#coordinator, changes: this.#changes };
-    this.changes = changesOf({ ...coordination, ...deciding }, () => this.#links.remembered().clusterId);
+    this.changes = changesOf(
+      { ...coordination, ...deciding, journalServer },
+      () => this.#links.remembered().clusterId,
+    );
   }
 
   #newLedger(): ConflictLedger {

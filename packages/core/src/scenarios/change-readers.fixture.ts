@@ -51,6 +51,14 @@ export class ChangeReaders {
     return rows.map((row) => `${keyText(row.key)} = ${recordText(row.value)}`).join(", ");
   }
 
+  lag(at: MemberId): string {
+    const { regions } = runAt(this.#cluster, at, (member) => member.lag());
+    return (
+      regions.map(({ region, oldestMs }) => `${region} is ${oldestMs} ms behind`).join(", ") ||
+      "no region has confirmed"
+    );
+  }
+
   openFeed(): void {
     const scope = { namespace: 1, pattern: EMPTY_BYTES, slots };
     this.#unseen(() => {

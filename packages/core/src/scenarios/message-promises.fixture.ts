@@ -157,6 +157,7 @@ const CALLS_WITHOUT_PROMISES = new Set([
   "PauseWrites",
   "ListConflicts",
   "ReadRecords",
+  "AskForLag",
   "AskForReport",
   "FetchUsers",
   // The effect of these calls may be lost, because they are repeated when necessary.

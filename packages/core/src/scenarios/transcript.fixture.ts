@@ -108,6 +108,7 @@ export class Transcript {
     backup: () => this.#readers.beginBackup(),
     journal: ({ subject }) => this.#say(this.#readers.journal(Number(subject))),
     export: ({ subject, options }) => this.#say(this.#readers.export(atOf(options), subject)),
+    lag: ({ subject }) => this.#say(this.#readers.lag(Number(subject))),
     feed: ({ subject }) =>
       subject === "open" ? this.#readers.openFeed() : this.#say(this.#readers.readFeed()),
     follow: ({ subject }) => {

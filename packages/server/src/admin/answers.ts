@@ -232,8 +232,17 @@ const status = z.object({
   tombstoneGc: z.object({ waiting: number, waitingBytes: number, blockedMs: number, awaited: list(text) }),
   maintenance,
   /** The backups and feeds of the member's region, as they have reported since it started. Times are since 1970; 0 means never. */
-  backups: list(z.object({ name: text, completeMs: number, restoreTestedMs: number })),
-  feeds: list(z.object({ name: text, completeMs: number })),
+  backups: list(
+    z.object({
+      name: text,
+      completeMs: number,
+      restoreTestedMs: number,
+      gapFromMs: number.optional(),
+      gapToMs: number.optional(),
+      removedRegion: text.optional(),
+    }),
+  ),
+  feeds: list(z.object({ name: text, completeMs: number, removedRegion: text.optional() })),
   /** Collections near their limit. `key` is null for a user who may not read it. */
   largeCollections: list(z.object({ namespace: text, key: text.nullable(), percent: number })).optional(),
   /** The commands that the member has refused recently. `observability/refused.ts` explains the fields. */

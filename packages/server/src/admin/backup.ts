@@ -14,10 +14,11 @@ import {
   encode,
   exportFormat,
   readJournal,
+  replicationLag,
   topologyText,
 } from "@kvorum/core";
 import { maxCollectionBytes } from "../programs/commands/stored-form.ts";
-import { argument, utf8 } from "../protocol/arguments.ts";
+import { argument, utf8, wholeNumber } from "../protocol/arguments.ts";
 import { auditExport } from "../commands/session/audit.ts";
 import { type Command, command } from "../commands/session/command.ts";
 import type { ReplySlot } from "../commands/session/reply-slot.ts";
@@ -25,15 +26,19 @@ import type { Session } from "../commands/session/session.ts";
 import { replyAnswer } from "./admin-copies.ts";
 import type { AdminAnswers } from "./answers.ts";
 import { changeTimeoutMs } from "../commands/session/change-timeout.ts";
+import { isWord } from "../protocol/command-table.ts";
 
 export const BACKUP_COMMANDS: readonly Command[] = [
   pageCommand("kv.journal", "Read a page of this member's journal, for kvorum backup", readJournal, {
     namespaceOf: (request) => request.keysOf,
-    *read({ changes }, request) {
+    *read({ changes }, request, words) {
       // A request also acknowledges what its reader has saved, which must not discard the changes of a feed.
       if (request.reader.startsWith(FEED_PREFIX))
         throw new TaskError("NOPERM", "a feed can be read only with KV.FEED");
-      return yield* changes.journal(request);
+      const [gapFromMs = 0, gapToMs = 0] = words.map((word) => wholeNumber(word, 0, Number.MAX_SAFE_INTEGER));
+      if (!(gapFromMs <= gapToMs))
+        throw new TaskError("INVALID", "a gap consists of two ascending times, in ms since 1970");
+      return yield* changes.journal(request, { gapFromMs, gapToMs });
     },
   }),
   pageCommand(
@@ -50,7 +55,8 @@ export const BACKUP_COMMANDS: readonly Command[] = [
 interface PageSource<Request, Reply> {
   /** The namespace that a request reads; 0 for all. */
   namespaceOf(request: Request): number;
-  read(member: MemberApi, request: Request): Task<Reply>;
+  /** `words` are the arguments after the request. */
+  read(member: MemberApi, request: Request, words: readonly Bytes[]): Task<Reply>;
 }
 
 function pageCommand<Request, Reply>(
@@ -61,7 +67,7 @@ function pageCommand<Request, Reply>(
 ): Command {
   return command({
     name,
-    arity: 2,
+    arity: -2,
     flags: ["admin"],
     group: "kvorum",
     summary,
@@ -73,6 +79,9 @@ function pageCommand<Request, Reply>(
         user,
         namespace,
       } = session;
+      // The lag is part of these commands, so that every user who may read pages can also learn whether they are complete.
+      if (isWord(argument(args, 1), "lag"))
+        return slot.task(member.changes.lag(), (lag) => slot.value(encode(replicationLag, lag)));
       const request = decode(format.request, Uint8Array.from(argument(args, 1)));
       const read = member.topology.namespaces.find(
         ({ id }) => request !== null && id === source.namespaceOf(request),
@@ -88,7 +97,10 @@ function pageCommand<Request, Reply>(
         );
       else if (source.namespaceOf(request) !== namespace && user.permissions?.mayUseAll === false)
         slot.error(`NOPERM User ${user.name} has no permissions to access all namespaces`);
-      else slot.task(source.read(member, request), (page) => slot.value(encode(format.reply, page)));
+      else
+        slot.task(source.read(member, request, args.slice(2)), (page) =>
+          slot.value(encode(format.reply, page)),
+        );
     },
     acl: { deniedWith: ["get"], revealsAnyKey: true },
   });

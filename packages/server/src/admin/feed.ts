@@ -128,10 +128,11 @@ function matches(pattern: Bytes, key: Bytes): boolean {
   return globMatchesKey(latin1(pattern), latin1(key));
 }
 
-function pageValue({ cursor, events }: FeedPage): ReplyValue {
+function pageValue({ cursor, events, warnings }: FeedPage): ReplyValue {
   return {
     cursor,
     events: events.map(({ key, versions }) => ({ key, versions: versions.map(versionValue) })),
+    ...(warnings === undefined ? {} : { warnings }),
   };
 }
 

@@ -52,6 +52,18 @@ test.each([
     /^feed mirror is lagging: changes are acknowledged only up to 10m 1s ago, .* kvorum feed mirror --drop$/,
   ],
   [report([], [feed("mirror", null)]), /^feed mirror has not been read since the members started, /],
+  [
+    report([{ ...backup("a", 20), gapFromMs: ago(20), gapToMs: ago(2) }]),
+    /^backup a has a gap that began 20s ago and is still open; /,
+  ],
+  [
+    report([{ ...backup("a", null), removedRegion: "us" }]),
+    /^the cluster has no backup, because region us was removed; /,
+  ],
+  [
+    report([], [{ ...feed("mirror", null), removedRegion: "us" }]),
+    /^feed mirror receives no changes, because region us was removed; /,
+  ],
 ])("a reader that needs attention is reported with the next step (%#)", (member, text) => {
   expect(readersOf([member], ["eu"])).toEqual({ warnings: [expect.stringMatching(text)], ok: [] });
 });

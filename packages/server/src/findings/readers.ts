@@ -29,13 +29,13 @@ export function readersOf(
   readonly warnings: string[];
   readonly ok: string[];
 } {
-  const [warnings, ok]: [string[], string[]] = [[], []];
+  const [warnings, ok]: [string[], string[]] = [removedReaders(results), []];
   for (const region of regions) {
     const where = regions.length === 1 ? "" : ` of ${region}`;
     const statuses = results.filter((each) => each.region === region).map(({ status }) => status);
     const nowMs = Math.max(...statuses.map(({ clock }) => clock.nowMs));
     const ago = (ms: number): string => `${durationText(Math.max(0, nowMs - ms))} ago`;
-    const backups = statuses.flatMap((status) => status.backups);
+    const backups = statuses.flatMap((status) => status.backups).filter(isFollowing);
     for (const baseName of new Set(backups.map(({ name }) => PART.exec(name)?.[1] ?? name))) {
       const own = backups.filter(({ name }) => (PART.exec(name)?.[1] ?? name) === baseName);
       const parts = newestOf(own);
@@ -44,6 +44,11 @@ export function readersOf(
       const title = `${baseName.replace(":", " ")}${where}`;
       const restoreTest =
         restoreTestedMs === 0 ? "has not been test-restored" : `was test-restored ${ago(restoreTestedMs)}`;
+      const { gapFromMs = 0, gapToMs = 0 } = latestGapOf(own, parts);
+      const exception =
+        gapToMs === 0
+          ? ""
+          : `, except for a gap of ${durationText(gapToMs - gapFromMs)} that ended ${ago(gapToMs)} (kvorum backup verify lists the restorable periods)`;
       const state =
         completeMs === 0
           ? "has not reported a restore point yet, which is normal during its first snapshot"
@@ -58,26 +63,66 @@ export function readersOf(
         warnings.push(
           `${title} has a restore point with a timestamp in the future; check the output of kvorum backup run`,
         );
+      else if (gapToMs > completeMs && nowMs - gapToMs <= BACKUP_AGE_MS_MAX)
+        warnings.push(
+          `${title} has a gap that began ${ago(gapFromMs)} and is still open; check the output of kvorum backup run`,
+        );
       else if (nowMs - completeMs > BACKUP_AGE_MS_MAX)
         warnings.push(
           `${title} ${state}; check the output of kvorum backup run${nowMs - completeMs > ABANDONED_MS ? unregisterAdvice : ""}`,
         );
       else if (restoreTestedMs > 0 && nowMs - restoreTestedMs > RESTORE_TEST_AGE_MS_MAX)
         warnings.push(`${title} ${restoreTest}; run kvorum backup verify --test-restore`);
-      else ok.push(`${title} ${state}, and ${restoreTest}`);
+      else ok.push(`${title} ${state}${exception}, and ${restoreTest}`);
     }
-    for (const [name, completeMs] of newestOf(statuses.flatMap((status) => status.feeds))) {
+    for (const [name, completeMs] of newestOf(
+      statuses.flatMap((status) => status.feeds).filter(isFollowing),
+    )) {
       if (nowMs - completeMs <= ABANDONED_MS) continue;
       const state =
         completeMs === 0
           ? "has not been read since the members started"
           : `is lagging: changes are acknowledged only up to ${ago(completeMs)}`;
       warnings.push(
-        `feed ${name}${where} ${state}, so members are retaining extra journal files; start the feed's consumer, or drop the feed: kvorum feed ${name} --drop`,
+        `feed ${name}${where} ${state}, so members are retaining extra journal files; ${regions.length === 1 ? "" : "unless a region is unreachable, "}start the feed's consumer, or drop the feed: kvorum feed ${name} --drop`,
       );
     }
   }
   return { warnings, ok };
+}
+
+function isFollowing({ removedRegion }: { readonly removedRegion?: string | undefined }): boolean {
+  return removedRegion === undefined;
+}
+
+/** Every member reports the backups and feeds of regions that are no longer part of the cluster. */
+function removedReaders(results: readonly MemberReaders[]): string[] {
+  const texts = results.flatMap(({ status: { backups, feeds } }) => [
+    ...backups
+      .filter((each) => !isFollowing(each))
+      .map(
+        ({ removedRegion }) =>
+          `the cluster has no backup, because region ${removedRegion} was removed; start one in another region: kvorum backup run`,
+      ),
+    ...feeds
+      .filter((each) => !isFollowing(each))
+      .map(
+        ({ name, removedRegion }) =>
+          `feed ${name} receives no changes, because region ${removedRegion} was removed; drop it with: kvorum feed ${name} --drop; then clear its consumer's copy, and create it again with --snapshot`,
+      ),
+  ]);
+  return [...new Set(texts)];
+}
+
+type BackupReport = MemberReaders["status"]["backups"][number];
+
+/** Only the `newest` report of each process counts, because a member that the backup cannot reach keeps an old one. */
+function latestGapOf(
+  reports: readonly BackupReport[],
+  newest: ReadonlyMap<string, number>,
+): Partial<BackupReport> {
+  const current = reports.filter(({ name, completeMs }) => newest.get(name) === completeMs);
+  return current.sort((a, b) => (b.gapToMs ?? 0) - (a.gapToMs ?? 0))[0] ?? {};
 }
 
 /**

@@ -135,6 +135,16 @@ export const STORAGE_METRICS: readonly Metric<MemberStatus>[] = [
     perBackup((backup) => backup.completeMs / 1000),
   ),
   gauge(
+    "kvorum_backup_gap_start_timestamp_seconds",
+    "Unix time at which the latest period began that the backup cannot restore completely, or 0 if there is none.",
+    perBackup((backup) => backup.gapFromMs / 1000),
+  ),
+  gauge(
+    "kvorum_backup_gap_end_timestamp_seconds",
+    "Unix time at which the latest period ended that the backup cannot restore completely, or 0 if there is none.",
+    perBackup((backup) => backup.gapToMs / 1000),
+  ),
+  gauge(
     "kvorum_backup_restore_test_timestamp_seconds",
     "Unix time of the last successful restore test, or 0 if none is known.",
     perBackup((backup) => backup.restoreTestedMs / 1000),

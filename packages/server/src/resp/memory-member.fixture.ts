@@ -343,7 +343,15 @@ export class MemoryMember implements MemberApi {
       ...IDLE_STATUS,
       id: this.id,
       name: `member-${this.id}`,
-      backups: [{ name: "backup:0a1b2c3d", completeMs: 1_700_000_000_000, restoreTestedMs: 0 }],
+      backups: [
+        {
+          name: "backup:0a1b2c3d",
+          completeMs: 1_700_000_000_000,
+          restoreTestedMs: 0,
+          gapFromMs: 0,
+          gapToMs: 0,
+        },
+      ],
       feeds: [{ name: "mirror", completeMs: 0 }],
       storage: { ...storage, journalSegments: 1 },
       clock: { ...clock, nowMs: this.now },

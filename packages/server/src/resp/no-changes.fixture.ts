@@ -10,6 +10,7 @@ export const NO_CHANGES: Changes = {
   clusterId: () => 1,
   journal: loading,
   export: loading,
+  lag: loading,
   feeds: { create: loading, drop: loading, dropOrphans: loading, read: loading, acknowledge: loading },
   note: loading,
   replaceNote: loading,

@@ -33,8 +33,8 @@ export interface RestoreTerms {
   readonly originMs: number;
   /** How far the time of a journal entry may be from true time. */
   readonly errorMs: number;
-  /** Selects the backup streams to restore from, and the writes that they must have, by region. */
-  readonly hasStream: (region: string) => boolean;
+  /** The region whose streams are restored, or null for all, and the writes that they must have. */
+  readonly region: string | null;
   readonly isPromised: (write: Operation) => boolean;
 }
 
@@ -55,10 +55,7 @@ export class RestoreChecker {
     this.#history = history;
     this.#terms = terms;
     const catalog = this.#run(code.readCatalog(this.#port));
-    this.#catalog = {
-      ...catalog,
-      streams: catalog.streams.filter(({ region }) => terms.hasStream(region)),
-    };
+    this.#catalog = terms.region === null ? catalog : code.catalogOfRegion(catalog, terms.region);
     this.periods = code.periodsOf(this.#catalog, [NAMESPACE], ALL_SLOTS);
   }
 
@@ -179,10 +176,10 @@ export class RestoreChecker {
     return { archive: this.#port, catalog: this.#catalog, spill };
   }
 
-  recordsAt(instants: readonly number[]): Map<string, readonly (Bytes | null)[]> {
+  recordsAt(instants: readonly number[], namespace = NAMESPACE): Map<string, readonly (Bytes | null)[]> {
     const found = new Map<string, readonly (Bytes | null)[]>();
     const { spill } = this.deps();
-    const spec = { namespaces: [NAMESPACE], slots: ALL_SLOTS, instants, accepts: () => true };
+    const spec = { namespaces: [namespace], slots: ALL_SLOTS, instants, accepts: () => true };
     this.#run(
       this.#code.replay(this.#port, this.#catalog, spec, spill, ({ keys }) => {
         for (const { key, records } of keys) found.set(keyText(keyOfRecordKey(key)), records);

@@ -96,7 +96,7 @@ export class BackupCluster {
       policy,
       originMs: this.#originMs,
       errorMs,
-      hasStream: (stream: string) => (streams ?? stream) === stream,
+      region: streams,
       isPromised,
     };
     return new RestoreChecker(this.code, this.archive, this.script.recorder, terms);

@@ -109,7 +109,7 @@ class Run {
       ["Counted", "Scanned", "ListConflicts reply", "AskForReport reply", "ReadRecords reply"],
       () => this.#list(),
     );
-    this.#repeat(["ReadJournal reply"], () => this.#followFeed());
+    this.#repeat(["ReadJournal reply", "AskForLag reply"], () => this.#followFeed());
     this.#repeat(["Hint", "KeepHint", "DeliverHints reply", "LeaveReply"], () => this.#writeDuringOutage());
     this.#repeat(["ChildDigests reply", "HasNoOrphanedData reply", "FetchUsers reply"], () =>
       this.#restoreOldCopy(),

@@ -335,7 +335,7 @@ testPlanted([
   {
     bug: "a gap before the end of the archive is not reported",
     problem: /the restore would exit with 0/,
-    patches: [patch(PLAN, "atMs - STREAM_LAG_MS", "0")],
+    patches: [patch(PLAN, "stoppedMs - STREAM_LAG_MS", "0")],
     run: twoOfFiveDead,
   },
   {

@@ -13,7 +13,6 @@ import {
   SLOTS,
   type Task,
   copyBytes,
-  localMembers,
   readTopology,
   seenFrom,
   topologyText,
@@ -22,6 +21,7 @@ import {
 import type { CoreCode } from "../environment/core-code.ts";
 import type { SimCluster } from "../environment/sim-cluster.ts";
 import { ExternalProgram } from "./remote.ts";
+import { infoOf } from "../environment/topology.ts";
 
 const SHARDS = 2;
 
@@ -145,10 +145,13 @@ export class BackupProcess {
       (member: MemberId, page: JournalPage) => this.onPage?.(member, page),
     ];
     const anyone = (): MemberId => {
-      const here = localMembers(seenFrom(this.#sim.latestTopology, region)).filter(
-        ({ id }) => this.#sim.member(id).state === "running",
-      );
-      return here[this.#random.below(here.length || 1)]?.id ?? 1;
+      const running = this.#sim.ids.filter((id) => this.#sim.member(id).state === "running");
+      const { members } = this.#sim.latestTopology;
+      const own = this.#sim.ids.filter((id) => infoOf(this.#sim.options, id).region === region);
+      // The members of a region that was declared lost may still be running.
+      const listed = own.filter((id) => members.some((each) => each.id === id));
+      const here = (listed.length > 0 ? listed : own).filter((id) => running.includes(id));
+      return here[this.#random.below(here.length || 1)] ?? own[0] ?? 1;
     };
     function* refuse(): Task<never> {
       yield* remote.sleep(20);
@@ -169,9 +172,10 @@ export class BackupProcess {
         return topology === null ? yield* refuse() : seenFrom(topology, region);
       },
       register: ({ name }) => remote.at(anyone(), (api) => list(api, name)),
-      *journal(member, request) {
+      lag: () => remote.at(anyone(), ({ changes }) => changes.lag()),
+      *journal(member, request, gap) {
         if (blind.has(member)) yield* refuse();
-        const page = yield* remote.at(member, ({ changes }) => changes.journal(request));
+        const page = yield* remote.at(member, ({ changes }) => changes.journal(request, gap));
         onPage(member, page);
         return page;
       },

@@ -5,15 +5,25 @@ import type { CallResult } from "../../replication/calls/calls.ts";
 import { failure, readAgreed, replaceAgreed } from "./agreed.ts";
 import { type ExportPage, type ExportRequest, exportPage } from "./export-page.ts";
 import { Feeds, type FeedsDeps } from "./feeds.ts";
-import { type JournalPage, type JournalRequest, readJournal } from "./journal-call.ts";
+import {
+  type JournalPage,
+  type JournalRequest,
+  readJournal,
+  type ReportedGap,
+  NO_GAP,
+} from "./journal-call.ts";
+import type { JournalServer } from "./journal-server.ts";
+import { type ReplicationLag, measureLag } from "./replication-lag.ts";
 
 /** Tasks throw `TaskError`, whose code is an `OutcomeCode` unless documented otherwise. */
 export interface Changes {
   /** Distinguishes this cluster from every other, even from one with the same configuration. 0 until the member belongs to a cluster. */
   clusterId(): number;
   /** Reads this member's journal. `EPOCH` means that its topology does not list the reader. */
-  journal(request: JournalRequest): Task<JournalPage>;
+  journal(request: JournalRequest, gap?: ReportedGap): Task<JournalPage>;
   export(request: ExportRequest): Task<ExportPage>;
+  /** Asks the other regions how far they have delivered their writes to this one. */
+  lag(): Task<ReplicationLag>;
   readonly feeds: Pick<Feeds, "create" | "drop" | "dropOrphans" | "read" | "acknowledge">;
   /** Reads a note: a small value that tools keep in the cluster, such as the progress of a restore. */
   note(name: string): Task<Bytes | null>;
@@ -21,11 +31,16 @@ export interface Changes {
   replaceNote(name: string, before: Bytes | null, after: Bytes | null): Task<boolean>;
 }
 
-export function changesOf(deps: FeedsDeps, clusterId: () => number): Changes {
+export interface ChangesDeps extends FeedsDeps {
+  readonly journalServer: Pick<JournalServer, "noteGap">;
+}
+
+export function changesOf(deps: ChangesDeps, clusterId: () => number): Changes {
   const { self, calls, coordinator } = deps;
   return {
     clusterId,
-    *journal(request) {
+    *journal(request, gap = NO_GAP) {
+      deps.journalServer.noteGap(request.reader, gap);
       const { code, reply } = yield* wait<CallResult<JournalPage>>((resume) =>
         calls.call(self, readJournal, request, resume),
       );
@@ -34,6 +49,7 @@ export function changesOf(deps: FeedsDeps, clusterId: () => number): Changes {
       return reply;
     },
     export: (request) => exportPage(deps, request),
+    lag: () => measureLag(deps),
     feeds: new Feeds(deps),
     note: (name) => readAgreed(coordinator, `note:${name}`),
     replaceNote: (name, before, after) => replaceAgreed(coordinator, `note:${name}`, before, after),

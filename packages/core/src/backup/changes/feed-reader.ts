@@ -5,7 +5,7 @@
  * different orders.
  */
 import { type Bytes, copyBytes } from "../../base/bytes.ts";
-import { type Task, TaskError, all, wait } from "../../base/task.ts";
+import { type Task, TaskError, all, wait, runTask } from "../../base/task.ts";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 import type { Calls } from "../../replication/calls/calls.ts";
 import { bytes, fields, nullable, text, u16, u32, u64 } from "../../replication/calls/codec.ts";
@@ -29,6 +29,13 @@ import { isLiveVersion } from "../../algorithms/version/record.ts";
 import { failure } from "./agreed.ts";
 import { Coverage, type CoverageState, NEVER, completeUntil, coverageState } from "./coverage.ts";
 import { type JournalPage, readChanges, readJournal, slotRange } from "./journal-call.ts";
+import {
+  type ReplicationLag,
+  measureLag,
+  writersOf,
+  lagWarnings,
+  regionsToConfirm,
+} from "./replication-lag.ts";
 
 export interface FeedReaderDeps {
   readonly self: MemberId;
@@ -87,6 +94,9 @@ const SCAN_KEYS = 512;
 const REPLY_BYTES = 1024 * 1024;
 /** Keys whose last event is remembered. Each replica's journal names a change, but the reader needs its state only once. */
 const REMEMBERED_MAX = 20_000;
+const LAG_EVERY_MS = 1_000;
+/** The consumer is warned when the journals of a quorum have been unreadable for this long. */
+const UNREAD_MS_MAX = 5_000;
 
 export class FeedReader {
   readonly #deps: FeedReaderDeps;
@@ -99,6 +109,11 @@ export class FeedReader {
   /** Members with a request in flight (null), or whose page has not been consumed yet. */
   readonly #asked = new Map<MemberId, JournalPage | null>();
   readonly #returned = new Map<string, string>();
+  /** The latest answer of the other regions, and when to ask them again, in monotonic ms. */
+  #lag: ReplicationLag | null = null;
+  #lagDueMs = 0;
+  /** Why changes may be missing although the feed has returned all that it can read. They follow when the cause is gone. */
+  warnings: readonly string[] = [];
   /** The state that the cluster has stored. */
   saved: FeedState;
   /** The latest state for which all events have been returned. */
@@ -148,16 +163,43 @@ export class FeedReader {
     }
     this.isBehind ||= this.#queue.size > 0;
     if (this.#queue.size > 0) return events;
-    const completeMs =
-      this.#scan === null
-        ? completeUntil(this.#coverage.openGaps(), this.saved.namespace, NEVER)
-        : this.saved.completeMs;
+    const completeMs = this.#scan === null ? this.#assess() : this.saved.completeMs;
     this.reached = { ...this.saved, scan: this.#scan, coverage: this.#coverage.state, completeMs };
     return events;
   }
 
+  /** Updates the warnings, and returns the time until which the writes of all regions have been returned. */
+  #assess(): number {
+    const { topology, placement, clock } = this.#deps;
+    const { namespace, region } = this.saved;
+    const readMs = completeUntil(this.#coverage.openGaps(), namespace, NEVER);
+    const info = placement.namespace(namespace);
+    const lag = this.#lag;
+    if (info === null || lag === null) return this.reached.completeMs;
+    const writers = writersOf(topology, info);
+    const isUnread = !this.isBehind && clock.nowMs() - readMs > UNREAD_MS_MAX;
+    this.warnings = [
+      ...(isUnread ? ["changes may be missing, because most replicas of some keys are not responding"] : []),
+      ...lagWarnings(writers, region, lag.regions),
+    ];
+    const confirmed = regionsToConfirm(writers, [region]).map((name) => {
+      const answer = lag.regions.find((each) => each.region === name);
+      return answer === undefined ? this.reached.completeMs : Math.max(0, lag.asked.ms - answer.oldestMs);
+    });
+    return Math.min(readMs, ...confirmed);
+  }
+
+  *#askRegions(): Task {
+    this.#lagDueMs = Infinity;
+    this.#lag = yield* measureLag(this.#deps);
+    this.#lagDueMs = this.#deps.timers.nowMs() + LAG_EVERY_MS;
+  }
+
   *#fill(): Task {
     this.#poll();
+    // Only the first page waits for the round trip between regions.
+    if (this.#lag === null) yield* this.#askRegions();
+    else if (this.#deps.timers.nowMs() >= this.#lagDueMs) runTask(this.#askRegions(), () => undefined);
     if (this.#scan !== null) return yield* this.#scanPage(this.#scan);
     const { self, peers } = this.#deps;
     const waiting = [...this.#coverage.cursors.values()]

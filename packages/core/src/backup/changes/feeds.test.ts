@@ -9,7 +9,7 @@ import { AmongPeers, FILLING } from "../../repair/tombstone-gc/among-peers.fixtu
 import { NAMESPACE, RECORD, START_MS } from "../../repair/tombstone-gc/one-replica.fixture.ts";
 import { recordKey } from "../../storage/keyspace.ts";
 import { versionsOf } from "../../algorithms/version/record.ts";
-import { changesOf } from "./changes.ts";
+import { changesOf, type ChangesDeps } from "./changes.ts";
 import { feedState } from "./feed-reader.ts";
 import type { FeedsDeps } from "./feeds.ts";
 import { FIRST_POSITION, writeChange } from "./journal-call.ts";
@@ -46,7 +46,8 @@ class Harness extends AmongPeers {
     },
     scan: (_, handler) => handler.onScanned(0, this.scanned as never),
   };
-  readonly #deps = this.depsWith<FeedsDeps>({
+  readonly #deps = this.depsWith<ChangesDeps>({
+    journalServer: { noteGap: () => undefined },
     ...this.stubs,
     coordinator: this.coordinator,
     changes: { changeMembers: (_change, _ms, ended) => ended(this.listCode, "") },

@@ -15,7 +15,7 @@ import { type NamespaceId, DELETED_NAMESPACE_TEXT } from "../../model/namespace.
 import { FEED_PREFIX, isDeletedNamespace } from "../../model/topology.ts";
 import type { TopologyChanges } from "../../membership/moves/topology-changes.ts";
 import type { Random } from "../../ports/random.ts";
-import { isServedIn } from "../../algorithms/ring/regions.ts";
+import { isServedIn, regionNames } from "../../algorithms/ring/regions.ts";
 import { failure, readAgreed, replaceAgreed } from "./agreed.ts";
 import { NOTHING_COVERED } from "./coverage.ts";
 import {
@@ -50,6 +50,8 @@ export interface FeedReadRequest {
 export interface FeedPage {
   readonly events: readonly FeedEvent[];
   readonly cursor: string;
+  /** Why changes may be missing for now, such as a region that is cut off. Absent if the feed is complete. */
+  readonly warnings?: readonly string[];
 }
 
 interface FeedSession {
@@ -182,7 +184,8 @@ export class Feeds {
       }
       states.set(++session.number, reader.reached);
       states.delete(session.number - CURSORS_KEPT);
-      return { events, cursor: `${reader.saved.generation}.${session.id}.${session.number}` };
+      const cursor = `${reader.saved.generation}.${session.id}.${session.number}`;
+      return { events, cursor, ...(reader.warnings.length === 0 ? {} : { warnings: reader.warnings }) };
     } finally {
       session.isReading = false;
     }
@@ -255,6 +258,11 @@ export class Feeds {
         `there is no feed ${NAME.test(name) ? name : "of this name"}; create it first`,
       );
     const state = this.#check(name, stored, namespace);
+    if (!regionNames(this.#deps.topology).includes(state.region))
+      throw new TaskError(
+        "GAP",
+        `feed ${name} followed region ${state.region}, which is no longer part of the cluster, so its consumer may lack changes or have some that were lost; drop the feed and create it again with the SNAPSHOT option`,
+      );
     if (state.region !== this.#region)
       throw failure(
         "INVALID",

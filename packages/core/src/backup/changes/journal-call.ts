@@ -43,6 +43,14 @@ export interface ReaderReport {
   readonly restoreTestedMs: number;
 }
 
+/** The latest period to which a backup cannot be restored, in ms since 1970. The request's format is frozen, so it travels separately. */
+export interface ReportedGap {
+  readonly gapFromMs: number;
+  readonly gapToMs: number;
+}
+
+export const NO_GAP: ReportedGap = { gapFromMs: 0, gapToMs: 0 };
+
 export interface JournalRequest extends ReaderReport {
   /** The name under which the topology lists the reader. */
   readonly reader: string;

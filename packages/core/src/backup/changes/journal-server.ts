@@ -11,7 +11,7 @@ import { Timer } from "../../base/timer-wheel.ts";
 import type { Caller } from "../../replication/calls/call.ts";
 import { type Limits, marginMsOf } from "../../model/limits.ts";
 import type { Timers } from "../../control/timers.ts";
-import { type MemberId, memberOf } from "../../model/member.ts";
+import { type MemberId, memberOf, isActive } from "../../model/member.ts";
 import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import { BACKUP_PREFIX, FEED_PREFIX, type Topology } from "../../model/topology.ts";
 import type { PeerLinks } from "../../cluster/peers/links.ts";
@@ -26,6 +26,8 @@ import {
   type JournalCursor,
   type ReaderReport,
   writeChange,
+  type ReportedGap,
+  NO_GAP,
 } from "./journal-call.ts";
 
 export interface JournalServerDeps {
@@ -41,12 +43,19 @@ export interface JournalServerDeps {
   readonly isRecovering: () => boolean;
 }
 
-/** The readers of this member's region, as they have reported since the member started. */
-export interface ReadersStatus {
-  readonly backups: readonly ({ readonly name: string } & ReaderReport)[];
-  readonly feeds: readonly { readonly name: string; readonly completeMs: number }[];
+interface ReaderName {
+  readonly name: string;
+  /** Set if the reader follows a region that is no longer part of the cluster. */
+  readonly removedRegion?: string;
 }
 
+/** The readers of this member's region, as they have reported since the member started, and those whose region is gone. */
+export interface ReadersStatus {
+  readonly backups: readonly (ReaderName & ReaderReport & ReportedGap)[];
+  readonly feeds: readonly (ReaderName & Pick<ReaderReport, "completeMs">)[];
+}
+
+const NO_REPORT = { completeMs: 0, restoreTestedMs: 0, ...NO_GAP };
 const PAGE_BYTES = 512 * 1024;
 const READS_MAX = 16;
 /** How often free disk space is compared with the size of the retained segments, and how often a reader may cause an fsync. */
@@ -55,7 +64,8 @@ const POLL_EVERY_MS = 1_000;
 export class JournalServer extends Timer {
   readonly #deps: JournalServerDeps;
   /** By name: the last commit group that each reader has saved, and its report. */
-  #readers = new Map<string, { readonly round: number } & ReaderReport>();
+  #readers = new Map<string, { readonly round: number } & ReaderReport & ReportedGap>();
+  #hasMetPeer = false;
   #reads = 0;
   #syncedMs = -Infinity;
 
@@ -70,10 +80,7 @@ export class JournalServer extends Timer {
     const here = memberOf(topology, self)?.region;
     const listed = (topology.readers ?? []).filter(({ region }) => region === here);
     this.#readers = new Map(
-      listed.map(({ name }) => [
-        name,
-        this.#readers.get(name) ?? { round: 0, completeMs: 0, restoreTestedMs: 0 },
-      ]),
+      listed.map(({ name }) => [name, this.#readers.get(name) ?? { round: 0, ...NO_REPORT }]),
     );
     this.onTimer();
   }
@@ -88,29 +95,44 @@ export class JournalServer extends Timer {
   }
 
   status(): ReadersStatus {
-    const named = (prefix: string) => [...this.#readers].filter(([name]) => name.startsWith(prefix));
+    const { readers = [], members } = this.#deps.topology;
+    const isRemoved = (region: string): boolean =>
+      !members.some((each) => each.region === region && isActive(each));
+    const hasBackup = readers.some(
+      ({ name, region }) => name.startsWith(BACKUP_PREFIX) && !isRemoved(region),
+    );
+    const all = new Map<string, ReadersStatus["backups"][number]>();
+    // The backup of a removed region needs attention only until another region has one.
+    for (const { name, region } of readers)
+      if (isRemoved(region) && (name.startsWith(FEED_PREFIX) || !hasBackup))
+        all.set(name, { name, removedRegion: region, ...NO_REPORT });
+    for (const [name, { round: _, ...report }] of this.#readers) all.set(name, { name, ...report });
+    const named = (prefix: string) => [...all.values()].filter(({ name }) => name.startsWith(prefix));
     return {
-      backups: named(BACKUP_PREFIX).map(([name, { completeMs, restoreTestedMs }]) => ({
-        name,
-        completeMs,
-        restoreTestedMs,
-      })),
-      feeds: named(FEED_PREFIX).map(([name, { completeMs }]) => ({
+      backups: named(BACKUP_PREFIX),
+      feeds: named(FEED_PREFIX).map(({ name, completeMs, removedRegion }) => ({
         name: name.slice(FEED_PREFIX.length),
         completeMs,
+        ...(removedRegion === undefined ? {} : { removedRegion }),
       })),
     };
+  }
+
+  noteGap(reader: string, gap: ReportedGap): void {
+    const known = this.#readers.get(reader);
+    if (known !== undefined) this.#readers.set(reader, { ...known, ...gap });
   }
 
   serve(request: JournalRequest, caller: Caller<JournalPage>): void {
     const { storage, timers } = this.#deps;
     const { reader, saved, completeMs, restoreTestedMs } = request;
     const { tail } = storage;
-    if (!this.#readers.has(reader)) return caller.refuse("EPOCH");
+    const known = this.#readers.get(reader);
+    if (known === undefined) return caller.refuse("EPOCH");
     if (tail === undefined || !this.#isTrusted()) return caller.refuse("LOADING");
     if (this.#reads >= READS_MAX) return caller.refuse("OVERLOADED");
     const round = saved !== null && this.#isOwn(saved) ? saved.round : 0;
-    this.#readers.set(reader, { round, completeMs, restoreTestedMs });
+    this.#readers.set(reader, { ...known, round, completeMs, restoreTestedMs });
     if (timers.nowMs() - this.#syncedMs >= POLL_EVERY_MS) {
       this.#syncedMs = timers.nowMs();
       tail.sync();
@@ -118,12 +140,16 @@ export class JournalServer extends Timer {
     this.#read(tail, request, caller);
   }
 
-  /** A directory may be an old copy, which only a peer can detect. Its journal would silently lack commit groups. */
+  /**
+   * A directory may be an old copy, which only a peer can detect. Its journal would silently lack commit groups. One meeting is enough,
+   * so that the last surviving member still serves the writes that only it has.
+   */
   #isTrusted(): boolean {
     const { self, topology, links, isRecovering } = this.#deps;
     const others = topology.members.filter(({ id, state }) => id !== self && state !== "lost");
     const isAlone = topology.preferenceLists.every(({ replicas }) => replicas.length === 1);
-    return !isRecovering() && (isAlone || others.length === 0 || others.some(({ id }) => links.linked(id)));
+    this.#hasMetPeer ||= others.some(({ id }) => links.linked(id));
+    return !isRecovering() && (isAlone || others.length === 0 || this.#hasMetPeer);
   }
 
   #isOwn({ directory }: JournalCursor): boolean {

@@ -56,11 +56,24 @@ export interface RegionBacklogStatus {
   readonly lastCode: string;
 }
 
+/** How promptly a member delivers its writes to one other region. Both fields are durations. */
+export interface DeliveryLag {
+  /** The age of the oldest write that is still to be delivered; 0 if there is none. */
+  readonly oldestMs: number;
+  /** For how long no write has waited longer than `NORMAL_LAG_MS`, as far as this process knows. */
+  readonly timelyMs: number;
+}
+
+/** Backups, exports and feeds count as complete although they lack the writes that other regions made within this time. */
+export const NORMAL_LAG_MS = 2_000;
+
 interface RegionQueue {
   readonly region: Region;
   readonly backlog: Backlog;
   delivered: number;
   isBehind: boolean;
+  /** When a write last arrived late, or else when the queue was created, in monotonic ms. */
+  lateMs: number;
 }
 
 /** A region is reported as behind when its oldest reference reaches this age. */
@@ -109,6 +122,7 @@ export class RegionBacklog extends Timer implements RegionKeeper {
   readonly #refusedMs = new Map<MemberId, number>();
   #regionQueues: readonly RegionQueue[] = [];
   #isStarted = false;
+  #isLoaded = false;
   /** The topology epoch for which `#regionQueues` was computed. */
   #epoch: Epoch = 0;
 
@@ -143,7 +157,7 @@ export class RegionBacklog extends Timer implements RegionKeeper {
       else backlog.restore(summary);
     };
     // References that cannot be read are left to anti-entropy.
-    findTargets(storage, "region", onTarget, () => undefined);
+    findTargets(storage, "region", onTarget, () => (this.#isLoaded = true));
   }
 
   onPeerUp(peer: MemberId): void {
@@ -176,6 +190,17 @@ export class RegionBacklog extends Timer implements RegionKeeper {
   /** Whether `region` has a large backlog that is being delivered. */
   isCatchingUp(region: RegionId): boolean {
     return this.#regionQueueOf(region)?.backlog.isCatchingUp ?? false;
+  }
+
+  /** Null if this member cannot tell: it does not know the region, is recovering, or has not read its backlog from disk yet. */
+  lagOf(name: string): DeliveryLag | null {
+    const { clock, timers, isRecovering } = this.#deps;
+    const queue = this.#currentQueues().find(({ region }) => region.name === name);
+    if (queue === undefined || !this.#isLoaded || isRecovering()) return null;
+    const { sinceMs } = queue.backlog.backlogSize;
+    if (sinceMs === Infinity && !queue.backlog.isEmpty) return null;
+    const oldestMs = Math.ceil(Math.max(0, clock.readingMs() - sinceMs));
+    return { oldestMs, timelyMs: oldestMs > NORMAL_LAG_MS ? 0 : Math.floor(timers.nowMs() - queue.lateMs) };
   }
 
   status(): RegionBacklogStatus[] {
@@ -272,7 +297,7 @@ export class RegionBacklog extends Timer implements RegionKeeper {
   }
 
   #newRegionQueue(region: Region): RegionQueue {
-    const { limits, isRecovering, topology, peers, placement } = this.#deps;
+    const { limits, isRecovering, topology, peers, placement, clock, timers } = this.#deps;
     const isThere = ({ id, region: name }: { readonly id: MemberId; readonly region: string }): boolean =>
       name === region.name && peers.reachable(id);
     const backlog: Backlog = new Backlog(this.#backlogDeps, {
@@ -289,14 +314,17 @@ export class RegionBacklog extends Timer implements RegionKeeper {
       isAwaited: (hint) => this.#isAwaited(hint),
       receiversOf: ({ storageKey }) => this.#receiversOf(region.id, storageKey),
       send: (receiver, page, ended) => this.#send(receiver, page, ended),
-      onArrived: (hint, revision, atMajority) => this.#onArrived(region, hint, revision, atMajority),
+      onArrived: (hint, revision, atMajority) => {
+        if (clock.readingMs() - hint.sinceMs > NORMAL_LAG_MS) regionQueue.lateMs = timers.nowMs();
+        this.#onArrived(region, hint, revision, atMajority);
+      },
       onDelivered: (hint) => {
         regionQueue.delivered++;
         backlog.drop(hint);
       },
       onLoaded: () => undefined,
     });
-    const regionQueue = { region, backlog, delivered: 0, isBehind: false };
+    const regionQueue = { region, backlog, delivered: 0, isBehind: false, lateMs: timers.nowMs() };
     return regionQueue;
   }
 

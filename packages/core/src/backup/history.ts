@@ -1,0 +1,225 @@
+/**
+ * Records what a stream's journals do not show: the cluster's regions and namespace settings over time, and when the writes of other
+ * regions were late (ADR 118). The header of each chunk carries the history of the whole retention period.
+ */
+import {
+  decisionOf,
+  followsRegions,
+  namesOfRegions,
+  otherRegions,
+  regionsWith,
+} from "../algorithms/ring/regions.ts";
+import { HLC_TICKS } from "../algorithms/version/hlc.ts";
+import { bytesEqual } from "../base/bytes.ts";
+import { type MemberId, isActive } from "../model/member.ts";
+import { CONFLICT_POLICIES, type NamespaceId, type NamespaceInfo } from "../model/namespace.ts";
+import type { Epoch, Topology } from "../model/topology.ts";
+import type { JournalTime } from "../ports/journal-tail.ts";
+import { NORMAL_LAG_MS } from "../repair/hints/region-backlog.ts";
+import {
+  type Codec,
+  bool,
+  encode,
+  fields,
+  list,
+  nullable,
+  oneOf,
+  text,
+  u8,
+  u16,
+  u32,
+  u64,
+} from "../replication/calls/codec.ts";
+import type { FollowedNamespace } from "./changes/coverage.ts";
+import { moment } from "./changes/journal-call.ts";
+import { type RegionLag, type Writers, writersOf } from "./changes/replication-lag.ts";
+
+/** The settings of a namespace that can change. Regions are given by name. */
+export interface ArchivedSettings
+  extends Pick<FollowedNamespace, "id" | "policy" | "allowsBatches" | "database">, Writers {
+  /** Null for all regions. Empty if the namespace was lost with its regions. */
+  readonly regions: readonly string[] | null;
+  /** Empty under `merge`, and in a cluster with one region. */
+  readonly deciders: readonly string[];
+  readonly isAutomatic: boolean;
+}
+
+/** The range of a region's member IDs tells it from an earlier region of the same name. */
+interface RegionMembers {
+  readonly name: string;
+  readonly firstId: MemberId;
+  readonly lastId: MemberId;
+}
+
+/** The regions and namespaces of the cluster after a change. */
+export interface Layout {
+  readonly epoch: Epoch;
+  /** When the backup noticed the change, and when it had last seen the previous layout. */
+  readonly seen: JournalTime;
+  readonly checkedMs: number;
+  /** Until this time, the backup had the writes of all regions, and none of them had this layout. */
+  readonly confirmedMs: number;
+  readonly regions: readonly RegionMembers[];
+  /** Only the namespaces that are new, or whose settings have changed. */
+  readonly changed: readonly ArchivedSettings[];
+}
+
+interface Delay {
+  readonly from: JournalTime;
+  readonly to: JournalTime;
+}
+
+/** The stream has the writes of another region up to `through`. Those made during `delays` may have reached it late. */
+interface Confirmation {
+  readonly region: string;
+  readonly through: JournalTime;
+  readonly delays: readonly Delay[];
+}
+
+export interface StreamHistory {
+  /** Oldest first. Empty in a chunk that 1.0.0-beta.2 wrote. */
+  readonly layouts: readonly Layout[];
+  readonly confirmations: readonly Confirmation[];
+  /** For how long the backup had been unable to read any member when it stored the chunk. */
+  readonly silentMs: number;
+}
+
+export const NO_HISTORY: StreamHistory = { layouts: [], confirmations: [], silentMs: 0 };
+
+/** Beyond these numbers, the two oldest entries are combined. */
+const LAYOUTS_MAX = 4_096;
+const DELAYS_MAX = 256;
+const BEGINNING: JournalTime = { stamp: 0, ms: 0 };
+
+const names = list(text, 0xff);
+const regionList = list(fields<RegionMembers>({ name: text, firstId: u32, lastId: u32 }), 0xff);
+const settings = fields<ArchivedSettings>({
+  id: u16,
+  policy: oneOf(CONFLICT_POLICIES),
+  allowsBatches: bool,
+  database: u16,
+  regions: nullable(names),
+  deciders: names,
+  isAutomatic: bool,
+  writers: names,
+  quorum: u8,
+});
+const layout = fields<Layout>({
+  epoch: u32,
+  seen: moment,
+  checkedMs: u64,
+  confirmedMs: u64,
+  regions: regionList,
+  changed: list(settings, 0xffff),
+});
+const delayList = list(fields<Delay>({ from: moment, to: moment }), DELAYS_MAX);
+
+export const streamHistory = fields<StreamHistory>({
+  layouts: list(layout, LAYOUTS_MAX),
+  confirmations: list(fields<Confirmation>({ region: text, through: moment, delays: delayList }), 0xffff),
+  silentMs: u64,
+});
+
+export function settingsOf(topology: Topology, info: NamespaceInfo): ArchivedSettings {
+  const { id, policy, multiKey, database = 0 } = info;
+  const hasDeciders = policy !== "merge" && otherRegions(topology).length > 0;
+  return {
+    id,
+    policy,
+    allowsBatches: multiKey === "batch",
+    database,
+    regions: info.regions === undefined ? null : regionsWith(topology, info),
+    deciders: hasDeciders ? namesOfRegions(topology, decisionOf(topology, info).regions) : [],
+    isAutomatic: followsRegions(topology, info),
+    ...writersOf(topology, info),
+  };
+}
+
+/** The settings of each namespace as of the last of `layouts`. Deleted namespaces keep their last settings. */
+export function settingsAfter(layouts: readonly Layout[]): Map<NamespaceId, ArchivedSettings> {
+  return new Map(layouts.flatMap(({ changed }) => changed).map((each) => [each.id, each]));
+}
+
+/** Adds the layout of `topology`, unless it equals the last one. */
+export function withLayout(
+  history: StreamHistory,
+  topology: Topology,
+  times: Pick<Layout, "seen" | "checkedMs" | "confirmedMs">,
+): StreamHistory {
+  const { layouts } = history;
+  const active = topology.members.filter(isActive);
+  const regions = [...new Set(active.map(({ region }) => region))].map((name) => {
+    const ids = active.filter(({ region }) => region === name).map(({ id }) => id);
+    return { name, firstId: Math.min(...ids), lastId: Math.max(...ids) };
+  });
+  const before = settingsAfter(layouts);
+  const changed = topology.namespaces
+    .map((info) => settingsOf(topology, info))
+    .filter((each) => !isEqual(settings, each, before.get(each.id)));
+  const last = layouts.at(-1);
+  if (changed.length === 0 && isEqual(regionList, regions, last?.regions)) return history;
+  const confirmedMs = Math.max(times.confirmedMs, last?.confirmedMs ?? 0);
+  const kept = layouts.length < LAYOUTS_MAX ? layouts : combined(layouts, 2);
+  return {
+    ...history,
+    layouts: [...kept, { epoch: topology.epoch, ...times, confirmedMs, regions, changed }],
+  };
+}
+
+function isEqual<Value>(codec: Codec<Value>, one: Value, other: Value | undefined): boolean {
+  return other !== undefined && bytesEqual(encode(codec, one), encode(codec, other));
+}
+
+/** Replaces the first `count` layouts with the last of them, which then lists all namespaces. */
+function combined(layouts: readonly Layout[], count: number): readonly Layout[] {
+  const last = layouts[count - 1];
+  if (last === undefined) return layouts;
+  return [
+    { ...last, changed: [...settingsAfter(layouts.slice(0, count)).values()] },
+    ...layouts.slice(count),
+  ];
+}
+
+export function confirmationOf({ confirmations }: StreamHistory, region: string): Confirmation {
+  return confirmations.find((each) => each.region === region) ?? { region, through: BEGINNING, delays: [] };
+}
+
+/** Records the answer of a region that was asked for its lag at `asked`. */
+export function withConfirmation(history: StreamHistory, asked: JournalTime, lag: RegionLag): StreamHistory {
+  const before = (ms: number): JournalTime => ({
+    stamp: Math.max(0, asked.stamp - ms * HLC_TICKS),
+    ms: Math.max(0, asked.ms - ms),
+  });
+  const known = confirmationOf(history, lag.region);
+  const delays = [...known.delays];
+  const [from, to] = [known.through, before(lag.timelyMs)];
+  // Either clock can jump, so a delay has to show on both.
+  if (Math.min(to.ms - from.ms, (to.stamp - from.stamp) / HLC_TICKS) > NORMAL_LAG_MS) {
+    const continued = (delays.at(-1)?.to.stamp ?? -1) >= from.stamp ? delays.pop() : undefined;
+    delays.push({ from: continued?.from ?? from, to });
+  }
+  const [first, second] = delays;
+  if (delays.length > DELAYS_MAX && first !== undefined && second !== undefined)
+    delays.splice(0, 2, { from: first.from, to: second.to });
+  // A member that returns with an old backlog does not take back what anti-entropy has delivered in its place.
+  const through = before(lag.oldestMs).stamp > from.stamp ? before(lag.oldestMs) : from;
+  const others = history.confirmations.filter((each) => each !== known);
+  return { ...history, confirmations: [...others, { ...known, through, delays }] };
+}
+
+/** Drops what no restore to `stamp` or later needs. `isListed` tells whether the archive still has a namespace. */
+export function historySince(
+  history: StreamHistory,
+  stamp: number,
+  isListed: (id: NamespaceId) => boolean,
+): StreamHistory {
+  const old = history.layouts.filter(({ seen }) => seen.stamp < stamp);
+  const layouts = combined(history.layouts, old.length).map((each) => ({
+    ...each,
+    changed: each.changed.filter(({ id }) => isListed(id)),
+  }));
+  const confirmations = history.confirmations
+    .filter(({ region }) => layouts.some(({ regions }) => regions.some(({ name }) => name === region)))
+    .map((each) => ({ ...each, delays: each.delays.filter(({ to }) => to.stamp >= stamp) }));
+  return { ...history, layouts, confirmations };
+}

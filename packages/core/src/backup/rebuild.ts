@@ -1,0 +1,281 @@
+/**
+ * Gives the namespaces of a restore's target their archived policies, regions, deciding regions and database numbers (ADR 118). Each
+ * step follows from the current topology alone, so an interrupted restore continues where it stopped.
+ */
+import { MAJORITY_REGIONS_MIN, decidingAmong, regionNames, regionsWith } from "../algorithms/ring/regions.ts";
+import { type Task, TaskError } from "../base/task.ts";
+import type { RegionalNamespaceSpec } from "../cluster/topology/namespace-regions.ts";
+import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
+import { type ConflictPolicy, type NamespaceInfo, allowsPlainWrites } from "../model/namespace.ts";
+import type { Topology } from "../model/topology.ts";
+import { settingsOf } from "./history.ts";
+import type { Omissions } from "./omissions.ts";
+import type { ArchivedNamespace } from "./regions.ts";
+import type { RestoreTarget, TargetNamespace } from "./restore.ts";
+
+export type NamespaceChange = Extract<TopologyRequest, { kind: "place" | "decide" | "policy" | "set" }>;
+
+/** The administration of the target cluster. Every task throws `TaskError`. */
+export interface TargetAdmin {
+  topology(): Task<Topology>;
+  create(spec: RegionalNamespaceSpec): Task;
+  change(name: string, change: NamespaceChange): Task;
+  /** Waits briefly, because the regions of this namespace are changing. */
+  pause(name: string): Task;
+}
+
+export interface RebuildDeps {
+  readonly admin: TargetAdmin;
+  /** The region through which keys are written if it serves their namespace. */
+  readonly region: string;
+  readonly sources: readonly ArchivedNamespace[];
+  /**
+   * How to treat an existing namespace with another policy or other regions. Only a restore of everything may `change` it, because
+   * any other restore runs next to live data.
+   */
+  readonly existing: "change" | "refuse" | "keep";
+  readonly omissions: Omissions;
+}
+
+/** The settings that a namespace is to have in the target. */
+interface Goal {
+  readonly policy: ConflictPolicy;
+  /** Null for all regions. */
+  readonly regions: readonly string[] | null;
+}
+
+/** Far more changes than a namespace in the largest cluster needs. */
+const STEPS_MAX = 100;
+
+export class Rebuild implements Pick<RestoreTarget, "namespaces" | "prepare"> {
+  readonly #deps: RebuildDeps;
+  /** The differences from the archive that follow from the target that the operator chose. They do not make a restore incomplete. */
+  readonly notes: string[] = [];
+
+  constructor(deps: RebuildDeps) {
+    this.#deps = deps;
+  }
+
+  /** Changes nothing. Throws `TaskError` with the code `SETTINGS` if a namespace cannot get its policy or its region restriction. */
+  *check(into: string | null): Task {
+    const topology = yield* this.#deps.admin.topology();
+    for (const source of this.#deps.sources) this.#goalOf(topology, source, into ?? source.name);
+  }
+
+  *namespaces(): Task<TargetNamespace[]> {
+    const topology = yield* this.#deps.admin.topology();
+    return topology.namespaces.filter(isStored).map((info) => this.#targetOf(topology, info));
+  }
+
+  *prepare(source: ArchivedNamespace, name: string): Task<TargetNamespace> {
+    const { admin, existing } = this.#deps;
+    let topology = yield* admin.topology();
+    const goal = this.#goalOf(topology, source, name);
+    const mayChange = existing === "change" || named(topology, name) === undefined;
+    for (let steps = 0; steps < STEPS_MAX; topology = yield* admin.topology()) {
+      const info = named(topology, name);
+      if (info !== undefined && mayChange && (info.change ?? info.decision?.from) !== undefined) {
+        yield* admin.pause(name);
+        continue;
+      }
+      steps++;
+      if (info === undefined) {
+        yield* admin.create(specOf(topology, source, name, goal));
+        continue;
+      }
+      const placing = mayChange
+        ? (placementStep(topology, info, goal) ?? decidersStep(topology, info, source))
+        : null;
+      const step = placing ?? this.#settingsStep(topology, info, source);
+      if (step === null) {
+        this.#report(topology, info, source, mayChange);
+        return this.#targetOf(topology, info);
+      }
+      yield* admin.change(topology.namespaces.find(({ id }) => id === step.namespace)?.name ?? name, step);
+    }
+    throw new TaskError(
+      "CONFLICT",
+      `another command keeps changing the settings of namespace ${name}; no key was written; let it finish, and run the restore again`,
+    );
+  }
+
+  #targetOf(topology: Topology, info: NamespaceInfo): TargetNamespace {
+    const { id, name, policy } = info;
+    return { id, name, policy, region: servingRegion(topology, info, this.#deps.region) };
+  }
+
+  #goalOf(topology: Topology, source: ArchivedNamespace, name: string): Goal {
+    const { existing } = this.#deps;
+    const info = named(topology, name);
+    const current = info === undefined ? null : settingsOf(topology, info);
+    if (current !== null && existing === "keep") return current;
+    const available = regionNames(topology);
+    const listed = source.placement?.regions?.filter((region) => available.includes(region)) ?? [];
+    const mayChange = current === null || existing === "change";
+    const chosen = current?.regions ?? null;
+    if (source.isBound && available.length > 1 && chosen === null && (listed.length === 0 || !mayChange)) {
+      const command =
+        current === null ? `create ${name} --policy ${source.policy} --regions` : `regions ${name}`;
+      throw mismatch(
+        `namespace ${source.name} was restricted to ${source.placement?.regions?.join(" and ") || "some regions"}, but this cluster would store it in ${available.join(" and ")}`,
+        `choose its regions with: kvorum namespace ${command} ${listed.join() || "NAMES"}`,
+      );
+    }
+    // A restriction of the target is lifted only if that brings the data to no region in which it has not been before.
+    const wasEverywhere =
+      !source.isBound && available.every((region) => source.placement?.clusterRegions.includes(region));
+    const regions = listed.length > 0 ? listed : wasEverywhere ? null : chosen;
+    return { policy: policyFor(source, current?.policy ?? source.policy, mayChange), regions };
+  }
+
+  /** A copy under another name does not get the database number, because clients that select it mean the original. */
+  #settingsStep(topology: Topology, info: NamespaceInfo, source: ArchivedNamespace): NamespaceChange | null {
+    const { existing, sources } = this.#deps;
+    const wanted = info.name === source.name ? source.database : 0;
+    const hasOwn = info.multiKey !== undefined || (info.database ?? wanted) !== wanted;
+    if (hasOwn && existing !== "change") return null;
+    const holder = topology.namespaces.find((each) => each !== info && each.database === wanted);
+    if (holder !== undefined && existing === "change" && sources.some(({ name }) => name === holder.name))
+      return { kind: "set", namespace: holder.id, settings: { database: 0 } };
+    const database = holder === undefined ? wanted : 0;
+    if ((info.database ?? 0) === database && (info.multiKey === "batch") === source.allowsBatches)
+      return null;
+    return {
+      kind: "set",
+      namespace: info.id,
+      settings: { database, multiKey: source.allowsBatches ? "batch" : "refuse" },
+    };
+  }
+
+  /** Reports the archived settings that the namespace has not received. */
+  #report(topology: Topology, info: NamespaceInfo, source: ArchivedNamespace, wasChanged: boolean): void {
+    const { omissions } = this.#deps;
+    const { name, database, placement, n, policy } = source;
+    if (info.name !== name) return;
+    // A client that has connected before the restore may have created a namespace with this number, by SELECT.
+    const holder = topology.namespaces.find((each) => each !== info && each.database === database);
+    if (holder !== undefined && info.database === undefined)
+      omissions.addWarning(
+        `clients that use database ${database} will not see the restored keys, because that number now belongs to namespace ${holder.name} instead of ${name}. Reassign the number, then reconnect the clients: kvorum namespace set ${holder.name} --database none && kvorum namespace set ${name} --database ${database}`,
+      );
+    if (info.n !== n) this.notes.push(`namespace ${name} has replication factor ${info.n} instead of ${n}`);
+    if (info.policy !== policy)
+      this.notes.push(`namespace ${name} has the '${info.policy}' policy instead of '${policy}'`);
+    if (placement === undefined) return;
+    const stored = regionsWith(topology, info);
+    const archived = placement.regions ?? placement.clusterRegions;
+    const { deciders } = settingsOf(topology, info);
+    const hasSameRegions = isSameSet(stored, archived);
+    if (!hasSameRegions && (placement.regions ?? info.regions) !== undefined)
+      this.notes.push(
+        `namespace ${name} is stored in ${stored.join(", ")} instead of ${archived.join(", ") || "its lost regions"}`,
+      );
+    if (
+      placement.isAutomatic ||
+      placement.deciders.length === 0 ||
+      deciders.length === 0 ||
+      deciders.join() === placement.deciders.join()
+    )
+      return;
+    const text = `the deciding regions of namespace ${name} are ${deciders.join(", ")} instead of ${placement.deciders.join(", ")}; choose them with: kvorum namespace deciders ${name} NAMES`;
+    if (hasSameRegions && wasChanged) omissions.addWarning(text);
+    else this.notes.push(text);
+  }
+}
+
+/** A region that accepts requests for the namespace: `preferred` if it does, or if none does. */
+export function servingRegion(topology: Topology, info: NamespaceInfo, preferred: string): string {
+  const serving = regionsWith(topology, info, true).filter(
+    (region) => topology.regions?.find(({ name }) => name === region)?.change === undefined,
+  );
+  return serving.includes(preferred) ? preferred : (serving[0] ?? preferred);
+}
+
+/** A namespace that was lost with its regions counts as absent, because creating it again replaces it. */
+function isStored({ regions }: NamespaceInfo): boolean {
+  return regions?.length !== 0;
+}
+
+function named({ namespaces }: Topology, name: string): NamespaceInfo | undefined {
+  return namespaces.find((info) => info.name === name && isStored(info));
+}
+
+function specOf(
+  topology: Topology,
+  source: ArchivedNamespace,
+  name: string,
+  { policy, regions }: Goal,
+): RegionalNamespaceSpec {
+  // A cluster has only the replication factors that it was formed with.
+  const { n } =
+    topology.namespaces.find((each) => each.n === source.n) ?? named(topology, "default") ?? source;
+  return { name, policy, n, ...(regions === null ? {} : { regions }) };
+}
+
+function policyFor(
+  { name, policy, latestPolicy }: ArchivedNamespace,
+  current: ConflictPolicy,
+  mayChange: boolean,
+): ConflictPolicy {
+  if (current === policy || current === latestPolicy) return current;
+  const isPossible = allowsPlainWrites(current) && !allowsPlainWrites(policy);
+  if (isPossible && mayChange) return policy;
+  const advice = isPossible
+    ? `change the policy with: kvorum namespace set ${name} --policy ${policy}`
+    : `create the cluster with that policy, or restore into a new namespace with --namespace ${name} --into OTHER`;
+  throw mismatch(
+    `namespace ${name} has the '${policy}' policy in the archive but the '${current}' policy in this cluster`,
+    `${advice}; or accept the difference with --keep-target-settings`,
+  );
+}
+
+function mismatch(text: string, advice: string): TaskError {
+  return new TaskError("SETTINGS", `${text}; nothing was written; ${advice}`);
+}
+
+/** Regions are added and removed one at a time, and a policy can change only while the namespace is stored in one region. */
+function placementStep(topology: Topology, info: NamespaceInfo, goal: Goal): NamespaceChange | null {
+  const { id: namespace } = info;
+  const { deciders, isAutomatic } = settingsOf(topology, info);
+  const stored = regionsWith(topology, info);
+  const changesPolicy = info.policy !== goal.policy;
+  if (changesPolicy && stored.length === 1) return { kind: "policy", namespace, policy: goal.policy };
+  const wanted = changesPolicy ? deciders : goal.regions;
+  if (wanted === null) return info.regions === undefined ? null : { kind: "place", namespace, regions: null };
+  const missing = wanted.find((region) => !stored.includes(region));
+  if (missing !== undefined) return { kind: "place", namespace, regions: [...stored, missing] };
+  const surplus = stored.find((region) => !wanted.includes(region));
+  if (surplus === undefined && info.regions !== undefined) return null;
+  if (surplus !== undefined && deciders.includes(surplus) && !isAutomatic)
+    return { kind: "decide", namespace, regions: info.policy === "strong" ? null : wanted.slice(0, 1) };
+  return { kind: "place", namespace, regions: stored.filter((region) => region !== surplus) };
+}
+
+/** An automatic list keeps its order, and so its first region. The archived order is therefore pinned first, and then released. */
+function decidersStep(
+  topology: Topology,
+  info: NamespaceInfo,
+  { name, placement, policy }: ArchivedNamespace,
+): NamespaceChange | null {
+  const current = settingsOf(topology, info);
+  if (
+    placement === undefined ||
+    current.deciders.length === 0 ||
+    info.policy !== policy ||
+    info.name !== name
+  )
+    return null;
+  const { deciders, isAutomatic } = placement;
+  const stored = regionsWith(topology, info);
+  const hasValidLength = isAutomatic
+    ? deciders.length === decidingAmong(stored).length
+    : deciders.length === 1 || deciders.length >= MAJORITY_REGIONS_MIN;
+  const fits = hasValidLength && deciders.every((region) => stored.includes(region));
+  if (fits && (current.deciders.join() !== deciders.join() || (current.isAutomatic && !isAutomatic)))
+    return { kind: "decide", namespace: info.id, regions: deciders };
+  return isAutomatic && !current.isAutomatic ? { kind: "decide", namespace: info.id, regions: null } : null;
+}
+
+function isSameSet(one: readonly string[], other: readonly string[]): boolean {
+  return one.length === other.length && one.every((name) => other.includes(name));
+}
