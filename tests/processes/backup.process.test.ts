@@ -89,8 +89,9 @@ test("a backup survives kills, membership changes, and an archive outage, and re
 
 test("losing two disks before the backup reads them leaves an unrestorable gap, after which the backup recovers", async () => {
   const site = await Site.start();
+  await site.fill(3, 1);
   const first = site.begin(RUN);
-  await first.says("test-restored slots");
+  await first.says("1 keys match the cluster");
   await site.backedUp(1);
   const metrics = await (await fetch(`http://127.0.0.1:${site.base + 101}/metrics`)).text();
   expect(metrics).toMatch(
@@ -109,6 +110,8 @@ test("losing two disks before the backup reads them leaves an unrestorable gap, 
   await second.says(COMPLETE);
   const refused = await site.begin(`restore --from archive --at ${inGap} --into gap`).ended;
   expect(errorOutputOf(refused, 4)).toMatch(/not complete at .*; it covers the time from .*, and from /);
+  await site.backedUp(1);
+  expect((await site.begin("status").ended).out).toMatch(/except\s+for\s+a\s+gap/);
   await site.run("restore --from archive --at latest --into closed");
   expect(await site.contents(1, "closed")).toEqual(await site.contents(3));
 });

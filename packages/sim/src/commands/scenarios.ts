@@ -14,6 +14,7 @@ import type { CoreCode } from "../environment/core-code.ts";
 import { print } from "./print.ts";
 import { streamingScenario } from "../scenarios/streaming.ts";
 import { policyScenario } from "../scenarios/policies.ts";
+import { rebuildScenario } from "../scenarios/rebuilds.ts";
 
 export const STRESS_SCENARIOS: Readonly<Record<string, (seed: number, code: CoreCode) => readonly string[]>> =
   {
@@ -26,6 +27,7 @@ export const STRESS_SCENARIOS: Readonly<Record<string, (seed: number, code: Core
     members: membershipScenario,
     merge: mergeScenario,
     policies: policyScenario,
+    rebuilds: rebuildScenario,
     regions: regionScenario,
     restores: restoreScenario,
     streaming: streamingScenario,
