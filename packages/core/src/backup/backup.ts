@@ -198,6 +198,7 @@ export class Backup {
     } else if (
       !hasGap &&
       this.#phase !== "complete" &&
+      this.#confirmedMs >= this.completeMs - HELD_BACK_MS &&
       this.completeMs >= Math.max(1, ...newest.map((snapshot) => timeOfSnapshot({ timeline }, snapshot)))
     ) {
       this.#phase = "complete";
