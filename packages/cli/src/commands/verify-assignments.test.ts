@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { assignSlots } from "./verify-assignments.ts";
+import { assignSlots } from "./verify.ts";
 
 /** A ring of 256 partitions, each at three neighboring members. */
 function ring(members: number) {

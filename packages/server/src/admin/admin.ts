@@ -39,8 +39,8 @@ import { changeNamespace, decidersOf, deleteNamespace, namespacesOf } from "./na
 import { replyHistory, replyOverview } from "./overview.ts";
 import { changeRegions, regionsOf } from "./regions-of.ts";
 import { leaseRestart, restartSafe } from "./restart.ts";
-import { largeCollectionsOf } from "./large-collections-of.ts";
 import { exchangesOf, hintsOf, replyAnswer, replyPartitions, replyVerified } from "./admin-copies.ts";
+import type { User } from "../access/users.ts";
 
 /** The reply of `KV.ADMIN STATUS`. */
 type AdminStatus = MemberStatus & {
@@ -303,4 +303,31 @@ function explanationOf(
 
 function sameIds(a: readonly MemberId[], b: readonly MemberId[]): boolean {
   return a.length === b.length && a.every((id, i) => id === b[i]);
+}
+
+const GET = Buffer.from("get");
+const SHOWN_BYTES_MAX = 100;
+
+/**
+ * The collections near their limit, for `KV.ADMIN STATUS`.
+ *
+ * A key can be a secret, such as the ID of a session, so it is named only to a `user` who may read it.
+ */
+function largeCollectionsOf(
+  { largeCollections, commands, member: { topology } }: ServerContext,
+  user: User | null,
+): AdminAnswers["STATUS"]["largeCollections"] {
+  const get = commands.find(GET);
+  return largeCollections.recent.map(({ namespace, key, percent }) => {
+    const isShown =
+      user !== null &&
+      get !== null &&
+      (user.permissions?.denial(get, [GET, key], namespace, topology) ?? null) === null;
+    const text = utf8(key.subarray(0, SHOWN_BYTES_MAX)).replaceAll(/\p{C}/gu, "?");
+    return {
+      namespace: topology.namespaces.find(({ id }) => id === namespace)?.name ?? "",
+      key: isShown ? text + (key.length > SHOWN_BYTES_MAX ? "..." : "") : null,
+      percent,
+    };
+  });
 }

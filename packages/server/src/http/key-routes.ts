@@ -1,5 +1,5 @@
 /** The routes under `/v1/kv`, `/v1/counters` and `/v1/hashes`. docs/http.md describes them for users. */
-import type { Bytes, Limits } from "@kvorum/core";
+import { type Bytes, type Limits, type ValueType, decodeItems, parseInt64 } from "@kvorum/core";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import type { ZodTypeProvider } from "fastify-type-provider-zod";
 import { z } from "zod";
@@ -20,9 +20,9 @@ import {
   read,
   unmet,
   write,
+  wordsOf,
 } from "./keys.ts";
 import { HttpProblem } from "./problem.ts";
-import { changeHash, getCounter, getHash, increment } from "./typed-values.ts";
 
 const KEY = "/kv/:namespace/:key";
 const NAMESPACE = "/kv/:namespace";
@@ -335,4 +335,75 @@ function itemsIn(json: Bytes): number {
     else if (!isInString && (byte === COMMA || byte === BRACKET || byte === BRACE)) items++;
   }
   return items;
+}
+
+/** The overhead of each field or value, counted against a batch's response limit. It bounds the time that encoding takes. */
+const ITEM_BYTES = 32;
+
+/** Counters and hashes for HTTP requests. Each function resolves to the body of a response, or rejects with `HttpProblem`. */
+async function getCounter(target: KeyTarget, options: schemas.ReadOptions): Promise<object> {
+  const { value, expires_ms: expiresMs } = await newest(target, options, "string");
+  const count = parseInt64(value);
+  if (count === null) throw HttpProblem.of("ERR value is not an integer or out of range");
+  return { value: String(count), expiresMs };
+}
+
+/** `charge` is called with the size of the response, in parts, and may throw to refuse it. */
+async function getHash(
+  target: KeyTarget,
+  options: schemas.ReadOptions,
+  charge?: (bytes: number) => void,
+): Promise<object> {
+  const { value, expires_ms: expiresMs } = await newest(target, options, "hash");
+  charge?.(value.length);
+  const items = decodeItems(value) ?? [];
+  charge?.(items.length * ITEM_BYTES);
+  const item = (name: string, at: number): object => bytesJson(name, Buffer.from(items[at] ?? []));
+  const fields = Array.from({ length: items.length / 2 }, (_, at) => ({
+    ...item("field", 2 * at),
+    ...item("value", 2 * at + 1),
+  }));
+  return { fields, expiresMs };
+}
+
+async function increment(target: KeyTarget, body: z.output<typeof schemas.INCREMENT>): Promise<object> {
+  const { by = 1, field, fieldBase64 } = body;
+  const fieldArgs = (field ?? fieldBase64) === undefined ? [] : ["FIELD", bytesOf(field, fieldBase64)];
+  return { value: String(await change(target, "KV.INCR", [String(by), ...fieldArgs], body)) };
+}
+
+async function changeHash(target: KeyTarget, body: z.output<typeof schemas.HASH_CHANGE>): Promise<object> {
+  const { set = [], delete: deleted = [] } = body;
+  const words = [
+    ...set.flatMap((each) => [
+      "SET",
+      bytesOf(each.field, each.fieldBase64),
+      bytesOf(each.value, each.valueBase64),
+    ]),
+    ...deleted.flatMap((each) => ["DEL", bytesOf(each.field, each.fieldBase64)]),
+  ];
+  return schemas.HASH_CHANGED.parse(await change(target, "KV.FIELDS", words, body));
+}
+
+function change(
+  { client, namespace, key }: KeyTarget,
+  name: string,
+  words: readonly (Bytes | string)[],
+  { ttlMs, timeoutMs }: Pick<schemas.WriteOptions, "ttlMs" | "timeoutMs">,
+): Promise<unknown> {
+  const options = wordsOf({ ttl: ttlMs, timeout: timeoutMs });
+  return client.call(namespace, [name, key, ...words, ...options]);
+}
+
+/** Reads the newest of a key's siblings, because updates are applied to that sibling. */
+async function newest(
+  target: KeyTarget,
+  options: schemas.ReadOptions,
+  wanted: ValueType,
+): Promise<KeyReadResult["versions"][number]> {
+  const [version] = (await read(target, options)).versions;
+  if (version === undefined) throw NO_VALUE;
+  const type = version.type?.toString() ?? "string";
+  if (type !== wanted) throw HttpProblem.of(`WRONGTYPE the key holds a ${type}`);
+  return version;
 }

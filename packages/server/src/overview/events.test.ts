@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { mergeEvents } from "./events.ts";
+import { mergeEvents } from "./overview-of.ts";
 
 const event = (atMs: number, text: string) => ({ atMs, level: "warn", name: "peer-down", text });
 

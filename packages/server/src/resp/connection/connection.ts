@@ -4,7 +4,7 @@
  */
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { type Address, type NamespaceId, assert } from "@kvorum/core";
+import { type Address, type NamespaceId, assert, addressText, type Bytes } from "@kvorum/core";
 import type { User } from "../../access/users.ts";
 import { BudgetAccounts, type BudgetHolder } from "../../admission/memory.ts";
 import type { CloseReason } from "../../admission/disconnects.ts";
@@ -21,7 +21,6 @@ import { destroyAfter } from "../../transport/destroy-after.ts";
 import { ConnectionTimeouts, type Overdue } from "./connection-timeouts.ts";
 import { Input } from "./input.ts";
 import { Login } from "./login.ts";
-import { movingNotice } from "./moving-notice.ts";
 import { Pipeline, type PipelineHost } from "./pipeline.ts";
 import { Replies } from "./replies.ts";
 
@@ -309,4 +308,20 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
     this.accounts.unsent.set(0);
     this.#onClosed(this);
   }
+}
+
+/** Time that the client is given to move. */
+const MOVE_SECONDS = 1;
+
+/**
+ * The `MOVING` push message, with which Redis Software sends a client to another address before maintenance. node-redis
+ * then connects to that address, waits for its last replies on the old connection, and loses no request.
+ *
+ * Encodes the `MOVING` message. If `to` is null, the client reconnects to the address it already knows, after half of
+ * `MOVE_SECONDS`.
+ */
+function movingNotice(to: Address | null): Bytes {
+  const address = to === null ? "" : addressText(to);
+  const target = to === null ? "_" : `$${address.length}\r\n${address}`;
+  return Buffer.from(`>4\r\n$6\r\nMOVING\r\n:1\r\n:${MOVE_SECONDS}\r\n${target}\r\n`, "latin1");
 }
