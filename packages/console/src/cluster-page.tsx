@@ -70,7 +70,8 @@ function Findings({
         </li>
       )),
     );
-  const [shown, collapsed] = [items(0, FINDINGS_SHOWN), items(FINDINGS_SHOWN, Infinity)];
+  const shown = items(0, FINDINGS_SHOWN);
+  const collapsed = items(FINDINGS_SHOWN, Infinity);
   const first = KINDS.find(([kind]) => findings[kind].length > 0);
   if (first === undefined) return null;
   if (isCompact)

@@ -153,8 +153,11 @@ function warnOfUnusedOverrides({ config, log }: StartDeps, { topology }: Member)
 
 async function assemble(deps: StartDeps): Promise<RunningMember> {
   const { config, log, iteration, opened, credentials } = deps;
-  const [{ storage, engine }, { certificates }, overrides] = [opened, credentials, config.peerOverrides];
-  const [disk, names] = [new FreeDisk(config.dir), new NameLookup()];
+  const { storage, engine } = opened;
+  const { certificates } = credentials;
+  const overrides = config.peerOverrides;
+  const disk = new FreeDisk(config.dir);
+  const names = new NameLookup();
   const reserve = new DiskReserve({ dir: config.dir, engine, disk, limits: config.limits, events: log });
   let member: Member | null = null;
   const isRemoteRegion = remoteRegionPredicate(config, () => member?.topology ?? config.topology);

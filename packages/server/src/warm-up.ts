@@ -45,7 +45,8 @@ const CLIENTS = [plain, plain, plain, plain, plain, conditional, inDefaultNamesp
 
 /** Must end before `resp` listens, because it clears the statistics. Resolves to the number of requests that succeeded. */
 export async function warmUp(resp: RespServer, isStopRequested: () => boolean): Promise<number> {
-  const [stats, user] = [{ ...resp.stats }, { name: DEFAULT_USER, account: OPEN_ACCOUNT, permissions: null }];
+  const stats = { ...resp.stats };
+  const user = { name: DEFAULT_USER, account: OPEN_ACCOUNT, permissions: null };
   resp.meter.hide();
   const answered = await runClients(
     (socket) => resp.open(socket, socket, SYSTEM_NAMESPACE, user),
@@ -71,7 +72,9 @@ async function runClients(open: (socket: Socket) => void, isStopRequested: () =>
 
   const runClient = async (commandOf: (number: number) => Words): Promise<void> => {
     const socket = connect({ host: LOOPBACK, port: portOf(server), noDelay: true });
-    let [left, awaited, hasFailed] = [REQUESTS_PER_CONNECTION, 0, false];
+    let left = REQUESTS_PER_CONNECTION;
+    let awaited = 0;
+    let hasFailed = false;
     const send = (): void => {
       awaited = Math.min(left, 1 + Math.floor(Math.random() * PIPELINE_MAX));
       socket.write(Buffer.concat(Array.from({ length: awaited }, () => encoded(commandOf(--left)))));

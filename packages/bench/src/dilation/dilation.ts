@@ -22,7 +22,8 @@ const source = fileURLToPath(new URL("../../src/dilation/dilate.c", import.meta.
 /** Compiles the library in `dir`, and returns the environment that loads it. The clock starts at its real speed. */
 export async function dilationEnvironment(dir: string, hasModelledDisk: boolean): Promise<NodeJS.ProcessEnv> {
   requirePrograms("gcc libc6-dev", "cc");
-  const [library, clock] = [join(dir, LIBRARY), join(dir, "clock")];
+  const library = join(dir, LIBRARY);
+  const clock = join(dir, "clock");
   await runProgram("cc", ["-O2", "-shared", "-fPIC", "-o", library, source, "-ldl", "-lrt", "-pthread"]);
   const wallOffset = BigInt(Date.now()) * 1_000_000n - process.hrtime.bigint();
   const segment = [0n, 0n, 1n];

@@ -64,7 +64,8 @@ function beside(
 }
 
 async function largeReads({ cluster }: TailStage): Promise<Flood> {
-  const [port, value] = [cluster.port(0), randomValue(LARGE_BYTES)];
+  const port = cluster.port(0);
+  const value = randomValue(LARGE_BYTES);
   for (const key of LARGE_KEYS)
     if ((await ask(port, "EXISTS", key)) !== 1)
       await until(`${key} is written`, 60, async () => (await ask(port, "SET", key, value)) === "OK");
@@ -76,7 +77,8 @@ function largeWrites(): Flood {
 }
 
 function newKeys({ load }: TailStage): Flood {
-  const [prefix, value] = [randomUUID().slice(0, 8), randomValue(load.valueBytes)];
+  const prefix = randomUUID().slice(0, 8);
+  const value = randomValue(load.valueBytes);
   return floodOf(Array.from({ length: MASS_KEYS }, (_, index) => ["SET", `${prefix}:${index}`, value]));
 }
 

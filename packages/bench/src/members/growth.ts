@@ -106,7 +106,9 @@ function* withAbsences(fleet: Fleet, members: number, spares: number): Generator
 }
 
 function* during(fleet: Fleet, what: string, run: () => unknown): Generator<string[]> {
-  const [fromMs, { epoch }, before] = [fleet.nowMs, fleet.sim.latestTopology, fleet.requests()];
+  const fromMs = fleet.nowMs;
+  const { epoch } = fleet.sim.latestTopology;
+  const before = fleet.requests();
   run();
   const { count, failed } = fleet.requests();
   const fresh = failed.slice(before.failed.length);

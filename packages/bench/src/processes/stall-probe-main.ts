@@ -4,7 +4,10 @@ const TICK_MS = 2;
 const LATE_MS_MAX = 1;
 
 let timer: NodeJS.Timeout | undefined;
-let [startMs, lastMs, stalledMs, longestMs] = [0, 0, 0, 0];
+let startMs = 0;
+let lastMs = 0;
+let stalledMs = 0;
+let longestMs = 0;
 
 function tick(): void {
   const nowMs = performance.now();

@@ -38,7 +38,8 @@ export class StallProbe {
     const result = await run();
     const stalls = (await this.#ask("end")) as Omit<StallSummary, "busyPercent">;
     const after = coreTimes();
-    const [busy, idle] = [after.busy - before.busy, after.idle - before.idle];
+    const busy = after.busy - before.busy;
+    const idle = after.idle - before.idle;
     return [result, { ...stalls, busyPercent: (100 * busy) / Math.max(1, busy + idle) }];
   }
 

@@ -106,7 +106,8 @@ export function targetsText(rows: readonly TailRow[]): string {
       (["atMost", "atLeast", "ofBaseline"] as const).flatMap((kind) => {
         const bound = TARGETS.get(row.name)?.[kind]?.[figure];
         if (bound === undefined) return [];
-        const [own, ratio] = [summaryOf(row.rounds, figure), ratioOf(row, figure)];
+        const own = summaryOf(row.rounds, figure);
+        const ratio = ratioOf(row, figure);
         const judged = kind === "ofBaseline" ? ratio : own;
         const target = { atMost: `≤ ${bound}`, atLeast: `≥ ${bound}`, ofBaseline: `ratio ≤ ${bound}` }[kind];
         let verdict = "not measured";

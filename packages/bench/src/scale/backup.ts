@@ -65,7 +65,8 @@ export const backupCost: ScaleBenchmark = async (resources, share, report) => {
   for (let round = 0; round < ROUNDS; round++) {
     // Both windows last until a backup has stored its chunk, so both have the same idle time.
     const [withUs, ms] = await withBackup(resources, stage, `archive-${round}`, async (dir, pid) => {
-      const [startMs, beforeUs] = [performance.now(), cpuUsOf([pid])];
+      const startMs = performance.now();
+      const beforeUs = cpuUsOf([pid]);
       const us = await cpuOf(() => write().then(() => untilBackedUp(stage)));
       ownUs.push((cpuUsOf([pid]) - beforeUs) / keys);
       archive = dir;

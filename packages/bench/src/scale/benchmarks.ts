@@ -21,7 +21,8 @@ function start(allKeys: number, allTagged: number): ScaleBenchmark {
   return async (resources, share, report) => {
     const stage = await ScaleCluster.start(resources, { members: 2, limits: { repairIntervalMs: 1_000 } });
     const { cluster, driver } = stage;
-    const [keys, tagged] = [Math.ceil(share * allKeys), Math.ceil(share * allTagged)];
+    const keys = Math.ceil(share * allKeys);
+    const tagged = Math.ceil(share * allTagged);
     const size = `${grouped(keys)} keys`;
     const buildUs = await stage.populate({ keys, tagged, valueBytes: 16 });
     const perKeyUs = buildUs / keys;

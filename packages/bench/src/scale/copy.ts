@@ -182,10 +182,8 @@ export class CopyRun {
       await fault?.();
       progress(`${step} has begun`);
       const pids = pidsOf(cluster);
-      const [member, others] = [
-        watchUsage(pids.slice(index, index + 1)),
-        watchUsage(pids.toSpliced(index, 1)),
-      ];
+      const member = watchUsage(pids.slice(index, index + 1));
+      const others = watchUsage(pids.toSpliced(index, 1));
       driver.mark("during");
       const figures = await (probe === null ? timed() : observed({ probe, traces }, timed));
       const bytes = share * keys * rowBytes(valueBytes);

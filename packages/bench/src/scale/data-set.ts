@@ -24,7 +24,8 @@ export async function installDataSet(cluster: KvorumCluster, cache: string, fill
 }
 
 async function createDataSet(cluster: KvorumCluster, dataSet: string, fill: Fill): Promise<void> {
-  const [draft, engineDir] = [`${dataSet}.tmp`, cluster.engineDir(0)];
+  const draft = `${dataSet}.tmp`;
+  const engineDir = cluster.engineDir(0);
   progress(`filling ${dataSet}`);
   rmSync(draft, { recursive: true, force: true });
   mkdirSync(dirname(draft), { recursive: true });

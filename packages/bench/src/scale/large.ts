@@ -66,7 +66,8 @@ class LargeRun {
 
   async #overwrite(): Promise<void> {
     const stage = this.#stage;
-    const [keys, before] = [Math.ceil(this.#keys / 8), diskBytesOf(pidsOf(stage.cluster), "write")];
+    const keys = Math.ceil(this.#keys / 8);
+    const before = diskBytesOf(pidsOf(stage.cluster), "write");
     await stage.driver.load(stage.target(0, 1, 2), loadOf(keys, VALUE_BYTES));
     await stage.rest();
     const amplification = (diskBytesOf(pidsOf(stage.cluster), "write") - before) / 3 / (keys * VALUE_BYTES);
@@ -103,7 +104,8 @@ class LargeRun {
       const seconds = (performance.now() - sinceMs) / 1000;
       this.#tell(`${what}, ${when}`, `${grouped(copied / seconds / MB)} MB/s`, hoursFrom(seconds, copied));
     };
-    const [startMs, ended] = [performance.now(), run()];
+    const startMs = performance.now();
+    const ended = run();
     await this.#under(`through a ${what}`, "50/50", () => Promise.race([ended, this.#pause(120_000)]));
     const exchanges = (await this.#stage.status(index))?.maintenance.exchanges ?? [];
     const copied = exchanges.reduce((sum, { repaired }) => sum + repaired, 0) * rowBytes(VALUE_BYTES);

@@ -105,7 +105,8 @@ function directoryAt(root: string): Blobs {
         await rm(draft, { force: true });
       }
       await syncFolders(dirname(path), made);
-      [isWriter, hasObjects] = [true, true];
+      isWriter = true;
+      hasObjects = true;
     },
     async get(name) {
       const bytes = await unlessAbsent(readFile(join(root, name)));

@@ -55,7 +55,8 @@ export async function verifyArchive(
     checkObjects(archive, catalog, archive.isReadable ? "body" : "header", onProgress),
   ).finally(() => progress.end());
   const periods = completePeriods(catalog, namespaces);
-  const [ids, stepped] = [namespaces.map(({ id }) => id), uncertainPeriods(catalog)];
+  const ids = namespaces.map(({ id }) => id);
+  const stepped = uncertainPeriods(catalog);
   const errors = [
     ...objectErrors.map(({ message }) => message),
     ...[...catalog.missing, ...missingSnapshots(catalog)].map((name) => `${archive.url}/${name} is missing`),
@@ -71,7 +72,8 @@ export async function verifyArchive(
     restoreTest?.different.length === 0 && restoreTest.compared > 0
       ? restoreTest.atMs
       : catalog.restoreTestedMs;
-  const [streams, names] = [catalog.streams.map(streamName), namespaces.map(({ name }) => name)];
+  const streams = catalog.streams.map(streamName);
+  const names = namespaces.map(({ name }) => name);
   if (options.json === true)
     printJson(terminal, {
       id: archive.manifest.id,
@@ -165,7 +167,8 @@ export async function printHistory(
 ): Promise<ExitCode> {
   const catalog = await readableCatalog(archive);
   const [chosen] = chosenNamespaces(catalog, options.namespace ?? "default");
-  const [id, policy] = [chosen?.id ?? 0, chosen?.policy ?? "siblings"];
+  const id = chosen?.id ?? 0;
+  const policy = chosen?.policy ?? "siblings";
   const states = (await promised(historyOf(archive, catalog, recordKey(slotOf(key), id, key)))).map(
     ({ ms, record }) => ({
       atMs: ms,

@@ -161,10 +161,8 @@ export async function testRestoreOnce(
   const shards = shardsIn(slots, archive.shards);
   const count = Math.ceil(shards.length / 8);
   const at = randomInt(shards.length - count + 1);
-  const [{ first }, { last }] = [
-    slotsOfShard(shards[at] ?? 0, archive.shards),
-    slotsOfShard(shards[at + count - 1] ?? 0, archive.shards),
-  ];
+  const { first } = slotsOfShard(shards[at] ?? 0, archive.shards);
+  const { last } = slotsOfShard(shards[at + count - 1] ?? 0, archive.shards);
   const region = {
     export: (request: Parameters<RegionLink["export"]>[0]) =>
       awaited(link.withRetries(() => link.export(request))),

@@ -47,6 +47,7 @@ export function hmacOf(key: Buffer, purpose: string, pieces: readonly (Uint8Arra
 }
 
 export function isSameTag(found: Buffer | string, expected: Buffer | string): boolean {
-  const [one, other] = [Buffer.from(found), Buffer.from(expected)];
+  const one = Buffer.from(found);
+  const other = Buffer.from(expected);
   return one.length === other.length && timingSafeEqual(one, other);
 }

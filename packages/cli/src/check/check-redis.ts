@@ -66,7 +66,8 @@ async function sample(
   { options, database, report, terminal, interrupted }: Check,
 ): Promise<void> {
   for (const line of (await node.info("keyspace")).matchAll(/^db(\d+):keys=(\d+)/gm)) {
-    const [number, size] = [Number(line[1]), Number(line[2])];
+    const number = Number(line[1]);
+    const size = Number(line[2]);
     if (database !== null && number !== database) continue;
     report.databases.add(number);
     await node.select(number);

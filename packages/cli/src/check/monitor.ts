@@ -59,7 +59,8 @@ export class Monitor {
 
   async #read(onCommand: (command: ObservedCommand) => void, onAccepted: () => void): Promise<string | null> {
     // The clocks may differ, so the smallest difference so far counts as no delay.
-    let [leastMs, lateBytes] = [Infinity, 0];
+    let leastMs = Infinity;
+    let lateBytes = 0;
     const usedBytesMax = usedBytes() + Math.min(GROWTH_BYTES_MAX, getHeapStatistics().heap_size_limit / 2);
     let unmeasuredBytes = 0;
     for await (const line of linesOf(this.#socket)) {
@@ -105,13 +106,15 @@ function usedBytes(): number {
 
 /** Yields lines until the connection ends, and null for one that is too long. */
 async function* linesOf(socket: Duplex): AsyncGenerator<Buffer | null> {
-  let [parts, bytes] = [new Array<Buffer>(), 0];
+  let parts = new Array<Buffer>();
+  let bytes = 0;
   try {
     for await (const chunk of socket as AsyncIterable<Buffer>) {
       let from = 0;
       for (let end = chunk.indexOf(10); end >= 0; end = chunk.indexOf(10, (from = end + 1))) {
         yield Buffer.concat([...parts, chunk.subarray(from, end)]);
-        [parts, bytes] = [[], 0];
+        parts = [];
+        bytes = 0;
       }
       parts.push(chunk.subarray(from));
       bytes += chunk.length - from;

@@ -62,7 +62,8 @@ export class CompatibilityReport {
   print(terminal: Terminal, isJson: boolean): ExitCode {
     const { keys, commands, watchedMs } = this;
     const findings = [...this.#entries.values()].toSorted((one, other) => other.count - one.count);
-    const [gaps, settings] = [[...this.gaps], this.#settings()];
+    const gaps = [...this.gaps];
+    const settings = this.#settings();
     const isComplete = gaps.length === 0;
     const hasProblem = findings.some(({ level }) => level === "problem");
     const result = hasProblem ? "incompatible" : isComplete ? "compatible" : "incomplete";

@@ -105,7 +105,8 @@ export class ServerWatch {
   }
 
   async finish(): Promise<void> {
-    const [node, report] = [this.#node, this.#report];
+    const node = this.#node;
+    const report = this.#report;
     const info = await node.info("all");
     this.#monitor?.stop();
     const reason = await this.#monitor?.ended;
@@ -121,7 +122,9 @@ export class ServerWatch {
   }
 
   #add(name: string, command: ObservedCommand): void {
-    const [checker, report, { client, database }] = [this.#checker, this.#report, command];
+    const checker = this.#checker;
+    const report = this.#report;
+    const { client, database } = command;
     // The check sends INFO itself, which must not count towards `--commands`.
     if (name !== "info") report.commands++;
     // MONITOR gives all clients of a Unix socket the same address, so their transactions cannot be told apart.
@@ -194,7 +197,8 @@ export class ServerWatch {
       const [first = ""] = words;
       const isSeen = this.#seen.has(lacks([first]) ? first : name) || (hasScripts && name.startsWith("eval"));
       if (count === 0 || isSeen || OWN.test(name)) continue;
-      const [title, recent] = [words.join(" ").toUpperCase(), count - (this.#before.get(name) ?? 0)];
+      const title = words.join(" ").toUpperCase();
+      const recent = count - (this.#before.get(name) ?? 0);
       if (COMPOUND.test(name)) earlier.push(title);
       else if (!lacks(words) || (await this.#isAdministrative(name))) continue;
       else if (recent <= 0) earlier.push(`${title} (not supported)`);

@@ -341,7 +341,8 @@ async function certify(
 
 function writeInstaller({ cluster, dir }: ClusterFilesOptions, { name, config, http }: Listed): string {
   const read = (...names: string[]): string => readFileSync(join(dir, ...names), "utf8");
-  const [cert, key] = [read("certs", `${name}.pem`), read("certs", `${name}.key`)];
+  const cert = read("certs", `${name}.pem`);
+  const key = read("certs", `${name}.key`);
   const files = { cluster, name, config, password: read("password"), ca: read("certs", "ca.pem"), cert, key };
   const path = join(dir, `${name}.sh`);
   writeAtomically(path, installerText({ ...files, httpPort: http.port }));

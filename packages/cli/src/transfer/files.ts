@@ -34,7 +34,8 @@ export async function exportKeys(
 ): Promise<ExitCode> {
   const { id, name, policy } = await namespaceNamed(link, options.namespace);
   const { first, last } = options.slots ?? ALL_SLOTS;
-  const [prefix, omissions] = [Buffer.from(options.prefix ?? ""), new Omissions()];
+  const prefix = Buffer.from(options.prefix ?? "");
+  const omissions = new Omissions();
   for (const text of await missingRegions(link, id)) omissions.addWarning(text);
   let keys = 0;
   await withProgress(terminal, async (show) => {

@@ -88,7 +88,8 @@ export async function* readStates(chunks: AsyncIterable<unknown>): AsyncGenerato
     let at = 0;
     for (; item !== null && typeof item !== "string"; item = parse(held, at)) {
       if (item.state !== null) states.push(item.state);
-      [at, count] = [item.end, count + 1];
+      at = item.end;
+      count = count + 1;
     }
     yield states;
     held = held.subarray(at);

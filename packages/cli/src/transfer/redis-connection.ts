@@ -98,7 +98,8 @@ export class RedisConnection {
 
   *#readValue(depth: number): Parsing<unknown> {
     const line = yield* this.#readLine();
-    const [type, text] = [line[0], line.slice(1)];
+    const type = line[0];
+    const text = line.slice(1);
     this.#reserve(line.length);
     if (type === "+") return Buffer.from(text);
     if (type === "-" && depth === 0) return new ErrorReply(text);
@@ -116,7 +117,8 @@ export class RedisConnection {
 
   *#readLine(): Parsing<string> {
     for (;;) {
-      const [from, end] = [this.#at, this.#input.indexOf(0x0a, this.#at)];
+      const from = this.#at;
+      const end = this.#input.indexOf(0x0a, this.#at);
       if ((end < 0 ? this.#input.length : end) - from > LINE_BYTES_MAX)
         throw new InvalidReply(`a line is longer than ${LINE_BYTES_MAX} bytes`);
       if (end >= 0) {

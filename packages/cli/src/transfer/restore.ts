@@ -51,7 +51,8 @@ export async function restore(
 ): Promise<ExitCode> {
   mustBeReadable(archive);
   const { into = null, prefix = "", slots = ALL_SLOTS } = options;
-  const [instant, omissions] = [at === "latest" ? LATEST : at, new Omissions()];
+  const instant = at === "latest" ? LATEST : at;
+  const omissions = new Omissions();
   const catalog = await promised(readCatalog(archive));
   const choice = choiceOf(
     catalog,

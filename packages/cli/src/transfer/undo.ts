@@ -73,7 +73,8 @@ export async function undo(
     throw usage(
       `--undo ends at ${exactText(period.toMs)}, which is in the future: the cluster's clock reads ${exactText(nowMs)}`,
     );
-  const [instants, omissions] = [[period.fromMs, period.toMs, nowMs], new Omissions()];
+  const instants = [period.fromMs, period.toMs, nowMs];
+  const omissions = new Omissions();
   const catalog = await caughtUp(archive, { fromMs: period.fromMs, toMs: nowMs }, options, terminal);
   const { namespaces: sources } = choiceOf(catalog, instants, options, omissions);
   await warnOfCuts(link, sources, omissions);
@@ -150,7 +151,8 @@ async function warnOfCuts(
   sources: readonly FollowedNamespace[],
   omissions: Omissions,
 ): Promise<void> {
-  const [topology, members] = [await link.topology(), await link.admin("MEMBERS")];
+  const topology = await link.topology();
+  const members = await link.admin("MEMBERS");
   const reached = new Set(members.filter(({ reachable }) => reachable).map(({ id }) => id));
   const chosen = topology.namespaces.filter((info) => sources.some(({ id }) => id === info.id));
   for (const region of chosen.flatMap((info) => regionsWith(topology, info)))

@@ -148,7 +148,9 @@ export class Backup {
       { id: 0 },
       ...served.filter(({ n, isBound }) => n === 1 && !isBound),
     ]);
-    const [first, previous, last] = [periods[0], periods.at(-2), periods.at(-1)];
+    const first = periods[0];
+    const previous = periods.at(-2);
+    const last = periods.at(-1);
     const found = confirmations
       .flatMap(({ delays }) => delays)
       .map(({ from, to }) => ({ gapFromMs: Math.max(from.ms, first?.fromMs ?? NEVER), gapToMs: to.ms }));
@@ -238,7 +240,8 @@ export class Backup {
       const list = { ...log.now, prior: log.usersStamp };
       const name = usersName(stream, list);
       if ((yield* attempt(archive.put(name, EMPTY_BYTES, body))) instanceof TaskError) continue;
-      [this.#users, log.usersStamp] = [{ name, body }, list.stamp];
+      this.#users = { name, body };
+      log.usersStamp = list.stamp;
     }
   }
 
@@ -290,7 +293,9 @@ export class Backup {
   *#takeSnapshot(shard: number, log: LogFollower): Task {
     const { archive, host, stream } = this.#deps;
     const { first, last } = slotsOfShard(shard, archive.shards);
-    const [id, startMs, { loggedBytes }] = [host.random.u32(), log.now.ms, log];
+    const id = host.random.u32();
+    const startMs = log.now.ms;
+    const { loggedBytes } = log;
     const snapshot = {
       shard,
       startMs,
@@ -324,7 +329,8 @@ export class Backup {
         from.length === 0 ? snapshot : { shard, startMs, id, part: snapshot.part++ },
       );
       const body = encode(snapshotPages, pages);
-      [pages, size] = [[], 0];
+      pages = [];
+      size = 0;
       yield* this.#retried(() => archive.put(name, EMPTY_BYTES, body));
     }
     this.#unlisted.unshift(snapshot);
@@ -347,7 +353,9 @@ export class Backup {
    */
   *#audit(log: LogFollower): Task<number> {
     const { archive, host, stream, keepMs, onAudited } = this.#deps;
-    const [expectedSnapshots, users, hasLog] = [this.#newestSnapshots(), this.#users, this.#header !== null];
+    const expectedSnapshots = this.#newestSnapshots();
+    const users = this.#users;
+    const hasLog = this.#header !== null;
     this.#unlisted = [];
     const { streams, foreign, damaged, restoreTestedMs } = yield* readCatalog(archive, stream);
     const [contents] = streams;

@@ -62,7 +62,8 @@ export class ChunkBuffer {
     [this.#current, this.#previous] = [this.#previous, this.#current];
     this.#current.out.reset();
     this.#current.offsets.clear();
-    [this.#highStamp, this.#lowMs] = [0, 0];
+    this.#highStamp = 0;
+    this.#lowMs = 0;
     return chunk;
   }
 }

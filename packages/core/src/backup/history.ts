@@ -192,7 +192,8 @@ export function withConfirmation(history: StreamHistory, asked: JournalTime, lag
   });
   const known = confirmationOf(history, lag.region);
   const delays = [...known.delays];
-  const [from, to] = [known.through, before(lag.timelyMs)];
+  const from = known.through;
+  const to = before(lag.timelyMs);
   // Either clock can jump, so a delay has to show on both.
   if (Math.min(to.ms - from.ms, (to.stamp - from.stamp) / HLC_TICKS) > NORMAL_LAG_MS) {
     const continued = (delays.at(-1)?.to.stamp ?? -1) >= from.stamp ? delays.pop() : undefined;

@@ -167,7 +167,8 @@ export function* checkObjects(
     ...stream.users.map((at) => usersName(stream, at)),
   ]);
   const errors: TaskError[] = [];
-  const [marking, outdatedMarkers] = [markingDamage(archive), new Set(yield* archive.list(DAMAGED))];
+  const marking = markingDamage(archive);
+  const outdatedMarkers = new Set(yield* archive.list(DAMAGED));
   for (const [at, name] of names.entries()) {
     const outcome = yield* attempt(marking[section](name));
     if (outcome instanceof TaskError && !["DAMAGED", "FOREIGN", "MISSING"].includes(outcome.code))

@@ -171,7 +171,9 @@ export class LogFollower {
     const { host, failures } = this.#deps;
     for (;;) {
       // The moment is taken first: the topology has to be at least as new as that of each member that has reported it.
-      const [now, epoch, answeredMs] = [this.now, this.#epoch, this.#answeredMs];
+      const now = this.now;
+      const epoch = this.#epoch;
+      const answeredMs = this.#answeredMs;
       const isSilent = (): boolean => host.nowMs() - answeredMs > SILENT_MS;
       // If no member answers, all of them may have been replaced.
       this.#isUnknown ||= isSilent();

@@ -84,7 +84,8 @@ export function* replay(
   visit: (replayed: Replayed) => Task<boolean>,
 ): Task {
   const { slots, instants } = options;
-  const [[namespace = 0], namespaces] = [options.namespaces, new Set(options.namespaces)];
+  const [namespace = 0] = options.namespaces;
+  const namespaces = new Set(options.namespaces);
   const period = { fromMs: instants[0] ?? 0, toMs: instants.at(-1) ?? 0 };
   const plan = shardsIn(slots, archive.shards).map((shard) => ({
     shard,
@@ -106,7 +107,8 @@ export function* replay(
   for (const { shard, sources: own } of plan) {
     const snapshots = own.map((source) => new SnapshotReader(archive, source));
     for (let bucket = shard * split; bucket < (shard + 1) * split; bucket++) {
-      const [from, to] = [bucket * width, (bucket + 1) * width];
+      const from = bucket * width;
+      const to = (bucket + 1) * width;
       if (to <= slots.first * POSITIONS_PER_SLOT || from >= (slots.last + 1) * POSITIONS_PER_SLOT) continue;
       const keys = new Merger(options);
       for (const snapshot of snapshots) {
@@ -256,7 +258,8 @@ class SnapshotReader {
 
   /** `logFrom` of the page that covers the key's position. The key must be in the last bucket that was asked for. */
   logFromOf(storageKey: Bytes): number {
-    let [low, high] = [0, this.#pages.length - 1];
+    let low = 0;
+    let high = this.#pages.length - 1;
     while (low < high) {
       const middle = Math.ceil((low + high) / 2);
       if (compareBytes(this.#pages[middle]?.from ?? storageKey, storageKey) <= 0) low = middle;

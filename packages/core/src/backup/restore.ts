@@ -170,7 +170,8 @@ export class Restore {
 
   /** Throws unless the target is as the earlier runs have left it. */
   *#compare(note: ProgressNote): Task {
-    const [lacking, extent] = [{ count: 0 }, this.#extent];
+    const lacking = { count: 0 };
+    const extent = this.#extent;
     const notEmpty = (pair: Pair, text: string): TaskError => this.#notEmpty(pair, text);
     yield* this.#scan(note, true, "comparing", (pairs, { done, groups }) => {
       const isPassed = note.done === 1 || (groups === note.groups && done <= note.done);
@@ -187,8 +188,11 @@ export class Restore {
 
   *#write(begun: ProgressNote, isResumed: boolean): Task {
     const { target, omissions, noteEveryMs } = this.#deps;
-    const [{ counts }, noteName, extent] = [this, this.#noteName, this.#extent];
-    let [note, notedMs] = [begun, target.nowMs()];
+    const { counts } = this;
+    const noteName = this.#noteName;
+    const extent = this.#extent;
+    let note = begun;
+    let notedMs = target.nowMs();
     function* write(pairs: readonly Pair[], { done, groups }: Pick<ProgressNote, "done" | "groups">): Task {
       const due = new Map<TargetNamespace, RestoredKey[]>();
       for (const { namespace, key, archived, wanted, found, isForeign } of pairs) {
@@ -273,8 +277,10 @@ export class Restore {
     const nowMs = target.nowMs();
     const policies = new Map(choice.namespaces.map(({ id, policy }) => [id, policy]));
     const pairOf = ({ key: storageKey, records: states, later }: KeyRecords): Pair => {
-      const [id, key] = [namespaceOfRecordKey(storageKey), keyOfRecordKey(storageKey)];
-      const [namespace, policy] = [this.#targets.get(id), policies.get(id)];
+      const id = namespaceOfRecordKey(storageKey);
+      const key = keyOfRecordKey(storageKey);
+      const namespace = this.#targets.get(id);
+      const policy = policies.get(id);
       assert(namespace !== undefined && policy !== undefined, "only chosen namespaces are replayed");
       const name = records.size === 0 ? "" : `${namespace.id} ${latin1Decode(key)}`;
       const found = liveValues(records.get(name)?.value ?? null, namespace.policy, nowMs);

@@ -102,7 +102,8 @@ export function undoOf(
   nowMs: number,
 ): Undo | null {
   const [first = null, last = null, latest = null] = records;
-  const [before, after] = [liveValues(first, policy, nowMs), liveValues(last, policy, nowMs)];
+  const before = liveValues(first, policy, nowMs);
+  const after = liveValues(last, policy, nowMs);
   if (sameValues(before, after)) return null;
   return { before, after, isChangedSince: !sameRecord(last, latest) && !sameJoin(last, latest, nowMs) };
 }

@@ -76,7 +76,8 @@ function parseDecimal(text: string): Decimal | null {
 
 /** Adds two numbers given as text. The result has no trailing zeros and at most 17 decimal places. */
 export function addDecimals(a: Bytes, b: Bytes): Bytes | AdditionError {
-  const [x, y] = [parseNumber(a), parseNumber(b)];
+  const x = parseNumber(a);
+  const y = parseNumber(b);
   if (x === "invalid" || y === "invalid") return "invalid";
   if (x === "infinite" || y === "infinite") return "infinite";
   const places = Math.max(x.places, y.places);

@@ -49,7 +49,9 @@ function secret64(at: number): bigint {
 }
 
 function upTo3(view: DataView, length: number): bigint {
-  const [a, b, c] = [view.getUint8(0), view.getUint8(length >> 1), view.getUint8(length - 1)];
+  const a = view.getUint8(0);
+  const b = view.getUint8(length >> 1);
+  const c = view.getUint8(length - 1);
   const combined = BigInt(((a << 16) | (b << 24) | c | (length << 8)) >>> 0);
   const flip = BigInt((secretView.getUint32(0, true) ^ secretView.getUint32(4, true)) >>> 0);
   return avalanche64(combined ^ flip);

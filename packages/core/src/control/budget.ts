@@ -247,7 +247,8 @@ export class Budget extends Timer {
   requestPage(workClass: WorkClass, onGranted: (settle: (bytes: number) => void) => void): void {
     const account = this.#accounts[workClass];
     const prepay = (): void => {
-      const [prepaid, usesAllowance] = [this.streamPageBytes, this.#copyingBytes > -COPYING_GRANT_BYTES];
+      const prepaid = this.streamPageBytes;
+      const usesAllowance = this.#copyingBytes > -COPYING_GRANT_BYTES;
       const pay = (bytes: number): void => {
         if (!usesAllowance) this.#spend(account, bytes / MOVE_OPERATION_BYTES, bytes);
         else this.#copyingBytes -= bytes / Math.min(STREAM_SPEEDUP, this.#bytesRateMax / this.#copyingRate);

@@ -178,7 +178,8 @@ class Boot implements StorageHandler {
     const isOpen = this.#state.clusterId === 0 && this.#latest === null;
     if (!this.#hasChosenTopology) this.#chooseTopology(isOpen ? null : this.#initialText, this.#latest);
     if (!this.#isIdPersisted || this.#topology === null || this.#addresses === undefined) return;
-    const [treeRows, revocations] = [this.#treeRows, this.#revocations];
+    const treeRows = this.#treeRows;
+    const revocations = this.#revocations;
     if (treeRows === null || revocations === undefined) return;
     this.#treeRows = null;
     const topology = new LiveTopology(this.#topology, this.#deps.self);

@@ -69,7 +69,8 @@ export function memberOf(
   { members }: { readonly members: readonly MemberInfo[] },
   id: MemberId,
 ): MemberInfo | undefined {
-  let [low, high] = [0, members.length];
+  let low = 0;
+  let high = members.length;
   while (low < high) {
     const middle = (low + high) >> 1;
     if ((members[middle]?.id ?? 0) < id) low = middle + 1;

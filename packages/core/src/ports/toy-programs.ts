@@ -22,7 +22,8 @@ export const TOY_PROGRAMS: Programs = {
   run(program, _key, before, nowMs) {
     const text = latin1Decode(program);
     const space = text.indexOf(" ");
-    const [verb, operand] = [text.slice(0, space), text.slice(space + 1)];
+    const verb = text.slice(0, space);
+    const operand = text.slice(space + 1);
     const [after, reply] = step(verb, operand, before, nowMs);
     const costUs = verb === "burn" ? Number(operand) : 0;
     const applied = { after, reply: latin1Encode(String(reply)), keepsLife: true, costUs };

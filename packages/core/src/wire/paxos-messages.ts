@@ -66,7 +66,8 @@ function prepared(reader: ByteReader, peer: MemberId, handler: MessageHandler): 
   const id = reader.u32();
   const code = outcomeOfWire(reader.u8());
   const flags = reader.u8();
-  const [promised, accepted] = [readBallot(reader), readBallot(reader)];
+  const promised = readBallot(reader);
+  const accepted = readBallot(reader);
   const outcomes = reader.bytes(reader.u32());
   const unfinished = reader.bytes(reader.u32());
   const committed = reader.bytes(reader.u32());
@@ -89,7 +90,8 @@ function accept(reader: ByteReader, peer: MemberId, handler: MessageHandler): bo
   const id = reader.u32();
   const deadline = reader.u64();
   const flags = reader.u8();
-  const [ballot, next] = [readBallot(reader), readBallot(reader)];
+  const ballot = readBallot(reader);
+  const next = readBallot(reader);
   const outcomes = reader.bytes(reader.u32());
   const storageKey = reader.bytes(reader.u16());
   const record = reader.bytes(reader.u32());

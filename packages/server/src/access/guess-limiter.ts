@@ -49,7 +49,9 @@ export class GuessLimiter {
   }
 
   #bucketOf(host: string): Bucket {
-    const [buckets, own, nowMs] = [this.#buckets, networkOf(host), performance.now()];
+    const buckets = this.#buckets;
+    const own = networkOf(host);
+    const nowMs = performance.now();
     if (nowMs - this.#sweptMs >= REFILL_EVERY_MS) {
       this.#sweptMs = nowMs;
       for (const [name, { fullAtMs, checking, waiting }] of buckets)

@@ -141,7 +141,8 @@ export function mayAll({ commands, keys, namespaces }: Account): boolean {
  */
 export function mayManage(author: Account, account: Account, catalog: CommandCatalog): boolean {
   if (author.commands[0] === "+@all" || author.name === DEFAULT_USER) return true;
-  const [own, other] = [new Permissions(author, catalog), new Permissions(account, catalog)];
+  const own = new Permissions(author, catalog);
+  const other = new Permissions(account, catalog);
   return (
     account.commands[0] !== "+@all" &&
     account.name !== DEFAULT_USER &&

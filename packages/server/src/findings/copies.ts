@@ -41,7 +41,8 @@ export function copyText(copy: Copy): string {
 /** Sums up copies that run in parallel: `25% of 4.0 GiB, 30 MiB/s, about 1m 42s left`. Omits the parts that are unknown. */
 export function speedText(copies: readonly Copy[]): string {
   const sum = (of: (copy: Copy) => number): number => copies.reduce((total, copy) => total + of(copy), 0);
-  const [bytes, left] = [sum((copy) => copy.bytes ?? 0), sum((copy) => copy.remainingBytes ?? NaN)];
+  const bytes = sum((copy) => copy.bytes ?? 0);
+  const left = sum((copy) => copy.remainingBytes ?? NaN);
   const speed = sum((copy) => copy.bytesPerSecond ?? 0);
   // A copy that waits for a member has no foreseeable end.
   const leftMs = Math.max(

@@ -129,7 +129,8 @@ function toleratedIn(regions: readonly Region[], n: number): Survives {
 
 function replicaLimit({ policy, n }: Namespace, stored: readonly Region[]): Limit | null {
   const most = stored[0]?.hostsNeeded ?? n;
-  const [actual, possible] = [toleratedIn(stored, n), toleratedIn(stored, most)];
+  const actual = toleratedIn(stored, n);
+  const possible = toleratedIn(stored, most);
   if (LEVELS.indexOf(actual) >= LEVELS.indexOf(possible)) return null;
   return {
     level: "warning",

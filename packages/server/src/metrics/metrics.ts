@@ -47,7 +47,8 @@ const SERVER_METRICS: readonly Metric<MetricSources>[] = [
 ];
 
 export function metricFamilies(sources: MetricSources): Family[] {
-  const [status, host] = [sources.member.status(), sources.host()];
+  const status = sources.member.status();
+  const host = sources.host();
   return [
     ...CLIENT_METRICS.map((metric) => metric(sources.resp)),
     ...SERVER_METRICS.map((metric) => metric(sources)),

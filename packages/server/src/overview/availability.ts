@@ -55,13 +55,15 @@ type QuorumCheck = (region: string, n: number) => boolean;
 
 /** Results are cached, because a check visits every partition, and most regions and namespaces need the same checks. */
 function quorumChecks(topology: Topology): (counting: readonly MemberId[]) => QuorumCheck {
-  const [names, views] = [regionNames(topology), fromAll(topology)];
+  const names = regionNames(topology);
+  const views = fromAll(topology);
   const caches = new Map<string, Map<string, boolean>>();
   return (counting) => {
     const cache = caches.get(counting.join()) ?? new Map<string, boolean>();
     caches.set(counting.join(), cache);
     return (region, n) => {
-      const [key, view] = [`${n} ${region}`, views[names.indexOf(region)]];
+      const key = `${n} ${region}`;
+      const view = views[names.indexOf(region)];
       if (view !== undefined && !cache.has(key))
         cache.set(
           key,

@@ -160,7 +160,8 @@ type Point = Omit<AdminAnswers["HISTORY"]["points"][number], "atMs">;
 export function pointOf({ reads, writes, failed }: TrafficSample, stepMs: number): Point {
   const summary = (buckets: readonly number[]): Point["reads"] => {
     const count = buckets.reduce((sum, each) => sum + each, 0);
-    const [p50Ms, p99Ms] = [percentileMs(buckets, 0.5 * count), percentileMs(buckets, 0.99 * count)];
+    const p50Ms = percentileMs(buckets, 0.5 * count);
+    const p99Ms = percentileMs(buckets, 0.99 * count);
     return { perSecond: (count * 1_000) / stepMs, p50Ms, p99Ms };
   };
   return { reads: summary(reads), writes: summary(writes), failedPerSecond: (failed * 1_000) / stepMs };

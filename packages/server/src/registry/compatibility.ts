@@ -64,7 +64,8 @@ const batch = (subject: string): CompatibilityFinding[] => [
 
 /** Judges the size of `subject`, such as "a hash". Collections tend to grow, so half of their limit is worth a warning. */
 export function sizeFindings(subject: string, limit: SizeLimit, bytes: number): CompatibilityFinding[] {
-  const [usual, most] = [DEFAULT_LIMITS[limit], CEILINGS[limit]];
+  const usual = DEFAULT_LIMITS[limit];
+  const most = CEILINGS[limit];
   if (bytes > most) return problem(`${subject} is larger than ${most} bytes, the highest possible ${limit}`);
   const text = `${usual} bytes, the default of ${limit}`;
   if (bytes > usual)
@@ -193,7 +194,8 @@ function keyFindings(
 }
 
 function argumentFindings(found: Command | KeyCommand, args: readonly Bytes[]): CompatibilityFinding[] {
-  const [name, keys] = [found.name.toUpperCase(), keysAmong(found, args)];
+  const name = found.name.toUpperCase();
+  const keys = keysAmong(found, args);
   if (!fitsArity(found, args.length)) return problem(`${name} has more arguments than are supported`);
   if (keys.length > RESP_LIMITS.keysMax)
     return problem(`${name} exceeds the limit of ${RESP_LIMITS.keysMax} keys (keysMax)`);

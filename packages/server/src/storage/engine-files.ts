@@ -34,7 +34,10 @@ interface TableFile extends KeyRange {
 const DELETED_FILE = 6;
 const BLOCK_BYTES = 32_768;
 const HEADER_BYTES = 7;
-const [FULL, FIRST, MIDDLE, LAST] = [1, 2, 3, 4];
+const FULL = 1;
+const FIRST = 2;
+const MIDDLE = 3;
+const LAST = 4;
 const CRC_MASK = 0xa282ead8;
 
 /** The numbers of the table files that RocksDB's error messages name. */

@@ -43,8 +43,10 @@ export function fitConnections(wanted: ConnectionLimits, limits = ownLimits()): 
   if (all === null) return wanted;
   // The six groups of connections that are not clients get an eighth of the limit together.
   const fit = (count: number): number => Math.max(1, Math.min(count, Math.floor(all / 48)));
-  const [rejecting, httpUnauthenticated] = [fit(wanted.rejecting), fit(wanted.httpUnauthenticated)];
-  const [handshakes, unauthenticatedPeers] = [fit(wanted.handshakes), fit(wanted.unauthenticatedPeers)];
+  const rejecting = fit(wanted.rejecting);
+  const httpUnauthenticated = fit(wanted.httpUnauthenticated);
+  const handshakes = fit(wanted.handshakes);
+  const unauthenticatedPeers = fit(wanted.unauthenticatedPeers);
   const own = Math.min(OWN_FILES_MAX, Math.floor(all / 8));
   const left =
     all -

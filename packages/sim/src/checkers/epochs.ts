@@ -8,7 +8,8 @@ export function watchEpochs(sim: SimCluster): ReadonlySet<string> {
   const problems = new Set<string>();
   for (const member of sim.members)
     member.onAdopted = (topology) => {
-      const [{ epoch }, text] = [topology, topologyText(topology)];
+      const { epoch } = topology;
+      const text = topologyText(topology);
       if (!texts.has(epoch)) texts.set(epoch, text);
       else if (texts.get(epoch) !== text) problems.add(`epoch ${epoch} was decided twice`);
     };

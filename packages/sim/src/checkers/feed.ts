@@ -19,7 +19,8 @@ export function checkFeed(
   const problems: string[] = [];
   const shown = new Map<string, { all: Set<OperationId>; last: readonly OperationId[] }>();
   const covers = (newer: OperationId, older: OperationId): boolean => {
-    const [write, old] = [supersession.operation(newer), supersession.operation(older)];
+    const write = supersession.operation(newer);
+    const old = supersession.operation(older);
     return write !== undefined && old !== undefined && supersession.surelyCovers(write, old, history);
   };
   for (const { key, values } of seen) {

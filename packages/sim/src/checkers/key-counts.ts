@@ -35,7 +35,8 @@ export function checkKeyCounts(
   const liveAt = (nowMs: number): number =>
     [...records.values()].filter((record) => hasLive(record, nowMs)).length;
   return counted.flatMap(({ member, nowMs, keys }) => {
-    const [least, most] = [liveAt(nowMs + clockBoundMs), liveAt(nowMs - clockBoundMs - LONGER_MS)];
+    const least = liveAt(nowMs + clockBoundMs);
+    const most = liveAt(nowMs - clockBoundMs - LONGER_MS);
     if (keys >= least && keys <= most) return [];
     const text = `member ${member} counts ${keys} keys, and there are ${least === most ? least : `${least} to ${most}`}`;
     return [violation("counts", text)];

@@ -71,7 +71,8 @@ export class RestoreRuns {
   empty(): void {
     this.target.keys.clear();
     this.#written.clear();
-    [this.#first, this.#finished] = [null, null];
+    this.#first = null;
+    this.#finished = null;
   }
 
   write(key: string): void {

@@ -161,7 +161,8 @@ export class RestoreChecker {
   #mistyped(key: string, record: Bytes | null): string[] {
     return this.#code.liveValues(record, this.#terms.policy, 0).flatMap((version) => {
       const { writer } = readValue(version.value);
-      const [found, written] = [typeOf(version), typeWrittenBy(writer)];
+      const found = typeOf(version);
+      const written = typeWrittenBy(writer);
       return found === written ? [] : [`restored: ${key} has a ${found}, and #${writer} wrote a ${written}`];
     });
   }

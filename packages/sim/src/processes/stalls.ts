@@ -104,7 +104,9 @@ export async function despiteStalls<Item>(
   items: readonly Item[],
   request: (item: Item) => Promise<unknown>,
 ): Promise<void> {
-  const [stalls, clock, over] = [new Stalls(), new RealClock(), new AbortController()];
+  const stalls = new Stalls();
+  const clock = new RealClock();
+  const over = new AbortController();
   const watching = stalls.watch(directory, clock, over.signal);
   const send = async (item: Item): Promise<void> => {
     const fromUs = clock.nowUs;

@@ -9,7 +9,8 @@ export type RunTrail = Pick<SeedReport, "checkpoints" | "digest">;
 export function firstDivergence(a: RunTrail, b: RunTrail): string | null {
   const shorter = Math.min(a.checkpoints.length, b.checkpoints.length);
   for (let index = 0; index < shorter; index++) {
-    const [one, other] = [a.checkpoints[index] ?? "", b.checkpoints[index] ?? ""];
+    const one = a.checkpoints[index] ?? "";
+    const other = b.checkpoints[index] ?? "";
     if (one !== other) return words(index, `checkpoint ${index + 1}`, one, other);
   }
   if (a.checkpoints.length !== b.checkpoints.length) {
@@ -20,9 +21,7 @@ export function firstDivergence(a: RunTrail, b: RunTrail): string | null {
 }
 
 function words(checkpointsEqual: number, place: string, one: string, other: string): string {
-  const [first, last] = [
-    checkpointsEqual * EVENTS_PER_CHECKPOINT + 1,
-    (checkpointsEqual + 1) * EVENTS_PER_CHECKPOINT,
-  ];
+  const first = checkpointsEqual * EVENTS_PER_CHECKPOINT + 1;
+  const last = (checkpointsEqual + 1) * EVENTS_PER_CHECKPOINT;
   return `the runs diverge in entries ${first} to ${last} of the event log: at ${place} one has ${one}, the other ${other}`;
 }

@@ -247,7 +247,9 @@ class Scenario {
 
   #ask(mayExpire = true): void {
     const { script, sim } = this.#backups;
-    const [member, key, kind] = [this.#anyone(), `key-${this.#random.below(KEYS)}`, this.#random.below(12)];
+    const member = this.#anyone();
+    const key = `key-${this.#random.below(KEYS)}`;
+    const kind = this.#random.below(12);
     if (sim.member(member).process?.api?.status().state !== "serving") return;
     const manner = { timeoutMs: 3_000, valueBytes: 200 };
     const earlier = this.#reads.findLast((read) => read.key === key && read.ending === "ok");
@@ -309,7 +311,9 @@ class Scenario {
     const isSafe = sim.latestTopology.preferenceLists.every(({ replicas }) => replicas.length === 3);
     if (this.#isGentle || !isSafe || !sim.isFullyUp(ids) || !sim.isSettled(ids)) return;
     const member = sim.member(id);
-    const [{ disk }, copy, what] = [member, this.#copies.get(id), this.#random.below(6)];
+    const { disk } = member;
+    const copy = this.#copies.get(id);
+    const what = this.#random.below(6);
     if (what === 0 && sim.options.regions === 1 && sim.lasting.length === sim.ids.length)
       return member.loseDisk();
     member.kill();

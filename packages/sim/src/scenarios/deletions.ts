@@ -56,7 +56,8 @@ class Scenario {
   }
 
   run(): readonly string[] {
-    const [sim, random] = [this.#sim, this.#random];
+    const sim = this.#sim;
+    const random = this.#random;
     this.#script.form();
     const doomed = this.#create();
     this.#load(doomed, 1, 60);
@@ -98,9 +99,11 @@ class Scenario {
 
   /** Sends requests without waiting for them, so that some are in every stage when a member learns of the deletion. */
   #load(namespace: NamespaceId, other: NamespaceId, count: number): void {
-    const [script, random] = [this.#script, this.#random];
+    const script = this.#script;
+    const random = this.#random;
     for (let i = 0; i < count; i++) {
-      const [member, key] = [pickFrom(random, this.#sim.ids), `${NAME}-${random.below(KEYS)}`];
+      const member = pickFrom(random, this.#sim.ids);
+      const key = `${NAME}-${random.below(KEYS)}`;
       const options = { namespace, timeoutMs: TIMEOUT_MS };
       const api = this.#apiOf(member);
       pickFrom<() => unknown>(random, [

@@ -102,7 +102,9 @@ class Scenario {
       this.#heal();
     }
     for (let contest = 0; contest < CONTESTS[this.#subject]; contest++) {
-      [this.#key, this.#appends, this.#epoch] = [`key-${contest}`, [], sim.latestTopology.epoch];
+      this.#key = `key-${contest}`;
+      this.#appends = [];
+      this.#epoch = sim.latestTopology.epoch;
       for (let round = 0; round < ROUNDS; round++) this.#round();
       if (forks.size > 0) break;
       this.#heal();
@@ -123,7 +125,8 @@ class Scenario {
   }
 
   #round(): void {
-    const [sim, random] = [this.#sim, this.#random];
+    const sim = this.#sim;
+    const random = this.#random;
     const ids = shuffled(
       random,
       sim.ids.filter((id) => !this.#knowsResult(id)),

@@ -33,7 +33,8 @@ export function longestIterations(
   sim.member(members).boot();
   sim.pass(3_000);
   const { process } = sim.member(members);
-  const [api, links] = [process?.api, process?.links];
+  const api = process?.api;
+  const links = process?.links;
   if (!(links instanceof code.Member) || api === null || api === undefined)
     throw new Error("the member is not running");
   const timed = (run: () => void): number => {

@@ -22,7 +22,8 @@ interface FaultContext {
 
 type Fault = (member: SimMember, context: FaultContext) => void;
 
-const [MINUTE_MS, HOUR_MS] = [60_000, 3_600_000];
+const MINUTE_MS = 60_000;
+const HOUR_MS = 3_600_000;
 
 /** Applies `change` while the member is stopped. */
 function restarted(change: Fault): Fault {

@@ -75,7 +75,8 @@ class Scenario {
 
   /** Runs the faults of one round, and lets the cluster recover. */
   #round(): void {
-    const [sim, random] = [this.#sim, this.#random];
+    const sim = this.#sim;
+    const random = this.#random;
     const regionChange = this.#planRound();
     const lossStep = between(random, 3, STEPS - 5);
     const changeStep = lossStep + between(random, -3, 2);
@@ -128,7 +129,8 @@ class Scenario {
 
   /** Chooses the victim, and prepares the addition or removal of a region. Returns the request that begins it, if there is one. */
   #planRound(): TopologyRequest | null {
-    const [sim, random] = [this.#sim, this.#random];
+    const sim = this.#sim;
+    const random = this.#random;
     let staying = this.#regions;
     let request: TopologyRequest | null = null;
     if (staying.length < 3 && (staying.length === 1 || !oneIn(random, 4))) {
@@ -153,9 +155,11 @@ class Scenario {
   }
 
   #injectFault(): void {
-    const [sim, random] = [this.#sim, this.#random];
+    const sim = this.#sim;
+    const random = this.#random;
     const member = sim.member(pickFrom(random, sim.memberIds));
-    const [here, there] = [sim.regionOf(member.id), sim.regionOf(pickFrom(random, sim.memberIds))];
+    const here = sim.regionOf(member.id);
+    const there = sim.regionOf(pickFrom(random, sim.memberIds));
     const faults = {
       kill: () => member.kill(),
       "power cut": () => member.powerCut(),
@@ -240,7 +244,8 @@ class Scenario {
 
   /** Takes the data of some or all members of the victim. Often the region has just decided writes that another one has missed. */
   #loseData(): void {
-    const [sim, random] = [this.#sim, this.#random];
+    const sim = this.#sim;
+    const random = this.#random;
     const all = shuffled(this.#random, this.#membersOf(this.#victim));
     const ids = all.slice(0, pick(random, [1, 2, 2, all.length, all.length]));
     const others = this.#regions.filter((name) => name !== this.#victim);

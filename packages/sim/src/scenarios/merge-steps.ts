@@ -159,7 +159,8 @@ export class MergeSteps {
     const { history, sim } = this;
     this.#readLedgers();
     if (2 * members.length <= sim.options.replicas) return;
-    const [region, { nowUs }] = [this.regionOf(members[0] ?? 0), sim.scheduler];
+    const region = this.regionOf(members[0] ?? 0);
+    const { nowUs } = sim.scheduler;
     history.losses.push({ region, beganUs: nowUs, endedUs: nowUs });
     const left = this.records(sim.memberIds.filter((id) => !members.includes(id)));
     for (const operation of this.operations) {

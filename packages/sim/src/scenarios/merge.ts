@@ -70,7 +70,8 @@ export class MergeScenario {
 
   /** Runs the scenario and returns a description of each problem found. */
   run(): readonly string[] {
-    const [sim, random] = [this.#sim, this.#random];
+    const sim = this.#sim;
+    const random = this.#random;
     for (const [name, mix] of Object.entries(MIXES))
       for (let i = 0; i < KEYS_PER_MIX; i++) this.#runClient(`${name}-${i}`, [...mix, ...mix, "GET"]);
     this.#round(this.#firstEvent);
@@ -97,7 +98,9 @@ export class MergeScenario {
   }
 
   #round(event: Event): void {
-    const [merges, sim, random] = [this.merges, this.#sim, this.#random];
+    const merges = this.merges;
+    const sim = this.#sim;
+    const random = this.#random;
     this.#open = sim.memberIds;
     merges.impaired.add(merges.regionOf(pickFrom(random, this.#victims)));
     for (let i = 0; i < FAULTS_PER_ROUND; i++) {
@@ -121,7 +124,9 @@ export class MergeScenario {
   }
 
   #injectFault(): void {
-    const [merges, sim, random] = [this.merges, this.#sim, this.#random];
+    const merges = this.merges;
+    const sim = this.#sim;
+    const random = this.#random;
     const victim = sim.member(pickFrom(random, this.#victims));
     const anyone = pickFrom(random, sim.memberIds);
     const what = random.below(13);
@@ -171,7 +176,9 @@ export class MergeScenario {
 
   /** Gives one, several or all members of the region an old copy of their directory, or an empty one. */
   #restore(): void {
-    const [merges, sim, random] = [this.merges, this.#sim, this.#random];
+    const merges = this.merges;
+    const sim = this.#sim;
+    const random = this.#random;
     const one = pickFrom(random, this.#victims);
     const others = this.#victims.filter((id) => id !== one);
     // In the hardest case the region recovers without its last writes, while one member still lists the actors that they belong to.
@@ -188,7 +195,9 @@ export class MergeScenario {
 
   /** Rolls the region back to recent volume snapshots, which its members cannot tell from a restart. */
   #rollBack(): void {
-    const [merges, sim, random] = [this.merges, this.#sim, this.#random];
+    const merges = this.merges;
+    const sim = this.#sim;
+    const random = this.#random;
     this.#endFaults();
     const snapshots = this.#victims.map((id) => merges.restores.copy(id));
     sim.pass(between(random, 200, 4_000));
@@ -204,7 +213,8 @@ export class MergeScenario {
 
   /** Lets the last writes of the region miss its member `stale` and reach only one other region, which is then isolated. */
   #hideLastWrites(stale: MemberId): void {
-    const [merges, sim] = [this.merges, this.#sim];
+    const merges = this.merges;
+    const sim = this.#sim;
     const others = sim.memberIds.filter((id) => !this.#victims.includes(id));
     const uninformed = pickFrom(this.#random, others);
     const informed = others.find((id) => !sim.regionOf(uninformed).includes(id)) ?? 0;
@@ -218,7 +228,8 @@ export class MergeScenario {
 
   /** Takes the namespace from the region and gives it back, or replaces the region by the spare machines. */
   #changeRegions(event: Event): void {
-    const [merges, sim] = [this.merges, this.#sim];
+    const merges = this.merges;
+    const sim = this.#sim;
     const { restores } = merges;
     const victim = pickFrom(this.#random, this.#victims);
     const region = merges.regionOf(victim);

@@ -106,7 +106,8 @@ export class MixedLoad {
     const random = this.#random;
     const commands = Object.keys(COMMANDS) as Command[];
     for (let passedMs = 0; passedMs < ms; passedMs += STEP_MS) {
-      const [member, namespace] = [pickFrom(random, this.#sim.ids), pickFrom(random, this.#namespaces)];
+      const member = pickFrom(random, this.#sim.ids);
+      const namespace = pickFrom(random, this.#namespaces);
       this.#send({ command: pickFrom(random, commands), member, namespace });
       this.#sim.pass(STEP_MS);
     }
@@ -114,7 +115,8 @@ export class MixedLoad {
 
   #send(target: Target): void {
     const random = this.#random;
-    const [register, counter] = [pickFrom(random, REGISTERS), pickFrom(random, COUNTERS)];
+    const register = pickFrom(random, REGISTERS);
+    const counter = pickFrom(random, COUNTERS);
     const scratch = `scratch-${random.below(6)}`;
     switch (target.command) {
       case "SET":

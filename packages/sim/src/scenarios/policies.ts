@@ -18,7 +18,8 @@ const KEYS = 30;
 const STEPS = 24;
 const REGION_NUMBERS = [1, 1, 1, 1, 2, 2, 2, 3, 3, 3];
 const FIRST = [1, 2, 3, 4];
-const [SECOND, THIRD] = [5, 8];
+const SECOND = 5;
+const THIRD = 8;
 
 class Scenario {
   readonly #random: Prng;
@@ -52,7 +53,9 @@ class Scenario {
   }
 
   run(): readonly string[] {
-    const [{ sim, processes }, keys, random] = [this.#cluster, this.#keys, this.#random];
+    const { sim, processes } = this.#cluster;
+    const keys = this.#keys;
+    const random = this.#random;
     processes[0]?.start();
     for (let i = 0; i < KEYS; i++) keys.create();
     for (let i = 0; i < 3; i++) this.#write(KEYS, 100);
@@ -92,7 +95,8 @@ class Scenario {
   }
 
   #injectFault(copy: DiskCopy): void {
-    const [{ sim }, random] = [this.#cluster, this.#random];
+    const { sim } = this.#cluster;
+    const random = this.#random;
     const member = sim.member(this.#anyone());
     const what = random.below(14);
     if (what === 0) member.kill();
@@ -137,7 +141,8 @@ class Scenario {
 
   /** Under `merge`, both new regions increment each key without knowing of the other, often as its first writes since the change. */
   #outliveFirstRegion(): void {
-    const [{ sim, script }, keys] = [this.#cluster, this.#keys];
+    const { sim, script } = this.#cluster;
+    const keys = this.#keys;
     for (const id of [SECOND, THIRD]) {
       addRegion(script, this.#cluster.regionOf(id), [id, id + 1, id + 2]);
       this.#settle();

@@ -54,7 +54,9 @@ class RestoreScenario {
   }
 
   changeMembers(): void {
-    const [restores, sim, random] = [this.#restores, this.#sim, this.#random];
+    const restores = this.#restores;
+    const sim = this.#sim;
+    const random = this.#random;
     for (let round = 0; round < ROUNDS; round++) {
       restores.write();
       this.#takeCopies();
@@ -85,7 +87,8 @@ class RestoreScenario {
   }
 
   restore(): readonly string[] {
-    const [restores, random] = [this.#restores, this.#random];
+    const restores = this.#restores;
+    const random = this.#random;
     const { memberIds } = this.#sim;
     const isAll = random.below(2) === 0;
     const chosen = new Map(
@@ -106,7 +109,8 @@ class RestoreScenario {
 
   /** Makes one of the changes that are possible now. Each kind of change is equally likely, except that returns count twice. */
   #changeOne(): void {
-    const [restores, sim] = [this.#restores, this.#sim];
+    const restores = this.#restores;
+    const sim = this.#sim;
     const topology = sim.latestTopology;
     const names = regionNames(topology);
     const region = this.#pick(names);

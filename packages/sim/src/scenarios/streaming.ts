@@ -106,11 +106,13 @@ class Scenario {
     const { sim, script } = this.#steps;
     const random = this.#random;
     const write = (): void => {
-      const [via, key] = [1 + random.below(2), keyOf(random.below(KEYS))];
+      const via = 1 + random.below(2);
+      const key = keyOf(random.below(KEYS));
       if (random.below(4) === 0) script.remove(via, key);
       else script.put(via, key);
     };
-    let [calls, writes] = [Infinity, 0];
+    let calls = Infinity;
+    let writes = 0;
     member.disk.onCall = (operation) => {
       if (operation === "summarize" || operation === "checkpoint-read") {
         if (calls === Infinity) calls = random.below(20);

@@ -140,10 +140,8 @@ export class BackupProcess {
 
   #regionOf(remote: ExternalProgram): BackedUpRegion {
     const { TaskError, wait } = this.#code;
-    const [{ region, blind }, onPage] = [
-      this,
-      (member: MemberId, page: JournalPage) => this.onPage?.(member, page),
-    ];
+    const { region, blind } = this;
+    const onPage = (member: MemberId, page: JournalPage) => this.onPage?.(member, page);
     const anyone = (): MemberId => {
       const running = this.#sim.ids.filter((id) => this.#sim.member(id).state === "running");
       const { members } = this.#sim.latestTopology;

@@ -50,7 +50,8 @@ export class MemoryTarget {
   port(nowMs: number, omissions: Omissions, killAt: number): RestoreTarget {
     const { TaskError, wait } = this.#code;
     const queued: RestoredKey[] = [];
-    let [requests, refused] = [0, 0];
+    let requests = 0;
+    let refused = 0;
     const store = ({ key, values }: RestoredKey): void => {
       if (this.refuses.has(keyText(key))) {
         refused++;

@@ -182,7 +182,9 @@ function editedTable(
     else field.before = cursor.entries();
   }
   const table = new ByteWriter(transientBytes(old.length + GROWTH_BYTES));
-  let [next, from, to] = [0, 0, 0];
+  let next = 0;
+  let from = 0;
+  let to = 0;
   const flush = (): void => {
     if (from < to) table.bytes(old.subarray(from, to));
     from = to = bounds[next] ?? 0;

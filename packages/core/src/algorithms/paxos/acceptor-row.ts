@@ -50,7 +50,8 @@ export function encodeAcceptorRow({ promised, accepted, outcomes, record }: Acce
 export function decodeAcceptorRow(row: Bytes): AcceptorState | null {
   const reader = new ByteReader(row);
   const format = reader.u8();
-  const [promised, accepted] = [readBallot(reader), readBallot(reader)];
+  const promised = readBallot(reader);
+  const accepted = readBallot(reader);
   const outcomeBytes = reader.u32();
   const crc = reader.u32();
   const outcomes = reader.bytes(outcomeBytes);

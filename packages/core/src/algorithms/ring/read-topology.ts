@@ -152,7 +152,8 @@ function readNamespace([
 
 function readPolicy(text: string): Pick<NamespaceInfo, "policy" | "former"> {
   const [name = "", formerName = "", actorEpoch] = text.split(":", 4);
-  const [policy, former] = [policyNamed(name) ?? "siblings", policyNamed(formerName)];
+  const policy = policyNamed(name) ?? "siblings";
+  const former = policyNamed(formerName);
   return former === null
     ? { policy }
     : { policy, former: { policy: former, actorEpoch: Number(actorEpoch) } };

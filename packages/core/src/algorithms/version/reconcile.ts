@@ -141,7 +141,8 @@ function withTtlUpdateFrom(others: readonly Version[], version: Version): Versio
 
 /** Returns the versions that survive a merge under the joined `context`. A value on both sides takes its bytes from `b`. */
 function joinedVersions(a: Bytes, b: Bytes, context: Bytes): Version[] {
-  const [ofA, ofB] = [versionsOf(a), versionsOf(b)];
+  const ofA = versionsOf(a);
+  const ofB = versionsOf(b);
   const kept = ofA.filter(({ dot }) => !covers(contextOf(b), dot));
   for (const version of ofB) {
     const { member, start, clock } = version.dot;

@@ -247,7 +247,8 @@ export class Coverage {
   }
 
   #onLists({ epoch, preferenceLists: lists }: Topology, now: JournalTime): void {
-    const [before, state] = [this.#lists, this.#state];
+    const before = this.#lists;
+    const state = this.#state;
     const isSeen = before?.length === lists.length && epoch - state.epoch <= EPOCHS_UNSEEN_MAX;
     const isChanged = state.epoch > 0 && lists.some(({ since = 1 }) => since > state.epoch);
     if (isChanged && !isSeen) this.#unseenStamp = Math.max(this.#unseenStamp, now.stamp);

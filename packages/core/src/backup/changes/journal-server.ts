@@ -159,7 +159,9 @@ export class JournalServer extends Timer {
 
   #read(tail: JournalTail, { from, slots, keysOf }: JournalRequest, caller: Caller<JournalPage>): void {
     const { topology, limits, links } = this.#deps;
-    const [now, { end }, isRetired] = [this.#now(), tail, this.#isRetired()];
+    const now = this.#now();
+    const { end } = tail;
+    const isRetired = this.#isRetired();
     const directory = links.remembered().directoryId;
     const out = new ByteWriter();
     let written: JournalTime = { stamp: 0, ms: 0 };

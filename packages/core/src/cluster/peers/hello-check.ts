@@ -40,7 +40,8 @@ export type HelloCheckResult =
 
 /** The rejection text for a peer whose newest protocol version, `protocol`, is incompatible. Both sides produce the same text. */
 export function otherProtocolText(protocol: number): string {
-  const [older, newer] = [Math.min(protocol, PROTOCOL_MAX), Math.max(protocol, PROTOCOL_MAX)];
+  const older = Math.min(protocol, PROTOCOL_MAX);
+  const newer = Math.max(protocol, PROTOCOL_MAX);
   return `the members' releases are incompatible (peer protocols ${older} and ${newer}): run the same release on all members, and leave the data directories unchanged`;
 }
 
@@ -217,7 +218,8 @@ export class HelloCheck {
   }
 
   #twoClustersText(one: MemberId, other: MemberId): string {
-    const [low, high] = [Math.min(one, other), Math.max(one, other)];
+    const low = Math.min(one, other);
+    const high = Math.max(one, other);
     return (
       `${this.#nameOf(low)} and ${this.#nameOf(high)} belong to two clusters with the same name, each created by a separate kvorum init; their data is ` +
       `never merged. Save the wrong cluster's keys with 'kvorum export', stop all its members, and keep their data directories. Then see "Two clusters with the same name" in docs/operating.md. Do not run kvorum init again`

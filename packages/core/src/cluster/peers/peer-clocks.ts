@@ -156,7 +156,9 @@ export class PeerClocks {
    */
   #followCorrection(): void {
     const { clock, hlc, limits } = this.#deps;
-    const [wallMs, regionMs, physicalMs] = [clock.wallMs(), hlc.expiry.nowMs(), hlc.physicalMs()];
+    const wallMs = clock.wallMs();
+    const regionMs = hlc.expiry.nowMs();
+    const physicalMs = hlc.physicalMs();
     const behindMs = Math.min(wallMs, regionMs) - physicalMs;
     const aheadMs = physicalMs - Math.max(wallMs, regionMs);
     if (behindMs > TOLERANCE_MS) {

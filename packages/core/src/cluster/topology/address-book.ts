@@ -76,7 +76,8 @@ export class AddressBook {
   }
 
   #isAsConfigured(member: MemberId): boolean {
-    const [known, configured] = [this.#located.get(member)?.peer, this.#configured.get(member)];
+    const known = this.#located.get(member)?.peer;
+    const configured = this.#configured.get(member);
     return known !== undefined && configured !== undefined && addressText(known) === addressText(configured);
   }
 
@@ -158,7 +159,9 @@ function decoded(bytes: Bytes): VersionedAddresses[] | null {
   while (reader.left > 0) {
     const member = reader.u32();
     const version = reader.u64();
-    const [peer, resp, http] = [readAddress(reader), readAddress(reader), readAddress(reader)];
+    const peer = readAddress(reader);
+    const resp = readAddress(reader);
+    const http = readAddress(reader);
     if (![peer, resp, http].every(isAddress)) return null;
     rows.push({ member, version, peer, resp, http });
   }

@@ -39,7 +39,8 @@ export class PlacementTargets {
     const candidates = candidatesOf(staying);
     const key = JSON.stringify([lists.length, topology.replicas, candidates]);
     if (this.#members !== key || !this.#isFollowedBy(lists)) {
-      const [copies, maxFallbacks] = [topology.replicas, this.#maxFallbacks];
+      const copies = topology.replicas;
+      const maxFallbacks = this.#maxFallbacks;
       this.#lists = yield* rebalancing({ members: candidates, lists, copies, maxFallbacks });
       this.#members = key;
     }

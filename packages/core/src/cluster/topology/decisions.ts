@@ -216,7 +216,8 @@ export function decidedWithout(topology: Topology, left: readonly Region[], epoc
   return mapDecisions(
     { ...topology, namespaces: withinRegions(topology.namespaces, left) },
     (decision, info) => {
-      const [regions, from] = [seats(decision.regions), seats(decision.from ?? decision.regions)];
+      const regions = seats(decision.regions);
+      const from = seats(decision.from ?? decision.regions);
       if (holdsForMajority(from, isLeft)) {
         if (decision.from === undefined) return { ...decision, regions };
         const going = { ...decision, regions, from };
@@ -238,7 +239,8 @@ export function decidedWithout(topology: Topology, left: readonly Region[], epoc
  * new replicas could form a quorum with a region that has missed a write. A takeover by the same regions spreads all writes first.
  */
 export function withVotesRestored(before: Topology, next: Topology): Topology {
-  const [lostBefore, lost] = [lostAmong(before.members), lostAmong(next.members)];
+  const lostBefore = lostAmong(before.members);
+  const lost = lostAmong(next.members);
   const isDamaged = ({ preferenceLists }: Region, n: number): boolean =>
     preferenceLists.some(({ replicas: all }) => {
       const replicas = all.slice(0, n);

@@ -243,7 +243,8 @@ function regionAfter(each: Region, ready: Progress | undefined): Region {
  * ready instead: the members that replace the lost ones will copy from them.
  */
 export function isComplete(topology: Topology, { to, n, ready }: Handover): boolean {
-  const [lost, isReady] = [lostAmong(topology.members), new Set(ready)];
+  const lost = lostAmong(topology.members);
+  const isReady = new Set(ready);
   return topology.preferenceLists.every((_, partition) =>
     holdsForMajority(to, (region) => {
       const replicas = replicasIn(topology, region, partition, n);

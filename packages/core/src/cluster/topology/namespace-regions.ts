@@ -68,7 +68,8 @@ export function staysGrouped(before: readonly NamespaceInfo[], now: readonly Nam
   return before.every((info) => {
     const next = now.find(({ id }) => id === info.id);
     if (next === undefined) return false;
-    const [list, nextList] = [listOf(info), listOf(next)];
+    const list = listOf(info);
+    const nextList = listOf(next);
     const others = listsBefore.get(list) ?? nextList;
     listsBefore.set(list, others);
     return others === nextList && (info.regions === undefined) === (next.regions === undefined);

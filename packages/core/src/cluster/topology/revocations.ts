@@ -96,7 +96,9 @@ function decoded(rows: Bytes): Revocation[] | null {
   const reader = new ByteReader(rows);
   const list: Revocation[] = [];
   while (reader.left > 0 && !reader.failed) {
-    const [member, epoch, atMs] = [reader.u32(), reader.u32(), reader.u64()];
+    const member = reader.u32();
+    const epoch = reader.u32();
+    const atMs = reader.u64();
     list.push({ member, epoch, atMs, name: latin1Decode(reader.bytes(reader.u8())) });
   }
   return reader.complete ? list : null;

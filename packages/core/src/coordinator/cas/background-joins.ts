@@ -84,7 +84,8 @@ export class BackgroundJoins extends Timer {
     // Siblings that are all deleted or expired are left to tombstone GC.
     if (!needsJoin(record) || !hasLive(record, clock.nowMs()) || this.#queue.size >= QUEUE_MAX) return;
     if (!this.#isJoinedHere(namespaceOfRecordKey(storageKey)) || !this.#isOwn(slot)) return;
-    const [bytes, dueMs] = [recordLength(record), timers.nowMs() + IDLE_MS];
+    const bytes = recordLength(record);
+    const dueMs = timers.nowMs() + IDLE_MS;
     this.#queue.set(latin1Decode(storageKey), { storageKey: copyBytes(storageKey), bytes, dueMs });
     this.#count(slot, 1);
   }
@@ -106,7 +107,8 @@ export class BackgroundJoins extends Timer {
     this.#awaitsBudget = false;
     if (queued === null) return;
     const { storageKey, bytes } = queued;
-    const [namespace, key] = [namespaceOfRecordKey(storageKey), keyOfRecordKey(storageKey)];
+    const namespace = namespaceOfRecordKey(storageKey);
+    const key = keyOfRecordKey(storageKey);
     this.#queue.delete(latin1Decode(storageKey));
     this.#inFlight++;
     budget.charge("regions", bytes);

@@ -59,7 +59,8 @@ function afterMove(topology: Topology, list: PreferenceList, move: Move): Prefer
 
 /** The rules of ADR 26, on which the overlap of quorums before and after a move rests. */
 function assertStep(before: PreferenceList, after: PreferenceList, epoch: Epoch): void {
-  const [from, to] = [before.move?.stage, after.move?.stage];
+  const from = before.move?.stage;
+  const to = after.move?.stage;
   const added = after.replicas.filter((id) => !before.replicas.includes(id));
   const removed = before.replicas.filter((id) => !after.replicas.includes(id));
   assert(

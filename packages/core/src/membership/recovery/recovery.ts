@@ -381,7 +381,8 @@ export class Recovery extends Timer {
   #waitsFor(): readonly MemberId[] {
     if (this.#goal === null) return [];
     if (this.#phase !== "comparing" || this.#fence === "broken") return this.#unmet();
-    const [unasked, replicas] = [this.#deps.restoreCheck.unasked(), peersIn(this.#goal.awaited())];
+    const unasked = this.#deps.restoreCheck.unasked();
+    const replicas = peersIn(this.#goal.awaited());
     return unasked.length > 0 ? unasked : replicas.length > 0 ? replicas : this.#deps.votes.awaited();
   }
 

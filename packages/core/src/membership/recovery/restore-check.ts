@@ -174,7 +174,8 @@ export class RestoreCheck extends Timer {
     for (const id of cleanup.uncleared()) if (!this.#givenUp.has(id)) this.#givenUp.set(id, "found");
     if (!gcServer.isLoaded || !cleanup.isLoaded || !hints.isKnown || hashTrees.unknown > 0) return false;
     if (this.#witnesses?.epoch === topology.epoch) return true;
-    const [holds, kept] = [holdings.holds(), new Map<MemberId, number[]>()];
+    const holds = holdings.holds();
+    const kept = new Map<MemberId, number[]>();
     for (const [partition, { replicas }] of topology.preferenceLists.entries())
       for (const id of holds(partition) ? replicas : []) {
         const partitions = kept.get(id) ?? [];
@@ -191,7 +192,8 @@ export class RestoreCheck extends Timer {
     if (length === 0) return 0;
     const text = `an operator chose to keep this member's data, which comes from an outdated copy of its data directory (partitions kept: ${length}); keys that were deleted since the copy was made may reappear`;
     this.#deps.events.event("warn", "copy-kept", text, { partitions: length });
-    const [outdated, namespaces] = [this.#outdated(), this.#outdatedNamespaces()];
+    const outdated = this.#outdated();
+    const namespaces = this.#outdatedNamespaces();
     const held = new Set(this.#lastCopies(outdated, new Map()));
     // A namespace is removed in all partitions or in none.
     const kept = new Map([...namespaces].filter((each) => this.#lastCopies([], new Map([each])).length > 0));
@@ -267,7 +269,8 @@ export class RestoreCheck extends Timer {
     this.#held = [];
     if (this.#phase !== "checking" || this.#isFresh || !this.#findWitnesses()) return;
     if (this.unasked().length > 0) return;
-    const [outdated, namespaces] = [this.#outdated(), this.#outdatedNamespaces()];
+    const outdated = this.#outdated();
+    const namespaces = this.#outdatedNamespaces();
     if (outdated.length + namespaces.size === 0) {
       this.#phase = "current";
       return;
@@ -341,7 +344,8 @@ export class RestoreCheck extends Timer {
     const here = topology.region ?? 0;
     const all = topology.namespaces.filter((info) => isAskedIn(info, here));
     const returned = all.filter((info) => namespaces.has(info.id) && isIn(info, here));
-    const [isWhole, holds] = [new Set(outdated), holdings.holds()];
+    const isWhole = new Set(outdated);
+    const holds = holdings.holds();
     const outdatedIn = (partition: number): typeof all =>
       isWhole.has(partition) ? all : returned.filter(() => holds(partition));
     return [...topology.preferenceLists.keys()].filter((partition) =>

@@ -49,7 +49,8 @@ export class VoteRecovery {
   /** Asks the voters that may have something to add. The caller repeats this until none is awaited. */
   ask(): void {
     const { topology, calls, peers, voter } = this.#deps;
-    const [{ epoch }, copied] = [topology, this.#copied];
+    const { epoch } = topology;
+    const copied = this.#copied;
     for (const member of this.awaited().length === 0 ? [] : this.#others) {
       const isDue = copied.has(member)
         ? copied.get(member) === false && peers.reachable(member)

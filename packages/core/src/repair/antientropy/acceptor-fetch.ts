@@ -267,10 +267,8 @@ class PageFetcher {
     const inSync = new Set(
       slots.filter((slot, at) => {
         const share = shareOf(deps, partitionOf(deps.topology, slot), this.#peer);
-        const [own, theirs] = [
-          treeOf(deps, slot, share)?.nodeDigest(share.ranks),
-          reply?.digests[at]?.digest,
-        ];
+        const own = treeOf(deps, slot, share)?.nodeDigest(share.ranks);
+        const theirs = reply?.digests[at]?.digest;
         return own !== undefined && theirs !== undefined && sameDigest(own, theirs);
       }),
     );

@@ -77,9 +77,12 @@ export class CopyProgress extends Timer {
   }
 
   estimate(awaited: PeersByPartition): CopyEstimate {
-    const [now, [oldest = now]] = [this.#sample(), this.#samples];
-    const [bytes, keys] = [now.bytes - this.#first.bytes, now.repaired - this.#first.repaired];
-    const [ms, recentKeys] = [Math.max(1, now.atMs - oldest.atMs), now.repaired - oldest.repaired];
+    const now = this.#sample();
+    const [oldest = now] = this.#samples;
+    const bytes = now.bytes - this.#first.bytes;
+    const keys = now.repaired - this.#first.repaired;
+    const ms = Math.max(1, now.atMs - oldest.atMs);
+    const recentKeys = now.repaired - oldest.repaired;
     const missing = this.#missingKeys(awaited);
     const forMissing = (amount: number, perKeys: number): number | null =>
       missing === 0 ? 0 : missing === null || perKeys === 0 ? null : Math.round((missing * amount) / perKeys);

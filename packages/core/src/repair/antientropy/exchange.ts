@@ -215,7 +215,8 @@ export class Exchange extends Timer implements RangeSyncHost {
   }
 
   #takeNodes(from: Suspect[], nowMs: number): Suspect[] {
-    let [count, leaves] = [0, 0];
+    let count = 0;
+    let leaves = 0;
     for (const { depth, level, again } of from) {
       if (count === NODES_MAX || leaves >= LEAVES_OF_CALL || (again?.atMs ?? 0) > nowMs) break;
       count++;
@@ -252,10 +253,8 @@ export class Exchange extends Timer implements RangeSyncHost {
         const own = tree?.nodeDigest(share.ranks) ?? null;
         if (this.#differs(share, own, theirs?.digest) && tree !== null && own !== null && theirs !== null) {
           if (2 * tree.records < theirs.records) hashTrees.expect(slot, theirs.depth);
-          const [depth, records] = [
-            Math.min(tree.depth, theirs.depth),
-            Math.max(tree.records, theirs.records),
-          ];
+          const depth = Math.min(tree.depth, theirs.depth);
+          const records = Math.max(tree.records, theirs.records);
           const patienceMs = share.region === (topology.region ?? 0) ? patienceMsOf(tree, theirs) : 0;
           const root = { slot, level: 0, index: 0, share, depth, records, patienceMs };
           differing.push({
@@ -312,7 +311,8 @@ export class Exchange extends Timer implements RangeSyncHost {
       return isEqual ? [] : [{ child, isOneSided: isZero(digest) || isZero(other) }];
     });
     const nowMs = this.#deps.timers.nowMs();
-    const [atMs, untilMs] = [nowMs + RECHECK_MS, again?.untilMs ?? nowMs + parent.patienceMs];
+    const atMs = nowMs + RECHECK_MS;
+    const untilMs = again?.untilMs ?? nowMs + parent.patienceMs;
     const mayWait = atMs <= untilMs || (again === undefined && differing.length <= own.length / 2);
     if (level === parent.depth && differing.length > 0 && mayWait) {
       const leaves = differing.reduce((bits, { child }) => bits | (1 << child), 0);
@@ -423,7 +423,8 @@ type SlotSize = Pick<SlotTree, "records" | "depth">;
  * How long to keep comparing the leaves of a slot. 0 if one member lacks far more records than writes in flight can explain.
  */
 function patienceMsOf(own: SlotSize, theirs: SlotSize): number {
-  const [fewer, more] = [Math.min(own.records, theirs.records), Math.max(own.records, theirs.records)];
+  const fewer = Math.min(own.records, theirs.records);
+  const more = Math.max(own.records, theirs.records);
   const leafKeys = fewer / nodesAt(Math.min(own.depth, theirs.depth));
   return 2 * fewer < more ? 0 : Math.min(PATIENCE_MS_MAX, PATIENCE_MS_PER_KEY * leafKeys);
 }

@@ -294,7 +294,8 @@ export class RangeSync {
   ): void {
     // The partition may have been handed over and deleted while the piece waited.
     if (!this.#host.isWanted(this.#share)) return ended(piece.rows.map(() => "EPOCH"));
-    const [watch, last] = [this.#own?.watch, piece.rows.at(-1)];
+    const watch = this.#own?.watch;
+    const last = piece.rows.at(-1);
     mergePage(this.#deps, piece, (merge, row, at) => this.#merge(merge, row, stored[at] ?? null), ended);
     // The watch moves on before these merges complete, or it would count each of them as a change.
     if (watch !== undefined && last !== undefined) watch.from = successorOf(last.key);
@@ -358,7 +359,9 @@ function differencesOf(
   lacking: ReadonlySet<number>,
   theirs: readonly Row[],
 ): { incoming: Row[]; stored: (Bytes | null)[]; outgoing: Bytes[] } {
-  const [incoming, stored, outgoing] = [new Array<Row>(), new Array<Bytes | null>(), new Array<Bytes>()];
+  const incoming = new Array<Row>();
+  const stored = new Array<Bytes | null>();
+  const outgoing = new Array<Bytes>();
   let at = 0;
   const passUntil = (key: Bytes | null): void => {
     for (

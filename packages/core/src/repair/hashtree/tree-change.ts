@@ -17,7 +17,10 @@ import { hashOfRecordKey, namespaceOfRecordKey, slotOfRecordKey } from "../../st
 import { lastExpiryMs } from "../../algorithms/version/record.ts";
 import { metadataLength, recordLength } from "../../algorithms/version/record-layout.ts";
 
-const [ABSENT, DELETED, LASTING, EXPIRING] = [0, 1, 2, 3];
+const ABSENT = 0;
+const DELETED = 1;
+const LASTING = 2;
+const EXPIRING = 3;
 const NEEDS_JOIN = 4;
 
 /** A record's contribution to the counts of its slot. */

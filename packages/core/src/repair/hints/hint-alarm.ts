@@ -57,7 +57,8 @@ export class HintAlarm {
   }
 
   #reportOld({ target, references, copies, oldestMs }: TargetStatus): void {
-    const [size, ageMs] = [references + copies, Math.round(oldestMs)];
+    const size = references + copies;
+    const ageMs = Math.round(oldestMs);
     if (size === 0 || ageMs < this.#deps.limits.hintAgeMsMax || !this.#mayLog(this.#oldMs, target)) return;
     const text = `hints for member ${target} have been pending for up to ${ageMs} ms (${size} in total); start that member, or run 'kvorum status'`;
     this.#deps.events.event("warn", "hints-old", text, { target, hints: size, ageMs });

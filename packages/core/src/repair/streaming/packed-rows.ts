@@ -48,7 +48,9 @@ export function readPackedRow(reader: ByteReader): Row {
 
 /** Checks and digests each row. Returns null if the rows are malformed, too many, out of order, or outside the range. */
 export function summarizeRows({ rows, from, to, seed }: UncheckedRows): Bytes | null {
-  const [reader, out, change] = [new ByteReader(rows), new ByteWriter(), new TreeChange()];
+  const reader = new ByteReader(rows);
+  const out = new ByteWriter();
+  const change = new TreeChange();
   let previous: Bytes | null = null;
   for (let count = 1; reader.left > 0; count++) {
     const { key, value } = readPackedRow(reader);

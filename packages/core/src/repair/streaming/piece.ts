@@ -225,7 +225,9 @@ export class Piece {
     const until = ingestibleUntil(this.#deps, share.region);
     const sorted: SortedPage = { keys: [], records: [], merged: [] };
     const change = new TreeChange();
-    let [slot, namespace, isPlanned] = [-1, -1, false];
+    let slot = -1;
+    let namespace = -1;
+    let isPlanned = false;
     while (rows.left > 0) {
       const { key, value } = readPackedRow(rows);
       const clock = summary.u64();

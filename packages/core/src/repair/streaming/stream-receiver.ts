@@ -65,7 +65,8 @@ export class StreamReceiver implements Streaming {
       return [];
     let total = 0;
     const selected = slots.filter(({ slot, share, records }) => {
-      const [own, known] = [hashTrees.trees.of(slot).records, this.#yields.get(slot)];
+      const own = hashTrees.trees.of(slot).records;
+      const known = this.#yields.get(slot);
       const lacking =
         records * (known !== undefined && known.scope === this.#scopeOf(share) ? known.share : 1) - own;
       const isWorthIt = lacking > Math.min(own, LARGE_GAP * limits.streamKeysMin);
@@ -140,7 +141,8 @@ class Stream {
     while (!this.#hasFailed) {
       const range = this.#ranges.take(this.#series.pieceRows);
       if (range === null) return;
-      const [first, last] = [slotOfRecordKey(range.from), slotOfRecordKey(range.to)];
+      const first = slotOfRecordKey(range.from);
+      const last = slotOfRecordKey(range.to);
       const planned = this.#slots.filter(
         ({ slot, share }) => share.partition === range.partition && first <= slot && slot <= last,
       );

@@ -82,7 +82,8 @@ export class GcBlockers {
   #group(): void {
     const { self, topology } = this.#deps;
     const namespaces = topology.namespaces.filter(this.#isCounted);
-    const [byMembers, byPartition] = [new Map<string, GcBlocker>(), new Map<number, GcBlocker>()];
+    const byMembers = new Map<string, GcBlocker>();
+    const byPartition = new Map<number, GcBlocker>();
     for (const [partition, { replicas }] of topology.preferenceLists.entries()) {
       if (!replicas.includes(self)) continue;
       const members = askedAbout(topology, namespaces, partition);
@@ -92,7 +93,9 @@ export class GcBlockers {
       byMembers.set(key, blocker);
       byPartition.set(partition, blocker);
     }
-    [this.#byMembers, this.#byPartition] = [byMembers, byPartition];
-    [this.#epoch, this.#count] = [topology.epoch, topology.preferenceLists.length];
+    this.#byMembers = byMembers;
+    this.#byPartition = byPartition;
+    this.#epoch = topology.epoch;
+    this.#count = topology.preferenceLists.length;
   }
 }

@@ -128,11 +128,9 @@ export class Holdings extends Timer {
     const { history } = gcServer;
     const lists = topology.preferenceLists;
     const isComparable = this.#count === lists.length;
-    const [listed, unconfirmed, former] = [
-      new Set<number>(),
-      new Map<number, Epoch>(),
-      new Map<number, number>(),
-    ];
+    const listed = new Set<number>();
+    const unconfirmed = new Map<number, Epoch>();
+    const former = new Map<number, number>();
     for (const [partition, list] of lists.entries()) {
       const isFallback = list.fallbacks.includes(self);
       if (!isFallback) history.noteFallback(partition, false);
@@ -147,8 +145,11 @@ export class Holdings extends Timer {
         former.set(partition, (isComparable ? this.#former.get(partition) : undefined) ?? timers.nowMs());
     }
     if (isComparable) this.#noteEmpty([...listed].filter((partition) => !this.#listed.has(partition)));
-    [this.#epoch, this.#count] = [topology.epoch, lists.length];
-    [this.#listed, this.#unconfirmed, this.#former] = [listed, unconfirmed, former];
+    this.#epoch = topology.epoch;
+    this.#count = lists.length;
+    this.#listed = listed;
+    this.#unconfirmed = unconfirmed;
+    this.#former = former;
     this.#vacated = isComparable ? this.#vacated.filter((partition) => former.has(partition)) : [];
     this.#confirm();
   }
@@ -183,7 +184,8 @@ export class Holdings extends Timer {
     const { limits, gcServer, isRecovering } = this.#deps;
     const due = [...this.#former].filter(([, sinceMs]) => nowMs - sinceMs > limits.recordAgeMsMax);
     if (due.length === 0 || isRecovering()) return;
-    const [holds, count] = [this.holds(), this.#count];
+    const holds = this.holds();
+    const count = this.#count;
     const empty = due.filter(([partition]) => !holds(partition));
     // Sync first: a power failure must not bring back removed data.
     gcServer.save(() => {

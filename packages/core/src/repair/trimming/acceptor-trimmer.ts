@@ -166,7 +166,8 @@ export class AcceptorTrimmer extends Timer {
   #read(from: Bytes, to: Bytes): Task<{ rows: Row[]; next: Bytes }> {
     return wait((resume) => {
       const onRows: StorageHandler["onRows"] = (_tag, error, keys, values, more) => {
-        const [slot, last] = [slotOfRecordKey(from), keys.at(-1)];
+        const slot = slotOfRecordKey(from);
+        const last = keys.at(-1);
         if (error === null) {
           const rows = keys.map((key, at) => ({ key, value: values[at] ?? EMPTY_BYTES }));
           resume({ rows, next: more && last !== undefined ? successorOf(last) : to });

@@ -26,7 +26,8 @@ export class RangeRemoval implements StorageHandler {
     this.#slots = slots;
     this.#isNeeded = isNeeded;
     this.#ended = ended;
-    const [from, to] = [slotStart(slots.first), slotStart(slots.last + 1)];
+    const from = slotStart(slots.first);
+    const to = slotStart(slots.last + 1);
     this.#spaces = [
       { from, to },
       { from: acceptorKey(from), to: acceptorKey(to) },

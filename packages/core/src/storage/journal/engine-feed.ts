@@ -139,7 +139,8 @@ export class EngineFeed implements EngineHandler {
    * engine with part of the commit group counts as ahead of a journal that lost it (ADR 36).
    */
   #sendRemoval(group: CommitGroup): void {
-    const [[from], [to = null]] = [group.keys, group.values];
+    const [from] = group.keys;
+    const [to = null] = group.values;
     assert(
       group.count === 1 && from !== undefined && to !== null,
       "a range delete must be alone in its commit group",

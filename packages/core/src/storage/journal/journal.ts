@@ -454,7 +454,8 @@ function* readSegment(
     onRemove: (key: Bytes) => visitor.onEntry(key, null),
     onRemoveRange: () => undefined,
   };
-  let [{ round }, at] = [start, 0];
+  let { round } = start;
+  let at = 0;
   for (; round < segment.lastSequence; round++) {
     // A segment that has become a spare meanwhile is no danger: the commit groups that overwrite it fail this segment's checksum.
     const header = readCommitGroupHeader(bytes, at, segment.seed, round + 1, round + 1);

@@ -132,7 +132,8 @@ export class PointReads implements EngineHandler {
     for (let first = 0; first < batch.keys.length; first += keysMax) {
       const part = this.#spare.pop() ?? new PointBatch();
       for (let i = first; i < first + keysMax; i++) {
-        const [key, handler] = [batch.keys[i], batch.handlers[i]];
+        const key = batch.keys[i];
+        const handler = batch.handlers[i];
         if (key !== undefined && handler !== undefined) part.add(key, handler, batch.tags[i] ?? 0);
       }
       this.#ask(part);

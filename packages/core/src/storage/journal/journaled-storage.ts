@@ -166,7 +166,8 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
   }
 
   ingest(keys: readonly Bytes[], values: readonly Bytes[], ended: () => void): void {
-    const [first, last] = [keys[0], keys.at(-1)];
+    const first = keys[0];
+    const last = keys.at(-1);
     assert(first !== undefined && last !== undefined, "an ingestion has at least one row");
     if (this.hasEnded) return;
     this.#stored = null;

@@ -210,7 +210,8 @@ export class RecordStore implements StorageHandler {
    * range, must have been absent in the read under `watch`, and must be untouched.
    */
   ingest(keys: readonly Bytes[], records: readonly Bytes[], watch: RangeWatch, ended: () => void): void {
-    const [first, last] = [keys[0], keys.at(-1)];
+    const first = keys[0];
+    const last = keys.at(-1);
     if (first === undefined || last === undefined) return ended();
     assert(this.#storage.ingest !== undefined, "a member that streams has a storage that can ingest");
     // The cache and other readers may know these keys as absent.
@@ -279,7 +280,8 @@ export class RecordStore implements StorageHandler {
       for (const entry of this.#entriesOf(slots)) if (entry.waiters !== null) this.#read(entry);
       ended();
     };
-    const [from, to] = [slotStart(slots.first), slotStart(slots.last + 1)];
+    const from = slotStart(slots.first);
+    const to = slotStart(slots.last + 1);
     this.#storage.deleteRange(from, to, { onStored, onRows: () => undefined }, 0);
   }
 

@@ -95,7 +95,8 @@ function start(
   name: Name,
   replaces: boolean,
 ): void {
-  const [from, to] = [argument(args, 1), argument(args, 2)];
+  const from = argument(args, 1);
+  const to = argument(args, 2);
   const refusal = bytesEqual(from, to) ? "" : multiKeyRefusal(session, name);
   if (refusal !== "") slot.error(refusal);
   // The task continues if the client disconnects, so that no rename stops half-way for that reason.
@@ -251,11 +252,9 @@ export function requesterOf({ frontend, namespace, defaults }: Session): SendSte
 }
 
 function outcomeOf({ code, text, read, existed, bytes, receipt }: ConditionalResult): MultiKeyStepOutcome {
-  const [versions, nowMs, held] = [
-    read?.versions() ?? [],
-    read?.nowMs ?? 0,
-    heldOf(read?.newestLive() ?? null),
-  ];
+  const versions = read?.versions() ?? [];
+  const nowMs = read?.nowMs ?? 0;
+  const held = heldOf(read?.newestLive() ?? null);
   return {
     code,
     text,

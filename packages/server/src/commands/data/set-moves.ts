@@ -101,7 +101,9 @@ function* tryStore(
 }
 
 function* move(sendStep: SendStep, args: readonly Bytes[]): Task<Reply> {
-  const [from, to, member] = [argument(args, 1), argument(args, 2), argument(args, 3)];
+  const from = argument(args, 1);
+  const to = argument(args, 2);
+  const member = argument(args, 3);
   const isMember = yield* integerOf(sendStep, "sismember", from, member);
   if (isError(isMember) || bytesEqual(from, to)) return isMember;
   if (isMember === 0) {

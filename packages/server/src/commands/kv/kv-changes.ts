@@ -64,7 +64,8 @@ function increment(session: Session, slot: ReplySlot, args: readonly Bytes[]): v
 }
 
 function changeFields(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
-  const [set, deleted] = [new Array<Bytes>(), new Array<Bytes>()];
+  const set = new Array<Bytes>();
+  const deleted = new Array<Bytes>();
   let at = 2;
   while (at < args.length) {
     const isSet = isWord(argument(args, at), "set");

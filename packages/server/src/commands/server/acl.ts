@@ -224,7 +224,8 @@ function changeAs<Result>(
   return frontend.users.change(async (accounts) => {
     if (user.permissions?.mayRun(row) === false)
       throw new RuleError(`NOPERM ${denialText("command", user.name, `acl|${subcommand}`)}`);
-    const [author, before] = [user.account, new Map(accounts)];
+    const author = user.account;
+    const before = new Map(accounts);
     const result = await apply(accounts);
     const forbidden = [...before.values(), ...accounts.values()].find(
       (each) => before.get(each.name) !== accounts.get(each.name) && !mayManage(author, each, catalog),

@@ -83,7 +83,8 @@ export class ScriptStore {
 
   /** Removes all scripts. Calls `done` with the first failure, if there is one. */
   flush(done: (outcome: StoreOutcome) => void): void {
-    let [open, result] = [BUCKETS, DONE];
+    let open = BUCKETS;
+    let result = DONE;
     const onFlushed = (outcome: StoreOutcome): void => {
       if (result.code === "OK") result = outcome;
       if (--open === 0) done(result);

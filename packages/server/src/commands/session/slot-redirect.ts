@@ -131,7 +131,8 @@ export class SlotRedirect {
     // slot that breaks the order is evidence.
     const isAscending = slot > this.#lastSlot;
     const isInOrder = isAscending === this.#wasAscending;
-    [this.#lastSlot, this.#wasAscending] = [slot, isAscending];
+    this.#lastSlot = slot;
+    this.#wasAscending = isAscending;
     if (isInOrder) return;
     this.#slots.add(slot);
     this.#bits = Math.max(0, this.#bits + (isOwn ? this.#masters.ownBits : this.#masters.foreignBits));

@@ -73,7 +73,8 @@ export function scan(key: KeyState, type: NamedType, args: readonly Bytes[], lis
   if (found.length === 0) return ["0", []];
   let pattern = "*";
   for (let i = 3; i < args.length; i++) {
-    const [option, value] = [argument(args, i), args[i + 1]];
+    const option = argument(args, i);
+    const value = args[i + 1];
     if (type === "hash" && isWord(option, "novalues")) {
       found = found.map((entry) => entry.slice(0, 1));
       continue;

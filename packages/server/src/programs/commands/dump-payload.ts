@@ -211,7 +211,8 @@ class ValueReader {
 
   /** An intset is the width of its integers (u32), their number (u32), and the integers. */
   #intset(input: Input): void {
-    const [width, count] = [input.take(4).readUInt32LE(), input.take(4).readUInt32LE()];
+    const width = input.take(4).readUInt32LE();
+    const count = input.take(4).readUInt32LE();
     if (![2, 4, 8].includes(width)) fail(BAD_FORMAT);
     for (let i = 0; i < count; i++) this.#add(input.digits(width));
     if (!input.isAtEnd) fail(BAD_FORMAT);
@@ -219,7 +220,8 @@ class ValueReader {
 
   /** A listpack is its size (u32), its number of entries (u16; 65,535 if unknown), the entries, and 0xff. */
   #listpack(input: Input): void {
-    const [size, count] = [input.take(4).readUInt32LE(), input.take(2).readUInt16LE()];
+    const size = input.take(4).readUInt32LE();
+    const count = input.take(2).readUInt16LE();
     const before = this.#items.length;
     for (let first = input.byte(); first !== 0xff; first = input.byte()) {
       const from = input.at - 1;
@@ -247,7 +249,8 @@ function listpackEntry(input: Input, first: number): Buffer {
 
 /** Decompresses LZF, a series of literal runs and back references, to exactly `length` bytes. */
 function decompressLzf(compressed: Buffer, length: number): Buffer {
-  const [input, out] = [new Input(compressed), Buffer.alloc(length)];
+  const input = new Input(compressed);
+  const out = Buffer.alloc(length);
   let at = 0;
   while (!input.isAtEnd) {
     const control = input.byte();
@@ -262,7 +265,8 @@ function decompressLzf(compressed: Buffer, length: number): Buffer {
 }
 
 /** The table of CRC-64 with Jones's polynomial, reflected, in halves of 32 bits: BigInt would be many times slower. */
-const [CRC_LOW, CRC_HIGH] = [new Int32Array(256), new Int32Array(256)];
+const CRC_LOW = new Int32Array(256);
+const CRC_HIGH = new Int32Array(256);
 for (let byte = 0; byte < 256; byte++) {
   let sum = BigInt(byte);
   for (let bit = 0; bit < 8; bit++) sum = (sum >> 1n) ^ ((sum & 1n) * 0x95ac9329ac4bc9b5n);

@@ -84,7 +84,8 @@ export const HASH_COMMANDS: readonly KeyCommand[] = keyCommands("hash", {
   "hincrby 4 2.0.0 write denyoom fast": {
     summary: "Increment the integer value of a field",
     apply(key, args) {
-      const [field, step] = [argument(args, 2), bigIntegerAt(args, 3)];
+      const field = argument(args, 2);
+      const step = bigIntegerAt(args, 3);
       const sum = integerSum(valueOf(key, field), step, "ERR hash value is not an integer");
       key.put("hash", [field, Buffer.from(sum.toString())], argument(args, 3));
       return sum;
@@ -93,7 +94,8 @@ export const HASH_COMMANDS: readonly KeyCommand[] = keyCommands("hash", {
   "hincrbyfloat 4 2.6.0 write denyoom fast": {
     summary: "Increment the value of a field by a floating-point number",
     apply(key, args) {
-      const [field, step] = [argument(args, 2), argument(args, 3)];
+      const field = argument(args, 2);
+      const step = argument(args, 3);
       const checked = addDecimals(step, step);
       if (checked === "invalid") fail("ERR value is not a valid float");
       if (checked === "infinite") fail("ERR value is NaN or Infinity");

@@ -60,7 +60,8 @@ export const LIST_COMMANDS: readonly KeyCommand[] = keyCommands("list", {
     summary: "Replace the element at an index",
     apply(key, args) {
       if (!key.exists) fail("ERR no such key");
-      const [list, index] = [key.list(), integerAt(args, 2)];
+      const list = key.list();
+      const index = integerAt(args, 2);
       if (list.at(index) === undefined) fail("ERR index out of range");
       key.setList(list.with(index, argument(args, 3)));
       return OK;
@@ -119,7 +120,8 @@ export const LIST_COMMANDS: readonly KeyCommand[] = keyCommands("list", {
 });
 
 function rangeOf(key: KeyState, args: readonly Bytes[]): Bytes[] {
-  const [first, last] = [integerAt(args, 2), integerAt(args, 3)];
+  const first = integerAt(args, 2);
+  const last = integerAt(args, 3);
   return between(key.list(), first, last);
 }
 

@@ -129,7 +129,11 @@ function ranking(summary: string, command: "zrank" | "zrevrank"): Definition {
 /** Defines ZRANGE, or one of its older variants, whose name fixes the kind of the range and its direction. */
 function listing(summary: string, fixedKind?: RangeKind, isAlwaysReverse?: boolean): Definition {
   const apply: KeyCommand["apply"] = (key, args) => {
-    let [kind, isReverse, hasScores, offset, count] = [fixedKind, isAlwaysReverse, false, 0, -1];
+    let kind = fixedKind;
+    let isReverse = isAlwaysReverse;
+    let hasScores = false;
+    let offset = 0;
+    let count = -1;
     for (let i = 4; i < args.length; i++) {
       const option = wordAt(args, i, ["withscores", "limit", "rev", "byscore", "bylex"]);
       if (option === "withscores") hasScores = true;
@@ -237,7 +241,8 @@ function ranked(key: KeyState, isReverse = false): Scored[] {
 /** The members between the two bounds that follow the key in `args`. In reverse, the upper bound comes first. */
 function inRange(key: KeyState, args: readonly Bytes[], kind: RangeKind, isReverse = false): Scored[] {
   if (kind === "rank") {
-    const [first, last] = [integerAt(args, 2), integerAt(args, 3)];
+    const first = integerAt(args, 2);
+    const last = integerAt(args, 3);
     return between(ranked(key, isReverse), first, last);
   }
   const boundAt = (index: number, inward: number): ((each: Scored) => boolean) => {
@@ -246,7 +251,8 @@ function inRange(key: KeyState, args: readonly Bytes[], kind: RangeKind, isRever
     const least = text.startsWith("(") ? 1 : 0;
     return (each) => inward * order(each) >= least;
   };
-  const [from, to] = [boundAt(2, isReverse ? -1 : 1), boundAt(3, isReverse ? 1 : -1)];
+  const from = boundAt(2, isReverse ? -1 : 1);
+  const to = boundAt(3, isReverse ? 1 : -1);
   return ranked(key, isReverse).filter((each) => from(each) && to(each));
 }
 

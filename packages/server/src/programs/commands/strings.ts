@@ -173,7 +173,8 @@ export const STRING_COMMANDS: readonly KeyCommand[] = keyCommands("string", {
     apply(key, args) {
       const value = argument(args, 2);
       const offset = key.string()?.length ?? 0;
-      const [length, most] = [offset + value.length, key.limits.maxValueBytes];
+      const length = offset + value.length;
+      const most = key.limits.maxValueBytes;
       if (length <= most) return overwrite(key, offset, value);
       throw new Abort(`TOOLARGE the value would be ${length} bytes, the limit is ${most} (maxValueBytes)`);
     },
@@ -304,7 +305,8 @@ function increment(key: KeyState, step: bigint): Reply {
 
 function setRange(key: KeyState, args: readonly Bytes[]): Reply {
   const { maxValueBytes } = key.limits;
-  const [offset, value] = [integerAt(args, 2), argument(args, 3)];
+  const offset = integerAt(args, 2);
+  const value = argument(args, 3);
   if (offset < 0) fail("ERR offset is out of range");
   const length = key.string()?.length ?? 0;
   if (value.length === 0) return length;
@@ -326,7 +328,8 @@ function overwrite(key: KeyState, offset: number, value: Bytes): number {
 
 /** Returns the bytes between two positions, inclusive. Negative positions count from the end. */
 function range(key: KeyState, args: readonly Bytes[]): Reply {
-  const [first, last] = [integerAt(args, 2), integerAt(args, 3)];
+  const first = integerAt(args, 2);
+  const last = integerAt(args, 3);
   const value = key.string() ?? EMPTY_BYTES;
   if (first < 0 && last < 0 && first > last) return EMPTY_BYTES;
   const from = Math.max(0, first < 0 ? value.length + first : first);

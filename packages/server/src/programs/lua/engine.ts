@@ -67,9 +67,17 @@ declare const WebAssembly: {
 };
 
 /** Types in the ABI's encoding of a reply: type u8, count or length u32, payload; little-endian. */
-const [NULL, INTEGER, BULK, ARRAY, STATUS, ERROR, SCRIPT_ERROR, BOOLEAN, DOUBLE, MAP, SET] = [
-  0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10,
-];
+const NULL = 0;
+const INTEGER = 1;
+const BULK = 2;
+const ARRAY = 3;
+const STATUS = 4;
+const ERROR = 5;
+const SCRIPT_ERROR = 6;
+const BOOLEAN = 7;
+const DOUBLE = 8;
+const MAP = 9;
+const SET = 10;
 const HEADER_BYTES = 5;
 /** Size of the stack for C, and of its largest frame, which is that of `printf`. */
 const STACK_BYTES = 64 * 1024;
