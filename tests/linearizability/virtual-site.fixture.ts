@@ -8,7 +8,7 @@ import { accountsText } from "../../packages/server/src/access/account.ts";
 import { hostStatus } from "../../packages/server/src/observability/host-status.ts";
 import { RedisPrograms } from "../../packages/server/src/programs/programs.ts";
 import { RespServer } from "../../packages/server/src/resp/server.ts";
-import { temporaryDirectory } from "../../packages/server/src/storage/temporary-directory.fixture.ts";
+import { temporaryDirectory } from "../../packages/server/src/fixtures/storage/temporary-directory.fixture.ts";
 import { composeWith } from "../../packages/sim/src/environment/compose.ts";
 import type { CoreCode } from "../../packages/sim/src/environment/core-code.ts";
 import { between } from "../../packages/sim/src/environment/draws.ts";

@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { installedPackage, LocalCluster, needs } from "@kvorum/testkit";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { parseAllDocuments } from "yaml";
-import { CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { quoted } from "../../packages/cli/src/setup/installer.ts";
 import { testAnyRegionCanFail } from "./any-region.fixture.ts";
 import { output } from "./containers.fixture.ts";

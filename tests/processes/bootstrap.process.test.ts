@@ -6,7 +6,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { claimPorts, launcherOfSet, until } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, expect, onTestFinished, test } from "vitest";
-import { type Running, CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { type Running, CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 
 const HOST = "127.0.0.1";
 

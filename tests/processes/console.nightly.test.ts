@@ -9,7 +9,7 @@ import axe from "axe-core";
 import { Redis } from "ioredis";
 import type { Browser, Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { type Running, CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { type Running, CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { launchChromium } from "../../scripts/lib/chromium.mjs";
 import { thousandMembers } from "./console.fixture.ts";
 

@@ -10,7 +10,7 @@ import { Prng } from "@kvorum/core";
 import { IS_NIGHTLY, RedisServer, needs } from "@kvorum/testkit";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { Shedder } from "../../packages/server/src/admission/shedding.ts";
-import { makeFrontend } from "../../packages/server/src/resp/resp-server.fixture.ts";
+import { makeFrontend } from "../../packages/server/src/fixtures/resp/resp-server.fixture.ts";
 import { RawConnection, replyEnd, request } from "./raw-replies.fixture.ts";
 
 const LOGIN = "AUTH secret";

@@ -7,8 +7,12 @@ import { claimPorts, eventually, launcherOfSet, IS_NIGHTLY, untilWritesAreAccept
 import { Redis } from "ioredis";
 import { afterAll, afterEach, beforeEach, expect, test } from "vitest";
 import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
-import { type Ended, type Running, CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
-import { textLike } from "../../packages/cli/src/matching.fixture.ts";
+import {
+  type Ended,
+  type Running,
+  CliSandbox,
+} from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
+import { textLike } from "../../packages/cli/src/fixtures/matching.fixture.ts";
 
 const HOST = "127.0.0.1";
 const INITIAL_MEMBERS = [1, 2, 3];

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { LocalCluster } from "@kvorum/testkit";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 
 const KEYS = Array.from({ length: 1_000 }, (_, i) => `key-${i}`);
 const sandbox = new CliSandbox();

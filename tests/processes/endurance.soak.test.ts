@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Redis } from "ioredis";
 import { expect, test } from "vitest";
-import type { DevJson } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import type { DevJson } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { Site } from "./site.fixture.ts";
 
 const MINUTES = Number(process.env["KVORUM_SOAK_MINUTES"] ?? 120);

@@ -6,7 +6,7 @@ import { connect } from "node:net";
 import { claimPorts, eventually, needs } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
 import { afterAll, describe, expect, onTestFinished, test } from "vitest";
-import { type Running, CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { type Running, CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { clientAt } from "./site.fixture.ts";
 
 const MB = 1e6;

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { launcherOfSet } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
-import { CliSandbox, type Ended } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { CliSandbox, type Ended } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { Site, errorOutputOf } from "./site.fixture.ts";
 
 /** Raw replies by command name. A function receives a number that differs for each call. */

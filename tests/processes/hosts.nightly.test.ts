@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { claimPorts, installedPackage, killNow, processesOf, until } from "@kvorum/testkit";
 import { afterAll, expect, test } from "vitest";
-import { type Running, CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { type Running, CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 
 const HOST = "127.0.0.1";
 const NAMES = ["apple", "mango", "pear"];

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import {
   readExposition,
   type Exposition,
-} from "../../packages/server/src/observability/exposition.fixture.ts";
+} from "../../packages/server/src/fixtures/observability/exposition.fixture.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
 const cluster = await sharedCluster();

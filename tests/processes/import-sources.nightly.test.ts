@@ -5,7 +5,7 @@ import { slotOf } from "@kvorum/core";
 import { needs, pause, until } from "@kvorum/testkit";
 import { Cluster, type Redis } from "ioredis";
 import { describe, expect, onTestFinished, test } from "vitest";
-import type { Ended, Running } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import type { Ended, Running } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { read } from "../conventions/sources.ts";
 import { atWork, send, startProgram, startRedisCluster } from "./check.fixture.ts";
 import { Site, clientAt, contentsOf, errorOutputOf, underLoad } from "./site.fixture.ts";

@@ -9,7 +9,7 @@ import { claimPorts, launcherOfSet, IS_NIGHTLY, needs, PYTHON } from "@kvorum/te
 import { Cluster, Redis } from "ioredis";
 import { createCluster } from "redis";
 import { afterAll, expect, test } from "vitest";
-import { type Running, CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { type Running, CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import {
   expectNoViolations,
   inProcess,

@@ -4,7 +4,7 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { claimPorts, eventually, installedPackage } from "@kvorum/testkit";
 import { afterAll, expect, test } from "vitest";
-import { type Running, CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { type Running, CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 
 const sandbox = new CliSandbox((await installedPackage()).launcher);
 const ports = await claimPorts();

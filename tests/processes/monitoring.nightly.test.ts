@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { IS_NIGHTLY, needs } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
-import { readExposition } from "../../packages/server/src/observability/exposition.fixture.ts";
+import { readExposition } from "../../packages/server/src/fixtures/observability/exposition.fixture.ts";
 import { read, root } from "../conventions/sources.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 

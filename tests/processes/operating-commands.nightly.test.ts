@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { claimPorts, corruptBlock, eventually, installedPackage, orHang } from "@kvorum/testkit";
 import { Cluster } from "ioredis";
 import { afterAll, expect, onTestFinished, test } from "vitest";
-import { CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { expectNoViolations, ioredis, libraryLoad } from "./load.fixture.ts";
 
 const HOST = "127.0.0.1";

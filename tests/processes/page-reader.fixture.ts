@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { onTestFinished } from "vitest";
-import { Running } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { Running } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import type { Site } from "./site.fixture.ts";
 
 /** Runs a manual page's commands in order, substituting the test's paths, hosts, and times for those on the page. */

@@ -3,7 +3,7 @@ import { cpSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { eventually, installedPackage, needs } from "@kvorum/testkit";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { Machines } from "./machines.fixture.ts";
 
 const NAMES = ["db-1", "db-2", "db-3", "db-4"];

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { claimPorts, installedPackage } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, expect, onTestFinished, test } from "vitest";
-import { CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 
 const sandbox = new CliSandbox((await installedPackage()).launcher);
 const ports = await claimPorts();

@@ -4,7 +4,7 @@ import { claimPorts, installedPackage } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, expect, test } from "vitest";
 import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
-import { type Running, CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { type Running, CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 
 const HOST = "127.0.0.1";
 const KEYS = 300;

@@ -6,7 +6,7 @@ import { appendFileSync, cpSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { installedPackage, needs } from "@kvorum/testkit";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { type Deployment, expectToSurvive, testAnyRegionCanFail } from "./any-region.fixture.ts";
 import { blockWith, soon } from "./containers.fixture.ts";
 import { Machines } from "./machines.fixture.ts";

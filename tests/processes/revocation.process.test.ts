@@ -8,7 +8,7 @@ import { readTopology, unknownAddresses } from "@kvorum/core";
 import { forgedHandshake } from "@kvorum/core/testing";
 import { claimPorts, eventually, launcherOfSet, until } from "@kvorum/testkit";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { type Running, CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { type Running, CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 
 const [RESP, HTTP, PEER] = [0, 100, 200];
 const OLD_PASSWORD = "the-first-password";

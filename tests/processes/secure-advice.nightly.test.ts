@@ -11,9 +11,13 @@ import { promisify } from "node:util";
 import { claimPorts, eventually, installedPackage } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, expect, test } from "vitest";
-import { type Running, CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
-import { readExposition } from "../../packages/server/src/observability/exposition.fixture.ts";
-import { AUTHORITY, forMembers, issue } from "../../packages/server/src/tls/own-authority.fixture.ts";
+import { type Running, CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
+import { readExposition } from "../../packages/server/src/fixtures/observability/exposition.fixture.ts";
+import {
+  AUTHORITY,
+  forMembers,
+  issue,
+} from "../../packages/server/src/fixtures/tls/own-authority.fixture.ts";
 
 const INITIAL_MEMBERS = ["apple", "pear", "plum"];
 const { launcher, folder } = await installedPackage();

@@ -7,7 +7,7 @@ import { claimPorts, eventually, installedPackage, until } from "@kvorum/testkit
 import { Cluster, Redis } from "ioredis";
 import { createCluster } from "redis";
 import { afterAll, expect, test } from "vitest";
-import { type Running, CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { type Running, CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { expectNoViolations, ioredis, libraryLoad, nodeRedis } from "./load.fixture.ts";
 
 const IDS = [1, 2, 3];

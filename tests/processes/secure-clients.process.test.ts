@@ -7,7 +7,7 @@ import { claimPorts, launcherOfSet, IS_NIGHTLY, needs, PYTHON, until } from "@kv
 import { Cluster, Redis } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 
 const HOST = "127.0.0.1";
 const KEYS = 50;

@@ -8,8 +8,8 @@ import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { eventually, launcherOfSet, needs, until } from "@kvorum/testkit";
 import { afterAll, expect, onTestFinished, test } from "vitest";
-import { Running, CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
-import { NetworkLab } from "../../packages/cli/src/network-lab.fixture.ts";
+import { Running, CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
+import { NetworkLab } from "../../packages/cli/src/fixtures/network-lab.fixture.ts";
 import { makeCertificateFiles } from "../../packages/server/src/tls/certificate-files.ts";
 import { expectNoViolations, inProcess, libraryLoad } from "./load.fixture.ts";
 

@@ -7,7 +7,11 @@ import { IS_NIGHTLY, claimPorts, eventually, launcherOfSet, pause, TestClock, un
 import { Redis } from "ioredis";
 import { onTestFinished } from "vitest";
 import { DevDirectory } from "../../packages/cli/src/dev/dev-directory.ts";
-import { type Ended, type Running, CliSandbox } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import {
+  type Ended,
+  type Running,
+  CliSandbox,
+} from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 
 /** Keys with their values and expiration times, all as Latin-1 text. */
 export type Contents = Record<string, string>;

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { SLOTS, SYSTEM_NAMESPACE, namespaceOfRecordKey, slotStart } from "@kvorum/core";
 import { IS_NIGHTLY, pause, until } from "@kvorum/testkit";
 import { expect, test } from "vitest";
-import { openEngine } from "../../packages/server/src/storage/rocks-engine.fixture.ts";
+import { openEngine } from "../../packages/server/src/fixtures/storage/rocks-engine.fixture.ts";
 import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 

@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { eventually, IS_NIGHTLY, needs, pause, until } from "@kvorum/testkit";
 import { Cluster } from "ioredis";
 import { expect, onTestFinished, test } from "vitest";
-import { Running } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { Running } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { startRedis } from "./check.fixture.ts";
 import { Site, clientAt, errorOutputOf, contentsOf, underLoad } from "./site.fixture.ts";
 

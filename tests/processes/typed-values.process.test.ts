@@ -1,7 +1,7 @@
 /** Counters, hashes and batches of `@kvorum/client`, at a real member. */
 import { type Store, bytes, connect, json } from "@kvorum/client";
 import { afterAll, expect, expectTypeOf, onTestFinished, test } from "vitest";
-import { StandaloneMember } from "../../packages/server/src/resp/standalone-member.fixture.ts";
+import { StandaloneMember } from "../../packages/server/src/fixtures/resp/standalone-member.fixture.ts";
 import { clientAt } from "./site.fixture.ts";
 import { faultyProxy } from "./typed-client.fixture.ts";
 

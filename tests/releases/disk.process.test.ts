@@ -6,7 +6,7 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { eventually, killNow, processesOf, untilTrue } from "@kvorum/testkit";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
-import { protocolLines } from "../../packages/core/src/wire/fingerprint.fixture.ts";
+import { protocolLines } from "../../packages/core/src/fixtures/wire/fingerprint.fixture.ts";
 import { PROTOCOL_MAX } from "../../packages/core/src/wire/messages.ts";
 import { RELEASE } from "../../packages/server/src/release.ts";
 import { type Contents, Site, clientAt } from "../processes/site.fixture.ts";

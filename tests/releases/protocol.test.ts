@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { protocolLines } from "../../packages/core/src/wire/fingerprint.fixture.ts";
+import { protocolLines } from "../../packages/core/src/fixtures/wire/fingerprint.fixture.ts";
 import { PROTOCOL_MIN } from "../../packages/core/src/wire/messages.ts";
 import { RELEASE } from "../../packages/server/src/release.ts";
 import { read } from "../conventions/sources.ts";

@@ -5,7 +5,7 @@ import { CHECKOUT_LAUNCHER, claimPorts, eventually } from "@kvorum/testkit";
 import { Cluster } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { expect, onTestFinished, test } from "vitest";
-import { CliSandbox, type Running } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { CliSandbox, type Running } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { RELEASE } from "../../packages/server/src/release.ts";
 import {
   expectNoViolations,

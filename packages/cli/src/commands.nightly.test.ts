@@ -4,8 +4,8 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import { Connection } from "./client/connection.ts";
 import { objectOf } from "./shell/json.ts";
-import { clusterForFile } from "./kvorum-process.fixture.ts";
-import { some, textLike } from "./matching.fixture.ts";
+import { clusterForFile } from "./fixtures/kvorum-process.fixture.ts";
+import { some, textLike } from "./fixtures/matching.fixture.ts";
 
 const { sandbox, base } = await clusterForFile("--namespace", "carts:siblings", "--namespace", "logins:lww");
 

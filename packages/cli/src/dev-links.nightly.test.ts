@@ -1,7 +1,7 @@
 /** End-to-end tests of `kvorum dev partition` and `kvorum dev heal`. */
 import { eventually } from "@kvorum/testkit";
 import { expect, test } from "vitest";
-import { sandboxForFile } from "./kvorum-process.fixture.ts";
+import { sandboxForFile } from "./fixtures/kvorum-process.fixture.ts";
 
 const { sandbox, base } = await sandboxForFile();
 

@@ -4,8 +4,8 @@
  */
 import { eventually } from "@kvorum/testkit";
 import { expect, test } from "vitest";
-import { sandboxForFile } from "./kvorum-process.fixture.ts";
-import { textLike } from "./matching.fixture.ts";
+import { sandboxForFile } from "./fixtures/kvorum-process.fixture.ts";
+import { textLike } from "./fixtures/matching.fixture.ts";
 
 const { sandbox, base } = await sandboxForFile();
 

@@ -1,7 +1,7 @@
 /** End-to-end test of `kvorum dev --regions`: regions with WAN latency that are cut off and reconnected. */
 import { eventually } from "@kvorum/testkit";
 import { expect, test } from "vitest";
-import { sandboxForFile } from "./kvorum-process.fixture.ts";
+import { sandboxForFile } from "./fixtures/kvorum-process.fixture.ts";
 
 const { sandbox, base } = await sandboxForFile();
 

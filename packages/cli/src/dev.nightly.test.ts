@@ -3,8 +3,8 @@ import { existsSync, mkdirSync, readFileSync, renameSync, statSync } from "node:
 import { createServer } from "node:net";
 import { eventually } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
-import { sandboxForFile } from "./kvorum-process.fixture.ts";
-import { textLike } from "./matching.fixture.ts";
+import { sandboxForFile } from "./fixtures/kvorum-process.fixture.ts";
+import { textLike } from "./fixtures/matching.fixture.ts";
 
 const { sandbox, base } = await sandboxForFile();
 

@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CHECKOUT_LAUNCHER, until } from "@kvorum/testkit";
 import { afterEach, expect, test } from "vitest";
-import { sandboxForFile } from "./kvorum-process.fixture.ts";
+import { sandboxForFile } from "./fixtures/kvorum-process.fixture.ts";
 
 const { sandbox, base } = await sandboxForFile();
 const TRACE = process.versions.node.startsWith("20.") ? "--trace-gc-verbose" : "--trace-memory-reducer";

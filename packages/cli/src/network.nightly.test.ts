@@ -2,8 +2,8 @@
 import { writeFileSync } from "node:fs";
 import { eventually, needs } from "@kvorum/testkit";
 import { afterAll, expect, test } from "vitest";
-import { CliSandbox, type Ended, type Running } from "./kvorum-process.fixture.ts";
-import { NetworkLab } from "./network-lab.fixture.ts";
+import { CliSandbox, type Ended, type Running } from "./fixtures/kvorum-process.fixture.ts";
+import { NetworkLab } from "./fixtures/network-lab.fixture.ts";
 
 const MEMBERS = ["apple", "pear", "plum"] as const;
 const sandbox = new CliSandbox();

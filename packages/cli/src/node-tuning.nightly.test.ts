@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { processesOf } from "@kvorum/testkit";
 import { expect, test } from "vitest";
-import { sandboxForFile } from "./kvorum-process.fixture.ts";
+import { sandboxForFile } from "./fixtures/kvorum-process.fixture.ts";
 
 const { sandbox, base } = await sandboxForFile();
 

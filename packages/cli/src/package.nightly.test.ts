@@ -5,7 +5,7 @@ import { basename, join } from "node:path";
 import { promisify } from "node:util";
 import { eventually, installedPackage, needs } from "@kvorum/testkit";
 import { expect, test } from "vitest";
-import { sandboxForFile } from "./kvorum-process.fixture.ts";
+import { sandboxForFile } from "./fixtures/kvorum-process.fixture.ts";
 
 const run = promisify(execFile);
 

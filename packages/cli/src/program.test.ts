@@ -3,8 +3,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { run } from "./program.ts";
-import { some, textLike } from "./matching.fixture.ts";
-import { pipe } from "./terminal.fixture.ts";
+import { some, textLike } from "./fixtures/matching.fixture.ts";
+import { pipe } from "./fixtures/terminal.fixture.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "kvorum-program-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

@@ -2,8 +2,8 @@
 import { eventually } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
 import { Connection } from "./client/connection.ts";
-import { clusterForFile } from "./kvorum-process.fixture.ts";
-import { textLike } from "./matching.fixture.ts";
+import { clusterForFile } from "./fixtures/kvorum-process.fixture.ts";
+import { textLike } from "./fixtures/matching.fixture.ts";
 
 const KEYS = 2_000;
 

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { parseConfigText } from "@kvorum/server";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { run } from "./program.ts";
-import { pipe } from "./terminal.fixture.ts";
+import { pipe } from "./fixtures/terminal.fixture.ts";
 
 let dir: string;
 beforeEach(() => void (dir = mkdtempSync(join(tmpdir(), "kvorum-setup-"))));

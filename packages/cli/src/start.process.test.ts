@@ -4,7 +4,7 @@ import { connect, createServer, type Server } from "node:net";
 import { claimPorts, eventually, HANG_MS, IS_NIGHTLY } from "@kvorum/testkit";
 import { afterAll, afterEach, describe, expect, test } from "vitest";
 import { bootstrapCluster } from "./client/bootstrap.ts";
-import { CliSandbox, type Running } from "./kvorum-process.fixture.ts";
+import { CliSandbox, type Running } from "./fixtures/kvorum-process.fixture.ts";
 
 const sandbox = new CliSandbox();
 const ports = await claimPorts();

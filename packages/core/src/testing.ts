@@ -1,15 +1,15 @@
 /** For tests of core and of implementations of its ports: one conformance suite for each port. */
-export { AsyncEngine, AsyncFiles, AsyncStorage } from "./storage/async-ports.fixture.ts";
-export { autoIteration } from "./storage/auto-iteration.fixture.ts";
-export { engineConformance } from "./storage/engine.conformance.ts";
-export { filesConformance } from "./storage/files.conformance.ts";
-export { storageConformance } from "./storage/storage.conformance.ts";
+export { AsyncEngine, AsyncFiles, AsyncStorage } from "./fixtures/storage/async-ports.fixture.ts";
+export { autoIteration } from "./fixtures/storage/auto-iteration.fixture.ts";
+export { engineConformance } from "./fixtures/storage/engine.conformance.ts";
+export { filesConformance } from "./fixtures/storage/files.conformance.ts";
+export { storageConformance } from "./fixtures/storage/storage.conformance.ts";
 /** Exports for tests of transports, which run a member's peer links without the rest of the member. */
 export { Prng } from "./base/prng.ts";
 export { Timers } from "./control/timers.ts";
 export { PeerLinks } from "./cluster/peers/links.ts";
 export type { PeerEvents } from "./cluster/peers/links-deps.ts";
-export { topologyOf } from "./cluster/peers/topology.fixture.ts";
+export { topologyOf } from "./fixtures/cluster/topology.fixture.ts";
 export { AddressBook } from "./cluster/topology/address-book.ts";
 export { LiveTopology } from "./cluster/topology/live-topology.ts";
 export { Revocations } from "./cluster/topology/revocations.ts";
@@ -20,10 +20,10 @@ export { conflictKey } from "./storage/keyspace.ts";
 export { HybridClock } from "./algorithms/version/hlc.ts";
 export { encodeRead, encodeReplicate } from "./wire/encode.ts";
 export { NEW_DIRECTORY_STATE } from "./storage/metadata-store.ts";
-export { newRecorder } from "./wire/wire.fixture.ts";
+export { newRecorder } from "./fixtures/wire/wire.fixture.ts";
 /** Exports for test doubles that imitate a member in memory. */
 export { changeOf, conditionHolds } from "./coordinator/cas/conditional-change.ts";
-export { running } from "./cluster/peers/fake-peer.fixture.ts";
+export { running } from "./fixtures/cluster/fake-peer.fixture.ts";
 export { TestCluster } from "./scenarios/cluster.fixture.ts";
 /** Exports for simulator schedules, which match on a message's text to stop at that message. */
 export { MessageText } from "./scenarios/message-text.fixture.ts";
@@ -34,10 +34,10 @@ export { EntryCursor } from "./algorithms/merge/entries.ts";
 export { join } from "./algorithms/merge/join.ts";
 export { mergeRecords } from "./algorithms/version/reconcile.ts";
 /** Exports for tests of the commands that read archives. */
-export { archiveOf, written } from "./backup/archive.fixture.ts";
+export { archiveOf, written } from "./fixtures/backup/archive.fixture.ts";
 /** Exports for tests that attack a peer port. */
-export { forgedHandshake } from "./cluster/peers/intruder.fixture.ts";
+export { forgedHandshake } from "./fixtures/cluster/intruder.fixture.ts";
 /** Exports for the simulator's check that a power failure breaks no promise of a message. */
 export { type DiskCheck, DurableState, MessagePromises } from "./scenarios/message-promises.fixture.ts";
 /** Exports for the planted bugs of streaming. */
-export { streamingProblems } from "./repair/streaming/interleavings.fixture.ts";
+export { streamingProblems } from "./fixtures/repair/interleavings.fixture.ts";

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { loadConfig } from "./config/load-config.ts";
 import { joiningMember, withJoined } from "./joined.ts";
-import { temporaryDirectory } from "./storage/temporary-directory.fixture.ts";
+import { temporaryDirectory } from "./fixtures/storage/temporary-directory.fixture.ts";
 
 test("a member configured to join a cluster never starts as a separate cluster", async () => {
   const dir = temporaryDirectory();

@@ -6,7 +6,7 @@ import { chunkHeader } from "../../../packages/core/src/backup/archive.ts";
 import { NOTHING_COVERED } from "../../../packages/core/src/backup/changes/coverage.ts";
 import { FrameBuilder } from "../../../packages/core/src/wire/frame-builder.ts";
 import * as messages from "../../../packages/core/src/wire/messages.ts";
-import { TestWriter } from "../../../packages/core/src/wire/wire.fixture.ts";
+import { TestWriter } from "../../../packages/core/src/fixtures/wire/wire.fixture.ts";
 import { type Call, parseTrace } from "./strace.fixture.ts";
 import { RULES, type Rule, SyncOrder } from "./sync-order.fixture.ts";
 

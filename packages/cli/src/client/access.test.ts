@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { accessOf, currentAccess, useAccess } from "./access.ts";
 import { ask } from "./ask.ts";
 import { Connection, Unanswered } from "./connection.ts";
-import { fake } from "./fake-member.fixture.ts";
+import { fake } from "../fixtures/fake-member.fixture.ts";
 
 function fileWith(text: string): string {
   const folder = mkdtempSync(join(tmpdir(), "kvorum-access-"));

@@ -4,8 +4,8 @@ import { ask } from "./ask.ts";
 import { Connection, failureOf, Unanswered } from "./connection.ts";
 import { queryEachMember } from "./each-member.ts";
 import { Failover } from "./failover.ts";
-import { fake } from "./fake-member.fixture.ts";
-import { memberRow } from "./member-row.fixture.ts";
+import { fake } from "../fixtures/fake-member.fixture.ts";
+import { memberRow } from "../fixtures/member-row.fixture.ts";
 import { EXIT, Failure } from "../shell/failure.ts";
 
 const pong = (name: string): string => (name === "ping" ? "+PONG\r\n" : "$2\r\nhi\r\n");

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { MemberRow } from "../client/each-member.ts";
-import { memberRow } from "../client/member-row.fixture.ts";
+import { memberRow } from "../fixtures/member-row.fixture.ts";
 import { membersText } from "./members.ts";
 
 const linesOf = (members: readonly MemberRow[]): string[] =>

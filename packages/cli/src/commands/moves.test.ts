@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { pipe } from "../terminal.fixture.ts";
+import { pipe } from "../fixtures/terminal.fixture.ts";
 import { settled } from "./moves.ts";
 
 const WAIT = /^Moves are waiting for pear \(unreachable\).\n$/;

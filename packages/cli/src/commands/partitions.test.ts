@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { MemberResult } from "../client/each-member.ts";
-import { memberRow } from "../client/member-row.fixture.ts";
+import { memberRow } from "../fixtures/member-row.fixture.ts";
 import { seenPartitions, type PartitionRow } from "./partitions.ts";
 
 function resultOf(id: number, answer: PartitionRow[] | null): MemberResult<PartitionRow[]> {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { memberRow } from "../client/member-row.fixture.ts";
+import { memberRow } from "../fixtures/member-row.fixture.ts";
 import { statusText } from "./status.ts";
 import { findingsOf } from "@kvorum/server/findings/findings";
 import { healthOf, type ObservedMember, type StatusRow } from "@kvorum/server/findings/health";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { fake } from "../client/fake-member.fixture.ts";
+import { fake } from "../fixtures/fake-member.fixture.ts";
 import { bootstrapIfNew } from "./await-cluster.ts";
 
 test.each(["ping", "kv.admin"])("startup continues after %s times out twice", async (slow) => {

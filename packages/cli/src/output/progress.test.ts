@@ -1,6 +1,6 @@
 import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";
-import { pipe } from "../terminal.fixture.ts";
+import { pipe } from "../fixtures/terminal.fixture.ts";
 import { progressOf } from "./progress.ts";
 
 test("a progress bar shows the percentage and is cleared at the end", async () => {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { pipe } from "../terminal.fixture.ts";
+import { pipe } from "../fixtures/terminal.fixture.ts";
 import { inPlace, repeat } from "./repeat.ts";
 
 test("output is appended to a pipe until the reader closes it", async () => {

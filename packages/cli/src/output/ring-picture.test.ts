@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { memberRow } from "../client/member-row.fixture.ts";
+import { memberRow } from "../fixtures/member-row.fixture.ts";
 import { ringPicture, type RingRow } from "./ring-picture.ts";
 
 /** Builds a ring of consecutive runs of partitions, each given by its last partition and its only replica. */

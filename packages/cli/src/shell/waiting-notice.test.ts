@@ -1,6 +1,6 @@
 import { PassThrough } from "node:stream";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { pipe } from "../terminal.fixture.ts";
+import { pipe } from "../fixtures/terminal.fixture.ts";
 import { WaitingNotice } from "./waiting-notice.ts";
 
 beforeEach(() => void vi.useFakeTimers());

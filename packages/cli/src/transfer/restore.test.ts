@@ -9,7 +9,7 @@ import type { OpenArchive } from "../archive/open-archive.ts";
 import type { Words } from "../client/connection.ts";
 import { type RegionLink, isTransient } from "../client/region-link.ts";
 import { EXIT, Failure } from "../shell/failure.ts";
-import { pipe } from "../terminal.fixture.ts";
+import { pipe } from "../fixtures/terminal.fixture.ts";
 import { type RestoreOptions, restore } from "./restore.ts";
 import { undo } from "./undo.ts";
 

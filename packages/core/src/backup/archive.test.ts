@@ -5,7 +5,7 @@ import { latin1Decode } from "../base/utf8.ts";
 import { type JournalChange, readChanges, writeChange } from "./changes/journal-call.ts";
 import { SLOTS } from "../algorithms/ring/slot.ts";
 import { keyOfRecordKey } from "../storage/keyspace.ts";
-import { STREAM, archiveOf, atOnce, finish, momentAt, written } from "./archive.fixture.ts";
+import { STREAM, archiveOf, atOnce, finish, momentAt, written } from "../fixtures/backup/archive.fixture.ts";
 import { type Archive, RESTORE_TESTS, parseName, partName, usersName } from "./archive.ts";
 import { streamsOf, readCatalog } from "./catalog.ts";
 import { ChunkBuffer } from "./chunk-buffer.ts";

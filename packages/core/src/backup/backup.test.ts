@@ -1,10 +1,17 @@
 import { expect, test } from "vitest";
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { bucketStart } from "../storage/keyspace.ts";
-import { finish } from "./archive.fixture.ts";
+import { finish } from "../fixtures/backup/archive.fixture.ts";
 import { PART_PAGES_MAX } from "./archive.ts";
-import { type Stored, snapshot, chunk, clocksAt, namespace, stampAt } from "./objects.fixture.ts";
-import { type Setting, started } from "./process.fixture.ts";
+import {
+  type Stored,
+  snapshot,
+  chunk,
+  clocksAt,
+  namespace,
+  stampAt,
+} from "../fixtures/backup/objects.fixture.ts";
+import { type Setting, started } from "../fixtures/backup/process.fixture.ts";
 
 const namesOf = (events: string[]) => events.map((text) => /^backup-([\w-]+)/.exec(text)?.[1]).join(" ");
 const [ONE_DOWN, TWO_DOWN] = [{ "journal 3": "DOWN" }, { "journal 2": "DOWN", "journal 3": "DOWN" }];

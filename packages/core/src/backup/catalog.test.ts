@@ -1,7 +1,14 @@
 import { expect, test } from "vitest";
-import { STREAM, finish, momentAt } from "./archive.fixture.ts";
+import { STREAM, finish, momentAt } from "../fixtures/backup/archive.fixture.ts";
 import { readCatalog } from "./catalog.ts";
-import { type Stored, archiveWith, snapshot, chunk, stampAt, users } from "./objects.fixture.ts";
+import {
+  type Stored,
+  archiveWith,
+  snapshot,
+  chunk,
+  stampAt,
+  users,
+} from "../fixtures/backup/objects.fixture.ts";
 import { prune } from "./prune.ts";
 
 /** A chunk for each ms from 1 to 20. */

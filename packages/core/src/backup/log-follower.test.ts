@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
 import { keyHash } from "../base/byte-map.ts";
 import { FIRST_POSITION, readChanges } from "./changes/journal-call.ts";
-import { momentAt, written } from "./archive.fixture.ts";
+import { momentAt, written } from "../fixtures/backup/archive.fixture.ts";
 import { ChunkBuffer } from "./chunk-buffer.ts";
-import { chunk, clocksAt, logOf } from "./objects.fixture.ts";
-import { type Setting, membersOf, started } from "./process.fixture.ts";
+import { chunk, clocksAt, logOf } from "../fixtures/backup/objects.fixture.ts";
+import { type Setting, membersOf, started } from "../fixtures/backup/process.fixture.ts";
 
 const DOWN = { faults: { journal: "DOWN" } };
 const listing = (name: string, region: string) => ({ topology: { readers: [{ name, region }] } });

@@ -3,11 +3,19 @@ import { EMPTY_BYTES } from "../base/bytes.ts";
 import { type Task, TaskError } from "../base/task.ts";
 import type { ExportRequest } from "./changes/export-page.ts";
 import { bucketStart } from "../storage/keyspace.ts";
-import { STREAM, atOnce, finish, momentAt, written } from "./archive.fixture.ts";
+import { STREAM, atOnce, finish, momentAt, written } from "../fixtures/backup/archive.fixture.ts";
 import { DAMAGED, partName } from "./archive.ts";
 import { runRestoreTest } from "./restore-test.ts";
 import { changesBetween, checkObjects, historyOf } from "./inspect.ts";
-import { type Stored, archiveWith, snapshot, chunk, clocksAt, pageOf, stampAt } from "./objects.fixture.ts";
+import {
+  type Stored,
+  archiveWith,
+  snapshot,
+  chunk,
+  clocksAt,
+  pageOf,
+  stampAt,
+} from "../fixtures/backup/objects.fixture.ts";
 import { type Replayed, replay } from "./replay.ts";
 
 const spill = { write: () => atOnce(0), read: () => atOnce(EMPTY_BYTES) };

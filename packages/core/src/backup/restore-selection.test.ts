@@ -1,8 +1,15 @@
 import { expect, test } from "vitest";
-import { STREAM, finish, momentAt } from "./archive.fixture.ts";
+import { STREAM, finish, momentAt } from "../fixtures/backup/archive.fixture.ts";
 import { type ChoiceRequest, choose, usersAt, namespacesNamed } from "./restore-selection.ts";
-import type { ChunkFields, Stored } from "./objects.fixture.ts";
-import { archiveWith, snapshot, chunk, namespace, stampAt, users } from "./objects.fixture.ts";
+import type { ChunkFields, Stored } from "../fixtures/backup/objects.fixture.ts";
+import {
+  archiveWith,
+  snapshot,
+  chunk,
+  namespace,
+  stampAt,
+  users,
+} from "../fixtures/backup/objects.fixture.ts";
 import { Omissions } from "./omissions.ts";
 import { LATEST, planShard } from "./plan.ts";
 

@@ -3,9 +3,17 @@ import { EMPTY_BYTES } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { ExportRequest } from "./changes/export-page.ts";
 import type { JournalChange } from "./changes/journal-call.ts";
-import { STREAM, archiveOf, atOnce, finish, written } from "./archive.fixture.ts";
+import { STREAM, archiveOf, atOnce, finish, written } from "../fixtures/backup/archive.fixture.ts";
 import { readCatalog } from "./catalog.ts";
-import { archiveWith, snapshot, chunk, namespace, pageOf, rowOf, setWritten } from "./objects.fixture.ts";
+import {
+  archiveWith,
+  snapshot,
+  chunk,
+  namespace,
+  pageOf,
+  rowOf,
+  setWritten,
+} from "../fixtures/backup/objects.fixture.ts";
 import { Omissions } from "./omissions.ts";
 import { LATEST } from "./plan.ts";
 import { positionOf } from "./replay.ts";

@@ -4,7 +4,7 @@ import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { decodeItems } from "../base/items.ts";
 import { latin1Decode } from "../base/utf8.ts";
 import { contextCount, versionCount } from "../algorithms/version/record-layout.ts";
-import { setWritten } from "./objects.fixture.ts";
+import { setWritten } from "../fixtures/backup/objects.fixture.ts";
 import { liveValues, mergeArchived, undoOf } from "./values.ts";
 
 test("purged incarnations of a key neither accumulate nor change its value, in any merge order", () => {

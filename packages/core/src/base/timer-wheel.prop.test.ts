@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { CallbackTimer } from "./callback-timer.fixture.ts";
+import { CallbackTimer } from "../fixtures/base/callback-timer.fixture.ts";
 import { type Timer, TimerWheel } from "./timer-wheel.ts";
 
 interface Planned {

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { CallbackTimer } from "./callback-timer.fixture.ts";
+import { CallbackTimer } from "../fixtures/base/callback-timer.fixture.ts";
 import { TimerWheel } from "./timer-wheel.ts";
 
 test("no bucket is skipped, however far time advances", () => {

@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from "vitest";
-import { CallbackTimer } from "../base/callback-timer.fixture.ts";
+import { CallbackTimer } from "../fixtures/base/callback-timer.fixture.ts";
 import type { Timer } from "../base/timer-wheel.ts";
-import { ManualClock } from "../algorithms/version/manual-clock.fixture.ts";
+import { ManualClock } from "../fixtures/algorithms/manual-clock.fixture.ts";
 import { Timers } from "./timers.ts";
 
 let clock: ManualClock;

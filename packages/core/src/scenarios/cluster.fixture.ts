@@ -22,7 +22,7 @@ import type { Topology } from "../model/topology.ts";
 import type { Events } from "../ports/events.ts";
 import type { LinkChannel, LinkId, Transport } from "../ports/transport.ts";
 import { QUORUM } from "../algorithms/quorum/needed.ts";
-import { HeldStorage, flipped } from "../storage/held-storage.fixture.ts";
+import { HeldStorage, flipped } from "../fixtures/storage/held-storage.fixture.ts";
 import { isRecordKey } from "../storage/keyspace.ts";
 import { formTopology } from "../algorithms/ring/form-topology.ts";
 import { topologyText } from "../algorithms/ring/topology-text.ts";
@@ -31,7 +31,7 @@ import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
 import { TOY_PROGRAMS } from "../ports/toy-programs.ts";
 import { bootMember } from "../member/boot.ts";
 import type { Member } from "../member/member.ts";
-import { TestWriter } from "../wire/wire.fixture.ts";
+import { TestWriter } from "../fixtures/wire/wire.fixture.ts";
 
 interface End {
   readonly link: LinkId;

@@ -3,7 +3,7 @@ import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { Limits } from "../model/limits.ts";
 import type { ConflictStatus } from "../replication/ledger/conflict-ledger.ts";
 import { parseConflictKey } from "../storage/keyspace.ts";
-import { flipped } from "../storage/held-storage.fixture.ts";
+import { flipped } from "../fixtures/storage/held-storage.fixture.ts";
 import { TestCluster, keyAt } from "./cluster.fixture.ts";
 
 /**

@@ -10,7 +10,7 @@ import { FrameBuilder } from "../wire/frame-builder.ts";
 import { FrameParser } from "../wire/frame-parser.ts";
 import { MessageDecoder } from "../wire/message-decoder.ts";
 import type { MessageHandler } from "../wire/messages.ts";
-import { newRecorder } from "../wire/wire.fixture.ts";
+import { newRecorder } from "../fixtures/wire/wire.fixture.ts";
 import type { TestCluster } from "./cluster.fixture.ts";
 
 /**

@@ -2,8 +2,8 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { hex, latin1Encode } from "../base/utf8.ts";
-import { anyMessage } from "../wire/message-arbitraries.fixture.ts";
-import { type PlainMessage, encodePlain } from "../wire/wire.fixture.ts";
+import { anyMessage } from "../fixtures/wire/message-arbitraries.fixture.ts";
+import { type PlainMessage, encodePlain } from "../fixtures/wire/wire.fixture.ts";
 import { increment } from "./conditional.fixture.ts";
 import { TestCluster } from "./cluster.fixture.ts";
 import { forge } from "./forged-messages.fixture.ts";

@@ -7,7 +7,7 @@ import type { Limits } from "../model/limits.ts";
 import type { GetResult } from "../coordinator/request/request.ts";
 import type { MemberId } from "../model/member.ts";
 import { QUORUM } from "../algorithms/quorum/needed.ts";
-import { HeldStorage } from "../storage/held-storage.fixture.ts";
+import { HeldStorage } from "../fixtures/storage/held-storage.fixture.ts";
 import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
 

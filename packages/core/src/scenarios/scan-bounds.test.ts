@@ -1,6 +1,6 @@
 /** Tests edge cases of scans: crowded buckets, long keys, interleaved namespaces, and peers that send invalid pages. */
 import { describe, expect, it, vi } from "vitest";
-import { crowdedKeys } from "../coordinator/scan-buckets.fixture.ts";
+import { crowdedKeys } from "../fixtures/coordinator/scan-buckets.fixture.ts";
 import { bucketOf, positionOfCursor, slotCursor } from "../coordinator/scan/scan-cursor.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { latin1Encode } from "../base/utf8.ts";
 import type { Limits } from "../model/limits.ts";
 import { ALL } from "../algorithms/quorum/needed.ts";
-import { flipped } from "../storage/held-storage.fixture.ts";
+import { flipped } from "../fixtures/storage/held-storage.fixture.ts";
 import { isRecordKey } from "../storage/keyspace.ts";
 import { isRecord } from "../algorithms/version/record.ts";
 import { TestCluster } from "./cluster.fixture.ts";

@@ -18,7 +18,7 @@ import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
 import { ChangeReaders } from "./change-readers.fixture.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
 import { type ConditionalOptions, isAccepted, propose } from "./conditional.fixture.ts";
-import { running } from "../cluster/peers/fake-peer.fixture.ts";
+import { running } from "../fixtures/cluster/fake-peer.fixture.ts";
 import { MessageText } from "./message-text.fixture.ts";
 import { askPage } from "./scan.fixture.ts";
 

@@ -8,7 +8,7 @@ import { slotOf } from "../algorithms/ring/slot.ts";
 import { recordKey } from "../storage/keyspace.ts";
 import { hlcOfMs } from "../algorithms/version/hlc.ts";
 import { decodeAcceptorRow } from "../algorithms/paxos/acceptor-row.ts";
-import { flipped } from "../storage/held-storage.fixture.ts";
+import { flipped } from "../fixtures/storage/held-storage.fixture.ts";
 import type { MessageHandler } from "../wire/messages.ts";
 import { TestCluster, type TestMember, keyAt } from "./cluster.fixture.ts";
 import { decide, increment, propose, said, serial } from "./conditional.fixture.ts";

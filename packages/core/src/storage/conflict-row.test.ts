@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { digest16 } from "../base/hash.ts";
 import { hex, latin1Encode } from "../base/utf8.ts";
 import { decodeConflict, encodeConflict } from "./conflict-row.ts";
-import { flipBit } from "./journal-crash.fixture.ts";
+import { flipBit } from "../fixtures/storage/journal-crash.fixture.ts";
 import { conflictKey, isRecordKey, parseConflictKey, recordKey } from "./keyspace.ts";
 
 const lost = {

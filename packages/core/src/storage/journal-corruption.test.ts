@@ -11,7 +11,7 @@ import {
   type CrashHarnessOptions,
   AckLog,
   StorageProcess,
-} from "./journal-crash.fixture.ts";
+} from "../fixtures/storage/journal-crash.fixture.ts";
 import { EngineRelay } from "./memory/relays.ts";
 import type { EngineHandler } from "../ports/engine.ts";
 import { KEEP_EVERYTHING } from "./memory/memory-files.ts";

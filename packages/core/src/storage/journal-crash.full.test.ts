@@ -1,6 +1,6 @@
 /** Runs the crash search of journal-crash.test.ts with all workloads of two operations. */
 import { expect, it } from "vitest";
-import { searchAll } from "./journal-crash-search.fixture.ts";
+import { searchAll } from "../fixtures/storage/journal-crash-search.fixture.ts";
 
 it("loses no acknowledged write and can be reopened", () => {
   const search = searchAll(2);

@@ -3,8 +3,14 @@
  * or two commit groups.
  */
 import { describe, expect, it } from "vitest";
-import { CrashSearch, styles, USED_ROWS, usedDisk, workloads } from "./journal-crash-search.fixture.ts";
-import { EMPTY_DISK } from "./journal-crash.fixture.ts";
+import {
+  CrashSearch,
+  styles,
+  USED_ROWS,
+  usedDisk,
+  workloads,
+} from "../fixtures/storage/journal-crash-search.fixture.ts";
+import { EMPTY_DISK } from "../fixtures/storage/journal-crash.fixture.ts";
 
 const cases = [190, 250].flatMap((segmentBytesMax) =>
   styles.flatMap((style) =>

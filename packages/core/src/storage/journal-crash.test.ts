@@ -4,8 +4,8 @@
  * is again interrupted at every step.
  */
 import { expect, it } from "vitest";
-import { CrashSearch, LONG, searchAll } from "./journal-crash-search.fixture.ts";
-import { EMPTY_DISK } from "./journal-crash.fixture.ts";
+import { CrashSearch, LONG, searchAll } from "../fixtures/storage/journal-crash-search.fixture.ts";
+import { EMPTY_DISK } from "../fixtures/storage/journal-crash.fixture.ts";
 
 it("loses no acknowledged write and can be reopened", () => {
   const search = searchAll(1);

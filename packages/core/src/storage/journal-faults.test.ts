@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest";
 import type { Bytes } from "../base/bytes.ts";
 import type { Engine, EngineHandler } from "../ports/engine.ts";
-import { USED_ROWS, usedDisk } from "./journal-crash-search.fixture.ts";
+import { USED_ROWS, usedDisk } from "../fixtures/storage/journal-crash-search.fixture.ts";
 import {
   EMPTY_DISK,
   failAt,
@@ -15,7 +15,7 @@ import {
   StorageProcess,
   type Operation,
   Recoveries,
-} from "./journal-crash.fixture.ts";
+} from "../fixtures/storage/journal-crash.fixture.ts";
 import { EngineRelay } from "./memory/relays.ts";
 
 const options = { segmentBytesMax: 190 };

@@ -7,8 +7,14 @@ import type { Bytes } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import type { EngineHandler } from "../ports/engine.ts";
 import type { FileError, FileHandle, FileHandler, OpenMode } from "../ports/files.ts";
-import { CrashSearch, styles, USED_ROWS, usedDisk, workloads } from "./journal-crash-search.fixture.ts";
-import { EMPTY_DISK, failNth, type CrashHarnessOptions } from "./journal-crash.fixture.ts";
+import {
+  CrashSearch,
+  styles,
+  USED_ROWS,
+  usedDisk,
+  workloads,
+} from "../fixtures/storage/journal-crash-search.fixture.ts";
+import { EMPTY_DISK, failNth, type CrashHarnessOptions } from "../fixtures/storage/journal-crash.fixture.ts";
 import { EngineRelay, FilesRelay } from "./memory/relays.ts";
 import { GROUP_HEADER_BYTES } from "./journal/commit-group-codec.ts";
 import { segmentNumber, segmentSeed } from "./journal/segment-header.ts";

@@ -7,7 +7,13 @@ import { expect, it } from "vitest";
 import type { Bytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { Storage } from "../ports/storage.ts";
-import { EMPTY_DISK, AckLog, StorageProcess, type Operation, Recoveries } from "./journal-crash.fixture.ts";
+import {
+  EMPTY_DISK,
+  AckLog,
+  StorageProcess,
+  type Operation,
+  Recoveries,
+} from "../fixtures/storage/journal-crash.fixture.ts";
 
 const durability = fc.constantFrom("fsync", "os");
 const key = fc.constantFrom("a", "b");

@@ -4,7 +4,12 @@ import type { Bytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { JournalPosition, JournalTail, JournalTime, TailOutcome } from "../ports/journal-tail.ts";
 import type { Durability } from "../ports/storage.ts";
-import { EMPTY_DISK, flipBit, StorageProcess, NOOP_HANDLER } from "./journal-crash.fixture.ts";
+import {
+  EMPTY_DISK,
+  flipBit,
+  StorageProcess,
+  NOOP_HANDLER,
+} from "../fixtures/storage/journal-crash.fixture.ts";
 import { SEGMENT_HEADER_BYTES, segmentName } from "./journal/segment-header.ts";
 import { type FileFault, KEEP_NOTHING } from "./memory/memory-files.ts";
 

@@ -2,9 +2,9 @@ import fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import type { Bytes } from "../base/bytes.ts";
 import { hex } from "../base/utf8.ts";
-import { NOOP_HANDLER } from "./journal-crash.fixture.ts";
+import { NOOP_HANDLER } from "../fixtures/storage/journal-crash.fixture.ts";
 import { metadataKey } from "./keyspace.ts";
-import { ManualStorage } from "./manual-storage.fixture.ts";
+import { ManualStorage } from "../fixtures/storage/manual-storage.fixture.ts";
 import {
   type DirectoryState,
   decodeDirectoryState,

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { FrameParser } from "./frame-parser.ts";
 import { FRAME_HEADER_BYTES, FRAME_VERSION, type FrameHeader } from "./frame.ts";
-import { frameOf } from "./wire.fixture.ts";
+import { frameOf } from "../fixtures/wire/wire.fixture.ts";
 
 interface Frame {
   payload: Uint8Array;

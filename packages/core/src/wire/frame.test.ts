@@ -3,7 +3,7 @@ import { crc32c } from "../base/crc32c.ts";
 import { FRAME_HEADER_BYTES, FRAME_HEADER_CHECKSUMMED, type FrameHeader } from "./frame.ts";
 import { FRAME_BYTES_FULL, FrameBuilder } from "./frame-builder.ts";
 import { FrameParser, type FrameHandler } from "./frame-parser.ts";
-import { TestWriter, frameOf } from "./wire.fixture.ts";
+import { TestWriter, frameOf } from "../fixtures/wire/wire.fixture.ts";
 
 const MAX = 1 << 20;
 

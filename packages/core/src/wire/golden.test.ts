@@ -4,13 +4,13 @@
  */
 import { expect, test } from "vitest";
 import { hex } from "../base/utf8.ts";
-import { flipBit } from "../storage/journal-crash.fixture.ts";
-import { encoded, golden, type GoldenFrame } from "./fingerprint.fixture.ts";
+import { flipBit } from "../fixtures/storage/journal-crash.fixture.ts";
+import { encoded, golden, type GoldenFrame } from "../fixtures/wire/fingerprint.fixture.ts";
 import { FrameParser } from "./frame-parser.ts";
 import type { FrameHeader } from "./frame.ts";
 import { MessageDecoder } from "./message-decoder.ts";
-import { type PlainMessage, newRecorder, frameOf } from "./wire.fixture.ts";
-import { unhex } from "./hex.fixture.ts";
+import { type PlainMessage, newRecorder, frameOf } from "../fixtures/wire/wire.fixture.ts";
+import { unhex } from "../fixtures/wire/hex.fixture.ts";
 
 function decodeOne(bytes: Uint8Array): PlainMessage[] | null {
   const recorder = newRecorder();

@@ -14,7 +14,7 @@ import {
 } from "./encode.ts";
 import { MessageDecoder } from "./message-decoder.ts";
 import { REFUSE_TEXT_BYTES_MAX, TOPOLOGY, TOPOLOGY_TEXT_BYTES_MAX } from "./messages.ts";
-import { helloWith, newRecorder, TestWriter } from "./wire.fixture.ts";
+import { helloWith, newRecorder, TestWriter } from "../fixtures/wire/wire.fixture.ts";
 
 function decode(writer: TestWriter, recorder = newRecorder()): string {
   const decoder = new MessageDecoder(recorder);

@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { anyMessage } from "./message-arbitraries.fixture.ts";
+import { anyMessage } from "../fixtures/wire/message-arbitraries.fixture.ts";
 import { MessageDecoder } from "./message-decoder.ts";
-import { type PlainMessage, newRecorder, TestWriter, encodePlain } from "./wire.fixture.ts";
+import { type PlainMessage, newRecorder, TestWriter, encodePlain } from "../fixtures/wire/wire.fixture.ts";
 
 function encodeAll(messages: readonly PlainMessage[]): Uint8Array {
   const writer = new TestWriter();

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
-import { fingerprint } from "./fingerprint.fixture.ts";
+import { fingerprint } from "../fixtures/wire/fingerprint.fixture.ts";
 
 async function fingerprintWith(file: string, find: RegExp, replace: string): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), "kvorum-protocol-"));
@@ -14,7 +14,9 @@ async function fingerprintWith(file: string, find: RegExp, replace: string): Pro
   const source = readFileSync(join(folder, file), "utf8");
   expect(source).toMatch(find);
   writeFileSync(join(folder, file), source.replace(find, replace));
-  const copy = (await import(/* @vite-ignore */ join(folder, "wire", "fingerprint.fixture.ts"))) as {
+  const copy = (await import(
+    /* @vite-ignore */ join(folder, "fixtures", "wire", "fingerprint.fixture.ts")
+  )) as {
     fingerprint: typeof fingerprint;
   };
   return copy.fingerprint();

@@ -6,12 +6,12 @@
  */
 import { writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { encoded, fingerprint, golden, read, types } from "./fingerprint.fixture.ts";
-import { unhex } from "./hex.fixture.ts";
+import { encoded, fingerprint, golden, read, types } from "../fixtures/wire/fingerprint.fixture.ts";
+import { unhex } from "../fixtures/wire/hex.fixture.ts";
 import { MessageDecoder } from "./message-decoder.ts";
 import { PROTOCOL_MAX } from "./messages.ts";
-import { dataReplies } from "./payloads.fixture.ts";
-import { newRecorder } from "./wire.fixture.ts";
+import { dataReplies } from "../fixtures/wire/payloads.fixture.ts";
+import { newRecorder } from "../fixtures/wire/wire.fixture.ts";
 
 const write = (path: string, text: string): void => writeFileSync(new URL(path, import.meta.url), text);
 

@@ -1,9 +1,9 @@
 import { OUTCOMES, addressText } from "@kvorum/core";
 import { expect, test } from "vitest";
-import { TEST_MAINTENANCE } from "../resp/canned-status.fixture.ts";
-import { expectConversation, OK, repliesTo } from "../resp/conversation.fixture.ts";
+import { TEST_MAINTENANCE } from "../fixtures/resp/canned-status.fixture.ts";
+import { expectConversation, OK, repliesTo } from "../fixtures/resp/conversation.fixture.ts";
 import { ADMIN_COMMAND } from "./admin.ts";
-import { startFrontend, type TestFrontend } from "../resp/resp-server.fixture.ts";
+import { startFrontend, type TestFrontend } from "../fixtures/resp/resp-server.fixture.ts";
 
 const NO_MEMBER = "-ERR no such member; list the members with KV.ADMIN MEMBERS\r\n";
 

@@ -2,8 +2,13 @@
 import { SLOTS, bucketStart, encode, exportFormat, readJournal } from "@kvorum/core";
 import { test } from "vitest";
 import { PATTERN_CHARS_MAX } from "../access/glob.ts";
-import { type Conversation, OK, expectConversation, expectReplies } from "../resp/conversation.fixture.ts";
-import { startFrontend } from "../resp/resp-server.fixture.ts";
+import {
+  type Conversation,
+  OK,
+  expectConversation,
+  expectReplies,
+} from "../fixtures/resp/conversation.fixture.ts";
+import { startFrontend } from "../fixtures/resp/resp-server.fixture.ts";
 
 /** The fake member's answer to each request that reaches it. */
 const REACHED = "-LOADING this member is starting; try again in a moment\r\n";

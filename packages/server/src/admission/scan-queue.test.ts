@@ -1,7 +1,12 @@
 /** Tests `ScanQueue` on its own, and the scan commands that wait in it. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
-import { TestClient, request, startFrontend, type TestFrontend } from "../resp/resp-server.fixture.ts";
+import {
+  TestClient,
+  request,
+  startFrontend,
+  type TestFrontend,
+} from "../fixtures/resp/resp-server.fixture.ts";
 import type { Resumable } from "./turns.ts";
 import { ScanQueue, type ScanQueueJob } from "./scan-queue.ts";
 

@@ -1,8 +1,8 @@
 /** Tests options that exclude each other, and arguments that are exactly at a limit. */
 import { expect, test } from "vitest";
 import { SCRIPT_BYTES_MAX } from "../programs/script-runner.ts";
-import { OK, array, repliesTo } from "../resp/conversation.fixture.ts";
-import { bulk, startFrontend } from "../resp/resp-server.fixture.ts";
+import { OK, array, repliesTo } from "../fixtures/resp/conversation.fixture.ts";
+import { bulk, startFrontend } from "../fixtures/resp/resp-server.fixture.ts";
 
 test.each([[["EX 100", "PX 100000", "EXAT 4000000000", "PXAT 4000000000000", "KEEPTTL"]], [["NX", "XX"]]])(
   "SET accepts only one of %j, which may be repeated",

@@ -3,8 +3,8 @@ import { expect, test } from "vitest";
 import { largeCollectionTexts } from "../findings/large-collections.ts";
 import { collectionFillRatio } from "../metrics/client-metrics.ts";
 import { statusOf } from "../admin/admin.ts";
-import { repliesTo } from "../resp/conversation.fixture.ts";
-import { type TestFrontend, startFrontend } from "../resp/resp-server.fixture.ts";
+import { repliesTo } from "../fixtures/resp/conversation.fixture.ts";
+import { type TestFrontend, startFrontend } from "../fixtures/resp/resp-server.fixture.ts";
 
 const LONG = "x".repeat(52_500);
 

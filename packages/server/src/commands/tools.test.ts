@@ -8,8 +8,8 @@ import {
   NULL,
   OK,
   repliesTo,
-} from "../resp/conversation.fixture.ts";
-import { bulk, startFrontend } from "../resp/resp-server.fixture.ts";
+} from "../fixtures/resp/conversation.fixture.ts";
+import { bulk, startFrontend } from "../fixtures/resp/resp-server.fixture.ts";
 
 test("CONFIG GET returns the settings in effect", async () => {
   const frontend = await startFrontend({ limits: { maxValueBytes: 12_345 } });

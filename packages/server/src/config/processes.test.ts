@@ -1,7 +1,7 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { temporaryDirectory } from "../storage/temporary-directory.fixture.ts";
+import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
 import { parseConfig } from "./parse-config.ts";
 import { processCount } from "./processes.ts";
 import { configSchema } from "./schema.ts";

@@ -1,6 +1,6 @@
 import type { MemberId, PreferenceList, Topology } from "@kvorum/core";
 import { expect, test } from "vitest";
-import { MemoryMember, testMember } from "../resp/memory-member.fixture.ts";
+import { MemoryMember, testMember } from "../fixtures/resp/memory-member.fixture.ts";
 import { type ClusterObservation, healthSummaryOf } from "./health-summary.ts";
 
 /** 16 partitions, each on three consecutive members. */

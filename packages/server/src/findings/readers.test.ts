@@ -1,6 +1,6 @@
 import type { AdminAnswers } from "../admin/answers.ts";
 import { expect, test } from "vitest";
-import { namespaceRow, placementOf, regionRow } from "./placement.fixture.ts";
+import { namespaceRow, placementOf, regionRow } from "../fixtures/findings/placement.fixture.ts";
 import { backupWarnings, readersOf } from "./readers.ts";
 
 type Status = AdminAnswers["STATUS"];

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { namespaceRow, placementOf, regionRow } from "./placement.fixture.ts";
+import { namespaceRow, placementOf, regionRow } from "../fixtures/findings/placement.fixture.ts";
 import { handoverFindings } from "./region-handovers.ts";
 
 const ALL = ["eu", "us", "asia"];

@@ -7,8 +7,8 @@ import { untilTrue } from "@kvorum/testkit";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { ReplyReader } from "../protocol/reply-reader.ts";
-import { TestClient, settle } from "../resp/resp-server.fixture.ts";
-import { answerTo, get, head, problemOf, raw, startHttp } from "./http-server.fixture.ts";
+import { TestClient, settle } from "../fixtures/resp/resp-server.fixture.ts";
+import { answerTo, get, head, problemOf, raw, startHttp } from "../fixtures/http/http-server.fixture.ts";
 import { HttpInputThrottle } from "./input-throttle.ts";
 
 const KEY = "/v1/kv/default/a";

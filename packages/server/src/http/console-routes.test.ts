@@ -2,8 +2,8 @@
 import { readFileSync, readdirSync, statSync } from "node:fs";
 import { expect, test } from "vitest";
 import { ADMIN_ANSWERS } from "../admin/answers.ts";
-import { TestClient, request } from "../resp/resp-server.fixture.ts";
-import { get, startHttp } from "./http-server.fixture.ts";
+import { TestClient, request } from "../fixtures/resp/resp-server.fixture.ts";
+import { get, startHttp } from "../fixtures/http/http-server.fixture.ts";
 
 test("the console is smaller than 200 kB and includes the licenses of its libraries", () => {
   const folder = new URL("../../dist/console/", import.meta.url);

@@ -340,7 +340,8 @@ function itemsIn(json: Bytes): number {
 /** The overhead of each field or value, counted against a batch's response limit. It bounds the time that encoding takes. */
 const ITEM_BYTES = 32;
 
-/** Counters and hashes for HTTP requests. Each function resolves to the body of a response, or rejects with `HttpProblem`. */
+// The functions for counters and hashes resolve to the body of a response, or reject with `HttpProblem`.
+
 async function getCounter(target: KeyTarget, options: schemas.ReadOptions): Promise<object> {
   const { value, expires_ms: expiresMs } = await newest(target, options, "string");
   const count = parseInt64(value);

@@ -1,6 +1,14 @@
 import { expect, onTestFinished, test } from "vitest";
-import { makeFrontend } from "../resp/resp-server.fixture.ts";
-import { answerTo, get, head, makeHttp, problemOf, raw, startHttp } from "./http-server.fixture.ts";
+import { makeFrontend } from "../fixtures/resp/resp-server.fixture.ts";
+import {
+  answerTo,
+  get,
+  head,
+  makeHttp,
+  problemOf,
+  raw,
+  startHttp,
+} from "../fixtures/http/http-server.fixture.ts";
 
 test("/healthz reports that the process is alive, regardless of other problems", async () => {
   const { port, member } = await startHttp();

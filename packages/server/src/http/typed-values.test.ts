@@ -1,8 +1,8 @@
 /** Counters and hashes over HTTP, and with them KV.INCR and KV.FIELDS. */
 import { expect, test } from "vitest";
-import { NOW_MS } from "../resp/memory-member.fixture.ts";
-import { type FrontendDeps, TestClient } from "../resp/resp-server.fixture.ts";
-import { get, problemOf, startHttp } from "./http-server.fixture.ts";
+import { NOW_MS } from "../fixtures/resp/memory-member.fixture.ts";
+import { type FrontendDeps, TestClient } from "../fixtures/resp/resp-server.fixture.ts";
+import { get, problemOf, startHttp } from "../fixtures/http/http-server.fixture.ts";
 
 const [COUNTER, HASH, BATCH] = ["counters/default/a", "hashes/default/a", "kv/default"];
 const NAME = { field: "name", value: "ann" };

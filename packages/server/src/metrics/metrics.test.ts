@@ -1,16 +1,16 @@
 import { expect, onTestFinished, test } from "vitest";
-import { MemoryMember } from "../resp/memory-member.fixture.ts";
+import { MemoryMember } from "../fixtures/resp/memory-member.fixture.ts";
 import {
   startFrontend,
   startWithClient,
   TestClient,
   type TestFrontend,
   testHost,
-} from "../resp/resp-server.fixture.ts";
+} from "../fixtures/resp/resp-server.fixture.ts";
 import { exposition } from "../observability/exposition.ts";
-import { readExposition, type Exposition } from "../observability/exposition.fixture.ts";
+import { readExposition, type Exposition } from "../fixtures/observability/exposition.fixture.ts";
 import { BUCKET_SECONDS, FixedHistogram } from "../observability/fixed-histogram.ts";
-import { testPeer } from "../resp/canned-status.fixture.ts";
+import { testPeer } from "../fixtures/resp/canned-status.fixture.ts";
 import { type MetricSources, STATUS_METRICS, metricFamilies, metricsText } from "./metrics.ts";
 
 const idle = new FixedHistogram(1).read(0);

@@ -1,11 +1,11 @@
 /** Checks that every metric named in the documents is exported, because an alert on a missing metric never fires. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { testPeer } from "../resp/canned-status.fixture.ts";
+import { testPeer } from "../fixtures/resp/canned-status.fixture.ts";
 import { COMMANDS } from "../registry/table.ts";
-import { startFrontend, TestClient, testHost } from "../resp/resp-server.fixture.ts";
+import { startFrontend, TestClient, testHost } from "../fixtures/resp/resp-server.fixture.ts";
 import { FixedHistogram } from "./fixed-histogram.ts";
-import { readExposition } from "./exposition.fixture.ts";
+import { readExposition } from "../fixtures/observability/exposition.fixture.ts";
 import { metricsText } from "../metrics/metrics.ts";
 
 const page = ["operating.md", "examples/alerts.yaml"]

@@ -4,7 +4,7 @@ import { eventually } from "@kvorum/testkit";
 import { closeSync, constants, openSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { temporaryDirectory } from "../storage/temporary-directory.fixture.ts";
+import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
 import { Log, type LogOptions } from "./log.ts";
 
 /** A log in a file of its own. `lines` parses what is in the file. */

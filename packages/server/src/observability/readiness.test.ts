@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { MemberApi, MemberStatus } from "@kvorum/core";
-import { testPeer } from "../resp/canned-status.fixture.ts";
-import { MemoryMember, testMember } from "../resp/memory-member.fixture.ts";
+import { testPeer } from "../fixtures/resp/canned-status.fixture.ts";
+import { MemoryMember, testMember } from "../fixtures/resp/memory-member.fixture.ts";
 import { readiness } from "./readiness.ts";
 
 function member(unreachable: readonly number[], size = 3, change: Partial<MemberStatus> = {}): MemberApi {

@@ -6,9 +6,9 @@ import { decidersOf, namespacesOf } from "../admin/namespaces-of.ts";
 import { regionsOf } from "../admin/regions-of.ts";
 import { findingsOf } from "../findings/findings.ts";
 import type { StatusRow } from "../findings/health.ts";
-import { testPeer } from "../resp/canned-status.fixture.ts";
-import { MemoryMember, testMember } from "../resp/memory-member.fixture.ts";
-import { testHost } from "../resp/resp-server.fixture.ts";
+import { testPeer } from "../fixtures/resp/canned-status.fixture.ts";
+import { MemoryMember, testMember } from "../fixtures/resp/memory-member.fixture.ts";
+import { testHost } from "../fixtures/resp/resp-server.fixture.ts";
 import { overviewOf } from "./overview-of.ts";
 import { type MemberReport, trimmed } from "./report.ts";
 

@@ -1,11 +1,11 @@
 import { DEFAULT_LIMITS, type MemberId, type MemberStatus, type PeerStatus } from "@kvorum/core";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { FixedHistogram } from "../observability/fixed-histogram.ts";
-import { testPeer } from "../resp/canned-status.fixture.ts";
+import { testPeer } from "../fixtures/resp/canned-status.fixture.ts";
 import { ADMIN_ANSWERS } from "../admin/answers.ts";
 import { COMMANDS } from "../registry/table.ts";
-import { MemoryMember, testMember } from "../resp/memory-member.fixture.ts";
-import { testHost } from "../resp/resp-server.fixture.ts";
+import { MemoryMember, testMember } from "../fixtures/resp/memory-member.fixture.ts";
+import { testHost } from "../fixtures/resp/resp-server.fixture.ts";
 import { CommandMeter, columnOfError } from "../commands/session/command-meter.ts";
 import { Overviews } from "./overviews.ts";
 import { hotKeysFor, trimmed } from "./report.ts";

@@ -1,11 +1,11 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "@kvorum/core";
-import { HOSTILE_INPUTS } from "../resp/hostile.fixture.ts";
+import { HOSTILE_INPUTS } from "../fixtures/resp/hostile.fixture.ts";
 import { respLimits } from "../config/limits.ts";
 import { RequestParser } from "./parser.ts";
 import { RequestCounter } from "./request-counter.ts";
-import { request } from "../resp/resp-server.fixture.ts";
+import { request } from "../fixtures/resp/resp-server.fixture.ts";
 
 const limits = respLimits(
   { ...DEFAULT_LIMITS, maxValueBytes: 40 },

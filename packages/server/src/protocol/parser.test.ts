@@ -1,9 +1,9 @@
 import { describe, expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "@kvorum/core";
-import { HOSTILE_INPUTS } from "../resp/hostile.fixture.ts";
+import { HOSTILE_INPUTS } from "../fixtures/resp/hostile.fixture.ts";
 import { respLimits, type RespLimits } from "../config/limits.ts";
 import { RequestParser } from "./parser.ts";
-import { request } from "../resp/resp-server.fixture.ts";
+import { request } from "../fixtures/resp/resp-server.fixture.ts";
 
 function parserWith(changes: Partial<RespLimits> = {}): RequestParser {
   return new RequestParser(respLimits({ ...DEFAULT_LIMITS, maxValueBytes: 1024 }, changes));

@@ -8,9 +8,15 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { untilTrue } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
 import { accountsText, newAccount } from "../access/account.ts";
-import { temporaryDirectory } from "../storage/temporary-directory.fixture.ts";
-import { repliesTo } from "./conversation.fixture.ts";
-import { TestClient, request, settle, startFrontend, type TestFrontend } from "./resp-server.fixture.ts";
+import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
+import { repliesTo } from "../fixtures/resp/conversation.fixture.ts";
+import {
+  TestClient,
+  request,
+  settle,
+  startFrontend,
+  type TestFrontend,
+} from "../fixtures/resp/resp-server.fixture.ts";
 
 const KIB = 1024;
 const TOO_MANY = "-ERR max number of clients reached\r\n";

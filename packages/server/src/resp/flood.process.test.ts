@@ -5,8 +5,8 @@ import { setTimeout as later } from "node:timers/promises";
 import fc from "fast-check";
 import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
-import { StandaloneMember } from "./standalone-member.fixture.ts";
-import { TestClient, bulk, request } from "./resp-server.fixture.ts";
+import { StandaloneMember } from "../fixtures/resp/standalone-member.fixture.ts";
+import { TestClient, bulk, request } from "../fixtures/resp/resp-server.fixture.ts";
 
 const CONNECTIONS = 200;
 const EACH = IS_NIGHTLY ? 1_000 : 250;

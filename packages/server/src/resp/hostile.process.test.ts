@@ -3,8 +3,8 @@
  * clients, and hold at most 16 MiB more than before. The soak test measures event-loop delay.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { ATTACKS } from "./attacks.fixture.ts";
-import { AttackHarness } from "./attack-harness.fixture.ts";
+import { ATTACKS } from "../fixtures/resp/attacks.fixture.ts";
+import { AttackHarness } from "../fixtures/resp/attack-harness.fixture.ts";
 
 /** Allowed growth of heap and buffers. A hundred unfinished lines of 64 KiB, in buffers that grow by doubling, take 13 MiB. */
 const HELD_BYTES_MAX = 16 << 20;

@@ -5,8 +5,8 @@
  */
 import { setTimeout as later } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
-import { ATTACKS, type Attack } from "./attacks.fixture.ts";
-import { AttackHarness, type AttackImpact } from "./attack-harness.fixture.ts";
+import { ATTACKS, type Attack } from "../fixtures/resp/attacks.fixture.ts";
+import { AttackHarness, type AttackImpact } from "../fixtures/resp/attack-harness.fixture.ts";
 
 const rounds = Number(process.env["KVORUM_SOAK_ROUNDS"] ?? 5);
 const MIB = 1 << 20;

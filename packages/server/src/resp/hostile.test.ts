@@ -4,8 +4,8 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { assert, beforeEach, describe, expect, test } from "vitest";
-import { HOSTILE_INPUTS } from "./hostile.fixture.ts";
-import { TestClient, bulk, startFrontend, type TestFrontend } from "./resp-server.fixture.ts";
+import { HOSTILE_INPUTS } from "../fixtures/resp/hostile.fixture.ts";
+import { TestClient, bulk, startFrontend, type TestFrontend } from "../fixtures/resp/resp-server.fixture.ts";
 
 const MIB = 1 << 20;
 

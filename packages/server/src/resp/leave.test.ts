@@ -1,7 +1,7 @@
 /** Tests a planned stop from the clients' side: no request may be lost. */
 import { expect, test } from "vitest";
-import { OK, expectConversation } from "./conversation.fixture.ts";
-import { request, startFrontend, startWithClient, TestClient } from "./resp-server.fixture.ts";
+import { OK, expectConversation } from "../fixtures/resp/conversation.fixture.ts";
+import { request, startFrontend, startWithClient, TestClient } from "../fixtures/resp/resp-server.fixture.ts";
 
 const LONG_MS = 60_000;
 

@@ -4,8 +4,8 @@
 import { setImmediate as nextTurn, setTimeout as later } from "node:timers/promises";
 import { expect, test } from "vitest";
 import type { FoundConflict } from "@kvorum/core";
-import { testConflict } from "./canned-status.fixture.ts";
-import { NOW_MS } from "./memory-member.fixture.ts";
+import { testConflict } from "../fixtures/resp/canned-status.fixture.ts";
+import { NOW_MS } from "../fixtures/resp/memory-member.fixture.ts";
 import {
   bulk,
   request,
@@ -13,7 +13,7 @@ import {
   startWithClient,
   TestClient,
   type TestFrontend,
-} from "./resp-server.fixture.ts";
+} from "../fixtures/resp/resp-server.fixture.ts";
 
 const MIB = 1 << 20;
 

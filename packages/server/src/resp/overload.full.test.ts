@@ -1,6 +1,6 @@
 /** Tests overload in virtual time, with a member that can answer 4 requests per millisecond (ADR 92). */
 import { describe, expect, test } from "vitest";
-import { VirtualLoad, type Pattern, type Script } from "./virtual-load.fixture.ts";
+import { VirtualLoad, type Pattern, type Script } from "../fixtures/resp/virtual-load.fixture.ts";
 
 const PER_MS = 4;
 const SECOND = 1_000;

@@ -9,7 +9,7 @@ import {
   startWithClient,
   TestClient,
   type TestFrontend,
-} from "./resp-server.fixture.ts";
+} from "../fixtures/resp/resp-server.fixture.ts";
 
 const KIB = 1024;
 const MIB = KIB * KIB;

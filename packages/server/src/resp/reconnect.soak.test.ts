@@ -3,10 +3,10 @@
  * member's memory after garbage collection is sampled throughout; the slope over the samples shows whether connections leak.
  */
 import { expect, onTestFinished, test } from "vitest";
-import { HOSTILE_INPUTS } from "./hostile.fixture.ts";
-import { HostileClients } from "./attacks.fixture.ts";
-import { StandaloneMember } from "./standalone-member.fixture.ts";
-import { request } from "./resp-server.fixture.ts";
+import { HOSTILE_INPUTS } from "../fixtures/resp/hostile.fixture.ts";
+import { HostileClients } from "../fixtures/resp/attacks.fixture.ts";
+import { StandaloneMember } from "../fixtures/resp/standalone-member.fixture.ts";
+import { request } from "../fixtures/resp/resp-server.fixture.ts";
 
 const minutes = Number(process.env["KVORUM_SOAK_MINUTES"] ?? 4);
 const AT_ONCE = 50;

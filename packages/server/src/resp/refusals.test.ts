@@ -1,7 +1,7 @@
 /** Checks that when kvorum rejects a command that Redis would run, clients cannot mistake the error for a result (ADR 96). */
 import { expect, test } from "vitest";
-import { OK, repliesTo } from "./conversation.fixture.ts";
-import { bulk, startFrontend } from "./resp-server.fixture.ts";
+import { OK, repliesTo } from "../fixtures/resp/conversation.fixture.ts";
+import { bulk, startFrontend } from "../fixtures/resp/resp-server.fixture.ts";
 
 const TOO_LATE = "4000000000";
 const script = (text: string, ...keys: string[]): string[] => ["eval", text, String(keys.length), ...keys];

@@ -10,8 +10,8 @@ import type { TlsConfig } from "../config/tls-config.ts";
 import { HttpAuthenticator } from "../http/authenticator.ts";
 import { HttpServer } from "../http/server.ts";
 import { clientTlsAcceptor } from "../tls/client-acceptor.ts";
-import { TestAuthority } from "../tls/certificates.fixture.ts";
-import { makeFrontend, startFrontend, TestClient } from "./resp-server.fixture.ts";
+import { TestAuthority } from "../fixtures/tls/certificates.fixture.ts";
+import { makeFrontend, startFrontend, TestClient } from "../fixtures/resp/resp-server.fixture.ts";
 
 type Choice = Pick<TlsConfig, "mode" | "clientCertificates">;
 

@@ -2,8 +2,8 @@ import { readdirSync, readFileSync } from "node:fs";
 import { getPriority } from "node:os";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { openEngine } from "./rocks-engine.fixture.ts";
-import { temporaryDirectory } from "./temporary-directory.fixture.ts";
+import { openEngine } from "../fixtures/storage/rocks-engine.fixture.ts";
+import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
 
 /** Nice values of this process's threads whose names start with `name`. */
 function prioritiesOf(name: string): number[] {

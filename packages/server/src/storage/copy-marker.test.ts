@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { until } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { COPY_MARKER_FILE, detectDataLoss, keepRenewingMarker } from "./copy-marker.ts";
-import { temporaryDirectory } from "./temporary-directory.fixture.ts";
+import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
 
 test("a moved directory is still the original, but a copy is suspect until its member has caught up", () => {
   const base = temporaryDirectory();

@@ -1,8 +1,8 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { openEngine } from "./rocks-engine.fixture.ts";
-import { temporaryDirectory } from "./temporary-directory.fixture.ts";
+import { openEngine } from "../fixtures/storage/rocks-engine.fixture.ts";
+import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
 
 const ROWS = 70_000;
 

@@ -14,8 +14,8 @@ import type { Bytes } from "@kvorum/core";
 import { appendRecord, filesNamedIn } from "./engine-files.ts";
 import { noteCorruption, rebuildIfCorrupt } from "./engine-rebuild.ts";
 import { detectDataLoss } from "./copy-marker.ts";
-import { openEngine } from "./rocks-engine.fixture.ts";
-import { temporaryDirectory } from "./temporary-directory.fixture.ts";
+import { openEngine } from "../fixtures/storage/rocks-engine.fixture.ts";
+import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
 
 const ROWS = 16_384;
 const ALL = Array.from({ length: ROWS }, (_, row) => row);

@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { autoIteration, AsyncStorage } from "@kvorum/core/testing";
 import { IS_NIGHTLY } from "@kvorum/testkit";
 import { describe, expect, it } from "vitest";
-import { type Writing, writeUntilKilled } from "./kill-writer.fixture.ts";
+import { type Writing, writeUntilKilled } from "../fixtures/storage/kill-writer.fixture.ts";
 import { openStorage } from "./open-storage.ts";
-import { temporaryDirectory } from "./temporary-directory.fixture.ts";
+import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
 
 const KEYS = 5000;
 

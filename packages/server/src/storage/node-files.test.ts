@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { AsyncFiles, filesConformance } from "@kvorum/core/testing";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { NodeFiles } from "./node-files.ts";
-import { temporaryDirectory } from "./temporary-directory.fixture.ts";
+import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
 
 function filesIn(dir: string, nowMs?: () => number): NodeFiles {
   const files = new NodeFiles(dir, () => undefined, nowMs);

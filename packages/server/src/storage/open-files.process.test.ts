@@ -4,7 +4,7 @@ import { needs } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { engineFilesMax, fitConnections, openFilesWarning } from "./open-files.ts";
 import { RocksEngine, openRocksEngine } from "./rocks-engine.ts";
-import { temporaryDirectory } from "./temporary-directory.fixture.ts";
+import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
 
 const FILES = 600;
 const GB = 1e9;

@@ -14,7 +14,7 @@ import { corruptBlock } from "@kvorum/testkit";
 import { autoIteration, AsyncStorage, storageConformance } from "@kvorum/core/testing";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { type OpenedStorage, openStorage, type OpenStorageOptions } from "./open-storage.ts";
-import { temporaryDirectory } from "./temporary-directory.fixture.ts";
+import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
 
 const fatals: string[] = [];
 const events: Events = {

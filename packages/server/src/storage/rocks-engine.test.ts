@@ -3,8 +3,8 @@ import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { engineConformance } from "@kvorum/core/testing";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { openEngine } from "./rocks-engine.fixture.ts";
-import { temporaryDirectory } from "./temporary-directory.fixture.ts";
+import { openEngine } from "../fixtures/storage/rocks-engine.fixture.ts";
+import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
 
 engineConformance("RocksDB", async () => {
   const { engine, close } = await openEngine(join(temporaryDirectory(), "engine"));

@@ -3,9 +3,9 @@ import { join } from "node:path";
 import { type Bytes, SLOTS, slotStart } from "@kvorum/core";
 import type { AsyncEngine } from "@kvorum/core/testing";
 import { expect, onTestFinished, test } from "vitest";
-import { openEngine } from "./rocks-engine.fixture.ts";
+import { openEngine } from "../fixtures/storage/rocks-engine.fixture.ts";
 import { SpaceReclaimer } from "./space-reclaimer.ts";
-import { temporaryDirectory } from "./temporary-directory.fixture.ts";
+import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
 
 const MB = 1e6;
 const VALUE_BYTES = 20_000;

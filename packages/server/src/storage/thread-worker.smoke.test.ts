@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import { type Bytes, type EngineHandler, type PackedPage, SLOTS, recordKey, slotStart } from "@kvorum/core";
 import { expect, onTestFinished, test } from "vitest";
 import { CHECKPOINT_DIR } from "./checkpoint.ts";
-import { openEngine } from "./rocks-engine.fixture.ts";
+import { openEngine } from "../fixtures/storage/rocks-engine.fixture.ts";
 import { ThreadWorker } from "./thread-worker.ts";
 
 const SCRIPT = fileURLToPath(new URL("../../dist/bulk-thread.js", import.meta.url));

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { AsyncFiles } from "@kvorum/core/testing";
 import { expect, it } from "vitest";
 import { NodeFiles } from "./node-files.ts";
-import { temporaryDirectory } from "./temporary-directory.fixture.ts";
+import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
 import { VolatileFiles } from "./volatile-files.ts";
 
 it("datasync writes all pending bytes to disk, in order", async () => {

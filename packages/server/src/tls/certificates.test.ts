@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { needs, until } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 import { Certificates } from "./certificates.ts";
-import { TestAuthority } from "./certificates.fixture.ts";
-import { AUTHORITY, forMembers, issue } from "./own-authority.fixture.ts";
+import { TestAuthority } from "../fixtures/tls/certificates.fixture.ts";
+import { AUTHORITY, forMembers, issue } from "../fixtures/tls/own-authority.fixture.ts";
 
 const apple = { cluster: "test", member: "apple" };
 const APPLE = forMembers("test", ["apple"]);

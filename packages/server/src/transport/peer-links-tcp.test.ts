@@ -3,8 +3,8 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { eventually } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import type { Address, MemberId } from "@kvorum/core";
-import { fragmentingProxy } from "./fragmenting-proxy.fixture.ts";
-import { linkedPair, TcpMember } from "./tcp-member.fixture.ts";
+import { fragmentingProxy } from "../fixtures/transport/fragmenting-proxy.fixture.ts";
+import { linkedPair, TcpMember } from "../fixtures/transport/tcp-member.fixture.ts";
 
 /** Sends `count` READ messages, at most 500 per event-loop iteration. */
 async function sendAll(from: TcpMember, to: MemberId, count: number): Promise<void> {

@@ -5,10 +5,10 @@ import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { eventually } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
-import { TestClient } from "../resp/resp-server.fixture.ts";
-import { TestAuthority } from "../tls/certificates.fixture.ts";
-import { TEST_SECRET } from "./secret-proof.fixture.ts";
-import { linkedPair, startPair } from "./tcp-member.fixture.ts";
+import { TestClient } from "../fixtures/resp/resp-server.fixture.ts";
+import { TestAuthority } from "../fixtures/tls/certificates.fixture.ts";
+import { TEST_SECRET } from "../fixtures/transport/secret-proof.fixture.ts";
+import { linkedPair, startPair } from "../fixtures/transport/tcp-member.fixture.ts";
 
 const NAMES = ["member-1", "member-2"];
 

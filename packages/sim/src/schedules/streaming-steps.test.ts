@@ -186,7 +186,7 @@ test("the planted bugs apply to the current source of core", () => {
 
 if (IS_NIGHTLY)
   test.for(BUGS)("planted: %s", async ([, problem, ...patches]) => {
-    const entry = "repair/streaming/interleavings.fixture.ts";
+    const entry = "fixtures/repair/interleavings.fixture.ts";
     const planted = await loadPatched<{ streamingProblems: typeof streamingProblems }>(entry, patches);
     const seeds = Array.from({ length: SEEDS }, (_, seed) => seed);
     expect(seeds.some((seed) => planted.streamingProblems(seed).some((text) => problem.test(text)))).toBe(

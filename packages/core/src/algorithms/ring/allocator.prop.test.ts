@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { allocate } from "./allocator.ts";
-import { clusters, topologyOf } from "./cluster.fixture.ts";
+import { clusters, topologyOf } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { candidatesOf } from "./domains.ts";
 import { checkPlacement } from "./placement-check.ts";
 

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { MemberInfo } from "../../model/member.ts";
 import type { Topology } from "../../model/topology.ts";
 import { allocate } from "./allocator.ts";
-import { sharedCounts, memberAt, row, tally, topologyOf } from "./cluster.fixture.ts";
+import { sharedCounts, memberAt, row, tally, topologyOf } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { candidatesOf, domainsOf } from "./domains.ts";
 import { fairShares } from "./fair-share.ts";
 import { checkPlacement } from "./placement-check.ts";

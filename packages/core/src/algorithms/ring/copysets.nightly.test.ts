@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import type { MemberInfo } from "../../model/member.ts";
 import type { PreferenceList } from "../../model/topology.ts";
 import { allocate } from "./allocator.ts";
-import { sharedCounts, memberAt, topologyWith } from "./cluster.fixture.ts";
+import { sharedCounts, memberAt, topologyWith } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { candidatesOf } from "./domains.ts";
 import { checkPlacement } from "./placement-check.ts";
 import { rebalance } from "./rebalance.ts";

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { clusters, memberAt, type MemberLocation } from "./cluster.fixture.ts";
+import { clusters, memberAt, type MemberLocation } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { candidatesOf, type Domain, type Domains, domainsOf } from "./domains.ts";
 import { fairShares } from "./fair-share.ts";
 import { snapToInteger, quotasOf } from "./quota.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import type { MemberInfo } from "../../model/member.ts";
 import type { PreferenceList } from "../../model/topology.ts";
-import { memberAt, topologyOf } from "./cluster.fixture.ts";
+import { memberAt, topologyOf } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { checkPlacement } from "./placement-check.ts";
 
 /** Members 1 to 8, assigned round-robin to zones a, b and c. Member 7 shares a host with member 1. */

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { topologyWith } from "./cluster.fixture.ts";
+import { topologyWith } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { replicasOf, partitionOfSlot, preferenceListOf, slotsOfPartition } from "./placement.ts";
 
 const COUNTS = Array.from({ length: 11 }, (_, i) => 16 << i);

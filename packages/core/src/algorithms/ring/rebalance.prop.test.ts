@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import type { MemberInfo } from "../../model/member.ts";
-import { clusters, memberAt, topologyOf, topologyWith } from "./cluster.fixture.ts";
+import { clusters, memberAt, topologyOf, topologyWith } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { candidatesOf } from "./domains.ts";
 import { checkPlacement } from "./placement-check.ts";
 import { rebalance } from "./rebalance.ts";

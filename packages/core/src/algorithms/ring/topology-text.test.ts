@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import type { MemberInfo } from "../../model/member.ts";
 import type { NamespaceInfo } from "../../model/namespace.ts";
 import type { Topology } from "../../model/topology.ts";
-import { memberAt } from "./cluster.fixture.ts";
+import { memberAt } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { describeDifference, printable, topologyDigest, topologyText } from "./topology-text.ts";
 
 function member(id: number, other: Partial<MemberInfo> = {}): MemberInfo {

@@ -14,7 +14,7 @@ import {
   actorIndexOf,
 } from "./causal-context.ts";
 import type { Dot } from "./dot.ts";
-import { contextOfDots, dots, manyDots } from "./record-arbitraries.fixture.ts";
+import { contextOfDots, dots, manyDots } from "../../fixtures/algorithms/record-arbitraries.fixture.ts";
 import { ENTRY_BYTES, writeEntry, writeU64 } from "./record-layout.ts";
 
 /** Reference model of a context: maps `member.start` to the highest clock covered for that actor. */

@@ -5,7 +5,7 @@ import { type Bytes, bytesEqual, EMPTY_BYTES } from "../../base/bytes.ts";
 import { crc32c } from "../../base/crc32c.ts";
 import { contextWith, isContext } from "./causal-context.ts";
 import { decodeToken, encodeToken, type TokenScope } from "./context-token.ts";
-import { records } from "./record-arbitraries.fixture.ts";
+import { records } from "../../fixtures/algorithms/record-arbitraries.fixture.ts";
 import { metadataOf } from "./record.ts";
 import { ENTRY_BYTES, writeEntry, writeU32 } from "./record-layout.ts";
 import { isDotTable, type SeenContext, seenOf } from "./seen-context.ts";

@@ -5,7 +5,13 @@
  */
 import { describe, expect, it } from "vitest";
 import { contextWith } from "./causal-context.ts";
-import { type Copy, mergeCopies, NOTHING, valuesOf, Writer } from "./record.fixture.ts";
+import {
+  type Copy,
+  mergeCopies,
+  NOTHING,
+  valuesOf,
+  Writer,
+} from "../../fixtures/algorithms/record.fixture.ts";
 import { contextOf, encodeRecord } from "./record.ts";
 import { mergeRecords, sameRecord } from "./reconcile.ts";
 

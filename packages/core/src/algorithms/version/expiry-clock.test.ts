@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { EXPIRY_AHEAD_MS, ExpiryClock } from "./expiry-clock.ts";
-import { ManualClock } from "./manual-clock.fixture.ts";
+import { ManualClock } from "../../fixtures/algorithms/manual-clock.fixture.ts";
 
 const NOON = Date.UTC(2026, 4, 9, 12);
 

@@ -6,7 +6,7 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { assert } from "../../base/assert.ts";
 import { HLC_TICKS, hlcOfMs, HybridClock, msOfHlc } from "./hlc.ts";
-import { ManualClock } from "./manual-clock.fixture.ts";
+import { ManualClock } from "../../fixtures/algorithms/manual-clock.fixture.ts";
 
 const DRIFT_MS = 10_000;
 const RESERVE_MS = 3_000;

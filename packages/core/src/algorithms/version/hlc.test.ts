@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import { AssertionError } from "../../base/assert.ts";
 import { HLC_EPOCH_MS, HLC_TICKS, hlcOfMs, HybridClock, msOfHlc } from "./hlc.ts";
-import { ManualClock } from "./manual-clock.fixture.ts";
+import { ManualClock } from "../../fixtures/algorithms/manual-clock.fixture.ts";
 
 const DRIFT_MS = 10_000;
 const NOON = Date.UTC(2026, 4, 9, 12);

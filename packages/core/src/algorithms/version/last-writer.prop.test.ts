@@ -5,7 +5,7 @@ import { contextWith } from "./causal-context.ts";
 import { type Dot, dotText } from "./dot.ts";
 import { keepWinner, losersOf, seenOfWinner, winnerOf } from "./last-writer.ts";
 import { mergeRecords } from "./reconcile.ts";
-import { liveDots, NOTHING, Writer } from "./record.fixture.ts";
+import { liveDots, NOTHING, Writer } from "../../fixtures/algorithms/record.fixture.ts";
 import { contextOf, encodeRecord, versionsOf } from "./record.ts";
 import { type SeenContext, knowsSeen, seenWith } from "./seen-context.ts";
 

@@ -2,7 +2,14 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type Bytes, EMPTY_BYTES, bytesEqual } from "../../base/bytes.ts";
 import { dotText } from "./dot.ts";
-import { type Copy, liveDots, mergeCopies, NOTHING, type Token, Writer } from "./record.fixture.ts";
+import {
+  type Copy,
+  liveDots,
+  mergeCopies,
+  NOTHING,
+  type Token,
+  Writer,
+} from "../../fixtures/algorithms/record.fixture.ts";
 import { encodeRecord, metadataOf, isRecord, versionsOf } from "./record.ts";
 import { mergeRecords, sameRecord, supersedes } from "./reconcile.ts";
 import { contextOf } from "./record.ts";

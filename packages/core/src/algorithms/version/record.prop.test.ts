@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { bytesEqual, EMPTY_BYTES } from "../../base/bytes.ts";
 import { type Version } from "./dot.ts";
-import { recordParts, records } from "./record-arbitraries.fixture.ts";
+import { recordParts, records } from "../../fixtures/algorithms/record-arbitraries.fixture.ts";
 import {
   contextOf,
   encodeRecord,

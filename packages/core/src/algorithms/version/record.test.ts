@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { AssertionError } from "../../base/assert.ts";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { hex } from "../../base/utf8.ts";
-import { unhex } from "../../wire/hex.fixture.ts";
+import { unhex } from "../../fixtures/wire/hex.fixture.ts";
 import { contextWith } from "./causal-context.ts";
 import { decodeToken, encodeToken } from "./context-token.ts";
 import type { Version } from "./dot.ts";
@@ -13,7 +13,7 @@ import {
   GOLDEN_SCOPE,
   GOLDEN_TOKEN,
   GOLDEN_VERSIONS,
-} from "./record-golden.fixture.ts";
+} from "../../fixtures/algorithms/record-golden.fixture.ts";
 import {
   contextOf,
   encodeRecord,

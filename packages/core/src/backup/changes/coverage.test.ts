@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
 import { decode, encode } from "../../replication/calls/codec.ts";
-import { FILLING } from "../../repair/tombstone-gc/among-peers.fixture.ts";
-import { NAMESPACE, START_MS } from "../../repair/tombstone-gc/one-replica.fixture.ts";
+import { FILLING } from "../../fixtures/repair/among-peers.fixture.ts";
+import { NAMESPACE, START_MS } from "../../fixtures/repair/one-replica.fixture.ts";
 import type { MoveStage, Topology } from "../../model/topology.ts";
 import type { JournalTime } from "../../ports/journal-tail.ts";
-import { memberAt, topologyWith } from "../../algorithms/ring/cluster.fixture.ts";
+import { memberAt, topologyWith } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { HLC_TICKS, hlcOfMs } from "../../algorithms/version/hlc.ts";
 import { Coverage, NEVER, NOTHING_COVERED, advanced, completeUntil, coverageState } from "./coverage.ts";
 import { FIRST_POSITION, type JournalPage } from "./journal-call.ts";

@@ -1,8 +1,8 @@
 import { expect, test, vi } from "vitest";
 import { latin1Decode } from "../../base/utf8.ts";
 import { decode, encode } from "../../replication/calls/codec.ts";
-import { AmongPeers } from "../../repair/tombstone-gc/among-peers.fixture.ts";
-import { KEY, RECORD, START_MS, callerWith } from "../../repair/tombstone-gc/one-replica.fixture.ts";
+import { AmongPeers } from "../../fixtures/repair/among-peers.fixture.ts";
+import { KEY, RECORD, START_MS, callerWith } from "../../fixtures/repair/one-replica.fixture.ts";
 import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import type { MoveStage } from "../../model/topology.ts";
 import type { TailOutcome } from "../../ports/journal-tail.ts";

@@ -12,7 +12,7 @@ import {
   running,
   settled,
   textsOf,
-} from "./fake-peer.fixture.ts";
+} from "../../fixtures/cluster/fake-peer.fixture.ts";
 
 const { maxClockDriftMs } = DEFAULT_LIMITS;
 const HOUR_MS = 3_600_000;

@@ -11,7 +11,7 @@ import {
   settled,
   storedAt,
   textsOf,
-} from "./fake-peer.fixture.ts";
+} from "../../fixtures/cluster/fake-peer.fixture.ts";
 
 const OTHER_ID = 7;
 /** The state of a directory of this cluster that has never connected to a peer. */

@@ -10,7 +10,7 @@ import { encodePing, encodeRefuse, encodeTopology } from "../../wire/encode-link
 import { encodeRead } from "../../wire/encode.ts";
 import { FRAME_HEADER_BYTES } from "../../wire/frame.ts";
 import type { Hello } from "../../wire/messages.ts";
-import type { TestWriter } from "../../wire/wire.fixture.ts";
+import type { TestWriter } from "../../fixtures/wire/wire.fixture.ts";
 import {
   FakePeer,
   aloneMember2,
@@ -21,7 +21,7 @@ import {
   running,
   settled,
   textsOf,
-} from "./fake-peer.fixture.ts";
+} from "../../fixtures/cluster/fake-peer.fixture.ts";
 
 const { handshakeMsMax, pingEveryMs, redialMsMin, redialMsMax } = DEFAULT_LIMITS;
 

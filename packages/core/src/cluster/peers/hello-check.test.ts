@@ -3,12 +3,12 @@ import { describe, expect, it } from "vitest";
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import { hlcOfMs, HybridClock } from "../../algorithms/version/hlc.ts";
-import { ManualClock } from "../../algorithms/version/manual-clock.fixture.ts";
+import { ManualClock } from "../../fixtures/algorithms/manual-clock.fixture.ts";
 import { type Hello } from "../../wire/messages.ts";
-import { helloWith } from "../../wire/wire.fixture.ts";
+import { helloWith } from "../../fixtures/wire/wire.fixture.ts";
 import { HelloCheck, type HelloCheckDeps } from "./hello-check.ts";
 import { PeerStateStore } from "./peer-state-store.ts";
-import { topologyOf } from "./topology.fixture.ts";
+import { topologyOf } from "../../fixtures/cluster/topology.fixture.ts";
 
 const NOON = Date.UTC(2026, 4, 9, 12);
 const CEILING = hlcOfMs(NOON - 3_600_000);

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { Prng } from "../../base/prng.ts";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
-import { areAllUp, powerOff, settled, wake } from "./fake-peer.fixture.ts";
+import { areAllUp, powerOff, settled, wake } from "../../fixtures/cluster/fake-peer.fixture.ts";
 
 /** Time without faults that suffices for a silent link to be dropped, redialed and confirmed. */
 const CALM_MS =

@@ -15,7 +15,7 @@ import {
   settled,
   textsOf,
   wake,
-} from "./fake-peer.fixture.ts";
+} from "../../fixtures/cluster/fake-peer.fixture.ts";
 
 const { suspectAfterMs, pingEveryMs, redialMsMin, redialMsMax } = DEFAULT_LIMITS;
 

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import type { TestCluster, TestMember } from "../../scenarios/cluster.fixture.ts";
-import { areAllUp, settled, textsOf } from "./fake-peer.fixture.ts";
+import { areAllUp, settled, textsOf } from "../../fixtures/cluster/fake-peer.fixture.ts";
 
 const SOON_MS = 4 * DEFAULT_LIMITS.redialMsMax;
 

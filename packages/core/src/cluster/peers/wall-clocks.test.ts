@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { EventFields } from "../../ports/events.ts";
 import { ExpiryClock } from "../../algorithms/version/expiry-clock.ts";
-import { ManualClock } from "../../algorithms/version/manual-clock.fixture.ts";
+import { ManualClock } from "../../fixtures/algorithms/manual-clock.fixture.ts";
 import { Peer } from "./peer.ts";
 import { WallClocks } from "./wall-clocks.ts";
 

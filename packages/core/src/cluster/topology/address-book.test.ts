@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
-import { topologyOf } from "../peers/topology.fixture.ts";
+import { topologyOf } from "../../fixtures/cluster/topology.fixture.ts";
 import { AddressBook } from "./address-book.ts";
 import { LiveTopology } from "./live-topology.ts";
 

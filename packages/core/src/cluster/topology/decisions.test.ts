@@ -2,10 +2,10 @@
 import { expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import type { Topology } from "../../model/topology.ts";
-import { row, topologyOf } from "../../algorithms/ring/cluster.fixture.ts";
+import { row, topologyOf } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { formTopology } from "../../algorithms/ring/form-topology.ts";
 import { seenBy } from "../../algorithms/ring/regions.ts";
-import { adopted, changed, joinedBy } from "./changes.fixture.ts";
+import { adopted, changed, joinedBy } from "../../fixtures/cluster/changes.fixture.ts";
 import { awaitedHere, withReady } from "./handovers.ts";
 import { followedBy, successorViolation } from "./succession.ts";
 import { afterChange } from "./topology-request.ts";

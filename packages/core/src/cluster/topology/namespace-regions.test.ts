@@ -1,11 +1,11 @@
 import { expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import type { Topology } from "../../model/topology.ts";
-import { memberAt } from "../../algorithms/ring/cluster.fixture.ts";
+import { memberAt } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { formTopology } from "../../algorithms/ring/form-topology.ts";
 import { regionsWith, seenBy } from "../../algorithms/ring/regions.ts";
 import { describeDifference, topologyText } from "../../algorithms/ring/topology-text.ts";
-import { adopted, changed, joinedBy } from "./changes.fixture.ts";
+import { adopted, changed, joinedBy } from "../../fixtures/cluster/changes.fixture.ts";
 import { type TopologyRequest, afterChange } from "./topology-request.ts";
 import { withCleanupDone } from "./namespace-region-change.ts";
 import { relationOf, withNamespace } from "./succession.ts";

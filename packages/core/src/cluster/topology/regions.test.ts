@@ -1,13 +1,13 @@
 import { expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import type { Topology } from "../../model/topology.ts";
-import { memberAt } from "../../algorithms/ring/cluster.fixture.ts";
+import { memberAt } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { formTopology } from "../../algorithms/ring/form-topology.ts";
 import { checkPlacement } from "../../algorithms/ring/placement-check.ts";
 import { fromAll, localMembers, regionNames, regionOf, seenBy } from "../../algorithms/ring/regions.ts";
 import { topologyText } from "../../algorithms/ring/topology-text.ts";
 import { PlacementTargets, balanced } from "./balance.ts";
-import { adopted, changed, joinedBy } from "./changes.fixture.ts";
+import { adopted, changed, joinedBy } from "../../fixtures/cluster/changes.fixture.ts";
 import { afterChange } from "./topology-request.ts";
 import { regionGone } from "./region-change.ts";
 import { withMember } from "./succession.ts";

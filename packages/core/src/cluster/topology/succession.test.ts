@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import type { PreferenceList, Topology } from "../../model/topology.ts";
-import { memberAt, topologyOf } from "../../algorithms/ring/cluster.fixture.ts";
+import { memberAt, topologyOf } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { topologyText } from "../../algorithms/ring/topology-text.ts";
 import { PlacementTargets, balanced } from "./balance.ts";
-import { adopted, changed, joinedBy } from "./changes.fixture.ts";
+import { adopted, changed, joinedBy } from "../../fixtures/cluster/changes.fixture.ts";
 import { afterChange } from "./topology-request.ts";
 import { afterLeaving, relationOf, withMember } from "./succession.ts";
 

@@ -8,7 +8,7 @@ import { type Bytes, compareBytes } from "../../base/bytes.ts";
 import { hex, latin1Encode } from "../../base/utf8.ts";
 import { slotOf } from "../../algorithms/ring/slot.ts";
 import { keyOfRecordKey, recordKey } from "../../storage/keyspace.ts";
-import { crowdedKeys } from "../scan-buckets.fixture.ts";
+import { crowdedKeys } from "../../fixtures/coordinator/scan-buckets.fixture.ts";
 import { ScanCollector } from "./scan-collector.ts";
 import { SCAN_CURSOR_MAX, bucketOf, positionOfCursor } from "./scan-cursor.ts";
 

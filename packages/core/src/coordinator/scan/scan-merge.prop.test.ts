@@ -7,10 +7,10 @@ import { hex, latin1Encode } from "../../base/utf8.ts";
 import { slotOf } from "../../algorithms/ring/slot.ts";
 import { recordKey, successorOf } from "../../storage/keyspace.ts";
 import type { Version } from "../../algorithms/version/dot.ts";
-import { contextOfDots } from "../../algorithms/version/record-arbitraries.fixture.ts";
+import { contextOfDots } from "../../fixtures/algorithms/record-arbitraries.fixture.ts";
 import { encodeRecord, hasLive, metadataOf } from "../../algorithms/version/record.ts";
 import { putScanRow, readScanRows } from "../../wire/scan-rows.ts";
-import { crowdedKeys } from "../scan-buckets.fixture.ts";
+import { crowdedKeys } from "../../fixtures/coordinator/scan-buckets.fixture.ts";
 import { mergeScanned } from "./scan-merge.ts";
 
 const NOW = 1_000;

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { twoRegions } from "../../repair/tombstone-gc/one-replica.fixture.ts";
+import { twoRegions } from "../../fixtures/repair/one-replica.fixture.ts";
 import type { Move, Topology } from "../../model/topology.ts";
-import { topologyOf } from "../../cluster/peers/topology.fixture.ts";
-import { LEAVES, placedOn, withStates } from "../recovery/placement.fixture.ts";
+import { topologyOf } from "../../fixtures/cluster/topology.fixture.ts";
+import { LEAVES, placedOn, withStates } from "../../fixtures/membership/placement.fixture.ts";
 import { adviceOf } from "./advice.ts";
 
 const LOST = withStates(4, { 3: "lost" });

@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
-import { OneReplica, twoRegions } from "../../repair/tombstone-gc/one-replica.fixture.ts";
+import { OneReplica, twoRegions } from "../../fixtures/repair/one-replica.fixture.ts";
 import { LiveTopology } from "../../cluster/topology/live-topology.ts";
-import { LEAVES, withStates } from "../recovery/placement.fixture.ts";
+import { LEAVES, withStates } from "../../fixtures/membership/placement.fixture.ts";
 import { HandoverSync } from "./handover-sync.ts";
 
 test.each([

@@ -1,9 +1,9 @@
 import { expect, test, vi } from "vitest";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import { GcServer } from "../../repair/tombstone-gc/gc-server.ts";
-import { KEY, OneReplica, RECORD, lists } from "../../repair/tombstone-gc/one-replica.fixture.ts";
-import { topologyOf } from "../../cluster/peers/topology.fixture.ts";
-import { type States, placedOn, withStates } from "../recovery/placement.fixture.ts";
+import { KEY, OneReplica, RECORD, lists } from "../../fixtures/repair/one-replica.fixture.ts";
+import { topologyOf } from "../../fixtures/cluster/topology.fixture.ts";
+import { type States, placedOn, withStates } from "../../fixtures/membership/placement.fixture.ts";
 import { advanced, withDraining } from "./move-steps.ts";
 import { Moves, type MovesDeps } from "./moves.ts";
 

@@ -1,8 +1,8 @@
 import { expect, test, vi } from "vitest";
 import { latin1Decode } from "../../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
-import { KEY, NAMESPACE, OneReplica, RECORD } from "../../repair/tombstone-gc/one-replica.fixture.ts";
-import { flipped } from "../../storage/held-storage.fixture.ts";
+import { KEY, NAMESPACE, OneReplica, RECORD } from "../../fixtures/repair/one-replica.fixture.ts";
+import { flipped } from "../../fixtures/storage/held-storage.fixture.ts";
 import { acceptorKey, hintKey, recordKey } from "../../storage/keyspace.ts";
 import { runCleanupPass } from "./cleanup-pass.ts";
 import { NamespaceCleanup, type NamespaceCleanupDeps } from "./namespace-cleanup.ts";

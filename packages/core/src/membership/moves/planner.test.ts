@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
-import { OneReplica, callerWith } from "../../repair/tombstone-gc/one-replica.fixture.ts";
-import { type States, withStates } from "../recovery/placement.fixture.ts";
-import { row, topologyOf } from "../../algorithms/ring/cluster.fixture.ts";
+import { OneReplica, callerWith } from "../../fixtures/repair/one-replica.fixture.ts";
+import { type States, withStates } from "../../fixtures/membership/placement.fixture.ts";
+import { row, topologyOf } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { Planner, reportReady } from "./planner.ts";
 import type { TopologyChanges } from "./topology-changes.ts";
 

@@ -1,10 +1,10 @@
 import { expect, test, vi } from "vitest";
 import { OUTCOMES, type OutcomeCode } from "../../base/outcome.ts";
 import type { CallResult } from "../../replication/calls/calls.ts";
-import { OneReplica } from "../../repair/tombstone-gc/one-replica.fixture.ts";
+import { OneReplica } from "../../fixtures/repair/one-replica.fixture.ts";
 import type { PeerLinks } from "../../cluster/peers/links.ts";
-import { type States, placedOn, withStates } from "../recovery/placement.fixture.ts";
-import { memberAt } from "../../algorithms/ring/cluster.fixture.ts";
+import { type States, placedOn, withStates } from "../../fixtures/membership/placement.fixture.ts";
+import { memberAt } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { topologyText } from "../../algorithms/ring/topology-text.ts";
 import { followedBy } from "../../cluster/topology/succession.ts";
 import type { TopologyRequest } from "../../cluster/topology/topology-request.ts";

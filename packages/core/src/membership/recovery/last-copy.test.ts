@@ -1,10 +1,10 @@
 /** Member 1 was restored from a copy that has missed a purge. It may discard that copy only if other members have the data. */
 import { expect, test } from "vitest";
-import { topologyOf } from "../../cluster/peers/topology.fixture.ts";
+import { topologyOf } from "../../fixtures/cluster/topology.fixture.ts";
 import type { NamespaceInfo } from "../../model/namespace.ts";
 import type { Topology } from "../../model/topology.ts";
 import { GcHistory } from "../../repair/tombstone-gc/gc-history.ts";
-import { NAMESPACE, twoRegions } from "../../repair/tombstone-gc/one-replica.fixture.ts";
+import { NAMESPACE, twoRegions } from "../../fixtures/repair/one-replica.fixture.ts";
 import { isKeptElsewhere } from "./last-copy.ts";
 
 /** The clocks of the last purge that a directory knows of, and of the last GC prepare that it has answered. */

@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { SyncLog } from "../../repair/antientropy/sync-log.ts";
-import { NAMESPACE, twoRegions } from "../../repair/tombstone-gc/one-replica.fixture.ts";
+import { NAMESPACE, twoRegions } from "../../fixtures/repair/one-replica.fixture.ts";
 import type { Topology } from "../../model/topology.ts";
-import { topologyOf } from "../../cluster/peers/topology.fixture.ts";
-import { LEAVES, placedOn, withStates } from "./placement.fixture.ts";
+import { topologyOf } from "../../fixtures/cluster/topology.fixture.ts";
+import { LEAVES, placedOn, withStates } from "../../fixtures/membership/placement.fixture.ts";
 import { RecoveryGoal } from "./recovery-goal.ts";
 
 /** The goal of member 1, which has verified everything with `intact` and `recovering`. Of the latter, `recovered` count again. */

@@ -1,10 +1,10 @@
 import { expect, test, vi } from "vitest";
-import { OneReplica, lists, twoRegions } from "../../repair/tombstone-gc/one-replica.fixture.ts";
+import { OneReplica, lists, twoRegions } from "../../fixtures/repair/one-replica.fixture.ts";
 import type { PersistedPeerState } from "../../cluster/peers/peer-state-store.ts";
-import { topologyOf } from "../../cluster/peers/topology.fixture.ts";
+import { topologyOf } from "../../fixtures/cluster/topology.fixture.ts";
 import { TestCluster } from "../../scenarios/cluster.fixture.ts";
 import { classifyEmptyDirectory } from "./bootstrap.ts";
-import { LEAVES, placedOn } from "./placement.fixture.ts";
+import { LEAVES, placedOn } from "../../fixtures/membership/placement.fixture.ts";
 import { Recovery } from "./recovery.ts";
 
 const THREE = topologyOf([1, 2, 3]);

@@ -1,10 +1,10 @@
 import { expect, test, vi } from "vitest";
 import { GcHistory } from "../../repair/tombstone-gc/gc-history.ts";
 import { GcServer } from "../../repair/tombstone-gc/gc-server.ts";
-import { KEY, NAMESPACE, OneReplica, RECORD } from "../../repair/tombstone-gc/one-replica.fixture.ts";
+import { KEY, NAMESPACE, OneReplica, RECORD } from "../../fixtures/repair/one-replica.fixture.ts";
 import { partitionOfSlot } from "../../algorithms/ring/placement.ts";
 import { slotOfRecordKey } from "../../storage/keyspace.ts";
-import { placedOn, withStates } from "./placement.fixture.ts";
+import { placedOn, withStates } from "../../fixtures/membership/placement.fixture.ts";
 import { RestoreCheck } from "./restore-check.ts";
 
 const HOME = partitionOfSlot(slotOfRecordKey(KEY), 16);

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { PreferenceList, Topology } from "../../model/topology.ts";
-import { topologyOf } from "../../cluster/peers/topology.fixture.ts";
+import { topologyOf } from "../../fixtures/cluster/topology.fixture.ts";
 import { SyncLog } from "./sync-log.ts";
 
 /** A log of member 1 whose topology the test can replace. */

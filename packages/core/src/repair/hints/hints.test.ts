@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 import { DEFAULT_LIMITS, type Limits } from "../../model/limits.ts";
-import { KEY, NAMESPACE, OneReplica, RECORD, lists } from "../tombstone-gc/one-replica.fixture.ts";
+import { KEY, NAMESPACE, OneReplica, RECORD, lists } from "../../fixtures/repair/one-replica.fixture.ts";
 import { LocalMerge } from "../../replication/replica/local-merge.ts";
 import { recordOf } from "../../scenarios/forged-messages.fixture.ts";
-import { flipped } from "../../storage/held-storage.fixture.ts";
+import { flipped } from "../../fixtures/storage/held-storage.fixture.ts";
 import { hintKey, recordKey } from "../../storage/keyspace.ts";
 import { HLC_EPOCH_MS } from "../../algorithms/version/hlc.ts";
 import { referenceRow, sinceOfRow } from "./hint-row.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
-import { KEY, NAMESPACE, OneReplica, RECORD, twoRegions } from "../tombstone-gc/one-replica.fixture.ts";
+import { KEY, NAMESPACE, OneReplica, RECORD, twoRegions } from "../../fixtures/repair/one-replica.fixture.ts";
 import { hintKey, recordKey } from "../../storage/keyspace.ts";
 import { RegionBacklog } from "./region-backlog.ts";
 

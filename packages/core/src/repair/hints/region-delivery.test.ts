@@ -7,8 +7,8 @@ import {
   callerWith,
   lists,
   twoRegions,
-} from "../tombstone-gc/one-replica.fixture.ts";
-import { flipped } from "../../storage/held-storage.fixture.ts";
+} from "../../fixtures/repair/one-replica.fixture.ts";
+import { flipped } from "../../fixtures/storage/held-storage.fixture.ts";
 import { Arrivals, type Delivered } from "./hint-delivery.ts";
 import { type RegionDeliveryDeps, deliverToRegion } from "./region-delivery.ts";
 

@@ -5,7 +5,7 @@ import { NOW, recordOf } from "../../scenarios/forged-messages.fixture.ts";
 import { recordKey } from "../../storage/keyspace.ts";
 import type { RecordStore } from "../../storage/records/record-store.ts";
 import { HybridClock, msOfHlc } from "../../algorithms/version/hlc.ts";
-import { ManualClock } from "../../algorithms/version/manual-clock.fixture.ts";
+import { ManualClock } from "../../fixtures/algorithms/manual-clock.fixture.ts";
 import { type StorePageDeps, storePage } from "./merge-page.ts";
 import { outcomesOf } from "./record-page.ts";
 

@@ -7,7 +7,7 @@ import type { Version } from "../../algorithms/version/dot.ts";
 import { hlcOfMs } from "../../algorithms/version/hlc.ts";
 import { contextOf, encodeRecord, versionsOf } from "../../algorithms/version/record.ts";
 import { ExpiredServer, freeExpired } from "./expired-server.ts";
-import { KEY, OneReplica, START_MS, callerWith, lists } from "./one-replica.fixture.ts";
+import { KEY, OneReplica, START_MS, callerWith, lists } from "../../fixtures/repair/one-replica.fixture.ts";
 
 const BYTES = 100;
 const HOUR_MS = 3_600_000;

@@ -4,15 +4,15 @@ import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import { type AcceptorState, decodeAcceptorRow } from "../../algorithms/paxos/acceptor-row.ts";
 import { LocalMerge } from "../../replication/replica/local-merge.ts";
-import { topologyOf } from "../../cluster/peers/topology.fixture.ts";
+import { topologyOf } from "../../fixtures/cluster/topology.fixture.ts";
 import { partitionOfSlot } from "../../algorithms/ring/placement.ts";
-import { flipped } from "../../storage/held-storage.fixture.ts";
+import { flipped } from "../../fixtures/storage/held-storage.fixture.ts";
 import { acceptorKey, slotOfRecordKey } from "../../storage/keyspace.ts";
 import type { KeyEntry } from "../../storage/records/key-entry.ts";
 import { contextWith } from "../../algorithms/version/causal-context.ts";
 import { HLC_TICKS, hlcOfMs } from "../../algorithms/version/hlc.ts";
 import { contextOf, encodeSingle, versionsOf } from "../../algorithms/version/record.ts";
-import { FILLING } from "./among-peers.fixture.ts";
+import { FILLING } from "../../fixtures/repair/among-peers.fixture.ts";
 import { GcHistory } from "./gc-history.ts";
 import { gcPrepare, purge } from "./gc-calls.ts";
 import { GcServer, type GcCandidate } from "./gc-server.ts";
@@ -25,7 +25,7 @@ import {
   callerWith,
   lists,
   twoRegions,
-} from "./one-replica.fixture.ts";
+} from "../../fixtures/repair/one-replica.fixture.ts";
 
 const EMPTY = new Uint8Array(0);
 const AGE_MS = DEFAULT_LIMITS.recordAgeMsMax;

@@ -1,11 +1,11 @@
 /** Tests which members take part in a tombstone GC round, and what blocks it. `recordAgeMsMax` is 8 seconds here. */
 import { expect, test } from "vitest";
-import { AmongPeers } from "./among-peers.fixture.ts";
+import { AmongPeers } from "../../fixtures/repair/among-peers.fixture.ts";
 import { GcHistory } from "./gc-history.ts";
 import { copyGcHistory, getGcHistory } from "./gc-history-call.ts";
 import { GcBlockers } from "./gc-blockers.ts";
 import { Holdings, type HoldingsDeps, hasNoOrphanedData } from "./holdings.ts";
-import { KEY, callerWith, lists } from "./one-replica.fixture.ts";
+import { KEY, callerWith, lists } from "../../fixtures/repair/one-replica.fixture.ts";
 import { isRepairedWithin } from "./repair-proof.ts";
 
 const OUTSIDE = { replicas: [2, 3] };

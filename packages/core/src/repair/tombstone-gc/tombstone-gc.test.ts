@@ -12,11 +12,11 @@ import { contextWith } from "../../algorithms/version/causal-context.ts";
 import { contextOf, encodeSingle } from "../../algorithms/version/record.ts";
 import { mergeRecords } from "../../algorithms/version/reconcile.ts";
 import { putScanRow } from "../../wire/scan-rows.ts";
-import { AmongPeers } from "./among-peers.fixture.ts";
+import { AmongPeers } from "../../fixtures/repair/among-peers.fixture.ts";
 import { ExpiredValues } from "./expired-values.ts";
 import { GcQueue } from "./gc-queue.ts";
 import { TombstoneGc } from "./tombstone-gc.ts";
-import { KEY, NAMESPACE, twoRegions } from "./one-replica.fixture.ts";
+import { KEY, NAMESPACE, twoRegions } from "../../fixtures/repair/one-replica.fixture.ts";
 
 const times = <Item>(length: number, make: (at: number) => Item) =>
   Array.from({ length }, (_, at) => make(at));

@@ -7,9 +7,9 @@ import { type AcceptorState, decodeAcceptorRow } from "../../algorithms/paxos/ac
 import { Outcomes } from "../../algorithms/paxos/outcomes.ts";
 import { hlcOfMs } from "../../algorithms/version/hlc.ts";
 import { updateTtl } from "../../algorithms/version/reconcile.ts";
-import { flipped } from "../../storage/held-storage.fixture.ts";
+import { flipped } from "../../fixtures/storage/held-storage.fixture.ts";
 import { acceptorKey } from "../../storage/keyspace.ts";
-import { KEY, OneReplica, RECORD, START_MS, twoRegions } from "../tombstone-gc/one-replica.fixture.ts";
+import { KEY, OneReplica, RECORD, START_MS, twoRegions } from "../../fixtures/repair/one-replica.fixture.ts";
 import { AcceptorTrimmer, type AcceptorTrimmerDeps } from "./acceptor-trimmer.ts";
 
 const REST_MS = 2 * DEFAULT_LIMITS.recordAgeMsMax;

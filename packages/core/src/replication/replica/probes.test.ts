@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
-import { OneReplica } from "../../repair/tombstone-gc/one-replica.fixture.ts";
-import { TestWriter } from "../../wire/wire.fixture.ts";
+import { OneReplica } from "../../fixtures/repair/one-replica.fixture.ts";
+import { TestWriter } from "../../fixtures/wire/wire.fixture.ts";
 import { Probes } from "./probes.ts";
 
 /** A member that does not serve yet. Its peers are 10 ms away, so a probe is at first overdue after 15 ms. */

@@ -2,9 +2,9 @@ import { expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 import { AcceptorStore } from "../../storage/acceptor-store.ts";
-import { HeldStorage } from "../../storage/held-storage.fixture.ts";
+import { HeldStorage } from "../../fixtures/storage/held-storage.fixture.ts";
 import { acceptorKey, recordKey } from "../../storage/keyspace.ts";
-import { over } from "../../storage/records/record-store.fixture.ts";
+import { over } from "../../fixtures/storage/record-store.fixture.ts";
 import { RecordStore } from "../../storage/records/record-store.ts";
 import { RangeRemoval } from "./range-removal.ts";
 

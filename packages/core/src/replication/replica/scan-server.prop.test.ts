@@ -4,7 +4,7 @@ import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
-import { HeldStorage } from "../../storage/held-storage.fixture.ts";
+import { HeldStorage } from "../../fixtures/storage/held-storage.fixture.ts";
 import { bucketStart, recordKey, slotOfRecordKey, slotStart } from "../../storage/keyspace.ts";
 import { RecordStore } from "../../storage/records/record-store.ts";
 import { contextWith } from "../../algorithms/version/causal-context.ts";

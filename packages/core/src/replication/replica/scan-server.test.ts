@@ -2,9 +2,9 @@ import { expect, test } from "vitest";
 import type { Bytes } from "../../base/bytes.ts";
 import { latin1Decode } from "../../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
-import { OneReplica, RECORD } from "../../repair/tombstone-gc/one-replica.fixture.ts";
+import { OneReplica, RECORD } from "../../fixtures/repair/one-replica.fixture.ts";
 import { bucketStart, recordKey, slotOfRecordKey, slotStart } from "../../storage/keyspace.ts";
-import { Caller } from "../../storage/records/record-store.fixture.ts";
+import { Caller } from "../../fixtures/storage/record-store.fixture.ts";
 import { readScanRows } from "../../wire/scan-rows.ts";
 import { ScanServer } from "./scan-server.ts";
 

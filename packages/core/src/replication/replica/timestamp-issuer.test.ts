@@ -5,10 +5,10 @@ import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import { Timers } from "../../control/timers.ts";
 import { recordOf } from "../../scenarios/forged-messages.fixture.ts";
 import { metadataKey } from "../../storage/keyspace.ts";
-import { ManualStorage } from "../../storage/manual-storage.fixture.ts";
+import { ManualStorage } from "../../fixtures/storage/manual-storage.fixture.ts";
 import { decodeDirectoryState, NEW_DIRECTORY_STATE } from "../../storage/metadata-store.ts";
 import { hlcOfMs, HybridClock } from "../../algorithms/version/hlc.ts";
-import { ManualClock } from "../../algorithms/version/manual-clock.fixture.ts";
+import { ManualClock } from "../../fixtures/algorithms/manual-clock.fixture.ts";
 import { TimestampIssuer } from "./timestamp-issuer.ts";
 
 const NOON = Date.UTC(2026, 4, 9, 12);

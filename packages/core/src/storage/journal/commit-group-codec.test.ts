@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { ByteWriter } from "../../base/byte-writer.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { hex, latin1Decode, latin1Encode } from "../../base/utf8.ts";
-import { flipBit, NOOP_HANDLER } from "../journal-crash.fixture.ts";
+import { flipBit, NOOP_HANDLER } from "../../fixtures/storage/journal-crash.fixture.ts";
 import { findCorruption, scanSegment } from "./recovery.ts";
 import { CommitGroup } from "./commit-group.ts";
 import { encodeCommitGroup, readCommitGroupHeader, CommitGroupEntries } from "./commit-group-codec.ts";

@@ -1,7 +1,12 @@
 import { describe, expect, it } from "vitest";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 import { encodeIdentity, readIdentity } from "./identity.ts";
-import { EMPTY_DISK, flipBit, type DiskImage, StorageProcess } from "../journal-crash.fixture.ts";
+import {
+  EMPTY_DISK,
+  flipBit,
+  type DiskImage,
+  StorageProcess,
+} from "../../fixtures/storage/journal-crash.fixture.ts";
 import { KEEP_EVERYTHING, KEEP_NOTHING } from "../memory/memory-files.ts";
 
 const options = { segmentBytesMax: 4096 };

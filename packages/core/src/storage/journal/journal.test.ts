@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { latin1Encode } from "../../base/utf8.ts";
 import type { Durability, StorageHandler } from "../../ports/storage.ts";
-import { EMPTY_DISK, StorageProcess } from "../journal-crash.fixture.ts";
+import { EMPTY_DISK, StorageProcess } from "../../fixtures/storage/journal-crash.fixture.ts";
 import type { JournaledStorage } from "./journaled-storage.ts";
 
 /** Test rig: a storage that records the names of its file calls, and whose I/O completes only when the test steps it. */

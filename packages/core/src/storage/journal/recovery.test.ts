@@ -1,6 +1,6 @@
 import { assert, describe, expect, it, onTestFinished } from "vitest";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
-import { EMPTY_DISK, StorageProcess, NOOP_HANDLER } from "../journal-crash.fixture.ts";
+import { EMPTY_DISK, StorageProcess, NOOP_HANDLER } from "../../fixtures/storage/journal-crash.fixture.ts";
 import { isMarkKey } from "./engine-marks.ts";
 import { KEEP_EVERYTHING } from "../memory/memory-files.ts";
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { latin1Encode } from "../../base/utf8.ts";
-import { engineConformance } from "../engine.conformance.ts";
-import { DeferredWork } from "../deferred-work.fixture.ts";
+import { engineConformance } from "../../fixtures/storage/engine.conformance.ts";
+import { DeferredWork } from "../../fixtures/storage/deferred-work.fixture.ts";
 import { MemoryEngine } from "./memory-engine.ts";
 
 engineConformance("the memory engine", () => new MemoryEngine((_, __, deliver) => setImmediate(deliver)));

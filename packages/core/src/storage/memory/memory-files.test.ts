@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 import type { FileError, OpenMode } from "../../ports/files.ts";
-import { DeferredWork } from "../deferred-work.fixture.ts";
-import { filesConformance } from "../files.conformance.ts";
-import { failNth } from "../journal-crash.fixture.ts";
+import { DeferredWork } from "../../fixtures/storage/deferred-work.fixture.ts";
+import { filesConformance } from "../../fixtures/storage/files.conformance.ts";
+import { failNth } from "../../fixtures/storage/journal-crash.fixture.ts";
 import {
   type DiskContents,
   type FileFault,

@@ -4,9 +4,16 @@ import { cachedBytes } from "../../base/byte-cache.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { metadataOf } from "../../algorithms/version/record.ts";
 import { latin1Decode } from "../../base/utf8.ts";
-import { flipped } from "../held-storage.fixture.ts";
-import { type ReadCorruption, ManualStorage } from "../manual-storage.fixture.ts";
-import { Caller, keyOf, observe, over, type EntrySnapshot, write } from "./record-store.fixture.ts";
+import { flipped } from "../../fixtures/storage/held-storage.fixture.ts";
+import { type ReadCorruption, ManualStorage } from "../../fixtures/storage/manual-storage.fixture.ts";
+import {
+  Caller,
+  keyOf,
+  observe,
+  over,
+  type EntrySnapshot,
+  write,
+} from "../../fixtures/storage/record-store.fixture.ts";
 import { RecordStore } from "./record-store.ts";
 import { NO_WATCHER } from "./record-watcher.ts";
 

@@ -1,9 +1,15 @@
 /** Tests exact times and limits. Options and errors are compared with Redis in tests/processes/redis-comparison.process.test.ts. */
 import { DEFAULT_LIMITS } from "@kvorum/core";
 import { expect, test } from "vitest";
-import { expectConversation, expectReplies, int, NULL, OK } from "../../resp/conversation.fixture.ts";
-import { NOW_MS } from "../../resp/memory-member.fixture.ts";
-import { bulk, request, startFrontend, startWithClient } from "../../resp/resp-server.fixture.ts";
+import {
+  expectConversation,
+  expectReplies,
+  int,
+  NULL,
+  OK,
+} from "../../fixtures/resp/conversation.fixture.ts";
+import { NOW_MS } from "../../fixtures/resp/memory-member.fixture.ts";
+import { bulk, request, startFrontend, startWithClient } from "../../fixtures/resp/resp-server.fixture.ts";
 
 const NO = ":0\r\n";
 const YES = ":1\r\n";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { NULL, OK, expectConversation, expectReplies } from "../../resp/conversation.fixture.ts";
+import { NULL, OK, expectConversation, expectReplies } from "../../fixtures/resp/conversation.fixture.ts";
 import {
   TestClient,
   type TestFrontend,
@@ -7,7 +7,7 @@ import {
   request,
   settle,
   startFrontend,
-} from "../../resp/resp-server.fixture.ts";
+} from "../../fixtures/resp/resp-server.fixture.ts";
 
 const [NO, YES, NO_KEY] = [":0\r\n", ":1\r\n", "-ERR no such key\r\n"];
 

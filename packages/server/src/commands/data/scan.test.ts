@@ -7,14 +7,14 @@ import {
   NULL,
   repliesTo,
   OK,
-} from "../../resp/conversation.fixture.ts";
+} from "../../fixtures/resp/conversation.fixture.ts";
 import {
   TestClient,
   bulk,
   request,
   startFrontend,
   type TestFrontend,
-} from "../../resp/resp-server.fixture.ts";
+} from "../../fixtures/resp/resp-server.fixture.ts";
 
 const SYNTAX = "-ERR syntax error\r\n";
 const RANGE = "-ERR value is not an integer or out of range\r\n";

@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
-import { OK, expectConversation } from "../../resp/conversation.fixture.ts";
+import { OK, expectConversation } from "../../fixtures/resp/conversation.fixture.ts";
 import {
   TestClient,
   type TestFrontend,
   request,
   settle,
   startFrontend,
-} from "../../resp/resp-server.fixture.ts";
+} from "../../fixtures/resp/resp-server.fixture.ts";
 
 const WRONG = "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n";
 

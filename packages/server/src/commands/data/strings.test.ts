@@ -1,9 +1,9 @@
 /** Tests limits and failures. Ordinary replies are compared with Redis in tests/processes/redis-comparison.process.test.ts. */
 import { expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "@kvorum/core";
-import { expectConversation, expectReplies, NULL, OK } from "../../resp/conversation.fixture.ts";
-import { NOW_MS } from "../../resp/memory-member.fixture.ts";
-import { bulk, startFrontend } from "../../resp/resp-server.fixture.ts";
+import { expectConversation, expectReplies, NULL, OK } from "../../fixtures/resp/conversation.fixture.ts";
+import { NOW_MS } from "../../fixtures/resp/memory-member.fixture.ts";
+import { bulk, startFrontend } from "../../fixtures/resp/resp-server.fixture.ts";
 
 test("plain commands use a quorum with fsync, and EXISTS does not read the value", async () => {
   const frontend = await startFrontend();

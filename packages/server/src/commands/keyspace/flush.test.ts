@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
-import { expectConversation, OK, repliesTo } from "../../resp/conversation.fixture.ts";
+import { expectConversation, OK, repliesTo } from "../../fixtures/resp/conversation.fixture.ts";
 import {
   bulk,
   request,
   startFrontend,
   TestClient,
   type TestFrontend,
-} from "../../resp/resp-server.fixture.ts";
+} from "../../fixtures/resp/resp-server.fixture.ts";
 
 async function filled(count: number, deps: Parameters<typeof startFrontend>[0] = {}): Promise<TestFrontend> {
   const frontend = await startFrontend({ allowFlush: true, ...deps });

@@ -1,8 +1,15 @@
 import { expect, test } from "vitest";
-import { testConflict } from "../../resp/canned-status.fixture.ts";
-import { array, expectConversation, int, map, OK, repliesTo } from "../../resp/conversation.fixture.ts";
-import { NOW_MS } from "../../resp/memory-member.fixture.ts";
-import { bulk, startFrontend } from "../../resp/resp-server.fixture.ts";
+import { testConflict } from "../../fixtures/resp/canned-status.fixture.ts";
+import {
+  array,
+  expectConversation,
+  int,
+  map,
+  OK,
+  repliesTo,
+} from "../../fixtures/resp/conversation.fixture.ts";
+import { NOW_MS } from "../../fixtures/resp/memory-member.fixture.ts";
+import { bulk, startFrontend } from "../../fixtures/resp/resp-server.fixture.ts";
 
 const NONE = map({ conflicts: array(), unavailable: array(), cursor: bulk("") });
 

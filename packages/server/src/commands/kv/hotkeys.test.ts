@@ -1,6 +1,13 @@
 import { test } from "vitest";
-import { array, expectConversation, expectReplies, int, map, OK } from "../../resp/conversation.fixture.ts";
-import { bulk, startFrontend } from "../../resp/resp-server.fixture.ts";
+import {
+  array,
+  expectConversation,
+  expectReplies,
+  int,
+  map,
+  OK,
+} from "../../fixtures/resp/conversation.fixture.ts";
+import { bulk, startFrontend } from "../../fixtures/resp/resp-server.fixture.ts";
 
 function row(key: string, perSecond: number): string {
   return map({ namespace: bulk("default"), key: bulk(key), per_second: int(perSecond) });

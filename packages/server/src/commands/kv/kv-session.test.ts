@@ -7,8 +7,8 @@ import {
   NULL,
   OK,
   repliesTo,
-} from "../../resp/conversation.fixture.ts";
-import { bulk, startFrontend } from "../../resp/resp-server.fixture.ts";
+} from "../../fixtures/resp/conversation.fixture.ts";
+import { bulk, startFrontend } from "../../fixtures/resp/resp-server.fixture.ts";
 
 function shown(r: string, w: string, durability: string, timeoutMs: number, fallbacks = "allow"): string {
   const pairs = [bulk("r"), bulk(r), bulk("w"), bulk(w), bulk("durability"), bulk(durability)];

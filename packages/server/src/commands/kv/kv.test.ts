@@ -1,8 +1,15 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "@kvorum/core";
-import { array, expectConversation, int, map, OK, repliesTo } from "../../resp/conversation.fixture.ts";
-import { NOW_MS } from "../../resp/memory-member.fixture.ts";
-import { bulk, startFrontend, type TestFrontend } from "../../resp/resp-server.fixture.ts";
+import {
+  array,
+  expectConversation,
+  int,
+  map,
+  OK,
+  repliesTo,
+} from "../../fixtures/resp/conversation.fixture.ts";
+import { NOW_MS } from "../../fixtures/resp/memory-member.fixture.ts";
+import { bulk, startFrontend, type TestFrontend } from "../../fixtures/resp/resp-server.fixture.ts";
 
 describe.each([2, 3])("RESP%d", (protocol) => {
   const fields = (values: Record<string, string>): string => map(values, protocol);

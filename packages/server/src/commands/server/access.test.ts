@@ -4,9 +4,9 @@ import { eventually } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { OPEN_ACCOUNT, accountsText } from "../../access/account.ts";
 import { COMMANDS } from "../../registry/table.ts";
-import { OK, repliesTo } from "../../resp/conversation.fixture.ts";
-import { MemoryMember } from "../../resp/memory-member.fixture.ts";
-import { startFrontend, TestClient, type TestFrontend } from "../../resp/resp-server.fixture.ts";
+import { OK, repliesTo } from "../../fixtures/resp/conversation.fixture.ts";
+import { MemoryMember } from "../../fixtures/resp/memory-member.fixture.ts";
+import { startFrontend, TestClient, type TestFrontend } from "../../fixtures/resp/resp-server.fixture.ts";
 
 const PONG = "+PONG\r\n";
 

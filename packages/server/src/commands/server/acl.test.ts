@@ -5,17 +5,17 @@ import { eventually } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { accountsText, newAccount } from "../../access/account.ts";
 import { wordsOf } from "../../access/rules.ts";
-import { temporaryDirectory } from "../../storage/temporary-directory.fixture.ts";
-import { MemoryMember } from "../../resp/memory-member.fixture.ts";
+import { temporaryDirectory } from "../../fixtures/storage/temporary-directory.fixture.ts";
+import { MemoryMember } from "../../fixtures/resp/memory-member.fixture.ts";
 import { digestOf } from "../../programs/lua/engine.ts";
-import { array, expectConversation, NULL, OK, repliesTo } from "../../resp/conversation.fixture.ts";
+import { array, expectConversation, NULL, OK, repliesTo } from "../../fixtures/resp/conversation.fixture.ts";
 import {
   bulk,
   request,
   startFrontend,
   TestClient,
   type TestFrontend,
-} from "../../resp/resp-server.fixture.ts";
+} from "../../fixtures/resp/resp-server.fixture.ts";
 
 const PASSWORD = "correct horse";
 const WRONG = "-WRONGPASS invalid username-password pair or user is disabled.\r\n";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { OK, expectReplies } from "../../resp/conversation.fixture.ts";
-import { TestClient, request, startFrontend } from "../../resp/resp-server.fixture.ts";
+import { OK, expectReplies } from "../../fixtures/resp/conversation.fixture.ts";
+import { TestClient, request, startFrontend } from "../../fixtures/resp/resp-server.fixture.ts";
 
 /** Sends CLIENT LIST or CLIENT INFO, and returns the lines of the reply. */
 async function lines(client: TestClient, ...words: string[]): Promise<string[]> {

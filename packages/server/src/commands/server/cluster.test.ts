@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { test } from "vitest";
-import { array, expectConversation } from "../../resp/conversation.fixture.ts";
-import { bulk, startFrontend } from "../../resp/resp-server.fixture.ts";
+import { array, expectConversation } from "../../fixtures/resp/conversation.fixture.ts";
+import { bulk, startFrontend } from "../../fixtures/resp/resp-server.fixture.ts";
 
 test("slots, nodes, shards, info", async () => {
   const frontend = await startFrontend();

@@ -7,14 +7,14 @@ import {
   expectConversation,
   expectReplies,
   repliesTo,
-} from "../../resp/conversation.fixture.ts";
+} from "../../fixtures/resp/conversation.fixture.ts";
 import {
   TestClient,
   bulk,
   request,
   startFrontend,
   type TestFrontend,
-} from "../../resp/resp-server.fixture.ts";
+} from "../../fixtures/resp/resp-server.fixture.ts";
 
 const NO_NUMBER =
   "-UNSUPPORTED DB index is out of range: no namespace has this database number; to assign it, run: kvorum namespace create db16 --database 16\r\n";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { repliesTo } from "../../resp/conversation.fixture.ts";
-import { startFrontend, type TestFrontend } from "../../resp/resp-server.fixture.ts";
+import { repliesTo } from "../../fixtures/resp/conversation.fixture.ts";
+import { startFrontend, type TestFrontend } from "../../fixtures/resp/resp-server.fixture.ts";
 
 async function info(
   frontend: TestFrontend,

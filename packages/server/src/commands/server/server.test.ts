@@ -1,7 +1,7 @@
 import { test } from "vitest";
-import { array, expectConversation } from "../../resp/conversation.fixture.ts";
-import { NOW_MS } from "../../resp/memory-member.fixture.ts";
-import { bulk, startFrontend } from "../../resp/resp-server.fixture.ts";
+import { array, expectConversation } from "../../fixtures/resp/conversation.fixture.ts";
+import { NOW_MS } from "../../fixtures/resp/memory-member.fixture.ts";
+import { bulk, startFrontend } from "../../fixtures/resp/resp-server.fixture.ts";
 
 test("TIME returns the member's clock", async () => {
   const frontend = await startFrontend();

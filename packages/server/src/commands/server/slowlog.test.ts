@@ -1,6 +1,13 @@
 import { expect, onTestFinished, test, vi } from "vitest";
-import { array, expectConversation, expectReplies, int, map, OK } from "../../resp/conversation.fixture.ts";
-import { bulk, startFrontend } from "../../resp/resp-server.fixture.ts";
+import {
+  array,
+  expectConversation,
+  expectReplies,
+  int,
+  map,
+  OK,
+} from "../../fixtures/resp/conversation.fixture.ts";
+import { bulk, startFrontend } from "../../fixtures/resp/resp-server.fixture.ts";
 import { COMMANDS } from "../../registry/table.ts";
 
 const EMPTY = array();

@@ -1,7 +1,12 @@
 /** Tests the differences from Redis, and failures. The rest is compared with Redis itself. */
 import { expect, test } from "vitest";
-import { array, expectConversation, OK, repliesTo } from "../../resp/conversation.fixture.ts";
-import { TestClient, type TestFrontend, bulk, startFrontend } from "../../resp/resp-server.fixture.ts";
+import { array, expectConversation, OK, repliesTo } from "../../fixtures/resp/conversation.fixture.ts";
+import {
+  TestClient,
+  type TestFrontend,
+  bulk,
+  startFrontend,
+} from "../../fixtures/resp/resp-server.fixture.ts";
 
 const QUEUED = "+QUEUED\r\n";
 

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { SLOTS, formTopology, type MemberId, type Topology } from "@kvorum/core";
 import { ClusterView } from "./cluster-view.ts";
-import { MemoryMember, testMember } from "../../resp/memory-member.fixture.ts";
+import { MemoryMember, testMember } from "../../fixtures/resp/memory-member.fixture.ts";
 
 interface Shape {
   readonly members: number;

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { SLOTS } from "@kvorum/core";
 import { ClusterView } from "./cluster-view.ts";
-import { MemoryMember, testMember } from "../../resp/memory-member.fixture.ts";
+import { MemoryMember, testMember } from "../../fixtures/resp/memory-member.fixture.ts";
 
 /** Returns the ID of the master of each of the 16 partitions. */
 function mastersOf(view: ClusterView): number[] {

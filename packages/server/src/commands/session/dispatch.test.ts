@@ -1,6 +1,6 @@
 /** Tests the limits on the number of keys and arguments of a command. */
 import { test } from "vitest";
-import { array, expectReplies, NULL, OK } from "../../resp/conversation.fixture.ts";
+import { array, expectReplies, NULL, OK } from "../../fixtures/resp/conversation.fixture.ts";
 
 test("the key limit counts keys but not values", () => {
   const refusal = (name: string): string =>

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { repliesTo } from "../../resp/conversation.fixture.ts";
-import { type TestFrontend, startFrontend } from "../../resp/resp-server.fixture.ts";
+import { repliesTo } from "../../fixtures/resp/conversation.fixture.ts";
+import { type TestFrontend, startFrontend } from "../../fixtures/resp/resp-server.fixture.ts";
 
 /** Sends the commands on a new connection, and returns the member's recent refusals. */
 async function refusedAfter(frontend: TestFrontend, ...said: (string | string[])[]): Promise<string[]> {

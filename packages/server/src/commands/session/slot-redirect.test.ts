@@ -1,7 +1,7 @@
 import { type Bytes, slotOf } from "@kvorum/core";
 import { expect, test, vi } from "vitest";
-import { MemoryMember } from "../../resp/memory-member.fixture.ts";
-import { TestClient, startFrontend } from "../../resp/resp-server.fixture.ts";
+import { MemoryMember } from "../../fixtures/resp/memory-member.fixture.ts";
+import { TestClient, startFrontend } from "../../fixtures/resp/resp-server.fixture.ts";
 import { ClusterView } from "./cluster-view.ts";
 import { SlotMasters, SlotRedirect } from "./slot-redirect.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { request, startFrontend, startWithClient } from "../../resp/resp-server.fixture.ts";
+import { request, startFrontend, startWithClient } from "../../fixtures/resp/resp-server.fixture.ts";
 import { Statistics } from "./statistics.ts";
 
 test("CONFIG RESETSTAT resets the INFO counters but not the Prometheus counters", async () => {

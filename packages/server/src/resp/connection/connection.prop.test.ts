@@ -8,8 +8,8 @@ import { connect } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { HOSTILE_INPUTS } from "../hostile.fixture.ts";
-import { makeFrontend, request, type TestFrontend } from "../resp-server.fixture.ts";
+import { HOSTILE_INPUTS } from "../../fixtures/resp/hostile.fixture.ts";
+import { makeFrontend, request, type TestFrontend } from "../../fixtures/resp/resp-server.fixture.ts";
 
 /** A quarter of the usual number of runs, because each run opens two listeners and two connections. */
 const RUNS = Math.ceil(Number(process.env["KVORUM_PROPERTY_RUNS"] ?? 1000) / 4);

@@ -11,7 +11,7 @@ import {
   startWithClient,
   TestClient,
   type TestFrontend,
-} from "../resp-server.fixture.ts";
+} from "../../fixtures/resp/resp-server.fixture.ts";
 
 const OK = "+OK\r\n";
 
