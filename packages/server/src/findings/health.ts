@@ -1,8 +1,8 @@
 /** Finds problems in the status of all members, the most urgent first. */
-import { entryOf } from "@kvorum/core/terms";
 import type { AdminAnswers, MemberRow } from "../admin/answers.ts";
 import { clockErrors, clockWarnings, isClockRefusal } from "./clocks.ts";
 import { copyText } from "./copies.ts";
+import { groupedBy } from "./member-groups.ts";
 import { readersOf } from "./readers.ts";
 import { bytesText, durationText } from "./units.ts";
 
@@ -370,38 +370,4 @@ function grouped(
     groups.set(keyOf(status), [...(groups.get(keyOf(status)) ?? []), member.name]);
   }
   return [...groups].map(([key, names]) => ({ key, names }));
-}
-
-type GroupLevel = "host" | "zone";
-
-/** The maximum number of rows in the status table before members are grouped more coarsely. */
-const ROWS_MAX = 30;
-
-/**
- * Groups members by host and by zone, so that the status of a large cluster fits on a screen.
- *
- * The finest level at which the members fit into a table, or null if each member can have a line.
- */
-function levelOf(members: readonly MemberRow[]): GroupLevel | null {
-  const hosts = new Set(members.map(({ host }) => host)).size;
-  if (hosts > ROWS_MAX) return "zone";
-  return members.length > ROWS_MAX || members.some(({ name }) => entryOf(name) !== name) ? "host" : null;
-}
-
-/**
- * The members of each host or zone, by its name. Zones of several regions may have the same name, so zone names are prefixed with
- * the region.
- */
-function groupedBy<T extends { readonly member: MemberRow }>(
-  seen: readonly T[],
-  level: GroupLevel,
-): Map<string, T[]> {
-  const hasRegions = new Set(seen.map(({ member }) => member.region)).size > 1;
-  const groups = new Map<string, T[]>();
-  for (const one of seen) {
-    const { host, zone, region } = one.member;
-    const name = level === "host" ? host : hasRegions ? `${region}/${zone}` : zone;
-    groups.set(name, [...(groups.get(name) ?? []), one]);
-  }
-  return groups;
 }
