@@ -152,12 +152,18 @@ export class CompatibilityChecker {
       const error = transaction.add(found, args, RESP_LIMITS);
       return error === "" ? [] : problem(error.replace(/^\w+ /, ""));
     }
-    if (name === "multi") transaction.commands = [];
+    // Redis rejects both commands inside a transaction.
+    if (transaction.isOpen && (name === "multi" || name === "watch")) return [];
+    if (name === "multi") transaction.begin();
     else if (["exec", "discard", "unwatch", "reset", "quit"].includes(name))
       this.#transactions.delete(client);
     const keys = name === "exec" ? [...transaction.keys.values()] : args.slice(1);
-    if (name === "watch" || (name === "exec" && transaction.watched !== null))
-      return transaction.watch(database, keys)?.hasOthers === true
+    const { watched } = transaction;
+    const usesOthers =
+      watched !== null &&
+      (watched.hasOthers || watched.namespace !== database || areSeveral([watched.key, ...keys]));
+    if (name === "watch" || (name === "exec" && watched !== null))
+      return (name === "watch" ? transaction.watch(database, keys).hasOthers : usesOthers)
         ? problem("WATCH and its transaction together use more than one key")
         : [];
     if (name !== "exec" || keys.length <= 1) return [];
