@@ -141,7 +141,7 @@ function feedDuringPartition(code: CoreCode): string[] {
 
 const seed = (number: number) => (code: CoreCode) => rebuildScenario(number, code);
 /** Seeds in which a lost region is added again, and in which only some regions have a backup. */
-const [LOST_REGION, SOME_BACKUPS] = [seed(8), seed(2)];
+const [LOST_REGION, SOME_BACKUPS] = [seed(8), seed(11)];
 const REBUILD = "backup/rebuild.ts";
 
 testPlanted([
