@@ -15,7 +15,7 @@ async function backUp(site: Site, ...members: number[]) {
 
 test("one command rebuilds namespaces that are stored in different regions, with their settings and the users", async () => {
   const source = await start(3, "merge");
-  await source.run("namespace regions default region-1,region-2 --yes");
+  await source.run("namespace regions default region-1,region-2");
   await source.run("namespace create eu --policy lww --regions region-1 --database 3");
   await source.run("namespace create us --regions region-2");
   await source.run("namespace create locks --policy strong");

@@ -324,11 +324,9 @@ export class Restore {
     return pairs;
   }
 
-  /** The namespaces of one region are read together. A `strong` one is read alone, because only then are its deciding regions asked. */
   #readerOf(sourceIds: readonly number[]): Pick<TargetReader, "next"> {
     const { target, slots } = this.#deps;
     const namespaces = sourceIds.flatMap((id) => this.#targets.get(id) ?? []);
-    const groupOf = ({ id, policy, region }: TargetNamespace) => (policy === "strong" ? id : region);
     const readers = [...new Map(namespaces.map((each) => [groupOf(each), each]))].map(
       ([group, namespace]) => {
         const ids = namespaces.filter((each) => groupOf(each) === group).map(({ id }) => id);
@@ -355,6 +353,11 @@ export class Restore {
     const where = `namespace ${namespace.name}${prefix.length === 0 ? "" : ` under the prefix ${keyText(prefix)}`}`;
     return new TaskError("NOTEMPTY", `${where} is not empty: ${text} ${keyText(key)}; nothing was written`);
   }
+}
+
+/** The namespaces of one region are read together. A `strong` one is read alone, because only then are its deciding regions asked. */
+function groupOf({ id, policy, region }: TargetNamespace): number | string | undefined {
+  return policy === "strong" ? id : region;
 }
 
 /** The reason for keys whose siblings a target cannot hold. */

@@ -51,7 +51,7 @@ export function backgroundOf(
   { changes, coordinator }: { readonly changes: TopologyChanges; readonly coordinator: Coordinator },
   onRecovered: () => void,
 ) {
-  const { self, topology, limits, timers, clock, events, calls, peers, placement, budget } = coordination;
+  const { self, topology, limits, timers, clock, events, calls, peers, budget } = coordination;
   const { storage, store, acceptors, ledger, hints, regions, issuer, repairer, isRecovering } = coordination;
   const common = { self, topology, limits, timers, clock, events };
   const stores = { storage, store, acceptors };
@@ -69,22 +69,14 @@ export function backgroundOf(
   const { gcServer, expiredServer, tombstoneGc, expiredValues } = purging;
   const trimmer = new AcceptorTrimmer(coordination);
   const scrub = new Scrub({ ...common, ...stores, repairer, budget, builder: hashTrees.newBuilder() });
-  const delivering = {
-    arrivals,
-    calls,
-    peers,
-    hints,
-    regions,
-    isRecovering,
-    operations: coordination.operations,
-  };
+  const delivering = { ...coordination, arrivals };
   const holdings = new Holdings({ ...common, calls, links, hashTrees, hints, gcServer, isRecovering });
   const planner = new Planner({ ...common, topology: changes.deps.topology, links, changes, hashTrees });
   const { writePause } = coordinator;
   const servers = { writePause, gcServer, expiredServer, holdings, planner, actorFloor, ...changes.voting };
   const journalServer = new JournalServer({ ...coordination, links });
   const forHost = hostServicesOf(coordination, links, coordinator);
-  calls.serve(CALLS, { ...sharing, ...delivering, ledger, placement, ...servers, journalServer, ...forHost });
+  calls.serve(CALLS, { ...delivering, ...sharing, ...servers, journalServer, ...forHost });
 
   const cleanup = new NamespaceCleanup({ ...common, ...stores, changes, budget, ledger, hints, regions });
   const checked = { hashTrees, hints, log, gcServer, holdings, cleanup };

@@ -169,12 +169,8 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       this.#serve();
     });
     this.#recovery = this.#background.recovery;
-    const { journalServer } = this.#background;
-    const deciding = { topology, coordinator: this.#coordinator, changes: this.#changes };
-    this.changes = changesOf(
-      { ...coordination, ...deciding, journalServer },
-      () => this.#links.remembered().clusterId,
-    );
+    const reading = { ...proposing, topology, journalServer: this.#background.journalServer };
+    this.changes = changesOf({ ...coordination, ...reading }, () => this.#links.remembered().clusterId);
   }
 
   #newLedger(): ConflictLedger {
