@@ -212,7 +212,13 @@ export {
   replicationLag,
   writersOf,
 } from "./backup/changes/replication-lag.ts";
-export { type NamespaceChange, Rebuild, type TargetAdmin, servingRegion } from "./backup/rebuild.ts";
+export {
+  type NamespaceChange,
+  Rebuild,
+  type RebuildDeps,
+  type TargetAdmin,
+  servingRegion,
+} from "./backup/rebuild.ts";
 export { confirmedPeriods } from "./backup/regions.ts";
 export { Backup } from "./backup/backup.ts";
 export {

@@ -97,8 +97,9 @@ class Cluster {
   }
 
   #topology() {
-    const namespaces = this.namespaces.map(({ regions: _, multiKey, database, ...rest }) => ({
+    const namespaces = this.namespaces.map(({ multiKey, database, ...rest }) => ({
       ...rest,
+      regions: undefined,
       ...(multiKey === "batch" ? { multiKey } : {}),
       ...(database === null ? {} : { database }),
     }));

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import {
   type NamespaceChange,
   Rebuild,
+  type RebuildDeps,
   type TargetAdmin,
   LATEST,
   Omissions,
@@ -62,13 +63,7 @@ export async function restore(
   const { atMs, completeMs, namespaces } = choice;
   const isFullRestore =
     options.namespace === undefined && into === null && prefix === "" && slots.first === 0;
-  const rebuild = new Rebuild({
-    admin: adminOf(link, terminal),
-    region: link.cluster.region,
-    sources: namespaces,
-    existing: treatmentOf(options),
-    omissions,
-  });
+  const rebuild = rebuildOf(link, { sources: namespaces, omissions }, options, terminal);
   await promised(rebuild.check(into));
   // The user list is read first, so that a forged list stops the restore before it writes anything.
   const userList = isFullRestore ? await readUsers(archive, catalog, instant, omissions) : null;
@@ -116,6 +111,16 @@ export async function restore(
   ];
   const json = { atMs, completeMs, written: written(), present, expired, users, notes: rebuild.notes };
   return conclude(terminal, options, { text: `${lines.join("\n")}\n`, json }, omissions);
+}
+
+function rebuildOf(
+  link: RegionLink,
+  deps: Pick<RebuildDeps, "sources" | "omissions">,
+  options: RestoreOptions,
+  terminal: Terminal,
+): Rebuild {
+  const { region } = link.cluster;
+  return new Rebuild({ ...deps, admin: adminOf(link, terminal), region, existing: treatmentOf(options) });
 }
 
 /** Only a restore of everything has checked that the namespaces are entirely empty, and may change their settings. */
