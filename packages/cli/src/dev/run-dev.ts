@@ -1,5 +1,5 @@
 /** `kvorum dev`: runs a cluster on this machine until it is stopped. */
-import { resolve } from "node:path";
+import { resolve as resolvePath } from "node:path";
 import { EXIT, Failure, type ExitCode } from "../shell/failure.ts";
 import { ConsoleServer } from "./console-server.ts";
 import { DemoLoad } from "./demo-load.ts";
@@ -177,7 +177,7 @@ function welcome(
     String(pids[index] ?? 0),
   ]);
   const { root, caFile } = directory;
-  const where = root === resolve(".kvorum") ? "" : ` --dir ${root}`;
+  const where = root === resolvePath(".kvorum") ? "" : ` --dir ${root}`;
   const first = specs[0]?.respPort ?? 0;
   const last = specs.at(-1)?.respPort ?? 0;
   const victim = specs.length > 1 ? 2 : 1;

@@ -353,7 +353,7 @@ function readYaml(text: string): YamlSource {
   }
   try {
     const value: unknown = document.toJS();
-    return { ok: true, value, lineOf: (path) => lineOf(document, lines, path) };
+    return { ok: true, value, lineOf: (path) => findLine(document, lines, path) };
   } catch (error) {
     // `toJS` throws on unresolved aliases, and on aliases that expand excessively.
     const message = error instanceof Error ? error.message : String(error);
@@ -362,7 +362,7 @@ function readYaml(text: string): YamlSource {
 }
 
 /** Line number of the key or list item at `path`. If that is missing, the line of its nearest existing parent. */
-function lineOf(document: Document, lines: LineCounter, path: readonly PropertyKey[]): number | null {
+function findLine(document: Document, lines: LineCounter, path: readonly PropertyKey[]): number | null {
   const last = path.at(-1);
   if (last === undefined) return lineAt(document.contents, lines);
   const parent: unknown = path.length === 1 ? document.contents : document.getIn(path.slice(0, -1), true);
@@ -371,7 +371,7 @@ function lineOf(document: Document, lines: LineCounter, path: readonly PropertyK
       if (isPair(item) && isScalar(item.key) && item.key.value === last) return lineAt(item.key, lines);
     }
   }
-  return lineAt(document.getIn(path, true), lines) ?? lineOf(document, lines, path.slice(0, -1));
+  return lineAt(document.getIn(path, true), lines) ?? findLine(document, lines, path.slice(0, -1));
 }
 
 function lineAt(node: unknown, lines: LineCounter): number | null {

@@ -93,15 +93,8 @@ export function healthSummaryOf(topology: Topology, known: ClusterObservation): 
       ? "no further member failure can be tolerated"
       : `${NUMBERS[spare] ?? `${spare} more members`} can fail safely`;
   if (unreachable.length > 0) return partitionedSummary(name, reached, unreachable);
-  const paused = topology.namespaces.filter(
-    ({ policy, decision }) => policy !== "strong" && decision?.from !== undefined,
-  );
-  if (paused.length > 0)
-    return {
-      level: "warning",
-      text: "Some commands are rejected during a takeover.",
-      detail: `The cluster is switching which regions approve a namespace's writes. Until this takeover completes, members reject ${decidedText(paused)}.`,
-    };
+  const takeover = takeoverSummary(topology);
+  if (takeover !== null) return takeover;
   if (spare > 0)
     return {
       level: "ok",
@@ -223,4 +216,17 @@ function marginOf(view: Topology, counting: ReadonlySet<MemberId>): Margin {
   const others = margins.filter((margin) => margin !== worst);
   if (others.every((margin) => worstFirst(margin, worst) === 0)) return { ...worst, of: "" };
   return others.some(({ spare }) => spare < 0) ? { ...worst, of: `${worst.of}, and some others,` } : worst;
+}
+
+/** Null unless a takeover suspends the conditional writes of some namespace. */
+function takeoverSummary(topology: Topology): HealthSummary | null {
+  const paused = topology.namespaces.filter(
+    ({ policy, decision }) => policy !== "strong" && decision?.from !== undefined,
+  );
+  if (paused.length === 0) return null;
+  return {
+    level: "warning",
+    text: "Some commands are rejected during a takeover.",
+    detail: `The cluster is switching which regions approve a namespace's writes. Until this takeover completes, members reject ${decidedText(paused)}.`,
+  };
 }

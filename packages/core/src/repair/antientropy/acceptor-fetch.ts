@@ -400,13 +400,13 @@ class RowFetch {
     this.#budget.request(this.#workClass, { onGranted });
   }
 
-  #onPage(range: RowRange, { code, reply, bytes }: CallResult<RowPage>): void {
+  #onPage(range: RowRange, { code, reply, bytes: size }: CallResult<RowPage>): void {
     if (this.#isEnded) return;
     if (reply === null || !isPageOf(range, reply)) {
       this.#end(code === "OK" ? "CORRUPT" : code);
       return;
     }
-    this.#budget.charge(this.#workClass, bytes);
+    this.#budget.charge(this.#workClass, size);
     this.#isFetching = false;
     if (reply.next.length === 0) this.#ranges.shift();
     else this.#ranges[0] = { ...range, from: reply.next };

@@ -254,7 +254,7 @@ const PERCENTILES: readonly number[] = [50, 99, 99.9];
  * error, and `rejected_calls` those that did not run.
  */
 function commandStats(commands: readonly CommandCounts[]): readonly InfoLine[] {
-  return known(commands).map(({ command, rejected, outcomes, latency }) => {
+  return known(commands).map(({ command: name, rejected, outcomes, latency }) => {
     const calls = latency.count - rejected;
     const failed = errorsOf(outcomes) - rejected;
     const micros = latency.sumSeconds * 1e6;
@@ -262,7 +262,7 @@ function commandStats(commands: readonly CommandCounts[]): readonly InfoLine[] {
     const text =
       `calls=${calls},usec=${Math.round(micros)},usec_per_call=${perCall.toFixed(2)},` +
       `rejected_calls=${rejected},failed_calls=${failed}`;
-    return [`cmdstat_${command}`, text];
+    return [`cmdstat_${name}`, text];
   });
 }
 
@@ -284,17 +284,17 @@ function errorReplies(commands: readonly CommandCounts[]): number {
 
 /** Builds the Latencystats section: percentiles in microseconds, estimated from histogram buckets. */
 function latencyStats(commands: readonly CommandCounts[]): readonly InfoLine[] {
-  return known(commands).map(({ command, latency }) => {
+  return known(commands).map(({ command: name, latency }) => {
     const texts = PERCENTILES.map(
       (percent) => `p${percent}=${percentileMicros(latency, percent).toFixed(3)}`,
     );
-    return [`latency_percentiles_usec_${command}`, texts.join(",")];
+    return [`latency_percentiles_usec_${name}`, texts.join(",")];
   });
 }
 
 /** Drops the counts of unknown commands, which get no line in INFO. */
 function known(commands: readonly CommandCounts[]): CommandCounts[] {
-  return commands.filter(({ command }) => command !== "unknown");
+  return commands.filter((each) => each.command !== "unknown");
 }
 
 function errorsOf(outcomes: CommandCounts["outcomes"]): number {
