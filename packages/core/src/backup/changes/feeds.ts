@@ -252,16 +252,19 @@ export class Feeds {
     generation: number | null,
   ): Task<{ stored: Bytes; state: FeedState }> {
     const stored = yield* readAgreed(this.#deps.coordinator, FEED_PREFIX + name);
-    if (stored === null)
+    const { topology } = this.#deps;
+    const state = stored === null ? null : this.#check(name, stored, namespace);
+    // The state of a new feed may have been lost with its region, but the topology still lists the feed.
+    const region = (state ?? topology.readers.find((reader) => reader.name === FEED_PREFIX + name))?.region;
+    if (region !== undefined && !regionNames(topology).includes(region))
+      throw new TaskError(
+        "GAP",
+        `feed ${name} followed region ${region}, which is no longer part of the cluster, so its consumer may lack changes or have some that were lost; drop the feed and create it again with the SNAPSHOT option`,
+      );
+    if (stored === null || state === null)
       throw failure(
         "INVALID",
         `there is no feed ${NAME.test(name) ? name : "of this name"}; create it first`,
-      );
-    const state = this.#check(name, stored, namespace);
-    if (!regionNames(this.#deps.topology).includes(state.region))
-      throw new TaskError(
-        "GAP",
-        `feed ${name} followed region ${state.region}, which is no longer part of the cluster, so its consumer may lack changes or have some that were lost; drop the feed and create it again with the SNAPSHOT option`,
       );
     if (state.region !== this.#region)
       throw failure(
