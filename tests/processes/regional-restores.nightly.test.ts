@@ -13,6 +13,13 @@ async function backUp(site: Site, ...members: number[]) {
   return backups;
 }
 
+/** The namespaces, without the changes in progress: a region that has left a namespace is listed for minutes while it deletes its copy. */
+async function settingsOf(site: Site): Promise<unknown> {
+  return JSON.parse(await site.run("namespace list --json"), (key, value: unknown) =>
+    key === "change" ? null : value,
+  );
+}
+
 test("one command rebuilds namespaces that are stored in different regions, with their settings and the users", async () => {
   const source = await start(3, "merge");
   await source.run("namespace regions default region-1,region-2");
@@ -30,10 +37,10 @@ test("one command rebuilds namespaces that are stored in different regions, with
   for (const member of [1, 2]) await source.backedUp(member);
   await Promise.all(backups.map((backup) => backup.stop()));
 
-  const target = await start(3, "siblings");
+  const target = await start(3, "merge");
   const restore = `restore --from ${source.sandbox.path("archive")} --at latest`;
   expect(await target.run(`${restore} ${at(target, 3)}`)).toMatch(/restored 4 keys.*users ann/s);
-  expect(await target.run("namespace list --json")).toBe(await source.run("namespace list --json"));
+  expect(await settingsOf(target)).toEqual(await settingsOf(source));
   for (const [name, member] of homes)
     expect(await target.contents(member, name)).toEqual({ key: `${name} until -1` });
   expect(await target.run(`${restore} ${at(target, 2)}`)).toContain("in addition to 4");

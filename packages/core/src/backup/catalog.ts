@@ -434,9 +434,10 @@ export function deletedMsOf({ streams }: BackupCatalog, namespace: NamespaceId):
   return last !== undefined && all.some(({ epoch }) => epoch > last.epoch) ? last.lastChecked.ms + 1 : NEVER;
 }
 
-/** The name prefixes of the snapshots that are entirely missing from their streams. */
+/** The name prefixes of the snapshots that are entirely missing from their streams. A removed region can no longer finish its snapshots. */
 export function missingSnapshots({ streams, shards }: BackupCatalog): string[] {
   return streams.flatMap((stream) => {
+    if (stream.removals.at(-1)?.resumedStamp === NEVER) return [];
     const present = new Set(stream.snapshots.map(({ shard }) => shard));
     return shardsIn(stream.slots, shards).flatMap((shard) =>
       present.has(shard) ? [] : [`${snapshotPrefix(stream, shard)}*`],

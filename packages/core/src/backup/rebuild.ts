@@ -74,7 +74,7 @@ export class Rebuild implements Pick<RestoreTarget, "namespaces" | "prepare"> {
     const mayChange = existing === "change" || named(topology, name) === undefined;
     for (let steps = 0; steps < STEPS_MAX; topology = yield* admin.topology()) {
       const info = named(topology, name);
-      if (info !== undefined && mayChange && (info.change ?? info.decision?.from) !== undefined) {
+      if (info !== undefined && mayChange && mustWait(topology, info, goal)) {
         yield* admin.pause(name);
         continue;
       }
@@ -231,6 +231,13 @@ function policyFor(
 
 function mismatch(text: string, advice: string): TaskError {
   return new TaskError("SETTINGS", `${text}; nothing was written; ${advice}`);
+}
+
+/** Whether a change in progress has to end first. A region takes minutes to delete its copy, which delays only further changes of regions. */
+function mustWait(topology: Topology, info: NamespaceInfo, goal: Goal): boolean {
+  if (info.decision?.from !== undefined) return true;
+  if (info.change?.kind === "deleting") return placementStep(topology, info, goal)?.kind === "place";
+  return info.change !== undefined;
 }
 
 /** Regions are added and removed one at a time, and a policy can change only while the namespace is stored in one region. */

@@ -57,7 +57,7 @@ export function choose(
     const isLost = namespacesOf(catalog).some((each) => each.id === id && each.absentMs === NEVER);
     omissions.addWarning(
       isLost
-        ? `namespace ${name} was skipped: the archive has it only from a region that was removed; restore its last state there with: --namespace ${name} --at latest`
+        ? `namespace ${name} was skipped: the archive has it only from a region that was removed; to restore its last state there, create another namespace in the regions that may store it, and use: --namespace ${name} --into OTHER --at latest`
         : `namespace ${name} was skipped: it has not been available in any backed-up region${since}`,
     );
     return false;
