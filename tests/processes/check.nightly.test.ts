@@ -45,6 +45,7 @@ async function check(
 
 test("the result for each command matches the behavior of kvorum's frontend", REDIS, async () => {
   const [port, kvorum] = [await startRedis(), await startFrontend()];
+  kvorum.member.addNamespace("db1", { database: 1 });
   const admin = clientAt(port);
   const cases: [lines: string, finding: string | null][] = [
     ["SET a secret EX 9; HSET h secret secret; MGET a b; DEL a b; CLIENT SETNAME secret", null],

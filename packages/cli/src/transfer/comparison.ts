@@ -161,7 +161,9 @@ export class Comparison {
     if (isExpiring || obstacle !== undefined) return null;
     this.counts.different++;
     this.#omit(
-      written === null ? difference : `${difference}, and were kept because this import did not write them`,
+      written === null
+        ? difference
+        : `${difference}, and were kept because this import did not write them (if an earlier import did, delete them and run the command again)`,
       key,
     );
     return null;
