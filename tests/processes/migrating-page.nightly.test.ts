@@ -52,6 +52,7 @@ test(
     expect(await reader.run("--compare")).toContain("3 equal, 0 repaired, 0 different");
     await application();
     await main.del("doomed");
+    expect(await site.run("status")).not.toContain("refused");
 
     for (const part of ["> 0.resp", "> 1.resp"]) await reader.run(part);
     for (const part of ["< 0.resp", "< 1.resp"]) expect(await reader.run(part)).toContain("errors: 0");
