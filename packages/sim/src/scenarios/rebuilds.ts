@@ -281,6 +281,12 @@ class Scenario {
     const topology = this.#topology;
     this.#sim.pass(QUIET_MS);
     const values = valuesOf(this.#client, topology, this.#isolated === null ? KEYS : KEYS.slice(1));
+    const reporting = this.#cluster.processes.filter(
+      ({ region }) => this.#backedUp.includes(region) && regionNames(topology).includes(region),
+    );
+    // No instant can be restored before the first snapshot is complete.
+    const haveSnapshots = (): boolean => reporting.every(({ reportedMs }) => reportedMs > 0);
+    if (this.#isolated === null && !haveSnapshots()) this.#sim.passUntil(30_000, haveSnapshots);
     this.#sim.pass(300);
     const isBackedUp = (info: NamespaceInfo): boolean =>
       regionsWith(topology, info).some((region) => this.#backedUp.includes(region));
@@ -298,9 +304,6 @@ class Scenario {
     if (!checkpoint.isHealthy) this.#sim.pass(10_000);
     const restored = this.#cluster.restored();
     this.#check(restored, checkpoint, LATEST);
-    const reporting = this.#cluster.processes.filter(
-      ({ region }) => this.#backedUp.includes(region) && checkpoint.regions.includes(region),
-    );
     const isReported = reporting.every(({ reportedMs }) => reportedMs >= checkpoint.atMs);
     if (topology.namespaces.every(isBackedUp) && isReported && !restored.vouchesFor(checkpoint.atMs))
       this.#problems.push(
