@@ -72,7 +72,7 @@ test("namespaces with the same limit share a warning", () => {
 
 test("adding a region is refused only while a namespace that spans regions would depend on one", () => {
   expect(dependencyRefusal(clusterOf("us", lww), "eu")?.message).toMatch(
-    /loss of us;.*:\n +kvorum namespace set a --policy merge$/s,
+    /loss of us;.*:\n +kvorum namespace set a --policy merge\n.*--policy strong instead\.$/s,
   );
   expect(dependencyRefusal(clusterOf("us eu", lww), "au")?.message).toContain("regions a us\n");
   expect(dependencyRefusal(clusterOf("us eu", lww), "eu")).toBeNull();

@@ -134,7 +134,10 @@ test("a namespace that a majority of regions decides is refused only on the smal
   expect(said(topology, [1, 2, 3], { self: 4 })).toContain("Keys are readable and writable in us and asia;");
   expect(said(topology, [4, 5, 6, 7, 8, 9])).toContain("Some commands are rejected in eu;");
   expect(said(decided([1, 0, 3]), [7, 8, 9])).toContain("Some commands are rejected in eu and us;");
-  expect(said(decided([1, 2, 3], { from: [1] }), [])).toContain("rejected during a takeover");
+  const takeover = decided([2], { from: [1] });
+  expect(said(takeover, [])).toMatch(/^ok/);
+  const namespaces = takeover.namespaces.map((each) => ({ ...each, policy: "lww" as const }));
+  expect(said({ ...takeover, namespaces }, [])).toContain("rejected during a takeover");
   const detail = (...up: MemberId[]): string =>
     healthSummaryOf(topology, {
       self: 1,
