@@ -142,7 +142,7 @@ function confirmedMsOf({ history, timeline }: StreamContents, region: string, at
   return timeline.timeOf(delay?.from ?? through);
 }
 
-/** One shard for each combination of streams. */
+/** Returns one shard for each set of streams that covers some of `slots`. Shards with the same streams need only one check. */
 function distinctShards(catalog: BackupCatalog, slots: SlotRange): number[] {
   const nameOf = (shard: number): string =>
     streamsOf(catalog, shard)
