@@ -11,6 +11,11 @@ import { callFrom2 } from "./forged-messages.fixture.ts";
 /** Mostly small bytes, so that counts and lengths are often plausible and the body reaches a handler. */
 const bodies = fc.array(fc.oneof(fc.constant(0), fc.constant(0), fc.nat(3), fc.nat(255)), { maxLength: 24 });
 
+/** Zeros of every length for each call. Random bodies reach a given handler so rarely that a new one could go untested for long. */
+const examples = CALLS.flatMap(({ number }) =>
+  Array.from({ length: 25 }, (_, length): [number, number[]] => [number, Array.from({ length }, () => 0)]),
+);
+
 test("every call is answered and corrupts no data, regardless of its body", () => {
   const cluster = new TestCluster(3);
   cluster.set(1, "key", "value", { w: 3 });
@@ -20,12 +25,12 @@ test("every call is answered and corrupts no data, regardless of its body", () =
       const call: CallFormat<unknown, unknown> | undefined = CALLS.find((each) => each.number === number);
       const { code } = callFrom2(cluster, number, body);
       if (call === undefined || decode(call.request, body) === null) expect(code).toBe("INVALID");
-      // Reports come from the server around core, and a test cluster has none.
-      else if (call.name === "AskForReport") expect(code).toBe("LOADING");
+      // A test cluster has no server that could make a report, and no other region whose lag it could know.
+      else if (["AskForReport", "AskForLag"].includes(call.name)) expect(code).toBe("LOADING");
       // EPOCH: a body may name another number of partitions, or report to a member that does not plan.
       else expect(["OK", "INVALID", "CLOCK", "EPOCH"]).toContain(code);
     }),
-    { examples: [[20, [0, 0, 0, 0]]] },
+    { examples, numRuns: examples.length + (fc.readConfigureGlobal().numRuns ?? 0) },
   );
   expect([cluster.values(1, "key", 1), cluster.at(1).fatals]).toEqual([["value"], []]);
 });
