@@ -28,7 +28,7 @@ export interface CopyProgressDeps {
 export interface CopyEstimate {
   /** Bytes transferred since this member began to copy, including earlier batches of moves. */
   readonly bytes: number;
-  /** The average of the last `SAMPLES_MAX` seconds. */
+  /** The recent average; see `SAMPLES_MIN`. */
   readonly bytesPerSecond: number;
   /** Bytes of the keys that this member lacks in the goal's partitions. Null until their number and average size are known. */
   readonly remainingBytes: number | null;
@@ -41,7 +41,9 @@ interface Sample extends Pick<ExchangeCounts, "repaired" | "bytes"> {
 }
 
 const SAMPLE_MS = 1_000;
-const SAMPLES_MAX = 20;
+/** The speed is averaged over the later half of a copy, within these bounds. Compactions halt a large copy for minutes at a time. */
+const SAMPLES_MIN = 20;
+const SAMPLES_MAX = 900;
 
 export class CopyProgress extends Timer {
   readonly #deps: CopyProgressDeps;
@@ -103,7 +105,10 @@ export class CopyProgress extends Timer {
     }
     this.#wasIdle = isIdle;
     this.#deps.timers.after(this, SAMPLE_MS);
-    if (this.#samples.push(this.#sample()) > SAMPLES_MAX) this.#samples.shift();
+    const sample = this.#sample();
+    const half = (sample.atMs - this.#first.atMs) / SAMPLE_MS / 2;
+    if (this.#samples.push(sample) > Math.min(SAMPLES_MAX, Math.max(SAMPLES_MIN, half)))
+      this.#samples.shift();
     if (!this.#isAsking) this.#askForSizes();
   }
 
