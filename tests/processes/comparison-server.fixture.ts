@@ -222,6 +222,7 @@ const transactions: readonly Step[] = [
     "watch",
   ),
   ...equal("multi", "exec", "exec", "multi", "reset", "exec"),
+  ...equal("exec k", "multi", "get k", "exec k", "exec"),
   ...equal(
     "multi",
     "set k 1",

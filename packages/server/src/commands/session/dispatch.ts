@@ -13,7 +13,7 @@ import type { CommandTable } from "../../protocol/command-table.ts";
 import type { RespLimits } from "../../config/limits.ts";
 import type { RequestParser } from "../../protocol/parser.ts";
 import { type ServerContext, type Session, redisModeOf } from "./session.ts";
-import { ONE_WATCH } from "./transaction.ts";
+import { ONE_WATCH, DISCARDED } from "./transaction.ts";
 
 /** Maximum length of a client's input that an error reply echoes. */
 const ECHO_CHARS_MAX = 128;
@@ -173,7 +173,10 @@ function refusalText(frontend: ServerContext, found: CommandInfo | null, request
     const word = echo(args[1], ECHO_CHARS_MAX);
     return missing(`${found.name}|${word}`, `ERR unknown subcommand '${word}'. Try ${container} HELP.`);
   }
-  if (!fitsArity(found, args.length)) return wrongArity(found.name);
+  if (!fitsArity(found, args.length)) {
+    const text = wrongArity(found.name);
+    return found.name === "exec" ? text.replace("ERR", `${DISCARDED}:`) : text;
+  }
   const { keysMax, wordsMax } = frontend.limits;
   if (found.firstKey === 0) {
     if (args.length <= wordsMax) return "";
