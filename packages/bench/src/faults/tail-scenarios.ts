@@ -82,9 +82,12 @@ function newKeys({ load }: TailStage): Flood {
   return floodOf(Array.from({ length: MASS_KEYS }, (_, index) => ["SET", `${prefix}:${index}`, value]));
 }
 
-function overload(connections: number, data: typeof SMALL_VALUES): TailScenario {
-  const name = `overload: ${data.valueBytes} B, ${connections} connections`;
-  const scenario = single(name, { atLeast: { goodputPercent: 75 } }, (stage) => {
+/** Offers `factor` times the capacity. Beyond twice the capacity, refusals take a large part of the CPU, so only lateness has a target. */
+function overload(connections: number, data: typeof SMALL_VALUES, factor = 2): TailScenario {
+  const kind = factor === 2 ? "overload" : `${factor} times the capacity`;
+  const name = `${kind}: ${data.valueBytes} B, ${connections} connections`;
+  const targets = factor === 2 ? { atLeast: { goodputPercent: 75 } } : { atMost: { latePercent: 0 } };
+  const scenario = single(name, targets, (stage) => {
     const { cluster, load, seconds } = stage;
     const flood = Flood.of(load);
     return dilated(stage, async () => {
@@ -93,7 +96,7 @@ function overload(connections: number, data: typeof SMALL_VALUES): TailScenario 
       if (capacity === 0)
         throw new BenchFailure("LOAD", `${cluster.name} served no request of a closed loop`);
       return observed(stage, async () => {
-        const shape = { connections, perSecond: 2 * capacity };
+        const shape = { connections, perSecond: factor * capacity };
         const open = await flood.run(cluster.ports, shape, WAITING_SECONDS, seconds / 2);
         return {
           capacity,
@@ -158,5 +161,6 @@ export const TAIL_SCENARIOS: readonly TailScenario[] = [
   ...[SMALL_VALUES, VALUES_OF_4_KB].flatMap((data) =>
     [3, 24, 300].map((connections) => overload(connections, data)),
   ),
+  ...[3, 24, 300].map((connections) => overload(connections, SMALL_VALUES, 5)),
   ...LOADERS,
 ];
