@@ -1,4 +1,4 @@
-# Builds the kvorum image. Run this in the root of a clone or of the unpacked package (see docs/containers.md):
+# Builds the kvorum image. Run this in the root of a clone or of the unpacked package (see docs/guides/containers.md):
 #   docker build -f deploy/Dockerfile -t kvorum .
 ARG NODE_IMAGE=node:24-slim
 

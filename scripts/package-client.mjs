@@ -28,7 +28,7 @@ try {
   }
   cpSync(join(root, "LICENSE"), join(stage, "LICENSE"));
   // The pages that the README links to are not packed, so its links become plain text.
-  const page = readFileSync(join(root, "docs", "client.md"), "utf8");
+  const page = readFileSync(join(root, "docs", "reference", "client.md"), "utf8");
   writeFileSync(join(stage, "README.md"), page.replaceAll(/\[([^\]]+)\]\((?!http)[^)]+\)/g, "$1"));
 
   const launcher = join(root, "packages", "cli", "bin", "kvorum.js");

@@ -29,7 +29,7 @@ const UNUSED = [
   /^(\.github|benchmarks?|docs|examples?|fixtures|integration|tests?)$/,
 ];
 /** Documents for developers of kvorum, which the package leaves out. */
-const INTERNAL_PAGES = new Set(["adr", "design", "simulator.md"]);
+const INTERNAL_PAGES = new Set(["adr", "design", "contributing"]);
 /** The supported platforms. The storage engine's prebuilt libraries for all other platforms are left out. */
 const PLATFORMS = new Set(["linux-x64", "linux-arm64", "darwin-x64", "darwin-arm64"]);
 
@@ -111,7 +111,7 @@ function copyPages(stage) {
     "README.md",
     "CHANGELOG.md",
     "SECURITY.md",
-    ...readdirSync(join(stage, "docs")).map((name) => join("docs", name)),
+    ...readdirSync(join(stage, "docs"), { recursive: true, encoding: "utf8" }).map((name) => join("docs", name)),
   ];
   for (const page of pages.filter((name) => name.endsWith(".md"))) {
     const path = join(stage, page);

@@ -1,4 +1,4 @@
-# Runs three members on one machine, with TLS and a password. Start them with `docker compose up -d`. See docs/containers.md.
+# Runs three members on one machine, with TLS and a password. Start them with `docker compose up -d`. See docs/guides/containers.md.
 name: kvorum
 
 x-container: &container

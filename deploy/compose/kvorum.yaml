@@ -1,4 +1,4 @@
-# The configuration shared by the three members in compose.yaml. See docs/configuration.md.
+# The configuration shared by the three members in compose.yaml. See docs/reference/configuration.md.
 cluster: orchard
 tls: { dir: /run/kvorum }
 passwordFile: /run/kvorum/password

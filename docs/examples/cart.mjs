@@ -1,4 +1,4 @@
-// Updates a shopping cart on both sides of a network partition (see ../client.md). Added items are never lost, and
+// Updates a shopping cart on both sides of a network partition (see docs/reference/client.md). Added items are never lost, and
 // removed items never reappear. Run this script while `npm start` is running:
 //
 //     node docs/examples/cart.mjs [port-base [folder]]     # must match kvorum dev; the defaults are 7400 and .kvorum

@@ -1,11 +1,11 @@
-# A handwritten configuration. Alternatively, kvorum setup can generate and install one (docs/production.md).
+# A handwritten configuration. Alternatively, kvorum setup can generate and install one (docs/start/install.md).
 # It describes a cluster of three machines. Copy it to all of them, and start each member by name:
 #   kvorum start --config kvorum.yaml --self apple     (or KVORUM_SELF=apple)
 # After starting all three for the first time, initialize the cluster:
 #   kvorum init --config kvorum.yaml
 # Members with different member lists reject each other and log the difference. Validate the file with:
 #   kvorum config check kvorum.yaml
-# See docs/configuration.md for all settings.
+# See docs/reference/configuration.md for all settings.
 
 cluster: orchard
 

@@ -1,4 +1,4 @@
-// Mirrors kvorum's default namespace to a Redis server by using a change feed (see ../backup.md).
+// Mirrors kvorum's default namespace to a Redis server by using a change feed (see docs/guides/change-feeds.md).
 // You can safely kill this script or a member at any time.
 //
 //     npm install ioredis

@@ -9,13 +9,13 @@ function matches(text: string, pattern: RegExp): string[] {
 const pages = ["README.md", ...listFiles("docs").filter((path) => path.endsWith(".md"))];
 
 test.each(pages)("%s mentions only valid configuration keys", (path) => {
-  const rows = new Set(matches(read("docs/configuration.md"), /^\| `([^`]+)`/gm));
+  const rows = new Set(matches(read("docs/reference/configuration.md"), /^\| `([^`]+)`/gm));
   const named = matches(read(path), /(?<![\w-])((?:limits|clients|log)\.[a-z][A-Za-z0-9]+)/g);
   expect(named.filter((key) => !rows.has(key))).toEqual([]);
 });
 
 test("the simulator page lists all faults and checkers", () => {
-  const page = read("docs/simulator.md");
+  const page = read("docs/contributing/simulator.md");
   const [, lists = ""] =
     /(export const FAULT_CLASSES[^]*?)export type FaultClass/.exec(
       read("packages/sim/src/environment/config.ts"),

@@ -1,8 +1,8 @@
-// Checks that the Markdown pages have no broken links, and that the index lists them.
+// Checks that a reader can find things in the manual, and that no link or message leads to a missing page.
 import { existsSync } from "node:fs";
-import { dirname, join, normalize } from "node:path";
+import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
-import { listFiles, read, root } from "../conventions/sources.ts";
+import { isTestCode, listFiles, read, root } from "../conventions/sources.ts";
 
 const pages = [
   "README.md",
@@ -13,34 +13,84 @@ const pages = [
   ...[...listFiles("docs"), ...listFiles("packages/core/transcripts")].filter((path) => path.endsWith(".md")),
 ];
 
-/** The link anchors of a page's headings. */
-function anchorsOf(path: string): Set<string> {
-  const titles = [...read(path).matchAll(/^#+ (.+)$/gm)].map(([, title = ""]) => title);
-  return new Set(
-    titles.map((title) =>
-      title
-        .toLowerCase()
-        .replaceAll(/[^a-z0-9 _-]/g, "")
-        .replaceAll(" ", "-"),
-    ),
+function headingsOf(page: string): string[] {
+  return [...read(page).matchAll(/^#+ (.+)$/gm)].map(([, heading = ""]) => heading);
+}
+
+function anchorOf(heading: string): string {
+  return heading
+    .toLowerCase()
+    .replaceAll(/[^a-z0-9 _-]/g, "")
+    .replaceAll(" ", "-");
+}
+
+/** The local links in `text`, which is part of `page`, as `PATH` or `PATH#ANCHOR` from the root of the repository. */
+function linksOf(page: string, text = read(page)): string[] {
+  return [...text.matchAll(/\]\((?!http)([^)]+)\)/g)].map(([, target = ""]) =>
+    target.startsWith("#") ? page + target : join(dirname(page), target),
   );
 }
 
-test.each(pages)("%s has no broken links", (path) => {
-  const broken = [...read(path).matchAll(/\]\(([^)]+)\)/g)]
-    .map(([, target = ""]) => target)
-    .filter((target) => !target.startsWith("http"))
-    .filter((target) => {
-      const [file = "", anchor = ""] = target.split("#");
-      const page = file === "" ? path : normalize(join(dirname(path), file));
-      return !existsSync(join(root, page)) || (anchor !== "" && !anchorsOf(page).has(anchor));
-    });
-  expect(broken).toEqual([]);
+function pagesLinkedFrom(page: string): string[] {
+  return linksOf(page)
+    .map((link) => link.replace(/#.*/, ""))
+    .filter((path) => path.endsWith(".md"));
+}
+
+function isBroken(link: string): boolean {
+  const [path = "", anchor] = link.split("#");
+  if (!existsSync(join(root, path))) return true;
+  return anchor !== undefined && !headingsOf(path).map(anchorOf).includes(anchor);
+}
+
+test.each(pages)("%s has no broken links", (page) => {
+  expect(linksOf(page).filter(isBroken)).toEqual([]);
 });
 
-test("the index lists every page", () => {
-  const index = read("docs/README.md");
-  const names = pages.flatMap((path) => /^docs\/([a-z-]+\.md)$/.exec(path)?.[1] ?? []);
-  expect(names).toContain("backup.md");
-  expect(names.filter((name) => !index.includes(`](${name})`))).toEqual([]);
+test("every page and heading that the sources mention exists", () => {
+  const mentions = ["packages", "deploy", "scripts", "docs/examples"]
+    .flatMap((folder) => listFiles(folder))
+    .filter((path) => !isTestCode(path))
+    .flatMap((path) => [...read(path).matchAll(/(?:"([^"\n]+)" in )?(docs\/[\w/-]+\.md(?:#[\w-]+)?)/g)])
+    .map(([, heading, link = ""]) => (heading === undefined ? link : `${link}#${anchorOf(heading)}`));
+  expect(mentions).toContain("docs/runbooks/credentials.md#recover-a-lost-password");
+  expect(mentions.filter(isBroken)).toEqual([]);
+});
+
+test("the indexes list every page", () => {
+  const listed = new Set(
+    ["docs/README.md", "docs/runbooks/README.md", "docs/contributing/README.md"].flatMap(pagesLinkedFrom),
+  );
+  expect(pages.filter((page) => /^docs\/(?!adr|design)/.test(page) && !listed.has(page))).toEqual([]);
+});
+
+const questions = JSON.parse(read("tests/docs/questions.json")) as Record<"question" | "page" | "heading", string>[];
+
+test.each(questions)("$question is answered within two links from the README", ({ page, heading }) => {
+  // A reader would not look for an answer in the changelog, so only the index counts as a step in between.
+  expect(pagesLinkedFrom("README.md")).toContain("docs/README.md");
+  expect(["README.md", "docs/README.md"].flatMap(pagesLinkedFrom)).toContain(page);
+  expect(headingsOf(page)).toContain(heading);
+});
+
+test("the path to production has fewer than 6,000 words, including code and tables", () => {
+  const [section = ""] = /^## The path to production$[^]*?^## /m.exec(read("docs/README.md")) ?? [];
+  const path = linksOf("docs/README.md", section);
+  expect(path).toEqual(
+    expect.arrayContaining(["README.md", "docs/start/install.md", "docs/guides/backup.md", "docs/guides/monitor.md"]),
+  );
+  expect(path.flatMap((page) => read(page).trim().split(/\s+/)).length).toBeLessThan(6_000);
+});
+
+test("every alert names its runbook, and the index of runbooks agrees", () => {
+  const annotated = read("docs/examples/alerts.yaml")
+    .split("- alert: ")
+    .slice(1)
+    .map((rule) => `${rule.split("\n")[0]} ${/runbook: (\S+)/.exec(rule)?.[1]}`);
+  const index = "docs/runbooks/README.md";
+  const listed = read(index)
+    .split("\n")
+    .flatMap((row) => (row.match(/Kvorum\w+/g) ?? []).map((alert) => `${alert} ${linksOf(index, row).join()}`));
+  expect(annotated.length).toBeGreaterThan(20);
+  expect(listed.toSorted()).toEqual(annotated.toSorted());
 });

@@ -1,5 +1,5 @@
 /**
- * Checks the main guarantee (docs/guarantees.md): while a majority answers, Redis commands on a key create no siblings, and their effects
+ * Checks the main guarantee (docs/concepts/guarantees.md): while a majority answers, Redis commands on a key create no siblings, and their effects
  * are linearizable. This is the quick check; `concurrent-commands.full.test.ts` covers all pairs of commands and several kinds of cluster.
  */
 import { describe, expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** Checks what `docs/active-active.md` promises about commands that run in different regions while these are isolated from each other. */
+/** Checks what `docs/concepts/active-active.md` promises about commands that run in different regions while these are isolated from each other. */
 import { beforeAll, expect, test } from "vitest";
 import type { Reply } from "../processes/raw-replies.fixture.ts";
 import { VirtualCluster } from "./cluster.fixture.ts";

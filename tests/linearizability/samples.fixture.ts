@@ -16,7 +16,7 @@ import { type Reply, readReply } from "../processes/raw-replies.fixture.ts";
 export const UNIT_MS = 100_000_000;
 
 /**
- * The exceptions to linearizability that docs/guarantees.md lists. They apply only while another client's write
+ * The exceptions to linearizability that docs/concepts/guarantees.md lists. They apply only while another client's write
  * overlaps the call.
  *
  * - `early`: a read without repair may show that write before other commands see it.

@@ -1,14 +1,13 @@
-/** Runs the commands of docs/backup.md as they are written, on a cluster with TLS and a password. */
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
+/** Runs the commands of the guides to backups, restores, imports and feeds as they are written, on a cluster with TLS and a password. */
 import { installedPackage, needs, RedisServer } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
+import { readPages } from "./manual.fixture.ts";
 import { Reader } from "./page-reader.fixture.ts";
 import { startS3Server } from "./s3-server.fixture.ts";
 import { Site, clientAt, errorOutputOf, contentsOf, quietInstant } from "./site.fixture.ts";
 
 const { folder } = await installedPackage();
-const page = readFileSync(join(folder, "docs", "backup.md"), "utf8");
+const page = readPages(folder, ["guides/run-backup.md", "guides/restore.md", "guides/recover-keys.md", "guides/import-export.md", "guides/change-feeds.md"]);
 const blocks = [...page.matchAll(/^```sh\n(.*?)\n```$/gms)].map(([, block = ""]) => block);
 const isOfS3 = (block: string): boolean => block.includes("s3://");
 

@@ -118,7 +118,7 @@ test(
   async () => {
     const port = await startRedis("--enable-debug-command", "yes");
     const [admin, third] = [clientAt(port), clientAt(port, { db: 3 })];
-    const [, permissions = ""] = /permissions\s+`([^`]+)`/.exec(read("docs/migrating.md")) ?? [];
+    const [, permissions = ""] = /permissions\s+`([^`]+)`/.exec(read("docs/guides/migrate.md")) ?? [];
     await send(
       admin,
       `ACL SETUSER checker on >secret ${permissions}; SET brief secret EX 9999; SETRANGE long ${MIB} secret`,

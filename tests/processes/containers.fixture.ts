@@ -1,6 +1,5 @@
 /** Utilities for testing the container image and the Helm chart. */
 import { execFile } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { eventually, installedPackage, NODE_IMAGE, pause } from "@kvorum/testkit";
@@ -41,12 +40,4 @@ export async function buildImage(context: string, image: string, ...flags: strin
   await podman("build", ...args, ...flags, "-f", join(context, "deploy", "Dockerfile"), context);
   // Run the image once in the foreground: if it cannot start, a detached container would hide the reason.
   await podman("run", "--rm", "--network=none", image, "--version");
-}
-
-/** Returns the first code block that contains `text` from a documentation page of the package in `folder`. */
-export function blockWith(folder: string, page: string, text: string): string {
-  const blocks = readFileSync(join(folder, "docs", page), "utf8").matchAll(/```\w+\n([^]*?)```/g);
-  const found = [...blocks].find(([block]) => block.includes(text))?.[1];
-  if (found === undefined) throw new Error(`${page} has no code block that contains ${text}`);
-  return found;
 }

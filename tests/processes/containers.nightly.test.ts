@@ -1,4 +1,4 @@
-/** Follows docs/containers.md with Podman: builds the image from this clone, and runs it alone and with Compose. */
+/** Follows docs/guides/containers.md with Podman: builds the image from this clone, and runs it alone and with Compose. */
 import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,7 +8,8 @@ import { claimPorts, needs, until } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { root } from "../conventions/sources.ts";
-import { blockWith, buildImage, output, podman, soon, unpackPackage } from "./containers.fixture.ts";
+import { buildImage, output, podman, soon, unpackPackage } from "./containers.fixture.ts";
+import { blockWith } from "./manual.fixture.ts";
 
 const NAME = `kvorum-test-${process.pid}`;
 const IMAGE = `localhost/${NAME}`;
@@ -76,7 +77,7 @@ describe("the image", needs("containers"), () => {
           env,
         });
       const follow = (text: string) =>
-        shell(blockWith(join(dir, "package"), "containers.md", text).replace(/^REDISCLI.*/m, ""));
+        shell(blockWith(join(dir, "package"), ["guides/containers.md"], text).replace(/^REDISCLI.*/m, ""));
       const up = async (): Promise<string> => {
         await shell("docker compose up -d");
         expect(await podman("wait", `${NAME}-init-1`)).toBe("0\n");

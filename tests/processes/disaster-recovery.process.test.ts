@@ -1,4 +1,4 @@
-/** Causes disasters in a cluster of three, and recovers with the commands that docs/operating.md and `kvorum status` advise. */
+/** Causes disasters in a cluster of three, and recovers with the commands that the runbooks and `kvorum status` advise. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** Keys over HTTP at real members: docs/http.md as it is written, and HTTP during faults and alongside Redis clients. */
+/** Keys over HTTP at real members: docs/reference/http.md as it is written, and HTTP during faults and alongside Redis clients. */
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,7 +18,7 @@ if (IS_NIGHTLY)
     needs("curl"),
     async () => {
       const site = await Site.start("--secure");
-      const page = readFileSync(join((await installedPackage()).folder, "docs", "http.md"), "utf8");
+      const page = readFileSync(join((await installedPackage()).folder, "docs", "reference/http.md"), "utf8");
       const lines = [...page.matchAll(/^```sh\n(.*?)\n```$/gms)].flatMap(([, block = ""]) =>
         block.split(/\n(?! )/),
       );

@@ -11,7 +11,7 @@ import { atWork, send, startProgram, startRedisCluster } from "./check.fixture.t
 import { Site, clientAt, contentsOf, errorOutputOf, underLoad } from "./site.fixture.ts";
 
 const MIB = 1024 * 1024;
-const [, PERMISSIONS = ""] = /The import needs `([^`]+)`/.exec(read("docs/migrating.md")) ?? [];
+const [, PERMISSIONS = ""] = /The import needs `([^`]+)`/.exec(read("docs/guides/migrate.md")) ?? [];
 const urlOf = (port: number): string => `redis://127.0.0.1:${port}/0`;
 const startSite = (): Promise<Site> => Site.start("--members", "1", "--namespace", "second:siblings");
 

@@ -191,7 +191,7 @@ export class Kubernetes {
   }
 }
 
-/** The rewrite rules resolve POD.REGION.example.com, as docs/kubernetes.md suggests for multi-region clusters. */
+/** The rewrite rules resolve POD.REGION.example.com, as docs/guides/kubernetes-regions.md suggests for multi-region clusters. */
 const COREFILE = String.raw`. {
   bind ${GATEWAY}
   cache 30

@@ -1,12 +1,13 @@
-/** Follows docs/kubernetes.md on three real kubelets. Each test continues from the state that the previous test left. */
+/** Follows the Kubernetes guides on three real kubelets. Each test continues from the state that the previous test left. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { HANG_MS, needs } from "@kvorum/testkit";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { LibraryLoad } from "../../packages/sim/src/processes/library-load.ts";
-import { blockWith, buildImage, podman, soon, unpackPackage } from "./containers.fixture.ts";
+import { buildImage, podman, soon, unpackPackage } from "./containers.fixture.ts";
 import { Kubernetes } from "./kubernetes.fixture.ts";
 import { expectNoViolations, inProcess } from "./load.fixture.ts";
+import { blockWith } from "./manual.fixture.ts";
 
 const REPOSITORY = `localhost/kvorum-kubernetes-${process.pid}`;
 const IMAGES = [`${REPOSITORY}:old`, `${REPOSITORY}:new`, `${REPOSITORY}:pause`] as const;
@@ -33,7 +34,8 @@ interface Pod {
 
 let kubernetes: Kubernetes;
 const shell = (script: string) => kubernetes.shell(script);
-const block = (text: string) => blockWith(join(kubernetes.dir, "package"), "kubernetes.md", text);
+const PAGES = ["guides/kubernetes.md", "guides/kubernetes-operations.md", "guides/kubernetes-regions.md"];
+const block = (text: string) => blockWith(join(kubernetes.dir, "package"), PAGES, text);
 const write = (file: string, text: string) => writeFileSync(join(kubernetes.dir, file), text);
 const kvorum = (args: string, pod = "kvorum-0") => shell(`kubectl exec ${pod} -- kvorum ${args}`);
 const install = (args: string) => shell(`helm install ${args} --wait --wait-for-jobs ${TIMEOUT}`);

@@ -1,4 +1,4 @@
-/** The table of docs/libraries.md, the pinned versions of its libraries, and their installation. */
+/** The table of docs/reference/libraries.md, the pinned versions of its libraries, and their installation. */
 import { execFile } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -97,7 +97,7 @@ function databasesOf(name: string, settings: string): number[] {
 }
 
 export const LIBRARIES: readonly Library[] = [
-  ...read("docs/libraries.md").matchAll(/^\| (.+?) +\| (\S+) +\| (\d[\d.]+) +\|(.+?)\|/gm),
+  ...read("docs/reference/libraries.md").matchAll(/^\| (.+?) +\| (\S+) +\| (\d[\d.]+) +\|(.+?)\|/gm),
 ].map(([, name = "", languageName = "", documented = "", settings = ""]) => {
   const language = LANGUAGES[languageName];
   if (language === undefined) throw new Error(`${name} has the unknown language ${languageName}`);

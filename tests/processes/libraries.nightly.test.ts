@@ -1,5 +1,5 @@
 /**
- * Runs each library of docs/libraries.md, unmodified and with only the settings of its row: while one of three members hangs, and
+ * Runs each library of docs/reference/libraries.md, unmodified and with only the settings of its row: while one of three members hangs, and
  * in each of three regions that are partitioned from each other.
  *
  * A check (`libraries/checks.mjs` and its like) is a process that repeats one round, with new keys each time. It prints

@@ -55,7 +55,7 @@ export function ioredis(client: Redis | Cluster): Library {
 
 /**
  * Without `defaults.socket`, node-redis 6.3 overwrites the options of a connection that has got `MOVED`. After its next move, that
- * connection neither reconnects nor takes `MOVING`, and fails every request once its member has stopped (docs/resp.md, "Clients").
+ * connection neither reconnects nor takes `MOVING`, and fails every request once its member has stopped (docs/guides/connect.md).
  */
 export const NODE_REDIS_DEFAULTS = { defaults: { socket: {} } };
 

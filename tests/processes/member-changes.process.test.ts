@@ -65,7 +65,7 @@ test("members are added and removed, and no request fails", needs("redis-py"), a
   const load = libraryLoad(sandbox.root, { deniesFallbacks: true });
   load.add("ioredis", ioredis(new Cluster([1, 2, 3].map((id) => ({ host: HOST, port: port(id) })))));
   const rootNodes = [{ socket: { host: HOST, port: port(1) } }];
-  // node-redis gets only one client, because it fails concurrent requests when it notices a removal (docs/resp.md, "Clients").
+  // node-redis gets only one client, because it fails concurrent requests when it notices a removal (docs/reference/commands.md, "Cluster mode").
   load.add("node-redis", await nodeRedis(createCluster({ rootNodes, ...NODE_REDIS_DEFAULTS })), 1);
   const script = fileURLToPath(new URL("redis-py-load.fixture.py", import.meta.url));
   load.add("redis-py", inProcess(spawn(PYTHON, [script, String(port(1))])));

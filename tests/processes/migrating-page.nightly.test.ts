@@ -1,4 +1,4 @@
-/** Runs the commands of docs/migrating.md as they are written: from Redis to kvorum, and back. */
+/** Runs the commands of docs/guides/migrate.md as they are written: from Redis to kvorum, and back. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { installedPackage, needs } from "@kvorum/testkit";
@@ -7,7 +7,7 @@ import { atWork, startRedis, startRedisCluster } from "./check.fixture.ts";
 import { Reader } from "./page-reader.fixture.ts";
 import { Site, clientAt, contentsOf } from "./site.fixture.ts";
 
-const page = readFileSync(join((await installedPackage()).folder, "docs", "migrating.md"), "utf8");
+const page = readFileSync(join((await installedPackage()).folder, "docs", "guides/migrate.md"), "utf8");
 const blocks = [...page.matchAll(/^```sh\n(.*?)\n```$/gms)].map(([, block = ""]) => block);
 
 const databasesAt = (port: number) => [clientAt(port), clientAt(port, { db: 1 })] as const;

@@ -1,4 +1,4 @@
-/** Checks that the example alerts, the dashboard and docs/operating.md use only existing metrics, in valid Prometheus queries. */
+/** Checks that the example alerts, the dashboard and docs/reference/status.md use only existing metrics, in valid Prometheus queries. */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -43,7 +43,7 @@ test("a member exports every metric and label used by the alerts, dashboard, and
     ...Object.keys(labels).map((label) => `${name} ${label}`),
   ]);
   const offered = new Set([...types.keys(), ...labelled]);
-  for (const path of [...files, "docs/operating.md"]) {
+  for (const path of [...files, "docs/reference/status.md"]) {
     const wanted = selected(read(path));
     expect(wanted.length).toBeGreaterThan(15);
     // Skip metrics of regions and goals, which an idle single-region cluster lacks, and certificate metrics, which

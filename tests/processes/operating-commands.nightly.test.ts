@@ -1,5 +1,5 @@
 /**
- * Runs the procedures of docs/operating.md as they are written, with TLS and a password, both for members that initialized the
+ * Runs the procedures of the guides and runbooks as they are written, with TLS and a password, both for members that initialized the
  * cluster and for members that joined it. Each machine is a directory, and `ssh`, `scp` and `systemctl` are shell functions.
  */
 import assert from "node:assert/strict";
@@ -7,22 +7,22 @@ import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { claimPorts, corruptBlock, eventually, installedPackage, orHang } from "@kvorum/testkit";
 import { Cluster } from "ioredis";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { expectNoViolations, ioredis, libraryLoad } from "./load.fixture.ts";
+import { readPages } from "./manual.fixture.ts";
 
 const HOST = "127.0.0.1";
 const PASSWORD = "the first password";
-/** The three members that docs/operating.md uses in its examples. */
+/** The three members that the manual uses in its examples. */
 const THREE = ["apple", "pear", "quince"];
 /** Names of all machines. When the three members are to join, `seed` initializes the cluster and is removed afterwards. */
 const MACHINES = [...THREE, "kiwi", "mango", "plum", "seed", "fig"];
 
 const { launcher, folder } = await installedPackage();
-const page = readFileSync(join(folder, "docs", "operating.md"), "utf8");
+const page = readPages(folder, ["guides/install-by-hand.md", "guides/restart.md", "guides/resize.md", "guides/move-member.md", "guides/namespaces.md", "runbooks/member-down.md", "runbooks/quorum-loss.md", "runbooks/disk.md"]);
 const ports = await claimPorts();
 afterAll(() => ports.release());
 
@@ -125,9 +125,9 @@ class Orchard {
     writeFileSync(this.sandbox.path(`${machine}.yaml`), text);
   }
 
-  /** Runs the shell blocks under a heading of docs/operating.md. A command marked "# exits with N" must exit with N. */
+  /** Runs the shell blocks under a heading of the manual. A command marked "# exits with N" must exit with N. */
   async follow(heading: string): Promise<void> {
-    const section = page.split(/^#{2,3} /m).find((text) => text.startsWith(`${heading}\n`)) ?? "";
+    const section = page.split(/^#+ /m).find((text) => text.startsWith(`${heading}\n`)) ?? "";
     const blocks = [...section.matchAll(/^```sh\n([^]*?)^```$/gm)].map(([, block = ""]) => block);
     if (blocks.length === 0) throw new Error(`there are no commands under ${heading}`);
     for (const block of blocks) {
@@ -205,7 +205,8 @@ test.each<Kind>([{ members: "initial", isSecure: false }, ...SECURE])(
     for (const heading of [
       "Rolling restart",
       "Replace a failed disk",
-      "Add or remove members",
+      "Add a member by hand",
+"Remove a member",
       "Move a member to another machine",
     ]) {
       await orchard.shell("kvorum restart-safe --wait");
@@ -216,7 +217,7 @@ test.each<Kind>([{ members: "initial", isSecure: false }, ...SECURE])(
     await expectNoViolations(load);
     client.disconnect();
     await orchard.shell("lose quince; echo --replace quince --yes >plum.options");
-    await orchard.follow("Replace a failed machine");
+    await orchard.follow("Replace a machine by hand");
     // Section "Manage the cluster secret": change it on one initial member and two joined members. Members with certificates use no secret.
     if (!kind.isSecure) {
       await orchard.shell(`for each in mango kiwi plum; do ssh $each systemctl stop kvorum; done
@@ -286,7 +287,7 @@ async function fillDisks(orchard: Orchard): Promise<void> {
   }
 }
 
-/** Runs the inline commands of section "Add or remove members", with `fig` as the fourth member. Removes `fig` at the end. */
+/** Runs the inline commands of the guide "Add or remove members", with `fig` as the fourth member. Removes `fig` at the end. */
 async function changeShares(orchard: Orchard): Promise<void> {
   const shares = async (): Promise<number[]> => {
     const members = JSON.parse(await orchard.shell("kvorum members --json")) as { partitions: number }[];
@@ -329,7 +330,7 @@ test.each(SECURE)(
     expect(await orchard.outcome()).toEqual({ names: THREE, kept: "here\n" });
 
     await orchard.shell("lose pear quince");
-    await orchard.follow("Recover from quorum loss");
+    await orchard.follow("Abandon the failed members");
     expect(await orchard.outcome()).toEqual({ names: ["apple", "kiwi", "plum"], kept: "here\n" });
     expect(await orchard.shell("kvorum get cart --namespace carts")).toBe("full\n");
   },

@@ -1,18 +1,20 @@
-/** Runs the commands of docs/production.md as they are written, with the package, on simulated machines. */
-import { cpSync, readFileSync } from "node:fs";
+/** Runs the commands that install and maintain a cluster as the manual gives them, with the package, on simulated machines. */
+import { cpSync } from "node:fs";
 import { basename, join } from "node:path";
 import { eventually, installedPackage, needs } from "@kvorum/testkit";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { Machines } from "./machines.fixture.ts";
+import { blockWith, readPages } from "./manual.fixture.ts";
 
 const NAMES = ["db-1", "db-2", "db-3", "db-4"];
 const CONFIG = "--config orchard/kvorum.yaml";
 const { folder, tarball } = await installedPackage();
-const page = readFileSync(join(folder, "docs", "production.md"), "utf8");
-const [three = [], fourth = [], renewal = []] = [...page.matchAll(/```sh\n([^]*?)\n```/g)].map(
-  ([, block = ""]) => block.split("\n"),
-);
+const page = readPages(folder, ["start/install.md", "runbooks/member-down.md", "guides/users.md"]);
+const setupLinesOf = (path: string) => blockWith(folder, [path], "kvorum setup").trimEnd().split("\n");
+const three = setupLinesOf("start/install.md");
+const fourth = setupLinesOf("guides/resize.md");
+const renewal = setupLinesOf("guides/certificates.md");
 
 let machines: Machines;
 
@@ -124,7 +126,7 @@ describe("on machines", needs("network-namespaces"), () => {
   });
 
   test("after a change of the password, a machine that joined later can be reinstalled, even by its old script", async () => {
-    const [change = ""] = /kvorum user change-password [^`]+/.exec(page) ?? [];
+    const [change = ""] = /kvorum user change-password .+/.exec(page) ?? [];
     await follow("cp orchard/db-4.sh old.sh", change);
     await follow("grep -qFf orchard/password orchard/db-4.sh", "! grep -qFf orchard/password old.sh");
     await on("db-4", "kill -9 $(cat /var/lib/pid); rm -rf /var/lib/pid /var/lib/kvorum /etc/kvorum");

@@ -1,4 +1,4 @@
-/** Runs the commands of docs/regions.md that add one region and remove another, while a client writes and reads. */
+/** Runs the commands of docs/guides/change-regions.md that add one region and remove another, while a client writes and reads. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { claimPorts, installedPackage } from "@kvorum/testkit";
 import { Redis } from "ioredis";
@@ -9,7 +9,7 @@ import { type Running, CliSandbox } from "../../packages/cli/src/fixtures/kvorum
 const HOST = "127.0.0.1";
 const KEYS = 300;
 const NEWCOMERS = ["lotus", "maple", "bamboo"];
-const page = readFileSync(new URL("../../docs/regions.md", import.meta.url), "utf8");
+const page = readFileSync(new URL("../../docs/guides/change-regions.md", import.meta.url), "utf8");
 
 const sandbox = new CliSandbox((await installedPackage()).launcher);
 const ports = await claimPorts();
@@ -28,9 +28,9 @@ function configure(name: string, at: number): void {
   );
 }
 
-/** The commands of section "Add or remove a region", with this cluster's addresses and names substituted. */
+/** The commands of section "Change regions by hand", with this cluster's addresses and names substituted. */
 function commands(): readonly string[][] {
-  const section = page.split(/^### /m).find((text) => text.startsWith("Add or remove a region\n")) ?? "";
+  const section = page.split(/^## /m).find((text) => text.startsWith("Change regions by hand\n")) ?? "";
   const [, block = ""] = /^```sh\n([^]*?)^```$/m.exec(section) ?? [];
   const named = block
     .replaceAll("apple:7401", `${HOST}:${ports.base + 1}`)

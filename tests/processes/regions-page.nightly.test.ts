@@ -1,5 +1,5 @@
 /**
- * Runs the commands of docs/deploying-regions.md as they are written, on simulated machines with a delay between regions. Within a
+ * Runs the commands of the pages on regions as they are written, on simulated machines with a delay between regions. Within a
  * suite, each test continues the previous one.
  */
 import { appendFileSync, cpSync } from "node:fs";
@@ -8,8 +8,9 @@ import { installedPackage, needs } from "@kvorum/testkit";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { type Deployment, expectToSurvive, testAnyRegionCanFail } from "./any-region.fixture.ts";
-import { blockWith, soon } from "./containers.fixture.ts";
+import { soon } from "./containers.fixture.ts";
 import { Machines } from "./machines.fixture.ts";
+import { blockWith } from "./manual.fixture.ts";
 
 const ROUND_TRIP_MS = 80;
 const NEEDS = needs("network-namespaces", "tap-devices", "redis-tools");
@@ -18,7 +19,7 @@ const { folder, tarball } = await installedPackage();
 let machines: Machines;
 
 function block(words: string): string {
-  return blockWith(folder, "deploying-regions.md", words);
+  return blockWith(folder, ["guides/deploy-regions.md", "runbooks/region-down.md", "guides/change-regions.md"], words);
 }
 
 function namesIn(region: string): string[] {
@@ -244,7 +245,7 @@ describe("two regions and a witness", NEEDS, () => {
 
   test("Prometheus finds and scrapes all nine members", needs("promtool"), async () => {
     await follow("ssh root@tie 'id prometheus || /usr/sbin/useradd --system prometheus'");
-    await follow(blockWith(folder, "production.md", "user set monitor").replace("@metrics", "@tie"));
+    await follow(blockWith(folder, ["guides/monitor.md"], "user set monitor").replace("@metrics", "@tie"));
     await follow(
       "ssh root@tie 'prometheus --config.file /etc/prometheus/orchard/scrape.yaml >log 2>&1 & echo $! >pid'",
     );
@@ -351,9 +352,9 @@ describe("two regions that are 300 ms apart", NEEDS, () => {
       await soon(() => follow(`ssh root@${region}-1 grep split-brain /var/lib/log`));
       expect(await redis(region, "kv.admin overview")).toContain("has split in two");
     }
-    await follow(blockWith(folder, "regions.md", "> us-default.ndjson"));
+    await follow(blockWith(folder, ["runbooks/split-brain.md"], "> us-default.ndjson"));
     await untilHealthy();
-    await follow(blockWith(folder, "regions.md", "kvorum import"));
+    await follow(blockWith(folder, ["runbooks/split-brain.md"], "kvorum import"));
     await follow(block("region add au"));
     expect(await soon(() => kvorumIn("au", "get only-in-us --namespace from-us"))).toBe("saved");
     await untilHealthy();

@@ -4,7 +4,7 @@ import type { Redis } from "ioredis";
 /** `refused` guarantees that nothing was written. After `unknown`, the write may or may not have taken effect. */
 export type Outcome = "acked" | "refused" | "unknown";
 
-/** The error codes that guarantee that nothing was written (docs/guarantees.md, "Error codes"). */
+/** The error codes that guarantee that nothing was written (docs/reference/errors.md). */
 const DEFINITE = /^(QUORUM|OVERLOADED|TOOLARGE|LIMIT|BADCONTEXT|CLOCK|DISKFULL|CORRUPT|LOADING|EPOCH)\b/;
 const UNKNOWN = /^(TIMEOUT|UNKNOWN)\b/;
 /** Errors of ioredis: `UNSENT` if it had no connection, `LOST` if the connection broke after the request was sent. */

@@ -1,15 +1,11 @@
-/** Checks that docs/resp.md lists every command, and runs the examples in it and in docs/conditional-writes.md as written. */
-import { readFileSync } from "node:fs";
-import { fileURLToPath } from "node:url";
+/** Checks that the reference lists every command, and runs the examples in it and in docs/guides/locks.md as written. */
 import { expect, test } from "vitest";
+import { root } from "../conventions/sources.ts";
+import { readPages } from "./manual.fixture.ts";
 import { RawConnection, readReply, request, type Reply } from "./raw-replies.fixture.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
-function page(name: string): string {
-  return readFileSync(fileURLToPath(new URL(`../../docs/${name}.md`, import.meta.url)), "utf8");
-}
-
-const text = page("resp");
+const text = readPages(root, ["reference/commands.md", "reference/kv-commands.md", "contributing/admin-commands.md", "guides/locks.md"]);
 
 interface Example {
   readonly words: readonly string[];
@@ -20,7 +16,7 @@ interface Example {
 function examples(): Example[] {
   let receipt: Reply = null;
   const whole = (_name: string, value: Reply): Reply => (value === "(a receipt)" ? receipt : value);
-  const fences = [...`${text}\n${page("conditional-writes")}`.matchAll(/^```resp\n(.*?)^```$/gms)].map(
+  const fences = [...text.matchAll(/^```resp\n(.*?)^```$/gms)].map(
     ([, inside = ""]) => inside,
   );
   return fences.flatMap((inside) =>
@@ -69,11 +65,11 @@ test("every supported command is documented", async () => {
   const client = await cluster.connected(1);
   const names = (await client.call("COMMAND", "LIST")) as string[];
   const shown = (name: string): string => name.replace("|", " ").toUpperCase();
-  const rows = text.split("\n").filter((line) => /^(\| `|### KV\.)/.test(line));
+  const rows = text.split("\n").filter((line) => /^(\| `|## KV\.)/.test(line));
   const said = rows.flatMap((row) => {
     const [cell = ""] = row.split(/(?<!\\)\|/).filter((part) => part !== "");
     return cell.startsWith("#")
-      ? [cell.slice(4)]
+      ? [cell.slice(3)]
       : [...cell.matchAll(/`([^`]+)`/g)].map(([, word = ""]) => word);
   });
   const isThere = (name: string): boolean =>

@@ -1,5 +1,5 @@
 /**
- * Tests section "Start from a copied data directory" of docs/operating.md, with copies that predate tombstones the cluster has since
+ * Tests docs/runbooks/copied-data.md, with copies that predate tombstones the cluster has since
  * removed.
  */
 import { spawnSync } from "node:child_process";

@@ -253,7 +253,7 @@ test.each([
     await stop(2, 3, 4);
     await replaceDisk(TARGET, copy);
     start(TARGET);
-    // Until it reaches a peer, this member cannot know that m1 was removed. docs/security.md says so.
+    // Until it reaches a peer, this member cannot know that m1 was removed. docs/runbooks/credentials.md says so.
     await expectAllRefused(TARGET, "-LOADING", false);
     expect((await sandbox.run("status", "--config", "kvorum.yaml")).out).toContain("recovering");
 

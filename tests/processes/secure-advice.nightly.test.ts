@@ -108,7 +108,7 @@ const KIWI_FILES = `
 let kiwi: Running;
 
 test("the documented configuration produces a working cluster", async () => {
-  writeFileSync(sandbox.path("kvorum.yaml"), block("configuration.md", "Configuration", "yaml"));
+  writeFileSync(sandbox.path("kvorum.yaml"), block("reference/configuration.md", "Configuration", "yaml"));
   await shell(`
     kvorum certs create
     openssl rand -hex 16 > password

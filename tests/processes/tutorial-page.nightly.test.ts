@@ -1,4 +1,4 @@
-/** Follows docs/tutorial.md with the installed package, and compares each command's output with the output on the page. */
+/** Follows docs/start/tutorial.md with the installed package, and compares each command's output with the output on the page. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually, HANG_MS, installedPackage, needs } from "@kvorum/testkit";
@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 import { Reader } from "./page-reader.fixture.ts";
 import { COMPLETE, Site } from "./site.fixture.ts";
 
-const page = readFileSync(join((await installedPackage()).folder, "docs", "tutorial.md"), "utf8");
+const page = readFileSync(join((await installedPackage()).folder, "docs", "start/tutorial.md"), "utf8");
 
 /** The commands of the numbered steps. A command in an `sh` block keeps running in its own terminal. */
 const [cluster, ...steps] = [

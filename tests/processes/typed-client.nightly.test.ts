@@ -338,7 +338,7 @@ describe("with three members", () => {
   if (IS_NIGHTLY)
     test("the page and the example compile and run with the installed package", async () => {
       const folder = await projectWithClient();
-      const code = [...read("docs/client.md").matchAll(/```ts\n([^]*?)```/g)]
+      const code = [...read("docs/reference/client.md").matchAll(/```ts\n([^]*?)```/g)]
         .map(([, block]) => block)
         .join("");
       const ported = code.replaceAll(/127\.0\.0\.1:740(\d)/g, (_, member) => at(Number(member)));

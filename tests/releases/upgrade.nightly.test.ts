@@ -1,4 +1,4 @@
-/** Follows the rolling upgrade in docs/upgrading.md with two real builds: the commit that froze the formats, and this checkout. */
+/** Follows the rolling upgrade in docs/guides/upgrade.md with two real builds: the commit that froze the formats, and this checkout. */
 import assert from "node:assert/strict";
 import { rmSync, writeFileSync } from "node:fs";
 import { CHECKOUT_LAUNCHER, claimPorts, eventually } from "@kvorum/testkit";

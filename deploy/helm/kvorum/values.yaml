@@ -1,7 +1,7 @@
-# Only image.repository is required. See docs/kubernetes.md for procedures and examples.
+# Only image.repository is required. See docs/guides/kubernetes.md for procedures and examples.
 
 image:
-  # No image is published, so build and push your own (see docs/containers.md).
+  # No image is published, so build and push your own (see docs/guides/containers.md).
   repository: ""
   # Defaults to the chart's appVersion.
   tag: ""
@@ -12,7 +12,7 @@ image:
 # The number of members, at least 3. Run `kvorum member remove` before you decrease it.
 replicas: 3
 
-# Settings for kvorum.yaml (see docs/configuration.md). They are validated before every installation and upgrade.
+# Settings for kvorum.yaml (see docs/reference/configuration.md). They are validated before every installation and upgrade.
 config:
   # The region of this release's members. It cannot be changed later.
   region: region-1
@@ -64,7 +64,7 @@ networkPolicy:
   # Members in other namespaces or Kubernetes clusters. If this is empty and `domain` is set, the peer port is open to all sources.
   peers: []
 
-# A multi-region cluster consists of one release per region (see "Regions" in docs/kubernetes.md).
+# A multi-region cluster consists of one release per region (see docs/guides/kubernetes-regions.md).
 # Each of these releases requires the same policy for database 0. Database 1 gets the other one.
 #   merge:  local speed, even in an isolated region; locks and limits hold only within each region
 #   strong: one value everywhere, so locks hold across regions; requests take round trips between regions

@@ -1,5 +1,5 @@
 /**
- * What each code says about a request (docs/guarantees.md has their meanings).
+ * What each code says about a request (docs/reference/errors.md has their meanings).
  *
  * - `final`: nothing was written, and the same request would fail again.
  * - `transient`: nothing was written, and another member or a later attempt may succeed.

@@ -1,4 +1,4 @@
-/** Reads a change feed (docs/backup.md). */
+/** Reads a change feed (docs/guides/change-feeds.md). */
 import { type Codec, type Key, keyOf, optionWords } from "./codecs.ts";
 import type { Connection } from "./connection.ts";
 import { type KvorumError, isTransient, refusal } from "./errors.ts";

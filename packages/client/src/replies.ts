@@ -1,4 +1,4 @@
-/** The results of requests, and how they are made from the replies of the KV commands (docs/resp.md). */
+/** The results of requests, and how they are made from the replies of the KV commands (docs/reference/kv-commands.md). */
 import type { Codec } from "./codecs.ts";
 import { refusal } from "./errors.ts";
 

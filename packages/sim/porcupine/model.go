@@ -1,5 +1,5 @@
 // Turns the history of a key into operations and a model for porcupine. The exceptions to linearizability that
-// docs/guarantees.md states are all in `relax`.
+// docs/concepts/guarantees.md states are all in `relax`.
 
 package main
 

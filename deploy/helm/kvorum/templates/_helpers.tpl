@@ -14,7 +14,7 @@
     {{- fail (printf "a release that joins %s as region %s must be named %s-%s; check config.region and the release name" . $region . $region) -}}
   {{- end -}}
   {{- if not $.Values.seeds -}}
-    {{- fail "set seeds to client addresses of the cluster that this release joins; see docs/kubernetes.md" -}}
+    {{- fail "set seeds to client addresses of the cluster that this release joins; see docs/guides/kubernetes-regions.md" -}}
   {{- end -}}
 {{- end -}}
 {{- .Values.join | default (include "kvorum.name" .) -}}
@@ -108,7 +108,7 @@ spec:
 
 {{/* The fields that all containers share. `env` comes last, so that the caller can append to it. */}}
 {{- define "kvorum.container" -}}
-image: "{{ required "set image.repository; docs/containers.md explains how to build and push the image" .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+image: "{{ required "set image.repository; docs/guides/containers.md explains how to build and push the image" .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext: {{ toJson .Values.securityContext }}

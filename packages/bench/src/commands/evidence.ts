@@ -1,4 +1,4 @@
-/** `npm run bench -- evidence`: the run that the README and docs/performance.md show. */
+/** `npm run bench -- evidence`: the run that the README and docs/contributing/benchmarks.md show. */
 import type { Command } from "commander";
 import { BenchFailure, EXIT } from "../processes/failure.ts";
 import { RunResources } from "../processes/run-resources.ts";
@@ -30,7 +30,7 @@ export function addEvidence(program: Command): void {
     )
     .option(
       "--write",
-      "write docs/benchmark.json, docs/benchmark.svg, docs/performance.md and the README's caption",
+      "write docs/benchmark.json, docs/benchmark.svg, docs/contributing/benchmarks.md and the README's caption",
     )
     .option(
       "--rate <n>",

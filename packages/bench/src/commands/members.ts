@@ -46,7 +46,7 @@ export function addAvailability(program: Command): void {
       "--outages",
       "count the failed writes of each kind during an outage of one of three regions instead",
     )
-    .option("--write", "write the table into docs/guarantees.md")
+    .option("--write", "write the table into docs/contributing/benchmarks.md")
     .action((_own: unknown, command: Command) => {
       const flags = command.optsWithGlobals<MembersFlags>();
       if (flags.outages === true) print("outages", OUTAGE_HEADS, outageRows(), flags);

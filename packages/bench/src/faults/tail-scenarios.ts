@@ -1,4 +1,4 @@
-/** The scenarios of `faults --tail`, with their targets. docs/performance.md describes them. */
+/** The scenarios of `faults --tail`, with their targets. docs/contributing/benchmarks.md describes them. */
 import { randomBytes, randomUUID } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
 import { Flood, type FloodShape } from "../open-loop/flood.ts";

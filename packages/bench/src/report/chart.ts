@@ -241,7 +241,7 @@ export function chartOf(run: Evidence): string {
   const footer = `Means of ${run.stores[0]?.turns.length ?? 0} interleaved rounds; whiskers are 95 % confidence intervals. ✕: no reply within 1 s. Values of ${run.valueBytes} bytes. Commit ${run.machine.commit}.`;
   const parts = [
     `<svg xmlns="http://www.w3.org/2000/svg" width="${WIDTH}" height="${height}" viewBox="0 0 ${WIDTH} ${height}" role="img">`,
-    "<title>Throughput, latency and overload of kvorum compared with other stores. docs/performance.md has the figures as tables.</title>",
+    "<title>Throughput, latency and overload of kvorum compared with other stores. docs/contributing/benchmarks.md has the figures as tables.</title>",
     `<style>${STYLE}</style>`,
     `<rect class="paper" x="0.5" y="0.5" width="${WIDTH - 1}" height="${height - 1}" rx="6"/>`,
     ...rows.flatMap(({ store, top, middle }) => [

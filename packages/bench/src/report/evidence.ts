@@ -1,4 +1,4 @@
-/** Formats the results of `npm run bench -- evidence`: the tables of docs/performance.md, and the README's caption. */
+/** Formats the results of `npm run bench -- evidence`: the tables of docs/contributing/benchmarks.md, and the README's caption. */
 import { CONNECTIONS } from "../open-loop/plan.ts";
 import { runLine } from "../rounds/machine.ts";
 import { arithmeticMean, geometricMean, pairedRatio, type Estimate } from "../rounds/statistics.ts";
@@ -110,7 +110,7 @@ export function evidenceText(run: Evidence): string {
     latencyTable(run),
     "**Overload** is measured by sending requests at twice the cluster's capacity. The sent, goodput, late, and rejected rates are percentages of that capacity. Goodput counts requests that succeeded within one second, and late requests took longer.",
     overloadTable(run),
-    "**The loss of a region** is measured in the simulator. The oldest of three regions is destroyed 10 ms after it acknowledges a write of each kind, and clients keep writing in the other two. Conditional writes that only the lost region decides, which is the default, fail until an operator declares it lost. See [Regions](regions.md) for the alternatives.",
+    "**The loss of a region** is measured in the simulator. The oldest of three regions is destroyed 10 ms after it acknowledges a write of each kind, and clients keep writing in the other two. Conditional writes that only the lost region decides, which is the default, fail until an operator declares it lost. See [Regions](../concepts/regions.md) for the alternatives.",
     markdownTable(
       ["kind of write", "failed in the other regions", "acknowledged but lost"],
       1,
@@ -129,5 +129,5 @@ export function captionText(run: Evidence): string {
   const share = compilersShareOf(run);
   const cold = (share ?? 0) > WARM_SHARE_MAX ? ", and was not fully warmed up" : "";
   const warm = share === null ? "" : ` Cassandra is built for larger machines${cold}.`;
-  return `![Throughput, latency and overload of kvorum compared with other stores](docs/benchmark.svg)\n\nOne run on ${run.at.slice(0, 10)}, with all servers and clients on the same ${run.machine.cores} cores.${warm} [Tables, method and weaknesses](docs/performance.md).\n`;
+  return `![Throughput, latency and overload of kvorum compared with other stores](docs/benchmark.svg)\n\nOne run on ${run.at.slice(0, 10)}, with all servers and clients on the same ${run.machine.cores} cores.${warm} [Tables, method and weaknesses](docs/contributing/benchmarks.md).\n`;
 }

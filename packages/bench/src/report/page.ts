@@ -6,12 +6,12 @@ const ROOT = new URL("../../../../", import.meta.url);
 
 /** The page of each table. */
 const PAGES = {
-  evidence: "docs/performance.md",
-  "own-cores": "docs/performance.md",
-  "shared-cores": "docs/performance.md",
+  evidence: "docs/contributing/benchmarks.md",
+  "own-cores": "docs/contributing/benchmarks.md",
+  "shared-cores": "docs/contributing/benchmarks.md",
   overview: "README.md",
-  availability: "docs/guarantees.md",
-  outages: "docs/guarantees.md",
+  availability: "docs/contributing/benchmarks.md",
+  outages: "docs/contributing/benchmarks.md",
 };
 
 type TableName = keyof typeof PAGES;

@@ -1,4 +1,4 @@
-/** `kvorum backup`: runs a backup, and inspects its archive. See docs/backup.md. */
+/** `kvorum backup`: runs a backup, and inspects its archive. See docs/guides/run-backup.md. */
 import { existsSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { syncDirectory } from "@kvorum/server/durable-files";

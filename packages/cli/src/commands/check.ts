@@ -1,4 +1,4 @@
-/** `kvorum check`. See docs/migrating.md. */
+/** `kvorum check`. See docs/guides/migrate.md. */
 import { type Command, Option } from "commander";
 import type { CheckOptions } from "../check/check-redis.ts";
 import { StopSignal } from "../dev/stop-signal.ts";

@@ -68,7 +68,7 @@ export async function abandonMembers(
       EXIT.incomplete,
       error.code,
       "the members were abandoned, but the remaining ones have an older list of users: your password does not work, and revoked ones may work again",
-      'keep clients away, and follow "Recover a lost password" in docs/security.md',
+      'keep clients away, and follow "Recover a lost password" in docs/runbooks/credentials.md',
     );
   });
 }

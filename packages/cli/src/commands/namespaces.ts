@@ -22,7 +22,7 @@ const CREATE_MS = 60_000;
 const POLL_INTERVAL_MS = 200;
 
 const POLICIES_HELP = `
-Policies (docs/active-active.md):
+Policies (docs/concepts/consistency.md):
   siblings  keeps concurrent values; one region decides INCR, HSET and SET NX
   lww       last write wins: like 'siblings', but keeps only the newest value
   strong    all regions see one value; with three or more regions, any one
@@ -33,7 +33,7 @@ Policies (docs/active-active.md):
 const MERGE_NOTE = "Locks and conditional writes are enforced only within each region.\n";
 
 const DECIDES_HELP = `
-Examples (docs/conditional-writes.md):
+Examples (docs/guides/place-namespace.md):
   kvorum namespace deciders carts us
       Conditional writes are fast in region 'us', but fail in every region
       while 'us' is down.

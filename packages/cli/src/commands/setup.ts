@@ -25,14 +25,14 @@ const AFTER_HELP = `
   kvorum setup orchard                   regenerate the installers after a configuration change
 
   kvorum setup orchard --policy merge eu/eu-1 eu/eu-2 eu/eu-3 us/us-1 us/us-2 us/us-3 --witness tie
-                                         create two regions and a witness; see docs/deploying-regions.md
+                                         create two regions and a witness; see docs/guides/deploy-regions.md
 
 With several regions, choose the policy of database 0. Database 1 gets the other one.
   merge   ${POLICY_SUMMARIES.merge}
   strong  ${POLICY_SUMMARIES.strong}
 
 Run this on your workstation, not on a member: the output directory contains the CA's private key. The command
-changes no machine, and preserves an existing CA, password, and configuration. See docs/production.md.`;
+changes no machine, and preserves an existing CA, password, and configuration. See docs/start/install.md.`;
 
 export function addSetup(program: Command, terminal: Terminal): void {
   program

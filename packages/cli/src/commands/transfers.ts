@@ -1,4 +1,4 @@
-/** `kvorum restore`, `import`, `export` and `feed`. See docs/backup.md. */
+/** `kvorum restore`, `import`, `export` and `feed`. Each has a page in docs/guides. */
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { ADMIN_MS } from "../client/each-member.ts";
 import type { RegionLink } from "../client/region-link.ts";

@@ -1,4 +1,4 @@
-/** `kvorum user`: creates users with the predefined roles, and rotates passwords. See docs/security.md. */
+/** `kvorum user`: creates users with the predefined roles, and rotates passwords. See docs/guides/users.md. */
 import { randomBytes } from "node:crypto";
 import { existsSync, readFileSync, readdirSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";

@@ -330,7 +330,7 @@ async function certify(
       EXIT.refused,
       "FILES",
       `${join(dir, "ca.key")} is missing, so no certificate can be issued; nothing was changed`,
-      "restore the file; if it is lost, replace the CA as described in docs/security.md",
+      "restore the file; if it is lost, replace the CA as described in docs/guides/certificates.md",
     );
   const certificates = [
     ...members.map(({ name, hosts }) => ({ name, hosts, use: "member" as const })),

@@ -98,7 +98,7 @@ stop_others() {
     if [ -e "$path" ] && [ -z "$(servers "$region")" ]; then
       systemctl disable --now "kvorum-backup-$region"
       rm "$path"
-      echo "stopped the backup of $region, which has left the cluster; see docs/backup.md for its folder in the archive"
+      echo "stopped the backup of $region, which has left the cluster; keep its folder in the archive for restores to earlier times"
     fi
   done
 }
@@ -145,7 +145,7 @@ main() {
 ${files.map((path) => `  put $own/${path.replace(/.*\//, "")} kvorum-backup 600 ${quoted(read(path))}`).join("\n")}
   env $identity /opt/kvorum/bin/kvorum members --server "$(for region; do servers "$region"; done | paste -sd ,)" \\
     --ca $own/ca.pem --user backup --password-file $own/password >/dev/null ||
-    fail "the backup cannot log in; create its user with 'kvorum user set backup' as in docs/production.md, and run this again"
+    fail "the backup cannot log in; create its user with 'kvorum user set backup' as in docs/guides/backup.md, and run this again"
   # The guide of 1.0.0-beta.2 installed a single service by hand.
   [ ! -e $units/kvorum-backup.service ] || systemctl disable --now kvorum-backup
   stop_others

@@ -1,6 +1,6 @@
 /**
  * Declares the settings in the `limits` section of `kvorum.yaml`. Each entry becomes a field of `Limits`, a key in the server's
- * configuration schema, and a row in docs/configuration.md.
+ * configuration schema, and a row in docs/reference/configuration.md.
  */
 
 /** An integer setting. Every value in its range must satisfy the assertions on the limits, whatever the other settings are. */

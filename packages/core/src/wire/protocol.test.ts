@@ -2,7 +2,7 @@
  * Members of different releases must either understand each other or reject each other, so every change of a message needs a new
  * protocol number. `protocols.json` has a fingerprint of the messages for each number. Entries are never changed, and `-u` does not
  * touch them. `npm run protocol` runs this file in order to re-encode the vectors, raise the number and add its entry. The
- * oldest number that a member speaks stays as it is: see docs/upgrading.md.
+ * oldest number that a member speaks stays as it is: see docs/guides/upgrade.md.
  */
 import { writeFileSync } from "node:fs";
 import { expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** KV.FEED: the latest values of the keys that change in the connection's namespace. See docs/backup.md. */
+/** KV.FEED: the latest values of the keys that change in the connection's namespace. See docs/guides/change-feeds.md. */
 import { type Bytes, EMPTY_BYTES, type FeedPage, SLOTS } from "@kvorum/core";
 import { PATTERN_CHARS_MAX, globMatchesKey } from "../access/glob.ts";
 import type { ReplyValue } from "../protocol/reply-writer.ts";

@@ -8,7 +8,7 @@ import { configSchema } from "./schema.ts";
 
 const docs = fileURLToPath(new URL("../../../../docs/", import.meta.url));
 
-/** The keys in each table of docs/configuration.md. All other keys belong in the table "member". */
+/** The keys in each table of docs/reference/configuration.md. All other keys belong in the table "member". */
 const TABLES = Object.entries({
   cluster: /^(cluster|members|namespaces|partitions|maxFallbacks)\b/,
   tls: /^tls\./,
@@ -80,8 +80,8 @@ function tableText(table: string): string {
   return `<!-- generated: ${table} -->\n\n| Setting | Default | Values | Description |\n| - | - | - | - |\n${lines.join("")}`;
 }
 
-test("docs/configuration.md matches the declared settings (update it with npm run settings)", () => {
-  const path = `${docs}configuration.md`;
+test("docs/reference/configuration.md matches the declared settings (update it with npm run settings)", () => {
+  const path = `${docs}reference/configuration.md`;
   const generated = readFileSync(path, "utf8").replaceAll(
     /<!-- generated: (\w+) -->\n\n(?:\|.*\n)+/g,
     (_, table: string) => tableText(table),
@@ -111,7 +111,7 @@ test("docs/examples/kvorum.yaml is valid for each of its members", () => {
 });
 
 test("every example configuration in the documentation is valid", () => {
-  const files = readdirSync(docs)
+  const files = readdirSync(docs, { recursive: true, encoding: "utf8" })
     .filter((name) => name.endsWith(".md"))
     .map((name) => `${docs}${name}`);
   const readme = `${docs}../README.md`;

@@ -1,4 +1,4 @@
-/** Declares the settings of `kvorum.yaml`. `npm run settings` generates the tables in docs/configuration.md from this schema. */
+/** Declares the settings of `kvorum.yaml`. `npm run settings` generates the tables in docs/reference/configuration.md from this schema. */
 import { z } from "zod";
 import {
   CONFLICT_POLICIES,
@@ -38,7 +38,7 @@ const member = z.strictObject({
   zone: name
     .default("zone-1")
     .describe("Failure domain of the member, such as a rack or an availability zone."),
-  region: name.default("region-1").describe("The [region](regions.md) that the member belongs to."),
+  region: name.default("region-1").describe("The [region](../concepts/regions.md) that the member belongs to."),
   weight: z
     .int()
     .min(1)
@@ -53,7 +53,7 @@ const member = z.strictObject({
     .boolean()
     .default(false)
     .describe(
-      "Run a whole [witness region](deploying-regions.md#a-witness-for-two-regions) on this machine.",
+      "Run a whole [witness region](../guides/deploy-regions.md#a-witness-for-two-regions) on this machine.",
     ),
   peer: address.describe("Address that other members connect to."),
   resp: address.describe("Address that Redis clients connect to."),
@@ -77,7 +77,7 @@ const namespace = z.strictObject({
     .enum(MULTI_KEY_MODES)
     .default("refuse")
     .describe(
-      "Whether `RENAME`, `COPY` and [all transactions](resp.md#multi-key-transactions) can use several keys, as a non-atomic batch.",
+      "Whether `RENAME`, `COPY` and [all transactions](commands.md#multi-key-transactions) can use several keys, as a non-atomic batch.",
     ),
   database: z
     .int()
@@ -183,12 +183,12 @@ export const configSchema = z.strictObject({
   redisMode: z
     .enum(["cluster", "standalone"])
     .default("cluster")
-    .describe("Whether clients see a Redis Cluster or a [standalone Redis](resp.md#standalone-mode)."),
+    .describe("Whether clients see a Redis Cluster or a [standalone Redis](commands.md#standalone-mode)."),
   allowFlush: z
     .boolean()
     .optional()
     .describe(
-      "Enable or disable `FLUSHALL` and `FLUSHDB` everywhere. If unset, [only caches can be flushed](resp.md#flushall).",
+      "Enable or disable `FLUSHALL` and `FLUSHDB` everywhere. If unset, [only caches can be flushed](commands.md#flushall).",
     ),
   compressRegionTraffic: z.boolean().default(true).describe("Compress replication traffic between regions."),
   insecure: z

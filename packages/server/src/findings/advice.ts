@@ -10,7 +10,7 @@ const HELD_ELSEWHERE =
 /** Returns a paragraph that names the problem and the next step. Giving members up is suggested only if their data has other replicas. */
 export function adviceText(advice: AdviceRow): string {
   if ("lastCopies" in advice && advice.lastCopies !== undefined)
-    return `${startText(advice.members)} Keep the data directories: they hold the last copy of ${advice.lastCopies} ${advice.lastCopies === 1 ? "partition" : "partitions"}. If the disks are destroyed, see "When the last copy is gone" in docs/operating.md`;
+    return `${startText(advice.members)} Keep the data directories: they hold the last copy of ${advice.lastCopies} ${advice.lastCopies === 1 ? "partition" : "partitions"}. If the disks are destroyed, see "When the last copy is gone" in docs/runbooks/quorum-loss.md`;
   switch (advice.kind) {
     case "split-brain":
       return splitBrainText(advice.other);

@@ -273,7 +273,7 @@ function disagreement(seen: readonly ObservedMember[]): string[] {
   const text = groups.map(({ names }) => names.join(", ")).join(" / ");
   const step = epochs.some(({ key }) => key === "1")
     ? "fix the incorrect configuration and restart that member"
-    : 'if the configurations are correct, both sides have changed the topology: see "Volume snapshots" in docs/operating.md';
+    : 'if the configurations are correct, both sides have changed the topology: see "Volume snapshots" in docs/runbooks/copied-data.md';
   const [difference = "compare their configurations"] = seen.flatMap(({ member, status }) =>
     (status?.peers ?? [])
       .filter(({ state, reason }) => state === "refused" && reason.startsWith(`${TOPOLOGIES_DIFFER}:`))

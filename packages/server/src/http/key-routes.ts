@@ -1,4 +1,4 @@
-/** The routes under `/v1/kv`, `/v1/counters` and `/v1/hashes`. docs/http.md describes them for users. */
+/** The routes under `/v1/kv`, `/v1/counters` and `/v1/hashes`. docs/reference/http.md describes them for users. */
 import { type Bytes, type Limits, type ValueType, decodeItems, parseInt64 } from "@kvorum/core";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import type { ZodTypeProvider } from "fastify-type-provider-zod";

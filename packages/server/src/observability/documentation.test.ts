@@ -8,7 +8,7 @@ import { FixedHistogram } from "./fixed-histogram.ts";
 import { readExposition } from "../fixtures/observability/exposition.fixture.ts";
 import { metricsText } from "../metrics/metrics.ts";
 
-const page = ["operating.md", "examples/alerts.yaml"]
+const page = ["reference/status.md", "runbooks/application.md", "examples/alerts.yaml"]
   .map((name) => readFileSync(new URL(`../../../../docs/${name}`, import.meta.url), "utf8"))
   .join("\n");
 
@@ -23,7 +23,7 @@ test("the alert on unknown write outcomes covers exactly the write commands", ()
   );
 });
 
-test("every metric named in the operations guide is exported to Prometheus", async () => {
+test("every metric named in the metrics reference or an alert is exported to Prometheus", async () => {
   const { member, server, port } = await startFrontend();
   const status = member.status();
   const counters = { ...status.counters, failures: { QUORUM: 1 } };

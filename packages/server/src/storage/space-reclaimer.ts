@@ -202,7 +202,7 @@ export class SpaceReclaimer {
     const freeBytes = await engine.freeDiskBytes();
     if (neededBytes <= freeBytes) return this.#compactStep(this.#ranges);
     throw new Error(
-      `compaction needs ${Math.ceil(neededBytes / 1e6)} MB of free disk space, but only ${Math.floor(freeBytes / 1e6)} MB are free; first delete more keys or free space, as described under "Recover from a full disk" in docs/operating.md`,
+      `compaction needs ${Math.ceil(neededBytes / 1e6)} MB of free disk space, but only ${Math.floor(freeBytes / 1e6)} MB are free; first delete more keys or free space, as described under "Recover from a full disk" in docs/runbooks/disk.md`,
     );
   }
 

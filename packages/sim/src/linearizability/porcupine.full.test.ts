@@ -77,7 +77,7 @@ const FALSIFIED: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** Histories that are not linearizable, but that docs/guarantees.md allows. */
+/** Histories that are not linearizable, but that docs/concepts/guarantees.md allows. */
 const EXCEPTIONS: Readonly<Record<string, readonly string[]>> = {
   "a plain read returns a write in flight, and the next does not": [
     "1-50 SET a -> OK",

@@ -1,7 +1,7 @@
 /**
  * Sends Redis commands through client libraries while a test restarts or changes members. No request may fail unless it overlaps a
  * stall of the machine, and the history must be linearizable in any case. Each key has only one client, and is abandoned after an
- * error, so none of the exceptions for plain reads and writes in docs/guarantees.md applies.
+ * error, so none of the exceptions for plain reads and writes in docs/concepts/guarantees.md applies.
  */
 import { until } from "@kvorum/testkit";
 import { checkLinearizability } from "../checkers/linearizability.ts";

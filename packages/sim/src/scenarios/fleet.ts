@@ -185,7 +185,7 @@ export class Fleet {
     };
   }
 
-  /** Adds all spare members in one epoch, and starts them. Moves are paused until they are connected, as docs/operating.md advises. */
+  /** Adds all spare members in one epoch, and starts them. Moves are paused until they are connected, as docs/guides/resize.md advises. */
   grow(): void {
     const { sim } = this;
     const spares = sim.members.filter(({ isSpare, joined }) => isSpare && joined === null);

@@ -87,7 +87,7 @@ export interface GraySetup {
   readonly member: MemberId;
 }
 
-/** The setups of the availability table in docs/guarantees.md. */
+/** The setups of the availability table in docs/contributing/benchmarks.md. */
 export const GRAY_SETUPS = {
   "a member": { seed: 1, regions: 1, membersPerRegion: 3, part: "member", member: 1 },
   "a zone": { seed: 2, regions: 1, membersPerRegion: 6, part: "zone", member: 2 },

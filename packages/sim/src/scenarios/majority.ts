@@ -212,7 +212,7 @@ class Scenario {
         .member(id)
         .process?.api?.status()
         .peers.some((peer) => !region.includes(peer.id) && peer.roundTripMs > 0) !== true;
-    // A region that has not met another since its start trusts its clocks, and would be rejected for two hours (docs/operating.md).
+    // A region that has not met another since its start trusts its clocks, and would be rejected for two hours (docs/runbooks/clock-skew.md).
     if (offsetMs > LIMITS.maxClockDriftMs && ids.length === region.length && ids.some(isUnaware)) return;
     for (const id of ids) sim.member(id).stepClock(offsetMs);
   }
@@ -264,7 +264,7 @@ class Scenario {
       if (how === "destroy") member.loseDisk();
       if (this.#doomed.length > 0) continue;
       member.restore(how === "wipe" ? null : (this.#copies.get(member.id) ?? null));
-      // A process that starts with a clock far ahead is refused by the others even after the correction (docs/operating.md).
+      // A process that starts with a clock far ahead is refused by the others even after the correction (docs/runbooks/clock-skew.md).
       if (member.clock.offsetMs > LIMITS.maxClockDriftMs)
         for (const id of sim.regionOf(member.id)) sim.member(id).stepClock(0);
       member.boot();

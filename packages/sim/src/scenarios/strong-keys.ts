@@ -24,7 +24,7 @@ const CLIENTS = 3;
 const WORKLOAD = { serialKeys: 2, thinkUs: 400_000, timeoutMs: TIMEOUT_MS };
 const SYSTEM_KEYS = /^serial-\w+-1|^system-/;
 const LOCK_MS = 4_000;
-/** The part of `LOCK_MS` on which docs/conditional-writes.md lets the holder rely. */
+/** The part of `LOCK_MS` on which docs/guides/locks.md lets the holder rely. */
 const HELD_US = (LOCK_MS - 1_000) * 1_000;
 
 export class StrongKeys implements SerialStage {

@@ -1,4 +1,4 @@
-/** Keeps a copy of all keys through a feed, as docs/backup.md tells a reader to. */
+/** Keeps a copy of all keys through a feed, as docs/guides/change-feeds.md tells a reader to. */
 import { EMPTY_BYTES, type MemberId, SLOTS, type Task } from "@kvorum/core";
 import type { OperationId } from "../history/history.ts";
 import type { CoreCode } from "../environment/core-code.ts";

@@ -222,7 +222,7 @@ export class HelloCheck {
     const high = Math.max(one, other);
     return (
       `${this.#nameOf(low)} and ${this.#nameOf(high)} belong to two clusters with the same name, each created by a separate kvorum init; their data is ` +
-      `never merged. Save the wrong cluster's keys with 'kvorum export', stop all its members, and keep their data directories. Then see "Two clusters with the same name" in docs/operating.md. Do not run kvorum init again`
+      `never merged. Save the wrong cluster's keys with 'kvorum export', stop all its members, and keep their data directories. Then see "Two clusters with the same name" in docs/runbooks/split-brain.md. Do not run kvorum init again`
     );
   }
 
