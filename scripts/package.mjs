@@ -111,7 +111,9 @@ function copyPages(stage) {
     "README.md",
     "CHANGELOG.md",
     "SECURITY.md",
-    ...readdirSync(join(stage, "docs"), { recursive: true, encoding: "utf8" }).map((name) => join("docs", name)),
+    ...readdirSync(join(stage, "docs"), { recursive: true, encoding: "utf8" }).map((name) =>
+      join("docs", name),
+    ),
   ];
   for (const page of pages.filter((name) => name.endsWith(".md"))) {
     const path = join(stage, page);

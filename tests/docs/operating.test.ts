@@ -1,4 +1,4 @@
-// Checks that docs/reference/log.md lists every event and error code, and that the example systemd unit is valid.
+// Checks that docs/reference/log-events.md lists every event and error code, and that the example systemd unit is valid.
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,7 +9,7 @@ import { OUTCOMES } from "@kvorum/core";
 import { isCode, isTestCode, listFiles, read, root } from "../conventions/sources.ts";
 import { isNode, parse, walk, type SyntaxNode } from "../conventions/syntax.ts";
 
-const page = read("docs/reference/log.md");
+const page = read("docs/reference/log-events.md");
 const documented = new Set([...page.matchAll(/^\| (.+?) \|/gm)].flatMap(([, cell = ""]) => codesIn(cell)));
 
 function codesIn(cell: string): string[] {
@@ -100,7 +100,7 @@ test("the systemd unit uses only valid command-line options", () => {
   expect(given).toEqual(["--config", "--dir"]);
   for (const option of given) expect(known).toContain(`"${option} <`);
   expect(unit).toMatch(/^Restart=on-failure$/m);
-  // Exit codes 2 and 4 are errors that an operator must correct (docs/reference/log.md), so systemd must not restart.
+  // Exit codes 2 and 4 are errors that an operator must correct (docs/reference/log-events.md), so systemd must not restart.
   expect(unit).toMatch(/^RestartPreventExitStatus=2 4$/m);
   expect(unit).toMatch(/^SystemCallErrorNumber=EPERM$/m);
   expect(Number(/^LimitNOFILE=(\d+)$/m.exec(unit)?.[1])).toBeGreaterThan(20_000);

@@ -64,7 +64,10 @@ test("the indexes list every page", () => {
   expect(pages.filter((page) => /^docs\/(?!adr|design)/.test(page) && !listed.has(page))).toEqual([]);
 });
 
-const questions = JSON.parse(read("tests/docs/questions.json")) as Record<"question" | "page" | "heading", string>[];
+const questions = JSON.parse(read("tests/docs/questions.json")) as Record<
+  "question" | "page" | "heading",
+  string
+>[];
 
 test.each(questions)("$question is answered within two links from the README", ({ page, heading }) => {
   // A reader would not look for an answer in the changelog, so only the index counts as a step in between.
@@ -77,7 +80,12 @@ test("the path to production has fewer than 6,000 words, including code and tabl
   const [section = ""] = /^## The path to production$[^]*?^## /m.exec(read("docs/README.md")) ?? [];
   const path = linksOf("docs/README.md", section);
   expect(path).toEqual(
-    expect.arrayContaining(["README.md", "docs/start/install.md", "docs/guides/backup.md", "docs/guides/monitor.md"]),
+    expect.arrayContaining([
+      "README.md",
+      "docs/start/install.md",
+      "docs/guides/backup.md",
+      "docs/guides/monitor.md",
+    ]),
   );
   expect(path.flatMap((page) => read(page).trim().split(/\s+/)).length).toBeLessThan(6_000);
 });
@@ -90,7 +98,9 @@ test("every alert names its runbook, and the index of runbooks agrees", () => {
   const index = "docs/runbooks/README.md";
   const listed = read(index)
     .split("\n")
-    .flatMap((row) => (row.match(/Kvorum\w+/g) ?? []).map((alert) => `${alert} ${linksOf(index, row).join()}`));
+    .flatMap((row) =>
+      (row.match(/Kvorum\w+/g) ?? []).map((alert) => `${alert} ${linksOf(index, row).join()}`),
+    );
   expect(annotated.length).toBeGreaterThan(20);
   expect(listed.toSorted()).toEqual(annotated.toSorted());
 });

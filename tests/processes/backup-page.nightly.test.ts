@@ -7,7 +7,13 @@ import { startS3Server } from "./s3-server.fixture.ts";
 import { Site, clientAt, errorOutputOf, contentsOf, quietInstant } from "./site.fixture.ts";
 
 const { folder } = await installedPackage();
-const page = readPages(folder, ["guides/run-backup.md", "guides/restore.md", "guides/recover-keys.md", "guides/import-export.md", "guides/change-feeds.md"]);
+const page = readPages(folder, [
+  "guides/run-backup.md",
+  "guides/restore.md",
+  "guides/recover-keys.md",
+  "guides/import-export.md",
+  "guides/change-feeds.md",
+]);
 const blocks = [...page.matchAll(/^```sh\n(.*?)\n```$/gms)].map(([, block = ""]) => block);
 const isOfS3 = (block: string): boolean => block.includes("s3://");
 

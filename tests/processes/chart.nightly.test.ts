@@ -47,7 +47,9 @@ test("the chart, the Compose file and their documentation refer to the current r
     version: RELEASE,
     appVersion: RELEASE,
   });
-  const texts = ["deploy/compose/compose.yaml", "docs/guides/containers.md"].map((path) => read(path)).join("\n");
+  const texts = ["deploy/compose/compose.yaml", "docs/guides/containers.md"]
+    .map((path) => read(path))
+    .join("\n");
   expect(new Set(texts.match(/(?<=kvorum[:-])\d+\.\d+\.\d+(-\w+\.\d+)?/g))).toEqual(new Set([RELEASE]));
 });
 

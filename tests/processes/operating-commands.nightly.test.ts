@@ -22,7 +22,16 @@ const THREE = ["apple", "pear", "quince"];
 const MACHINES = [...THREE, "kiwi", "mango", "plum", "seed", "fig"];
 
 const { launcher, folder } = await installedPackage();
-const page = readPages(folder, ["guides/install-by-hand.md", "guides/restart.md", "guides/resize.md", "guides/move-member.md", "guides/namespaces.md", "runbooks/member-down.md", "runbooks/quorum-loss.md", "runbooks/disk.md"]);
+const page = readPages(folder, [
+  "guides/install-by-hand.md",
+  "guides/restart.md",
+  "guides/resize.md",
+  "guides/move-member.md",
+  "guides/namespaces.md",
+  "runbooks/member-down.md",
+  "runbooks/quorum-loss.md",
+  "runbooks/disk.md",
+]);
 const ports = await claimPorts();
 afterAll(() => ports.release());
 
@@ -206,7 +215,7 @@ test.each<Kind>([{ members: "initial", isSecure: false }, ...SECURE])(
       "Rolling restart",
       "Replace a failed disk",
       "Add a member by hand",
-"Remove a member",
+      "Remove a member",
       "Move a member to another machine",
     ]) {
       await orchard.shell("kvorum restart-safe --wait");

@@ -19,7 +19,11 @@ const { folder, tarball } = await installedPackage();
 let machines: Machines;
 
 function block(words: string): string {
-  return blockWith(folder, ["guides/deploy-regions.md", "runbooks/region-down.md", "guides/change-regions.md"], words);
+  return blockWith(
+    folder,
+    ["guides/deploy-regions.md", "runbooks/region-down.md", "guides/change-regions.md"],
+    words,
+  );
 }
 
 function namesIn(region: string): string[] {

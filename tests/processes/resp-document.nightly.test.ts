@@ -5,7 +5,12 @@ import { readPages } from "./manual.fixture.ts";
 import { RawConnection, readReply, request, type Reply } from "./raw-replies.fixture.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
-const text = readPages(root, ["reference/commands.md", "reference/kv-commands.md", "contributing/admin-commands.md", "guides/locks.md"]);
+const text = readPages(root, [
+  "reference/commands.md",
+  "reference/kv-commands.md",
+  "contributing/admin-commands.md",
+  "guides/locks.md",
+]);
 
 interface Example {
   readonly words: readonly string[];
@@ -16,9 +21,7 @@ interface Example {
 function examples(): Example[] {
   let receipt: Reply = null;
   const whole = (_name: string, value: Reply): Reply => (value === "(a receipt)" ? receipt : value);
-  const fences = [...text.matchAll(/^```resp\n(.*?)^```$/gms)].map(
-    ([, inside = ""]) => inside,
-  );
+  const fences = [...text.matchAll(/^```resp\n(.*?)^```$/gms)].map(([, inside = ""]) => inside);
   return fences.flatMap((inside) =>
     inside
       .split(/^> /m)

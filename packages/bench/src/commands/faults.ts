@@ -46,7 +46,10 @@ export function addFaults(program: Command): void {
       `with --tail: the factor by which time is slowed down (default: ${TAIL_FULL.dilation}); with 1, members share the real cores and disk`,
       wholeNumber,
     )
-    .option("--write", `with --tail: replace the measured rows in docs/contributing/benchmarks.md and ${TAIL_RESULTS}`)
+    .option(
+      "--write",
+      `with --tail: replace the measured rows in docs/contributing/benchmarks.md and ${TAIL_RESULTS}`,
+    )
     .option("--warm-up <s>", "warm-up time for members, at startup and after each restart", seconds)
     .action((_own: unknown, command: Command) => {
       const flags = command.optsWithGlobals<Flags>();

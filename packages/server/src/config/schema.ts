@@ -38,7 +38,9 @@ const member = z.strictObject({
   zone: name
     .default("zone-1")
     .describe("Failure domain of the member, such as a rack or an availability zone."),
-  region: name.default("region-1").describe("The [region](../concepts/regions.md) that the member belongs to."),
+  region: name
+    .default("region-1")
+    .describe("The [region](../concepts/regions.md) that the member belongs to."),
   weight: z
     .int()
     .min(1)
