@@ -16,6 +16,11 @@ const LEARN_MS = 100;
  */
 const GROWTH = 3;
 const FEW = 2;
+/**
+ * Replaces `GROWTH` if the member is already shedding load, and the backlog would take longer than the grace period to answer. A busy
+ * member accepts only one connection in each iteration, so the baseline of a new one can be seconds' worth of requests.
+ */
+const OVERLOADED_GROWTH = 1.25;
 /** An open loop is treated as a normal client again after this long without a refusal. */
 const CALM_MS = 500;
 /** For this long after its last refusal, a former open loop that is delayed again counts as an open loop immediately. */
@@ -114,7 +119,8 @@ export class Shedder {
     if (grownMs < LEARN_MS) this.#baseline = this.#peak;
     const waitMs = (unanswered * grownMs) / (answered - this.#answeredBefore);
     const neededMs = isOverloaded ? graceMs / 3 : graceMs;
-    return grownMs >= neededMs && waitMs >= neededMs / 6 && this.#peak > GROWTH * this.#baseline + FEW;
+    const growth = isOverloaded && waitMs >= graceMs ? OVERLOADED_GROWTH : GROWTH;
+    return grownMs >= neededMs && waitMs >= neededMs / 6 && this.#peak > growth * this.#baseline + FEW;
   }
 
   /** Whether to refuse a command: its client is an open loop, and is over its share, has a backlog, or `mustWait` for a key. */

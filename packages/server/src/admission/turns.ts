@@ -41,7 +41,7 @@ const CREDIT_MAX = 32 * BURST_COST_ITERATIONS;
  * Commands of open loops that an iteration takes beyond its time limit. Most are refused, which is cheap, and a backlog shrinks only
  * if that is much faster than their arrival.
  */
-const SHED_PER_ITERATION = 4_096;
+const SHED_PER_ITERATION = 16_384;
 
 type Bounds = Pick<
   RespLimits,
@@ -94,10 +94,18 @@ export class IterationShares {
 
   #resume(lane: Resumable[], count: number): void {
     if (count === 0) return;
-    let resumed = 0;
-    do lane[resumed++]?.resume();
-    while (resumed < count && (lane === this.lanes.shedding ? this.sheddingLeft > 0 : !this.isLong()));
-    lane.splice(0, resumed);
+    let left = count;
+    do lane.shift()?.resume();
+    while (--left > 0 && (lane === this.lanes.shedding ? this.sheddingLeft > 0 : !this.isLong()));
+  }
+
+  /** Moves a waiting connection to the `shedding` lane, unless it is there already. */
+  moveToShedding(waiting: Resumable): void {
+    const { light, heavy, shedding } = this.lanes;
+    for (const lane of [light, heavy]) {
+      const at = lane.indexOf(waiting);
+      if (at >= 0) shedding.push(...lane.splice(at, 1));
+    }
   }
 
   /** Whether the current iteration has used up its time limit, which is shorter while light connections are active. */

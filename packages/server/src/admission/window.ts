@@ -10,6 +10,8 @@ type Bounds = Pick<RespLimits, "fairShareMax" | "fairShareMin" | "fairShareHeavy
 const SAMPLE_MS = 100;
 /** Target for how long a request waits inside the member while the event loop is busy. */
 const QUEUE_MS = 25;
+/** Replaces `QUEUE_MS` for a large pool of open loops. */
+const POOL_QUEUE_MS = 200;
 /** Utilization above which the event loop is the reason why requests wait. */
 const SATURATED = 0.95;
 /** Replaces `SATURATED` for open loops and batch users. Members that share cores, or wait for each other, reach their limit here. */
@@ -66,6 +68,8 @@ export class FairShare {
   readonly #idleMs: () => number;
   /** Adaptive limit on all requests in flight. Under load it approaches what can be answered within the target queueing time. */
   #adaptiveLimit: number;
+  /** Approaches the number of requests that the member answers in `POOL_QUEUE_MS`, which falls as refusals take more of its time. */
+  #poolLimit = 0;
   #heavyWindowMax: number;
   #batchWindowMax: number;
   /** Requests answered per millisecond. While there are open loops, the recent peak of that rate. */
@@ -135,6 +139,7 @@ export class FairShare {
       hasTime,
       Math.max(ADAPTIVE_LIMIT_MIN, QUEUE_MS * this.#perMs),
     );
+    this.#poolLimit = Math.min(fairShareMax, Math.max(POOL_QUEUE_MS * perMs, SHRINK * this.#poolLimit));
     this.#heavyWindowMax = step(this.#heavyWindowMax, hasTime && this.heavy.busy > 0, fairShareHeavyMax);
     this.#batchWindowMax = step(
       this.#batchWindowMax,
@@ -163,7 +168,7 @@ export class FairShare {
    */
   isFull({ inFlight }: GroupMembership): boolean {
     const { openLoops } = this;
-    const least = Math.min(this.#limits.fairShareMax, QUANTUM * openLoops.busy);
+    const least = Math.min(this.#poolLimit, QUANTUM * openLoops.busy);
     const all = Math.max(this.#adaptiveLimit, least, this.inFlight - openLoops.inFlight);
     return openLoops.inFlight >= all && inFlight * openLoops.busy >= all;
   }

@@ -86,21 +86,32 @@ describe("with the default grace period", () => {
 });
 
 test.each([
-  [1, 25],
-  [8, 100],
-  [100, 100],
+  [1, 25, 0.7],
+  // The window of a small pool settles where the event loop is 60% busy, and refusals take a fifth of that.
+  [8, 100, 0.45],
+  [100, 100, 0.7],
 ])(
   "at five times the capacity over %d connections, with iterations of %d ms, replies take under a second after 5 s",
-  (count, iterationMs) => {
+  (count, iterationMs, goodput) => {
     const load = new VirtualLoad(PER_MS);
     load.iterationMs = iterationMs;
     load.connect(count, (index) => openLoop(() => (5 * PER_MS) / count, index / count), writes("v", 2));
     load.run(5 * SECOND);
     const { answered, p99Ms, refusedP99Ms } = load.run(SECOND);
     expect(Math.max(p99Ms, refusedP99Ms)).toBeLessThan(SECOND);
-    expect(answered.length).toBeGreaterThan(0.7 * PER_MS * SECOND);
+    expect(answered.length).toBeGreaterThan(goodput * PER_MS * SECOND);
   },
 );
+
+test("refusals of a large pool do not wait in the queue in which heavy connections yield to a light client", () => {
+  const load = new VirtualLoad(2);
+  load.iterationMs = 250;
+  load.connect(1, () => window(1));
+  load.connect(100, (index) => openLoop(() => 0.1, index / 100), writes("v", 2));
+  load.run(5 * SECOND);
+  const { refused, refusedP99Ms } = load.run(SECOND);
+  expect([refused.length > 0, refusedP99Ms < SECOND]).toEqual([true, true]);
+});
 
 test("a client whose rate keeps rising at a constant latency, as from another region, is not rejected", () => {
   const load = new VirtualLoad(PER_MS);
@@ -119,6 +130,17 @@ test("once a member is shedding load, another open-loop client is rejected after
   expect(late.refused.length).toBe(0);
   load.run(SECOND / 2);
   expect(late.refused.length).toBeGreaterThan(0);
+});
+
+test("of two clients that are accepted late with a large backlog, only the one whose backlog keeps growing is rejected", () => {
+  const load = new VirtualLoad(1);
+  load.connect(1, () => () => 2);
+  load.run(3.5 * SECOND);
+  const waiting = burst(5_000, Infinity);
+  const open = load.connect(1, () => (unanswered) => waiting(unanswered) + 2);
+  const closed = load.connect(1, () => window(5_000));
+  load.run(1.5 * SECOND);
+  expect([open.refused.length > 0, closed.refused.length]).toEqual([true, 0]);
 });
 
 test("a closed-loop reader is not rejected while an open-loop client is", () => {

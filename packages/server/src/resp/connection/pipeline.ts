@@ -156,9 +156,18 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     const { isDrained } = this;
     if (isDrained && this.#replies.ring.length === 0) input.clock.onProgress(nowMs);
     input.push(chunk, nowMs);
+    const wasShedding = this.shedder.isShedding;
     this.shedder.onInput(nowMs, isDrained);
+    if (!wasShedding && this.shedder.isShedding) this.#beginShedding();
     this.#isAlone = isDrained;
     if (this.#state === "idle") this.#advance(false);
+  }
+
+  /** Leaves the queues of the heavy connections. In a large pool they take seconds, and refusals need not wait for them. */
+  #beginShedding(): void {
+    if (this.#isScheduled) this.#frontend.shares.moveToShedding(this.#session);
+    this.regroup();
+    this.wake();
   }
 
   /** Schedules `resume` for the end of the iteration, because whatever a command waits for may have cleared. */
