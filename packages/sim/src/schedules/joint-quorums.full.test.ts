@@ -89,6 +89,21 @@ function interruptVote(code: CoreCode): string[] {
   return m.codeOf(change) === "UNKNOWN" ? [] : [`a change that took effect ends in ${change.code}`];
 }
 
+/** The key moves within the old region. A member of the new region is cut off, which keeps the takeover from completing. */
+function moveInOldRegion(code: CoreCode): string[] {
+  const m = new MajorityFixture(code, { members: 6, replicas: 1 }).decidedBy([1]);
+  const [oldHolder = 0] = m.replicasAt(1);
+  const [newHolder = 0] = m.replicasAt(3);
+  m.beginList([2], 5);
+  m.isolate([newHolder === 3 ? 4 : 3]);
+  m.request(5, { kind: "remove", member: oldHolder, state: "leaving" });
+  m.until("the move", () => !m.replicasAt(oldHolder === 1 ? 2 : 1).includes(oldHolder));
+  m.sim.pass(100);
+  const alice = m.ended(m.ask(newHolder, lockBy("alice")));
+  if (m.decision?.from === undefined) return ["the takeover has ended too early"];
+  return alice.code === "OK" ? [] : [`Alice's request ends in ${alice.code}`];
+}
+
 const QUORUMS = "algorithms/quorum/regions.ts";
 
 testPlanted([
@@ -103,6 +118,12 @@ testPlanted([
     problem: /granted twice/,
     patches: [patch(QUORUMS, 'only !== "old"', 'only !== "new"')],
     run: complete,
+  },
+  {
+    bug: "a move in an old region does not raise the epoch of the ballots",
+    problem: /Alice's request ends in/,
+    patches: [patch("algorithms/ring/regions.ts", "sharing.length === 0", "true")],
+    run: moveInOldRegion,
   },
   {
     bug: "a change is reported as refused after a vote with an unknown outcome",
