@@ -110,7 +110,7 @@ export function evidenceText(run: Evidence): string {
     latencyTable(run),
     "**Overload** is measured by sending requests at twice the cluster's capacity. The sent, goodput, late, and rejected rates are percentages of that capacity. Goodput counts requests that succeeded within one second, and late requests took longer.",
     overloadTable(run),
-    "**The loss of a region** is measured in the simulator. The oldest of three regions is destroyed 10 ms after it acknowledges a write of each kind, and clients keep writing in the other two. Conditional writes that only the lost region decides, which is the default, fail until an operator declares it lost. See [Regions](../concepts/regions.md) for the alternatives.",
+    "**The loss of a region** is measured in the simulator. The oldest of three regions is destroyed 10 ms after it acknowledges a write of each kind, and clients keep writing in the other two. Conditional writes that only the lost region decides, as under `siblings` and `lww`, fail until an operator declares it lost. See [Regions](../concepts/regions.md) for the alternatives.",
     markdownTable(
       ["kind of write", "failed in the other regions", "acknowledged but lost"],
       1,
