@@ -12,7 +12,7 @@ import { deflateRaw, inflateRaw } from "node:zlib";
 import type { Archive, Task } from "@kvorum/core";
 import { olderFormatText } from "@kvorum/core/terms";
 import { Decrypter, Encrypter } from "age-encryption";
-import { z } from "zod";
+import * as z from "zod";
 import { awaited, bufferOf, plainBytes } from "../client/tasks.ts";
 import { EXIT, Failure, usage, errorMessageOf } from "../shell/failure.ts";
 import type { Blobs } from "./blobs.ts";

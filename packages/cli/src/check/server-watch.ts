@@ -9,7 +9,7 @@ import {
   type ObservedCommand,
   isMissing,
 } from "@kvorum/server/compatibility";
-import { z } from "zod";
+import * as z from "zod";
 import { BYTES_LIST, type RedisNode, unstable } from "../transfer/redis-source.ts";
 import { EXPIRING_FIELDS, type KeySizes } from "./key-sizes.ts";
 import { Monitor } from "./monitor.ts";

@@ -10,7 +10,7 @@ import * as https from "node:https";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { PROBLEM_TYPE, HttpProblem, isCrossOrigin, isOwnHost } from "@kvorum/server/http-checks";
-import { z } from "zod";
+import * as z from "zod";
 import { errorMessageOf } from "../shell/failure.ts";
 import { MEMBER_VERBS, type ControlAnswer } from "./control.ts";
 import type { LoadCounts } from "./demo-load.ts";

@@ -6,7 +6,7 @@
 import { VALUE_TYPES, encodeItems } from "@kvorum/core";
 import { VALUE_BYTES_CEILING } from "@kvorum/core/terms";
 import { decodePayload, encodePayload } from "@kvorum/server/dump-payload";
-import { z } from "zod";
+import * as z from "zod";
 import { jsonKey, jsonValue } from "../output/printable.ts";
 import { usage, errorMessageOf } from "../shell/failure.ts";
 import { type KeyState, type Value, setCommand } from "./key-writer.ts";

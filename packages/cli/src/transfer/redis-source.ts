@@ -2,7 +2,7 @@
 import type { Duplex } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { SLOTS, type SlotRange, slotOf } from "@kvorum/core";
-import { z } from "zod";
+import * as z from "zod";
 import type { Words } from "../client/connection.ts";
 import { EXIT, Failure, usage, errorMessageOf } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";

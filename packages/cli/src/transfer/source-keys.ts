@@ -1,7 +1,7 @@
 /** Reads keys from Redis in batches of bounded size. Each key is measured first, so that an oversized value is never requested. */
 import { ITEM_EXTRA_BYTES, VALUE_TYPES, type ValueType, encodeItems } from "@kvorum/core";
 import type { SizeLimit } from "@kvorum/server/compatibility";
-import { z } from "zod";
+import * as z from "zod";
 import type { Words } from "../client/connection.ts";
 import type { Value } from "./key-writer.ts";
 import { BYTES, BYTES_LIST, COUNT, type RedisNode } from "./redis-source.ts";

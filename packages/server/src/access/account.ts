@@ -1,5 +1,5 @@
 /** The stored form of a user, and the JSON document that holds all users. */
-import { z } from "zod";
+import * as z from "zod";
 
 const account = z.strictObject({
   name: z.string(),

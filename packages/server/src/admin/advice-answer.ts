@@ -1,5 +1,5 @@
 /** The schema of an entry in the reply of `KV.ADMIN ADVICE`. */
-import { z } from "zod";
+import * as z from "zod";
 
 const text = z.string();
 const number = z.number();

@@ -2,7 +2,7 @@
  * Schemas of the JSON replies of `KV.ADMIN`, one for each subcommand. The server derives its types from them, and the CLI
  * validates replies with them. Addresses are `host:port`; fields ending in `Ms` are milliseconds.
  */
-import { z } from "zod";
+import * as z from "zod";
 import { REFUSAL_REASONS } from "../observability/refused.ts";
 import { ADVICE } from "./advice-answer.ts";
 

@@ -1,5 +1,5 @@
 /** Declares the settings of `kvorum.yaml`. `npm run settings` generates the tables in docs/configuration.md from this schema. */
-import { z } from "zod";
+import * as z from "zod";
 import {
   CONFLICT_POLICIES,
   DATABASE_MAX,

@@ -6,7 +6,7 @@ import { pathToFileURL } from "node:url";
 import { gunzipSync } from "node:zlib";
 import type { FastifyInstance } from "fastify";
 import type { ZodTypeProvider } from "fastify-type-provider-zod";
-import { z } from "zod";
+import * as z from "zod";
 import type { HttpAuthenticator } from "./authenticator.ts";
 import { keyAnswerOf, keySummaryOf } from "./key-page.ts";
 

@@ -1,5 +1,5 @@
 /** The summary and the responses of each route, for `/openapi.json`. */
-import { z } from "zod";
+import * as z from "zod";
 import * as schemas from "./key-schemas.ts";
 import { PROBLEM, PROBLEM_TYPE } from "./problem.ts";
 

@@ -1,6 +1,6 @@
 /** Collects what the console shows of a key, from KV.EXPLAIN, KV.GET and KV.CONFLICTS. */
 import { type Bytes, EMPTY_BYTES, decodeItems } from "@kvorum/core";
-import { z } from "zod";
+import * as z from "zod";
 import { decodeScore } from "../programs/commands/scores.ts";
 import type { HttpSession } from "./http-session.ts";
 import type { KeyAnswer, KeySummary, LedgerEntry, ShownValue } from "./key-answer.ts";

@@ -2,7 +2,7 @@
 import { type Bytes, type Limits, type ValueType, decodeItems, parseInt64 } from "@kvorum/core";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import type { ZodTypeProvider } from "fastify-type-provider-zod";
-import { z } from "zod";
+import * as z from "zod";
 import { type HttpResponse, jsonAnswer, problemAnswer } from "./response.ts";
 import type { HttpAuthenticator } from "./authenticator.ts";
 import { bytesJson, bytesOf } from "./json-bytes.ts";

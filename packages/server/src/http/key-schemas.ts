@@ -1,6 +1,6 @@
 /** The schemas that check requests for keys. `/openapi.json` is made from them, so their descriptions are for users. */
 import { VALUE_TYPES } from "@kvorum/core";
-import { z } from "zod";
+import * as z from "zod";
 
 export const OPERATIONS_MAX = 256;
 /** Maximum number of fields that one operation may set. The same limit applies to deleted fields. */

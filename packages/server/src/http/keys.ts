@@ -1,6 +1,6 @@
 /** Reads and writes of keys for HTTP requests, as KV commands, with the preconditions of RFC 9110, section 13. */
 import { type Bytes, tagOfToken } from "@kvorum/core";
-import { z } from "zod";
+import * as z from "zod";
 import type { HttpSession } from "./http-session.ts";
 import { PLAIN_OPTIONS, type ReadOptions, type WriteOptions } from "./key-schemas.ts";
 import { HttpProblem } from "./problem.ts";

@@ -1,7 +1,7 @@
 /** Error responses by RFC 9457 (`application/problem+json`). */
 import { STATUS_CODES } from "node:http";
 import { OUTCOMES } from "@kvorum/core";
-import { z } from "zod";
+import * as z from "zod";
 
 export const PROBLEM_TYPE = "application/problem+json";
 

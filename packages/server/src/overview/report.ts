@@ -1,6 +1,6 @@
 /** A member's report to the member that gathers an overview. Its size does not depend on the size of the cluster. */
 import { type MemberApi, type MemberId, type Topology, isIn, regionOf } from "@kvorum/core";
-import { z } from "zod";
+import * as z from "zod";
 import { type StatusRow, isSilentLink } from "../findings/health.ts";
 import { ADMIN_ANSWERS, LOG_EVENT } from "../admin/answers.ts";
 
