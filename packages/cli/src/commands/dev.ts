@@ -1,5 +1,5 @@
 /** `kvorum dev`: runs a local cluster. */
-import type { Command } from "commander";
+import { type Command, InvalidArgumentError } from "commander";
 import { DEFAULT_LIMITS } from "@kvorum/core/terms";
 import { MEMBERS_MAX, PORT_BASE_MAX, readNamespace, type DevNamespace } from "../dev/settings.ts";
 import type { ExitCode } from "../shell/failure.ts";
@@ -12,6 +12,7 @@ interface DevOptions {
   readonly zones?: number;
   readonly regions?: number;
   readonly wanLatencyMs: number;
+  readonly partitions?: number;
   readonly namespace?: readonly DevNamespace[];
   readonly dir: string;
   readonly clean?: boolean;
@@ -19,6 +20,12 @@ interface DevOptions {
   readonly portBase?: number;
   readonly allowFlush?: boolean;
   readonly secure?: boolean;
+}
+
+function partitionCount(text: string): number {
+  const count = wholeNumber(DEFAULT_LIMITS.partitionsMin, DEFAULT_LIMITS.partitionsMax)(text);
+  if ((count & (count - 1)) !== 0) throw new InvalidArgumentError("Expected a power of two.");
+  return count;
 }
 
 export function addDev(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
@@ -37,6 +44,7 @@ export function addDev(program: Command, terminal: Terminal, done: (code: ExitCo
       "number of regions (default: 1); with several, database 0 has the merge policy and database 1 the strong policy",
       wholeNumber(1, DEFAULT_LIMITS.regionsMax),
     )
+    .option("--partitions <n>", "initial number of partitions, a power of two (default: 256)", partitionCount)
     .option("--wan-latency-ms <ms>", "simulated round-trip time between regions", wholeNumber(0, 10_000), 0)
     .option(
       "--namespace <name:policy>",
@@ -62,6 +70,7 @@ export function addDev(program: Command, terminal: Terminal, done: (code: ExitCo
           members: options.members ?? null,
           zones: options.zones ?? null,
           regions: options.regions ?? null,
+          partitions: options.partitions ?? null,
           wanLatencyMs: options.wanLatencyMs,
           namespaces: options.namespace ?? null,
           portBase: options.portBase ?? null,

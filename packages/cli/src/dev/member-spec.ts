@@ -100,6 +100,7 @@ export function writeConfig(
     dir: directory.dataDir(name),
     members,
     namespaces,
+    ...(settings.partitions === null ? {} : { partitions: settings.partitions }),
     ...(settings.allowFlush ? { allowFlush: true } : {}),
     ...(settings.secure
       ? { tls: { dir: directory.certificatesDir }, passwordFile: directory.passwordFile }

@@ -28,6 +28,7 @@ const nothing: RequestedDevSettings = {
   members: null,
   zones: null,
   regions: null,
+  partitions: null,
   wanLatencyMs: 0,
   namespaces: null,
   portBase: null,
@@ -58,6 +59,13 @@ describe("the settings of a local cluster", () => {
     expect([settings.policy, resolveSettings(dir, nothing).policy]).toEqual(["merge", null]);
     writeFileSync(dir.settingsFile, JSON.stringify({ ...settings, format: 2, policy: undefined }));
     expect(resolveSettings(dir, { ...nothing, regions: 3 }).policy).toBeNull();
+  });
+
+  test("keep the number of partitions, and reject a different one", () => {
+    const dir = directory();
+    keepSettings(dir, resolveSettings(dir, { ...nothing, partitions: 32 }));
+    expect(resolveSettings(dir, nothing).partitions).toBe(32);
+    expect(() => resolveSettings(dir, { ...nothing, partitions: 64 })).toThrow("--partitions 32, not 64");
   });
 
   test("enable FLUSHALL only for the run that requests it", () => {

@@ -17,6 +17,8 @@ export interface DevSettings {
   readonly addedTo: readonly string[];
   readonly zones: number;
   readonly regions: number;
+  /** Initial number of partitions. Null for the default of the configuration. */
+  readonly partitions: number | null;
   /** Latency added to a round trip between regions. Not saved; taken from the options at each start. */
   readonly wanLatencyMs: number;
   readonly namespaces: readonly DevNamespace[];
@@ -40,6 +42,7 @@ export interface RequestedDevSettings {
   readonly members: number | null;
   readonly zones: number | null;
   readonly regions: number | null;
+  readonly partitions: number | null;
   readonly wanLatencyMs: number;
   readonly namespaces: readonly DevNamespace[] | null;
   readonly portBase: number | null;
@@ -73,6 +76,7 @@ export function resolveSettings(directory: DevDirectory, requested: RequestedDev
       addedTo: [],
       zones: requested.zones ?? 3,
       regions,
+      partitions: requested.partitions,
       wanLatencyMs,
       namespaces: requested.namespaces ?? [],
       policy: regions > 1 ? regionalPolicyOf(requested.namespaces ?? []) : null,
@@ -86,6 +90,7 @@ export function resolveSettings(directory: DevDirectory, requested: RequestedDev
     differs("--regions", requested.regions, kept.regions),
     differs("--members", requested.members, kept.members / kept.regions),
     differs("--zones", requested.zones, kept.zones),
+    differs("--partitions", requested.partitions, kept.partitions ?? ""),
     differs("--namespace", requested.namespaces && listText(requested.namespaces), listText(kept.namespaces)),
   ].filter((text) => text !== null);
   // The port base may change between starts, because the stored data does not depend on it.
@@ -123,7 +128,8 @@ function listText(namespaces: readonly DevNamespace[]): string {
 }
 
 export function keepSettings(directory: DevDirectory, settings: DevSettings): void {
-  const { cluster, members, added, addedTo, zones, regions, namespaces, policy, portBase } = settings;
+  const { cluster, members, added, addedTo, zones, regions, partitions, namespaces, policy, portBase } =
+    settings;
   const kept = {
     format: FORMAT,
     cluster,
@@ -132,6 +138,7 @@ export function keepSettings(directory: DevDirectory, settings: DevSettings): vo
     addedTo,
     zones,
     regions,
+    partitions,
     namespaces,
     policy,
     portBase,
@@ -154,6 +161,7 @@ function readSettings(directory: DevDirectory): Omit<DevSettings, "allowFlush" |
       addedTo: listOf(file["addedTo"], "addedTo", stringOf),
       zones: numberOf(file["zones"], "zones"),
       regions: numberOf(file["regions"], "regions"),
+      partitions: typeof file["partitions"] === "number" ? file["partitions"] : null,
       namespaces: listOf(file["namespaces"], "namespaces", (item, what) => {
         const namespace = objectOf(item, what);
         const policy = stringOf(namespace["policy"], what);
