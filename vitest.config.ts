@@ -13,6 +13,14 @@ const conditions = ["@kvorum/source", ...defaultServerConditions];
  */
 const HANG_MS = 2_400_000;
 
+const V8_FLAGS = [
+  // The simulator allocates much that dies young.
+  "--max-semi-space-size=32",
+  // Each test takes new paths, so by default a worker spends over a third of its CPU time in the optimizing compiler.
+  "--max-inlined-bytecode-size-cumulative=200",
+  ...(process.version.startsWith("v20.") ? ["--interrupt-budget=600000"] : []),
+];
+
 /** By the ending of a file, which set it belongs to. CONTRIBUTING.md says what each proves. */
 const endings = {
   quick: [".smoke.test.ts"],
@@ -35,7 +43,7 @@ interface Choices {
 }
 
 const set = process.env["KVORUM_TEST_SET"];
-/** Many nightly tests wait for processes. The gate runs two vitests instead (`scripts/test.mjs`). */
+/** Many nightly tests wait for processes. The gate is scheduled by `scripts/test.mjs`. */
 const workers = availableParallelism() + (set === "nightly" ? 1 : 0);
 
 export function project(
@@ -52,8 +60,7 @@ export function project(
       environment: "node",
       include,
       exclude: ["**/node_modules/**", "**/dist/**", ...exclude],
-      // The simulator allocates much that dies young.
-      execArgv: ["--max-semi-space-size=32"],
+      execArgv: V8_FLAGS,
       setupFiles: ["tests/conventions/properties.ts"],
       // Bundles of core with a planted bug: Node loads them as they are.
       server: { deps: { external: [/kvorum-mutant-/] } },

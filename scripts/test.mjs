@@ -8,7 +8,7 @@
 import { fileURLToPath } from "node:url";
 import { spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { availableParallelism, constants, getPriority, setPriority, tmpdir } from "node:os";
 import { join } from "node:path";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
@@ -18,9 +18,11 @@ const root = fileURLToPath(new URL("..", import.meta.url));
 const startedMs = Date.now();
 const tools = join(root, "node_modules");
 const build = { name: "build", script: join(root, "scripts", "build.mjs"), words: [] };
+const lint = { name: "oxlint", script: join(tools, "oxlint", "bin", "oxlint"), words: [] };
+/** The rules that need types check the whole project a second time, which takes too long for the quick set. */
+const typeAwareLint = { ...lint, words: ["--type-aware"] };
 const checks = [
   { name: "oxfmt", script: join(tools, "oxfmt", "bin", "oxfmt"), words: ["--list-different"] },
-  { name: "oxlint", script: join(tools, "oxlint", "bin", "oxlint"), words: [] },
   { name: "knip", script: join(tools, "knip", "bin", "knip.js"), words: [] },
 ];
 
@@ -70,8 +72,8 @@ function readCounts(path) {
   }
 }
 
-/** @param {readonly string[]} words @param {Counts} counts @param {string} [set] */
-async function runTests(words, counts, set) {
+/** @param {readonly string[]} words @param {Counts} counts @param {string} [set] @param {number} [workers] */
+async function runTests(words, counts, set, workers) {
   const folder = mkdtempSync(join(tmpdir(), "kvorum-test-"));
   const path = join(folder, "counts.json");
   const reporter = join(root, "scripts", "lib", "progress-reporter.mjs");
@@ -80,9 +82,10 @@ async function runTests(words, counts, set) {
     ...process.env,
     KVORUM_TEST_COUNTS: path,
     // Each of the many Node processes would spend 0.1 s on these certificates. Only the nightly set downloads with Node.
-    ...(set === "gate" ? { NODE_EXTRA_CA_CERTS: undefined } : {}),
+    ...(set === "gate" || set === "quick" ? { NODE_EXTRA_CA_CERTS: undefined } : {}),
     ...(process.stdout.isTTY ? {} : { NO_COLOR: "1" }),
     ...(set === undefined ? {} : { KVORUM_TEST_SET: set }),
+    ...(workers === undefined ? {} : { VITEST_MAX_WORKERS: String(workers) }),
   };
   const { status } = await run(vitest, ["run", `--reporter=${reporter}`, ...words], false, env);
   const found = readCounts(path);
@@ -97,6 +100,21 @@ async function runTests(words, counts, set) {
   counts.skipped += tests.skipped;
 }
 
+/**
+ * Tests with real processes often wait, so they get an extra worker, and CPU-bound work runs alongside them. That work has a lower
+ * priority, because a cluster spends CPU time on its load and its heartbeats for as long as it is kept waiting.
+ * @param {Counts} counts
+ */
+async function runGate(counts) {
+  await runTests([], counts, "quick");
+  const processes = runTests(["--project=processes"], counts, "gate", availableParallelism() + 1);
+  // Only the children that start from now on inherit this priority.
+  setPriority(Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL));
+  for (const check of [...checks, typeAwareLint]) await runCheck(check, counts);
+  await runTests(["--project=full"], counts, "gate");
+  await processes;
+}
+
 /** @param {string[]} words @param {Counts} counts */
 async function runAll(words, counts) {
   await runCheck(build, counts);
@@ -105,16 +123,8 @@ async function runAll(words, counts) {
   const [set, filters] =
     first === "--gate" || first === "--nightly" ? [first.slice(2), rest] : ["quick", words];
   if (filters.length > 0) return runTests(filters, counts, set);
-  const inMemory = async () => {
-    for (const check of checks) await runCheck(check, counts);
-    await runTests(["--project=!processes"], counts, set);
-  };
-  // Tests with real processes often wait, so the gate runs the others alongside them, in workers whose compiled code stays warm.
-  if (set === "gate") await Promise.all([runTests(["--project=processes"], counts, set), inMemory()]);
-  else {
-    if (set === "quick") await Promise.all(checks.map((check) => runCheck(check, counts)));
-    await runTests([], counts, set);
-  }
+  if (set === "quick") await Promise.all([lint, ...checks].map((check) => runCheck(check, counts)));
+  await (set === "gate" ? runGate(counts) : runTests([], counts, set));
   if (counts.skipped > 0 && (process.env["KVORUM_TEST_WITHOUT"] ?? "") === "") {
     console.log("FAILED tests were skipped, although KVORUM_TEST_WITHOUT does not ask for that");
     counts.failed += 1;

@@ -27,10 +27,18 @@ export interface Visited {
   readonly parent: SyntaxNode | null;
 }
 
-/** Visits a node and everything below it. */
-export function* walk(node: SyntaxNode, parent: SyntaxNode | null = null): Generator<Visited> {
-  yield { node, parent };
-  for (const child of Object.values(node).flat()) if (isNode(child)) yield* walk(child, node);
+/** Lists a node and everything below it, parents first. */
+export function walk(tree: SyntaxNode): Visited[] {
+  const found: Visited[] = [];
+  const visit = (value: unknown, parent: SyntaxNode | null): void => {
+    if (Array.isArray(value)) for (const item of value) visit(item, parent);
+    else if (isNode(value)) {
+      found.push({ node: value, parent });
+      for (const field in value) visit(value[field], value);
+    }
+  };
+  visit(tree, null);
+  return found;
 }
 
 /** The 1-based number of the line that contains `offset`. */
@@ -48,7 +56,7 @@ export interface Import {
 
 /** Every module that a file names: import, export from, `import()`, `import("…")` in a type. */
 export function importsOf(path: string, text: string): Import[] {
-  return [...walk(parse(path, text))].flatMap(({ node }) => {
+  return walk(parse(path, text)).flatMap(({ node }) => {
     if (!IMPORTS.test(node.type)) return [];
     const source = node["source"] ?? node["argument"] ?? node["expression"];
     if (!isNode(source) || typeof source["value"] !== "string") return [];

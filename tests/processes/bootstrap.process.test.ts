@@ -22,8 +22,8 @@ const first = ["--server", `${HOST}:${ports.base + 1}`];
 function start(id: number): Running {
   const [resp, http, peer] = [0, 100, 200].map((offset) => `"${HOST}:${ports.base + id + offset}"`);
   const member = `{ id: ${id}, name: m${id}, host: h${id}, resp: ${resp}, http: ${http}, peer: ${peer} }`;
-  const join = id === 1 ? "" : `join: ["${HOST}:${ports.base + 1}"]\n`;
-  writeFileSync(sandbox.path(`m${id}.yaml`), `cluster: orchard\n${join}members:\n  - ${member}\n`);
+  const setting = id === 1 ? "partitions: 32\n" : `join: ["${HOST}:${ports.base + 1}"]\n`;
+  writeFileSync(sandbox.path(`m${id}.yaml`), `cluster: orchard\n${setting}members:\n  - ${member}\n`);
   return sandbox.begin(["start", "--config", `m${id}.yaml`, "--dir", sandbox.path(`m${id}`)]);
 }
 

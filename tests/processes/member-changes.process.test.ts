@@ -5,7 +5,7 @@
 import { spawn } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { claimPorts, launcherOfSet, IS_NIGHTLY, needs, PYTHON } from "@kvorum/testkit";
+import { claimPorts, DEV_OPTIONS_OF_SET, launcherOfSet, IS_NIGHTLY, needs, PYTHON } from "@kvorum/testkit";
 import { Cluster, Redis } from "ioredis";
 import { createCluster } from "redis";
 import { afterAll, expect, test } from "vitest";
@@ -58,7 +58,7 @@ async function joinQuince(): Promise<Running> {
 }
 
 test("members are added and removed, and no request fails", needs("redis-py"), async () => {
-  const dev = await sandbox.dev("--port-base", String(ports.base));
+  const dev = await sandbox.dev("--port-base", String(ports.base), ...DEV_OPTIONS_OF_SET);
   const port = (id: number) => ports.base + id;
   const first = new Redis(port(1), HOST);
   for (let i = 0; i < KEYS; i++) await first.set(`kept-${i}`, String(i));

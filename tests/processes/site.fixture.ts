@@ -3,7 +3,16 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { slotOf } from "@kvorum/core";
-import { IS_NIGHTLY, claimPorts, eventually, launcherOfSet, pause, TestClock, until } from "@kvorum/testkit";
+import {
+  DEV_OPTIONS_OF_SET,
+  IS_NIGHTLY,
+  claimPorts,
+  eventually,
+  launcherOfSet,
+  pause,
+  TestClock,
+  until,
+} from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { onTestFinished } from "vitest";
 import { DevDirectory } from "../../packages/cli/src/dev/dev-directory.ts";
@@ -52,7 +61,7 @@ export class Site {
 
   /** `words` are options of `kvorum dev`. */
   static start(...words: string[]): Promise<Site> {
-    return Site.startFrom(null, ...words);
+    return Site.startFrom(null, ...DEV_OPTIONS_OF_SET, ...words);
   }
 
   /** As `start`, but first unpacks `tarball` into the working directory. */

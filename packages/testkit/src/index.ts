@@ -6,6 +6,6 @@ export { claimPorts, type PortBlock } from "./ports.ts";
 export { commandLineOf, killNow, processesOf } from "./processes.ts";
 export { RedisServer, redisServerVersion } from "./redis-server.ts";
 export { needs, NODE_IMAGE, PYTHON } from "./requirements.ts";
-export { IS_NIGHTLY } from "./sets.ts";
+export { DEV_OPTIONS_OF_SET, IS_NIGHTLY } from "./sets.ts";
 export { TestClock, untilWritesAreAccepted } from "./test-clock.ts";
 export { HANG_MS, eventually, orHang, pause, until, untilTrue } from "./waiting.ts";

@@ -12,6 +12,7 @@ import { Redis } from "ioredis";
 import { CHECKOUT_LAUNCHER } from "./launchers.ts";
 import { claimPorts, type PortBlock } from "./ports.ts";
 import { killNow, processesOf } from "./processes.ts";
+import { DEV_OPTIONS_OF_SET } from "./sets.ts";
 import { TestClock } from "./test-clock.ts";
 import { orHang, until } from "./waiting.ts";
 
@@ -85,7 +86,7 @@ export class LocalCluster {
     const location = ["--dir", this.root, "--port-base", String(ports.base)];
     const words = ["dev", ...location, "--members", String(size), "--regions", String(regions), ...options];
     // Use a separate process group, so that Ctrl-C reaches only this process and the cluster is then shut down cleanly.
-    this.#supervisor = spawn(process.execPath, [launcher, ...words], {
+    this.#supervisor = spawn(process.execPath, [launcher, ...words, ...DEV_OPTIONS_OF_SET], {
       cwd: this.root,
       env: { ...this.clock.env, KVORUM_WARM_UP: settings.warmsUp === true ? "on" : "off" },
       stdio: ["ignore", "pipe", "pipe"],

@@ -40,11 +40,17 @@ performance.now = () => {
 };`;
 
 /**
- * Makes V8 compile without inlining. In the gate, a member runs for only seconds, too briefly for inlining to pay off. The timer
- * exempts short commands, because after a flag change Node compiles its own modules without their cache.
+ * Makes V8 optimize only the hottest functions, and without inlining. In the gate, a process runs for only seconds, too briefly for
+ * more to pay off. Commands change the flags after a delay, because Node then compiles its own modules without their cache. A member
+ * has lost that cache already.
  */
 const CHEAP_COMPILER = `
-setTimeout(() => require("node:v8").setFlagsFromString("--no-turbo-inlining"), 1000).unref();`;
+function tune() {
+  const budget = process.version.startsWith("v20.") ? "--interrupt-budget=1500000" : "";
+  require("node:v8").setFlagsFromString("--no-turbo-inlining --wasm-tiering-budget=100000000 " + budget);
+}
+if (process.send !== undefined || process.argv[2] === "start") tune();
+else setTimeout(tune, 1000).unref();`;
 
 export class TestClock {
   readonly folder = mkdtempSync(join(tmpdir(), "kvorum-clock-"));
