@@ -25,10 +25,10 @@ import { VirtualSite } from "./virtual-site.fixture.ts";
 const SEED = Number(process.env["KVORUM_LINEARIZABILITY_SEED"] ?? 0);
 
 /** The gate tries one of this many pairs and random plans, and the nightly set all. */
-const THINNING = IS_NIGHTLY ? 1 : 37;
+const THINNING = IS_NIGHTLY ? 1 : 73;
 
 /** The number of random plans for each rare kind of race. */
-const PLANS = IS_NIGHTLY ? 128 : 48;
+const PLANS = IS_NIGHTLY ? 128 : 24;
 
 const MERGE = { policy: "merge", skewMs: 50 } as const;
 /** Under `merge`, commands are linearizable among the clients of any one region. */

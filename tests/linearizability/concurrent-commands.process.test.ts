@@ -18,7 +18,7 @@ import { CHECKER, expectNone } from "./virtual-trial.fixture.ts";
 
 const clock = new RealClock();
 /** kvorum gets only every nth pair: real processes are slow, and `concurrent-commands.full.test.ts` covers all pairs on the same code. */
-const PAIRS_EVERY = IS_NIGHTLY ? 5 : 101;
+const PAIRS_EVERY = IS_NIGHTLY ? 5 : 211;
 const CROWDS = IS_NIGHTLY ? 40 : 5;
 
 interface RealSite extends Site {

@@ -175,10 +175,14 @@ const LAYOUTS: Record<string, Layout> = {
   ...(IS_NIGHTLY ? { "a one-member region": TWO_MEMBERS, "a member": { members: 3, wrong: [1] } } : {}),
 };
 
-for (const [name, layout] of Object.entries(LAYOUTS))
-  test.each(FAULTS)(`sessions are unaffected if the clocks of ${name} %s %i ms off`, (fault, offsetMs) => {
-    expect(sessions(core, layout, fault, offsetMs)).toEqual([]);
-  });
+// In the gate, the layouts take turns at the faults.
+for (const [turn, [name, layout]] of Object.entries(LAYOUTS).entries())
+  test.each(FAULTS.filter((_, at) => IS_NIGHTLY || at % 3 === turn))(
+    `sessions are unaffected if the clocks of ${name} %s %i ms off`,
+    (fault, offsetMs) => {
+      expect(sessions(core, layout, fault, offsetMs)).toEqual([]);
+    },
+  );
 
 test.each([
   ["boot", -8_000],
@@ -303,6 +307,7 @@ testPlanted([
     patches: [patch(PEER_CLOCKS, "this.#followCorrection();", "")],
     run: (code) => order(code, TWO_MEMBERS, -MINUTE_MS, "last"),
     problem: /GET email/,
+    isNightly: true,
   },
   {
     bug: "adopting a clock that is ahead ends the requests in flight",

@@ -100,7 +100,7 @@ test("invalid objects, keys, times, and targets are reported, and no incorrect d
     rmSync(bad, { recursive: true, force: true });
     cpSync(site.sandbox.path("archive"), bad, { recursive: true });
     spoil();
-    await site.run(`namespace create case-${at}`);
+    await client.call("KV.ADMIN", "CREATE-NAMESPACE", `case-${at}`);
     const refused = await site.begin(`restore --from bad --into case-${at} ${FEW_SLOTS} ${options}`).ended;
     expect(errorOutputOf(refused, 4)).toMatch(said);
     expect(right).toMatchObject(await site.contents(1, `case-${at}`));

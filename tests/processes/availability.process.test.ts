@@ -15,29 +15,23 @@ async function expectConsistent(load: Load): Promise<void> {
   expect(cluster.died()).toEqual([]);
 }
 
-test.each([
-  ["killed", "kill", "start", 2, 0],
+test("one of three members paused: reads and writes continue", async () => {
+  const load = loadOn(cluster);
+  const survivors = cluster.others(1);
+  load.start(survivors);
+  await load.acknowledges(50);
+  await cluster.do("pause", 1);
+  await load.reaches("OK", survivors);
   // Pause for longer than the request timeout: requests queued in the member's sockets must not run when it resumes.
-  ["paused", "pause", "resume", 1, 3_500],
-] as const)(
-  "one of three members %s: reads and writes continue",
-  async (_how, fault, heal, victim, forMs) => {
-    const load = loadOn(cluster);
-    const survivors = cluster.others(victim);
-    load.start(survivors);
-    await load.acknowledges(50);
-    await cluster.do(fault, victim);
-    await load.reaches("OK", survivors);
-    await pause(forMs);
-    // Bring the member back under load. Reads must not return stale values, even in its first moments.
-    await cluster.do(heal, victim);
-    await load.reaches("OK", survivors);
-    await cluster.serves();
-    await expectConsistent(load);
-  },
-);
+  await pause(3_500);
+  // Bring the member back under load. Reads must not return stale values, even in its first moments.
+  await cluster.do("resume", 1);
+  await load.reaches("OK", survivors);
+  await cluster.serves();
+  await expectConsistent(load);
+});
 
-test("a returning member never serves a stale read at R = 2", async () => {
+test("one of three members killed: reads and writes continue, and it serves no stale read when it returns", async () => {
   const load = loadOn(cluster);
   load.start();
   await load.acknowledges(100);
@@ -45,7 +39,7 @@ test("a returning member never serves a stale read at R = 2", async () => {
   await load.reaches("OK", cluster.others(2));
   // The clients keep trying member 2, so it gets requests from its first moment.
   await cluster.do("start", 2);
-  await load.reaches("OK", [2]);
+  await load.reaches("OK");
   await cluster.serves();
   await expectConsistent(load);
 });

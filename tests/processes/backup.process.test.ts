@@ -87,34 +87,36 @@ test("a backup survives kills, membership changes, and an archive outage, and re
   expect(await target.contents(1, "earlier")).toEqual(earlier);
 });
 
-test("losing two disks before the backup reads them leaves an unrestorable gap, after which the backup recovers", async () => {
-  const site = await Site.start();
-  await site.fill(3, 1);
-  const first = site.begin(RUN);
-  await first.says("1 keys match the cluster");
-  await site.backedUp(1);
-  const metrics = await (await fetch(`http://127.0.0.1:${site.base + 101}/metrics`)).text();
-  expect(metrics).toMatch(
-    /^kvorum_backup_restorable_timestamp_seconds\{backup="backup:archive-\w+"\} [1-9]/m,
-  );
-  expect(metrics).toMatch(
-    /^kvorum_backup_restore_test_timestamp_seconds\{backup="backup:archive-\w+"\} [1-9]/m,
-  );
-  await first.stop();
-  await site.fill(3, 200);
-  const inGap = await quietInstant();
-  await loseDisk(site, 1);
-  await loseDisk(site, 2);
-  const second = site.begin(RUN);
-  await second.says("the backup has a gap");
-  await second.says(COMPLETE);
-  const refused = await site.begin(`restore --from archive --at ${inGap} --into gap`).ended;
-  expect(errorOutputOf(refused, 4)).toMatch(/not complete at .*; it covers the time from .*, and from /);
-  await site.backedUp(1);
-  expect((await site.begin("status").ended).out).toMatch(/except\s+for\s+a\s+gap/);
-  await site.run("restore --from archive --at latest --into closed");
-  expect(await site.contents(1, "closed")).toEqual(await site.contents(3));
-});
+// In the gate, the simulator covers this gap (`rebuilds.full.test.ts`).
+if (IS_NIGHTLY)
+  test("losing two disks before the backup reads them leaves an unrestorable gap, after which the backup recovers", async () => {
+    const site = await Site.start();
+    await site.fill(3, 1);
+    const first = site.begin(RUN);
+    await first.says("1 keys match the cluster");
+    await site.backedUp(1);
+    const metrics = await (await fetch(`http://127.0.0.1:${site.base + 101}/metrics`)).text();
+    expect(metrics).toMatch(
+      /^kvorum_backup_restorable_timestamp_seconds\{backup="backup:archive-\w+"\} [1-9]/m,
+    );
+    expect(metrics).toMatch(
+      /^kvorum_backup_restore_test_timestamp_seconds\{backup="backup:archive-\w+"\} [1-9]/m,
+    );
+    await first.stop();
+    await site.fill(3, 200);
+    const inGap = await quietInstant();
+    await loseDisk(site, 1);
+    await loseDisk(site, 2);
+    const second = site.begin(RUN);
+    await second.says("the backup has a gap");
+    await second.says(COMPLETE);
+    const refused = await site.begin(`restore --from archive --at ${inGap} --into gap`).ended;
+    expect(errorOutputOf(refused, 4)).toMatch(/not complete at .*; it covers the time from .*, and from /);
+    await site.backedUp(1);
+    expect((await site.begin("status").ended).out).toMatch(/except\s+for\s+a\s+gap/);
+    await site.run("restore --from archive --at latest --into closed");
+    expect(await site.contents(1, "closed")).toEqual(await site.contents(3));
+  });
 
 if (IS_NIGHTLY)
   test("a process in each region backs up writes that have not been replicated to other regions", async () => {

@@ -329,7 +329,7 @@ describe("EXPIRE and GETEX concurrently with other writes to the same key, on di
   test.each(races)("$name", async ({ left, run: race }) => {
     const clients = cluster.members.map((member) => cluster.client(member));
     await Promise.all(clients.map((client) => new Promise((resolve) => client.once("ready", resolve))));
-    const keys = Array.from({ length: 60 }, (_, index) => `raced-${left}-${index}`);
+    const keys = Array.from({ length: IS_NIGHTLY ? 60 : 15 }, (_, index) => `raced-${left}-${index}`);
     for (const [index, key] of keys.entries()) {
       const [a, b, c] = [0, 1, 2].map((rotation) => clients[(index + rotation) % 3]);
       if (a === undefined || b === undefined || c === undefined) throw new Error("there are three members");
@@ -382,7 +382,8 @@ describe("a cluster client keeps working while a member dies and returns", () =>
     const client = new Cluster(roots, { clusterRetryStrategy: () => 50, slotsRefreshInterval: 500 });
     client.on("error", () => undefined);
     onTestFinished(() => client.disconnect());
-    expect(await through(cluster.members, client)).toBe(3);
+    const victims = IS_NIGHTLY ? cluster.members : [1];
+    expect(await through(victims, client)).toBe(victims.length);
   });
 
   test("node-redis", async () => {

@@ -18,9 +18,9 @@ async function cli(member: number, input: string): Promise<string> {
   return (await child).stdout.trimEnd();
 }
 
-async function fill(): Promise<void> {
+async function fill(keys = KEYS.slice(0, 100)): Promise<void> {
   const client = await cluster.connected(3);
-  await despiteStalls(cluster.root, KEYS, (key) => client.set(key, "v"));
+  await despiteStalls(cluster.root, keys, (key) => client.set(key, "v"));
   client.disconnect();
 }
 
@@ -28,7 +28,7 @@ test(
   "a flush deletes all keys in the namespace on every member, and no keys in other namespaces",
   needs("redis-tools"),
   async () => {
-    await fill();
+    await fill(KEYS);
     expect(await cli(2, "KV.USE carts\nSET cart apples\n")).toBe("OK\nOK");
     expect(await cli(1, "FLUSHALL\n")).toBe("OK");
     for (const member of cluster.members) {

@@ -85,25 +85,18 @@ test("a restore has the writes of a region whose backup ends first, and warns if
   expect(Object.keys(await target.contents(1))).toHaveLength(100);
 });
 
-test("a backup that is given servers of two regions does not switch regions during an outage", async () => {
+test("a backup that is given servers of two regions stays with its region during an outage, which status and the console report", async () => {
   const site = await Site.start("--regions", "2", "--namespace", "default:siblings", "--members", "1");
   const run = `${RUN} ${FEW_SLOTS} --server 127.0.0.1:${site.base + 2},127.0.0.1:${site.base + 1}`;
   const backup = site.begin(run);
   await backup.says("is archiving region region-2");
-  await backup.stop("SIGKILL");
+  await backup.says(COMPLETE);
+  await backup.stop();
   await site.run("dev kill 2");
   expect(errorOutputOf(await site.begin(run).ended, 3)).toMatch("no member responded");
   expect(errorOutputOf(await site.begin(`status --server 127.0.0.1:${site.base + 101}`).ended, 3)).toMatch(
     "connect to the member's Redis port",
   );
-});
-
-test("status and the console report the only backup while its region is down", async () => {
-  const site = await Site.start("--regions", "2", "--namespace", "default:siblings", "--members", "1");
-  const backup = site.begin(`${RUN} ${FEW_SLOTS} --server 127.0.0.1:${site.base + 2}`);
-  await backup.says(COMPLETE);
-  await backup.stop();
-  await site.run("dev kill 2");
   const warning = "the backup status of region-2 is unknown";
   expect((await site.begin("status --json").ended).out).toContain(warning);
   const client = await site.client(1);

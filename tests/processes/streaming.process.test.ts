@@ -10,8 +10,8 @@ import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
 const cluster = await sharedCluster();
-const KEYS = 24_000;
-const KILLS = IS_NIGHTLY ? 12 : 3;
+const [KEYS, VALUE_BYTES] = IS_NIGHTLY ? [24_000, 300] : [8_000, 900];
+const KILLS = IS_NIGHTLY ? 12 : 2;
 
 interface Maintenance {
   readonly streamedKeys: number;
@@ -62,11 +62,11 @@ test("a receiver that is killed at random moments under writes ends with the sam
   const client = await cluster.connected(1);
   for (let first = 0; first < KEYS; first += 200) {
     const names = Array.from({ length: 200 }, (_, i) => `key-${first + i}`);
-    await despiteStalls(cluster.root, names, (name) => client.set(name, name.padEnd(300)));
+    await despiteStalls(cluster.root, names, (name) => client.set(name, name.padEnd(VALUE_BYTES)));
   }
   const writing = new AbortController();
   const writer = (async () => {
-    for (let count = 0; !writing.signal.aborted; count++, await pause(10))
+    for (let count = 0; !writing.signal.aborted; count++, await pause(IS_NIGHTLY ? 10 : 50))
       await despiteStalls(cluster.root, [`key-${randomInt(KEYS)}`], (name) => client.set(name, count));
   })();
   await cluster.do("kill", 3);

@@ -19,15 +19,17 @@ async function run(choices: Partial<NemesisOptions>): Promise<NemesisReport & { 
   return { ...report, lines };
 }
 
-test("kills, pauses and network partitions violate no guarantee", async () => {
-  const { violations, operations, serial, injected, lines, kept } = await run({});
-  const words = violations.slice(0, 5).map(({ checker, text }) => `${checker}: ${text}`);
-  // On failure, also show the fault log and the path of the kept data, which explain more than the violation alone.
-  expect({ words, kept, lines: words.length > 0 ? lines : [] }).toEqual({ words: [], kept: "", lines: [] });
-  expect(injected.length).toBeGreaterThan(0);
-  expect(operations.filter(({ ending }) => ending === "ok").length).toBeGreaterThan(50);
-  expect(serial.filter(({ ending }) => ending === "ok").length).toBeGreaterThan(10);
-});
+// In the gate, the next test and the Porcupine check run under the same nemesis.
+if (IS_NIGHTLY)
+  test("kills, pauses and network partitions violate no guarantee", async () => {
+    const { violations, operations, serial, injected, lines, kept } = await run({});
+    const words = violations.slice(0, 5).map(({ checker, text }) => `${checker}: ${text}`);
+    // On failure, also show the fault log and the path of the kept data, which explain more than the violation alone.
+    expect({ words, kept, lines: words.length > 0 ? lines : [] }).toEqual({ words: [], kept: "", lines: [] });
+    expect(injected.length).toBeGreaterThan(0);
+    expect(operations.filter(({ ending }) => ending === "ok").length).toBeGreaterThan(50);
+    expect(serial.filter(({ ending }) => ending === "ok").length).toBeGreaterThan(10);
+  });
 
 test("partitioned regions lose no writes and converge afterward", async () => {
   const { violations, injected, lines, kept } = await run({

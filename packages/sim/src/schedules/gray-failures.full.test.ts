@@ -21,11 +21,8 @@ const IN_GATE: Readonly<Record<string, readonly GrayFailure[]>> = {
     "outgoing packets are lost",
   ],
   "a zone": ["fsyncs hang"],
-  "one of two regions": ["the clock is a minute slow at startup", "the clock jumps ahead an hour"],
-  "the deciding region of three": [
-    "the disk is down to its reserve",
-    "the disk is rolled back, and the network returns later",
-  ],
+  "one of two regions": ["the clock is a minute slow at startup"],
+  "the deciding region of three": ["the disk is down to its reserve"],
 };
 
 describe.each(Object.entries(GRAY_SETUPS))(

@@ -313,24 +313,25 @@ if (IS_NIGHTLY)
     expect([fleet.requests().failed, fleet.lostWrites()]).toEqual([[], []]);
   });
 
-test("a delete and an idle second cost as many messages with 48 members as with 24", () => {
-  const [few, many] = [24, 48].map((members) => {
-    const shape = {
-      members,
-      spares: 0,
-      processes: 1,
-      regions: 1,
-      partitions: (2 * members) / 3,
-      requestsPerSecond: 1,
-    };
-    const fleet = new Fleet(core, { ...shape, limits: SLOW_PINGS });
-    fleet.form();
-    const idle = fleet.idleFrames(10);
-    const removal = fleet.remove(20);
-    fleet.runUntil("the tombstones are gone", () => removal().left === 0);
-    return { idle, named: removal().named };
+if (IS_NIGHTLY)
+  test("a delete and an idle second cost as many messages with 48 members as with 24", () => {
+    const [few, many] = [24, 48].map((members) => {
+      const shape = {
+        members,
+        spares: 0,
+        processes: 1,
+        regions: 1,
+        partitions: (2 * members) / 3,
+        requestsPerSecond: 1,
+      };
+      const fleet = new Fleet(core, { ...shape, limits: SLOW_PINGS });
+      fleet.form();
+      const idle = fleet.idleFrames(10);
+      const removal = fleet.remove(20);
+      fleet.runUntil("the tombstones are gone", () => removal().left === 0);
+      return { idle, named: removal().named };
+    });
+    // Each of the three calls goes to two other replicas and three fallbacks.
+    expect([few?.named, many?.named]).toEqual([20 * 15, 20 * 15]);
+    expect((many?.idle ?? NaN) / (few?.idle ?? NaN)).toBeLessThan(1.3);
   });
-  // Each of the three calls goes to two other replicas and three fallbacks.
-  expect([few?.named, many?.named]).toEqual([20 * 15, 20 * 15]);
-  expect((many?.idle ?? NaN) / (few?.idle ?? NaN)).toBeLessThan(1.3);
-});

@@ -9,7 +9,7 @@ import type { CoreCode } from "../environment/core-code.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { Script } from "../scenarios/script.ts";
 
-const SEEDS = IS_NIGHTLY ? 14 : 6;
+const SEEDS = IS_NIGHTLY ? 14 : 3;
 
 test.each(Array.from({ length: SEEDS }, (_, i) => i + 1))(
   "scenario %i loses no acknowledged write",

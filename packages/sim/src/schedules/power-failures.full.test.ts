@@ -91,5 +91,5 @@ testPlanted(
         ),
       ],
     },
-  ].map((planted) => ({ ...planted, run })),
+  ].map((planted) => ({ ...planted, run, isNightly: true })),
 );

@@ -23,10 +23,11 @@ const loads = [
 );
 
 test.each(loads)("$members members, $client, $keys keys, seed $seed: no fault delays the clients", (load) => {
-  const faults =
-    IS_NIGHTLY || load.client === "pool"
-      ? SLOW_FAULTS
-      : (["stutters 50/500", "hangs", "disk hangs"] as const);
+  const faults = IS_NIGHTLY
+    ? SLOW_FAULTS
+    : load.client === "pool"
+      ? (["hangs", "disk hangs"] as const)
+      : (["stutters 50/500"] as const);
   expect(checkSlowMember(core, load, faults).flatMap(({ problems }) => problems)).toEqual([]);
 });
 
