@@ -1,7 +1,7 @@
 // Runs the static checks (build, formatter, linter, knip) and a set of tests. Each counts as one result, and the last line is the
 // total. CONTRIBUTING.md describes the sets.
-//     npm test                        the checks and the quick set
-//     npm run test:gate               the checks and the gate, which includes the quick set
+//     npm test                        the fast checks and the quick set
+//     npm run test:gate               all checks and the gate, which includes the quick set
 //     npm run test:nightly            the nightly set
 //     npm test -- --only core         tests of all sets whose path contains "core"
 //     npm test -- --only core -t put  further arguments are passed to vitest unchanged
@@ -18,13 +18,12 @@ const root = fileURLToPath(new URL("..", import.meta.url));
 const startedMs = Date.now();
 const tools = join(root, "node_modules");
 const build = { name: "build", script: join(root, "scripts", "build.mjs"), words: [] };
+const format = { name: "oxfmt", script: join(tools, "oxfmt", "bin", "oxfmt"), words: ["--list-different"] };
 const lint = { name: "oxlint", script: join(tools, "oxlint", "bin", "oxlint"), words: [] };
-/** The rules that need types check the whole project a second time, which takes too long for the quick set. */
+const knip = { name: "knip", script: join(tools, "knip", "bin", "knip.js"), words: [] };
+/** The quick set builds and type-checks only the command and its packages. Checking the tests too would take over a minute. */
+const productBuild = { ...build, words: ["packages/cli"] };
 const typeAwareLint = { ...lint, words: ["--type-aware"] };
-const checks = [
-  { name: "oxfmt", script: join(tools, "oxfmt", "bin", "oxfmt"), words: ["--list-different"] },
-  { name: "knip", script: join(tools, "knip", "bin", "knip.js"), words: [] },
-];
 
 /**
  * Runs a Node script. Its output is captured if `kept` is true, and passed through otherwise.
@@ -110,20 +109,20 @@ async function runGate(counts) {
   const processes = runTests(["--project=processes"], counts, "gate", availableParallelism() + 1);
   // Only the children that start from now on inherit this priority.
   setPriority(Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL));
-  for (const check of [...checks, typeAwareLint]) await runCheck(check, counts);
+  for (const check of [format, knip, typeAwareLint]) await runCheck(check, counts);
   await runTests(["--project=full"], counts, "gate");
   await processes;
 }
 
 /** @param {string[]} words @param {Counts} counts */
 async function runAll(words, counts) {
-  await runCheck(build, counts);
   const [first = "", ...rest] = words;
+  await runCheck(words.length === 0 ? productBuild : build, counts);
   if (first === "--only") return runTests(rest, counts);
   const [set, filters] =
     first === "--gate" || first === "--nightly" ? [first.slice(2), rest] : ["quick", words];
   if (filters.length > 0) return runTests(filters, counts, set);
-  if (set === "quick") await Promise.all([lint, ...checks].map((check) => runCheck(check, counts)));
+  if (set === "quick") await Promise.all([format, lint].map((check) => runCheck(check, counts)));
   await (set === "gate" ? runGate(counts) : runTests([], counts, set));
   if (counts.skipped > 0 && (process.env["KVORUM_TEST_WITHOUT"] ?? "") === "") {
     console.log("FAILED tests were skipped, although KVORUM_TEST_WITHOUT does not ask for that");
