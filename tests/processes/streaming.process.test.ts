@@ -10,7 +10,7 @@ import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
 const cluster = await sharedCluster();
-const [KEYS, VALUE_BYTES] = IS_NIGHTLY ? [24_000, 300] : [8_000, 900];
+const KEYS = 24_000;
 const KILLS = IS_NIGHTLY ? 12 : 2;
 
 interface Maintenance {
@@ -62,7 +62,7 @@ test("a receiver that is killed at random moments under writes ends with the sam
   const client = await cluster.connected(1);
   for (let first = 0; first < KEYS; first += 200) {
     const names = Array.from({ length: 200 }, (_, i) => `key-${first + i}`);
-    await despiteStalls(cluster.root, names, (name) => client.set(name, name.padEnd(VALUE_BYTES)));
+    await despiteStalls(cluster.root, names, (name) => client.set(name, name.padEnd(300)));
   }
   const writing = new AbortController();
   const writer = (async () => {
