@@ -1,14 +1,14 @@
 // Runs the static checks (build, formatter, linter, knip) and a set of tests. Each counts as one result, and the last line is the
 // total. CONTRIBUTING.md describes the sets.
-//     npm test                        the checks and the quick set
-//     npm run test:gate               the checks and the gate, which includes the quick set
+//     npm test                        the fast checks and the quick set
+//     npm run test:gate               all checks and the gate, which includes the quick set
 //     npm run test:nightly            the nightly set
 //     npm test -- --only core         tests of all sets whose path contains "core"
 //     npm test -- --only core -t put  further arguments are passed to vitest unchanged
 import { fileURLToPath } from "node:url";
 import { spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { availableParallelism, constants, getPriority, setPriority, tmpdir } from "node:os";
 import { join } from "node:path";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
@@ -18,11 +18,12 @@ const root = fileURLToPath(new URL("..", import.meta.url));
 const startedMs = Date.now();
 const tools = join(root, "node_modules");
 const build = { name: "build", script: join(root, "scripts", "build.mjs"), words: [] };
-const checks = [
-  { name: "oxfmt", script: join(tools, "oxfmt", "bin", "oxfmt"), words: ["--list-different"] },
-  { name: "oxlint", script: join(tools, "oxlint", "bin", "oxlint"), words: [] },
-  { name: "knip", script: join(tools, "knip", "bin", "knip.js"), words: [] },
-];
+const format = { name: "oxfmt", script: join(tools, "oxfmt", "bin", "oxfmt"), words: ["--list-different"] };
+const lint = { name: "oxlint", script: join(tools, "oxlint", "bin", "oxlint"), words: [] };
+const knip = { name: "knip", script: join(tools, "knip", "bin", "knip.js"), words: [] };
+/** The quick set builds and type-checks only the command and its packages. Checking the tests too would take over a minute. */
+const productBuild = { ...build, words: ["packages/cli"] };
+const typeAwareLint = { ...lint, words: ["--type-aware"] };
 
 /**
  * Runs a Node script. Its output is captured if `kept` is true, and passed through otherwise.
@@ -70,8 +71,8 @@ function readCounts(path) {
   }
 }
 
-/** @param {readonly string[]} words @param {Counts} counts @param {string} [set] */
-async function runTests(words, counts, set) {
+/** @param {readonly string[]} words @param {Counts} counts @param {string} [set] @param {number} [workers] */
+async function runTests(words, counts, set, workers) {
   const folder = mkdtempSync(join(tmpdir(), "kvorum-test-"));
   const path = join(folder, "counts.json");
   const reporter = join(root, "scripts", "lib", "progress-reporter.mjs");
@@ -80,9 +81,10 @@ async function runTests(words, counts, set) {
     ...process.env,
     KVORUM_TEST_COUNTS: path,
     // Each of the many Node processes would spend 0.1 s on these certificates. Only the nightly set downloads with Node.
-    ...(set === "gate" ? { NODE_EXTRA_CA_CERTS: undefined } : {}),
+    ...(set === "gate" || set === "quick" ? { NODE_EXTRA_CA_CERTS: undefined } : {}),
     ...(process.stdout.isTTY ? {} : { NO_COLOR: "1" }),
     ...(set === undefined ? {} : { KVORUM_TEST_SET: set }),
+    ...(workers === undefined ? {} : { VITEST_MAX_WORKERS: String(workers) }),
   };
   const { status } = await run(vitest, ["run", `--reporter=${reporter}`, ...words], false, env);
   const found = readCounts(path);
@@ -97,24 +99,31 @@ async function runTests(words, counts, set) {
   counts.skipped += tests.skipped;
 }
 
+/**
+ * Tests with real processes often wait, so they get an extra worker, and CPU-bound work runs alongside them. That work has a lower
+ * priority, because a cluster spends CPU time on its load and its heartbeats for as long as it is kept waiting.
+ * @param {Counts} counts
+ */
+async function runGate(counts) {
+  await runTests([], counts, "quick");
+  const processes = runTests(["--project=processes"], counts, "gate", availableParallelism() + 1);
+  // Only the children that start from now on inherit this priority.
+  setPriority(Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL));
+  for (const check of [format, knip, typeAwareLint]) await runCheck(check, counts);
+  await runTests(["--project=full"], counts, "gate");
+  await processes;
+}
+
 /** @param {string[]} words @param {Counts} counts */
 async function runAll(words, counts) {
-  await runCheck(build, counts);
   const [first = "", ...rest] = words;
+  await runCheck(words.length === 0 ? productBuild : build, counts);
   if (first === "--only") return runTests(rest, counts);
   const [set, filters] =
     first === "--gate" || first === "--nightly" ? [first.slice(2), rest] : ["quick", words];
   if (filters.length > 0) return runTests(filters, counts, set);
-  const inMemory = async () => {
-    for (const check of checks) await runCheck(check, counts);
-    await runTests(["--project=!processes"], counts, set);
-  };
-  // Tests with real processes often wait, so the gate runs the others alongside them, in workers whose compiled code stays warm.
-  if (set === "gate") await Promise.all([runTests(["--project=processes"], counts, set), inMemory()]);
-  else {
-    if (set === "quick") await Promise.all(checks.map((check) => runCheck(check, counts)));
-    await runTests([], counts, set);
-  }
+  if (set === "quick") await Promise.all([format, lint].map((check) => runCheck(check, counts)));
+  await (set === "gate" ? runGate(counts) : runTests([], counts, set));
   if (counts.skipped > 0 && (process.env["KVORUM_TEST_WITHOUT"] ?? "") === "") {
     console.log("FAILED tests were skipped, although KVORUM_TEST_WITHOUT does not ask for that");
     counts.failed += 1;

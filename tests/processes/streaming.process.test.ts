@@ -11,7 +11,7 @@ import { sharedCluster } from "./shared-cluster.fixture.ts";
 
 const cluster = await sharedCluster();
 const KEYS = 24_000;
-const KILLS = IS_NIGHTLY ? 12 : 3;
+const KILLS = IS_NIGHTLY ? 12 : 2;
 
 interface Maintenance {
   readonly streamedKeys: number;
@@ -66,7 +66,7 @@ test("a receiver that is killed at random moments under writes ends with the sam
   }
   const writing = new AbortController();
   const writer = (async () => {
-    for (let count = 0; !writing.signal.aborted; count++, await pause(10))
+    for (let count = 0; !writing.signal.aborted; count++, await pause(IS_NIGHTLY ? 10 : 50))
       await despiteStalls(cluster.root, [`key-${randomInt(KEYS)}`], (name) => client.set(name, count));
   })();
   await cluster.do("kill", 3);
