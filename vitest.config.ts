@@ -80,8 +80,18 @@ export function project(
   };
 }
 
+/** These files take over a quarter of the unit tests' time, so the quick set leaves them to the gate. */
+const SLOW_UNIT_TESTS = [
+  ...files(".prop.test.ts"),
+  "packages/sim/src/schedules/**",
+  "tests/linearizability/**",
+];
+
 const quick = [
-  project("unit", files(".test.ts"), { exclude: files(...Object.values(endings).flat()), cases: 100 }),
+  project("unit", files(".test.ts"), {
+    exclude: [...files(...Object.values(endings).flat()), ...(set === "quick" ? SLOW_UNIT_TESTS : [])],
+    cases: 100,
+  }),
   project("smoke", files(".smoke.test.ts")),
 ];
 const slow = [project("full", files(".full.test.ts")), project("processes", files(".process.test.ts"))];

@@ -105,7 +105,7 @@ async function runTests(words, counts, set, workers) {
  * @param {Counts} counts
  */
 async function runGate(counts) {
-  await runTests([], counts, "quick");
+  await runTests(["--project=unit", "--project=smoke"], counts, "gate");
   const processes = runTests(["--project=processes"], counts, "gate", availableParallelism() + 1);
   // Only the children that start from now on inherit this priority.
   setPriority(Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL));
