@@ -8,7 +8,7 @@
 import { fileURLToPath } from "node:url";
 import { spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { availableParallelism, constants, getPriority, setPriority, tmpdir } from "node:os";
+import { constants, getPriority, setPriority, tmpdir } from "node:os";
 import { join } from "node:path";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
@@ -71,8 +71,8 @@ function readCounts(path) {
   }
 }
 
-/** @param {readonly string[]} words @param {Counts} counts @param {string} [set] @param {number} [workers] */
-async function runTests(words, counts, set, workers) {
+/** @param {readonly string[]} words @param {Counts} counts @param {string} [set] */
+async function runTests(words, counts, set) {
   const folder = mkdtempSync(join(tmpdir(), "kvorum-test-"));
   const path = join(folder, "counts.json");
   const reporter = join(root, "scripts", "lib", "progress-reporter.mjs");
@@ -84,7 +84,6 @@ async function runTests(words, counts, set, workers) {
     ...(set === "gate" || set === "quick" ? { NODE_EXTRA_CA_CERTS: undefined } : {}),
     ...(process.stdout.isTTY ? {} : { NO_COLOR: "1" }),
     ...(set === undefined ? {} : { KVORUM_TEST_SET: set }),
-    ...(workers === undefined ? {} : { VITEST_MAX_WORKERS: String(workers) }),
   };
   const { status } = await run(vitest, ["run", `--reporter=${reporter}`, ...words], false, env);
   const found = readCounts(path);
@@ -100,13 +99,13 @@ async function runTests(words, counts, set, workers) {
 }
 
 /**
- * Tests with real processes often wait, so they get an extra worker, and CPU-bound work runs alongside them. That work has a lower
+ * Tests with real processes often wait, so CPU-bound work runs alongside them. That work has a lower
  * priority, because a cluster spends CPU time on its load and its heartbeats for as long as it is kept waiting.
  * @param {Counts} counts
  */
 async function runGate(counts) {
   await runTests(["--project=unit", "--project=smoke"], counts, "gate");
-  const processes = runTests(["--project=processes"], counts, "gate", availableParallelism() + 1);
+  const processes = runTests(["--project=processes"], counts, "gate");
   // Only the children that start from now on inherit this priority.
   setPriority(Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL));
   for (const check of [format, knip, typeAwareLint]) await runCheck(check, counts);

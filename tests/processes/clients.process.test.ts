@@ -138,10 +138,13 @@ describe.each<2 | 3>(IS_NIGHTLY ? [2, 3] : [2])("ioredis, RESP%d", (protocol) =>
     const pairs = new Map(
       Array.from({ length: 500 }, (_, index) => [`many-${protocol}-${index}`, `v${index}`]),
     );
-    expect(await single(2).mset(pairs)).toBe("OK");
-    expect(await single(3).mget([...pairs.keys(), "nothing at all"])).toEqual([...pairs.values(), null]);
-    expect(await single(1).del(...pairs.keys())).toBe(500);
-    expect(await single(2).exists(...pairs.keys())).toBe(0);
+    const [first, second, third] = [single(1), single(2), single(3)];
+    // All keys of a command share one deadline, and the default is too short for a starved machine.
+    for (const client of [first, second, third]) await client.call("KV.DEFAULTS", "TIMEOUT", 60_000);
+    expect(await second.mset(pairs)).toBe("OK");
+    expect(await third.mget([...pairs.keys(), "nothing at all"])).toEqual([...pairs.values(), null]);
+    expect(await first.del(...pairs.keys())).toBe(500);
+    expect(await second.exists(...pairs.keys())).toBe(0);
   });
 
   test("keys expire after their TTL", async () => {
