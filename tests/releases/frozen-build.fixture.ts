@@ -1,12 +1,9 @@
-/** Builds the commit that froze the current release's formats, from the Git history. */
+/** Builds the commit that froze a release's formats, from the Git history. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { onTestFinished } from "vitest";
-import { RELEASE } from "../../packages/server/src/release.ts";
 import { root } from "../conventions/sources.ts";
 import { folderOf } from "./releases.fixture.ts";
 
@@ -21,14 +18,14 @@ async function run(cwd: string, program: string, ...args: string[]): Promise<str
   return (await promisify(execFile)(program, args, { cwd })).stdout.trim();
 }
 
-async function freezeCommit(): Promise<string> {
+async function freezeCommit(release: string): Promise<string> {
   // In a shallow clone, the oldest commit appears to have added every file, so the wrong commit would be built.
   assert(
     (await run(root, "git", "rev-parse", "--is-shallow-repository")) === "false",
     "the upgrade test needs the Git history, but this clone is shallow; run: git fetch --unshallow",
   );
-  const commit = await run(root, "git", "log", "-1", "--format=%h", "--", folderOf(RELEASE));
-  assert(commit !== "", `${RELEASE} has no committed fixtures; run npm run freeze, and commit the result`);
+  const commit = await run(root, "git", "log", "-1", "--format=%h", "--", folderOf(release));
+  assert(commit !== "", `${release} has no committed fixtures; run npm run freeze, and commit the result`);
   return commit;
 }
 
@@ -36,15 +33,14 @@ async function freezeCommit(): Promise<string> {
  * The build uses the dependencies in that commit's lock file. Its only modification is the commit hash that is appended to its
  * version, so that a test can check which build a member runs.
  */
-export async function frozenBuild(): Promise<Build> {
-  const commit = await freezeCommit();
-  const folder = mkdtempSync(join(tmpdir(), "kvorum-frozen-"));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+export async function frozenBuild(release: string, folder: string): Promise<Build> {
+  const commit = await freezeCommit(release);
+  mkdirSync(folder, { recursive: true });
   await run(root, "git", "archive", "--output", join(folder, "source.tar"), commit);
   await run(folder, "tar", "-xf", "source.tar");
-  const version = `${RELEASE}+${commit}`;
+  const version = `${release}+${commit}`;
   const versionFile = join(folder, "packages/server/src/release.ts");
-  writeFileSync(versionFile, readFileSync(versionFile, "utf8").replace(RELEASE, version));
+  writeFileSync(versionFile, readFileSync(versionFile, "utf8").replace(release, version));
   await run(folder, "npm", "ci", "--prefer-offline", "--ignore-scripts", "--no-audit");
   await run(folder, process.execPath, "scripts/build.mjs", "--noCheck", "packages/cli");
   return { launcher: join(folder, "packages/cli/bin/kvorum.js"), version };

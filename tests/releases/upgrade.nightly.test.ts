@@ -1,10 +1,12 @@
-/** Follows the rolling upgrade in docs/guides/upgrade.md with two real builds: the commit that froze the formats, and this checkout. */
+/** Follows the rolling upgrade in docs/guides/upgrade.md with two real builds: that of each release, and this checkout. */
 import assert from "node:assert/strict";
-import { rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { CHECKOUT_LAUNCHER, claimPorts, eventually } from "@kvorum/testkit";
 import { Cluster } from "ioredis";
 import { createClient, createCluster } from "redis";
-import { expect, onTestFinished, test } from "vitest";
+import { afterAll, expect, onTestFinished, test } from "vitest";
 import { CliSandbox, type Running } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { RELEASE } from "../../packages/server/src/release.ts";
 import {
@@ -17,23 +19,45 @@ import {
 import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
 import { clientAt } from "../processes/site.fixture.ts";
 import { type Build, frozenBuild } from "./frozen-build.fixture.ts";
+import { releases } from "./releases.fixture.ts";
 
 const MEMBERS = [1, 2, 3];
+/** The region of each member. */
+const ONE_REGION = [1, 1, 1];
+const THREE_REGIONS = [1, 1, 1, 2, 2, 2, 3, 3, 3];
+/** Database 0 has the first of these policies, database 1 the second, and so on. */
+const POLICIES = ["siblings", "lww", "strong", "merge"];
+
+const builds = mkdtempSync(join(tmpdir(), "kvorum-frozen-"));
+afterAll(() => rmSync(builds, { recursive: true, force: true }));
+const frozenBuilds: Build[] = [];
+for (const release of releases) frozenBuilds.push(await frozenBuild(release, join(builds, release)));
+const current: Build = { launcher: CHECKOUT_LAUNCHER, version: RELEASE };
 
 /** A cluster in which each member can be restarted with a different build. */
 class MixedCluster {
   readonly sandbox = new CliSandbox();
+  readonly ids: readonly number[];
   readonly #portBase: number;
   readonly #processes = new Map<number, Running>();
 
-  constructor(portBase: number) {
+  constructor(portBase: number, regions = ONE_REGION) {
     onTestFinished(() => this.sandbox.dispose());
     this.#portBase = portBase;
-    const members = MEMBERS.map((id) => {
+    this.ids = regions.map((_, at) => at + 1);
+    const members = this.ids.map((id) => {
       const [resp, http, peer] = [0, 100, 200].map((offset) => `127.0.0.1:${portBase + offset + id}`);
-      return { id, name: `m${id}`, host: `h${id}`, resp, http, peer };
+      return { id, name: `m${id}`, host: `h${id}`, region: `region-${regions[id - 1]}`, resp, http, peer };
     });
-    const config = { cluster: "upgrade", secretFile: this.sandbox.path("upgrade.secret"), members };
+    const namespaces = POLICIES.map((policy, database) =>
+      database === 0 ? { name: "default", policy } : { name: policy, policy, database },
+    );
+    const config = {
+      cluster: "upgrade",
+      secretFile: this.sandbox.path("upgrade.secret"),
+      members,
+      namespaces,
+    };
     writeFileSync(this.sandbox.path("kvorum.yaml"), JSON.stringify(config));
   }
 
@@ -56,15 +80,16 @@ class MixedCluster {
     await this.start(build, id).says(`m${id} is ready`);
   }
 
-  async run({ launcher }: Build, ...words: string[]): Promise<void> {
+  async run({ launcher }: Build, ...words: string[]): Promise<string> {
     const server = ["--server", `127.0.0.1:${this.#portBase + 1}`];
     const { code, out, err } = await this.sandbox.begin([...words, ...server], { launcher }).ended;
     assert.equal(code, 0, `${out}${err}`);
+    return out;
   }
 
   versions(): Promise<(string | undefined)[]> {
     return Promise.all(
-      MEMBERS.map(async (id) => {
+      this.ids.map(async (id) => {
         const client = clientAt(this.#portBase + id);
         const info = await client.info("server");
         client.disconnect();
@@ -74,59 +99,70 @@ class MixedCluster {
   }
 }
 
-test("a rolling upgrade from the frozen build and a rollback fail no request and lose no write", async () => {
-  const frozen = await frozenBuild();
-  const current: Build = { launcher: CHECKOUT_LAUNCHER, version: RELEASE };
-  const ports = await claimPorts();
-  onTestFinished(() => ports.release());
-  const cluster = new MixedCluster(ports.base);
-  const members = MEMBERS.map((id) => cluster.start(frozen, id));
-  await cluster.run(frozen, "init", "--wait-seconds", "600");
-  await Promise.all(members.map((member) => member.says("is ready")));
-  const versions = MEMBERS.map(() => frozen.version);
-  expect(await cluster.versions()).toEqual(versions);
+test.each(
+  frozenBuilds.flatMap((frozen) => [ONE_REGION, THREE_REGIONS].map((regions) => ({ frozen, regions }))),
+)(
+  "a rolling upgrade from $frozen.version and a rollback fail no request and lose no write, with members in the regions $regions",
+  async ({ frozen, regions }) => {
+    const ports = await claimPorts();
+    onTestFinished(() => ports.release());
+    const cluster = new MixedCluster(ports.base, regions);
+    const ready = cluster.ids.map((id) => cluster.start(frozen, id).says("is ready"));
+    await Promise.all([cluster.run(frozen, "init", "--wait-seconds", "600"), ...ready]);
+    const versions = cluster.ids.map(() => frozen.version);
+    expect(await cluster.versions()).toEqual(versions);
 
-  const socket = { host: "127.0.0.1", port: ports.base + 1 };
-  const load = libraryLoad(cluster.sandbox.root);
-  load.add("ioredis-cluster", ioredis(new Cluster([socket])));
-  load.add("node-redis", await nodeRedis(createClient({ socket })));
-  load.add(
-    "node-redis-cluster",
-    await nodeRedis(createCluster({ rootNodes: [{ socket }], ...NODE_REDIS_DEFAULTS })),
-  );
-  await load.makesProgress();
-  for (const build of [current, frozen]) {
-    for (const id of MEMBERS) {
-      await cluster.restart(build, id);
-      versions[id - 1] = build.version;
-      expect(await cluster.versions()).toEqual(versions);
-      await load.makesProgress();
+    const socket = { host: "127.0.0.1", port: ports.base + 1 };
+    const load = libraryLoad(cluster.sandbox.root);
+    load.add("ioredis-cluster", ioredis(new Cluster([socket])));
+    load.add("node-redis", await nodeRedis(createClient({ socket })));
+    load.add(
+      "node-redis-cluster",
+      await nodeRedis(createCluster({ rootNodes: [{ socket }], ...NODE_REDIS_DEFAULTS })),
+    );
+    for (const [database, policy] of [...POLICIES.entries()].slice(1))
+      load.add(policy, await nodeRedis(createClient({ socket, database })), 1);
+    await load.makesProgress();
+    for (const build of [current, frozen]) {
+      for (const id of cluster.ids) {
+        await cluster.restart(build, id);
+        versions[id - 1] = build.version;
+        expect(await cluster.versions()).toEqual(versions);
+        await load.makesProgress();
+      }
+      // Once all members are upgraded, the `strong` namespace moves to a majority of regions. It stays there after the rollback.
+      if (regions === THREE_REGIONS)
+        await eventually(async () =>
+          expect(await cluster.run(current, "namespace", "list")).toMatch(/strong .*a majority of [^(]*$/m),
+        );
     }
-  }
-  await expectNoViolations(load);
-  await eventually(() => cluster.run(frozen, "verify"));
-});
+    await expectNoViolations(load);
+    await eventually(() => cluster.run(frozen, "verify"));
+  },
+);
 
-test("lost disks are recovered in both directions between the builds, and the frozen build reads streamed data", async () => {
-  const [frozen, current] = [await frozenBuild(), { launcher: CHECKOUT_LAUNCHER, version: RELEASE }];
-  const ports = await claimPorts();
-  onTestFinished(() => ports.release());
-  const cluster = new MixedCluster(ports.base);
-  const ready = MEMBERS.map((id) => cluster.start(frozen, id).says("is ready"));
-  await Promise.all([cluster.run(frozen, "init", "--wait-seconds", "600"), ...ready]);
-  const writer = clientAt(ports.base + 1);
-  // The keys share a slot, so that they are enough for a stream.
-  const names = Array.from({ length: 2_000 }, (_, i) => `{slot}${i}`);
-  await despiteStalls(cluster.sandbox.root, names, (name) => writer.set(name, name));
-  writer.disconnect();
-  // The first recovery has only frozen peers, the third only current ones, and the last is that of a frozen member.
-  for (const id of MEMBERS) await cluster.replaceDisk(current, id);
-  const metrics = await fetch(`http://127.0.0.1:${ports.base + 103}/metrics`);
-  expect(await metrics.text()).toMatch(/^kvorum_streamed_keys_total 2\d{3}$/m);
-  await cluster.replaceDisk(frozen, 1);
-  await cluster.restart(frozen, 3);
-  await eventually(() => cluster.run(frozen, "verify"));
-  const reader = clientAt(ports.base + 3);
-  onTestFinished(() => reader.disconnect());
-  expect(await reader.dbsize()).toBe(names.length);
-});
+test.each(frozenBuilds)(
+  "lost disks are recovered in both directions, and $version reads streamed data",
+  async (frozen) => {
+    const ports = await claimPorts();
+    onTestFinished(() => ports.release());
+    const cluster = new MixedCluster(ports.base);
+    const ready = MEMBERS.map((id) => cluster.start(frozen, id).says("is ready"));
+    await Promise.all([cluster.run(frozen, "init", "--wait-seconds", "600"), ...ready]);
+    const writer = clientAt(ports.base + 1);
+    // The keys share a slot, so that they are enough for a stream.
+    const names = Array.from({ length: 2_000 }, (_, i) => `{slot}${i}`);
+    await despiteStalls(cluster.sandbox.root, names, (name) => writer.set(name, name));
+    writer.disconnect();
+    // The first recovery has only frozen peers, the third only current ones, and the last is that of a frozen member.
+    for (const id of MEMBERS) await cluster.replaceDisk(current, id);
+    const metrics = await fetch(`http://127.0.0.1:${ports.base + 103}/metrics`);
+    expect(await metrics.text()).toMatch(/^kvorum_streamed_keys_total 2\d{3}$/m);
+    await cluster.replaceDisk(frozen, 1);
+    await cluster.restart(frozen, 3);
+    await eventually(() => cluster.run(frozen, "verify"));
+    const reader = clientAt(ports.base + 3);
+    onTestFinished(() => reader.disconnect());
+    expect(await reader.dbsize()).toBe(names.length);
+  },
+);
