@@ -19,7 +19,7 @@ const TABLES: readonly { title: string; columns: readonly [Figure, ...Figure[]];
       also: ["heavyPerSecond", "listenSeconds", "seconds", "speedOfIdle"],
     },
     {
-      title: "load at twice the capacity",
+      title: "load above the capacity",
       columns: ["goodputPercent", "latePercent", "refusedPercent"],
       also: ["capacity"],
     },
