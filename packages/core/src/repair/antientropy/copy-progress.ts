@@ -28,7 +28,7 @@ export interface CopyProgressDeps {
 export interface CopyEstimate {
   /** Bytes transferred since this member began to copy, including earlier batches of moves. */
   readonly bytes: number;
-  /** The recent average; see `SAMPLES_MIN`. */
+  /** The average speed over the later half of the copy, but over at least 20 seconds and at most 15 minutes. */
   readonly bytesPerSecond: number;
   /** Bytes of the keys that this member lacks in the goal's partitions. Null until their number and average size are known. */
   readonly remainingBytes: number | null;
