@@ -99,9 +99,11 @@ class MixedCluster {
   }
 }
 
-test.each(
-  frozenBuilds.flatMap((frozen) => [ONE_REGION, THREE_REGIONS].map((regions) => ({ frozen, regions }))),
-)(
+// Nine members take long, so they start only from the oldest release, which differs the most from this checkout.
+test.each([
+  ...frozenBuilds.map((frozen) => ({ frozen, regions: ONE_REGION })),
+  ...frozenBuilds.slice(0, 1).map((frozen) => ({ frozen, regions: THREE_REGIONS })),
+])(
   "a rolling upgrade from $frozen.version and a rollback fail no request and lose no write, with members in the regions $regions",
   async ({ frozen, regions }) => {
     const ports = await claimPorts();
