@@ -20,10 +20,15 @@ const RESTART_EVERY_MS = 180_000;
 const JUDGED_FROM_MINUTES = 120;
 /** The peak of the last quarter may exceed that of the quarter before by this factor. */
 const GROWTH_MAX = 1.1;
+/** The load comes in a burst every second, which costs less CPU time than evenly spaced requests. */
+const VIEWS_PER_BURST = 6;
+/** Small sessions, enough to fill a member's cache of 200,000 causal contexts within the first hour. */
+const GUESTS_PER_BURST = 70;
 const UNLOCK = 'if redis.call("GET", KEYS[1]) == ARGV[1] then return redis.call("DEL", KEYS[1]) end return 0';
 
 const TITLES = {
   memory: "Resident memory in MB",
+  heap: "Lowest use of the JavaScript heap and buffers in MB",
   descriptors: "Open file descriptors",
   disk: "Data directory in MB",
   p99: "99th percentile of latency in ms",
@@ -50,7 +55,7 @@ async function viewPage(client: Redis, latencies: number[]): Promise<void> {
   }
 }
 
-function sampleOf(site: Site, latencies: readonly number[]): Sample {
+function sampleOf(site: Site, latencies: readonly number[], heapBytes: readonly number[]): Sample {
   const { members } = JSON.parse(readFileSync(site.sandbox.path(".kvorum", "dev.json"), "utf8")) as DevJson;
   const { pid = 0, data = "" } = members[0] ?? {};
   const [, memoryKb] = /VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8")) ?? [];
@@ -58,6 +63,7 @@ function sampleOf(site: Site, latencies: readonly number[]): Sample {
   const usage = execFileSync("sh", ["-c", 'du -sm "$0" || true', data], { encoding: "utf8" });
   return {
     memory: Number(memoryKb) / 1_024,
+    heap: Math.min(...heapBytes) / 2 ** 20,
     descriptors: readdirSync(`/proc/${pid}/fd`).length,
     disk: Number.parseInt(usage, 10),
     p99: latencies.toSorted((a, b) => a - b)[Math.floor(0.99 * latencies.length)] ?? 0,
@@ -65,7 +71,7 @@ function sampleOf(site: Site, latencies: readonly number[]): Sample {
 }
 
 function chartsOf(samples: readonly Sample[]): string {
-  const charts = (["memory", "descriptors", "disk", "p99"] as const).map((name) => {
+  const charts = (["memory", "heap", "descriptors", "disk", "p99"] as const).map((name) => {
     const values = samples.map((sample) => Math.round(sample[name]));
     return [
       "```mermaid",
@@ -83,22 +89,34 @@ function chartsOf(samples: readonly Sample[]): string {
 test("a member's resources level off under a steady load", { timeout: (MINUTES + 15) * 60_000 }, async () => {
   const site = await Site.start("--secure");
   site.begin("backup run --to archive");
-  const clients = [await site.client(1), await site.client(2)];
+  const clients = [await site.client(1), await site.client(2)] as const;
   const stop = new AbortController();
   const failures: string[] = [];
   const latencies: number[] = [];
+  const heapBytes: number[] = [];
   let views = 0;
   const repeat = async (pauseMs: number, work: () => Promise<unknown>): Promise<void> => {
     while (await sleep(pauseMs, true, { signal: stop.signal }).catch(() => false))
-      await work().catch((error: unknown) => failures.push(String(error)));
+      await work().catch((error: unknown) => failures.push(`${new Date().toISOString()} ${String(error)}`));
   };
   const view = (client: Redis): Promise<number> => viewPage(client, latencies).then(() => views++);
+  const viewOnNewConnection = async (): Promise<void> => {
+    const client = await site.client(1);
+    await view(client).finally(() => client.disconnect());
+  };
+  const addGuest = (): Promise<unknown> =>
+    clients[0].set(`guest:${randomUUID()}`, randomBytes(400), "EX", 60);
   const loops = [
-    ...clients.map((client) => repeat(100, () => view(client))),
-    repeat(500, async () => {
-      const client = await site.client(1);
-      await view(client).finally(() => client.disconnect());
-    }),
+    repeat(1_000, () =>
+      Promise.all([
+        ...clients.flatMap((client) => Array.from({ length: VIEWS_PER_BURST }, () => view(client))),
+        viewOnNewConnection(),
+      ]),
+    ),
+    repeat(1_000, () => Promise.all(Array.from({ length: GUESTS_PER_BURST }, addGuest))),
+    repeat(2_000, async () =>
+      heapBytes.push(Number(/used_memory:(\d+)/.exec(await clients[0].info("memory"))?.[1])),
+    ),
     repeat(RESTART_EVERY_MS, async () => {
       await site.run(`dev ${randomInt(2) === 0 ? "stop" : "kill"} 3`);
       await site.run("dev start 3");
@@ -107,19 +125,19 @@ test("a member's resources level off under a steady load", { timeout: (MINUTES +
   const samples: Sample[] = [];
   while (samples.length < MINUTES) {
     await sleep(60_000);
-    samples.push(sampleOf(site, latencies.splice(0)));
-    writeFileSync(REPORT, chartsOf(samples));
+    samples.push(sampleOf(site, latencies.splice(0), heapBytes.splice(0)));
+    writeFileSync(REPORT, `${chartsOf(samples)}\n${views} page views, ${failures.length} failures\n`);
   }
   stop.abort();
   await Promise.all(loops);
 
   expect.soft(failures).toEqual([]);
-  expect.soft(await clients[0]?.get("views")).toBe(String(views));
+  expect.soft(await clients[0].get("views")).toBe(String(views));
   await site.backedUp(1);
   if (MINUTES < JUDGED_FROM_MINUTES) return;
   const quarter = Math.floor(MINUTES / 4);
   // Latency is only charted, because it depends on the machine's other work.
-  for (const name of ["memory", "descriptors", "disk"] as const) {
+  for (const name of ["memory", "heap", "descriptors", "disk"] as const) {
     const values = samples.map((sample) => sample[name]);
     const earlier = Math.max(...values.slice(-2 * quarter, -quarter));
     expect.soft(Math.max(...values.slice(-quarter)), TITLES[name]).toBeLessThanOrEqual(GROWTH_MAX * earlier);
