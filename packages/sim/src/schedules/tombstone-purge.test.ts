@@ -45,19 +45,36 @@ test("expired values are freed while a member is down, and the other replicas st
   expect(sim.member(1).process?.api?.status().tombstoneGc).toMatchObject({ waiting: 1, freedBytes: 1_000 });
 });
 
-test("the status names the member that blocks tombstone GC, even if that member returns intermittently", () => {
-  const { script, sim, key } = formed(core, { limits: FAST_GC });
+/** Restarts a member ten times, at intervals that are shorter than a round. */
+function keepRestarting({ sim }: Script, id: MemberId): void {
+  for (let i = 0; i < 10; i++) {
+    sim.member(id).kill();
+    sim.pass(1_000);
+    sim.member(id).boot();
+    sim.pass(0.8 * FAST_GC.recordAgeMsMax);
+  }
+}
+
+/** Member 3 keeps restarting. It is the last replica of one deleted key, and the first replica of another. */
+function restartingReplica(code: CoreCode): readonly string[] {
+  const { script, sim } = formed(code, { limits: FAST_GC });
+  const keys = { last: script.keyAt(1, 2, 3), first: script.keyAt(3, 1, 2) };
+  for (const key of Object.values(keys)) {
+    script.ok(script.put(1, key, { replicas: 3 }));
+    script.ok(script.remove(1, key, { replicas: 3 }));
+  }
+  keepRestarting(script, 3);
+  const left = Object.entries(keys).filter(([, key]) => keysOnDisk(sim).has(key));
+  return left.map(([position]) => `a tombstone remains if its ${position} replica restarts`);
+}
+
+test("the status names the fallback that blocks tombstone GC, even if that member returns intermittently", () => {
+  const { script, sim, key } = formed(core, { members: 4, replicas: 3, limits: FAST_GC });
   script.ok(script.put(1, key, { replicas: 3 }));
   script.ok(script.remove(1, key, { replicas: 3 }));
-  const third = sim.member(3);
-  for (let i = 0; i < 10; i++) {
-    third.kill();
-    sim.pass(1_000);
-    third.boot();
-    sim.pass(FAST_GC.recordAgeMsMax / 2);
-  }
+  keepRestarting(script, 4);
   const status = (): unknown => sim.member(1).process?.api?.status().tombstoneGc;
-  expect(status()).toMatchObject({ waiting: 1, awaited: [sim.topology.members[2]?.name] });
+  expect(status()).toMatchObject({ waiting: 1, awaited: [sim.topology.members[3]?.name] });
   expect(status()).toHaveProperty(
     "blockedMs",
     expect.toSatisfy((ms: number) => ms > 60_000),
@@ -202,6 +219,18 @@ function moveAll(code: CoreCode): readonly string[] {
 }
 
 testPlanted([
+  {
+    bug: "every restart cancels the running rounds",
+    problem: /its last replica/,
+    patches: [patch("repair/tombstone-gc/gc-server.ts", "isCoordinatedHere &&", "false &&")],
+    run: restartingReplica,
+  },
+  {
+    bug: "only the first replica runs rounds, although it keeps restarting",
+    problem: /its first replica/,
+    patches: [patch("repair/tombstone-gc/tombstone-gc.ts", "!flapping.includes(id)", "true")],
+    run: restartingReplica,
+  },
   {
     bug: "members that missed a purge request discard all their data",
     problem: /write 3 is lost/,

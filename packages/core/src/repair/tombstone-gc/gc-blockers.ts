@@ -26,6 +26,8 @@ export interface GcBlocker {
   absent: readonly MemberId[];
   /** Since when rounds have been blocked too often for one to finish. 0 if they can finish. */
   sinceMs: number;
+  /** The members that caused both of the last two blockages since `sinceMs`. */
+  flapping: readonly MemberId[];
 }
 
 /** A round that is not blocked finishes within this many times `recordAgeMsMax`. */
@@ -57,10 +59,13 @@ export class GcBlockers {
     for (const blocker of this.#byMembers.values()) {
       const unavailable = blocker.members.filter((id) => id !== self && !peers.reachable(id));
       const absent = [...new Set([...unavailable, ...(restored.get(blocker) ?? [])])];
+      if (absent.length > 0 && !blocker.isBlocked && blocker.sinceMs > 0)
+        blocker.flapping = absent.filter((id) => blocker.absent.includes(id));
       blocker.isBlocked = absent.length > 0 || isRecovering();
       if (blocker.isBlocked)
         Object.assign(blocker, { blockedMs: nowMs, absent, sinceMs: blocker.sinceMs || nowMs });
-      else if (nowMs - blocker.blockedMs > ROUND_AGES * limits.recordAgeMsMax) blocker.sinceMs = 0;
+      else if (nowMs - blocker.blockedMs > ROUND_AGES * limits.recordAgeMsMax)
+        Object.assign(blocker, { sinceMs: 0, flapping: [] });
     }
   }
 
@@ -89,7 +94,14 @@ export class GcBlockers {
       const members = askedAbout(topology, namespaces, partition);
       const key = members.join();
       const blocker = byMembers.get(key) ??
-        this.#byMembers.get(key) ?? { members, isBlocked: false, blockedMs: 0, absent: [], sinceMs: 0 };
+        this.#byMembers.get(key) ?? {
+          members,
+          isBlocked: false,
+          blockedMs: 0,
+          absent: [],
+          sinceMs: 0,
+          flapping: [],
+        };
       byMembers.set(key, blocker);
       byPartition.set(partition, blocker);
     }

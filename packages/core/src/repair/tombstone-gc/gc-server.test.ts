@@ -181,19 +181,29 @@ test("an unfinished proposal is purged once it is too old for any member to comp
   expect([AGE_MS, 2 * AGE_MS].map((ms) => new Harness(TOMBSTONE, ago(ms)).ask())).toEqual(["OK 0", "OK 1"]);
 });
 
-test("a member that has restarted since the first GC prepare rejects the second", () => {
+test.each([
+  ["a replica continues", {}, "OK"],
+  ["a member that is not a replica rejects", { ...twoRegions(), preferenceLists: lists(2) }, "CONFLICT"],
+  [
+    "a replica outside the coordinator's region rejects",
+    { ...twoRegions(), namespaces: [{ ...NAMESPACE, regions: [2, 1] }] },
+    "CONFLICT",
+  ],
+])("after a restart, %s a round that began earlier", (_, topology, expected) => {
   const harness = new Harness(TOMBSTONE);
   expect(harness.ask()).toBe("OK 1");
+  harness.change(topology);
+  const scope = { ...SCOPE, epoch: 2, members: [1, 2, 3, 4, 5, 6] };
   const next = new GcServer(harness.deps);
   next.start();
   while (harness.storage.pump());
   const codes = [9, 10].map((since) => {
     let said = "";
-    next.ask([ITEM], { ...SCOPE, clock: 11, since, waitedMs: 0 }, (code) => (said = code));
+    next.ask([ITEM], { ...scope, clock: 11, since, waitedMs: 0 }, (code) => (said = code));
     while (harness.storage.pump());
     return said;
   });
-  expect(codes).toEqual(["CONFLICT", "OK"]);
+  expect(codes).toEqual([expected, "OK"]);
 });
 
 test("a member rejects a round that omits a listed member or uses a different partition count", () => {

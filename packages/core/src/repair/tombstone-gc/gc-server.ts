@@ -27,7 +27,7 @@ import { supersedes } from "../../algorithms/version/reconcile.ts";
 import { hasLive, isMetadataOnly } from "../../algorithms/version/record.ts";
 import { versionCount } from "../../algorithms/version/record-layout.ts";
 import { GcHistory } from "./gc-history.ts";
-import { askedAbout, isAskedIn } from "./gc-scope.ts";
+import { askedAbout, isAskedIn, isPurgedHere } from "./gc-scope.ts";
 
 /** A record's key, and the version vector entries to drop because they cover no live value. */
 export interface GcCandidate {
@@ -256,11 +256,22 @@ export class GcServer {
     if (scope.count !== history.count || !this.#asksAll(items, scope)) return "EPOCH";
     const partitions = this.#partitionsOf(items);
     if (partitions.some((partition) => history.of(partition).restored.length > 0)) return "LOADING";
-    // After a restart this member no longer knows which fallback copies it kept since the first GC prepare.
     const before = this.#before.splitInto(history.count);
-    const isVoid =
-      first <= this.#releasedClock || partitions.some((each) => before.of(each).answered >= first);
-    return isVoid ? "CONFLICT" : "OK";
+    const interrupted = partitions.filter((each) => before.of(each).answered >= first);
+    return first > this.#releasedClock && this.#mayResume(items, interrupted) ? "OK" : "CONFLICT";
+  }
+
+  /**
+   * Whether a round may continue in `partitions` although this member has restarted since its first GC prepare (ADR 121). The member
+   * has forgotten which fallback copies it kept and which restored members it released. However, a replica keeps no such copies, and a
+   * restored member blocks all replicas of its own region, so the round's coordinator still knows of it if it is one of them.
+   */
+  #mayResume(items: readonly GcCandidate[], partitions: readonly number[]): boolean {
+    const { self, topology } = this.#deps;
+    const isCoordinatedHere = this.#namespacesOf(items).every((info) => isPurgedHere(topology, info));
+    return partitions.every(
+      (each) => isCoordinatedHere && topology.preferenceLists[each]?.replicas.includes(self),
+    );
   }
 
   /** Whether the round asks every member that may hold the keys by this member's topology, which may be newer than the caller's. */

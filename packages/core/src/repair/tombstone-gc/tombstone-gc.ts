@@ -46,7 +46,7 @@ export interface TombstoneGcDeps extends GcQueueDeps, SlotSweepDeps {
 
 /** Progress of tombstone GC, as plain data for the member's status. */
 export interface TombstoneGcStatus {
-  /** Number of deleted and expired records in the partitions whose first replica is this member. */
+  /** Number of deleted and expired records in the partitions for which this member runs the rounds. */
   readonly waiting: number;
   /** Total bytes of the `waiting` records. */
   readonly waitingBytes: number;
@@ -127,14 +127,16 @@ export class TombstoneGc extends Timer {
 
   /**
    * Whether this member runs the rounds for `slot`: it is the first replica, its region is responsible for some
-   * namespace, and the partition is not moving.
+   * namespace, and the partition is not moving. A member loses its rounds when it restarts, so the next replica also runs them
+   * for one that keeps restarting (ADR 121).
    */
   #isOwn(slot: number): boolean {
     const { self, topology } = this.#deps;
     if (!topology.namespaces.some((info) => isPurgedHere(topology, info))) return false;
     const lists = topology.preferenceLists;
     const { replicas, move } = lists[partitionOfSlot(slot, lists.length)] ?? {};
-    return replicas?.[0] === self && move === undefined;
+    const flapping = this.#blockers.of(slot)?.flapping ?? [];
+    return replicas?.find((id) => id === self || !flapping.includes(id)) === self && move === undefined;
   }
 
   /** Counts the dead records in the next stretch of slots, and returns the slots that are worth reading. */
