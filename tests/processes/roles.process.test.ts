@@ -9,6 +9,8 @@ test("each role can do its own job and not that of another, and the audit log sh
   const site = await Site.start("--members", "1", "--secure");
   for (const role of ["application", "monitoring", "backup"])
     await site.run(`user set ${role} --role ${role} --new-password-file ${role}.password`);
+  const typo = "user set shop --role application --namespaces default,cart --new-password-file shop.password";
+  expect(errorOutputOf(await site.begin(typo).ended, 0)).toMatch(/^warning: namespace cart does not exist/);
   const key = inFewSlots("key");
   await site.run(`put ${key} value ${as("application")}`);
   await site.begin(`${RUN} ${FEW_SLOTS} ${as("backup")}`).says(COMPLETE);

@@ -67,6 +67,8 @@ describe("invalid usage exits with 2 and explains the correct usage", () => {
     [["kill", "2"], "Did you mean dev kill?"],
     [["dev", "kil", "2"], "unknown command 'kil'\n(Did you mean kill?)\n(see kvorum dev --help)"],
     [["namespace", "lst"], "Did you mean list?"],
+    [["member", "list"], "Did you mean kvorum members?"],
+    [["import", "localhost:6379"], "specify redis://localhost:6379"],
     [[], "Usage: kvorum"],
     [["completion", "tcsh"], "Allowed choices are bash, zsh"],
     [["get"], "missing required argument 'key'"],

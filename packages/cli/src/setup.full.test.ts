@@ -262,3 +262,23 @@ test("extra names reach existing, renewed and later certificates, whichever comm
   for (const name of ["a", "b"])
     expect(namesIn(name)).toContain("DNS:db.example.com, DNS:*.lb.test, IP Address:10.0.0.9");
 });
+
+test("the documented rotation of the CA also covers a machine that was added later", async () => {
+  await setup("orchard", "a");
+  await setup("orchard", "b");
+  const oldCa = read("certs/ca.pem");
+  const quiet = pipe({ out: () => undefined, err: () => undefined });
+  expect(await run(["certs", "create", "--new-authority", "--config", join(dir, "kvorum.yaml")], quiet)).toBe(
+    0,
+  );
+  await setup("orchard");
+  expect(read("b.sh")).toContain(read("certs/ca.pem"));
+  await setup("orchard", "--renew");
+  writeFileSync(join(dir, "certs/ca.pem"), read("certs/ca.pem").replace(oldCa, ""));
+  await setup("orchard");
+  const { publicKey } = new X509Certificate(read("certs/ca.pem"));
+  for (const name of ["a", "b"]) {
+    expect(new X509Certificate(read(`certs/${name}.pem`)).verify(publicKey)).toBe(true);
+    expect(read(`${name}.sh`)).not.toContain(oldCa);
+  }
+});

@@ -54,10 +54,19 @@ export class Unreachable extends Failure {
   /** `tried` lists each server and why it did not answer. */
   constructor(tried: string) {
     const cause = likelyCause(tried);
-    super(EXIT.unreachable, "UNREACHABLE", `no member responded (${tried})`, NEXT[cause]);
+    const next = cause === "away" && /ENOTFOUND|EAI_AGAIN/.test(tried) ? UNKNOWN_HOST : NEXT[cause];
+    // The client library takes a reply from an HTTP port for a bug of its own.
+    super(
+      EXIT.unreachable,
+      "UNREACHABLE",
+      `no member responded (${tried.replaceAll(" Please report this.", "")})`,
+      next,
+    );
     this.cause = cause;
   }
 }
+
+const UNKNOWN_HOST = "check the spelling of the host names, and that this machine can resolve them";
 
 const NEXT = {
   "needs-tls": "if the member uses TLS, specify --config FILE, or the CA certificate with --ca FILE",

@@ -1,4 +1,5 @@
 /** `kvorum restore`, `import`, `export` and `feed`. Each has a page in docs/guides. */
+import { existsSync } from "node:fs";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { ADMIN_MS } from "../client/each-member.ts";
 import type { RegionLink } from "../client/region-link.ts";
@@ -56,6 +57,11 @@ function addImport(program: Command, terminal: Terminal, done: (code: ExitCode) 
       if (!/^rediss?:\/\//.test(source)) {
         if (options.follow === true || options.compare === true || options.skipUnsupported === true)
           throw usage("--follow, --compare and --skip-unsupported require a redis:// source");
+        if (/^[^/]+:\d+$/.test(source) && !existsSync(source))
+          throw usage(
+            `there is no file ${source}`,
+            `to import from a Redis server, specify redis://${source}`,
+          );
         const { importFile } = await import("../transfer/files.ts");
         return done(
           await audited(`import from ${source}`, options, terminal, (link) =>

@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { certificateNeeds, clientSettings } from "@kvorum/server";
 import { type Command, Option } from "commander";
 import { currentAccess, memberAccessOf, useAccess } from "../client/access.ts";
-import { ask } from "../client/ask.ts";
+import { ask, askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
 import { writeAtomically } from "../dev/dev-directory.ts";
 import { EXIT, Failure, errorMessageOf, systemCodeOf, usage, withConfigErrors } from "../shell/failure.ts";
@@ -72,10 +72,23 @@ async function setUser(name: string, options: SetOptions, terminal: Terminal): P
       ? []
       : ["resetnamespaces", ...namespaces.split(",").map((each) => `namespace:${each}`)];
   const rules = [...ROLES[role], ...limited];
+  if (namespaces !== undefined) await warnOfMissing(servers, namespaces.split(","), terminal);
   await applyRules(servers, name, ["reset", "on", `>${passwordIn(passwordFile)}`, ...rules]);
   if (options.json === true) printJson(terminal, { user: name, rules, passwordFile });
   else
     terminal.out(`${name} has the ${role} role (${rules.join(" ")}), and the password in ${passwordFile}\n`);
+}
+
+/** A missing namespace may be a typo, but is not an error, because it can be created later. */
+async function warnOfMissing(
+  servers: readonly string[],
+  names: readonly string[],
+  terminal: Terminal,
+): Promise<void> {
+  const { value: existing } = await askAdmin(servers, ADMIN_MS, "NAMESPACES");
+  for (const name of names)
+    if (!existing.some((each) => each.name === name))
+      terminal.err(`warning: namespace ${name} does not exist yet; see: kvorum namespace list\n`);
 }
 
 /** The new password is saved under another name first, so that an interruption never leaves the cluster with a password that nobody has. */

@@ -48,7 +48,7 @@ export async function runDev(options: DevOptions): Promise<ExitCode> {
       `kvorum: starting ${specs.length} ${specs.length === 1 ? "member" : "members"} in ${directory.root}\n`,
     );
     supervisor = new Supervisor(directory, settings, specs, (line) => options.print(`kvorum: ${line}\n`));
-    return await supervise(supervisor, { directory, settings, specs }, stopSignal, options);
+    return await supervise(supervisor, { directory, settings }, stopSignal, options);
   } finally {
     await closeControl(control);
   }
@@ -98,11 +98,7 @@ async function refuseTakenPorts(wanted: readonly WantedPort[]): Promise<void> {
 /** Starts the members and the console's address, and runs until a signal asks for a stop. */
 async function supervise(
   supervisor: Supervisor,
-  {
-    directory,
-    settings,
-    specs,
-  }: { directory: DevDirectory; settings: DevSettings; specs: readonly DevMemberSpec[] },
+  { directory, settings }: { directory: DevDirectory; settings: DevSettings },
   stopSignal: StopSignal,
   { print, demo }: DevOptions,
 ): Promise<ExitCode> {
@@ -148,7 +144,7 @@ async function supervise(
     const names = [...new Set(supervisor.state().members.map(({ region }) => region))];
     if (demo) load = new DemoLoad(() => supervisor.servers(), names.length);
     if (demo && names.length > 1) regions = new DemoRegions(names, (region) => supervisor.servers(region));
-    print(welcome(directory, settings, specs, supervisor.pids()));
+    print(welcome(directory, settings, supervisor.running()));
   }
   await stopped;
   print("kvorum: stopped; the data is preserved for the next run of kvorum dev\n");
@@ -164,24 +160,23 @@ const ADDRESSES = ["member", "redis", "http", "peers"];
 function welcome(
   directory: DevDirectory,
   settings: DevSettings,
-  specs: readonly DevMemberSpec[],
-  pids: readonly number[],
+  specs: readonly (DevMemberSpec & { readonly pid: number })[],
 ): string {
-  const rows = specs.map((spec, index) => [
+  const rows = specs.map((spec) => [
     spec.name,
     `127.0.0.1:${spec.respPort}`,
     `127.0.0.1:${spec.httpPort}`,
     `127.0.0.1:${spec.peerPort}`,
     ...(settings.regions > 1 ? [spec.region] : []),
     spec.zone,
-    String(pids[index] ?? 0),
+    String(spec.pid),
   ]);
   const { root, caFile } = directory;
   const where = root === resolvePath(".kvorum") ? "" : ` --dir ${root}`;
   const first = specs[0]?.respPort ?? 0;
   const last = specs.at(-1)?.respPort ?? 0;
-  const victim = specs.length > 1 ? 2 : 1;
-  const link = settings.regions > 1 ? "region-1" : "1:2";
+  const victim = (specs[1] ?? specs[0])?.id ?? 1;
+  const link = settings.regions > 1 ? "region-1" : `${specs[0]?.id ?? 1}:${victim}`;
   const cut = specs.length > 1 ? [`  ${command} dev partition ${link}${where}   # undo with dev heal`] : [];
   const tls = settings.secure ? `--tls --cacert ${caFile} ` : "";
   const credentials = settings.secure ? [`  export REDISCLI_AUTH=$(cat ${directory.passwordFile})`] : [];

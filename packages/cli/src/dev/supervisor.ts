@@ -90,8 +90,9 @@ export class Supervisor implements ChildHandler, LinksHandler {
     for (const child of this.#children) child.killNow();
   }
 
-  pids(): number[] {
-    return this.#children.map((child) => child.pid);
+  /** The members that have a process. */
+  running(): (DevMemberSpec & { pid: number })[] {
+    return this.#children.filter(({ pid }) => pid !== 0).map(({ spec, pid }) => ({ ...spec, pid }));
   }
 
   /** The addresses at which all members, or those of `region`, accept Redis clients, whether or not they are running. */
@@ -214,7 +215,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
   }
 
   onChange(): void {
-    this.#guard.watch(this.pids().filter((pid) => pid !== 0));
+    this.#guard.watch(this.running().map(({ pid }) => pid));
     if (!this.#stopping) this.#writeDevFile();
   }
 

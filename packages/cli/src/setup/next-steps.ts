@@ -36,6 +36,11 @@ export function nextSteps(options: ClusterFilesOptions, result: SetUpCluster): s
           ...added.filter(({ region }) => !regions.includes(region)).map(install),
           ...(isReissued ? ["To update the certificates on the existing machines:", ...old] : []),
         ]),
+    ...(added.length === 0 && !isCurrent
+      ? [
+          "If you have not installed the cluster yet, follow docs/start/install.md: first copy the package to each machine, and finish with kvorum init.",
+        ]
+      : []),
     ...(regions.length > 0 || removed.length > 0 || archive !== undefined
       ? [`To update the backup, run ${join(dir, "backup", "install.sh")} on its machine.`]
       : []),

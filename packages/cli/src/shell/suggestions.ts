@@ -2,6 +2,14 @@
 import type { Command } from "commander";
 import leven from "leven";
 
+/** Commands that users know from other stores, and what to use instead. */
+const EQUIVALENTS = new Map([
+  ["kvorum member add", "kvorum setup or kvorum dev add"],
+  ["kvorum member list", "kvorum members"],
+  ["kvorum user list", "the Redis command ACL LIST"],
+  ["kvorum user delete", "the Redis command ACL DELUSER"],
+]);
+
 /** Installs the error messages on `command` and its subcommands. Call after all commands have been added. */
 export function explainErrors(command: Command): void {
   command.showHelpAfterError(`(see ${pathOf(command)} --help)`);
@@ -24,6 +32,8 @@ function refuse(command: Command): never {
 }
 
 function meant(word: string, command: Command): string[] {
+  const equivalent = EQUIVALENTS.get(`${pathOf(command)} ${word}`);
+  if (equivalent !== undefined) return [equivalent];
   const visible = command.createHelp().visibleCommands(command);
   const below = visible.flatMap((each) =>
     each.commands.map((sub) => ({ path: each.name(), name: sub.name() })),

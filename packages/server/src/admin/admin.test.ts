@@ -5,7 +5,7 @@ import { expectConversation, OK, repliesTo } from "../fixtures/resp/conversation
 import { ADMIN_COMMAND } from "./admin.ts";
 import { startFrontend, type TestFrontend } from "../fixtures/resp/resp-server.fixture.ts";
 
-const NO_MEMBER = "-ERR no such member; list the members with KV.ADMIN MEMBERS\r\n";
+const NO_MEMBER = "-ERR no such member; use a name that kvorum members lists\r\n";
 
 async function json(frontend: TestFrontend, ...words: string[]): Promise<unknown> {
   const text = await repliesTo(frontend, ["KV.ADMIN", ...words]);

@@ -162,7 +162,7 @@ function changeOf(
       `ERR the new member's cluster name must match this cluster's name, '${cluster}'; nothing was changed`,
     );
   else if (membersIn(change).includes(NO_MEMBER))
-    slot.error("ERR no such member; list the members with KV.ADMIN MEMBERS");
+    slot.error("ERR no such member; use a name that kvorum members lists");
   else return change;
   return null;
 }

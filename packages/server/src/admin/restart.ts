@@ -13,7 +13,7 @@ const HOLDER_BYTES_MAX = 64;
 export function restartSafe(frontend: ServerContext, slot: ReplySlot, words: readonly Bytes[]): void {
   const { member, host, restartLease } = frontend;
   const [stopping = [], ...others] = words.map((word) => membersNamed(member.topology.members, utf8(word)));
-  if (stopping.length === 0) return slot.error("ERR no such member; list the members with KV.ADMIN MEMBERS");
+  if (stopping.length === 0) return slot.error("ERR no such member; use a name that kvorum members lists");
   const { certificate, hasCorruptBlock } = host();
   const leaving = others.flat().map(({ id }) => id);
   // Members of one host have no partition in common, so each can be checked independently.

@@ -37,7 +37,7 @@ test.each([
   ],
   [report([backup("a", 601)]), /^backup a is complete as of 10m 1s ago; .* kvorum backup unregister a$/],
   [report([backup("a", -3_600)]), /^backup a has a restore point with a timestamp in the future; /],
-  [report([backup("a", null)]), /^backup a has not reported a restore point yet, /],
+  [report([backup("a", null)]), /^backup a has not reported a restore point since .* either stopped /],
   [
     report([backup("a", 5, 9 * DAY_S)]),
     /^backup a was test-restored 9d ago; run kvorum backup verify --test-restore$/,

@@ -51,7 +51,7 @@ export function readersOf(
           : `, except for a gap of ${durationText(gapToMs - gapFromMs)} that ended ${ago(gapToMs)} (kvorum backup verify lists the restorable periods)`;
       const state =
         completeMs === 0
-          ? "has not reported a restore point yet, which is normal during its first snapshot"
+          ? "has not reported a restore point since the members started, so it is either stopped or still taking its first snapshot"
           : `is complete as of ${ago(completeMs)}`;
       const unregisterAdvice = `; if this backup is no longer in use: kvorum backup unregister ${baseName.slice(baseName.indexOf(":") + 1)}`;
       const lacking = firstSlotLacking([...parts.keys()]);

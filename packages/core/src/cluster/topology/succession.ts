@@ -192,7 +192,7 @@ export function withNamespace(
     const hint =
       withSettings(taken, spec) === taken && taken.policy === spec.policy
         ? ""
-        : `; to change it, run: kvorum namespace set ${spec.name}`;
+        : "; to see what you can change, run: kvorum namespace set --help";
     const text = `namespace ${spec.name} already exists, with policy '${taken.policy}' and replication factor ${taken.n}${where}${hint}`;
     return { ok: false, text };
   }
