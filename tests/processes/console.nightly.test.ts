@@ -332,7 +332,7 @@ describe("the console", needs("chromium"), () => {
     await eventually(async () => expect(await run(...explain)).toContain("reads return the merged value"));
 
     const page = await open(2);
-    await page.getByLabel("Namespace").selectOption("demo");
+    await page.getByLabel("Namespace", { exact: true }).selectOption("demo");
     await page.getByLabel("Key", { exact: true }).fill("profile");
     await press(page, "Inspect");
     for (const name of ["field-2 yes", "field-3 yes"])

@@ -46,10 +46,10 @@ test("a member exports every metric and label used by the alerts, dashboard, and
   for (const path of [...files, "docs/reference/status.md"]) {
     const wanted = selected(read(path));
     expect(wanted.length).toBeGreaterThan(15);
-    // Skip metrics of regions and goals, which an idle single-region cluster lacks, and certificate metrics, which
+    // Skip metrics of regions, their locks, and goals, which an idle single-region cluster lacks, and certificate metrics, which
     // secure-advice.nightly.test.ts covers.
     const missing = wanted.filter(
-      (name) => !offered.has(name) && !/^kvorum_(region|certificate|sync_goal)_/.test(name),
+      (name) => !offered.has(name) && !/^kvorum_(region|lock_conflict|certificate|sync_goal)_/.test(name),
     );
     expect({ path, missing }).toEqual({ path, missing: [] });
   }
