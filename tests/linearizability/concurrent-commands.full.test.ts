@@ -28,7 +28,7 @@ const SEED = Number(process.env["KVORUM_LINEARIZABILITY_SEED"] ?? 0);
 const THINNING = IS_NIGHTLY ? 1 : 73;
 
 /** The number of random plans for each rare kind of race. */
-const PLANS = IS_NIGHTLY ? 128 : 24;
+const PLANS = IS_NIGHTLY ? 128 : 12;
 
 const MERGE = { policy: "merge", skewMs: 50 } as const;
 /** Under `merge`, commands are linearizable among the clients of any one region. */

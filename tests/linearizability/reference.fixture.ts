@@ -4,7 +4,7 @@
  *
  * This is valid because in Redis a key's state is only its type, its value and its TTL. If a command depended on more, such as
  * the kind of the preceding write, histories from different initial states would disagree with the model.
- * `concurrent-commands.process.test.ts` confirms that the model matches Redis, by checking histories of a real Redis against it.
+ * `concurrent-commands.nightly.test.ts` confirms that the model matches Redis, by checking histories of a real Redis against it.
  */
 import { type Call, ERROR, PTTL, UNIT_MS, commandsOf, meaningOf, wordsOf } from "./samples.fixture.ts";
 import { readReply } from "../processes/raw-replies.fixture.ts";

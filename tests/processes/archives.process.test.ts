@@ -27,19 +27,6 @@ test("undo and history preserve value types, even when the bytes are identical",
   expect(await site.contents(1)).toEqual({ ...before, retyped: "hash a=b until -1" });
 });
 
-test("a backup is unregistered only with --yes", async () => {
-  const site = await Site.start("--members", "1");
-  const running = site.begin(`${RUN} ${FEW_SLOTS}`);
-  await running.says(COMPLETE);
-  await running.stop();
-  const [name = ""] = /archive-\w+/.exec((await site.begin("status").ended).out) ?? [];
-  expect(errorOutputOf(await site.begin(`backup unregister ${name}`).ended, 4)).toContain("would have a gap");
-  await site.run(`backup unregister ${name} --yes`);
-  expect(errorOutputOf(await site.begin(`backup unregister ${name} --yes`).ended, 1)).toContain(
-    "there is no backup",
-  );
-});
-
 test("invalid objects, keys, times, and targets are reported, and no incorrect data is written", async () => {
   const site = await Site.start("--members", "1");
   const keys = Array.from({ length: 2_000 }, (_, at) => `old:${at}`).filter(
@@ -154,12 +141,14 @@ test("write access to an archive is not enough to bring back a deleted user", as
   await site.begin(`${RUN} ${FEW_SLOTS} --identity key.writer`).says("(authentication failed)");
 });
 
-test("a restore into a new cluster restores the namespace settings", async () => {
+test("a restore into a new cluster restores the namespace settings, and a backup is unregistered only with --yes", async () => {
   const source = await Site.start("--members", "1");
   await source.run("namespace set default --multi-key batch");
   await source.run("namespace create cache --database 1");
-  await source.begin(`${RUN} ${FEW_SLOTS}`).says(COMPLETE);
+  const backup = source.begin(`${RUN} ${FEW_SLOTS}`);
+  await backup.says(COMPLETE);
   await source.backedUp(1);
+  await backup.stop();
   const target = await Site.start("--members", "1");
   await target.run(`restore ${FEW_SLOTS} --from ${source.sandbox.path("archive")} --at latest`);
   await target.run(
@@ -171,4 +160,10 @@ test("a restore into a new cluster restores the namespace settings", async () =>
     { name: "cache", multiKey: "refuse", database: 1 },
     { name: "copy", multiKey: "refuse", database: null },
   ]);
+
+  const [name = ""] = /archive-\w+/.exec((await source.begin("status").ended).out) ?? [];
+  const unregister = `backup unregister ${name}`;
+  expect(errorOutputOf(await source.begin(unregister).ended, 4)).toContain("would have a gap");
+  await source.run(`${unregister} --yes`);
+  expect(errorOutputOf(await source.begin(`${unregister} --yes`).ended, 1)).toContain("there is no backup");
 });

@@ -1,9 +1,9 @@
 /**
- * Checks that reads and writes continue, and return no stale value, while members are down. How quickly they recover is
+ * Checks that reads and writes continue, and return no stale value, while members are down or cut off. How quickly they recover is
  * tested in virtual time, in packages/sim/src/schedules/links.test.ts.
  */
 import { pause } from "@kvorum/testkit";
-import { describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test } from "vitest";
 import type { Load } from "../../packages/sim/src/processes/load.ts";
 import { expectNoViolations, loadOn } from "./load.fixture.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
@@ -59,5 +59,48 @@ describe("with two of three members down, requests are rejected and nothing is w
     await cluster.serves();
     await load.reaches("OK", survivors);
     await expectConsistent(load);
+  });
+});
+
+describe("network partitions, in which links go silent instead of being closed", () => {
+  let load: Load;
+  beforeEach(async () => {
+    load = loadOn(cluster);
+    load.start();
+    await load.acknowledges(50);
+  });
+
+  /** Heals the links under load. Then requests must succeed through every member, with no lost write and no stale read. */
+  async function expectHealthy(): Promise<void> {
+    await cluster.heal();
+    await cluster.serves();
+    await load.acknowledges(100);
+    await expectConsistent(load);
+  }
+
+  test.each([
+    ["partitioned in both directions", false],
+    ["partitioned in one direction", true],
+  ])("two members, %s: reads and writes continue through every member", async (_how, isOneWay) => {
+    await cluster.cut(1, 2, isOneWay);
+    await load.reaches("OK");
+    await expectHealthy();
+  });
+
+  test("an isolated member rejects requests while the others keep serving, even across a restart", async () => {
+    await cluster.cut(1, 3);
+    await cluster.cut(2, 3);
+    await load.reaches("QUORUM", [3]);
+    await load.reaches("OK", [1, 2]);
+
+    // The cut must persist when a member restarts. Test both sides: the member that dials, and the member that accepts.
+    for (const victim of [3, 1]) {
+      await cluster.do("kill", victim);
+      await cluster.do("start", victim);
+    }
+    await cluster.serves([1, 2]);
+    await load.reaches("QUORUM", [3]);
+    await load.reaches("OK", [1, 2]);
+    await expectHealthy();
   });
 });

@@ -102,53 +102,54 @@ test("any bytes, receipts, entity tags and listings agree with what Redis client
   expect(listed).toContainEqual({ keyBase64: bytes.toString("base64") });
 });
 
-test("If-Match concurrently with INCR loses no increment while members stop, hang, die and join", async () => {
-  const site = await Site.start();
-  const redis = await site.client(1);
-  await redis.set("count", 0);
-  const counts = { done: 0, unknown: 0 };
-  let isOver = false;
-  const overHttp = async (member: number): Promise<void> => {
-    const found = await at(site, member, "default/count").catch(() => null);
-    const body = await found?.text().catch(() => null);
-    if (found?.status !== 200 || body === null) return new Promise((resolve) => setTimeout(resolve, 50));
-    const init = { method: "PUT", body: String(Number(body) + 1), headers: { "if-match": etagOf(found) } };
-    const outcome = await at(site, member, "default/count", init)
-      .then(async (put) => (put.ok ? "done" : ((await put.json()) as { outcome: string }).outcome))
-      .catch(() => "unknown");
-    if (outcome === "done" || outcome === "unknown") counts[outcome]++;
-  };
-  let byIncr = 0;
-  const overResp = async (): Promise<void> => {
-    await redis.incr("count").then(
-      () => byIncr++,
-      () => counts.unknown++,
-    );
-    await new Promise((resolve) => setTimeout(resolve, 100));
-  };
-  const loops = [...[1, 2, 3, 2].map((member) => () => overHttp(member)), overResp].map(async (step) => {
-    for (; !isOver; await pause(IS_NIGHTLY ? 0 : 50)) await step();
+if (IS_NIGHTLY)
+  test("If-Match concurrently with INCR loses no increment while members stop, hang, die and join", async () => {
+    const site = await Site.start();
+    const redis = await site.client(1);
+    await redis.set("count", 0);
+    const counts = { done: 0, unknown: 0 };
+    let isOver = false;
+    const overHttp = async (member: number): Promise<void> => {
+      const found = await at(site, member, "default/count").catch(() => null);
+      const body = await found?.text().catch(() => null);
+      if (found?.status !== 200 || body === null) return new Promise((resolve) => setTimeout(resolve, 50));
+      const init = { method: "PUT", body: String(Number(body) + 1), headers: { "if-match": etagOf(found) } };
+      const outcome = await at(site, member, "default/count", init)
+        .then(async (put) => (put.ok ? "done" : ((await put.json()) as { outcome: string }).outcome))
+        .catch(() => "unknown");
+      if (outcome === "done" || outcome === "unknown") counts[outcome]++;
+    };
+    let byIncr = 0;
+    const overResp = async (): Promise<void> => {
+      await redis.incr("count").then(
+        () => byIncr++,
+        () => counts.unknown++,
+      );
+      await new Promise((resolve) => setTimeout(resolve, 100));
+    };
+    const loops = [...[1, 2, 3, 2].map((member) => () => overHttp(member)), overResp].map(async (step) => {
+      for (; !isOver; await pause(IS_NIGHTLY ? 0 : 50)) await step();
+    });
+    for (const line of [
+      "dev stop 2",
+      "dev start 2",
+      "dev pause 3",
+      "dev resume 3",
+      "dev kill 2",
+      "dev start 2",
+      "dev add",
+    ]) {
+      await site.run(line);
+      const { done } = counts;
+      await until(`increments continue after ${line}`, async () => counts.done > done + 10);
+    }
+    isOver = true;
+    await Promise.all(loops);
+    const count =
+      Number(await (await eventually(() => at(site, 4, "default/count?serial=true"))).text()) - byIncr;
+    expect(count).toBeGreaterThanOrEqual(counts.done);
+    expect(count).toBeLessThanOrEqual(counts.done + counts.unknown);
   });
-  for (const line of [
-    "dev stop 2",
-    "dev start 2",
-    "dev pause 3",
-    "dev resume 3",
-    "dev kill 2",
-    "dev start 2",
-    "dev add",
-  ]) {
-    await site.run(line);
-    const { done } = counts;
-    await until(`increments continue after ${line}`, async () => counts.done > done + 10);
-  }
-  isOver = true;
-  await Promise.all(loops);
-  const count =
-    Number(await (await eventually(() => at(site, 4, "default/count?serial=true"))).text()) - byIncr;
-  expect(count).toBeGreaterThanOrEqual(counts.done);
-  expect(count).toBeLessThanOrEqual(counts.done + counts.unknown);
-});
 
 if (IS_NIGHTLY)
   test("partitioned regions both accept writes, and a later read returns 300", async () => {

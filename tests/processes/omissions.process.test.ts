@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { readFileSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { eventually, launcherOfSet, needs, RedisServer, until } from "@kvorum/testkit";
+import { IS_NIGHTLY, eventually, launcherOfSet, needs, RedisServer, until } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
 import { expect, onTestFinished, test } from "vitest";
 import {
@@ -62,50 +62,52 @@ test("a repeated restore takes the newest state, and never undoes what a client 
   }
 });
 
-test("a restore has the writes of a region whose backup ends first, and warns if that is long ago", async () => {
-  const site = await Site.start("--regions", "2", "--namespace", "default:siblings", "--members", "1");
-  const backups = [1, 2].map((member) => site.begin(`${RUN} --server 127.0.0.1:${site.base + member}`));
-  for (const backup of backups) await backup.says(COMPLETE);
-  await site.run("dev partition region-2");
-  await fill(await site.client(1), "west", 50);
-  await fill(await site.client(2), "east", 50);
-  await site.backedUp(2);
-  await backups[1]?.stop("SIGKILL");
-  const instant = await quietInstant();
-  await site.sandbox.clock.fastForwardUntil(
-    "the archive warns",
-    async () => (await site.begin("backup verify --from archive").ended).code === 1,
-  );
-  const target = await Site.start("--members", "1");
-  const restore = `restore --from ${site.sandbox.path("archive")} --at`;
-  expect(errorOutputOf(await target.begin(`${restore} ${instant}`).ended, 4)).toMatch("not complete at");
-  expect(errorOutputOf(await target.begin(`${restore} latest`).ended, INCOMPLETE)).toMatch(
-    "the backup of region-2 is complete only until",
-  );
-  expect(Object.keys(await target.contents(1))).toHaveLength(100);
-});
-
-test("a backup that is given servers of two regions stays with its region during an outage, which status and the console report", async () => {
-  const site = await Site.start("--regions", "2", "--namespace", "default:siblings", "--members", "1");
-  const run = `${RUN} ${FEW_SLOTS} --server 127.0.0.1:${site.base + 2},127.0.0.1:${site.base + 1}`;
-  const backup = site.begin(run);
-  await backup.says("is archiving region region-2");
-  await backup.says(COMPLETE);
-  await backup.stop();
-  await site.run("dev kill 2");
-  expect(errorOutputOf(await site.begin(run).ended, 3)).toMatch("no member responded");
-  expect(errorOutputOf(await site.begin(`status --server 127.0.0.1:${site.base + 101}`).ended, 3)).toMatch(
-    "connect to the member's Redis port",
-  );
-  const warning = "the backup status of region-2 is unknown";
-  expect((await site.begin("status --json").ended).out).toContain(warning);
-  const client = await site.client(1);
-  await eventually(async () => {
-    const overview = String(await client.call("KV.ADMIN", "OVERVIEW"));
-    expect(overview).toContain(warning);
-    expect(JSON.parse(overview)).toMatchObject({ hasBackup: true });
+if (IS_NIGHTLY)
+  test("a restore has the writes of a region whose backup ends first, and warns if that is long ago", async () => {
+    const site = await Site.start("--regions", "2", "--namespace", "default:siblings", "--members", "1");
+    const backups = [1, 2].map((member) => site.begin(`${RUN} --server 127.0.0.1:${site.base + member}`));
+    for (const backup of backups) await backup.says(COMPLETE);
+    await site.run("dev partition region-2");
+    await fill(await site.client(1), "west", 50);
+    await fill(await site.client(2), "east", 50);
+    await site.backedUp(2);
+    await backups[1]?.stop("SIGKILL");
+    const instant = await quietInstant();
+    await site.sandbox.clock.fastForwardUntil(
+      "the archive warns",
+      async () => (await site.begin("backup verify --from archive").ended).code === 1,
+    );
+    const target = await Site.start("--members", "1");
+    const restore = `restore --from ${site.sandbox.path("archive")} --at`;
+    expect(errorOutputOf(await target.begin(`${restore} ${instant}`).ended, 4)).toMatch("not complete at");
+    expect(errorOutputOf(await target.begin(`${restore} latest`).ended, INCOMPLETE)).toMatch(
+      "the backup of region-2 is complete only until",
+    );
+    expect(Object.keys(await target.contents(1))).toHaveLength(100);
   });
-});
+
+if (IS_NIGHTLY)
+  test("a backup that is given servers of two regions stays with its region during an outage, which status and the console report", async () => {
+    const site = await Site.start("--regions", "2", "--namespace", "default:siblings", "--members", "1");
+    const run = `${RUN} ${FEW_SLOTS} --server 127.0.0.1:${site.base + 2},127.0.0.1:${site.base + 1}`;
+    const backup = site.begin(run);
+    await backup.says("is archiving region region-2");
+    await backup.says(COMPLETE);
+    await backup.stop();
+    await site.run("dev kill 2");
+    expect(errorOutputOf(await site.begin(run).ended, 3)).toMatch("no member responded");
+    expect(errorOutputOf(await site.begin(`status --server 127.0.0.1:${site.base + 101}`).ended, 3)).toMatch(
+      "connect to the member's Redis port",
+    );
+    const warning = "the backup status of region-2 is unknown";
+    expect((await site.begin("status --json").ended).out).toContain(warning);
+    const client = await site.client(1);
+    await eventually(async () => {
+      const overview = String(await client.call("KV.ADMIN", "OVERVIEW"));
+      expect(overview).toContain(warning);
+      expect(JSON.parse(overview)).toMatchObject({ hasBackup: true });
+    });
+  });
 
 test("users are restored, lost siblings are reported, and the archive needs no archive.json", async () => {
   const site = await Site.start("--members", "1");

@@ -10,74 +10,77 @@ import { Running } from "../../packages/cli/src/fixtures/kvorum-process.fixture.
 import { startRedis } from "./check.fixture.ts";
 import { Site, clientAt, errorOutputOf, contentsOf, underLoad } from "./site.fixture.ts";
 
-test(
-  "a Redis Cluster is counted, imported and followed under load",
-  needs("redis-server", "redis-tools"),
-  async () => {
-    const site = await Site.start();
-    const ports = await Promise.all(
-      [60, 61, 62].map((bus) =>
-        startRedis("--cluster-enabled", "yes", "--cluster-port", String(site.base + bus)),
-      ),
-    );
-    await promisify(execFile)("redis-cli", [
-      "--cluster",
-      "create",
-      ...ports.map((port) => `127.0.0.1:${port}`),
-      "--cluster-yes",
-    ]);
-    const nodes = ports.map((port) => clientAt(port));
-    for (const node of nodes)
-      await until("the cluster is up", async () => (await node.cluster("INFO")).includes("cluster_state:ok"));
-    const redis = new Cluster([{ host: "127.0.0.1", port: ports[0] ?? 0 }]);
-    onTestFinished(() => redis.disconnect());
-    await Promise.all(Array.from({ length: 1_200 }, (_, at) => redis.set(`old:${at}`, at)));
-    await redis.hset("a-hash", "field", "1");
-    await redis.sadd("a-set", 1, "two");
-    await redis.expire("a-set", 86_400);
-    await redis.xadd("a-stream", "*", "f", "1");
-    // These scores fit the size limit only in their shortest form.
-    await redis.zadd(
-      "scores",
-      "-inf",
-      "b",
-      ...Array.from({ length: 3_000 }, (_, at) => [0.1, `m${at}`]).flat(),
-    );
-    await redis.rpush("elements", "b", "a", "b");
-    await redis.hset("long", "field", "x".repeat(70_000));
-    await redis.sadd("many", ...Array.from({ length: 20_000 }, (_, at) => at));
-    const url = `redis://127.0.0.1:${ports[0]}`;
-    const errorOutput = errorOutputOf(await site.begin(`import ${url}`).ended, 4);
-    expect(errorOutput).toMatch("3 of 1207 keys cannot be imported");
-    expect(errorOutput).toMatch("1 of type stream, such as a-stream");
-    expect(errorOutput).toMatch("2 with a collection larger than 65536 bytes (maxCollectionBytes)");
-    expect(await site.contents(1)).toEqual({});
+if (IS_NIGHTLY)
+  test(
+    "a Redis Cluster is counted, imported and followed under load",
+    needs("redis-server", "redis-tools"),
+    async () => {
+      const site = await Site.start();
+      const ports = await Promise.all(
+        [60, 61, 62].map((bus) =>
+          startRedis("--cluster-enabled", "yes", "--cluster-port", String(site.base + bus)),
+        ),
+      );
+      await promisify(execFile)("redis-cli", [
+        "--cluster",
+        "create",
+        ...ports.map((port) => `127.0.0.1:${port}`),
+        "--cluster-yes",
+      ]);
+      const nodes = ports.map((port) => clientAt(port));
+      for (const node of nodes)
+        await until("the cluster is up", async () =>
+          (await node.cluster("INFO")).includes("cluster_state:ok"),
+        );
+      const redis = new Cluster([{ host: "127.0.0.1", port: ports[0] ?? 0 }]);
+      onTestFinished(() => redis.disconnect());
+      await Promise.all(Array.from({ length: 1_200 }, (_, at) => redis.set(`old:${at}`, at)));
+      await redis.hset("a-hash", "field", "1");
+      await redis.sadd("a-set", 1, "two");
+      await redis.expire("a-set", 86_400);
+      await redis.xadd("a-stream", "*", "f", "1");
+      // These scores fit the size limit only in their shortest form.
+      await redis.zadd(
+        "scores",
+        "-inf",
+        "b",
+        ...Array.from({ length: 3_000 }, (_, at) => [0.1, `m${at}`]).flat(),
+      );
+      await redis.rpush("elements", "b", "a", "b");
+      await redis.hset("long", "field", "x".repeat(70_000));
+      await redis.sadd("many", ...Array.from({ length: 20_000 }, (_, at) => at));
+      const url = `redis://127.0.0.1:${ports[0]}`;
+      const errorOutput = errorOutputOf(await site.begin(`import ${url}`).ended, 4);
+      expect(errorOutput).toMatch("3 of 1207 keys cannot be imported");
+      expect(errorOutput).toMatch("1 of type stream, such as a-stream");
+      expect(errorOutput).toMatch("2 with a collection larger than 65536 bytes (maxCollectionBytes)");
+      expect(await site.contents(1)).toEqual({});
 
-    const follow = `import ${url} --follow --skip-unsupported`;
-    let following = site.begin(follow);
-    await underLoad(redis, async () => {
-      await following.says("caught up");
-      await following.stop("SIGKILL");
-      await redis.del("old:1");
-      following = site.begin(follow);
-      await following.says("caught up");
-      await redis.multi().del("old:2").sadd("old:2", "a set now").exec();
-      await site.run("dev kill 2");
-      await nodes[1]?.call("CLIENT", "KILL", "TYPE", "pubsub");
-      await following.says("starting over");
-    });
-    expect(errorOutputOf(await following.stop(), 6)).toMatch(
-      /keys that have an unsupported type .*\(3 in total\)/,
-    );
-    await Promise.all(["a-stream", "long", "many"].map((key) => redis.del(key)));
-    await pause(200);
-    expect(await site.contents(1)).toEqual(
-      Object.fromEntries((await Promise.all(nodes.map(contentsOf))).flatMap(Object.entries)),
-    );
-    // Clients write to kvorum now, so the same command must not make it equal to Redis again.
-    expect((await site.begin(follow).ended).err).toContain("default is not empty");
-  },
-);
+      const follow = `import ${url} --follow --skip-unsupported`;
+      let following = site.begin(follow);
+      await underLoad(redis, async () => {
+        await following.says("caught up");
+        await following.stop("SIGKILL");
+        await redis.del("old:1");
+        following = site.begin(follow);
+        await following.says("caught up");
+        await redis.multi().del("old:2").sadd("old:2", "a set now").exec();
+        await site.run("dev kill 2");
+        await nodes[1]?.call("CLIENT", "KILL", "TYPE", "pubsub");
+        await following.says("starting over");
+      });
+      expect(errorOutputOf(await following.stop(), 6)).toMatch(
+        /keys that have an unsupported type .*\(3 in total\)/,
+      );
+      await Promise.all(["a-stream", "long", "many"].map((key) => redis.del(key)));
+      await pause(200);
+      expect(await site.contents(1)).toEqual(
+        Object.fromEntries((await Promise.all(nodes.map(contentsOf))).flatMap(Object.entries)),
+      );
+      // Clients write to kvorum now, so the same command must not make it equal to Redis again.
+      expect((await site.begin(follow).ended).err).toContain("default is not empty");
+    },
+  );
 
 test(
   "an export keeps bytes, types, expiries and siblings, and an invalid line is reported",

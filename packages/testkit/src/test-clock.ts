@@ -11,7 +11,7 @@ import assert from "node:assert/strict";
 import { chmodSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { IS_GATE } from "./sets.ts";
+import { IS_GATE, IS_NIGHTLY } from "./sets.ts";
 import { eventually, hang, HANG_MS, pause } from "./waiting.ts";
 
 const TIME_SCALE = 40;
@@ -40,9 +40,9 @@ performance.now = () => {
 };`;
 
 /**
- * Makes V8 optimize only the hottest functions, and without inlining. In the gate, a process runs for only seconds, too briefly for
+ * Makes V8 optimize only the hottest functions, and without inlining. In a test, a process runs for only seconds, too briefly for
  * more to pay off. Commands change the flags after a delay, because Node then compiles its own modules without their cache. A member
- * has lost that cache already.
+ * has lost that cache already. Soak tests and benchmarks keep the default flags.
  */
 const CHEAP_COMPILER = `
 function tune() {
@@ -59,7 +59,7 @@ export class TestClock {
   constructor() {
     // Some tests run a member as another user.
     chmodSync(this.folder, 0o755);
-    writeFileSync(join(this.folder, "preload.cjs"), PRELOAD + (IS_GATE ? CHEAP_COMPILER : ""));
+    writeFileSync(join(this.folder, "preload.cjs"), PRELOAD + (IS_GATE || IS_NIGHTLY ? CHEAP_COMPILER : ""));
     writeFileSync(join(this.folder, "skipped"), "");
   }
 

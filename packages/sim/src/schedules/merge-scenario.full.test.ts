@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { MergeScenario } from "../scenarios/merge.ts";
 
 /** Thirty consecutive seeds combine every cluster shape with every event. */
-const SEEDS = IS_NIGHTLY ? Array.from({ length: 30 }, (_, i) => i + 1) : [23, 30];
+const SEEDS = IS_NIGHTLY ? Array.from({ length: 30 }, (_, i) => i + 1) : [23];
 const reached = new Set<string>();
 
 test.each(SEEDS)("scenario %i violates no merge rule", (seed) => {

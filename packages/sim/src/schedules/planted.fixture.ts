@@ -15,7 +15,7 @@ export interface PlantedSchedule {
   readonly run: (code: CoreCode) => readonly string[];
   /** Matches the problem that the bug must cause. Any other problem would not show that the intended check works. */
   readonly problem: RegExp;
-  /** Leaves the schedule to the nightly set. Only for a bug that another test of the gate catches. */
+  /** Leaves the schedule to the nightly set. Only for a bug that harms no data, or that another test of the gate catches. */
   readonly isNightly?: boolean;
 }
 

@@ -382,12 +382,14 @@ testPlanted([
   },
   {
     bug: "leaves do not grow with the data",
+    isNightly: true,
     problem: /bytes to find one key/,
     patches: [patch("repair/hashtree/hash-trees.ts", "depth < DEPTH_MAX &&", "false &&")],
     run: oneDifference,
   },
   {
     bug: "a leaf is read as soon as it first appears to differ",
+    isNightly: true,
     problem: /keys that seemed to differ/,
     patches: [patch("repair/antientropy/exchange.ts", "differing.length > 0 &&", "false &&")],
     run: writesInFlight,
@@ -418,6 +420,7 @@ testPlanted([
   },
   {
     bug: "copying continues while the engine is behind",
+    isNightly: true,
     problem: /during the copy ended in/,
     patches: [patch("repair/pages/merge-queue.ts", "this.#storage.isEngineBehind === true", "false")],
     run: stalledCopy,
@@ -448,6 +451,7 @@ testPlanted([
   },
   {
     bug: "partitions are reported only when the whole exchange has ended",
+    isNightly: true,
     problem: /unverified partitions after the failure/,
     patches: [
       patch(
@@ -460,6 +464,7 @@ testPlanted([
   },
   {
     bug: "an interrupted copy starts over",
+    isNightly: true,
     problem: /MB that are sent after the crash/,
     patches: [
       patch(
@@ -486,12 +491,14 @@ testPlanted([
   },
   {
     bug: "cross-region replication of new writes is limited by the background budget",
+    isNightly: true,
     problem: /keys pending at/,
     patches: [patch("repair/hints/region-backlog.ts", "sendsFresh: true", "sendsFresh: false")],
     run: busyRegion,
   },
   {
     bug: "only one page at a time is sent to another region",
+    isNightly: true,
     problem: /ms to deliver/,
     patches: [patch("repair/hints/hint-sender.ts", "old: 8", "old: 1")],
     run: regionOutage,

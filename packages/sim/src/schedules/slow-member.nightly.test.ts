@@ -1,6 +1,5 @@
 /** Tests that one slow member does not delay clients of the other members. `npm run sim -- --delays` prints the figures. */
 import * as core from "@kvorum/core";
-import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import {
@@ -17,18 +16,10 @@ import { testPlanted } from "./planted.fixture.ts";
 const loads = [
   ...slowLoads(0),
   ...slowLoads(1).filter(({ members, keys }) => members === 3 && keys === "hot"),
-].filter(
-  ({ members, client, keys, seed }) =>
-    IS_NIGHTLY || (members === 3 && seed === 0 && (client === "pool") === (keys === "spread")),
-);
+];
 
 test.each(loads)("$members members, $client, $keys keys, seed $seed: no fault delays the clients", (load) => {
-  const faults = IS_NIGHTLY
-    ? SLOW_FAULTS
-    : load.client === "pool"
-      ? (["hangs", "disk hangs"] as const)
-      : (["stutters 50/500"] as const);
-  expect(checkSlowMember(core, load, faults).flatMap(({ problems }) => problems)).toEqual([]);
+  expect(checkSlowMember(core, load, SLOW_FAULTS).flatMap(({ problems }) => problems)).toEqual([]);
 });
 
 function delayProblems(

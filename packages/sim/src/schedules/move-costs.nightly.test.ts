@@ -1,6 +1,5 @@
 /** Tests that moves neither wait nor read without need (ADR 107). All costs are counts or virtual time. */
 import * as core from "@kvorum/core";
-import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import type { CoreCode } from "../environment/core-code.ts";
 import { patch } from "../mutants/mutant.ts";
@@ -107,16 +106,14 @@ test("a join and a recovery predict their size and their end within a third", ()
   }
 });
 
-if (IS_NIGHTLY) {
-  test("an idle join copies at least 0.8 times as fast as a recovery", () => {
-    expect(idleJoinSpeed(core)).toBeGreaterThanOrEqual(0.8);
-  });
+test("an idle join copies at least 0.8 times as fast as a recovery", () => {
+  expect(idleJoinSpeed(core)).toBeGreaterThanOrEqual(0.8);
+});
 
-  test.each([
-    ["plain", 4_000],
-    ["conditional", 500],
-    ["merge", 500],
-  ] as const)("a join under %s writes reads few rows twice, with %i keys in a leaf", (kind, leafKeys) => {
-    expect(rowsReadPerRowMoved(core, kind, 16 * leafKeys)).toBeLessThanOrEqual(READS_MAX);
-  });
-}
+test.each([
+  ["plain", 4_000],
+  ["conditional", 500],
+  ["merge", 500],
+] as const)("a join under %s writes reads few rows twice, with %i keys in a leaf", (kind, leafKeys) => {
+  expect(rowsReadPerRowMoved(core, kind, 16 * leafKeys)).toBeLessThanOrEqual(READS_MAX);
+});

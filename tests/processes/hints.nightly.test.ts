@@ -2,7 +2,7 @@
  * Tests hinted handoff: a member is down during writes, every member holding its hints is killed and restarted, and
  * then it returns. Writes use `W all`, so a fallback takes each one for the member that is down.
  */
-import { IS_NIGHTLY, LocalCluster, until } from "@kvorum/testkit";
+import { LocalCluster, until } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
@@ -11,7 +11,7 @@ import { hintsFor, type Hints } from "./requests.fixture.ts";
 const MEMBERS = 5;
 const DOWN_MEMBER = 3;
 const OTHERS = [1, 2, 4, 5];
-const WRITES = IS_NIGHTLY ? 20_000 : 1_000;
+const WRITES = 20_000;
 const VALUE = "v".repeat(256);
 /** Number of keys whose replicas are compared at the end. */
 const LOOKED_AT = 500;

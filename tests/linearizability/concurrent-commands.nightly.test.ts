@@ -5,7 +5,7 @@
  */
 import { connect } from "node:net";
 import { Prng } from "@kvorum/core";
-import { IS_NIGHTLY, LocalCluster, needs, orHang, RedisServer } from "@kvorum/testkit";
+import { LocalCluster, needs, orHang, RedisServer } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 import { RealClock } from "../../packages/sim/src/processes/real-clock.ts";
 import { type Failure, Stalls } from "../../packages/sim/src/processes/stalls.ts";
@@ -18,8 +18,8 @@ import { CHECKER, expectNone } from "./virtual-trial.fixture.ts";
 
 const clock = new RealClock();
 /** kvorum gets only every nth pair: real processes are slow, and `concurrent-commands.full.test.ts` covers all pairs on the same code. */
-const PAIRS_EVERY = IS_NIGHTLY ? 5 : 211;
-const CROWDS = IS_NIGHTLY ? 40 : 5;
+const PAIRS_EVERY = 5;
+const CROWDS = 40;
 
 interface RealSite extends Site {
   /** The requests that got too few answers, each with the words of its pipeline. */
@@ -97,13 +97,12 @@ async function play(site: RealSite, system: "redis" | "kvorum"): Promise<() => v
   };
 }
 
-if (IS_NIGHTLY)
-  test("Redis is linearizable with no exceptions", needs("redis-server"), async () => {
-    const redis = await RedisServer.start();
-    onTestFinished(() => redis.dispose());
-    const expectLinearizable = await play(realSite([redis.port], []), "redis");
-    expectLinearizable();
-  });
+test("Redis is linearizable with no exceptions", needs("redis-server"), async () => {
+  const redis = await RedisServer.start();
+  onTestFinished(() => redis.dispose());
+  const expectLinearizable = await play(realSite([redis.port], []), "redis");
+  expectLinearizable();
+});
 
 test("a cluster of five real members is linearizable", async () => {
   const cluster = await LocalCluster.start({ members: 5 });

@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { mkdirSync, statfsSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
-import { IS_NIGHTLY, claimPorts, eventually, needs } from "@kvorum/testkit";
+import { claimPorts, eventually, needs } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
 import { afterAll, describe, expect, onTestFinished, test } from "vitest";
 import { type Running, CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
@@ -135,42 +135,40 @@ describe("with a limit of 1,024 open files, and 1,100 silent connections to each
 describe("on a small disk", needs("mounts"), () => {
   const isEven = (key: string): boolean => Number(key) % 2 === 0;
 
-  if (IS_NIGHTLY)
-    test("a compaction without enough free space is always rejected, and works after more deletes", async () => {
-      const machine = new Machine({ diskBytes: 1_090 * MB });
-      const client = await machine.start();
-      const { keys, error } = await fill(client, 1_400);
-      expect([error, (await machine.compact()).code]).toEqual(["", 0]);
-      await remove(client, keys.filter(isEven));
-      machine.fillUpTo(30 * MB);
-      for (let tries = 0; tries < 3; tries++) {
-        const { code, out } = await machine.compact();
-        expect([code, out]).toEqual([1, expect.stringMatching(/needs \d+ MB of free disk space/)]);
-      }
-      expect(await client.getBuffer("1")).toEqual(VALUE);
-      await remove(
-        client,
-        keys.filter((key) => !isEven(key)),
-      );
-      // The restart frees the ballast.
-      await machine.kill();
-      const again = await machine.start();
-      expect((await machine.compact()).code).toBe(0);
-      await eventually(() => again.set("more", VALUE));
-    });
-
-  if (IS_NIGHTLY)
-    test("a client that has filled the disk frees it by deleting half of its keys", async () => {
-      const machine = new Machine({ diskBytes: 1_090 * MB });
-      const client = await machine.start();
-      const { keys, error } = await fill(client, Infinity);
-      expect(error).toContain("DISKFULL");
-      await remove(client, keys.filter(isEven));
+  test("a compaction without enough free space is always rejected, and works after more deletes", async () => {
+    const machine = new Machine({ diskBytes: 1_090 * MB });
+    const client = await machine.start();
+    const { keys, error } = await fill(client, 1_400);
+    expect([error, (await machine.compact()).code]).toEqual(["", 0]);
+    await remove(client, keys.filter(isEven));
+    machine.fillUpTo(30 * MB);
+    for (let tries = 0; tries < 3; tries++) {
       const { code, out } = await machine.compact();
-      expect(code, `${out}${machine.log}`).toBe(0);
-      await eventually(() => client.set("more", VALUE));
-      expect(await client.getBuffer("1")).toEqual(VALUE);
-    });
+      expect([code, out]).toEqual([1, expect.stringMatching(/needs \d+ MB of free disk space/)]);
+    }
+    expect(await client.getBuffer("1")).toEqual(VALUE);
+    await remove(
+      client,
+      keys.filter((key) => !isEven(key)),
+    );
+    // The restart frees the ballast.
+    await machine.kill();
+    const again = await machine.start();
+    expect((await machine.compact()).code).toBe(0);
+    await eventually(() => again.set("more", VALUE));
+  });
+
+  test("a client that has filled the disk frees it by deleting half of its keys", async () => {
+    const machine = new Machine({ diskBytes: 1_090 * MB });
+    const client = await machine.start();
+    const { keys, error } = await fill(client, Infinity);
+    expect(error).toContain("DISKFULL");
+    await remove(client, keys.filter(isEven));
+    const { code, out } = await machine.compact();
+    expect(code, `${out}${machine.log}`).toBe(0);
+    await eventually(() => client.set("more", VALUE));
+    expect(await client.getBuffer("1")).toEqual(VALUE);
+  });
 
   test("a member starts on a disk without a free byte, and serves reads and deletes", async () => {
     const machine = new Machine({ diskBytes: 810 * MB });

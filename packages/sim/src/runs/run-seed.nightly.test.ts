@@ -1,6 +1,5 @@
 /** Checks over many seeds that runs are long enough, have several fault classes, and reach most coverage targets. */
 import * as core from "@kvorum/core";
-import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { Totals } from "../commands/many.ts";
 import { SOMETIMES } from "./coverage.ts";
@@ -8,21 +7,20 @@ import { type SeedReport, runSeed } from "./run-seed.ts";
 
 const SEEDS = 45;
 
-if (IS_NIGHTLY)
-  test(`${SEEDS} seeds run long enough, combine several fault classes, and reach most coverage targets`, () => {
-    const totals = new Totals();
-    let classes = 0;
-    for (let seed = 1; seed <= SEEDS; seed++) {
-      const report = runSeed(seed, { code: core });
-      totals.add(report);
-      classes += report.options.faults.length;
-      expect(report.events).toBeGreaterThanOrEqual(20_000);
-      expect(report.operations.length).toBeGreaterThanOrEqual(300);
-    }
-    expect(classes / SEEDS).toBeGreaterThanOrEqual(2);
-    const unmet = SOMETIMES.filter((name) => !totals.happened.has(name));
-    expect(unmet.length).toBeLessThan(SOMETIMES.length / 5);
-  });
+test(`${SEEDS} seeds run long enough, combine several fault classes, and reach most coverage targets`, () => {
+  const totals = new Totals();
+  let classes = 0;
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const report = runSeed(seed, { code: core });
+    totals.add(report);
+    classes += report.options.faults.length;
+    expect(report.events).toBeGreaterThanOrEqual(20_000);
+    expect(report.operations.length).toBeGreaterThanOrEqual(300);
+  }
+  expect(classes / SEEDS).toBeGreaterThanOrEqual(2);
+  const unmet = SOMETIMES.filter((name) => !totals.happened.has(name));
+  expect(unmet.length).toBeLessThan(SOMETIMES.length / 5);
+});
 
 test("a two-member region keeps its members until the cluster has started", () => {
   expect(runSeed(603_519, { code: core }).violations).toEqual([]);

@@ -5,14 +5,14 @@
 import { spawnSync } from "node:child_process";
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { launcherOfSet, IS_NIGHTLY, LocalCluster, until, untilWritesAreAccepted } from "@kvorum/testkit";
+import { launcherOfSet, LocalCluster, until, untilWritesAreAccepted } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 
 const launcher = await launcherOfSet();
 const named = (prefix: string, length: number): string[] =>
   Array.from({ length }, (_, i) => `${prefix}-${i}`);
-const KEPT = named("kept", IS_NIGHTLY ? 2_000 : 400);
-const DELETED = named("deleted", IS_NIGHTLY ? 100 : 20);
+const KEPT = named("kept", 2_000);
+const DELETED = named("deleted", 100);
 
 function kvorum(cluster: LocalCluster, ...words: string[]): string {
   const all = [launcher, ...words, "--dir", cluster.root];
@@ -88,37 +88,34 @@ test("members that are all restored from copies of different ages lose no key", 
   expect(await countOf(cluster, KEPT)).toBe(KEPT.length);
 });
 
-if (IS_NIGHTLY)
-  test("a restored copy does not resurrect deleted keys after all other members have been replaced", async () => {
-    const cluster = await filled(3);
-    onTestFinished(() => cluster.dispose());
-    await copy(cluster, 1);
-    await deleteAndPurge(cluster);
-    for (const _ of [4, 5])
-      expect(await cluster.ask({ verb: "add", region: "" })).toMatchObject({ ok: true });
-    for (const name of ["member-2", "member-3"]) kvorum(cluster, "member", "remove", name);
-    await until("two members have left", () => !/member-[23]/.test(kvorum(cluster, "members")));
-    await putBack(cluster, [1]);
-    await cluster.serves([1, 4, 5]);
-    expect([await countOf(cluster, KEPT), await countOf(cluster, DELETED)]).toEqual([KEPT.length, 0]);
-    expect(cluster.logOf(1, 200)).toContain("copy-outdated");
-  });
+test("a restored copy does not resurrect deleted keys after all other members have been replaced", async () => {
+  const cluster = await filled(3);
+  onTestFinished(() => cluster.dispose());
+  await copy(cluster, 1);
+  await deleteAndPurge(cluster);
+  for (const _ of [4, 5]) expect(await cluster.ask({ verb: "add", region: "" })).toMatchObject({ ok: true });
+  for (const name of ["member-2", "member-3"]) kvorum(cluster, "member", "remove", name);
+  await until("two members have left", () => !/member-[23]/.test(kvorum(cluster, "members")));
+  await putBack(cluster, [1]);
+  await cluster.serves([1, 4, 5]);
+  expect([await countOf(cluster, KEPT), await countOf(cluster, DELETED)]).toEqual([KEPT.length, 0]);
+  expect(cluster.logOf(1, 200)).toContain("copy-outdated");
+});
 
-if (IS_NIGHTLY)
-  test("restored copies do not resurrect deleted keys after a second region has been added", async () => {
-    const cluster = await filled(3);
-    onTestFinished(() => cluster.dispose());
-    for (const member of cluster.members) await copy(cluster, member);
-    await deleteAndPurge(cluster);
-    kvorum(cluster, "region", "add", "asia", "--yes");
-    for (const _ of [4, 5, 6])
-      expect(await cluster.ask({ verb: "add", region: "asia" })).toMatchObject({ ok: true });
-    kvorum(cluster, "region", "add", "asia", "--yes");
-    expect(kvorum(cluster, "region", "list")).toMatch(/asia +3 +serving clients/);
-    await putBack(cluster, cluster.members);
-    await cluster.serves([1, 2, 3, 4, 5, 6]);
-    for (const member of [1, 4]) {
-      const counts = [await countOf(cluster, KEPT, member), await countOf(cluster, DELETED, member)];
-      expect(counts, `kept and deleted keys at member ${member}`).toEqual([KEPT.length, 0]);
-    }
-  });
+test("restored copies do not resurrect deleted keys after a second region has been added", async () => {
+  const cluster = await filled(3);
+  onTestFinished(() => cluster.dispose());
+  for (const member of cluster.members) await copy(cluster, member);
+  await deleteAndPurge(cluster);
+  kvorum(cluster, "region", "add", "asia", "--yes");
+  for (const _ of [4, 5, 6])
+    expect(await cluster.ask({ verb: "add", region: "asia" })).toMatchObject({ ok: true });
+  kvorum(cluster, "region", "add", "asia", "--yes");
+  expect(kvorum(cluster, "region", "list")).toMatch(/asia +3 +serving clients/);
+  await putBack(cluster, cluster.members);
+  await cluster.serves([1, 2, 3, 4, 5, 6]);
+  for (const member of [1, 4]) {
+    const counts = [await countOf(cluster, KEPT, member), await countOf(cluster, DELETED, member)];
+    expect(counts, `kept and deleted keys at member ${member}`).toEqual([KEPT.length, 0]);
+  }
+});

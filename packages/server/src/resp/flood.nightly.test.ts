@@ -3,13 +3,12 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setTimeout as later } from "node:timers/promises";
 import fc from "fast-check";
-import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 import { StandaloneMember } from "../fixtures/resp/standalone-member.fixture.ts";
 import { TestClient, bulk, request } from "../fixtures/resp/resp-server.fixture.ts";
 
 const CONNECTIONS = 200;
-const EACH = IS_NIGHTLY ? 1_000 : 250;
+const EACH = 1_000;
 const VALUE = "v".repeat(1_000);
 const OVERLOADED = /^-OVERLOADED .*nothing was (?:done|written)/;
 
