@@ -189,6 +189,9 @@ function missedPurgeRequest(code: CoreCode): readonly string[] {
   return found;
 }
 
+/** Trimming also removes accepted values, and would hide the bugs in which tombstone GC keeps them. */
+const NO_TRIMMING = patch("repair/trimming/acceptor-trimmer.ts", "<= TICKS) return;", "> 0) return;");
+
 testPlanted([
   {
     bug: "tombstone GC ignores the copies that fallbacks hold",
@@ -225,13 +228,14 @@ testPlanted([
     patches: [
       patch("repair/tombstone-gc/gc-server.ts", "state.record.length > 0)", "false)"),
       patch("repair/tombstone-gc/gc-server.ts", "if (hasRow &&", "if (false &&"),
+      NO_TRIMMING,
     ],
     run: firstAgain,
   },
   {
     bug: "acceptors keep their accepted values until the purge request arrives",
     problem: /the deleted value reappeared/,
-    patches: [patch("repair/tombstone-gc/gc-server.ts", "state.record.length > 0)", "false)")],
+    patches: [patch("repair/tombstone-gc/gc-server.ts", "state.record.length > 0)", "false)"), NO_TRIMMING],
     run: missedPurgeRequest,
   },
 ]);
