@@ -18,7 +18,7 @@ const V8_FLAGS = [
   "--max-semi-space-size=32",
   // Each test takes new paths, so by default a worker spends over a third of its CPU time in the optimizing compiler.
   "--max-inlined-bytecode-size-cumulative=200",
-  ...(process.version.startsWith("v20.") ? ["--interrupt-budget=600000"] : []),
+  process.version.startsWith("v20.") ? "--interrupt-budget=600000" : "--invocation-count-for-turbofan=30000",
 ];
 
 /** By the ending of a file, which set it belongs to. CONTRIBUTING.md says what each proves. */

@@ -24,7 +24,10 @@ function sweep(name) {
 for (const name of readdirSync(join(root, "packages"))) sweep(name);
 await bundleConsole(root);
 const compiler = join(root, "node_modules", "typescript", "bin", "tsc");
-const compiling = spawn(process.execPath, [compiler, "-b", ...process.argv.slice(2)], {
+// Projects are built in parallel. Several checkers for one project would each resolve the same types again.
+const compiling = spawn(process.execPath, [compiler, "-b", "--checkers", "1", ...process.argv.slice(2)], {
+  // The compiler is a Go program, which collects garbage less often with this setting.
+  env: { GOGC: "400", ...process.env },
   cwd: root,
   stdio: "inherit",
 });

@@ -52,7 +52,8 @@ function run(script, words, kept, env = process.env) {
 /** @param {{ name: string, script: string, words: readonly string[] }} check @param {Counts} counts */
 async function runCheck({ name, script, words }, counts) {
   const fromMs = Date.now();
-  const { status, output } = await run(script, words, true);
+  // The type-aware linter is a Go program, which collects garbage less often with this setting.
+  const { status, output } = await run(script, words, true, { GOGC: "400", ...process.env });
   const seconds = ((Date.now() - fromMs) / 1000).toFixed(1);
   if (status === 0) counts.passed += 1;
   else counts.failed += 1;

@@ -3,7 +3,6 @@ import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import { createInterface } from "node:readline";
 import { IS_NIGHTLY, type LocalCluster } from "@kvorum/testkit";
 import { type Cluster, Command, type Redis } from "ioredis";
-import type { createClient, createCluster } from "redis";
 import { expect, onTestFinished } from "vitest";
 import { type Library, LibraryLoad } from "../../packages/sim/src/processes/library-load.ts";
 import { Load } from "../../packages/sim/src/processes/load.ts";
@@ -59,7 +58,15 @@ export function ioredis(client: Redis | Cluster): Library {
  */
 export const NODE_REDIS_DEFAULTS = { defaults: { socket: {} } };
 
-type NodeRedis = ReturnType<typeof createClient<{}, {}, {}, 3, {}> | typeof createCluster<{}, {}, {}, 3, {}>>;
+/** The methods that are used of a standalone or cluster client. Comparing node-redis's own types takes the compiler half a minute. */
+type NodeRedis = {
+  on(event: "error", listener: () => void): unknown;
+  connect(): Promise<unknown>;
+  destroy(): void;
+} & (
+  | { sendCommand(words: string[]): Promise<unknown> }
+  | { masters: unknown; sendCommand(key: string, isReadOnly: boolean, words: string[]): Promise<unknown> }
+);
 
 export async function nodeRedis(client: NodeRedis): Promise<Library> {
   client.on("error", () => undefined);

@@ -6,10 +6,10 @@ import { runMany } from "./commands/many.ts";
 import { UsageError, runOne, runRegression, shrinkOne } from "./commands/one.ts";
 import { print } from "./commands/print.ts";
 import { withConfigOf } from "./runs/run-seed.ts";
-import { runScenarios } from "./commands/scenarios.ts";
+import { runScenarios, STRESS_SCENARIOS } from "./commands/scenarios.ts";
 
 const USAGE = `npm run sim -- --seeds N [--from SEED] [--minutes M]   run N fresh seeds, or N seeds starting at SEED
-npm run sim -- --scenario NAME --seeds N [--from SEED] stress one mechanism: backups, majority, members, merge, regions, restores, tombstone-gc
+npm run sim -- --scenario NAME --seeds N [--from SEED] stress one mechanism: ${Object.keys(STRESS_SCENARIOS).join(", ")}
 npm run sim -- --seed SEED [--trace [--key KEY]]       run one seed; --trace prints every event
 npm run sim -- --seed SEED --checkpoints               run one seed and print the hash of its event log every 1,000 entries
 npm run sim -- --shrink SEED [--save NAME]             minimize a failing run; --save stores it as a regression
