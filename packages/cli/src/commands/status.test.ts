@@ -193,7 +193,7 @@ describe("warnings", () => {
     });
     expect(healthOf([seen(1, blocked(dayMs))]).warnings).toEqual([]);
     expect(healthOf([seen(1, blocked(dayMs + 1))]).warnings).toEqual([
-      "m1 cannot purge tombstones (7 pending, 3.0 MiB) while waiting for m3; start any of those members that are down",
+      "tombstone GC on m1 (7 pending, 3.0 MiB) is held up by m3; check whether those members are down or keep restarting",
     ]);
   });
 

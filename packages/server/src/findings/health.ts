@@ -308,7 +308,7 @@ function memberWarnings({ member: { name, arriving, leaving }, status }: Observe
   const { waiting, waitingBytes, blockedMs, awaited } = status.tombstoneGc;
   if (blockedMs > BLOCKED_MS_MAX)
     found.push(
-      `${name} cannot purge tombstones (${waiting} pending, ${bytesText(waitingBytes)}) while waiting for ${awaited.join(", ")}; start any of those members that are down`,
+      `tombstone GC on ${name} (${waiting} pending, ${bytesText(waitingBytes)}) is held up by ${awaited.join(", ")}; check whether those members are down or keep restarting`,
     );
   found.push(
     ...status.maintenance.goals.map((goal) => copyText({ member: name, ...goal })),
