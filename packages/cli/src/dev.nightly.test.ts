@@ -153,7 +153,7 @@ describe("members", () => {
     const [, second] = sandbox.devJson("play").members;
     process.kill(second?.pid ?? 0, "SIGKILL");
     await dev.says("member-2 is down: it was terminated by SIGKILL");
-    expect(dev.out).toContain("restart it with: kvorum dev start 2");
+    expect(dev.out).toMatch(/restart it with: (npx )?kvorum dev start 2/);
     expect(sandbox.devJson("play").members[1]).toMatchObject({ state: "died", pid: 0 });
     expect((await sandbox.run("dev", "start", "2", "--dir", "play")).code).toBe(0);
     expect((await dev.stop()).code).toBe(0);

@@ -12,7 +12,7 @@ import { takenPorts, type WantedPort } from "./ports.ts";
 import { secure } from "./security.ts";
 import { keepSettings, resolveSettings, type DevSettings, type RequestedDevSettings } from "./settings.ts";
 import { StopSignal } from "./stop-signal.ts";
-import { closeControl, Supervisor } from "./supervisor.ts";
+import { closeControl, COMMAND, Supervisor } from "./supervisor.ts";
 import { indent, table } from "../output/table.ts";
 import { databaseLines } from "./databases.ts";
 
@@ -151,9 +151,6 @@ async function supervise(
   return EXIT.yes;
 }
 
-/** The command as the user typed it, for the examples. npm and npx set `npm_command` for their child processes. */
-const command = process.env["npm_command"] === undefined ? "kvorum" : "npx kvorum";
-
 const ADDRESSES = ["member", "redis", "http", "peers"];
 
 /** The message that `kvorum dev` prints when the cluster is up. */
@@ -177,7 +174,7 @@ function welcome(
   const last = specs.at(-1)?.respPort ?? 0;
   const victim = (specs[1] ?? specs[0])?.id ?? 1;
   const link = settings.regions > 1 ? "region-1" : `${specs[0]?.id ?? 1}:${victim}`;
-  const cut = specs.length > 1 ? [`  ${command} dev partition ${link}${where}   # undo with dev heal`] : [];
+  const cut = specs.length > 1 ? [`  ${COMMAND} dev partition ${link}${where}   # undo with dev heal`] : [];
   const tls = settings.secure ? `--tls --cacert ${caFile} ` : "";
   const credentials = settings.secure ? [`  export REDISCLI_AUTH=$(cat ${directory.passwordFile})`] : [];
   const web = settings.secure ? `--cacert ${caFile} -u default:$REDISCLI_AUTH https` : "http";
@@ -196,10 +193,10 @@ function welcome(
     ...credentials,
     `  redis-cli ${tls}-p ${first} set greeting hello`,
     `  redis-cli ${tls}-p ${last} get greeting`,
-    `  ${command} dev kill ${victim}${where}      # reads and writes continue; undo with dev start ${victim}`,
+    `  ${COMMAND} dev kill ${victim}${where}      # reads and writes continue; undo with dev start ${victim}`,
     ...cut,
-    `  ${command} status${where}`,
-    `  ${command} explain greeting${where}`,
+    `  ${COMMAND} status${where}`,
+    `  ${COMMAND} explain greeting${where}`,
     `  curl ${web}://127.0.0.1:${first + 100}/v1/kv/default/greeting`,
     "",
     "Ctrl-C stops every member and keeps the data.",

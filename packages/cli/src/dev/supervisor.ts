@@ -21,6 +21,9 @@ import { keepSettings, MEMBERS_MAX, type DevSettings } from "./settings.ts";
 /** Delay before reporting a member's death. A signal to the whole process group may reach members before the supervisor. */
 const DEATH_WAIT_MS = 200;
 
+/** The command as the user typed it, for suggested commands. npm and npx set `npm_command` for their child processes. */
+export const COMMAND = process.env["npm_command"] === undefined ? "kvorum" : "npx kvorum";
+
 export class Supervisor implements ChildHandler, LinksHandler {
   readonly #directory: DevDirectory;
   #settings: DevSettings;
@@ -175,7 +178,8 @@ export class Supervisor implements ChildHandler, LinksHandler {
     await this.#links.admit(spec);
     const { ok, text } = await child.start();
     if (ok) this.#notify(text);
-    const next = region === "" ? "to follow the rebalancing: kvorum moves --wait" : "see: kvorum region list";
+    const next =
+      region === "" ? `to follow the rebalancing: ${COMMAND} moves --wait` : `see: ${COMMAND} region list`;
     return answerOf({ ok, text: ok ? `${text}; ${next}` : text });
   }
 
@@ -228,7 +232,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
     setTimeout(() => {
       if (this.#stopping) return;
       const log = this.#directory.logFile(name);
-      this.#notify(`${name} is down: ${how} (log: ${log}); restart it with: kvorum dev start ${id}`);
+      this.#notify(`${name} is down: ${how} (log: ${log}); restart it with: ${COMMAND} dev start ${id}`);
     }, DEATH_WAIT_MS);
   }
 
