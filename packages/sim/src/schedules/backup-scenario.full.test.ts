@@ -17,13 +17,6 @@ test.each(IS_NIGHTLY ? [11, 12, 14, 23] : [12])(
 
 testPlanted([
   {
-    bug: "a repeated restore resurrects a deleted key that was the last one archived",
-    problem: /a repeated restore undid a client's change/,
-    patches: [patch("backup/restore.ts", "note.extent === extent", "false")],
-    run: (code) => backupScenario(6_500_002, code),
-    isNightly: true,
-  },
-  {
     bug: "a second step of a clock that is already wrong counts as a correction",
     problem: /a read returned an impossible value/,
     patches: [patch("backup/clock-steps.ts", "isWithinError && !reversing.has(step)", "false")],

@@ -133,10 +133,7 @@ class Run {
     const epoch = process?.api?.topology.epoch ?? 0;
     if (!this.#isDurable(from, (disk) => disk.epoch >= epoch))
       this.problems.add("a topology is used before it is durable");
-    const mayServe: DiskCheck = ({ directory }) =>
-      (!directory.isRecovering && !directory.isEmpty) || process?.api?.status().state !== "serving";
-    if (!this.#isDurable(from, mayServe))
-      this.problems.add("a member serves before the end of its recovery is durable");
+    this.#requireDurableRecovery(from);
     for (const { type, checks } of this.#promises.read(from, to, chunk)) {
       if (!checks.every((check) => this.#isDurable(from, check)))
         this.problems.add(`${type} promises what a power failure would lose`);
@@ -150,6 +147,17 @@ class Run {
       };
       this.#sim.scheduler.after(1_000, { onDue }, 0);
     }
+  }
+
+  #isServing(member: MemberId): boolean {
+    return this.#sim.member(member).process?.api?.status().state === "serving";
+  }
+
+  #requireDurableRecovery(member: MemberId): void {
+    const mayServe: DiskCheck = ({ directory }) =>
+      (!directory.isRecovering && !directory.isEmpty) || !this.#isServing(member);
+    if (!this.#isDurable(member, mayServe))
+      this.problems.add("a member serves before the end of its recovery is durable");
   }
 
   #isDurable(member: MemberId, check: DiskCheck): boolean {
@@ -266,15 +274,19 @@ class Run {
     this.#sim.pass(3_000);
   }
 
-  /** The new disk is slow, so that the member could reconnect before the end of its recovery is synced. */
+  /** The new disk is slow, so that the member could serve before the end of its recovery is synced. */
   #wipeInIsolatedRegion(): void {
     const member = this.#sim.member(7);
     this.#sim.isolate(FAR);
     member.restore(null);
     member.boot();
     member.disk.slowness = 20;
-    this.#sim.pass(3_000);
-    this.#sim.healLinks(this.#sim.ids);
+    // Clients are served even before the member sends its next message, so check more often than a sync takes.
+    for (let ms = 0; ms < 60_000 && (ms <= 3_000 || !this.#isServing(7)); ms += 5) {
+      if (ms === 3_000) this.#sim.healLinks(this.#sim.ids);
+      this.#sim.pass(5);
+      if (this.#isServing(7)) this.#requireDurableRecovery(7);
+    }
     this.#settle();
     member.disk.heal();
   }

@@ -77,7 +77,7 @@ testPlanted(
     },
     {
       bug: "the clock ceiling is raised without fsync",
-      problem: /(Hello|Probed|Prepare) promises/,
+      problem: /(Hello|Ping|Pong|Probed|Prepare) promises/,
       patches: [patch(METADATA, 'writer.copy(), "fsync"', 'writer.copy(), "os"')],
     },
     {

@@ -447,6 +447,16 @@ testPlanted([
     run: afterRestore((runs) => runs.remove("b")),
   },
   {
+    bug: "a repeated restore resurrects a deleted key that was the last one archived",
+    problem: /a repeated restore undid a client's change to d/,
+    patches: [patch(RESTORE, "note.extent === extent", "false")],
+    run: afterRestore((runs, scene) => {
+      scene.put(1, "d");
+      runs.run(scene.restored(), scene.nowMs);
+      runs.remove("d");
+    }),
+  },
+  {
     bug: "a restore from an archive that has grown resurrects keys that clients have deleted",
     problem: /a repeated restore undid a client's change to b/,
     patches: [patch(RESTORE, ": pair.wasAlwaysWanted", ": false")],

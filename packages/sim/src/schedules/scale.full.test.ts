@@ -246,7 +246,7 @@ function busyJoin(code: CoreCode): string[] {
     sim.latestTopology.preferenceLists.every(({ replicas }) => replicas.includes(3));
   let ms = 0;
   for (; ms < 10_000 && !isJoined(); ms += 20) bench.write(1, () => "busy", 0.05);
-  bench.atMost("ms to move 4 MB", ms, 3_000);
+  bench.atMost("ms to move 4 MB", ms, 750);
   return bench.end(1_000);
 }
 
@@ -353,6 +353,9 @@ function regionOutage(code: CoreCode): string[] {
   return bench.end(1_000);
 }
 
+/** Streamed pages use the allowance for copying regardless of their work class. */
+const NO_STREAMING_ALLOWANCE = patch("control/budget.ts", "if (!usesAllowance)", "if (true)");
+
 testPlanted([
   {
     bug: "stored trees are not loaded",
@@ -403,7 +406,10 @@ testPlanted([
   {
     bug: "recovery has no minimum rate",
     problem: /ms to recover \d+ MB/,
-    patches: [patch("repair/antientropy/shared-partitions.ts", '? "recovery"', '? "exchange"')],
+    patches: [
+      patch("repair/antientropy/shared-partitions.ts", '? "recovery"', '? "exchange"'),
+      NO_STREAMING_ALLOWANCE,
+    ],
     run: lostDisk,
   },
   {
@@ -428,7 +434,10 @@ testPlanted([
   {
     bug: "moves have no minimum rate",
     problem: /ms to move/,
-    patches: [patch("repair/antientropy/shared-partitions.ts", '? "moves"', '? "exchange"')],
+    patches: [
+      patch("repair/antientropy/shared-partitions.ts", '? "moves"', '? "exchange"'),
+      NO_STREAMING_ALLOWANCE,
+    ],
     run: busyJoin,
   },
   {
