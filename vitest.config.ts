@@ -62,8 +62,6 @@ export function project(
       exclude: ["**/node_modules/**", "**/dist/**", ...exclude],
       execArgv: V8_FLAGS,
       setupFiles: ["tests/conventions/properties.ts"],
-      // Bundles of core with a planted bug: Node loads them as they are.
-      server: { deps: { external: [/kvorum-mutant-/] } },
       env: {
         KVORUM_PROPERTY_RUNS: process.env["KVORUM_PROPERTY_RUNS"] ?? String(cases),
         // A warm-up costs several seconds of CPU at each restart.

@@ -1,8 +1,8 @@
 /** Applies the patches of a planted bug to core's source, and loads the result alongside the unmodified core. */
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { fileURLToPath } from "node:url";
+import { runInThisContext } from "node:vm";
 import { type Plugin, build } from "esbuild";
 import type { CoreCode } from "../environment/core-code.ts";
 
@@ -58,15 +58,17 @@ export async function loadPatched<Module>(entry: string, patches: readonly Patch
         return contents === undefined ? null : { contents, loader: "ts" };
       }),
   };
-  const folder = mkdtempSync(join(tmpdir(), "kvorum-mutant-"));
-  try {
-    const outfile = join(folder, "core.mjs");
-    const entryPoints = [join(SOURCE, entry)];
-    await build({ entryPoints, outfile, bundle: true, format: "esm", plugins: [plugin], logLevel: "silent" });
-    // The cast is safe because a patch changes the behavior of modules, not their exports.
-    const code: unknown = await import(/* @vite-ignore */ pathToFileURL(outfile).href);
-    return code as Module;
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
+  const { outputFiles } = await build({
+    entryPoints: [join(SOURCE, entry)],
+    bundle: true,
+    globalName: "patched",
+    plugins: [plugin],
+    write: false,
+    logLevel: "silent",
+  });
+  // Unlike an imported module, a script can be garbage collected. One test process loads hundreds of these.
+  const script = `(() => { "use strict"; ${outputFiles[0]?.text} return { ...patched }; })()`;
+  const code: unknown = runInThisContext(script, { filename: "patched-core.js" });
+  // The cast is safe because a patch changes the behavior of modules, not their exports.
+  return code as Module;
 }

@@ -356,7 +356,7 @@ testPlanted([
   {
     bug: "a snapshot is read from one replica",
     problem: /restored: a read missed an acknowledged write/,
-    patches: [patch(EXPORT, "of quorum)", "of quorum.slice(0, 1))")],
+    patches: [patch(EXPORT, "return [...chosen];", "return [self];")],
     run: snapshotAtStaleReplica,
   },
   {

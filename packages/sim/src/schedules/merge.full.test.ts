@@ -63,10 +63,13 @@ const countingConcurrently = schedule((regions) => {
   regions.sim.member(1).disk.slowness = 500;
   for (let i = 0; i < 12; i++) {
     regions.send(1, "key", { name: "INCR", field: "", ttlMs: 0 });
-    regions.sim.pass(20 * i);
-    regions.send(2, "key", { name: "INCR", field: "", ttlMs: 0 });
-    regions.converge();
+    // Replication between regions is batched, so only a steady stream is sure to arrive during a round.
+    for (let j = 0; j < 4; j++) {
+      regions.send(2, "key", { name: "INCR", field: "", ttlMs: 0 });
+      regions.sim.pass(10 * i);
+    }
   }
+  regions.converge();
 });
 
 /** The second increment survives only at member 7, while member 3 still lists the actor to which it belongs. */
