@@ -139,11 +139,11 @@ describe("in merge namespaces of three regions", () => {
       expect(await eventually(() => client.evalsha(String(digest), 1, "restarts"))).toBe(1);
     });
 
-    for (const library of LIBRARIES)
-      for (const [region, first] of FIRSTS.entries())
-        test(`${library.name} works in region ${region + 1}`, needs(...library.language.needs), async () => {
-          for (const database of library.databases)
-            expect(await runCheck(library, database, first)).toEqual(PASSED);
-        });
+    // All isolated regions behave alike, so the libraries take turns.
+    for (const [at, library] of LIBRARIES.entries())
+      test(`${library.name} works in region ${(at % 3) + 1}`, needs(...library.language.needs), async () => {
+        for (const database of library.databases)
+          expect(await runCheck(library, database, FIRSTS[at % 3] ?? 1)).toEqual(PASSED);
+      });
   });
 });

@@ -254,7 +254,7 @@ async function hangDisk(orchard: Orchard): Promise<void> {
 async function setClockAhead(orchard: Orchard): Promise<void> {
   writeFileSync(orchard.sandbox.path("quince.node"), CLOCK_AHEAD);
   await orchard.shell("ssh quince systemctl stop kvorum; ssh quince systemctl start kvorum");
-  await orchard.statusSays(/quince is rejected by [^(]*\((?:[^()]|\([^)]*\))*clock/);
+  await orchard.statusSays(/the clock on quince is too far ahead.* are disconnected because their clocks/);
   await eventually(() => orchard.shell("kvorum put clock wrong"));
   await orchard.restart("quince", "rm -r quince.node quince");
 }
