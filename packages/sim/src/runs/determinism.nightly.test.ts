@@ -76,7 +76,16 @@ describe("a seed produces the same run in another process", () => {
     ["without the optimizing compiler", { flags: ["--no-opt"] }],
     [
       "with eager compilation and early optimization by a different compiler",
-      { flags: ["--always-sparkplug", "--interrupt-budget=1000", "--maglev", "--always-osr"] },
+      {
+        flags: [
+          "--always-sparkplug",
+          process.version.startsWith("v20.")
+            ? "--interrupt-budget=1000"
+            : "--invocation-count-for-turbofan=100",
+          "--maglev",
+          "--always-osr",
+        ],
+      },
     ],
     [
       "traced, under coverage, with a large heap",

@@ -76,7 +76,10 @@ class BackupFixture extends BackupCluster {
       const count = Math.ceil((toMs - Math.max(fromMs, this.#beganMs)) / 500);
       return Array.from({ length: count }, (_, i) => toMs - 500 * i);
     });
-    return restored.check(instants);
+    const isChecked = instants.some((atMs) => restored.vouchesFor(atMs));
+    return isChecked
+      ? restored.check(instants)
+      : ["no restore point is free of warnings, so none was checked"];
   }
 
   /** Like `judge`, for schedules in which no journal loses anything that the backup may read. */
@@ -131,7 +134,9 @@ function snapshotAtStaleReplica(code: CoreCode): readonly string[] {
   const scene = new BackupFixture(code);
   scene.without(3, () => scene.put());
   scene.backup.exporter = 3;
-  return scene.backUp().judge();
+  // Restore points begin after the first chunk of the log.
+  scene.backUp().sim.pass(2_000);
+  return scene.judge();
 }
 
 /** Member 1 stores a write before the snapshot is read from the others. Member 2 stores it afterwards, but its journal cannot be read. */
