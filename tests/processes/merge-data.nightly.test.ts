@@ -4,7 +4,7 @@ import { connect, json } from "@kvorum/client";
 import { eventually, until, untilWritesAreAccepted } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
 import { expect, onTestFinished, test } from "vitest";
-import { COMPLETE, RUN, Site, quietInstant } from "./site.fixture.ts";
+import { COMPLETE, RUN, Site, errorOutputOf, quietInstant } from "./site.fixture.ts";
 
 const LONG = "x".repeat(40_000);
 
@@ -21,9 +21,10 @@ async function start() {
   );
   const [b, c] = [await site.client(2, "shop"), await site.client(3, "shop")];
   const at = (member: number): string => `--server 127.0.0.1:${site.base + member}`;
-  const backups = [2, 3].map((member) => site.begin(`${RUN} ${at(member)}`));
+  // An isolated region without its own backup would make the archive incomplete.
+  const backups = [1, 2, 3].map((member) => site.begin(`${RUN} ${at(member)}`));
   for (const backup of backups) await backup.says(COMPLETE);
-  return { site, b, c, at, backedUp: () => Promise.all([site.backedUp(2), site.backedUp(3)]) };
+  return { site, b, c, at, backedUp: () => Promise.all([1, 2, 3].map((member) => site.backedUp(member))) };
 }
 
 async function untilVersions(client: Redis, count: number, ...keys: string[]): Promise<void> {
@@ -93,7 +94,7 @@ test("every way to read or copy keys shows the join of their siblings", async ()
     const { child, ended } = site.begin(`export --namespace shop --format ${format} ${at(3)}`);
     const chunks: string[] = [];
     child.stdout?.setEncoding("latin1").on("data", (chunk: string) => chunks.push(chunk));
-    expect((await ended).code).toBe(0);
+    expect(errorOutputOf(await ended, 6)).toContain("writes made in region region-1 may be missing");
     writeFileSync(site.sandbox.path("keys"), chunks.join(""), "latin1");
     await site.run(`import keys --namespace ${namespace} ${at(3)}`);
     expect(await site.contents(3, namespace)).toEqual(joined);

@@ -6,8 +6,8 @@ import type { Script } from "./script.ts";
 /** Requests a topology change at `member`, retrying until it succeeds. Throws if the change is invalid or times out. */
 export function change({ sim }: Script, member: number, spec: TopologyRequest): void {
   let isDone = false;
-  const ask = (code: string): void => {
-    if (code === "INVALID") throw new Error(`${spec.kind} is refused`);
+  const ask = (code: string, text = ""): void => {
+    if (code === "INVALID") throw new Error(`${spec.kind} is refused: ${text}`);
     isDone = code === "OK";
     if (!isDone) sim.member(member).process?.api?.changeMembers(spec, 1_000, ask);
   };

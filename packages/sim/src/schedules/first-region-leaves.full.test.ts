@@ -57,7 +57,13 @@ testPlanted([
   {
     bug: "the first region decides system keys while it leaves",
     problem: /an acknowledged write was lost when its region was removed/,
-    patches: [patch("cluster/topology/decisions.ts", "wanted.length === 0 ||", "true ||")],
+    patches: [
+      patch(
+        "cluster/topology/decisions.ts",
+        "systemNamespaceOf(next), serving,",
+        "systemNamespaceOf(next), [],",
+      ),
+    ],
     run: writeAfterTheCopy,
   },
   {
