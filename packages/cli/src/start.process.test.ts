@@ -303,7 +303,7 @@ if (IS_NIGHTLY)
       expect(init.err).toMatch(/nothing was changed: m1 and m2 reject each other: .*weight/);
       const { code, err } = await sandbox.run("put", "a", "b", "--w", "all", "--server", respOf(1));
       expect(code).toBe(3);
-      expect(err).toMatch(/LOADING: .*nothing was written/);
+      expect(err).toMatch(/LOADING: .*nothing was done/);
       for (const member of [first, second]) {
         expect(member.err).toContain("weight");
         await stop(member);
