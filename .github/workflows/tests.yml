@@ -33,7 +33,7 @@ jobs:
   nightly:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-latest
-    timeout-minutes: 300
+    timeout-minutes: 360
     container:
       image: node:24-bookworm
       # Podman cannot keep its layers on the container's own overlay file system.
