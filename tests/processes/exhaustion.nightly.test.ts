@@ -7,7 +7,8 @@ import { claimPorts, eventually, needs } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
 import { afterAll, describe, expect, onTestFinished, test } from "vitest";
 import { type Running, CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
-import { clientAt } from "./site.fixture.ts";
+import { startRedis } from "./check.fixture.ts";
+import { COMPLETE, RUN, clientAt, errorOutputOf } from "./site.fixture.ts";
 
 const MB = 1e6;
 const VALUE = randomBytes(100_000);
@@ -69,7 +70,12 @@ class Machine {
   }
 
   compact(): ReturnType<CliSandbox["run"]> {
-    return this.sandbox.run("compact", "--config", "kvorum.yaml");
+    return this.begin("compact").ended;
+  }
+
+  /** Starts a command whose words contain no spaces. */
+  begin(line: string): Running {
+    return this.sandbox.begin([...line.split(" "), "--config", "kvorum.yaml"]);
   }
 
   /** Leaves only `freeBytes` free, as another program might. Shrinking the disk is much cheaper than writing a file of that size. */
@@ -169,6 +175,46 @@ describe("on a small disk", needs("mounts"), () => {
     await eventually(() => client.set("more", VALUE));
     expect(await client.getBuffer("1")).toEqual(VALUE);
   });
+
+  test(
+    "a restore and imports fail on a full disk, and complete when it has space again",
+    needs("redis-server"),
+    async () => {
+      const machine = new Machine({ diskBytes: 810 * MB });
+      const client = await machine.start();
+      const { keys } = await fill(client, 300);
+      const backup = machine.begin(RUN);
+      await backup.says(COMPLETE);
+      await backup.stop();
+      writeFileSync(machine.sandbox.path("keys.ndjson"), (await machine.begin("export").ended).out);
+      const redisPort = await startRedis();
+      await fill(clientAt(redisPort), keys.length);
+      const commands = Object.entries({
+        archive: "restore --from archive --at latest --into",
+        file: "import keys.ndjson --namespace",
+        redis: `import redis://127.0.0.1:${redisPort} --namespace`,
+      });
+      const runAll = () =>
+        Promise.all(commands.map(([name, words]) => machine.begin(`${words} ${name}`).ended));
+      for (const [name] of commands) await machine.begin(`namespace create ${name}`).ended;
+
+      machine.fillUpTo(60 * MB);
+      await eventually(() => expect(client.set("more", VALUE)).rejects.toThrow("DISKFULL"));
+      for (const ended of await runAll())
+        expect(errorOutputOf(ended, 4)).toMatch(
+          /kvorum: DISKFULL: [^;]*; free up space.*\n.*run the same command again/,
+        );
+
+      machine.fillUpTo(2_000 * MB);
+      await eventually(() => client.set("more", VALUE));
+      for (const { code, err } of await runAll()) expect(code, err).toBe(0);
+      for (const [name] of commands) {
+        await client.call("KV.USE", name);
+        for (const key of keys)
+          expect((await client.getBuffer(key))?.equals(VALUE), `${name}: ${key}`).toBe(true);
+      }
+    },
+  );
 
   test("a member starts on a disk without a free byte, and serves reads and deletes", async () => {
     const machine = new Machine({ diskBytes: 810 * MB });

@@ -2,7 +2,7 @@
 import type { Omissions } from "@kvorum/core";
 import { bufferOf } from "../client/tasks.ts";
 import { jsonKey, shownBytes } from "../output/printable.ts";
-import { EXIT, type ExitCode } from "../shell/failure.ts";
+import { EXIT, type ExitCode, Failure } from "../shell/failure.ts";
 import { type Terminal, printJson } from "../shell/terminal.ts";
 
 const PRINTED_MAX = 10;
@@ -32,6 +32,17 @@ export function conclude(
   if (isEmpty) return EXIT.yes;
   terminal.err(`kvorum: the result is incomplete:\n${omissionLines(omissions, json !== null).join("\n")}\n`);
   return EXIT.incomplete;
+}
+
+/**
+ * Returns the error to report for a transfer that failed after it had begun to send writes. A member's "nothing was written" is true
+ * only of the one write that it rejected.
+ */
+export function partialFailure(error: unknown): unknown {
+  if (!(error instanceof Failure)) return error;
+  const { exitCode, code, message, next } = error;
+  const advice = `${next || "fix the error"}; then run the same command again. Some keys may already have been written`;
+  return new Failure(exitCode, code, message.replace("; nothing was written", ""), advice);
 }
 
 /** Describes omissions in indented lines. `hasJson` says whether `--json` would list more of the keys. */

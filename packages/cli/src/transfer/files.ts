@@ -20,7 +20,7 @@ import { bufferOf } from "../client/tasks.ts";
 import { type ExitCode, usage, errorMessageOf, Failure } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { keyCount } from "../output/key-count.ts";
-import { conclude } from "./conclude.ts";
+import { conclude, partialFailure } from "./conclude.ts";
 import { lineOf, readStates, respOf } from "./formats.ts";
 import { KeyWriter, valueOf } from "./key-writer.ts";
 import type { RestoreOptions } from "./restore.ts";
@@ -123,7 +123,10 @@ export async function importFile(
         show((stream?.bytesRead ?? 0) / (stats?.size || Infinity), `${writer.written} keys`);
       }
     } finally {
-      await writer.flush();
+      // A failed write is thrown here again.
+      await writer.flush().catch((error: unknown) => {
+        throw partialFailure(error);
+      });
     }
   });
   const text = `imported ${keyCount(writer.written)}${expired === 0 ? "" : `, of which ${expired} had expired`}\n`;

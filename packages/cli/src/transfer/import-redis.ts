@@ -11,7 +11,7 @@ import { shownBytes } from "../output/printable.ts";
 import { EXIT, type ExitCode, Failure } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { CLOCK_TOLERANCE_MS, Comparison, type ImportTarget } from "./comparison.ts";
-import { conclude, omissionLines } from "./conclude.ts";
+import { conclude, omissionLines, partialFailure } from "./conclude.ts";
 import {
   RedisNode,
   type RedisAddress,
@@ -143,7 +143,7 @@ class RedisImport {
       try {
         return await withNodes(this.#address, this.#terminal, (nodes) => this.#attempt(nodes, claim));
       } catch (error) {
-        if (!isUnstable(error)) throw error;
+        if (!isUnstable(error)) throw this.target.written === null ? error : partialFailure(error);
         if (retries === RETRIES_MAX) return error;
         this.#terminal.err(`starting over: ${error.message}\n`);
         await sleep(RETRY_PAUSE_MS * 2 ** retries);

@@ -40,6 +40,8 @@ class BatchQueue {
 }
 
 export class KeyWriter {
+  /** Whether any write may have reached the cluster. `written` counts only those that were confirmed before the first failure. */
+  hasSent = false;
   readonly #link: RegionLink;
   readonly #namespace: string;
   readonly #keepsSiblings: boolean;
@@ -111,6 +113,7 @@ export class KeyWriter {
   /** Takes the states that are done out of `batch`, and rejects if any is left. */
   async #write(connection: Connection, batch: Set<KeyState>): Promise<void> {
     const states = [...batch];
+    this.hasSent = true;
     const replies = await inNamespace(
       connection,
       this.#namespace,

@@ -197,20 +197,30 @@ test("a slow repeated restore says that it is comparing", async () => {
   expect(await cluster.run(archiveOf(KEYS), 5_000)).toContain("%, comparing with the earlier run");
 });
 
-test.each([
-  [0, "log in", /denied; log in$/],
-  [1, "log in", /denied; log in; then run the same command to continue/],
-  [1, "", /denied; fix the error; then run/],
-])(
-  "a restore that fails after %i writes with the advice %j explains how to resume",
-  async (writes, next, output) => {
-    const [cluster, denied] = [new Cluster(), new Failure(EXIT.refused, "NOPERM", "denied", next)];
-    cluster.intercept = (number, run) => (number > writes ? denied : run());
-    expect(await cluster.run(archiveOf([written(2_000, "a", "x"), written(2_000, "b", "y")]), 5_000)).toMatch(
-      output,
-    );
-  },
-);
+test.each<[string, number | [number, number], number]>([
+  ["a restore whose first", 5_000, 1],
+  ["a restore whose last", 5_000, 2],
+  ["an undo whose first", [1_500, 5_000], 3],
+  ["an undo whose last", [1_500, 5_000], 4],
+])("%s write is rejected says that other keys may have been written", async (_, at, rejected) => {
+  const cluster = new Cluster();
+  const names = ["{k}a", "{k}b"];
+  const writes = names.map((name) => written(2_000, name, "x"));
+  if (Array.isArray(at))
+    for (const [i, { record }] of writes.entries())
+      cluster.keys.set(`default:${names[i]}`, versionsOf(record));
+  const before = cluster.values;
+  const denied = new Failure(EXIT.refused, "NOPERM", "denied; nothing was written", "log in");
+  cluster.intercept = (number, run) => (number === rejected ? denied : run());
+  expect(await cluster.run(archiveOf(writes), at, { yes: true })).toMatch(
+    /denied; log in; then run the same command again. Some keys may already have been written$/,
+  );
+  expect(cluster.values).not.toBe(before);
+  expect(await cluster.run(archiveOf(writes), at, { yes: true })).toMatch(/^[06] /);
+  expect(cluster.values).toBe(
+    names.map((name) => `default:${name}=${Array.isArray(at) ? "" : "x"}`).join(" "),
+  );
+});
 
 test.each<[string, Partial<Cluster>, boolean, RegExp]>([
   [

@@ -23,7 +23,7 @@ import { EXIT, type ExitCode, Failure } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { keyCount } from "../output/key-count.ts";
 import { readUsers, restoreUsers } from "./restore-users.ts";
-import { conclude } from "./conclude.ts";
+import { conclude, partialFailure } from "./conclude.ts";
 import { KeyWriter, valueOf } from "./key-writer.ts";
 import { readNote, replaceNote } from "./target.ts";
 import { withProgress } from "./with-progress.ts";
@@ -94,7 +94,7 @@ export async function restore(
         onProgress: (phase, share) =>
           show(share, phase === "writing" ? `${written()} keys` : "comparing with the earlier run"),
       });
-      await promised(job.run()).catch((error: unknown) => advise(error, written()));
+      await promised(job.run()).catch((error: unknown) => advise(error, [...writers.values()]));
       return job.counts;
     }),
   );
@@ -142,17 +142,15 @@ export function noMatchText(prefix: string): string {
   return `no key matched --prefix '${prefix}'; the prefix is literal text, not a pattern`;
 }
 
-function advise(error: unknown, written: number): never {
+function advise(error: unknown, writers: readonly KeyWriter[]): never {
   if (!(error instanceof Failure)) throw error;
-  const { exitCode, code, message, next } = error;
+  const { code, message } = error;
   if (code === "NOTEMPTY") {
     const advice =
       "restore into another namespace with --namespace NAME --into OTHER, or revert changes in place with --undo";
     throw new Failure(EXIT.refused, code, message, advice);
   }
-  if (written === 0) throw error;
-  const advice = `${next || "fix the error"}; then run the same command to continue. The target is only partly restored`;
-  throw new Failure(exitCode, code, message, advice);
+  throw writers.some(({ hasSent }) => hasSent) ? partialFailure(error) : error;
 }
 
 function targetOf(

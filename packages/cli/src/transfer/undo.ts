@@ -38,7 +38,7 @@ import { exactText } from "../output/printable.ts";
 import { unconfirmed } from "../shell/confirmation.ts";
 import { EXIT, type ExitCode, Failure, usage } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
-import { conclude } from "./conclude.ts";
+import { conclude, partialFailure } from "./conclude.ts";
 import { inNamespace, putCommand, valueOf } from "./key-writer.ts";
 import { type RestoreOptions, noMatchText } from "./restore.ts";
 import { withProgress } from "./with-progress.ts";
@@ -103,6 +103,8 @@ export async function undo(
         promised(replay(archive, catalog, replayOptions, spill, (replayed) => awaited(visit(replayed)))),
       );
     }
+  }).catch((error: unknown) => {
+    throw undoer.hasSent ? partialFailure(error) : error;
   });
   const { counts } = undoer;
   const lines = [
@@ -199,6 +201,8 @@ async function caughtUp(
 }
 
 class Undoer {
+  /** Whether any write may have reached the cluster. */
+  hasSent = false;
   readonly #sources: readonly LinkedNamespace[];
   readonly #writes: boolean;
   readonly counts = { restored: 0, deleted: 0, already: 0, left: 0 };
@@ -262,6 +266,7 @@ class Undoer {
       else if (this.#writes) due.push({ change, commands });
       else end(change, doneAs(change));
     }
+    this.hasSent ||= due.length > 0;
     const replies = await call(due.flatMap(({ commands }) => commands.slice(0, 1)));
     for (const [at, { change, commands }] of due.entries()) {
       const reply = replies[at];
