@@ -207,7 +207,7 @@ describe("on a small disk", needs("mounts"), () => {
 
       machine.fillUpTo(2_000 * MB);
       await eventually(() => client.set("more", VALUE));
-      for (const { code, err } of await runAll()) expect(code, err).toBe(0);
+      expect(await runAll()).toMatchObject(commands.map(() => ({ code: 0 })));
       for (const [name] of commands) {
         await client.call("KV.USE", name);
         for (const key of keys)
