@@ -19,7 +19,7 @@ export interface LoadCounts {
 
 const KEYS = 5_000;
 const EVERY_MS = 20;
-/** Requests begun every `EVERY_MS`, of which the first is a write. */
+/** Requests begun every `EVERY_MS`, of which one is a write. */
 const AT_ONCE = 4;
 const IN_FLIGHT_MAX = 1_000;
 /** How long each member has to answer, in the first pass and in the second. */
@@ -45,10 +45,14 @@ export class DemoLoad {
   }
 
   #beginSome(): void {
+    // With a fixed position, the round robin over two or four members would send every write to the same member.
+    const writeAt = Math.floor(AT_ONCE * Math.random());
     for (let at = 0; at < AT_ONCE && this.#begun - this.counts.requests < IN_FLIGHT_MAX; at++) {
       // Key N is chosen about N times less often than key 1 (Zipf's law).
       const key = `demo:${Math.floor(KEYS ** Math.random())}`;
-      void this.#request(at === 0 ? ["SET", key, `written at ${new Date().toISOString()}`] : ["GET", key]);
+      void this.#request(
+        at === writeAt ? ["SET", key, `written at ${new Date().toISOString()}`] : ["GET", key],
+      );
     }
   }
 
