@@ -42,7 +42,10 @@ export interface Limits extends LimitSettings, DerivedLimits {
   readonly operationsMax: number;
   /** Maximum number of conditional writes that may queue for one key at its proposer. */
   readonly conditionalQueueMax: number;
-  /** Maximum number of keys for which a proposer remembers a promised ballot, which lets it skip the Paxos prepare phase. */
+  /**
+   * Maximum number of keys for which a proposer remembers a promised ballot, which lets it skip the Paxos prepare phase. It
+   * remembers fewer if their latest replies are large.
+   */
   readonly proposersMax: number;
   /** Size of the in-memory cache of Paxos acceptor state. */
   readonly acceptorCacheBytesMax: number;

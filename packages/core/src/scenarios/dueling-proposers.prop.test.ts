@@ -8,6 +8,7 @@ import { TestCluster, keyAt } from "./cluster.fixture.ts";
 import { propose, said, serial } from "./conditional.fixture.ts";
 
 const replica = fc.integer({ min: 1, max: 3 });
+const proposerCacheSize = fc.constantFrom(16, 0);
 const step = fc.record({
   act: fc.constantFrom(
     ...(["cut", "heal", "hold", "release", "send", "store"] as const),
@@ -34,30 +35,34 @@ function take(cluster: TestCluster, { act, replica: id, other, times }: Step, ap
 
 test("no write takes effect twice, regardless of which proposer completes it", () => {
   fc.assert(
-    fc.property(fc.array(step, { minLength: 80, maxLength: 150, size: "max" }), (steps) => {
-      const cluster = new TestCluster(3, { suspectAfterMs: 200 });
-      const key = keyAt(cluster, 1);
-      const asks: ReturnType<typeof propose>[] = [];
-      for (const one of steps) {
-        take(cluster, one, () => {
-          const fields = { change: "apply", value: `append ${asks.length},`, timeoutMs: 3_000 } as const;
-          asks.push(propose(cluster, one.replica, key, fields));
-        });
-      }
-      cluster.heal();
-      for (const { storage } of cluster.members) storage.held = false;
-      cluster.run(6_000);
-      const made = serial(cluster, 2, key).replace("OK ", "").split(",");
-      for (const [i, ask] of asks.entries()) {
-        const times = made.filter((token) => token === `${i}`).length;
-        const isOpen = ["UNKNOWN", "TIMEOUT"].includes(said(ask));
-        expect([i, said(ask), times]).toEqual([
-          i,
-          said(ask),
-          isOpen ? Math.min(times, 1) : said(ask).startsWith("OK") ? 1 : 0,
-        ]);
-      }
-    }),
+    fc.property(
+      fc.array(step, { minLength: 80, maxLength: 150, size: "max" }),
+      proposerCacheSize,
+      (steps, proposersMax) => {
+        const cluster = new TestCluster(3, { suspectAfterMs: 200, proposersMax });
+        const key = keyAt(cluster, 1);
+        const asks: ReturnType<typeof propose>[] = [];
+        for (const one of steps) {
+          take(cluster, one, () => {
+            const fields = { change: "apply", value: `append ${asks.length},`, timeoutMs: 3_000 } as const;
+            asks.push(propose(cluster, one.replica, key, fields));
+          });
+        }
+        cluster.heal();
+        for (const { storage } of cluster.members) storage.held = false;
+        cluster.run(6_000);
+        const made = serial(cluster, 2, key).replace("OK ", "").split(",");
+        for (const [i, ask] of asks.entries()) {
+          const times = made.filter((token) => token === `${i}`).length;
+          const isOpen = ["UNKNOWN", "TIMEOUT"].includes(said(ask));
+          expect([i, said(ask), times]).toEqual([
+            i,
+            said(ask),
+            isOpen ? Math.min(times, 1) : said(ask).startsWith("OK") ? 1 : 0,
+          ]);
+        }
+      },
+    ),
     { numRuns: 15 },
   );
 });

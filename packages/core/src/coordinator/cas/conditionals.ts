@@ -39,6 +39,9 @@ import { ProposalOperation } from "./proposal-operation.ts";
 
 const READ: ConditionalEnvelope = { id: 0, floor: 0, after: 0, mustRecord: false, run: 0, carried: null };
 
+/** The average size of outcomes that the proposer cache has room for. They include replies, which can be whole values. */
+const OUTCOME_BYTES_PER_PROPOSER = 1_024;
+
 const QUEUE_FULL: Refusal = {
   code: "OVERLOADED",
   text: "too many conditional writes are queued for this key (conditionalQueueMax) or in total (operationsMax); nothing was written; retry after 50 ms",
@@ -260,6 +263,8 @@ class Proposers {
   readonly #deps: CoordinatorDeps;
   readonly #keys = new ByteMap<KeyProposer>();
   readonly #idle = new LruList<KeyProposer>();
+  /** Sum of the proposers' `cachedBytes`. */
+  #idleBytes = 0;
 
   constructor(deps: CoordinatorDeps) {
     this.#deps = deps;
@@ -286,7 +291,7 @@ class Proposers {
       proposer.operation.onQueued();
       return;
     }
-    this.#idle.remove(proposer);
+    this.#removeFromIdle(proposer);
     const operation = new ProposalOperation(this.#deps, proposer, () => this.#onIdle(proposer));
     proposer.operation = operation;
     operation.start();
@@ -306,9 +311,27 @@ class Proposers {
       return;
     }
     this.#idle.touch(proposer);
-    const { oldest } = this.#idle;
-    if (oldest === null || this.#keys.size <= this.#deps.limits.proposersMax) return;
-    this.#idle.remove(oldest);
-    this.#keys.delete(oldest.key, oldest.hash);
+    this.#setCachedBytes(proposer, proposer.outcomes.length);
+    this.#evict();
+  }
+
+  #evict(): void {
+    const { proposersMax } = this.#deps.limits;
+    while (this.#keys.size > proposersMax || this.#idleBytes > proposersMax * OUTCOME_BYTES_PER_PROPOSER) {
+      const { oldest } = this.#idle;
+      if (oldest === null) return;
+      this.#removeFromIdle(oldest);
+      this.#keys.delete(oldest.key, oldest.hash);
+    }
+  }
+
+  #removeFromIdle(proposer: KeyProposer): void {
+    this.#idle.remove(proposer);
+    this.#setCachedBytes(proposer, 0);
+  }
+
+  #setCachedBytes(proposer: KeyProposer, bytes: number): void {
+    this.#idleBytes += bytes - proposer.cachedBytes;
+    proposer.cachedBytes = bytes;
   }
 }

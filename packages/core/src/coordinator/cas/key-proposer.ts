@@ -15,6 +15,8 @@ export class KeyProposer implements ByteKeyed, LruNode<KeyProposer> {
   ballot: Ballot = NO_BALLOT;
   /** Encoded `Outcomes` of the last chosen value. */
   outcomes: Bytes = EMPTY_BYTES;
+  /** Bytes that count against the limit of the cache of idle proposers; 0 while the key is busy. */
+  cachedBytes = 0;
   newer: KeyProposer | null = null;
   older: KeyProposer | null = null;
 
