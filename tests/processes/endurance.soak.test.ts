@@ -18,12 +18,17 @@ const REPORT = join(tmpdir(), "kvorum-endurance.md");
 const RESTART_EVERY_MS = 180_000;
 /** Caches, the journal and the tombstones need this long to reach their steady sizes, so a shorter run is not judged for growth. */
 const JUDGED_FROM_MINUTES = 120;
-/** The peak of the last quarter may exceed that of the quarter before by this factor. */
-const GROWTH_MAX = 1.1;
+/** The peak of the last quarter may exceed that of the quarter before by these factors. All but resident memory rise and fall in cycles. */
+const GROWTH_MAX = { memory: 1.02, heap: 1.1, descriptors: 1.1, disk: 1.1 };
 /** The load comes in a burst every second, which costs less CPU time than evenly spaced requests. */
 const VIEWS_PER_BURST = 6;
-/** Small sessions, enough to fill a member's cache of 200,000 causal contexts within the first hour. */
 const GUESTS_PER_BURST = 70;
+/**
+ * A cache that is still filling looks like a leak. Conditional writes of long keys fill the caches of record metadata and of Paxos
+ * state within half an hour, where the rest of the load would take hours.
+ */
+const NONCES_PER_BURST = 25;
+const NONCE_LENGTH = 600;
 const UNLOCK = 'if redis.call("GET", KEYS[1]) == ARGV[1] then return redis.call("DEL", KEYS[1]) end return 0';
 
 const TITLES = {
@@ -106,6 +111,8 @@ test("a member's resources level off under a steady load", { timeout: (MINUTES +
   };
   const addGuest = (): Promise<unknown> =>
     clients[0].set(`guest:${randomUUID()}`, randomBytes(400), "EX", 60);
+  const addNonce = (): Promise<unknown> =>
+    clients[0].set(`nonce:${randomUUID()}`.padEnd(NONCE_LENGTH, "."), "used", "EX", 60, "NX");
   const loops = [
     repeat(1_000, () =>
       Promise.all([
@@ -114,6 +121,7 @@ test("a member's resources level off under a steady load", { timeout: (MINUTES +
       ]),
     ),
     repeat(1_000, () => Promise.all(Array.from({ length: GUESTS_PER_BURST }, addGuest))),
+    repeat(1_000, () => Promise.all(Array.from({ length: NONCES_PER_BURST }, addNonce))),
     repeat(2_000, async () =>
       heapBytes.push(Number(/used_memory:(\d+)/.exec(await clients[0].info("memory"))?.[1])),
     ),
@@ -140,6 +148,8 @@ test("a member's resources level off under a steady load", { timeout: (MINUTES +
   for (const name of ["memory", "heap", "descriptors", "disk"] as const) {
     const values = samples.map((sample) => sample[name]);
     const earlier = Math.max(...values.slice(-2 * quarter, -quarter));
-    expect.soft(Math.max(...values.slice(-quarter)), TITLES[name]).toBeLessThanOrEqual(GROWTH_MAX * earlier);
+    expect
+      .soft(Math.max(...values.slice(-quarter)), TITLES[name])
+      .toBeLessThanOrEqual(GROWTH_MAX[name] * earlier);
   }
 });
