@@ -143,7 +143,9 @@ test.each([
 ])(
   "%i members in %i regions either reject a mutated topology or operate correctly with it",
   (members, regions) => {
-    const { topology: first } = new TestCluster(members, {}, "siblings", regions);
+    // A cluster may advance its epoch while it starts, and would then ignore a successor of its configured topology.
+    const first = new TestCluster(members, {}, "siblings", regions).at(2).member?.topology;
+    if (first === undefined) throw new Error("member 2 has not started");
     const sound = topologyText(moving(first));
     expect(relationOf(first, sound).kind).toBe("newer");
     fc.assert(
@@ -154,7 +156,7 @@ test.each([
         expect(hasValidQuorums(relation.topology)).toBe(true);
         // Run a cluster with the accepted topology: if it breaks an invariant, an assertion in core throws.
         const cluster = new TestCluster(members, {}, "siblings", regions);
-        cluster.at(2).member?.onTopology(text);
+        expect(cluster.at(2).member?.onTopology(text)).toBe("newer");
         cluster.run(100);
         // Look the namespace up by name. A changed ID is valid, as when a namespace was lost with its regions and created again.
         const namespace = relation.topology.namespaces.find(({ name }) => name === "default")?.id ?? 0;
