@@ -40,6 +40,11 @@ interface Choices {
   readonly cases?: number;
   /** One file after the other in one process, with nothing beside it. */
   readonly isAlone?: boolean;
+  /**
+   * A new worker process for each file. A client library may keep reconnecting after it was closed, as node-redis does if it was
+   * following `MOVING`. It would then reach the members of a later file that reuses the ports.
+   */
+  readonly isolate?: boolean;
 }
 
 const set = process.env["KVORUM_TEST_SET"];
@@ -49,7 +54,7 @@ const workers = availableParallelism() + (set === "nightly" ? 1 : 0);
 export function project(
   name: string,
   include: string[],
-  { exclude = [], cases = 1_000, isAlone = false }: Choices = {},
+  { exclude = [], cases = 1_000, isAlone = false, isolate = false }: Choices = {},
 ) {
   return {
     plugins: [plainExports],
@@ -71,8 +76,8 @@ export function project(
       hookTimeout: HANG_MS,
       retry: 0,
       experimental: { fsModuleCache: true },
-      // No module keeps anything that a later file could meet, and loading all of them for each file took half the time.
-      isolate: false,
+      // Short files share workers, because loading all modules for each of them took half the time.
+      isolate,
       maxWorkers: isAlone ? 1 : workers,
     },
   };
@@ -90,12 +95,15 @@ const quick = [
     exclude: [...files(...Object.values(endings).flat()), ...(set === "quick" ? SLOW_UNIT_TESTS : [])],
     cases: 100,
   }),
-  project("smoke", files(".smoke.test.ts")),
+  project("smoke", files(".smoke.test.ts"), { isolate: true }),
 ];
-const slow = [project("full", files(".full.test.ts")), project("processes", files(".process.test.ts"))];
+const slow = [
+  project("full", files(".full.test.ts")),
+  project("processes", files(".process.test.ts"), { isolate: true }),
+];
 const onlyNightly = [
   project("properties", files(".prop.test.ts")),
-  project("nightly", files(".nightly.test.ts")),
+  project("nightly", files(".nightly.test.ts"), { isolate: true }),
 ];
 const sets = new Map([
   ["quick", quick],

@@ -110,9 +110,10 @@ describe("a single member", () => {
         err
           .trim()
           .split("\n")
-          .map((line) => (JSON.parse(line) as { event: string }).event)
-          // Ignore event loop stalls, which depend on the machine's load.
-          .filter((event) => event !== "loop-stalled"),
+          .map((line) => JSON.parse(line) as { event: string; listener?: string })
+          // Stalls depend on the machine's load. This member has no peers, so only another test's client can reach its peer port.
+          .filter(({ event, listener }) => event !== "loop-stalled" && listener !== "peers")
+          .map(({ event }) => event),
       ).toEqual(["ready", "stopping", "stopped"]);
     }
   });
