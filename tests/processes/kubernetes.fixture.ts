@@ -59,7 +59,8 @@ export class Kubernetes {
   /** Runs a Node.js script from this folder in the network of node 1, where it can resolve and reach Services and pods. */
   spawnClient(script: string, ...args: string[]): ChildProcessWithoutNullStreams {
     const path = fileURLToPath(new URL(script, import.meta.url));
-    const namespaces = ["-t", this.#pid, "-m", "nsenter", "--net=/run/netns/node-1"];
+    // The PID namespace must match the mounted /proc, because some builds of Node find their libraries through /proc/self/exe.
+    const namespaces = ["-t", this.#pid, "-m", "-p", "nsenter", "--net=/run/netns/node-1"];
     return this.#spawn("nsenter", [...namespaces, process.execPath, path, ...args]);
   }
 
