@@ -74,8 +74,14 @@ class Scenario {
       policy = "siblings",
     } = DUELS[seed % DUELS.length] ?? code.unreachable("no such duel");
     const network = { ...CALM_NETWORK, farUs: 100, dialTimeoutUs: 5_000 };
-    this.#trims = subject !== "topology" && Math.floor(seed / DUELS.length) % 2 === 1;
-    const limits = this.#trims ? { ...LIMITS, requestTimeoutMs: 1 } : LIMITS;
+    const variant = Math.floor(seed / DUELS.length);
+    this.#trims = subject !== "topology" && variant % 2 === 1;
+    const limits = {
+      ...LIMITS,
+      requestTimeoutMs: this.#trims ? 1 : LIMITS.requestTimeoutMs,
+      // Without a cache, a proposer forgets its ballot and its outcomes as soon as it is idle.
+      proposersMax: variant % 3 === 2 ? 0 : LIMITS.proposersMax,
+    };
     const change = { regions, policy, replicas: members / regions, partitions: 16, limits, network };
     this.#subject = subject;
     this.#random = new Prng(seed).fork("duels");
