@@ -59,7 +59,9 @@ export async function projectWithClient(): Promise<string> {
 
 /** Runs a script with Node, and returns what it printed. A script that leaves a handle open never ends. */
 export async function printed(folder: string, ...words: string[]): Promise<string> {
-  const { stdout, stderr } = await run(process.execPath, words, { cwd: folder }).catch((error: unknown) => {
+  // A script may call npx, whose warnings depend on the machine's npm configuration.
+  const options = { cwd: folder, env: { ...process.env, npm_config_loglevel: "error" } };
+  const { stdout, stderr } = await run(process.execPath, words, options).catch((error: unknown) => {
     throw new Error(`${String(error)}${(error as { stdout: string }).stdout}`);
   });
   return stdout + stderr;
