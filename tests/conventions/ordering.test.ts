@@ -5,7 +5,7 @@ it("core uses no construct with an unreliable order or result", () => {
   // The exceptions list the settings and the fields of a call, which are identifiers written in the source.
   expect(allOrders().map(({ key }) => key)).toEqual([
     "packages/core/src/model/settings.ts#keys",
-    "packages/core/src/replication/calls/codec.ts#keys",
+    "packages/core/src/wire/codec.ts#keys",
   ]);
 });
 

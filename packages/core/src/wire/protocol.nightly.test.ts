@@ -23,7 +23,7 @@ async function fingerprintWith(file: string, find: RegExp, replace: string): Pro
 }
 
 test("an internal change does not affect the fingerprint", async () => {
-  expect(await fingerprintWith("replication/calls/codec.ts", /\bout\b/g, "page")).toBe(fingerprint());
+  expect(await fingerprintWith("wire/codec.ts", /\bout\b/g, "page")).toBe(fingerprint());
 });
 
 // Each planted change keeps all field widths, so the fingerprint must detect more than a changed length.
