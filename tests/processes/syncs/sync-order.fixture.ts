@@ -8,8 +8,8 @@ import { decode, readJournal } from "@kvorum/core";
 import { chunkHeader } from "../../../packages/core/src/backup/archive.ts";
 import { BALLOT_BYTES } from "../../../packages/core/src/algorithms/paxos/ballot.ts";
 import { FRAME_HEADER_BYTES, FrameHeader } from "../../../packages/core/src/wire/frame.ts";
-import { REPLICATE_FSYNC } from "../../../packages/core/src/wire/message-flags.ts";
-import * as messages from "../../../packages/core/src/wire/messages.ts";
+import { MESSAGE_HEADER_BYTES } from "../../../packages/core/src/wire/message.ts";
+import * as messages from "../../../packages/core/src/wire/data-messages.ts";
 import type { Call } from "./strace.fixture.ts";
 import { type Change, TracedDisk } from "./traced-disk.fixture.ts";
 
@@ -41,9 +41,9 @@ const DISPENSABLE = /\/engine(\.new|\.old)?\/(\d+\.log|LOG.*|LOCK|OPTIONS.*|IDEN
 
 /** By the type of a request between members, the type of its reply. Both begin with an id, and the reply continues with a code. */
 const REPLIES = new Map<number, { type: number; rule: Rule }>([
-  [messages.REPLICATE, { type: messages.REPLICATED, rule: "replicate" }],
-  [messages.PREPARE, { type: messages.PREPARED, rule: "prepare" }],
-  [messages.ACCEPT, { type: messages.ACCEPTED, rule: "accept" }],
+  [messages.encodeReplicate.type, { type: messages.encodeReplicated.type, rule: "replicate" }],
+  [messages.encodePrepare.type, { type: messages.encodePrepared.type, rule: "prepare" }],
+  [messages.encodeAccept.type, { type: messages.encodeAccepted.type, rule: "accept" }],
 ]);
 
 interface Request {
@@ -239,8 +239,8 @@ export class SyncOrder {
 /** After the id and the deadline, a REPLICATE has its flags, and a PREPARE its ballot. Without a ballot, it only reads. */
 function mustSync(type: number, body: string): boolean {
   const rest = Buffer.from(body.slice(12), "latin1");
-  if (type === messages.REPLICATE) return (rest.readUInt8(0) & REPLICATE_FSYNC) !== 0;
-  return type !== messages.PREPARE || rest.subarray(0, BALLOT_BYTES).some((byte) => byte !== 0);
+  if (type === messages.encodeReplicate.type) return rest.readUInt8(0) === 1;
+  return type !== messages.encodePrepare.type || rest.subarray(0, BALLOT_BYTES).some((byte) => byte !== 0);
 }
 
 function tagsIn(text: string): string[] {
@@ -261,11 +261,11 @@ function messagesIn(data: string): { type: number; body: string }[] {
   for (const { index } of data.matchAll(/KVF1/g)) {
     if (index + FRAME_HEADER_BYTES > bytes.length || header.read(bytes, index, Infinity) !== null) continue;
     const end = Math.min(bytes.length, index + FRAME_HEADER_BYTES + header.length);
-    for (let at = index + FRAME_HEADER_BYTES; at + messages.MESSAGE_HEADER_BYTES <= end;) {
+    for (let at = index + FRAME_HEADER_BYTES; at + MESSAGE_HEADER_BYTES <= end;) {
       const next = at + 4 + bytes.readUInt32BE(at);
       found.push({
         type: bytes.readUInt8(at + 4),
-        body: data.slice(at + messages.MESSAGE_HEADER_BYTES, next),
+        body: data.slice(at + MESSAGE_HEADER_BYTES, next),
       });
       at = next;
     }

@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { chunkHeader } from "../../../packages/core/src/backup/archive.ts";
 import { NOTHING_COVERED } from "../../../packages/core/src/backup/changes/coverage.ts";
 import { FrameBuilder } from "../../../packages/core/src/wire/frame-builder.ts";
-import * as messages from "../../../packages/core/src/wire/messages.ts";
+import * as messages from "../../../packages/core/src/wire/data-messages.ts";
 import { TestWriter } from "../../../packages/core/src/fixtures/wire/wire.fixture.ts";
 import { type Call, parseTrace } from "./strace.fixture.ts";
 import { RULES, type Rule, SyncOrder } from "./sync-order.fixture.ts";
@@ -55,9 +55,9 @@ const RIGHT: Readonly<Record<Rule, readonly string[]>> = {
     "sync journal-1.log",
     "send s +OK",
   ],
-  replicate: betweenMembers(messages.REPLICATE, messages.REPLICATED),
-  prepare: betweenMembers(messages.PREPARE, messages.PREPARED),
-  accept: betweenMembers(messages.ACCEPT, messages.ACCEPTED),
+  replicate: betweenMembers(messages.encodeReplicate.type, messages.encodeReplicated.type),
+  prepare: betweenMembers(messages.encodePrepare.type, messages.encodePrepared.type),
+  accept: betweenMembers(messages.encodeAccept.type, messages.encodeAccepted.type),
   rename: ["create a.tmp", "write a.tmp text", "sync a.tmp", "rename a.tmp a"],
   output: ["mkdir d", "sync .", "link secret d/a", "sync d", "send s ready"],
   exit: ["create a", "write a text", "sync a", "sync .", "exit ."],

@@ -2,6 +2,9 @@
 import { assert } from "./assert.ts";
 import { type Bytes, copyBytes } from "./bytes.ts";
 
+/** A destination that values can be appended to. */
+export type ByteOutput = Pick<ByteWriter, "u8" | "u16" | "u32" | "u64" | "bytes">;
+
 export class ByteWriter {
   #bytes: Bytes;
   #end = 0;

@@ -1,15 +1,17 @@
 /**
- * Checks messages and frames against golden bytes, which other releases rely on. `protocol.test.ts` checks that every
- * message has a vector, and that no vector changes without a new protocol number.
+ * Checks messages and frames against golden bytes, so that no encoding changes by accident. `npm run protocol` records the bytes
+ * again, and `tests/releases` checks that the messages of each frozen release stay as they were.
  */
+import { writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { hex } from "../base/utf8.ts";
 import { flipBit } from "../fixtures/storage/journal-crash.fixture.ts";
-import { encoded, golden, type GoldenFrame } from "../fixtures/wire/fingerprint.fixture.ts";
+import { encoded, golden, type GoldenFrame, MESSAGES } from "../fixtures/wire/fingerprint.fixture.ts";
 import { FrameParser } from "./frame-parser.ts";
 import type { FrameHeader } from "./frame.ts";
 import { MessageDecoder } from "./message-decoder.ts";
 import { type PlainMessage, newRecorder, frameOf } from "../fixtures/wire/wire.fixture.ts";
+import { dataReplies } from "../fixtures/wire/payloads.fixture.ts";
 import { unhex } from "../fixtures/wire/hex.fixture.ts";
 
 function decodeOne(bytes: Uint8Array): PlainMessage[] | null {
@@ -31,19 +33,26 @@ function parse(bytes: Uint8Array): { frames: GoldenFrame[]; failure: string } {
   return { frames, failure: parser.failure };
 }
 
-/** The vectors of a released protocol never change, so they lack the flags that were added later. */
-function decoded({ name, fields }: PlainMessage): PlainMessage {
-  return {
-    name,
-    fields: name === "ping" ? { isDiskFull: false, startState: "confirmed", ...fields } : fields,
-  };
+if (process.env["KVORUM_RECORD_PROTOCOL"] === "1") {
+  for (const message of golden.messages) message.hex = encoded(message);
+  writeFileSync(new URL("golden-vectors.json", import.meta.url), `${JSON.stringify(golden, null, 2)}\n`);
 }
+
+test("every message has a type number of its own, and a golden vector", () => {
+  const sampled = new Set(golden.messages.map((message) => unhex(message.hex)[4]));
+  expect(new Set(MESSAGES.map(({ type }) => type))).toEqual(sampled);
+  expect(MESSAGES).toHaveLength(sampled.size);
+});
+
+test("a member accepts the sample calls, so their replies show its data", () => {
+  expect(dataReplies()).not.toContain(null);
+});
 
 test.each(golden.messages.map((message, index) => ({ message, title: `${index} ${message.name}` })))(
   "message $title encodes to and decodes from its golden bytes",
   ({ message }) => {
     expect(encoded(message)).toBe(message.hex);
-    expect(decodeOne(unhex(message.hex))).toEqual([decoded(message)]);
+    expect(decodeOne(unhex(message.hex))).toEqual([{ name: message.name, fields: message.fields }]);
   },
 );
 
@@ -51,7 +60,7 @@ test("a message with any byte changed is rejected or decodes differently", () =>
   for (const message of golden.messages) {
     const bytes = unhex(message.hex);
     for (let at = 0; at < bytes.length; at++) {
-      expect(decodeOne(flipBit(bytes, 8 * at))).not.toEqual([decoded(message)]);
+      expect(decodeOne(flipBit(bytes, 8 * at))).not.toEqual([{ name: message.name, fields: message.fields }]);
     }
   }
 });

@@ -1,7 +1,7 @@
 /** Callbacks for the messages that manage a link, such as handshake and heartbeats. */
 import type { Bytes } from "../base/bytes.ts";
 import type { MemberId } from "../model/member.ts";
-import type { Hello, StartState } from "./messages.ts";
+import type { Hello, PingStatus } from "./messages.ts";
 
 /** A link as the decoder sees it: the peer's identity, the link's state, and callbacks for link management messages. */
 export interface LinkHandler {
@@ -12,11 +12,8 @@ export interface LinkHandler {
   /** False as soon as the link is being closed; the rest of a frame is then dropped. */
   readonly open: boolean;
   onHello(hello: Hello): void;
-  /**
-   * Called for an unreadable HELLO of an incompatible release, whose newest protocol version is `protocol`. Without
-   * this callback, such a HELLO counts as malformed.
-   */
-  onOtherProtocol?(protocol: number): void;
+  /** Called for an unreadable HELLO of an incompatible release, whose newest protocol version is `protocol`. */
+  onOtherProtocol(protocol: number): void;
   /** Receives the peer's canonical topology text (UTF-8), which the peer sends when the topology digests differ. */
   onTopology(text: Bytes): void;
   /** The peer rejects the link and closes it. `code` is stable, `text` is for people. */
@@ -25,17 +22,9 @@ export interface LinkHandler {
   onAddresses(rows: Bytes): void;
   /**
    * A heartbeat. `echo` is to be returned unchanged in the PONG. `issued` is the highest clock that the sender has
-   * issued since it started, or 0. `isStalled` says that the sender's disk does not answer, `isWarmingUp` that it
-   * takes no clients yet, and `isDiskFull` that its disk is down to its reserve.
+   * issued since it started, or 0.
    */
-  onPing(
-    echo: number,
-    issued: number,
-    isStalled: boolean,
-    isWarmingUp: boolean,
-    isDiskFull: boolean,
-    startState: StartState,
-  ): void;
+  onPing(echo: number, issued: number, status: PingStatus): void;
   onPong(echo: number, issued: number): void;
   /** The peer is about to stop, and should get no new requests. */
   onLeave(): void;

@@ -35,8 +35,8 @@ test("messages round-trip in order at any buffer offset", () => {
 test("a message that is truncated or has trailing bytes is rejected", () => {
   fc.assert(
     fc.property(anyMessage, fc.nat(), (message, seed) => {
-      // Skip messages that cannot be cut short: TOPOLOGY and ADDRESSES accept a body of any length, and the other two have no body.
-      fc.pre(!["topology", "addresses", "leave", "leaveReply"].includes(message.name));
+      // These two messages have no body that could be cut short.
+      fc.pre(!["leave", "leaveReply"].includes(message.name));
       const encoded = encodeAll([message]);
       const body = encoded.length - 4;
       const kept = 1 + (seed % (body - 1));

@@ -1,4 +1,4 @@
-/** Proves that `protocol.test.ts` can fail: changes a format in a copy of core's source, and computes that copy's fingerprint. */
+/** Proves that `tests/releases/protocol.test.ts` can fail: changes a format in a copy of core's source, and computes that copy's fingerprint. */
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -28,7 +28,7 @@ test("an internal change does not affect the fingerprint", async () => {
 
 // Each planted change keeps all field widths, so the fingerprint must detect more than a changed length.
 test.each([
-  ["a message flag", "wire/messages.ts", /(?<=const WRITE_FSYNC = )[^;]+/, "128"],
+  ["the words of a field", "wire/data-messages.ts", /"os", "fsync"/, '"fsync", "os"'],
   [
     "the word order within digests",
     "repair/antientropy/digest-calls.ts",

@@ -18,7 +18,7 @@ import { type MemberId, isActive, memberOf } from "../../model/member.ts";
 import type { Topology } from "../../model/topology.ts";
 import { describeDifference, topologyText } from "../../algorithms/ring/topology-text.ts";
 import { isSplitFrom, relationOf } from "../topology/succession.ts";
-import { encodeHello, encodeRefuse, encodeTopology } from "../../wire/encode-link.ts";
+import { encodeHello, encodeRefuse, encodeTopology } from "../../wire/link-messages.ts";
 import { type Hello, TOPOLOGY_TEXT_BYTES_MAX } from "../../wire/messages.ts";
 import { type HelloCheck, otherProtocolText, type RefuseCode } from "./hello-check.ts";
 import type { LinkHandshakeHandler, PeerLink } from "./link.ts";

@@ -19,7 +19,7 @@ import type { FrameHeader } from "../../wire/frame.ts";
 import { FrameParser, type FrameHandler } from "../../wire/frame-parser.ts";
 import type { MessageDecoder } from "../../wire/message-decoder.ts";
 import type { LinkHandler } from "../../wire/link-handler.ts";
-import type { Hello, StartState } from "../../wire/messages.ts";
+import type { Hello, PingStatus } from "../../wire/messages.ts";
 
 export type LinkPhase = "hello" | "comparing" | "confirming" | "up" | "closed";
 
@@ -27,15 +27,7 @@ export type LinkPhase = "hello" | "comparing" | "confirming" | "up" | "closed";
 export interface LinkOwner {
   /** Called when a whole frame has arrived, before its messages are decoded. Return false to discard the frame. */
   onLinkFrame(link: PeerLink, header: Readonly<FrameHeader>): boolean;
-  onLinkPing(
-    link: PeerLink,
-    echo: number,
-    issued: number,
-    isStalled: boolean,
-    isWarmingUp: boolean,
-    isDiskFull: boolean,
-    startState: StartState,
-  ): void;
+  onLinkPing(link: PeerLink, echo: number, issued: number, status: PingStatus): void;
   onLinkPong(link: PeerLink, echo: number, issued: number): void;
   onLinkLeave(link: PeerLink): void;
   onLinkAddresses(link: PeerLink, rows: Bytes): void;
@@ -248,15 +240,8 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
     this.#deps.owner.onLinkAddresses(this, rows);
   }
 
-  onPing(
-    echo: number,
-    issued: number,
-    isStalled: boolean,
-    isWarmingUp: boolean,
-    isDiskFull: boolean,
-    startState: StartState,
-  ): void {
-    this.#deps.owner.onLinkPing(this, echo, issued, isStalled, isWarmingUp, isDiskFull, startState);
+  onPing(echo: number, issued: number, status: PingStatus): void {
+    this.#deps.owner.onLinkPing(this, echo, issued, status);
   }
 
   onPong(echo: number, issued: number): void {
@@ -264,11 +249,13 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   }
 
   onLeave(): void {
-    this.#deps.owner.onLinkLeave(this);
+    if (this.up) this.#deps.owner.onLinkLeave(this);
+    else this.#deps.owner.violation(this, "it sent LEAVE before the handshake");
   }
 
   onLeaveReply(): void {
-    this.isLeaveAcked = true;
+    if (this.up) this.isLeaveAcked = true;
+    else this.#deps.owner.violation(this, "it sent LEAVE_REPLY before the handshake");
   }
 
   override onTimer(): void {

@@ -2,7 +2,8 @@ import { expect, test, vi } from "vitest";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { TestCluster, TestMember } from "../../scenarios/cluster.fixture.ts";
-import { encodePing } from "../../wire/encode-link.ts";
+import { HEALTHY } from "../../fixtures/wire/wire.fixture.ts";
+import { encodePing } from "../../wire/link-messages.ts";
 import {
   FakePeer,
   aloneMember2,
@@ -251,7 +252,7 @@ test("a ping with a timestamp above its frame's clock closes the link and is not
   new FakePeer(member)
     .hello()
     .ping()
-    .send((writer) => encodePing(writer, 1, Number.MAX_SAFE_INTEGER));
+    .send((writer) => encodePing(writer, 1, Number.MAX_SAFE_INTEGER, HEALTHY));
   expect(textsOf(member, "protocol-violation")).toEqual([
     "member 1 (member-1) violated the peer protocol: an invalid ping or pong; the connection was closed",
   ]);

@@ -28,7 +28,7 @@ import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts
 import { sharedActorRegionOf } from "../../cluster/topology/namespace-regions.ts";
 import { casDot } from "../../algorithms/version/cas-actor.ts";
 import { latestClock } from "../../algorithms/version/record.ts";
-import { ACCEPT_REPAIRS, type PreparedReply } from "../../wire/messages.ts";
+import type { PreparedReply } from "../../wire/messages.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
 import { lingerMs, lingerTarget } from "../operation/linger.ts";
 import { STALLED } from "../operation/request-checks.ts";
@@ -481,9 +481,8 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
     const proposal = { ballot, outcomes, next: this.#next, record };
     this.#ask(() => {
       for (const replica of this.acceptors) {
-        const bits = replica === corrupt ? ACCEPT_REPAIRS : 0;
         this.poll.ask(replica);
-        if (!this.#acceptors.accept(replica, this.deadline, bits, proposal))
+        if (!this.#acceptors.accept(replica, this.deadline, replica === corrupt, proposal))
           this.#fail(replica, "QUORUM", NO_BALLOT);
       }
     });

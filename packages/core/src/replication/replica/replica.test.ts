@@ -68,7 +68,7 @@ class ReplicaHarness extends OneReplica {
       outcomes: Uint8Array.of(7),
       next: NO_BALLOT,
     };
-    this.#acceptor.onAccept(2, 1, this.deadline, 0, this.key, proposal);
+    this.#acceptor.onAccept(2, 1, this.deadline, false, this.key, proposal);
   };
 
   /** Makes the requests with changed fields, lets the disk work, and returns the replies. */
