@@ -196,8 +196,8 @@ if (IS_NIGHTLY)
     {
       bug: "EXPIRE drops the type",
       file: "algorithms/version/reconcile.ts",
-      find: "{ ...version, expiryMs, term: { life",
-      replace: "{ ...version, type: undefined, expiryMs, term: { life",
+      find: "{ ...version, expiryMs, ttlOrigin: { setBy",
+      replace: "{ ...version, type: undefined, expiryMs, ttlOrigin: { setBy",
       family: SETS,
     },
     {

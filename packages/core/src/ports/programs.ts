@@ -40,10 +40,10 @@ export interface ProgramResult {
   /** What to store. Null deletes the key, and `same` writes nothing. */
   readonly after: LiveValue | null | "same";
   /**
-   * Whether `after` continues the old value's life, as INCR does, and so takes on a concurrent change of the expiry. If false, it
+   * Whether `after` keeps the old value's TTL, as INCR does, and so takes on a concurrent change of the expiry. If false, it
    * overrides such a change, as SET does (ADR 56).
    */
-  readonly keepsLife: boolean;
+  readonly keepsTtl: boolean;
   /** True if only the expiry was set. The key's versions then stay, as with EXPIRE, so that no concurrent delete is undone. */
   readonly isExpiryOnly?: boolean;
   /** If absent, the program counts as `SET` or `DEL`. */

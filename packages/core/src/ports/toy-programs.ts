@@ -26,7 +26,7 @@ export const TOY_PROGRAMS: Programs = {
     const operand = text.slice(space + 1);
     const [after, reply] = step(verb, operand, before, nowMs);
     const costUs = verb === "burn" ? Number(operand) : 0;
-    const applied = { after, reply: latin1Encode(String(reply)), keepsLife: true, costUs };
+    const applied = { after, reply: latin1Encode(String(reply)), keepsTtl: true, costUs };
     if (verb !== "add") return applied;
     const edits = [{ kind: "add", field: EMPTY_BYTES, value: latin1Encode(operand) }] as const;
     return { ...applied, effects: { isReset: false, isCreated: before === null, isExpirySet: false, edits } };

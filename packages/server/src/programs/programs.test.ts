@@ -147,13 +147,13 @@ test.each([
 });
 
 test.each([
-  ["incr k", { keepsLife: true }],
-  ["set k 2 xx", { keepsLife: false }],
-  ["set k 2 keepttl", { keepsLife: true }],
-  ["pttl k; set k 2", { keepsLife: true }],
-  ["del k; hset k f 1; ttl k", { keepsLife: false }],
-  ["get k; expire k 100 nx", { keepsLife: true, isExpiryOnly: true }],
-  ["expire k 100; incr k", { keepsLife: true, isExpiryOnly: false }],
+  ["incr k", { keepsTtl: true }],
+  ["set k 2 xx", { keepsTtl: false }],
+  ["set k 2 keepttl", { keepsTtl: true }],
+  ["pttl k; set k 2", { keepsTtl: true }],
+  ["del k; hset k f 1; ttl k", { keepsTtl: false }],
+  ["get k; expire k 100 nx", { keepsTtl: true, isExpiryOnly: true }],
+  ["expire k 100; incr k", { keepsTtl: true, isExpiryOnly: false }],
 ])("%s reports whether it preserves a concurrent TTL update", (text, relation) => {
   expect(run(text.split("; ").map((each) => each.split(" ")))).toMatchObject(relation);
 });

@@ -67,7 +67,7 @@ export class RedisPrograms implements Programs {
       if (!(error instanceof Abort)) throw error;
       return {
         after: "same",
-        keepsLife: true,
+        keepsTtl: true,
         reply: encodeAbort(error.message),
         costUs: key.costUs,
       };

@@ -226,13 +226,13 @@ testPlanted([
   {
     bug: "SET XX inherits the TTL updates of the old value",
     problem: /the expiry: /,
-    patches: [patch(VERDICT, "keepsLife ? live : null", "live")],
+    patches: [patch(VERDICT, "keepsTtl ? live : null", "live")],
     run: onOneKey(expireWithinSetIfPresent),
   },
   {
     bug: "EXPIRE GT discards concurrent TTL updates of the value",
     problem: /the expiry: /,
-    patches: [patch(VERDICT, "keepsLife ? live : null", "null")],
+    patches: [patch(VERDICT, "keepsTtl ? live : null", "null")],
     run: onOneKey(expireWithinExpireIfGreater),
   },
   {

@@ -49,7 +49,7 @@ export function mergePrograms(history: MergeHistory): Programs {
       return {
         after: after === before ? "same" : encoded(after),
         effects,
-        keepsLife: !isReset,
+        keepsTtl: !isReset,
         reply,
         costUs: 0,
       };

@@ -77,10 +77,10 @@ export function compareStamps(a: Stamp, b: Stamp): number {
 }
 
 /** The origin of a version's expiry, by which merges order concurrent changes of the expiry (ADR 56). */
-export interface ExpiryOrigin {
+export interface TtlOrigin {
   /** Stamp of the write that last set the expiry from scratch, such as a SET. Writes that keep the expiry, such as INCR, inherit it. */
-  readonly life: Stamp;
-  /** Stamp of the last TTL update (EXPIRE, PERSIST) since the write `life`; `NO_STAMP` if there was none. */
+  readonly setBy: Stamp;
+  /** Stamp of the last TTL update (EXPIRE, PERSIST) since the write `setBy`; `NO_STAMP` if there was none. */
   readonly ttlUpdate: Stamp;
 }
 
@@ -120,15 +120,15 @@ export interface Version {
   /** The type of the value. Decoding leaves it out for a string, and for a tombstone. */
   readonly type?: ValueType | undefined;
   /** The origin of the expiry. Absent if this write set the expiry itself and no TTL update has changed it. */
-  readonly term?: ExpiryOrigin;
+  readonly ttlOrigin?: TtlOrigin;
   /** The version's position among plain writes. Only conditional writes have a base. */
   readonly base?: ConditionalBase;
-  /** Present in all versions of a `merge` namespace, which have neither term nor base. */
+  /** Present in all versions of a `merge` namespace, which have neither a TTL origin nor a base. */
   readonly merge?: MergeState;
 }
 
-export function termOf({ term, dot }: Version): ExpiryOrigin {
-  return term ?? { life: stampOf(dot), ttlUpdate: NO_STAMP };
+export function ttlOriginOf({ ttlOrigin, dot }: Version): TtlOrigin {
+  return ttlOrigin ?? { setBy: stampOf(dot), ttlUpdate: NO_STAMP };
 }
 
 export function typeOf({ type }: Pick<Version, "type">): ValueType {

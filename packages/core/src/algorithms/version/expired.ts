@@ -1,7 +1,7 @@
 /**
  * Replaces values that expired long ago by tombstones with the same dots. The record keeps its version vector entries and the order of its
  * versions, and shrinks to the size of a deleted record. All replicas compute the same result, and a merge prefers the tombstone.
- * The tombstone keeps the term and the expiry, so a replica with a later TTL update can still prove that the value is live.
+ * The tombstone keeps the expiry and its origin, so a replica with a later TTL update can still prove that the value is live.
  */
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { Version } from "./dot.ts";

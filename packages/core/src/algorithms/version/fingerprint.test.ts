@@ -9,7 +9,7 @@ test("two members that change the expiry at the same clock give the key differen
     kind: "value",
     value: EMPTY_BYTES,
     expiryMs: 1_000 * member,
-    term: { life: { clock: 10, member: 1 }, ttlUpdate: { clock: 20, member } },
+    ttlOrigin: { setBy: { clock: 10, member: 1 }, ttlUpdate: { clock: 20, member } },
   });
   expect(fingerprintOf([withTtlUpdateFrom(2)], 0)).toEqual(fingerprintOf([withTtlUpdateFrom(2)], 0));
   expect(fingerprintOf([withTtlUpdateFrom(2)], 0)).not.toEqual(fingerprintOf([withTtlUpdateFrom(3)], 0));

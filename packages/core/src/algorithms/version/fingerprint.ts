@@ -2,7 +2,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { digest16 } from "../../base/hash.ts";
 import { latin1Encode } from "../../base/utf8.ts";
-import { type Version, termOf, typeOf } from "./dot.ts";
+import { type Version, ttlOriginOf, typeOf } from "./dot.ts";
 import { isLiveVersion } from "./record.ts";
 
 /**
@@ -13,7 +13,7 @@ export function fingerprintOf(versions: readonly Version[], nowMs: number): Byte
   const states = versions.map((version) => {
     if (version.merge !== undefined) return joinedState(version, version.merge.changed, nowMs);
     const { member, start, clock } = version.dot;
-    const { ttlUpdate } = termOf(version);
+    const { ttlUpdate } = ttlOriginOf(version);
     return `${member} ${start} ${clock} ${ttlUpdate.member} ${ttlUpdate.clock} ${isLiveVersion(version, nowMs)}`;
   });
   return digest16(latin1Encode(states.join()));

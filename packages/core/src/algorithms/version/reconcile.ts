@@ -7,7 +7,7 @@
  * Causality Tracking for Eventually Consistent Stores" (DVVSet), DAIS 2014.
  *
  * Expiries are merged separately from values (ADR 56): a surviving value takes the latest TTL update that either side
- * has for the same life (see `ExpiryOrigin`). Of a value and a tombstone with the same dot and term, the tombstone stays, since
+ * has for the same life (see `TtlOrigin`). Of a value and a tombstone with the same dot and term, the tombstone stays, since
  * the value had expired long ago (`expired.ts`). Among siblings of one life this is not associative; replicas still
  * converge, because TTL updates only rise.
  *
@@ -32,13 +32,13 @@ import {
   regionOfStart,
   sameDot,
   sharedDot,
-  termOf,
+  ttlOriginOf,
 } from "./dot.ts";
 import { msOfHlc } from "./hlc.ts";
 import { type SeenContext, hasSeen } from "./seen-context.ts";
 import { contextOf, encodeRecord, isLiveVersion, isMergeRecord, isOvertaken, versionsOf } from "./record.ts";
 import {
-  annexLength,
+  extensionLength,
   ENTRY_BYTES,
   FIXED_BYTES,
   metadataLength,
@@ -90,7 +90,8 @@ export function supersedes(incoming: Bytes, held: Bytes | null): boolean {
   if (excludesPlainWrites(incoming) !== excludesPlainWrites(held)) return excludesPlainWrites(incoming);
   const context = contextOf(held);
   if (!contextDominates(contextOf(incoming), context)) return false;
-  const hasTerms = (annexLength(held) > 0 || annexLength(incoming) > 0) && !isMergeRecord(incoming);
+  const hasTtlOrigins =
+    (extensionLength(held) > 0 || extensionLength(incoming) > 0) && !isMergeRecord(incoming);
   const count = versionCount(incoming);
   for (let i = 0; i < count; i++) {
     const at = versionAt(incoming, i);
@@ -101,10 +102,10 @@ export function supersedes(incoming: Bytes, held: Bytes | null): boolean {
     if (coveredClockOf(context, member, start) < clock) continue;
     const there = atDot(held, member, start, clock);
     if (there < 0) return false;
-    if (!hasTerms && versionIsTombstone(held, there) && !versionIsTombstone(incoming, at)) return false;
+    if (!hasTtlOrigins && versionIsTombstone(held, there) && !versionIsTombstone(incoming, at)) return false;
   }
   // A version that only `held` has is covered by `incoming`, and so is dropped. Only the expiry terms remain to be compared.
-  if (!hasTerms) return true;
+  if (!hasTtlOrigins) return true;
   const others = versionsOf(held);
   return versionsOf(incoming).every(
     (version) => withTtlUpdateFrom(others, laterCopy(others, version)) === version,
@@ -119,22 +120,23 @@ function laterCopy(others: readonly Version[], version: Version): Version {
   const copy = others.find(({ dot }) => sameDot(dot, version.dot));
   if (copy === undefined) return version;
   const order =
-    compareStamps(termOf(copy).ttlUpdate, termOf(version).ttlUpdate) || copy.expiryMs - version.expiryMs;
+    compareStamps(ttlOriginOf(copy).ttlUpdate, ttlOriginOf(version).ttlUpdate) ||
+    copy.expiryMs - version.expiryMs;
   if (order < 0 || (order === 0 && (copy.kind === "value" || version.kind === "tombstone"))) return version;
   return copy.kind === version.kind ? { ...copy, value: version.value } : copy;
 }
 
-/** Applies to a value the latest TTL update that any of `others` has for the same life (see `ExpiryOrigin`). */
+/** Applies to a value the latest TTL update that any of `others` has for the same life (see `TtlOrigin`). */
 function withTtlUpdateFrom(others: readonly Version[], version: Version): Version {
   let latest = version;
-  for (const { term, expiryMs } of version.kind === "value" ? others : []) {
-    const { life, ttlUpdate } = termOf(latest);
+  for (const { ttlOrigin, expiryMs } of version.kind === "value" ? others : []) {
+    const { setBy, ttlUpdate } = ttlOriginOf(latest);
     if (
-      term !== undefined &&
-      compareStamps(term.life, life) === 0 &&
-      compareStamps(term.ttlUpdate, ttlUpdate) > 0
+      ttlOrigin !== undefined &&
+      compareStamps(ttlOrigin.setBy, setBy) === 0 &&
+      compareStamps(ttlOrigin.ttlUpdate, ttlUpdate) > 0
     )
-      latest = { ...version, term, expiryMs };
+      latest = { ...version, ttlOrigin, expiryMs };
   }
   return latest;
 }
@@ -191,7 +193,7 @@ export function displacedIn(merged: Bytes, side: Bytes | null): { version: Versi
     const unseen = versionsOf(side).filter(({ dot }) => !covers(contextOf(merged), dot));
     return unseen.map((version) => ({ version, by: (versionsOf(merged).at(-1) ?? version).dot }));
   }
-  if (side === null || annexLength(side) === 0 || isMergeRecord(side)) return [];
+  if (side === null || extensionLength(side) === 0 || isMergeRecord(side)) return [];
   const context = contextOf(merged);
   return versionsOf(side).flatMap((version) => {
     const { dot, base } = version;
@@ -204,7 +206,7 @@ export function displacedIn(merged: Bytes, side: Bytes | null): { version: Versi
     const writtenMs = msOfHlc(dot.clock);
     if (now?.kind !== "value" || isLiveVersion(now, writtenMs) || !isLiveVersion(version, writtenMs))
       return [];
-    const { member, clock } = termOf(now).ttlUpdate;
+    const { member, clock } = ttlOriginOf(now).ttlUpdate;
     // A TTL update made after the write does not displace it, even if the new expiry is below the write's hybrid clock,
     // which follows the fastest member.
     return clock <= dot.clock ? [{ version, by: sharedDot(base.region, member, clock) }] : [];
@@ -217,7 +219,7 @@ export function displacedIn(merged: Bytes, side: Bytes | null): { version: Versi
  * so they are logged without waiting for the next write. Both records may be metadata-only.
  */
 export function forkedIn(merged: Bytes, side: Bytes | null): { version: Version; by: Dot }[] {
-  if (versionCount(merged) < 2 || annexLength(merged) === 0) return [];
+  if (versionCount(merged) < 2 || extensionLength(merged) === 0) return [];
   const newest = versionsOf(merged).at(-1);
   if (newest?.base === undefined || newest.kind !== "value" || covers(contextOf(side), newest.dot)) return [];
   const { region } = newest.base;
@@ -236,7 +238,7 @@ export function forkedIn(merged: Bytes, side: Bytes | null): { version: Version;
 export function updateTtl(record: Bytes, nowMs: number, expiryMs: number, ttlUpdate: Stamp): Bytes {
   const versions = versionsOf(record).map((version) =>
     isLiveVersion(version, nowMs)
-      ? { ...version, expiryMs, term: { life: termOf(version).life, ttlUpdate } }
+      ? { ...version, expiryMs, ttlOrigin: { setBy: ttlOriginOf(version).setBy, ttlUpdate } }
       : version,
   );
   return encodeRecord(contextOf(record), versions);

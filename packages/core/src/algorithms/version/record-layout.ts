@@ -5,14 +5,14 @@
  *      0 u8   format, 2            16 + 20 i   context entry i: member u32, start u64, clock u64
  *      1 u8   reserved, 0                      in order of (member, start)
  *      2 u16  context entries C    then 24 j   version j: index of its actor in the context u16, kind u8 (index into
- *      4 u16  versions V                       `STORED_KINDS`), flags u8 (1 term, 2 base), clock u64, expiry
- *      6 u16  annex bytes / 8                  u64 (ms, 0 none), value length u32; in order of (clock, actor index)
- *      8 u32  length of the whole  then        the annex. For each version, as its flags say: its term (life and
- *     12 u32  CRC-32C of everything            TTL update, each clock u64, member u32), then its base (clock u64, member
+ *      4 u16  versions V                       `STORED_KINDS`), flags u8 (1 TTL origin, 2 base), clock u64, expiry
+ *      6 u16  extension bytes / 8              u64 (ms, 0 none), value length u32; in order of (clock, actor index)
+ *      8 u32  length of the whole  then        the extension. For each version, as its flags say: its TTL origin (the write and
+ *     12 u32  CRC-32C of everything            the TTL update, each clock u64, member u32), then its base (clock u64, member
  *             but these four bytes             u32, region u32)
  *                                  then        the values, one after the other
  *
- * In a `merge` namespace the flags are 4, and a version's annex is its `MergeState`: number of actors u32, length of the entry table
+ * In a `merge` namespace the flags are 4, and a version's extension is its `MergeState`: number of actors u32, length of the entry table
  * u32, creation u64 (ms), last change u64, reset and setting of the expiry (each clock u64, member u32), and for each actor its member,
  * start and clock (u64 each). The entry table follows the value, and counts in its length.
  *
@@ -27,13 +27,13 @@ export const RECORD_FORMAT = 2;
 export const FIXED_BYTES = 16;
 export const ENTRY_BYTES = 20;
 export const VERSION_BYTES = 24;
-export const TERM_BYTES = 24;
+export const TTL_ORIGIN_BYTES = 24;
 const BASE_BYTES = 16;
 export const MERGE_BYTES = 48;
 export const MERGE_ACTOR_BYTES = 24;
 
 /** Flags of a version. */
-export const HAS_TERM = 1;
+export const HAS_TTL_ORIGIN = 1;
 export const HAS_BASE = 2;
 export const HAS_MERGE = 4;
 
@@ -92,13 +92,13 @@ export function recordLength(record: Bytes): number {
   return readU32(record, 8);
 }
 
-/** Length in bytes of the annex, which holds the versions' terms, bases or merge states. It is 0 for most records. */
-export function annexLength(record: Bytes): number {
+/** Length in bytes of the extension, which holds the versions' TTL origins, bases or merge states. It is 0 for most records. */
+export function extensionLength(record: Bytes): number {
   return readU16(record, 6) * 8;
 }
 
 export function metadataLength(record: Bytes): number {
-  return versionAt(record, versionCount(record)) + annexLength(record);
+  return versionAt(record, versionCount(record)) + extensionLength(record);
 }
 
 /** The bytes of the context table: entries of 20 bytes in order of (member, start). */
@@ -123,10 +123,12 @@ export function versionFlags(record: Bytes, at: number): number {
   return record[at + 3] ?? 0;
 }
 
-/** Bytes that a version with these flags occupies in the annex. `actors` matters only with `HAS_MERGE`. */
-export function annexBytes(flags: number, actors = 0): number {
+/** Bytes that a version with these flags occupies in the extension. `actors` matters only with `HAS_MERGE`. */
+export function extensionBytes(flags: number, actors = 0): number {
   if (flags === HAS_MERGE) return MERGE_BYTES + actors * MERGE_ACTOR_BYTES;
-  return ((flags & HAS_TERM) === 0 ? 0 : TERM_BYTES) + ((flags & HAS_BASE) === 0 ? 0 : BASE_BYTES);
+  return (
+    ((flags & HAS_TTL_ORIGIN) === 0 ? 0 : TTL_ORIGIN_BYTES) + ((flags & HAS_BASE) === 0 ? 0 : BASE_BYTES)
+  );
 }
 
 /**
@@ -134,10 +136,10 @@ export function annexBytes(flags: number, actors = 0): number {
  * every other one, which can only stem from before a change of policy (ADR 110).
  */
 export function excludesPlainWrites(record: Bytes | null): boolean {
-  if (record === null || annexLength(record) === 0) return false;
+  if (record === null || extensionLength(record) === 0) return false;
   const flags = versionFlags(record, versionAt(record, 0));
   if ((flags & HAS_BASE) === 0) return flags === HAS_MERGE;
-  const baseAt = versionAt(record, versionCount(record)) + annexBytes(flags & HAS_TERM);
+  const baseAt = versionAt(record, versionCount(record)) + extensionBytes(flags & HAS_TTL_ORIGIN);
   return readU32(record, baseAt + BASE_BYTES - 4) === NO_PLAIN_WRITES;
 }
 
@@ -178,12 +180,12 @@ export function writeVersion(
 }
 
 /** Writes the record's fixed header except the CRC, which `sealRecord` adds last. */
-export function writeFixed(bytes: Bytes, entries: number, versions: number, annex = 0): void {
+export function writeFixed(bytes: Bytes, entries: number, versions: number, extension = 0): void {
   bytes[0] = RECORD_FORMAT;
   bytes[1] = 0;
   writeU16(bytes, 2, entries);
   writeU16(bytes, 4, versions);
-  writeU16(bytes, 6, annex / 8);
+  writeU16(bytes, 6, extension / 8);
   writeU32(bytes, 8, bytes.length);
 }
 

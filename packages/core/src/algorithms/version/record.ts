@@ -26,12 +26,12 @@ import {
 import {
   HAS_BASE,
   HAS_MERGE,
-  HAS_TERM,
+  HAS_TTL_ORIGIN,
   MERGE_BYTES,
   MERGE_ACTOR_BYTES,
-  TERM_BYTES,
-  annexBytes,
-  annexLength,
+  TTL_ORIGIN_BYTES,
+  extensionBytes,
+  extensionLength,
   versionFlags,
   writeU32,
   writeU64,
@@ -72,7 +72,7 @@ export function isMetadataOnly(record: Bytes): boolean {
 
 /** Whether a record (or its metadata) has versions of a `merge` namespace. */
 export function isMergeRecord(record: Bytes): boolean {
-  return annexLength(record) > 0 && versionFlags(record, versionAt(record, 0)) === HAS_MERGE;
+  return extensionLength(record) > 0 && versionFlags(record, versionAt(record, 0)) === HAS_MERGE;
 }
 
 /**
@@ -91,17 +91,17 @@ export function isOvertaken({ base }: Version, context: Bytes): boolean {
  */
 export function encodeRecord(context: Bytes, versions: readonly Version[]): Bytes {
   const sorted = versions.filter((version) => !isOvertaken(version, context)).sort(compareVersions);
-  const annex = sorted.reduce(
-    (sum, version) => sum + annexBytes(flagsOf(version), version.merge?.seen.length),
+  const extension = sorted.reduce(
+    (sum, version) => sum + extensionBytes(flagsOf(version), version.merge?.seen.length),
     0,
   );
   let at = FIXED_BYTES + context.length;
-  let annexAt = at + sorted.length * VERSION_BYTES;
-  let valueAt = annexAt + annex;
+  let extensionAt = at + sorted.length * VERSION_BYTES;
+  let valueAt = extensionAt + extension;
   const record = transientBytes(
     sorted.reduce((sum, version) => sum + version.value.length + entryTableOf(version).length, valueAt),
   );
-  writeFixed(record, context.length / ENTRY_BYTES, sorted.length, annex);
+  writeFixed(record, context.length / ENTRY_BYTES, sorted.length, extension);
   record.set(context, FIXED_BYTES);
   for (const version of sorted) {
     const { dot, expiryMs, value } = version;
@@ -118,11 +118,11 @@ export function encodeRecord(context: Bytes, versions: readonly Version[]): Byte
     const table = entryTableOf(version);
     const length = value.length + table.length;
     writeVersion(record, at, actor, storedKindOf(version), flags, dot.clock, expiryMs, length);
-    writeAnnex(record, annexAt, flags, version);
+    writeExtension(record, extensionAt, flags, version);
     record.set(value, valueAt);
     if (table.length > 0) record.set(table, valueAt + value.length);
     at += VERSION_BYTES;
-    annexAt += annexBytes(flags, version.merge?.seen.length);
+    extensionAt += extensionBytes(flags, version.merge?.seen.length);
     valueAt += length;
   }
   sealRecord(record);
@@ -137,23 +137,24 @@ export function storedKindOf({ kind, type }: Pick<Version, "kind" | "type">): St
   return kind === "tombstone" ? kind : (type ?? "string");
 }
 
-/** Returns a version's flags. A term that only repeats the dot is omitted, to keep the encoding canonical. */
-function flagsOf({ dot, term, base, merge }: Version): number {
+/** Returns a version's flags. A TTL origin that only repeats the dot is omitted, to keep the encoding canonical. */
+function flagsOf({ dot, ttlOrigin, base, merge }: Version): number {
   if (merge !== undefined) return HAS_MERGE;
-  const hasTerm =
-    term !== undefined && (term.ttlUpdate.clock !== 0 || compareStamps(term.life, stampOf(dot)) !== 0);
-  return (hasTerm ? HAS_TERM : 0) | (base === undefined ? 0 : HAS_BASE);
+  const hasTtlOrigin =
+    ttlOrigin !== undefined &&
+    (ttlOrigin.ttlUpdate.clock !== 0 || compareStamps(ttlOrigin.setBy, stampOf(dot)) !== 0);
+  return (hasTtlOrigin ? HAS_TTL_ORIGIN : 0) | (base === undefined ? 0 : HAS_BASE);
 }
 
-function writeAnnex(record: Bytes, at: number, flags: number, version: Version): void {
-  const { term, base, merge } = version;
+function writeExtension(record: Bytes, at: number, flags: number, version: Version): void {
+  const { ttlOrigin, base, merge } = version;
   if (merge !== undefined) writeMergeState(record, at, merge, entryTableOf(version).length);
-  if (term !== undefined && (flags & HAS_TERM) !== 0) {
-    writeStamp(record, at, term.life);
-    writeStamp(record, at + STAMP_BYTES, term.ttlUpdate);
+  if (ttlOrigin !== undefined && (flags & HAS_TTL_ORIGIN) !== 0) {
+    writeStamp(record, at, ttlOrigin.setBy);
+    writeStamp(record, at + STAMP_BYTES, ttlOrigin.ttlUpdate);
   }
   if (base === undefined) return;
-  const baseAt = at + annexBytes(flags & HAS_TERM);
+  const baseAt = at + extensionBytes(flags & HAS_TTL_ORIGIN);
   writeStamp(record, baseAt, base);
   writeU32(record, baseAt + STAMP_BYTES, base.region);
 }
@@ -177,7 +178,7 @@ function writeMergeState(record: Bytes, at: number, state: MergeState, tableByte
 /** `stored` is the value followed by its entry table, or empty for metadata-only records. */
 function readMergeState(record: Bytes, at: number, stored: Bytes): MergeState {
   const seen: Dot[] = [];
-  const end = at + annexBytes(HAS_MERGE, readU32(record, at));
+  const end = at + extensionBytes(HAS_MERGE, readU32(record, at));
   for (let actor = at + MERGE_BYTES; actor < end; actor += MERGE_ACTOR_BYTES)
     seen.push({
       member: readU64(record, actor),
@@ -194,13 +195,13 @@ function readMergeState(record: Bytes, at: number, stored: Bytes): MergeState {
   };
 }
 
-/** The length of the annex that begins at `annexAt` and belongs to the version at offset `at`. */
-function annexBytesAt(record: Bytes, at: number, annexAt: number): number {
+/** The length of the extension that begins at `extensionAt` and belongs to the version at offset `at`. */
+function extensionBytesAt(record: Bytes, at: number, extensionAt: number): number {
   const flags = versionFlags(record, at);
-  return annexBytes(flags, flags === HAS_MERGE ? readU32(record, annexAt) : 0);
+  return extensionBytes(flags, flags === HAS_MERGE ? readU32(record, extensionAt) : 0);
 }
 
-const STAMP_BYTES = TERM_BYTES / 2;
+const STAMP_BYTES = TTL_ORIGIN_BYTES / 2;
 
 function writeStamp(record: Bytes, at: number, { clock, member }: Stamp): void {
   writeU64(record, at, clock);
@@ -257,7 +258,7 @@ function isCanonicalMetadata(bytes: Bytes): boolean {
   const versions = versionCount(bytes);
   const isMerge = isMergeRecord(bytes);
   let length = metadataLength(bytes);
-  let annex = 0;
+  let extension = 0;
   let previous = -1;
   let previousActor = -1;
   for (let i = 0; i < versions; i++) {
@@ -266,26 +267,28 @@ function isCanonicalMetadata(bytes: Bytes): boolean {
     const clock = versionClock(bytes, at);
     const flags = versionFlags(bytes, at);
     if (actor >= entries || (bytes[at + 2] ?? 0) >= STORED_KINDS.length) return false;
-    if (isMerge ? flags !== HAS_MERGE : flags > (HAS_TERM | HAS_BASE)) return false;
-    const annexAt = versionAt(bytes, versions) + annex;
-    if (isMerge && readU32(bytes, annexAt + 4) > versionValueLength(bytes, at)) return false;
+    if (isMerge ? flags !== HAS_MERGE : flags > (HAS_TTL_ORIGIN | HAS_BASE)) return false;
+    const extensionAt = versionAt(bytes, versions) + extension;
+    if (isMerge && readU32(bytes, extensionAt + 4) > versionValueLength(bytes, at)) return false;
     const entry = actor * ENTRY_BYTES;
     const covered = readU64(context, entry + 12);
     const lowest = readU32(context, entry) === SHARED_MEMBER ? covered : readU64(context, entry + 4);
     if (clock > covered || clock < lowest) return false;
-    annex += annexBytesAt(bytes, at, annexAt);
+    extension += extensionBytesAt(bytes, at, extensionAt);
     if (!Number.isSafeInteger(versionExpiryMs(bytes, at))) return false;
     if (clock < previous || (clock === previous && actor <= previousActor)) return false;
     previous = clock;
     previousActor = actor;
     length += versionValueLength(bytes, at);
   }
-  if (length !== recordLength(bytes) || annex !== annexLength(bytes)) return false;
-  return annex === 0 || versionsOf(metadataOf(bytes)).every((version) => hasValidAnnex(version, context));
+  if (length !== recordLength(bytes) || extension !== extensionLength(bytes)) return false;
+  return (
+    extension === 0 || versionsOf(metadataOf(bytes)).every((version) => hasValidExtension(version, context))
+  );
 }
 
-function hasValidAnnex(version: Version, context: Bytes): boolean {
-  const { dot, term, base, merge } = version;
+function hasValidExtension(version: Version, context: Bytes): boolean {
+  const { dot, ttlOrigin, base, merge } = version;
   if (merge !== undefined)
     return (
       Math.max(merge.changed, merge.reset.clock, merge.expirySet.clock) <= dot.clock &&
@@ -293,17 +296,20 @@ function hasValidAnnex(version: Version, context: Bytes): boolean {
       merge.seen.every(({ start, clock }) => start <= clock && clock <= dot.clock)
     );
   if (base !== undefined && (base.clock > dot.clock || isOvertaken(version, context))) return false;
-  if (term === undefined) return true;
-  const isSafe = term.life.clock <= dot.clock && Number.isSafeInteger(term.ttlUpdate.clock);
-  return isSafe && (flagsOf(version) & HAS_TERM) !== 0;
+  if (ttlOrigin === undefined) return true;
+  const isSafe = ttlOrigin.setBy.clock <= dot.clock && Number.isSafeInteger(ttlOrigin.ttlUpdate.clock);
+  return isSafe && (flagsOf(version) & HAS_TTL_ORIGIN) !== 0;
 }
 
 /** The highest clock in a record (or its metadata), across its version vector and TTL updates. 0 for the empty record. */
 export function latestClock(record: Bytes | null): number {
   if (record === null) return 0;
   const covered = contextMaxClock(contextTable(record));
-  if (annexLength(record) === 0 || isMergeRecord(record)) return covered;
-  return versionsOf(record).reduce((max, { term }) => Math.max(max, term?.ttlUpdate.clock ?? 0), covered);
+  if (extensionLength(record) === 0 || isMergeRecord(record)) return covered;
+  return versionsOf(record).reduce(
+    (max, { ttlOrigin }) => Math.max(max, ttlOrigin?.ttlUpdate.clock ?? 0),
+    covered,
+  );
 }
 
 /** The versions of a record (or its metadata), oldest first; values are views (empty for metadata-only records). */
@@ -312,21 +318,21 @@ export function versionsOf(record: Bytes | null): Version[] {
   if (record === null) return versions;
   const count = versionCount(record);
   const metadataOnly = isMetadataOnly(record);
-  let annexAt = versionAt(record, count);
+  let extensionAt = versionAt(record, count);
   let valueAt = metadataLength(record);
   for (let i = 0; i < count; i++) {
     const at = versionAt(record, i);
     const end = valueAt + versionValueLength(record, at);
     versions.push(
-      versionHere(record, at, annexAt, metadataOnly ? EMPTY_BYTES : record.subarray(valueAt, end)),
+      versionHere(record, at, extensionAt, metadataOnly ? EMPTY_BYTES : record.subarray(valueAt, end)),
     );
-    annexAt += annexBytesAt(record, at, annexAt);
+    extensionAt += extensionBytesAt(record, at, extensionAt);
     valueAt = end;
   }
   return versions;
 }
 
-function versionHere(record: Bytes, at: number, annexAt: number, value: Bytes): Version {
+function versionHere(record: Bytes, at: number, extensionAt: number, value: Bytes): Version {
   const entry = FIXED_BYTES + versionActorIndex(record, at) * ENTRY_BYTES;
   const version: { -readonly [Field in keyof Version]: Version[Field] } = {
     dot: {
@@ -342,13 +348,16 @@ function versionHere(record: Bytes, at: number, annexAt: number, value: Bytes): 
   if (stored !== "string" && stored !== "tombstone") version.type = stored;
   const flags = versionFlags(record, at);
   if (flags === HAS_MERGE) {
-    version.merge = readMergeState(record, annexAt, value);
+    version.merge = readMergeState(record, extensionAt, value);
     if (value.length > 0) version.value = value.subarray(0, value.length - version.merge.entryTable.length);
   }
-  if ((flags & HAS_TERM) !== 0)
-    version.term = { life: readStamp(record, annexAt), ttlUpdate: readStamp(record, annexAt + STAMP_BYTES) };
+  if ((flags & HAS_TTL_ORIGIN) !== 0)
+    version.ttlOrigin = {
+      setBy: readStamp(record, extensionAt),
+      ttlUpdate: readStamp(record, extensionAt + STAMP_BYTES),
+    };
   if ((flags & HAS_BASE) !== 0) {
-    const baseAt = annexAt + annexBytes(flags & HAS_TERM);
+    const baseAt = extensionAt + extensionBytes(flags & HAS_TTL_ORIGIN);
     const { clock, member } = readStamp(record, baseAt);
     version.base = { clock, member, region: readU32(record, baseAt + STAMP_BYTES) };
   }
@@ -404,13 +413,13 @@ export function newestLive(record: Bytes | null, nowMs: number): Version | null 
   if (isMergeRecord(record)) return versionsOf(record).findLast((each) => isLiveVersion(each, nowMs)) ?? null;
   const metadataOnly = isMetadataOnly(record);
   let end = record.length;
-  let annexAt = metadataLength(record);
+  let extensionAt = metadataLength(record);
   for (let i = versionCount(record) - 1; i >= 0; i--) {
     const at = versionAt(record, i);
     const start = end - versionValueLength(record, at);
-    annexAt -= annexBytes(versionFlags(record, at));
+    extensionAt -= extensionBytes(versionFlags(record, at));
     if (isLive(record, at, nowMs))
-      return versionHere(record, at, annexAt, metadataOnly ? EMPTY_BYTES : record.subarray(start, end));
+      return versionHere(record, at, extensionAt, metadataOnly ? EMPTY_BYTES : record.subarray(start, end));
     end = start;
   }
   return null;

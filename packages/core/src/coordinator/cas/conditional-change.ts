@@ -45,7 +45,7 @@ export function changeOf(
   let after: ProgramResult["after"] = "same";
   if (change === "put") after = { type, value, expiryMs };
   else if (change === "delete") after = null;
-  return { after, keepsLife: false, reply: EMPTY_BYTES, costUs: 0 };
+  return { after, keepsTtl: false, reply: EMPTY_BYTES, costUs: 0 };
 }
 
 /** Applies any change in a `merge` namespace, and returns its effects too. */

@@ -93,5 +93,5 @@ test("a TTL update is not evaluated until a timestamp is available", () => {
 
 test("a put inherits no expiry, and is ordered directly after the last plain write", () => {
   const second = evaluate(evaluate(ONE, PUT, RULES)?.written?.record ?? null, PUT, RULES)?.written?.version;
-  expect([second?.term, second?.base]).toEqual([undefined, { clock: NOW, member: 3, region: 1 }]);
+  expect([second?.ttlOrigin, second?.base]).toEqual([undefined, { clock: NOW, member: 3, region: 1 }]);
 });

@@ -23,7 +23,7 @@ import {
   type Version,
   compareStamps,
   stampOf,
-  termOf,
+  ttlOriginOf,
   typeOf,
 } from "../../algorithms/version/dot.ts";
 import { fingerprintOf } from "../../algorithms/version/fingerprint.ts";
@@ -142,10 +142,10 @@ export function evaluate(
   const clock = rules.issue(Math.max(latestClock(record), rules.actorEpoch + rules.actorFloor));
   if (clock === 0) return null;
   // A fingerprint covers the expiry, so the write has read it, and must not undo a TTL update that it has not seen.
-  const keepsLife = applied.keepsLife || condition === "fingerprint";
+  const keepsTtl = applied.keepsTtl || condition === "fingerprint";
   const version = versionOf(
     after,
-    keepsLife ? live : null,
+    keepsTtl ? live : null,
     casDot(clock, rules.actorEpoch, rules.actorFloor),
     baseOf(record, clock, rules),
   );
@@ -245,10 +245,10 @@ function versionOf(
 ): Version {
   if (after === null) return { dot, kind: "tombstone", expiryMs: 0, value: EMPTY_BYTES, base };
   const { type, expiryMs, value } = after;
-  // A write that keeps the old value's expiry term also inherits any concurrent change of that expiry: INCR does not
+  // A write that keeps the old value's TTL origin also inherits any concurrent change of that expiry: INCR does not
   // undo EXPIRE (ADR 56).
   return continued !== null
-    ? { dot, kind: "value", type, expiryMs, value, term: termOf(continued), base }
+    ? { dot, kind: "value", type, expiryMs, value, ttlOrigin: ttlOriginOf(continued), base }
     : { dot, kind: "value", type, expiryMs, value, base };
 }
 

@@ -8,7 +8,13 @@ import { isCreatedTwice } from "../../algorithms/merge/double-grant.ts";
 import { BLANK_STATE, needsJoin } from "../../algorithms/merge/join.ts";
 import { type RecordedOutcome, Outcomes } from "../../algorithms/paxos/outcomes.ts";
 import { NO_BALLOT } from "../../algorithms/paxos/ballot.ts";
-import { type Dot, type Version, compareStamps, issuerOf, termOf } from "../../algorithms/version/dot.ts";
+import {
+  type Dot,
+  type Version,
+  compareStamps,
+  issuerOf,
+  ttlOriginOf,
+} from "../../algorithms/version/dot.ts";
 import { casActorAt } from "../../algorithms/version/cas-actor.ts";
 import { contextOf, versionsOf } from "../../algorithms/version/record.ts";
 import { mergeRecords } from "../../algorithms/version/reconcile.ts";
@@ -263,7 +269,7 @@ function atRequestTime(
   for (const version of versionsOf(record)) {
     const { kind, dot, expiryMs } = version;
     if (kind !== "value" || expiryMs === 0 || expiryMs > requestMs) continue;
-    const { ttlUpdate } = termOf(version);
+    const { ttlUpdate } = ttlOriginOf(version);
     const last = ttlUpdate.clock > dot.clock ? ttlUpdate : { clock: dot.clock, member: issuerOf(dot) };
     // The writer of a conditional write whose outcome has been dropped is unknown, and counts as a member of this region.
     const writerMs = nowMs + regionOffsetMs(outcomes.requesterOf(last.clock) ?? last.member);

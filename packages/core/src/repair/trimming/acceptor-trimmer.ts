@@ -28,7 +28,7 @@ import { PAGE_BYTES_MAX } from "../pages/record-page.ts";
 import type { Topology } from "../../model/topology.ts";
 import { compareBallots } from "../../algorithms/paxos/ballot.ts";
 import { Outcomes } from "../../algorithms/paxos/outcomes.ts";
-import { termOf } from "../../algorithms/version/dot.ts";
+import { ttlOriginOf } from "../../algorithms/version/dot.ts";
 import { supersedes } from "../../algorithms/version/reconcile.ts";
 import { isMergeRecord, versionsOf } from "../../algorithms/version/record.ts";
 import type { RecordRepairer } from "../../replication/replica/record-merge.ts";
@@ -282,5 +282,5 @@ function expiringWritesOf(record: Bytes): number[] {
   if (isMergeRecord(record)) return [];
   return versionsOf(record)
     .filter(({ expiryMs }) => expiryMs !== 0)
-    .map((version) => Math.max(version.dot.clock, termOf(version).ttlUpdate.clock));
+    .map((version) => Math.max(version.dot.clock, ttlOriginOf(version).ttlUpdate.clock));
 }

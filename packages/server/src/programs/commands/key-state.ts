@@ -57,7 +57,7 @@ export class KeyState {
   #isChanged = false;
   #isExpirySet = false;
   /** Whether the old value has been deleted or overwritten together with its expiry. */
-  #isNewLife = false;
+  #isTtlReplaced = false;
   #isExpiryRead = false;
   /** The `ProgramEffects` of the commands so far, which a `merge` namespace stores. */
   #isReset = false;
@@ -83,7 +83,7 @@ export class KeyState {
 
   /** When the value expires, as Unix time in ms. 0 if it never does, or if there is none. */
   get expiryMs(): number {
-    this.#isExpiryRead ||= !this.#isNewLife;
+    this.#isExpiryRead ||= !this.#isTtlReplaced;
     return this.#held?.expiryMs ?? 0;
   }
 
@@ -170,7 +170,7 @@ export class KeyState {
   /** Stores a new value with a new expiry: 0 for none. An expiry in the past deletes the key. */
   replace(value: Bytes, expiryMs: number, type: ValueType = "string"): void {
     if (this.exists) this.delete();
-    this.#isNewLife = true;
+    this.#isTtlReplaced = true;
     this.update(value, type);
     if (expiryMs !== 0) this.expire(expiryMs);
   }
@@ -212,10 +212,10 @@ export class KeyState {
         );
     }
     // Commands that have read the expiry are ordered before a concurrent EXPIRE, even if they replace the value.
-    const keepsLife = !this.#isNewLife || this.#isExpiryRead;
+    const keepsTtl = !this.#isTtlReplaced || this.#isExpiryRead;
     return {
       after,
-      keepsLife,
+      keepsTtl,
       isExpiryOnly: this.#isExpirySet && !this.#isChanged,
       effects: {
         isReset: this.#isReset,
@@ -252,7 +252,7 @@ export class KeyState {
     this.#isChanged ||= this.#held !== null;
     this.#held = null;
     this.#decoded = null;
-    this.#isNewLife = true;
+    this.#isTtlReplaced = true;
     this.#hasOwnExpiry = false;
     this.#edits = [];
   }

@@ -5,7 +5,7 @@ import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { CAS_MEMBER } from "../../model/member.ts";
 import { casDot } from "./cas-actor.ts";
 import { contextDots, contextWith } from "./causal-context.ts";
-import { type Dot, type Version, compareStamps, sharedDot, stampOf, termOf } from "./dot.ts";
+import { type Dot, type Version, compareStamps, sharedDot, stampOf, ttlOriginOf } from "./dot.ts";
 import { EXPIRED_BYTES_MIN, withoutExpired } from "./expired.ts";
 import { keepWinner } from "./last-writer.ts";
 import {
@@ -86,17 +86,17 @@ function overwritten(held: Bytes | null, version: Version): Bytes {
   return encodeRecord(contextWith(contextOf(held), member, start, clock), [version]);
 }
 
-function decided(held: Bytes | null, version: Version, keepsLife: boolean): Bytes {
+function decided(held: Bytes | null, version: Version, keepsTtl: boolean): Bytes {
   const plain = contextDots(contextOf(held)).filter(({ member }) => member !== CAS_MEMBER);
   const base = {
     ...(plain.map(stampOf).toSorted(compareStamps).at(-1) ?? { clock: 0, member: 0 }),
     region: 1,
   };
-  const live = keepsLife ? newestLive(held, 0) : null;
+  const live = keepsTtl ? newestLive(held, 0) : null;
   return overwritten(held, {
     ...version,
     base,
-    ...(live && { term: termOf(live), expiryMs: live.expiryMs }),
+    ...(live && { ttlOrigin: ttlOriginOf(live), expiryMs: live.expiryMs }),
   });
 }
 
@@ -179,7 +179,7 @@ test("a merged record is canonical: it passes replica validation and re-encodes 
   holds(ALL, (a, b) => {
     const record = merged(a, b);
     expect([isRecord(record), isRecordMetadata(metadataOf(record))]).toEqual([true, true]);
-    const spelledOut = versionsOf(record).map((version) => ({ ...version, term: termOf(version) }));
+    const spelledOut = versionsOf(record).map((version) => ({ ...version, ttlOrigin: ttlOriginOf(version) }));
     expect(encodeRecord(contextOf(record), spelledOut.toReversed())).toEqual(record);
   });
 });
