@@ -195,7 +195,7 @@ if (IS_NIGHTLY)
   test.each([
     {
       bug: "EXPIRE drops the type",
-      file: "algorithms/version/reconcile.ts",
+      file: "algorithms/version/ttl.ts",
       find: "{ ...version, expiryMs, ttlOrigin: { setBy",
       replace: "{ ...version, type: undefined, expiryMs, ttlOrigin: { setBy",
       family: SETS,

@@ -62,8 +62,8 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     patches: [
       patch(
         "algorithms/version/reconcile.ts",
-        "return kept.filter((version) => !isOvertaken(version, context))",
-        "return kept.filter((version) => !isOvertaken(version, context)).sort((x, y) => y.dot.clock - x.dot.clock).slice(0, 1)",
+        "versions.filter((version) => !isOvertaken(version, context))",
+        "versions.filter((version) => !isOvertaken(version, context)).sort((x, y) => y.dot.clock - x.dot.clock).slice(0, 1)",
       ),
     ],
     checkers: SAFETY,
@@ -72,13 +72,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
   {
     name: "merge keeps everything",
     description: "a version that one replica has superseded is restored from the other",
-    patches: [
-      patch(
-        "algorithms/version/reconcile.ts",
-        "if (hasDot(a, member, start, clock) || !covers(contextOf(a), version.dot))",
-        "if (true)",
-      ),
-    ],
+    patches: [patch("algorithms/version/reconcile.ts", "!covers(contextOf(a), dot)", "!hasDot(a, dot)")],
     checkers: ["resurrection", "visibility"],
     configSeed: 14,
   },

@@ -208,7 +208,7 @@ testPlanted([
   {
     bug: "the ledger misses a conditional write that an older SET overtakes",
     problem: /the ledger: "", not "2"/,
-    patches: [patch("algorithms/version/reconcile.ts", "by !== null && by.clock < dot.clock", "false")],
+    patches: [patch("algorithms/version/displaced.ts", "by !== null && by.clock < dot.clock", "false")],
     run: onOneKey(incrementMissesWriteToOneReplica),
   },
   {

@@ -384,9 +384,9 @@ testPlanted([
     patches: [
       patch(
         "algorithms/version/reconcile.ts",
-        "const all = [...ofA, ...ofB];",
-        "const all = [...ofA, ...ofB]; const set = kept.find(({ dot }) => dot.start < 2 ** 33);" +
-          "if (set !== undefined) return kept.filter(({ dot }) => dot.clock >= set.dot.clock);",
+        "const all =",
+        "const set = kept.find(({ dot }) => dot.start < 2 ** 33);" +
+          "if (set !== undefined) return { versions: kept.filter(({ dot }) => dot.clock >= set.dot.clock), context }; const all =",
       ),
     ],
     run: onOneKey(setArrivesAfterPartition, { ahead: X }),

@@ -119,7 +119,7 @@ testPlanted([
   {
     bug: "a merge prefers the value to the tombstone",
     problem: /bytes were freed/,
-    patches: [patch("algorithms/version/reconcile.ts", "versionIsTombstone(held, there) && ", "false && ")],
+    patches: [patch("algorithms/version/ttl.ts", "!holdsFreedValue(record, other)", "true")],
     run: freed,
   },
   {

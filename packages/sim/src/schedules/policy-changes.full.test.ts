@@ -8,8 +8,6 @@ import { TrackedKeys } from "../scenarios/tracked-keys.ts";
 import { ChosenWrite } from "./chosen-write.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
-const RECONCILE = "algorithms/version/reconcile.ts";
-
 /** Three members and one key. Nothing is repaired in the background. */
 class Change extends ChosenWrite {
   readonly keys = new TrackedKeys(this.script);
@@ -159,7 +157,7 @@ testPlanted([
   {
     bug: "a late write is discarded silently",
     problem: /the late write is not in the ledger/,
-    patches: [patch(RECONCILE, "excludesPlainWrites(merged) &&", "false &&")],
+    patches: [patch("algorithms/version/displaced.ts", "excludesPlainWrites(merged) &&", "false &&")],
     run: lateUnderMerge,
   },
   {

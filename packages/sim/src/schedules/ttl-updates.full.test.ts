@@ -9,7 +9,8 @@ import { testPlanted } from "./planted.fixture.ts";
 
 const ACCEPTOR = "replication/replica/cas-acceptor.ts";
 const TTL_UPDATE = "coordinator/write/ttl-update.ts";
-const RECONCILE = "algorithms/version/reconcile.ts";
+const TTL = "algorithms/version/ttl.ts";
+const DISPLACED = "algorithms/version/displaced.ts";
 const VERDICT = "coordinator/cas/evaluate.ts";
 const REPLICATE = /REPLICATE /;
 const HOUR_MS = 3_600_000;
@@ -220,7 +221,7 @@ testPlanted([
   {
     bug: "a TTL update applies only to the dot that it read",
     problem: /the expiry: /,
-    patches: [patch(RECONCILE, 'version.kind === "value" ? others : []', "[]")],
+    patches: [patch(TTL, "{ ttlOrigin, expiryMs } of others", "{ ttlOrigin, expiryMs } of []")],
     run: onOneKey(expireWithinIncrement),
   },
   {
@@ -258,7 +259,7 @@ testPlanted([
     problem: /in the end: ""/,
     patches: [
       patch(
-        RECONCILE,
+        TTL,
         "const order =",
         'if (copy.kind !== version.kind) return copy.kind === "tombstone" ? copy : version; const order =',
       ),
@@ -287,7 +288,7 @@ testPlanted([
   {
     bug: "the ledger misses a write that a TTL update expires before the write's own timestamp",
     problem: /the ledger: "", not "2"/,
-    patches: [patch(RECONCILE, 'now?.kind !== "value" ||', "true ||")],
+    patches: [patch(DISPLACED, 'updated?.kind !== "value" ||', "true ||")],
     run: onOneKey(incrementAfterLateExpiry),
   },
   {
@@ -310,7 +311,7 @@ testPlanted([
   {
     bug: "the ledger records a write that a later EXPIRE has read",
     problem: /the ledger: "1", not ""/,
-    patches: [patch(RECONCILE, "return clock <= dot.clock ?", "return true ?")],
+    patches: [patch(DISPLACED, "return clock <= dot.clock ?", "return true ?")],
     run: onOneKey(shortExpiryWhileClocksAreAhead, { ahead: X }),
   },
   {

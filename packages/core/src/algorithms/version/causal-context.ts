@@ -47,6 +47,10 @@ export function coveredClockOf(context: Bytes, member: number, start: number): n
   return readU64(context, at + 12) - (start > readU64(context, at + 4) ? 1 : 0);
 }
 
+export function covers(context: Bytes, { member, start, clock }: Dot): boolean {
+  return coveredClockOf(context, member, start) >= clock;
+}
+
 /** Returns the highest dot that `context` covers for the actor of the given dot, or null if it has no entry for that actor. */
 export function vectorEntryForActorOf(context: Bytes, { member, start }: Dot): Dot | null {
   const at = entryOf(context, member, start);

@@ -7,19 +7,14 @@ import { assert } from "../../base/assert.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { transientBytes } from "../../base/transient-bytes.ts";
 import { SHARED_MEMBER } from "../../model/member.ts";
-import {
-  vectorEntryForActorOf,
-  coveredClockOf,
-  contextMaxClock,
-  isContext,
-  actorIndexOf,
-} from "./causal-context.ts";
+import { vectorEntryForActorOf, covers, contextMaxClock, isContext, actorIndexOf } from "./causal-context.ts";
 import {
   type Dot,
   type MergeState,
   type Stamp,
   type Version,
   compareStamps,
+  sameDot,
   sharedDot,
   stampOf,
 } from "./dot.ts";
@@ -105,10 +100,7 @@ export function encodeRecord(context: Bytes, versions: readonly Version[]): Byte
   record.set(context, FIXED_BYTES);
   for (const version of sorted) {
     const { dot, expiryMs, value } = version;
-    assert(
-      coveredClockOf(context, dot.member, dot.start) >= dot.clock,
-      "a record's context must cover its own dots",
-    );
+    assert(covers(context, dot), "a record's context must cover its own dots");
     const actor = actorIndexOf(context, dot.member, dot.start);
     assert(
       readU64(context, actor * ENTRY_BYTES + 4) === dot.start,
@@ -332,14 +324,32 @@ export function versionsOf(record: Bytes | null): Version[] {
   return versions;
 }
 
-function versionHere(record: Bytes, at: number, extensionAt: number, value: Bytes): Version {
+/** The dot of the version whose descriptor is at byte offset `at`. */
+export function dotAt(record: Bytes, at: number): Dot {
   const entry = FIXED_BYTES + versionActorIndex(record, at) * ENTRY_BYTES;
+  return {
+    member: readU32(record, entry),
+    start: readU64(record, entry + 4),
+    clock: versionClock(record, at),
+  };
+}
+
+/** Returns the byte offset of the descriptor of the version with this dot, or -1 if the record has no such version. */
+export function offsetOfDot(record: Bytes, dot: Dot): number {
+  for (let i = versionCount(record) - 1; i >= 0; i--) {
+    const at = versionAt(record, i);
+    if (versionClock(record, at) === dot.clock && sameDot(dotAt(record, at), dot)) return at;
+  }
+  return -1;
+}
+
+export function hasDot(record: Bytes, dot: Dot): boolean {
+  return offsetOfDot(record, dot) >= 0;
+}
+
+function versionHere(record: Bytes, at: number, extensionAt: number, value: Bytes): Version {
   const version: { -readonly [Field in keyof Version]: Version[Field] } = {
-    dot: {
-      member: readU32(record, entry),
-      start: readU64(record, entry + 4),
-      clock: versionClock(record, at),
-    },
+    dot: dotAt(record, at),
     kind: versionIsTombstone(record, at) ? "tombstone" : "value",
     expiryMs: versionExpiryMs(record, at),
     value,

@@ -8,14 +8,7 @@ import { contextDots, contextWith } from "./causal-context.ts";
 import { type Dot, type Version, compareStamps, sharedDot, stampOf, ttlOriginOf } from "./dot.ts";
 import { EXPIRED_BYTES_MIN, withoutExpired } from "./expired.ts";
 import { keepWinner } from "./last-writer.ts";
-import {
-  updateTtl,
-  mergeIntoMetadata,
-  mergeRecords,
-  sameRecord,
-  supersedes,
-  writeWithContext,
-} from "./reconcile.ts";
+import { mergeIntoMetadata, mergeRecords, sameRecord, supersedes, writeWithContext } from "./reconcile.ts";
 import {
   contextOf,
   encodeRecord,
@@ -27,6 +20,7 @@ import {
   versionsOf,
 } from "./record.ts";
 import { seenOf } from "./seen-context.ts";
+import { updateTtl } from "./ttl.ts";
 
 /** Steps that model Redis commands in the region that decides conditional writes. */
 const REDIS = ["set", "del", "incr", "getset", "expire", "merge"] as const;

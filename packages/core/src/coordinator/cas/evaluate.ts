@@ -36,7 +36,7 @@ import {
   versionsOf,
   isMergeRecord,
 } from "../../algorithms/version/record.ts";
-import { updateTtl } from "../../algorithms/version/reconcile.ts";
+import { updateTtl } from "../../algorithms/version/ttl.ts";
 import { isAsSeen, seenOf } from "../../algorithms/version/seen-context.ts";
 import type { ForwardedConditional } from "../../wire/conditional.ts";
 import { liveVersionOf, shownVersions } from "../read/read-answer.ts";

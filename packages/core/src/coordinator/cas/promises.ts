@@ -4,9 +4,10 @@
  */
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
 import { type Ballot, NO_BALLOT, compareBallots } from "../../algorithms/paxos/ballot.ts";
-import { type Dot, type Version, sameDot } from "../../algorithms/version/dot.ts";
+import { sameDot } from "../../algorithms/version/dot.ts";
 import { versionsOf } from "../../algorithms/version/record.ts";
-import { displacedIn, mergeRecords } from "../../algorithms/version/reconcile.ts";
+import { type Displaced, displacedIn } from "../../algorithms/version/displaced.ts";
+import { mergeRecords } from "../../algorithms/version/reconcile.ts";
 import type { PreparedReply } from "../../wire/messages.ts";
 
 export class Promises {
@@ -76,7 +77,7 @@ export class Promises {
    * merged with those `carried` from other regions. The proposer logs these in the conflict ledger, because replicas
    * may never see this merge, only the next write over the expired value.
    */
-  expiredByMerge(carried: readonly Bytes[]): { version: Version; by: Dot }[] {
+  expiredByMerge(carried: readonly Bytes[]): Displaced[] {
     if (this.#allSame && carried.length === 0) return [];
     const merged = carried.reduce(mergeRecords, this.#committed);
     if (merged === null) return [];

@@ -1,14 +1,14 @@
 /**
  * EXPIRE, PERSIST and GETEX without Paxos, in a region that does not decide or with a W of the client's choice (ADR 81): reads a
  * majority, gives the live values a new expiry, and replicates the record. No dot is issued, so a TTL update makes no sibling and
- * undoes no delete. A concurrent INCR keeps the new expiry, and a concurrent SET replaces it (`algorithms/version/reconcile.ts`, ADR 56).
+ * undoes no delete. A concurrent INCR keeps the new expiry, and a concurrent SET replaces it (`algorithms/version/ttl.ts`, ADR 56).
  */
 import type { Bytes } from "../../base/bytes.ts";
 import { QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
 import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer.ts";
 import { type Version, typeOf } from "../../algorithms/version/dot.ts";
 import { isLiveVersion, latestClock, versionsOf } from "../../algorithms/version/record.ts";
-import { updateTtl } from "../../algorithms/version/reconcile.ts";
+import { updateTtl } from "../../algorithms/version/ttl.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import type { GetHandler, GetResult, PutRequest } from "../request/request.ts";

@@ -6,7 +6,7 @@ import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import { type AcceptorState, decodeAcceptorRow } from "../../algorithms/paxos/acceptor-row.ts";
 import { Outcomes } from "../../algorithms/paxos/outcomes.ts";
 import { hlcOfMs } from "../../algorithms/version/hlc.ts";
-import { updateTtl } from "../../algorithms/version/reconcile.ts";
+import { updateTtl } from "../../algorithms/version/ttl.ts";
 import { flipped } from "../../fixtures/storage/held-storage.fixture.ts";
 import { acceptorKey } from "../../storage/keyspace.ts";
 import { KEY, OneReplica, RECORD, START_MS, twoRegions } from "../../fixtures/repair/one-replica.fixture.ts";

@@ -14,13 +14,8 @@ import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts
 import type { RangeWatch } from "../../storage/records/range-watch.ts";
 import type { RecordStore } from "../../storage/records/record-store.ts";
 import { HLC_TICKS, type HybridClock } from "../../algorithms/version/hlc.ts";
-import {
-  displacedIn,
-  forkedIn,
-  mergeIntoMetadata,
-  mergeRecords,
-  supersedes,
-} from "../../algorithms/version/reconcile.ts";
+import { displacedIn, forkedIn } from "../../algorithms/version/displaced.ts";
+import { mergeIntoMetadata, mergeRecords, supersedes } from "../../algorithms/version/reconcile.ts";
 import { versionCount } from "../../algorithms/version/record-layout.ts";
 
 /** Replaces corrupt records from peers. */
