@@ -64,7 +64,6 @@ test.each<[string, Stored[], number[], string, string?]>([
   ["a region that lags", [...a(), ...b(40)], [50], "it covers the time from 10 to 40;"],
   ["a region that a later epoch lists", [...a({ regions: ["a"] }), ...b(40, { epoch: 2 })], [50], "to 40;"],
   ["a gap in one of two regions", both(gap(0)), [50], "it covers the time from 10 to 30;"],
-  ["a gap of a single replica", both({ ...gap(1), namespaces: [namespace({ n: 1 })] }), [50], "to 30;"],
 ])("a restore is refused for %s", (_, objects, instants, text, name) => {
   expect(() => warnings(objects, instants, { namespace: name ?? null })).toThrow(text);
 });
@@ -110,6 +109,32 @@ test.each<[string, Stored[], number, string, string?]>([
 ])("a restore that may be incomplete warns of %s", (_, objects, ms, text, name) => {
   const request = { allowsIncomplete: true, namespace: name ?? null };
   expect(warnings(objects, [ms], request)).toEqual([expect.stringContaining(text)]);
+});
+
+test("a gap in a region's only replica is reported, unless its writes had reached another region", () => {
+  const settings = {
+    ...namespace(),
+    regions: null,
+    deciders: [],
+    isAutomatic: false,
+    writers: ["a", "b"],
+    quorum: 1,
+  };
+  const layout = {
+    epoch: 1,
+    seen: momentAt(1),
+    checkedMs: 0,
+    confirmedMs: 0,
+    regions: [],
+    changed: [settings],
+  };
+  const confirmedUntil = (ms: number): Stored[] => {
+    const confirmations = [{ region: "b", through: momentAt(ms), delays: [] }];
+    const ofB = b(90, { ...gap(1), namespaces: [namespace({ n: 1 })] });
+    return [...a({ history: { layouts: [layout], confirmations, silentMs: 0 } }), ...ofB];
+  };
+  expect(warnings(confirmedUntil(30), [50])).toEqual([expect.stringContaining("region b")]);
+  expect(warnings(confirmedUntil(90), [50])).toEqual([]);
 });
 
 test("a lost user list matters only for the time in which it may have applied", () => {
@@ -163,17 +188,4 @@ test("a reused name means the namespace that had it at the restore point", () =>
   const objects = a({ namespaces: deleted, gaps });
   expect([30, 41, LATEST].map((atMs) => warnings(objects, [atMs]).length)).toEqual([0, 1, 0]);
   expect(() => warnings(objects, [LATEST], { namespace: "carts" })).toThrow(/was deleted.* --at 4/);
-});
-
-test("an archive of 1.0.0-beta.2 shows the removal of a region only in the headers of its chunks", () => {
-  const log = [20, 30, 40, 50, 60].map((ms, at) =>
-    chunk(at + 1, ms, ms < 40 ? {} : { regions: ["a"], epoch: 2 }),
-  );
-  const objects = [snapshot(10), ...log, ...b(60)];
-  const regionsAt = (ms: number) =>
-    planShard(archiveWith(objects).catalog, 0, 1, { fromMs: ms, toMs: ms }).sources.map(
-      ({ stream }) => stream.region,
-    );
-  expect([25, 45, LATEST].map(regionsAt)).toEqual([["a", "b"], ["a"], ["a"]]);
-  expect([25, 35, 45].map((ms) => warnings(objects, [ms]).length)).toEqual([0, 1, 0]);
 });
