@@ -8,22 +8,22 @@ import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { errorMessageOf, usage } from "../shell/failure.ts";
 
 const AGE_PREFIX = "AGE-SECRET-KEY-";
-/** This prefix marks a key that accepts only authenticated archives. Unlike a comment, it cannot get lost when the key is copied. */
+/** Key files have prefixes of their own, so that an age key that was made for another purpose is not accepted by mistake. */
 const PRIVATE_PREFIX = "KVORUM-PRIVATE-KEY-";
 const WRITER_PREFIX = "KVORUM-WRITER-KEY-";
 const SECRET_BYTES = 32;
 
 interface WriterKey {
+  /** The age public key that encrypts the archive. */
   readonly recipient: string;
+  /** The key that authenticates the archive. */
   readonly secret: Buffer;
 }
 
-export interface KeyFile {
+export interface KeyFile extends WriterKey {
   readonly path: string;
-  /** The age identities by their recipients. Empty for a writer key. */
-  readonly identities: ReadonlyMap<string, string>;
-  /** The key that authenticates archives. Null for plain age identities, which 1.0.0-beta.2 generated. */
-  readonly writer: WriterKey | null;
+  /** The age identity that decrypts the archive. Null for a writer key. */
+  readonly identity: string | null;
 }
 
 /** Returns the contents of a new pair of key files. */
@@ -51,24 +51,16 @@ export async function readKeyFile(path = ""): Promise<KeyFile | null> {
 }
 
 async function parseKeys(text: string): Promise<Omit<KeyFile, "path"> | null> {
-  const after = (prefix: string): string[] => text.match(new RegExp(`(?<=^\\s*${prefix})\\S+`, "gm")) ?? [];
-  const identities = new Map<string, string>();
-  const [privateKey] = after(PRIVATE_PREFIX);
-  if (privateKey !== undefined) {
-    const writer = await writerKeyOf(AGE_PREFIX + privateKey);
-    return { identities: identities.set(writer.recipient, AGE_PREFIX + privateKey), writer };
-  }
-  const [writerKey] = after(WRITER_PREFIX);
-  if (writerKey !== undefined) {
-    const [encoded = "", checksum] = writerKey.split(".");
-    if (checksum !== checksumOf(encoded)) return null;
-    const bytes = Buffer.from(encoded, "base64url");
-    const recipient = bytes.subarray(SECRET_BYTES).toString();
-    return { identities, writer: { recipient, secret: bytes.subarray(0, SECRET_BYTES) } };
-  }
-  for (const key of after(AGE_PREFIX))
-    identities.set(await identityToRecipient(AGE_PREFIX + key), AGE_PREFIX + key);
-  return identities.size === 0 ? null : { identities, writer: null };
+  const after = (prefix: string): string | undefined =>
+    new RegExp(`^\\s*${prefix}(\\S+)`, "m").exec(text)?.[1];
+  const privateKey = after(PRIVATE_PREFIX);
+  if (privateKey !== undefined)
+    return { identity: AGE_PREFIX + privateKey, ...(await writerKeyOf(AGE_PREFIX + privateKey)) };
+  const [encoded = "", checksum] = after(WRITER_PREFIX)?.split(".") ?? [];
+  if (checksum !== checksumOf(encoded)) return null;
+  const bytes = Buffer.from(encoded, "base64url");
+  const recipient = bytes.subarray(SECRET_BYTES).toString();
+  return { identity: null, recipient, secret: bytes.subarray(0, SECRET_BYTES) };
 }
 
 /** A writer key has a checksum, because a mistyped one would write an archive that the private key rejects. */

@@ -3,7 +3,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { readCatalog } from "@kvorum/core";
-import { generateX25519Identity, identityToRecipient } from "age-encryption";
+import { generateX25519Identity } from "age-encryption";
 import { expect, onTestFinished, test } from "vitest";
 import { promised } from "../client/tasks.ts";
 import { EXIT } from "../shell/failure.ts";
@@ -19,8 +19,6 @@ const REPLACE_OR_MOVE = "replace the object with an intact copy, or move it out 
 const CLUSTER = { cluster: "test", clusterId: 1 };
 
 const { privateKey, writerKey } = await generateKeys();
-const ageIdentity = await generateX25519Identity();
-const ageRecipient = await identityToRecipient(ageIdentity);
 
 function newFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), "kvorum-archive-"));
@@ -35,9 +33,9 @@ function keyFile(text: string): Promise<KeyFile | null> {
 }
 
 /** Creates an archive whose only object is the file `path`. */
-async function archiveWith(key: string | null, recipients: string[] = []) {
+async function archiveWith(key: string | null) {
   const blobs = await blobsAt(newFolder(), {});
-  const archive = await prepareArchive(blobs, CLUSTER, key === null ? null : await keyFile(key), recipients);
+  const archive = await prepareArchive(blobs, CLUSTER, key === null ? null : await keyFile(key));
   await promised(archive.put(NAME, BODY, BODY));
   const [stored = ""] = await blobs.list("a.0-16383/");
   return { blobs, archive, path: join(blobs.url, stored), manifestPath: join(blobs.url, "archive.json") };
@@ -64,7 +62,7 @@ test.each<[string, string, string, (path: string, intact: Buffer) => void]>([
 test("a writer key writes an archive that only its private key decrypts, even without archive.json", async () => {
   const { blobs, archive, manifestPath } = await archiveWith(writerKey);
   expect(archive).toMatchObject({ isReadable: false, warning: null });
-  const wrongKeys = [null, await keyFile(ageIdentity), await keyFile((await generateKeys()).privateKey)];
+  const wrongKeys = [null, await keyFile((await generateKeys()).privateKey)];
   for (const isLost of [false, true]) {
     if (isLost) rmSync(manifestPath);
     const opened = await openArchive(blobs, await keyFile(privateKey));
@@ -74,11 +72,10 @@ test("a writer key writes an archive that only its private key decrypts, even wi
   }
 });
 
-test("a mistyped key is rejected without being printed", async () => {
-  for (const key of [privateKey, writerKey])
-    await expect(keyFile(key.slice(0, 30) + key.slice(31))).rejects.toThrow(
-      /^\S+ contains no valid backup key$/,
-    );
+test("a mistyped key or a plain age key is rejected without being printed", async () => {
+  const mistyped = [privateKey, writerKey].map((key) => key.slice(0, 30) + key.slice(31));
+  for (const key of [...mistyped, await generateX25519Identity()])
+    await expect(keyFile(key)).rejects.toThrow(/^\S+ contains no valid backup key$/);
 });
 
 test("an object is rejected if any byte has changed, or if it has a checksum instead of a tag", async () => {
@@ -107,11 +104,9 @@ test("objects and names from another archive are rejected, even if it has the sa
 });
 
 test.each<[string, object]>([
-  ["an added recipient", { recipients: [ageRecipient] }],
   ["another ID", { id: "other" }],
   ["another cluster", { clusterId: 2 }],
   ["no tag", { tag: undefined }],
-  ["the unauthenticated format", { format: 2 }],
 ])("a restarted backup rejects a manifest with %s", async (_, change) => {
   const { blobs, archive, manifestPath } = await archiveWith(writerKey);
   writeFileSync(manifestPath, JSON.stringify({ ...archive.manifest, ...change }));
@@ -119,18 +114,9 @@ test.each<[string, object]>([
 });
 
 test("a key rejects an archive that was rewritten without authentication", async () => {
-  const keys = await keyFile(`${ageIdentity}\n${privateKey}`);
-  for (const recipients of [[], [keys?.writer?.recipient ?? ""], [ageRecipient]]) {
-    const { blobs, manifestPath } = await archiveWith(null, recipients);
-    await expect(openArchive(blobs, keys)).rejects.toThrow(`${manifestPath} is not authenticated`);
-    rmSync(manifestPath);
-    await expect(openArchive(blobs, keys)).rejects.toThrow(NAME);
-  }
-});
-
-test("an archive with a plain age key can be continued and read, with a warning", async () => {
-  const { blobs } = await archiveWith(null, [ageRecipient]);
-  const archive = await prepareArchive(blobs, CLUSTER, await keyFile(ageIdentity), [ageRecipient]);
-  expect(archive.warning).toContain("is not authenticated");
-  expect(await promised(archive.body(NAME))).toEqual(BODY);
+  const keys = await keyFile(privateKey);
+  const { blobs, manifestPath } = await archiveWith(null);
+  await expect(openArchive(blobs, keys)).rejects.toThrow(`${manifestPath} is not authenticated`);
+  rmSync(manifestPath);
+  await expect(openArchive(blobs, keys)).rejects.toThrow(NAME);
 });

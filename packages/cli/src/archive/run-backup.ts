@@ -31,7 +31,6 @@ export interface RunOptions {
   readonly keep: number;
   readonly every: number;
   readonly slots?: SlotRange;
-  readonly recipient?: readonly string[];
   readonly identity?: string;
   readonly json?: boolean;
 }
@@ -64,7 +63,7 @@ export async function runBackup(link: RegionLink, options: RunOptions, terminal:
   const { cluster } = await link.topology();
   const keys = await readKeyFile(options.identity);
   const { clusterId } = link.cluster;
-  const archive = await prepareArchive(blobs, { cluster, clusterId }, keys, options.recipient);
+  const archive = await prepareArchive(blobs, { cluster, clusterId }, keys);
   const stream = { region: link.cluster.region, slots };
   const coversAllSlots = slots.last - slots.first + 1 === SLOTS;
   const reader = `${BACKUP_PREFIX}${archive.manifest.id}${coversAllSlots ? "" : `.${slots.first}-${slots.last}`}`;

@@ -49,7 +49,6 @@ export function addBackup(program: Command, terminal: Terminal, done: (code: Exi
         "key file that encrypts and authenticates the archive; daily restore tests need the private key",
       ),
     )
-    .option("--recipient <key...>", "deprecated: encrypt with these age public keys, without authentication")
     .option(
       "--slots <first-last>",
       "back up only this slot range, to split the work across processes",
