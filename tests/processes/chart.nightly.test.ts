@@ -114,7 +114,7 @@ describe("the chart", needs("helm"), () => {
     expect(await podTemplate("domain=eu,bootstrap=false")).not.toEqual(original);
   });
 
-  test("upgrades a release of 1.0.0-beta.2 without a policy, and with the same immutable values", async () => {
+  test("records the immutable values in a stable form, and needs no policy for an upgrade", async () => {
     const immutable =
       '{"config":{"namespaces":[{"n":2,"name":"a"}],"partitions":32,"region":"eu"},"join":"","zones":[]}';
     const values =

@@ -1,8 +1,12 @@
-/** Upgrades: this commit must start on the data directories of every release, and restore its archives. */
+/**
+ * Upgrades: this commit must start on the data directories of every frozen release, and restore its archives. Until a release is
+ * frozen, the test records the current formats in a temporary folder and reads those.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { eventually, killNow, processesOf, untilTrue } from "@kvorum/testkit";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
@@ -103,44 +107,51 @@ beforeAll(() => {
   );
 });
 
-test.each(isRecording ? [RELEASE] : [])("record %s", async (release) => {
-  await record(folderOf(release));
-  expect(existsSync(join(folderOf(release), "disk.tar.gz"))).toBe(true);
-});
+async function fixturesOf(release: string): Promise<string> {
+  if (releases.includes(release)) return folderOf(release);
+  const scratch = mkdtempSync(join(tmpdir(), "kvorum-release-"));
+  onTestFinished(() => rmSync(scratch, { recursive: true }));
+  const folder = isRecording ? folderOf(release) : join(scratch, release);
+  await record(folder);
+  return folder;
+}
 
-test.each(isRecording ? [RELEASE] : releases)("the directories and the archive of %s", async (release) => {
-  const tarball = join(folderOf(release), "disk.tar.gz");
-  // Occupy the recorded ports, so that all members start at new addresses. A port that is already in use has the same effect.
-  const settings = execFileSync("tar", ["-xzOf", tarball, ".kvorum/cluster.json"], { encoding: "utf8" });
-  const claim = createServer().on("error", () => undefined);
-  claim.listen((JSON.parse(settings) as { portBase: number }).portBase, "127.0.0.1");
-  onTestFinished(() => void claim.close());
-  const site = await Site.startFrom(tarball);
-  const answers = JSON.parse(readFileSync(site.sandbox.path("answers.json"), "utf8")) as Answers;
-  expect(Object.keys(answers.namespaces["accounts"] ?? {})).toContain("late:counter");
-  await site.run("restart-safe --wait");
-  expect(await contentsIn(site, 3)).toEqual(answers.namespaces);
-  await eventually(() => site.run("verify"));
+test.each(isRecording || releases.length === 0 ? [RELEASE] : releases)(
+  "the directories and the archive of %s",
+  async (release) => {
+    const tarball = join(await fixturesOf(release), "disk.tar.gz");
+    // Occupy the recorded ports, so that all members start at new addresses. A port that is already in use has the same effect.
+    const settings = execFileSync("tar", ["-xzOf", tarball, ".kvorum/cluster.json"], { encoding: "utf8" });
+    const claim = createServer().on("error", () => undefined);
+    claim.listen((JSON.parse(settings) as { portBase: number }).portBase, "127.0.0.1");
+    onTestFinished(() => void claim.close());
+    const site = await Site.startFrom(tarball);
+    const answers = JSON.parse(readFileSync(site.sandbox.path("answers.json"), "utf8")) as Answers;
+    expect(Object.keys(answers.namespaces["accounts"] ?? {})).toContain("late:counter");
+    await site.run("restart-safe --wait");
+    expect(await contentsIn(site, 3)).toEqual(answers.namespaces);
+    await eventually(() => site.run("verify"));
 
-  const ann = clientAt(site.base + 4, { username: "ann", password: "secret", enableReadyCheck: false });
-  expect(await ann.get("early:string")).toBe("text");
-  await expect(ann.get("late:string")).rejects.toThrow("NOPERM");
-  const store = await site.client(2);
-  expect([await store.incr("early:counter"), await store.incr("late:counter")]).toEqual([42, 42]);
-  // Only a write reads the entry table of a value in a `merge` namespace.
-  const carts = await site.client(2, "carts");
-  for (const prefix of ["early", "late"]) {
-    expect(await carts.incr(`${prefix}:counter`)).toBe(42);
-    await carts.hset(`${prefix}:hash`, "town", "Bergen");
-    expect(await carts.hgetall(`${prefix}:hash`)).toEqual({ name: "ann", town: "Bergen" });
-  }
-  expect((await cartIn(site)).values).toEqual(["apples", "pears"]);
-  await store.call("KV.PUT", "cart", "both", "CONTEXT", answers.context);
-  expect((await cartIn(site)).values).toEqual(["both"]);
+    const ann = clientAt(site.base + 4, { username: "ann", password: "secret", enableReadyCheck: false });
+    expect(await ann.get("early:string")).toBe("text");
+    await expect(ann.get("late:string")).rejects.toThrow("NOPERM");
+    const store = await site.client(2);
+    expect([await store.incr("early:counter"), await store.incr("late:counter")]).toEqual([42, 42]);
+    // Only a write reads the entry table of a value in a `merge` namespace.
+    const carts = await site.client(2, "carts");
+    for (const prefix of ["early", "late"]) {
+      expect(await carts.incr(`${prefix}:counter`)).toBe(42);
+      await carts.hset(`${prefix}:hash`, "town", "Bergen");
+      expect(await carts.hgetall(`${prefix}:hash`)).toEqual({ name: "ann", town: "Bergen" });
+    }
+    expect((await cartIn(site)).values).toEqual(["apples", "pears"]);
+    await store.call("KV.PUT", "cart", "both", "CONTEXT", answers.context);
+    expect((await cartIn(site)).values).toEqual(["both"]);
 
-  const empty = await Site.start("--members", "1");
-  await empty.run(`restore --from ${site.sandbox.path("archive")} --at latest`);
-  const restored = await contentsIn(empty, 1);
-  expect(restored).toEqual(answers.namespaces);
-  expect((await cartIn(empty)).values).toEqual(["apples", "pears"]);
-});
+    const empty = await Site.start("--members", "1");
+    await empty.run(`restore --from ${site.sandbox.path("archive")} --at latest`);
+    const restored = await contentsIn(empty, 1);
+    expect(restored).toEqual(answers.namespaces);
+    expect((await cartIn(empty)).values).toEqual(["apples", "pears"]);
+  },
+);

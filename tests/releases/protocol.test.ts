@@ -1,16 +1,17 @@
-/** Rolling upgrades: members of this commit must understand those of earlier releases, and be understood by them. */
+/** Rolling upgrades: members of this commit must understand those of frozen releases, and be understood by them. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { protocolLines } from "../../packages/core/src/fixtures/wire/fingerprint.fixture.ts";
-import { PROTOCOL_MIN } from "../../packages/core/src/wire/messages.ts";
+import { PROTOCOL_MAX, PROTOCOL_MIN } from "../../packages/core/src/wire/messages.ts";
 import { RELEASE } from "../../packages/server/src/release.ts";
 import { read } from "../conventions/sources.ts";
 import { type ReleasedProtocol, folderOf, releases } from "./releases.fixture.ts";
 
-test("this version has its fixtures (npm run freeze) and its entry in the changelog", () => {
-  expect(releases).toContain(RELEASE);
-  expect(read("CHANGELOG.md")).toContain(`\n## ${RELEASE}`);
+test("a version other than a development version has its fixtures (npm run freeze) and its entry in the changelog", () => {
+  const isReleased = !RELEASE.endsWith("-dev");
+  expect(releases.includes(RELEASE)).toBe(isReleased);
+  expect(read("CHANGELOG.md")).toContain(`\n## ${isReleased ? RELEASE : "Unreleased"}`);
 });
 
 test.each(releases)("the protocol of %s is still supported, and has only been extended", (release) => {
@@ -19,4 +20,8 @@ test.each(releases)("the protocol of %s is still supported, and has only been ex
   expect(PROTOCOL_MIN).toBeLessThanOrEqual(protocol);
   const current = new Set(protocolLines());
   expect(lines.filter((line) => !current.has(line))).toEqual([]);
+  const isExtended = current.size > new Set(lines).size;
+  expect(PROTOCOL_MAX, "an extended protocol needs a higher PROTOCOL_MAX").toBeGreaterThanOrEqual(
+    protocol + Number(isExtended),
+  );
 });

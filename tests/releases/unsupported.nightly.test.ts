@@ -1,6 +1,6 @@
 /**
- * This release rejects the stored data of 1.0.0-beta.1, and imports its exports. That release wrote all files in `unsupported-beta.1`:
- * `disk.tar.gz` is its release fixture, and `default.ndjson` is the output of its `kvorum export` for the same cluster.
+ * This release rejects the stored data of prereleases, and imports their exports. 1.0.0-rc.1 wrote the files in `unsupported`:
+ * `disk.tar.gz` has a cluster's directories and its archive, and `default.ndjson` is the output of `kvorum export` for that cluster.
  */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -11,9 +11,9 @@ import { CliSandbox } from "../../packages/cli/src/fixtures/kvorum-process.fixtu
 import { type Contents, Site, errorOutputOf } from "../processes/site.fixture.ts";
 import { folderOf } from "./releases.fixture.ts";
 
-const FOLDER = folderOf("unsupported-beta.1");
+const FOLDER = folderOf("unsupported");
 const ADVICE =
-  /was written by kvorum 1\.0\.0-beta\.1 .* 'kvorum export' with 1\.0\.0-beta\.1, .* 'kvorum import' on a new cluster/;
+  /was written by kvorum 1\.0\.0-rc\.1 or earlier.* 'kvorum export' with that release, .* 'kvorum import' on a new cluster/;
 
 function unpacked(): CliSandbox {
   const sandbox = new CliSandbox();
@@ -43,7 +43,7 @@ test.each([
   const sandbox = unpacked();
   const name = `member-${id}`;
   const members = [{ id, name, host: name, resp: "127.0.0.1:1", http: "127.0.0.1:2", peer: "127.0.0.1:3" }];
-  const config = { cluster: "dev-9ef8a47e", secretFile: "secret", members, ...settings };
+  const config = { cluster: "old", secretFile: "secret", members, ...settings };
   writeFileSync(sandbox.path("secret"), "0123456789abcdef".repeat(4), { mode: 0o600 });
   writeFileSync(sandbox.path("kvorum.yaml"), JSON.stringify(config));
   await expectRejected(

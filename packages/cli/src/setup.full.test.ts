@@ -196,22 +196,6 @@ test.each(["merge", "strong"])(
   },
 );
 
-test("a directory of 1.0.0-beta.2 gains regions only with a policy, and keeps its initial configuration and its sizes", async () => {
-  await setup("orchard", "a", "b", "c");
-  for (const name of ["setup.json", "backup", "prometheus"]) rmSync(join(dir, name), { recursive: true });
-  const initial = read("kvorum.yaml").replaceAll(/^ *#.*\n/gm, "");
-  writeFileSync(join(dir, "kvorum.yaml"), initial);
-  expect((await setup("orchard", ...machinesIn("us"))).code).toBe(2);
-  const { text } = await setup("orchard", "--policy", "strong", ...machinesIn("us"), "--witness", "tie");
-  expect(text.match(/(?<=kvorum namespace ).*(?= --config)/g)).toEqual([
-    "set default --policy strong",
-    "create sessions --policy merge --database 1",
-    "regions sessions region-1,us",
-  ]);
-  expect(read("kvorum.yaml")).toBe(initial);
-  expect([sizesOf("a", 16, 8192), sizesOf("us-1", 16, 8192)]).toEqual(["", ""]);
-});
-
 /** Runs the sizing step of an installer on a machine that can give `mib` MiB to its member. Returns `memoryBytes` and `processes`. */
 function sizesOf(name: string, cores: number, mib: number): string {
   const [sized, call] = [/^sized\(\)[^]*?^}/m, /config=\$\(sized [^]*?'\)$/m].map(

@@ -196,7 +196,7 @@ function audited(
   run: (link: RegionLink) => Promise<ExitCode>,
 ): Promise<ExitCode> {
   return withLink(options, terminal, async (link) => {
-    // A member of 1.0.0-beta.2 rejects the report, and that must not prevent a restore.
+    // A report that cannot be delivered must not prevent a restore, or hide its outcome.
     const report = (...words: string[]): Promise<unknown> =>
       link.atAny((connection) => connection.call(ADMIN_MS, "KV.ADMIN", "AUDIT", ...words)).catch(() => null);
     await report(`start of ${what}`);

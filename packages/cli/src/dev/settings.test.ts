@@ -53,12 +53,10 @@ describe("the settings of a local cluster", () => {
     expect(resolveSettings(dir, requested)).toEqual(settings);
   });
 
-  test("give several regions two databases, except in a directory of 1.0.0-beta.2", () => {
+  test("give several regions two databases", () => {
     const dir = directory();
     const settings = resolveSettings(dir, { ...nothing, regions: 3 });
     expect([settings.policy, resolveSettings(dir, nothing).policy]).toEqual(["merge", null]);
-    writeFileSync(dir.settingsFile, JSON.stringify({ ...settings, format: 2, policy: undefined }));
-    expect(resolveSettings(dir, { ...nothing, regions: 3 }).policy).toBeNull();
   });
 
   test("keep the number of partitions, and reject a different one", () => {
@@ -98,7 +96,7 @@ describe("the settings of a local cluster", () => {
   });
 
   test("that are corrupt or of a newer format are refused", () => {
-    for (const text of ["", "{", "[]", '{"format":2}', '{"format":3}']) {
+    for (const text of ["", "{", "[]", '{"format":3}', '{"format":4}']) {
       const dir = directory();
       writeFileSync(dir.settingsFile, text);
       expect(() => resolveSettings(dir, nothing)).toThrow(dir.settingsFile);

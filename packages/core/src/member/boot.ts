@@ -228,11 +228,8 @@ class Boot implements StorageHandler {
       isEmpty: isUninitialized || (memory.isEmpty && !isRecovering),
     };
     this.#session = randomId(random);
-    this.#starts = [
-      ...decodeStarts(startsRow, memory.startCount),
-      { session: this.#session, commit: this.#startCommit },
-    ];
-    saveStarts(storage, this.#starts, this.#state.startCount);
+    this.#starts = [...decodeStarts(startsRow), { session: this.#session, commit: this.#startCommit }];
+    saveStarts(storage, this.#starts);
     saveDirectoryState(storage, this.#state, this, DIRECTORY_STATE);
   }
 

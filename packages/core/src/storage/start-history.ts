@@ -2,7 +2,7 @@
  * Records the latest starts of a data directory, so that a rollback is still detected after further restarts (ADR 102). By then the
  * journal may have grown beyond the commit group that a peer remembers, so comparing with its current end would prove nothing.
  *
- * Layout: the directory's start count u32, then session u64 and commit group u64 of each start, oldest first.
+ * Layout: session u64 and commit group u64 of each start, oldest first.
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
@@ -25,20 +25,18 @@ export function loadStarts(storage: Storage, handler: StorageHandler, tag: numbe
   storage.get(STARTS_KEY, handler, tag);
 }
 
-/** Returns no starts unless the row is complete up to start number `startCount`, because older releases do not update it. */
-export function decodeStarts(row: Bytes | null, startCount: number): Start[] {
+/** Returns no starts if the row is absent or malformed. */
+export function decodeStarts(row: Bytes | null): Start[] {
   if (row === null) return [];
   const reader = new ByteReader(row);
-  if (reader.u32() !== startCount) return [];
   const starts: Start[] = [];
   while (reader.left > 0 && !reader.failed) starts.push({ session: reader.u64(), commit: reader.u64() });
   return reader.complete ? starts : [];
 }
 
 /** Stores the latest of `starts`. The row becomes durable with the directory state, which must be saved next. */
-export function saveStarts(storage: Storage, starts: readonly Start[], startCount: number): void {
+export function saveStarts(storage: Storage, starts: readonly Start[]): void {
   const writer = new ByteWriter();
-  writer.u32(startCount);
   for (const { session, commit } of starts.slice(-STARTS_MAX)) {
     writer.u64(session);
     writer.u64(commit);

@@ -16,7 +16,7 @@ describe("the identity file", () => {
   it("is plain text and round-trips", () => {
     const bytes = encodeIdentity(own);
     expect(latin1Decode(bytes)).toBe(
-      "kvorum storage\nformat 2\ncluster lab\nmember 1\ncreated-by kvorum 0.1.0\ncrc32c 56a03122\n",
+      "kvorum storage\nformat 3\ncluster lab\nmember 1\ncreated-by kvorum 0.1.0\ncrc32c 19a8367e\n",
     );
     expect(readIdentity(bytes)).toEqual({ kind: "identity", identity: own });
   });
@@ -61,7 +61,7 @@ describe("a directory", () => {
   it.each([
     [encodeIdentity({ ...own, member: 2 }), "OTHER_MEMBER", "data belongs to member 2 of the cluster 'lab'"],
     [encodeIdentity({ ...own, cluster: "prod" }), "OTHER_CLUSTER", "member 1 of the cluster 'prod'"],
-    [latin1Encode("kvorum storage\nformat 3\n"), "NEWER_FORMAT", "start the newer release"],
+    [latin1Encode("kvorum storage\nformat 4\n"), "NEWER_FORMAT", "start the newer release"],
     [
       latin1Encode(
         "kvorum storage\nformat 1\ncluster lab\nmember 1\ncreated-by kvorum 0.1.0\ncrc32c 87b838c6\n",
