@@ -1,6 +1,6 @@
 /**
- * Chooses the objects from which a restore takes each shard, and reports which data may be missing (ADR 84). Every stream contributes,
- * because a region has its own writes before the other regions have them.
+ * Chooses the objects from which a restore takes each shard, and reports which data may be missing (design/backup.md#restoring). Every
+ * stream contributes, because a region has its own writes before the other regions have them.
  */
 import { assert } from "../base/assert.ts";
 import { NEVER } from "./changes/coverage.ts";
@@ -136,7 +136,7 @@ function mergeable(
   const merged: StreamCandidate[] = [];
   let snapshotByMs = fromMs;
   for (const candidate of candidates.filter(({ snapshots }) => snapshots.length > 0)) {
-    // A tombstone stays for longer than the margin after the last region has stored it (ADR 27).
+    // A tombstone stays for longer than the margin after the last region has stored it (design/tombstone-gc.md#protocol).
     const safeMs = candidate.completeMs + (candidate.stream.chains[0]?.header.coverage.marginMs ?? 0);
     if (
       !merged.every(({ stream, snapshots }) =>

@@ -1,6 +1,6 @@
 /**
- * Gives the namespaces of a restore's target their archived policies, regions, deciding regions and database numbers (ADR 118). Each
- * step follows from the current topology alone, so an interrupted restore continues where it stopped.
+ * Gives the namespaces of a restore's target their archived policies, regions, deciding regions and database numbers
+ * (design/backup.md#restoring). Each step follows from the current topology alone, so an interrupted restore continues where it stopped.
  */
 import { MAJORITY_REGIONS_MIN, decidingAmong, regionNames, regionsWith } from "../algorithms/ring/regions.ts";
 import { type Task, TaskError } from "../base/task.ts";

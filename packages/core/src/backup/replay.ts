@@ -1,7 +1,7 @@
 /**
- * Computes the records that keys had at given instants. The rule (ADR 71): take a key's record from a snapshot that ended before the
- * instant, and merge into it every entry of the log whose stamp is at least its page's `logFrom`, and whose time is not after the
- * instant. Records merge in any order and any number of times, so repeats and overlaps do no harm.
+ * Computes the records that keys had at given instants. The rule (design/backup.md#restoring): take a key's record from a snapshot that
+ * ended before the instant, and merge into it every entry of the log whose stamp is at least its page's `logFrom`, and whose time is
+ * not after the instant. Records merge in any order and any number of times, so repeats and overlaps do no harm.
  *
  * The log is read once, before anything is returned, and sorted into buckets of keys that fit into memory.
  */

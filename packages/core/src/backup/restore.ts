@@ -1,5 +1,6 @@
 /**
- * Fills namespaces with their keys as of a point in time, using ordinary writes, so the target may have any size (ADR 84).
+ * Fills namespaces with their keys as of a point in time, using ordinary writes, so the target may have any size
+ * (design/backup.md#restoring).
  *
  * The target must be empty, or hold only what an earlier run of the same restore has written. A note in the cluster records that
  * run's progress, but is not trusted: a repeated restore first compares the whole target with the archive, and writes nothing if

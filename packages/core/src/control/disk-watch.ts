@@ -1,5 +1,5 @@
 /**
- * Detects a disk that has stopped answering (docs/adr/0050-treat-a-stalled-disk-as-absent.md). The process of such a
+ * Detects a disk that has stopped answering (design/storage.md#stalled-disks). The process of such a
  * member still answers pings, so only the member itself can find out: at every heartbeat it checks whether the storage
  * still waits for the same call as before.
  */

@@ -83,7 +83,7 @@ export interface MemberApi {
   lateMs(): number;
   /** Whether this member believes that it can reach `member` now. For its own ID, true unless its disk has stalled. */
   reachable(member: MemberId): boolean;
-  /** Whether `member`, which may be this one, is running but not accepting clients yet (ADR 94). */
+  /** Whether `member`, which may be this one, is running but not accepting clients yet (design/operations.md#warm-up). */
   isWarmingUp(member: MemberId): boolean;
   status(): MemberStatus;
   /** Prepares a planned stop: tells other members to send no new requests, and lets running ones finish. */

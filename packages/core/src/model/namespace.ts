@@ -27,7 +27,10 @@ export type ConflictPolicy = (typeof CONFLICT_POLICIES)[number];
 
 export const CONFLICT_POLICIES = ["siblings", "lww", "strong", "merge"] as const;
 
-/** Whether a policy lets `SET` and `DEL` bypass Paxos. Only such a policy can be changed, and only to one that does not (ADR 110). */
+/**
+ * Whether a policy lets `SET` and `DEL` bypass Paxos. Only such a policy can be changed, and only to one that does not
+ * (design/versions.md#changing-a-policy).
+ */
 export function allowsPlainWrites(policy: ConflictPolicy): boolean {
   return policy === "siblings" || policy === "lww";
 }
@@ -37,7 +40,10 @@ export const LOST_REGION = 0;
 
 /** Names the regions that decide a namespace's conditional writes. Regions are given by ID, and times as epochs. */
 export interface DecidingRegions {
-  /** One region, or three or more of which a majority decides (ADR 90). Proposers are preferred in this order. */
+  /**
+   * One region, or three or more of which a majority decides (design/regions.md#majority-of-regions). Proposers are preferred in this
+   * order.
+   */
   readonly regions: readonly number[];
   /** The epoch since which `regions` decide, or have been taking over. */
   readonly since: number;

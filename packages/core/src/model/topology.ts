@@ -35,7 +35,7 @@ export interface PreferenceList {
   readonly move?: Move;
   /**
    * Former holders of the partition that have not yet confirmed that they store none of its data. Tombstone GC still consults them
-   * (ADR 68). Absent if there are none.
+   * (design/tombstone-gc.md#participants). Absent if there are none.
    */
   readonly formers?: readonly MemberId[];
 }
@@ -45,7 +45,9 @@ export interface Electorate {
   readonly members: readonly MemberId[];
   /** 1 while the last of `members` is joining in a move, else 0. Each quorum then needs this many answers more than usual. */
   readonly extra: 0 | 1;
-  /** Set in a joint quorum (ADR 120) for a region that counts only among the old regions, or only among the new ones. */
+  /**
+   * Set in a joint quorum (design/regions.md#takeovers) for a region that counts only among the old regions, or only among the new ones.
+   */
   readonly only?: "old" | "new";
 }
 
@@ -75,7 +77,7 @@ export interface Region {
   readonly change?: RegionChange;
 }
 
-/** A backup or a feed, for which the members of a region keep their journals until it has read them (ADR 71). */
+/** A backup or a feed, for which the members of a region keep their journals until it has read them (design/backup.md#reading-journals). */
 export interface JournalReader {
   /** `BACKUP_PREFIX` or `FEED_PREFIX`, then 1 to 64 characters of `[A-Za-z0-9._-]`. */
   readonly name: string;

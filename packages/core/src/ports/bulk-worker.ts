@@ -1,6 +1,6 @@
 /**
- * The per-row work of streaming, which the server does in a worker thread (ADR 106). `ended` runs exactly once, never inside the
- * call itself. For the layout of packed rows and of their summary, see `repair/streaming/packed-rows.ts`.
+ * The per-row work of streaming, which the server does in a worker thread (design/repair.md#streaming). `ended` runs exactly once,
+ * never inside the call itself. For the layout of packed rows and of their summary, see `repair/streaming/packed-rows.ts`.
  */
 import type { NamespaceId } from "../model/namespace.ts";
 import type { Bytes } from "../base/bytes.ts";

@@ -1,4 +1,4 @@
-/** The journal as a log of changes, which backups and feeds read behind the writer (ADR 71). */
+/** The journal as a log of changes, which backups and feeds read behind the writer (design/backup.md#reading-journals). */
 import type { Bytes } from "../base/bytes.ts";
 
 /** An instant by both clocks of a member. `stamp`, the hybrid clock, orders events. `ms`, the expiry clock, is the time shown to users. */

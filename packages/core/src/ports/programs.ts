@@ -1,6 +1,7 @@
 /**
- * Programs are changes of one key that are computed from its value: INCR, HSET, a transaction, a script (ADR 73). Core sends a
- * program to the key's proposer as opaque bytes, runs it there through this port, and replicates the result.
+ * Programs are changes of one key that are computed from its value: INCR, HSET, a transaction, a script
+ * (design/conditional-writes.md#programs). Core sends a program to the key's proposer as opaque bytes, runs it there through this port,
+ * and replicates the result.
  */
 import type { Bytes } from "../base/bytes.ts";
 import type { ValueType } from "../model/value-type.ts";
@@ -22,8 +23,8 @@ export interface FieldEdit {
 }
 
 /**
- * How a program has arrived at its result, which a `merge` namespace needs (ADR 89). Comparing the old value with the new one could
- * not tell `INCR` from `SET`, and would miss `SADD` of a member that already exists.
+ * How a program has arrived at its result, which a `merge` namespace needs (design/regions.md#active-active). Comparing the old value
+ * with the new one could not tell `INCR` from `SET`, and would miss `SADD` of a member that already exists.
  */
 export interface ProgramEffects {
   /** The key was deleted, whether it existed or not, or an existing value was overwritten as a whole. */
@@ -41,7 +42,7 @@ export interface ProgramResult {
   readonly after: LiveValue | null | "same";
   /**
    * Whether `after` keeps the old value's TTL, as INCR does, and so takes on a concurrent change of the expiry. If false, it
-   * overrides such a change, as SET does (ADR 56).
+   * overrides such a change, as SET does (design/conditional-writes.md#ttl-updates).
    */
   readonly keepsTtl: boolean;
   /** True if only the expiry was set. The key's versions then stay, as with EXPIRE, so that no concurrent delete is undone. */

@@ -61,7 +61,7 @@ export interface AcceptorEpochs {
   readonly sinceOf: (key: Bytes) => Epoch;
   /**
    * The epoch in which the current actor of conditional writes of `key` began. Values accepted earlier no longer count,
-   * because the region that decided then is lost (ADR 31).
+   * because the region that decided then is lost (design/regions.md#takeovers).
    */
   readonly actorEpochOf: (key: Bytes) => Epoch;
 }

@@ -1,6 +1,7 @@
 /**
- * Records the latest starts of a data directory, so that a rollback is still detected after further restarts (ADR 102). By then the
- * journal may have grown beyond the commit group that a peer remembers, so comparing with its current end would prove nothing.
+ * Records the latest starts of a data directory, so that a rollback is still detected after further restarts
+ * (design/recovery.md#detecting-data-loss). By then the journal may have grown beyond the commit group that a peer remembers, so
+ * comparing with its current end would prove nothing.
  *
  * Layout: session u64 and commit group u64 of each start, oldest first.
  */

@@ -41,7 +41,10 @@ export interface ForwardedConditional {
   readonly wantReceipt: boolean;
 }
 
-/** Metadata that the client's member sends to the proposer with a conditional request, so that it takes effect once (ADR 57). */
+/**
+ * Metadata that the client's member sends to the proposer with a conditional request, so that it takes effect once
+ * (design/conditional-writes.md#retries).
+ */
 export interface ConditionalEnvelope {
   /** Identifies the write in `Outcomes`: a hybrid clock value of the asking member. 0 for a read. */
   readonly id: number;

@@ -1,6 +1,6 @@
 /**
- * Joins the siblings of a key in a `merge` namespace into one value (ADR 89). Siblings are versions that different regions have
- * written concurrently. Reads show their join, and the next write stores it.
+ * Joins the siblings of a key in a `merge` namespace into one value (design/regions.md#active-active). Siblings are versions that
+ * different regions have written concurrently. Reads show their join, and the next write stores it.
  *
  * Fields form an observed-remove map without tombstones: an entry stays unless some sibling has seen it and no longer has it
  * (Bieniusa et al., "An Optimized Conflict-free Replicated Set", 2012). A counter has shares for each actor, like a G-Counter

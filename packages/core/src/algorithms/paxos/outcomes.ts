@@ -1,7 +1,8 @@
 /**
  * The outcomes of recent conditional writes of one key. They are part of the value that Paxos agrees on, so a request
- * that is sent to a second proposer takes effect once: that proposer finds the outcome and repeats it (ADR 57; compare
- * the client sessions of Ongaro, "Consensus: Bridging Theory and Practice", 2014, section 6.3).
+ * that is sent to a second proposer takes effect once: that proposer finds the outcome and repeats it
+ * (design/conditional-writes.md#retries). Compare the client sessions of Ongaro, "Consensus: Bridging Theory and Practice", 2014,
+ * section 6.3.
  *
  * A request is identified by the member that received it from the client and an ID, which is a clock of that member. Each request
  * carries a *floor*: the lowest ID that its member still waits for on this key. Outcomes below the floor are dropped,

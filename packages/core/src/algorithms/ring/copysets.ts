@@ -1,7 +1,7 @@
 /**
  * Placement in a large region, where a member should share its partitions with few others, its *partners*. A *copyset* is a set of
  * members that are together the replicas of some partition. With few copysets, two simultaneous failures rarely hit the same partition
- * (Cidon et al., "Copysets: Reducing the Frequency of Data Loss in Cloud Storage", 2013). See docs/adr/0069-place-in-copysets.md.
+ * (Cidon et al., "Copysets: Reducing the Frequency of Data Loss in Cloud Storage", 2013). See design/topology.md#copysets.
  *
  * Replicas therefore move in batches, each from one copyset of one member. A member that gives a whole batch away falls below its
  * fair share, so shares are kept within a tolerance and not within 1.

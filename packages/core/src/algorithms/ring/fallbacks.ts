@@ -18,8 +18,8 @@ const KEPT_SHARE_MAX = 1.25;
 
 /**
  * Returns each partition's fallbacks in order, as member indexes. All partitions get the same number. The `current` ones stay where
- * the rules allow, because a member that stops being a fallback has to be asked about the partition for minutes more (ADR 68).
- * With `mayEven`, members that are fallbacks too often are replaced as well.
+ * the rules allow, because a member that stops being a fallback has to be asked about the partition for minutes more
+ * (design/tombstone-gc.md#participants). With `mayEven`, members that are fallbacks too often are replaced as well.
  */
 export function* choosingFallbacks(
   domains: Domains,

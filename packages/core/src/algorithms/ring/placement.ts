@@ -37,7 +37,8 @@ export function replicasOf(topology: Topology, n: number, partition: number): re
  *
  * A moving member that replaces a lost member does not count until the move is complete. No requests are sent to a lost member
  * (`PeerTable`), so each quorum of the old replicas consists of members that stay, and is a quorum of the new replicas
- * too. A repair therefore needs no more answers than the loss did, and it does no harm if the moving member dies (ADR 53).
+ * too. A repair therefore needs no more answers than the loss did, and it does no harm if the moving member dies
+ * (design/moves.md#lost-replicas).
  */
 export function electorateOf(topology: Topology, n: number, partition: number): Electorate {
   const members = replicasOf(topology, n, partition);

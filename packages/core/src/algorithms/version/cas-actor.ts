@@ -10,7 +10,7 @@
  * dropped. A region that takes over from a live region has all acknowledged writes, and continues the actor.
  *
  * Acceptors that were wiped or rolled back may lack the latest writes too. Their *actor floor* is a clock value from after that loss,
- * so including it in the actor ID has the same effect (ADR 102).
+ * so including it in the actor ID has the same effect (design/recovery.md#losing-a-majority).
  */
 import type { Bytes } from "../../base/bytes.ts";
 import { CAS_MEMBER } from "../../model/member.ts";

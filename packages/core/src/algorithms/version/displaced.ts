@@ -31,7 +31,10 @@ export function displacedIn(merged: Bytes, side: Bytes | null): Displaced[] {
   });
 }
 
-/** A record from after a change of policy replaces all earlier versions, including those that its writers had not seen (ADR 110). */
+/**
+ * A record from after a change of policy replaces all earlier versions, including those that its writers had not seen
+ * (design/versions.md#changing-a-policy).
+ */
 function unseenByNewPolicy({ dot }: Version, merged: Bytes): Dot | null {
   return covers(contextOf(merged), dot) ? null : (versionsOf(merged).at(-1)?.dot ?? dot);
 }
@@ -59,8 +62,8 @@ function expiredByOlderUpdate(version: Version, merged: Bytes): Dot | null {
 
 /**
  * Returns the versions of `side` that a merge hides behind a newer conditional write, although the deciding region should have ordered
- * the two. That happens after the region has lost writes (ADR 102). The versions remain as siblings, but a Redis client cannot see them,
- * so they are logged without waiting for the next write.
+ * the two. That happens after the region has lost writes (design/recovery.md#rollbacks). The versions remain as siblings, but a Redis
+ * client cannot see them, so they are logged without waiting for the next write.
  */
 export function forkedIn(merged: Bytes, side: Bytes | null): Displaced[] {
   if (versionCount(merged) < 2 || extensionLength(merged) === 0) return [];

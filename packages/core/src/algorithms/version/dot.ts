@@ -6,7 +6,8 @@
  * Two kinds of actors belong to no member: the actor of conditional writes (`cas-actor.ts`), and the *shared actor* of each
  * region. Any member of the region issues dots as the shared actor after a clock round. Its dots are ordered by (clock, issuing
  * member), and an entry covers all lower dots, whichever member issued them. So two writes of the shared actor are never
- * siblings (ADR 55). In a `merge` namespace each region has an actor for each key, named after the member that began it (ADR 89).
+ * siblings (design/writes-and-reads.md#write-path). In a `merge` namespace each region has an actor for each key, named after the
+ * member that began it (design/regions.md#active-active).
  *
  * Dotted version vectors: Preguiça et al., "Dotted Version Vectors: Logical Clocks for Optimistic Replication", 2010.
  */
@@ -76,7 +77,7 @@ export function compareStamps(a: Stamp, b: Stamp): number {
   return a.clock - b.clock || a.member - b.member;
 }
 
-/** The origin of a version's expiry, by which merges order concurrent changes of the expiry (ADR 56). */
+/** The origin of a version's expiry, by which merges order concurrent changes of the expiry (design/conditional-writes.md#ttl-updates). */
 export interface TtlOrigin {
   /** Stamp of the write that last set the expiry from scratch, such as a SET. Writes that keep the expiry, such as INCR, inherit it. */
   readonly setBy: Stamp;
@@ -84,7 +85,10 @@ export interface TtlOrigin {
   readonly ttlUpdate: Stamp;
 }
 
-/** The position of a conditional write among the plain writes of the region that decided it (ADR 56). */
+/**
+ * The position of a conditional write among the plain writes of the region that decided it
+ * (design/conditional-writes.md#ordering-with-plain-writes).
+ */
 export interface ConditionalBase extends Stamp {
   readonly region: RegionId;
 }
@@ -92,7 +96,7 @@ export interface ConditionalBase extends Stamp {
 /** The `region` in the base of each write since a namespace's policy was changed to `strong`. No region has this ID. */
 export const NO_PLAIN_WRITES: RegionId = 0x1_0000;
 
-/** The metadata with which a version in a `merge` namespace is joined with those of other regions (ADR 89). */
+/** The metadata with which a version in a `merge` namespace is joined with those of other regions (design/regions.md#active-active). */
 export interface MergeState {
   /** The latest dot of each actor that the version includes. The record's context is not sufficient, because all siblings share it. */
   readonly seen: readonly Dot[];

@@ -8,7 +8,7 @@
  * must be wrong.
  *
  * If the region's clocks are stepped away from those of another region, the step is ignored, and the time continues by the
- * monotonic clock (ADR 101).
+ * monotonic clock (design/clocks.md#regional-time).
  */
 import type { MemberId } from "../../model/member.ts";
 import type { Clock } from "../../ports/clock.ts";

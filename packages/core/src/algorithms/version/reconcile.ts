@@ -9,7 +9,7 @@
  *
  * This join is commutative, associative and idempotent. Three steps surround it:
  *
- * 1. Before the join, a record from after a change of policy replaces one from before it as a whole (ADR 110).
+ * 1. Before the join, a record from after a change of policy replaces one from before it as a whole (design/versions.md#changing-a-policy).
  * 2. After the join, a conditional write is dropped if a plain write has overtaken it (`isOvertaken`).
  * 3. Each remaining value takes its latest TTL (`ttl.ts`).
  *

@@ -133,7 +133,7 @@ export function extensionBytes(flags: number, actors = 0): number {
 
 /**
  * Whether a record (or its metadata) was written under `merge`, or after a change of policy to `strong`. Such a record supersedes
- * every other one, which can only stem from before a change of policy (ADR 110).
+ * every other one, which can only stem from before a change of policy (design/versions.md#changing-a-policy).
  */
 export function excludesPlainWrites(record: Bytes | null): boolean {
   if (record === null || extensionLength(record) === 0) return false;

@@ -72,7 +72,8 @@ export function isMergeRecord(record: Bytes): boolean {
 
 /**
  * Whether `context` covers a plain write that is ordered after this conditional write: a dot of the deciding region's
- * shared actor above its base. The conditional write had not seen that write, so the plain write replaces it (ADR 56).
+ * shared actor above its base. The conditional write had not seen that write, so the plain write replaces it
+ * (design/conditional-writes.md#ordering-with-plain-writes).
  */
 export function isOvertaken({ base }: Version, context: Bytes): boolean {
   const vectorEntry =

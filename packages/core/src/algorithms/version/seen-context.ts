@@ -103,7 +103,7 @@ export function knowsSeen(record: Bytes | null, seen: SeenContext, purgedBelow =
 /**
  * Whether the version vector entries of `seen` that `record` does not confirm may be stored. Tokens are not signed, so such entries
  * could be invented. They must not lie ahead of `clock`, or they would remove later writes, and they must not fill the key's
- * context, or it would reject all writers that it does not name yet (ADR 83).
+ * context, or it would reject all writers that it does not name yet (design/versions.md#context-tokens).
  */
 export function isPlausible(record: Bytes | null, seen: SeenContext, clock: number): boolean {
   const context = contextOf(record);

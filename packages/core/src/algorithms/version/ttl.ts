@@ -1,6 +1,7 @@
 /**
  * Merges the TTLs of two copies of a record. A TTL update (EXPIRE, PERSIST) issues no dot, so the version vector does not order it.
- * Instead, each version records where its TTL comes from (`TtlOrigin`), and the latest update wins (ADR 56).
+ * Instead, each version records where its TTL comes from (`TtlOrigin`), and the latest update wins
+ * (design/conditional-writes.md#ttl-updates).
  *
  * Among siblings whose TTLs were set by the same write, this merge is not associative. Replicas still converge, because a merge only
  * ever moves to a later update.

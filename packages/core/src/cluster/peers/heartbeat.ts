@@ -4,7 +4,7 @@
  *
  * Partners, which share a partition with this member, are pinged at every beat. All other peers are *distant*: they take turns, so
  * an idle member sends as many pings in a cluster of a thousand as in one of forty. Between its turns a distant peer's link is *idle*,
- * and its silence does not count, unless a request waits for it. See docs/adr/0067-wait-only-for-who-takes-part.md.
+ * and its silence does not count, unless a request waits for it. See design/topology.md#failure-detection.
  */
 import { Timer } from "../../base/timer-wheel.ts";
 import type { Limits } from "../../model/limits.ts";

@@ -1,6 +1,6 @@
 /**
- * Decides whether the holder of a certificate may act as a member (ADR 99). A removed member keeps its certificate, so the CA's
- * signature is not enough: the topology must list the holder as active.
+ * Decides whether the holder of a certificate may act as a member (design/access.md#authorizing-peers). A removed member keeps its
+ * certificate, so the CA's signature is not enough: the topology must list the holder as active.
  *
  * A member that has just started may have missed a removal. It therefore trusts no peer until most members of its region have
  * confirmed that peer, or until it has waited long enough to conclude that they are down.

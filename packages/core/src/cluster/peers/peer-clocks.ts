@@ -1,7 +1,7 @@
 /**
  * Collects samples of peers' clocks from the links, to detect that this member's hybrid clock is wrong (`ClockWatch`)
  * and to find the median wall clock (`WallClocks`). Decides which clocks to adopt, and when the hybrid clock follows a
- * correction of the wall clock (ADR 101).
+ * correction of the wall clock (design/clocks.md#regional-time).
  */
 import { type Limits, marginMsOf } from "../../model/limits.ts";
 import { type MemberId, type MemberInfo, isActive, memberOf } from "../../model/member.ts";

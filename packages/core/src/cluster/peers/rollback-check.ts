@@ -1,5 +1,5 @@
 /**
- * Tracks which members may have been rolled back to a volume snapshot (ADR 102).
+ * Tracks which members may have been rolled back to a volume snapshot (design/recovery.md#rollbacks).
  *
  * A rollback looks like a restart until a peer that remembers a later state connects (`hello-check.ts`). So a restarted member is
  * *unconfirmed* at first. It serves requests, but its votes do not allow a proposer to continue an actor from before the restart,

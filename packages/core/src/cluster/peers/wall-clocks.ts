@@ -1,6 +1,7 @@
 /**
  * Tracks the other members' wall clocks and expiry clocks, of which every frame brings a reading. The wall clocks of this region
- * set its time (ADR 23). Those of other regions never move it, and only show whether a step was a mistake (ADR 101).
+ * set its time (design/clocks.md#expiry-clock). Those of other regions never move it, and only show whether a step was a mistake
+ * (design/clocks.md#regional-time).
  */
 import type { MemberId } from "../../model/member.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -247,8 +248,8 @@ interface ClockBounds {
 }
 
 /**
- * Bounds on another member's clock (ADR 23). If a peer read its clock between two instants of our monotonic clock, its offset is
- * known to within that interval, however slow the network is.
+ * Bounds on another member's clock (design/clocks.md#expiry-clock). If a peer read its clock between two instants of our monotonic
+ * clock, its offset is known to within that interval, however slow the network is.
  */
 class ClockEstimate implements ClockBounds {
   lowMs = -Infinity;

@@ -136,7 +136,10 @@ export class KeyPlacement {
     return this.decisionOfRecordKey(storageKey).from !== undefined;
   }
 
-  /** Whether a takeover suspends a namespace's conditional writes. A `strong` namespace uses joint quorums instead (ADR 120). */
+  /**
+   * Whether a takeover suspends a namespace's conditional writes. A `strong` namespace uses joint quorums instead
+   * (design/regions.md#takeovers).
+   */
   isSuspended(namespace: NamespaceId): boolean {
     return this.decisionOf(namespace).from !== undefined && this.policyOf(namespace) !== "strong";
   }

@@ -1,6 +1,7 @@
 /**
- * The certificate revocation list (ADR 99). Removing a member revokes every certificate that was issued for its name until then. The
- * topology soon forgets a removed member, and its name may be used again, so each member keeps this list and shares it with its peers.
+ * The certificate revocation list (design/access.md#revocation). Removing a member revokes every certificate that was issued for its
+ * name until then. The topology soon forgets a removed member, and its name may be used again, so each member keeps this list and
+ * shares it with its peers.
  */
 import { ByteReader } from "../../base/byte-reader.ts";
 import { ByteWriter } from "../../base/byte-writer.ts";

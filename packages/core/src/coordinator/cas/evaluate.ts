@@ -246,7 +246,7 @@ function versionOf(
   if (after === null) return { dot, kind: "tombstone", expiryMs: 0, value: EMPTY_BYTES, base };
   const { type, expiryMs, value } = after;
   // A write that keeps the old value's TTL origin also inherits any concurrent change of that expiry: INCR does not
-  // undo EXPIRE (ADR 56).
+  // undo EXPIRE (design/conditional-writes.md#ttl-updates).
   return continued !== null
     ? { dot, kind: "value", type, expiryMs, value, ttlOrigin: ttlOriginOf(continued), base }
     : { dot, kind: "value", type, expiryMs, value, base };

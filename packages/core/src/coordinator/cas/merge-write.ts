@@ -1,5 +1,5 @@
 /**
- * Builds the records that a proposer writes in a `merge` namespace (ADR 89).
+ * Builds the records that a proposer writes in a `merge` namespace (design/regions.md#active-active).
  *
  * The writes of a key in one region form a chain, and their dots share one actor. The actor ID is part of the value that the region's
  * acceptors agree on (`Outcomes.actor`), which never leaves the region. So a region that is new, was wiped, or has regained the

@@ -252,7 +252,8 @@ function losersOf(record: Bytes | null, joined: BuiltWrite): ProposalPlan["loser
 }
 
 /**
- * Chooses the time at which a conditional request judges expiry, which matters when the clocks of regions differ (ADR 101).
+ * Chooses the time at which a conditional request judges expiry, which matters when the clocks of regions differ
+ * (design/clocks.md#regional-time).
  *
  * Returns `rules` with the time of the client's region, so that it does not matter where the proposer is. The time is held back
  * while the value is still live in the region that wrote it: otherwise a region that is ahead could take a lock from its holder.

@@ -65,7 +65,7 @@ export class Promises {
 
   /**
    * The record to build on: all committed records, merged with the value accepted at the highest ballot. Values of
-   * lower ballots are left out, or two `SET NX` could both succeed (ADR 18).
+   * lower ballots are left out, or two `SET NX` could both succeed (design/conditional-writes.md#protocol).
    */
   base(): Bytes | null {
     const { length } = this.#unfinished;

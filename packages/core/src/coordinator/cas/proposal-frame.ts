@@ -189,8 +189,8 @@ export abstract class ProposalFrame extends CoordinatorOperation {
   }
 
   /**
-   * Raises the floor that the acceptors have `reported` if they may have been rolled back (ADR 102). The result is the lowest clock
-   * since which a quorum of those that answered has certainly lost nothing.
+   * Raises the floor that the acceptors have `reported` if they may have been rolled back (design/recovery.md#rollbacks). The result is
+   * the lowest clock since which a quorum of those that answered has certainly lost nothing.
    */
   protected actorFloorOf(reported: number): number {
     const { rollbacks } = this.deps;

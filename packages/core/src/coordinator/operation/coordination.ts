@@ -87,7 +87,7 @@ export interface CoordinatorDeps extends OperationDeps {
   readonly disk: { readonly isStalled: boolean };
   /** Whether the disk of this member, or of a connected peer, is down to its reserve. Such a replica misses new writes. */
   readonly isDiskFull: (member: MemberId) => boolean;
-  /** Hybrid clock value of the last purge request (tombstone GC, ADR 27) that this member received. */
+  /** Hybrid clock value of the last purge request (design/tombstone-gc.md#protocol) that this member received. */
   readonly lastPurgeClock: () => number;
   /** Returns `OK`, or the reason why this member cannot store a record now. */
   readonly storable: Storable;

@@ -1,4 +1,7 @@
-/** Routes requests around replicas whose disks are full, so that such a replica does no more harm than one that is down (ADR 105). */
+/**
+ * Routes requests around replicas whose disks are full, so that such a replica does no more harm than one that is down
+ * (design/storage.md#full-disks).
+ */
 import { hasQuorum } from "../../algorithms/quorum/regions.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Electorate } from "../../model/topology.ts";

@@ -3,7 +3,8 @@
  * of them have read. The number of partitions doubles whenever a round exhausts its range, and rounds are limited, so a call ends
  * soon on any data. A lost or slow replica is replaced; without a replacement, the call returns the keys found so far, or fails.
  *
- * A `strong` namespace is scanned in its deciding regions, because the local replicas may lack acknowledged writes (ADR 103).
+ * A `strong` namespace is scanned in its deciding regions, because the local replicas may lack acknowledged writes
+ * (design/writes-and-reads.md#scans).
  */
 import { assert } from "../../base/assert.ts";
 import { type Bytes, compareBytes } from "../../base/bytes.ts";

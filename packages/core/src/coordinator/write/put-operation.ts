@@ -1,5 +1,5 @@
 /**
- * Runs one put or delete at its coordinator: issues the dot once, and replicates the record (ADR 55).
+ * Runs one put or delete at its coordinator: issues the dot once, and replicates the record (design/writes-and-reads.md#write-path).
  *
  * - After a clock round, an overwrite (a write without a context) gets a dot from the region's shared actor, which
  *   all members of the region use. The write is acknowledged when W members hold it and a majority has seen its clock,

@@ -1,6 +1,6 @@
 /**
  * Entry point of puts, deletes and expiry changes: runs their clock rounds, and then coordinates them here or forwards
- * them (ADR 55).
+ * them (design/writes-and-reads.md#write-path).
  *
  * Writes of one key start in arrival order, because a client that pipelines two SETs expects the second to win. A
  * forwarded write gets its timestamp later and elsewhere, so writes that are timestamped here wait until it has ended.

@@ -1,5 +1,5 @@
 /**
- * Decides what an operator has to do when a cluster cannot heal by itself (ADR 54). `kvorum status` and `kvorum moves`
+ * Decides what an operator has to do when a cluster cannot heal by itself (design/operations.md#advice). `kvorum status` and `kvorum moves`
  * print the advice as commands, and the simulator's operator follows it (`sim/src/scenarios/operator.ts`). A new kind of
  * advice needs a case in both.
  */

@@ -1,4 +1,4 @@
-/** Chooses how many partitions a member copies at a time, from the speed of the last batch (ADR 107). */
+/** Chooses how many partitions a member copies at a time, from the speed of the last batch (design/moves.md#planner). */
 import type { Limits } from "../../model/limits.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { PreferenceList } from "../../model/topology.ts";

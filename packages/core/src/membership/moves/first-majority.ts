@@ -1,6 +1,7 @@
 /**
- * Hands the `strong` namespaces of a configuration file to a majority of regions, right after the cluster is initialized (ADR 111).
- * The first topology cannot name that majority: its digest identifies the cluster, so every release must compute the same one.
+ * Hands the `strong` namespaces of a configuration file to a majority of regions, right after the cluster is initialized
+ * (design/regions.md#majority-of-regions). The first topology cannot name that majority: its digest identifies the cluster, so every
+ * release must compute the same one.
  */
 import { Timer } from "../../base/timer-wheel.ts";
 import type { PeerLinks } from "../../cluster/peers/links.ts";

@@ -1,5 +1,5 @@
 /**
- * Moves partitions to other members while the cluster serves (ADR 26). One replica of a partition changes at a time.
+ * Moves partitions to other members while the cluster serves (design/moves.md#stages). One replica of a partition changes at a time.
  * The member that moves in or out is the partition's *moving member*. Its stage is recorded in the topology, so any member can
  * stop at any moment and resume later:
  *
@@ -238,7 +238,7 @@ export class Moves extends Timer implements SyncGoal {
   /**
    * Deletes leftover records of partitions that this member no longer holds. A restored member may have skipped the
    * handover, and the new replicas may have been restored from before they had the data. So it first hands such orphaned
-   * records over, by becoming a leaving replica (ADR 46).
+   * records over, by becoming a leaving replica (design/recovery.md#orphaned-data).
    */
   #sweep(nowMs: number): void {
     const { self, gcServer, isRecovering, hashTrees } = this.#deps;

@@ -4,7 +4,7 @@
  * The directory alone does not show which, so the member serves nothing until an operator bootstraps the cluster (`kvorum init`)
  * or a member of a bootstrapped cluster connects. Bootstrapping needs every configured member to be connected and empty. The
  * cluster's ID is a hash of the IDs of these directories. So each initial member can check that its own directory took part,
- * and a directory that was wiped later finds that it did not. See docs/adr/0045-found-a-cluster-once.md.
+ * and a directory that was wiped later finds that it did not. See design/topology.md#bootstrapping.
  */
 import { digest16 } from "../../base/hash.ts";
 import { latin1Encode } from "../../base/utf8.ts";

@@ -1,4 +1,6 @@
-/** Decides whether an outdated directory may delete a partition, because other members have all its data (ADR 46). */
+/**
+ * Decides whether an outdated directory may delete a partition, because other members have all its data (design/recovery.md#last-copies).
+ */
 import type { MemberId } from "../../model/member.ts";
 import type { NamespaceInfo } from "../../model/namespace.ts";
 import type { PreferenceList, Topology } from "../../model/topology.ts";

@@ -1,6 +1,6 @@
 /**
  * Recovers acknowledged data that a member's directory may lack because it was wiped, was restored from an older copy,
- * or its disk lost writes (ADR 22). Until recovery ends, peers count the member toward no quorum, and clients get
+ * or its disk lost writes (design/recovery.md#steps). Until recovery ends, peers count the member toward no quorum, and clients get
  * LOADING.
  *
  * 1. The directory gets a new ID. Peers that receive it stop counting the member's earlier acknowledgments for writes

@@ -12,7 +12,7 @@
  * A copy from before its region gave a namespace up was not asked about that namespace's later purge requests. It is outdated in that
  * namespace, in all partitions, and the same rules apply. If the region does not store the namespace now, it is simply removed.
  *
- * See docs/adr/0046-keep-the-last-copy.md and docs/adr/0082-keep-knowledge-across-topology-changes.md.
+ * See design/recovery.md#outdated-directories.
  */
 import type { SyncLog } from "../../repair/antientropy/sync-log.ts";
 import { assert } from "../../base/assert.ts";
@@ -449,8 +449,8 @@ function rangesOf(partitions: readonly number[], count: number): SlotRange[] {
 }
 
 /**
- * Logs the writes that a rolled-back member accepted before it learned that its partitions are outdated (ADR 102). Those partitions
- * are removed as a whole, and if the member's region was isolated, the newer replicas have never received these writes.
+ * Logs the writes that a rolled-back member accepted before it learned that its partitions are outdated (design/recovery.md#rollbacks).
+ * Those partitions are removed as a whole, and if the member's region was isolated, the newer replicas have never received these writes.
  *
  * Appends each version in `ranges` that is newer than the hybrid clock value `since` to the conflict ledger, and then calls `ended`.
  */

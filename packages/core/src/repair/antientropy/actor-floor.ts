@@ -1,5 +1,5 @@
 /**
- * Ends the actors of conditional writes when this region may have lost their latest writes (ADRs 89 and 102).
+ * Ends the actors of conditional writes when this region may have lost their latest writes (design/recovery.md#losing-a-majority).
  *
  * A write replaces all earlier writes of its actor. If a majority of a key's replicas has lost data, an old acceptor row may still
  * name an actor whose last writes only another region has, and continuing that actor would silently drop them. So a member that notices

@@ -418,7 +418,8 @@ type SlotSize = Pick<SlotTree, "records" | "depth">;
 
 /**
  * A write in flight looks like a difference, so an exchange compares differing leaves again before it reads them. A leaf has to be
- * equal only once, and comparing costs 16 bytes, whereas reading costs up to thousands of rows at both members (ADR 107).
+ * equal only once, and comparing costs 16 bytes, whereas reading costs up to thousands of rows at both members
+ * (design/repair.md#anti-entropy).
  *
  * How long to keep comparing the leaves of a slot. 0 if one member lacks far more records than writes in flight can explain.
  */

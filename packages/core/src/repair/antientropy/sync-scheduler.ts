@@ -5,7 +5,7 @@
  * The owner of a goal keeps its own rule for when that is enough. The scheduler serves goals before routine exchanges.
  *
  * There are two workers, each with one exchange at a time: one for this region, and one for the other regions, whose slow links
- * must not block local repairs. See docs/adr/0062-verify-in-one-place.md.
+ * must not block local repairs. See design/repair.md#verification.
  */
 import { assert } from "../../base/assert.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";

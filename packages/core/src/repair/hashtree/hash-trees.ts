@@ -1,6 +1,6 @@
 /**
- * Keeps a member's hash trees exact after every commit and across crashes (ADRs 13 and 63), and deepens the tree of a slot as it
- * grows. Records are read for that only when a slot has grown eightfold, has a corrupt record, or may have lost records.
+ * Keeps a member's hash trees exact after every commit and across crashes (design/repair.md#hash-trees), and deepens the tree of a slot
+ * as it grows. Records are read for that only when a slot has grown eightfold, has a corrupt record, or may have lost records.
  */
 import { type Bytes, copyBytes } from "../../base/bytes.ts";
 import { Timer } from "../../base/timer-wheel.ts";

@@ -24,7 +24,10 @@ export class Ranks {
   /** The namespaces as of the last call to `onTopology`. */
   #namespaces: readonly NamespaceInfo[];
 
-  /** The ordinary ranks are fixed here: a namespace created later must have the replica count of an existing one (ADR 24). */
+  /**
+   * The ordinary ranks are fixed here: a namespace created later must have the replica count of an existing one
+   * (design/repair.md#hash-trees).
+   */
   constructor(topology: Topology) {
     this.#topology = topology;
     this.#placement = new KeyPlacement(topology);

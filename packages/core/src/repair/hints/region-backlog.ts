@@ -1,6 +1,6 @@
 /**
- * The backlog of writes to replicate to other regions (ADR 30). A write queues one *reference* to its record for each
- * other region, and the record is read only when it is sent: a key written a thousand times while a region is isolated
+ * The backlog of writes to replicate to other regions (design/regions.md#replication). A write queues one *reference* to its record for
+ * each other region, and the record is read only when it is sent: a key written a thousand times while a region is isolated
  * is sent once. One replica there receives it and passes it on to the others.
  *
  * References are stored on disk with the write, and only the disk limits their number (`backlog.ts`).

@@ -1,6 +1,6 @@
 /**
  * The references for one target that are only on disk, because its window in memory was full or the member has restarted. They are
- * read back in key order as the window empties, so the disk alone limits how much a target may miss (ADR 65).
+ * read back in key order as the window empties, so the disk alone limits how much a target may miss (design/repair.md#hinted-handoff).
  *
  * A *pass* reads all rows of the target once. A reference that is spilled meanwhile may lie behind the read position, so it is left
  * to the next pass. Counts are estimates: without a read, the spill of a key that has a row already looks like a new one.

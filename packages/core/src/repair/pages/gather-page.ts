@@ -17,7 +17,7 @@ export interface GatheredPage extends RecordPage {
   readonly found: readonly (number | "absent" | "corrupt")[];
 }
 
-/** The maximum duration of a call. The receiver rejects a page that is much older (ADR 27). */
+/** The maximum duration of a call. The receiver rejects a page that is much older (design/tombstone-gc.md#record-age). */
 const FRESH_MS = 10_000;
 /** Keys that are read at a time. The size of their values is not known in advance, so the first step is small. */
 const FIRST_STEP = 8;

@@ -1,5 +1,5 @@
 /**
- * Loads one key range from a peer's checkpoint, while reads and writes of the range continue (ADR 106):
+ * Loads one key range from a peer's checkpoint, while reads and writes of the range continue (design/repair.md#streaming):
  *
  * 1. The hash trees of its slots are stored as unknown, so that a start after a crash rebuilds them.
  * 2. Pages are fetched, and the worker thread checks and digests their records.
@@ -64,8 +64,8 @@ const BEHIND_MS = 250;
 
 /**
  * The latest clock of a record from the region `from` that may bypass the journal, or 0 if none may. Backups and feeds read the
- * journals of one region (ADR 71). They need a recent record, whose write may not be acknowledged yet, and a record from another
- * region. The second does not apply to a new region or a recovering member, because readers count that time as a gap.
+ * journals of one region (design/backup.md#reading-journals). They need a recent record, whose write may not be acknowledged yet, and a
+ * record from another region. The second does not apply to a new region or a recovering member, because readers count that time as a gap.
  */
 export function ingestibleUntil(
   { self, topology, clock, limits, isRecovering }: PieceDeps,

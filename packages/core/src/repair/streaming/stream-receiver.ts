@@ -1,6 +1,7 @@
 /**
- * The receiving side of streaming: decides which slots are worth it, and loads them as pieces, several at a time (ADR 106). A
- * stream that fails simply ends. The exchange then copies the rest of these slots, and tries streaming again with the next ones.
+ * The receiving side of streaming: decides which slots are worth it, and loads them as pieces, several at a time
+ * (design/repair.md#streaming). A stream that fails simply ends. The exchange then copies the rest of these slots, and tries streaming
+ * again with the next ones.
  */
 import { unreachable } from "../../base/assert.ts";
 import { compareBytes } from "../../base/bytes.ts";

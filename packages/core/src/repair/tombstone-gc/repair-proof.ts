@@ -1,4 +1,7 @@
-/** The condition for answering the second GC prepare of a round. It keeps an old copy from ever being the last one (ADR 46). */
+/**
+ * The condition for answering the second GC prepare of a round. It keeps an old copy from ever being the last one
+ * (design/tombstone-gc.md#repair-proof).
+ */
 import type { SyncLog } from "../antientropy/sync-log.ts";
 import type { SyncScheduler } from "../antientropy/sync-scheduler.ts";
 import type { Timers } from "../../control/timers.ts";

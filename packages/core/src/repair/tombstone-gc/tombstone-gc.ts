@@ -18,7 +18,7 @@
  * 4. It sends a *purge request*, on which the replicas drop the version vector entries, with the tombstones and expired values under them.
  *
  * No round proceeds while one of its members is unreachable. Rounds are idempotent: a replica that misses the purge request returns the
- * tombstone to the others, and a later round removes it. ADR 27 lists the failure that each of these rules prevents.
+ * tombstone to the others, and a later round removes it. Each step prevents a specific failure (design/tombstone-gc.md#protocol).
  */
 import type { Bytes } from "../../base/bytes.ts";
 import { Timer } from "../../base/timer-wheel.ts";
@@ -128,7 +128,7 @@ export class TombstoneGc extends Timer {
   /**
    * Whether this member runs the rounds for `slot`: it is the first replica, its region is responsible for some
    * namespace, and the partition is not moving. A member loses its rounds when it restarts, so the next replica also runs them
-   * for one that keeps restarting (ADR 121).
+   * for one that keeps restarting (design/tombstone-gc.md#restarts).
    */
   #isOwn(slot: number): boolean {
     const { self, topology } = this.#deps;

@@ -1,8 +1,8 @@
 /**
  * Merges a received record into the local one, and reports when the result is committed.
  *
- * Replicas purge a key once all of them have its tombstone (ADR 27). A record read before the delete must not bring
- * the value back, however long a message, disk or process was delayed. Each merge therefore has a deadline, checked in
+ * Replicas purge a key once all of them have its tombstone (design/tombstone-gc.md#record-age). A record read before the delete must
+ * not bring the value back, however long a message, disk or process was delayed. Each merge therefore has a deadline, checked in
  * the event-loop iteration that would append it, and is rejected if the record may be older than `recordAgeMsMax`.
  */
 import type { Bytes } from "../../base/bytes.ts";

@@ -1,6 +1,6 @@
 /**
- * Issues dots: `(actor, clock)` pairs that identify writes and are never repeated (ADR 3). A dot's clock never exceeds
- * the persisted *ceiling*, which is raised in steps of `clockReserveMs`. A new actor ID begins at every start, and
+ * Issues dots: `(actor, clock)` pairs that identify writes and are never repeated (design/clocks.md#hybrid-clock). A dot's clock never
+ * exceeds the persisted *ceiling*, which is raised in steps of `clockReserveMs`. A new actor ID begins at every start, and
  * whenever the member may have forgotten a dot.
  */
 import { assert } from "../../base/assert.ts";

@@ -136,7 +136,7 @@ export class EngineFeed implements EngineHandler {
 
   /**
    * Sends a commit group that is one range removal, which takes two engine calls. The applied mark goes first, so that after a crash an
-   * engine with part of the commit group counts as ahead of a journal that lost it (ADR 36).
+   * engine with part of the commit group counts as ahead of a journal that lost it (design/storage.md#replay).
    */
   #sendRemoval(group: CommitGroup): void {
     const [from] = group.keys;

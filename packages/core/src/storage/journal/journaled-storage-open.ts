@@ -29,7 +29,7 @@ export interface StorageOpenOptions {
   /** The directory's path, for error messages. */
   readonly directoryPath: string;
   readonly limits?: JournalLimits;
-  /** True if a power cut may have left the engine with newer writes but without some older ones (ADR 36). */
+  /** True if a power cut may have left the engine with newer writes but without some older ones (design/storage.md#replay). */
   readonly engineMayHaveGaps?: boolean;
   /** True if no segment may be removed before `JournalTail.keep` is called. Only the member knows whether backups need them. */
   readonly awaitsReaders?: boolean;

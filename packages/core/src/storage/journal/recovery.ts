@@ -5,7 +5,7 @@
  *
  * The last write of a key wins. After a power cut the engine may be ahead of the journal; then nothing is replayed.
  * Records from the two are never merged, because merging with an older record could bring back a value that the newer
- * one has purged (ADR 36).
+ * one has purged (design/storage.md#replay).
  *
  * Recovery refuses to start when synced data is missing, and accepts the loss of unsynced data.
  */
@@ -41,7 +41,7 @@ export interface RecoveryOptions {
   readonly identity: StorageIdentity;
   /** The directory's path, for error messages. */
   readonly directoryPath: string;
-  /** True if the engine may have newer writes but lack some older ones (ADR 36). */
+  /** True if the engine may have newer writes but lack some older ones (design/storage.md#replay). */
   readonly mayHaveGaps: boolean;
 }
 

@@ -37,7 +37,10 @@ export interface SegmentHeader {
   readonly firstSequence: number;
   /** The engine had flushed every commit group up to this sequence when the segment was begun. */
   readonly flushedThrough: number;
-  /** The last commit group that earlier segments hold. Numbers jump if a power cut has left the engine ahead of the journal (ADR 36). */
+  /**
+   * The last commit group that earlier segments hold. Numbers jump if a power cut has left the engine ahead of the journal
+   * (design/storage.md#replay).
+   */
   readonly previousSequence: number;
 }
 

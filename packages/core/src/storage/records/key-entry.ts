@@ -31,7 +31,7 @@ export class KeyEntry implements ByteKeyed {
   readonly hash: number;
   /** False until the key's record has been loaded from the cache or the engine. */
   loaded = false;
-  /** Identifies this detection of corruption, by a count since process start (ADR 12); 0 if the record is valid. */
+  /** Identifies this detection of corruption, by a count since process start (design/storage.md#corruption); 0 if the record is valid. */
   corruption = 0;
   /**
    * The newest record that this member built or merged, possibly not committed yet. Whole or only its metadata; null if the
