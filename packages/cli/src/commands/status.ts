@@ -68,7 +68,7 @@ export function addStatus(program: Command, terminal: Terminal, done: (code: Exi
 
 /**
  * Asks every member directly. The console's overview is gathered by one member over its peer links, so it cannot tell a member
- * that is down from one that is cut off (ADR 76). Both are judged by `findingsOf`.
+ * that is down from one that is cut off (design/operations.md#console). Both are judged by `findingsOf`.
  */
 async function poll(options: StatusOptions, terminal: Terminal): Promise<StatusSnapshot> {
   const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });

@@ -9,7 +9,8 @@ const SEMI_SPACE = "--max-semi-space-size=32";
 const NAMES_SEMI_SPACE = /--max[-_]semi[-_]space[-_]size/;
 /**
  * V8's memory reducer collects the heap of an idle process. No request is in flight then, so the collection frees the hidden classes
- * of all request objects, and discards the optimized code that refers to them (ADR 109). `NODE_OPTIONS` does not accept this flag.
+ * of all request objects, and discards the optimized code that refers to them (design/operations.md#warm-up). `NODE_OPTIONS` does not
+ * accept this flag.
  */
 const NO_MEMORY_REDUCER = "--no-memory-reducer";
 /** A running process cannot remove the memory reducer, but can postpone it by up to 24 days while its heap is still small. */

@@ -1,4 +1,7 @@
-/** The end of every restore, undo, import and export: prints the result with its omissions, and derives the exit code (ADR 84). */
+/**
+ * The end of every restore, undo, import and export: prints the result with its omissions, and derives the exit code
+ * (design/backup.md#completeness).
+ */
 import type { Omissions } from "@kvorum/core";
 import { bufferOf } from "../client/tasks.ts";
 import { jsonKey, shownBytes } from "../output/printable.ts";

@@ -1,6 +1,7 @@
 /**
  * `kvorum import redis://…`: counts the unsupported keys, copies the others, and with `--follow` copies each changed key again. The
- * result relies on none of these steps: it comes from a final comparison of both sides, which `--compare` runs alone (ADR 119).
+ * result relies on none of these steps: it comes from a final comparison of both sides, which `--compare` runs alone
+ * (design/backup.md#imports).
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Omissions } from "@kvorum/core";

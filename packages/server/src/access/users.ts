@@ -1,6 +1,6 @@
 /**
  * The cluster's users and the logins at this member. Core keeps the list current (`UserList`). A login lasts only as long as the
- * credential that it was made with (ADR 98).
+ * credential that it was made with (design/access.md#users).
  */
 import { existsSync, readFileSync } from "node:fs";
 import { open, rename, rm, writeFile } from "node:fs/promises";

@@ -1,4 +1,7 @@
-/** The memory budget of all clients (ADR 116). Reads wait for memory, and the client that holds most of an exceeded budget is closed. */
+/**
+ * The memory budget of all clients (design/requests.md#admission). Reads wait for memory, and the client that holds most of an exceeded
+ * budget is closed.
+ */
 import type { CloseReason } from "./disconnects.ts";
 
 /**

@@ -1,8 +1,8 @@
 /**
- * Identifies the clients whose excess requests are rejected under overload (ADR 92). A client that waits for replies (a closed
- * loop) has a bounded backlog, however slow the replies are, so it can simply wait. The backlog of a client that sends at its own
- * pace (an open loop) grows until all its requests time out. A large batch looks like an open loop until it is sent, so detection
- * takes time.
+ * Identifies the clients whose excess requests are rejected under overload (design/requests.md#load-shedding). A client that waits for
+ * replies (a closed loop) has a bounded backlog, however slow the replies are, so it can simply wait. The backlog of a client that
+ * sends at its own pace (an open loop) grows until all its requests time out. A large batch looks like an open loop until it is sent,
+ * so detection takes time.
  */
 import type { FairShare, GroupMembership } from "./window.ts";
 

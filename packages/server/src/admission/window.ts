@@ -1,6 +1,7 @@
 /**
- * Limits the requests in flight, so that a client with a thousand pipelined requests does not delay the others (ADR 92). Each
- * connection belongs to a group, whose connections share one window of requests in flight and take turns when it is full.
+ * Limits the requests in flight, so that a client with a thousand pipelined requests does not delay the others
+ * (design/requests.md#admission). Each connection belongs to a group, whose connections share one window of requests in flight and take
+ * turns when it is full.
  */
 import type { RespLimits } from "../config/limits.ts";
 

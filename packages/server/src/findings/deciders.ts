@@ -1,4 +1,7 @@
-/** Interprets the lists of deciding regions and of voters in the admin replies (ADRs 90 and 91). */
+/**
+ * Interprets the lists of deciding regions and of voters in the admin replies (design/regions.md#majority-of-regions,
+ * design/topology.md#voting).
+ */
 import { holdsForMajority } from "@kvorum/core/terms";
 import type { AdminAnswers } from "../admin/answers.ts";
 

@@ -1,4 +1,4 @@
-/** Admits HTTP requests as RESP clients are admitted: the same users, permissions, limits and budgets (ADR 75). */
+/** Admits HTTP requests as RESP clients are admitted: the same users, permissions, limits and budgets (design/requests.md#http). */
 import { once } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";

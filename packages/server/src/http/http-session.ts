@@ -1,6 +1,7 @@
 /**
  * An authenticated HTTP connection. Its requests become commands on a RESP connection within this process, so they pass the same
- * checks as those of any client. Request bodies and unsent responses are charged to the budgets that all clients share (ADR 75).
+ * checks as those of any client. Request bodies and unsent responses are charged to the budgets that all clients share
+ * (design/requests.md#http).
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";

@@ -82,7 +82,7 @@ export function trimmed(
   });
 }
 
-/** Leaves out namespaces that the requester's region does not store: their keys must not reach it (ADR 37). */
+/** Leaves out namespaces that the requester's region does not store: their keys must not reach it (design/regions.md#data-residency). */
 export function hotKeysFor(
   { topology, hotRequests }: MemberApi,
   requester: MemberId,

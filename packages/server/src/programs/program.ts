@@ -1,6 +1,7 @@
 /**
  * The format of a program: a list of Redis commands on one key. One command is a list of one, a transaction a longer one, and a
- * script an `EVAL` in the list (ADR 73). A program is a list of items (`encodeItems`): a header, then each command's arguments.
+ * script an `EVAL` in the list (design/conditional-writes.md#programs). A program is a list of items (`encodeItems`): a header, then
+ * each command's arguments.
  */
 import { type Bytes, EMPTY_BYTES, decodeItems, encodeItems } from "@kvorum/core";
 import { latin1 } from "../protocol/arguments.ts";

@@ -1,4 +1,4 @@
-/** Tests overload in virtual time, with a member that can answer 4 requests per millisecond (ADR 92). */
+/** Tests overload in virtual time, with a member that can answer 4 requests per millisecond (design/requests.md#load-shedding). */
 import { describe, expect, test } from "vitest";
 import { VirtualLoad, type Pattern, type Script } from "../fixtures/resp/virtual-load.fixture.ts";
 

@@ -1,4 +1,7 @@
-/** Checks that when kvorum rejects a command that Redis would run, clients cannot mistake the error for a result (ADR 96). */
+/**
+ * Checks that when kvorum rejects a command that Redis would run, clients cannot mistake the error for a result
+ * (design/requests.md#unsupported-commands).
+ */
 import { expect, test } from "vitest";
 import { OK, repliesTo } from "../fixtures/resp/conversation.fixture.ts";
 import { bulk, startFrontend } from "../fixtures/resp/resp-server.fixture.ts";

@@ -1,7 +1,7 @@
 /**
- * Reserves the space that a member needs to recover from a full disk (ADR 86). Deleted data leaves the disk only through a compaction,
- * which writes its new files before it removes the old ones. So the space for a compaction does not count as free. Startup writes files
- * too, so a disk that is getting full gets a *ballast* file, which startup removes if it needs the space.
+ * Reserves the space that a member needs to recover from a full disk (design/storage.md#full-disks). Deleted data leaves the disk only
+ * through a compaction, which writes its new files before it removes the old ones. So the space for a compaction does not count as
+ * free. Startup writes files too, so a disk that is getting full gets a *ballast* file, which startup removes if it needs the space.
  */
 import { randomBytes } from "node:crypto";
 import { existsSync, rmSync, statSync, statfsSync } from "node:fs";

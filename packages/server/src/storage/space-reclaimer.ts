@@ -1,6 +1,6 @@
 /**
  * Returns the space of deleted, expired and moved records to the file system
- * (docs/adr/0052-compact-what-is-mostly-dead.md). RocksDB compacts only as new data arrives, so a member that has lost
+ * (design/storage.md#compaction). RocksDB compacts only as new data arrives, so a member that has lost
  * most of its data would otherwise never shrink.
  *
  * The member knows the exact bytes of each slot's live records, and the engine estimates the bytes of the files that

@@ -1,7 +1,7 @@
 /**
  * Reads and writes plain TCP sockets directly, bypassing Node's streams, which allocate 64 KiB per read and queue a
  * callback per read and write. Node has no public API for this on accepted sockets, so this file, and no other, uses
- * its internals. With TLS, or if the internals are not as expected, the stream is used (ADR 42).
+ * its internals. With TLS, or if the internals are not as expected, the stream is used (design/requests.md#event-loop).
  */
 import { writeSync } from "node:fs";
 import { Socket } from "node:net";

@@ -423,7 +423,8 @@ function dialTls(options: TlsDialOptions): TLSSocket {
     ...address,
     lookup: options.lookup,
     secureContext: certificates.context,
-    // Verify the member name in the certificate instead of the host name, because members can move between machines (ADR 29).
+    // Verify the member name in the certificate instead of the host name, because members can move between machines
+    // (design/access.md#certificates).
     servername: "",
     checkServerIdentity: (_host, { subjectaltname }) =>
       certifiedNames(subjectaltname, cluster, "member").length === 0 ? new Error(NO_MEMBER) : undefined,

@@ -1,6 +1,6 @@
 /**
  * RENAME, RENAMENX and COPY. Two keys cannot be decided together, so these are steps that are each atomic for one key: read the source,
- * write the destination, and delete the source if it has not changed; otherwise copy it again (ADR 96).
+ * write the destination, and delete the source if it has not changed; otherwise copy it again (design/requests.md#several-keys).
  * A failure may leave the value under both keys, never under none.
  */
 import {

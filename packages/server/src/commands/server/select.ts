@@ -1,4 +1,4 @@
-/** SELECT. A database is a namespace that has a number, and those from 1 to 15 are created on first use (ADR 96). */
+/** SELECT. A database is a namespace that has a number, and those from 1 to 15 are created on first use (design/requests.md#databases). */
 import { type Bytes, DATABASE_MAX, type NamespaceId, OUTCOMES } from "@kvorum/core";
 import { USERS_UNKNOWN } from "../../access/users.ts";
 import { NOT_AN_INTEGER } from "../../programs/commands/expiry-time.ts";

@@ -47,7 +47,10 @@ function flush(session: Session, slot: ReplySlot, args: readonly Bytes[], name: 
   new Flush(session, slot).resume();
 }
 
-/** Whether the command `name`, in upper case, is the way in which libraries clear a cache that has a database of its own (ADR 117). */
+/**
+ * Whether the command `name`, in upper case, is the way in which libraries clear a cache that has a database of its own
+ * (design/requests.md#databases).
+ */
 export function clearsCache(name: string, database: number): boolean {
   return name === "FLUSHDB" && database >= 1 && database <= AUTOMATIC_DATABASE_MAX;
 }

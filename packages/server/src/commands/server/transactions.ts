@@ -1,6 +1,6 @@
 /**
  * MULTI, EXEC, DISCARD, WATCH and UNWATCH. A transaction on one key is atomic and linearizable. One on several keys runs as a
- * batch, which is atomic per key, or is refused (ADR 73 and 117).
+ * batch, which is atomic per key, or is refused (design/requests.md#several-keys).
  */
 import { type Bytes, fingerprintOf } from "@kvorum/core";
 import { isOwnRefusal } from "../../programs/commands/key-command.ts";

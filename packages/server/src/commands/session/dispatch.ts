@@ -273,7 +273,7 @@ export function keysIn(found: CommandInfo, args: readonly Bytes[]): KeyAccess["k
   return keysAmong(found, args);
 }
 
-/** Error reply for the excess commands of a client that sends faster than it is answered (ADR 92). */
+/** Error reply for the excess commands of a client that sends faster than it is answered (design/requests.md#load-shedding). */
 export const LOAD_SHED_ERROR =
   "OVERLOADED this member is receiving more requests than it can handle; nothing was done; retry after 50 ms, or give this user the ACL rule workload:batch so that its requests wait instead of failing";
 

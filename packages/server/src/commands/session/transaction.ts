@@ -23,7 +23,8 @@ export const ONE_WATCH =
 
 /**
  * The commands that read, set, delete and expire strings. Caching libraries wrap them in MULTI only to save round trips. Increments,
- * conditions and collections are missing, because they suggest an invariant between keys, as in a transfer or an index (ADR 117).
+ * conditions and collections are missing, because they suggest an invariant between keys, as in a transfer or an index
+ * (design/requests.md#several-keys).
  */
 const CACHE_COMMANDS: ReadonlySet<string> = new Set(
   `get mget strlen getrange substr digest exists touch type ttl pttl expiretime pexpiretime
@@ -54,7 +55,7 @@ export interface Watch {
  * - `queuing`: commands are queued for EXEC.
  * - `failed`: a command got an error that Redis would give too. As there, later commands get QUEUED, and EXEC runs nothing.
  * - `aborted`: kvorum refused a command that Redis accepts. Clients do not expect that, and some never send EXEC or DISCARD. They
- *   would take QUEUED for the success of their next commands, so those get an error (ADR 115).
+ *   would take QUEUED for the success of their next commands, so those get an error (design/requests.md#unsupported-commands).
  */
 type TransactionState = "none" | "queuing" | "failed" | "aborted";
 

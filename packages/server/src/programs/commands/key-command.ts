@@ -82,7 +82,10 @@ export function fitsArity({ arity }: Pick<KeyCommand, "arity">, count: number): 
   return arity >= 0 ? count === arity : count >= -arity;
 }
 
-/** Whether an error reply refuses something that Redis would have run. Such a reply never has the code `ERR` (ADR 96). */
+/**
+ * Whether an error reply refuses something that Redis would have run. Such a reply never has the code `ERR`
+ * (design/requests.md#unsupported-commands).
+ */
 export function isOwnRefusal(text: string): boolean {
   return /^(UNSUPPORTED|LIMIT|TOOLARGE|BUSY) /.test(text);
 }

@@ -227,7 +227,10 @@ interface Scored {
 
 type RangeKind = "rank" | "byscore" | "bylex";
 
-/** All members by score, and by their bytes if the scores are equal. They are stored in order of insertion (ADR 95). */
+/**
+ * All members by score, and by their bytes if the scores are equal. They are stored in order of insertion
+ * (design/conditional-writes.md#collections).
+ */
 function ranked(key: KeyState, isReverse = false): Scored[] {
   const entries = key.entries("zset");
   key.charge(2 * entries.size * ENTRY_US);

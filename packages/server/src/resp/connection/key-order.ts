@@ -1,5 +1,5 @@
 /**
- * Decides which commands of one connection may run concurrently (ADR 58).
+ * Decides which commands of one connection may run concurrently (design/requests.md#pipelining).
  *
  * A client that pipelines `SET k` and `GET k` expects them to run in order, while commands on different keys are
  * independent. Each key therefore has a FIFO queue, as in a lock manager. Commands with the same `CommandAccess` share a key,
