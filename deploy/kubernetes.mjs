@@ -1,4 +1,4 @@
-// The lifecycle steps of the Helm chart (ADR 79):
+// The lifecycle steps of the Helm chart (design/operations.md#kubernetes):
 //   preflight   a Helm hook that validates the configuration and creates missing Secrets
 //   configure   an init container that writes the member's configuration file and certificate
 //   add-region  a Job that prepares the databases for several regions, and adds the release's region

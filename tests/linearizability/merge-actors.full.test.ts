@@ -1,6 +1,6 @@
 /**
  * A region of a `merge` namespace keeps its actor ID through restarts and the loss of single disks, and switches to a new one if it
- * may have lost its last writes (ADR 89).
+ * may have lost its last writes (design/regions.md#active-active).
  */
 import { preferenceListOf, seenBy, slotOf, versionsOf } from "@kvorum/core";
 import { IS_NIGHTLY } from "@kvorum/testkit";

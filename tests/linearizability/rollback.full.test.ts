@@ -1,6 +1,6 @@
 /**
  * Members that are rolled back to a volume snapshot look intact, and serve until they meet a peer that remembers more. Their writes
- * must not silently replace those that they had replicated since the snapshot (ADR 102).
+ * must not silently replace those that they had replicated since the snapshot (design/recovery.md#rollbacks).
  */
 import * as core from "@kvorum/core";
 import { IS_NIGHTLY } from "@kvorum/testkit";

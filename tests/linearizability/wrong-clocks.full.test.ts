@@ -1,4 +1,7 @@
-/** Checks that wrong clocks in one part of a cluster do no more harm to the rest than switching that part off (ADR 101). */
+/**
+ * Checks that wrong clocks in one part of a cluster do no more harm to the rest than switching that part off
+ * (design/clocks.md#regional-time).
+ */
 import * as core from "@kvorum/core";
 import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";

@@ -4,7 +4,7 @@ import { IS_NIGHTLY, killNow, processesOf, until } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { COMPLETE, RUN, Site, errorOutputOf, quietInstant, underLoad } from "./site.fixture.ts";
 
-/** Until the log is longer than the margin of 70 s (ADR 71), a single lost member makes a gap. */
+/** Until the log is longer than the margin of 70 s (design/backup.md#gaps), a single lost member makes a gap. */
 const MARGIN_MS = 75_000;
 
 async function loseDisk(site: Site, member: number): Promise<void> {

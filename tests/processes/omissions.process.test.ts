@@ -1,4 +1,4 @@
-/** The rule of ADR 84 with real processes: a command that leaves something out names it, and does not exit with 0. */
+/** Checks with real processes that a command names what it leaves out, and does not exit with 0 (design/backup.md#completeness). */
 import { execFile } from "node:child_process";
 import { readFileSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";

@@ -211,7 +211,7 @@ export class KvorumCluster implements System {
     const { checkout, flags = [], environmentOf, onSpawned } = this.#options;
     const root = checkout ?? THIS_CHECKOUT;
     const bundle = resolve(root, "packages/cli/dist/bundle/main.js");
-    // A baseline from before ADR 88 has no bundle.
+    // An early baseline has no bundle.
     const entry = existsSync(bundle) ? bundle : resolve(root, "packages/server/dist/main.js");
     const words = [...flags, entry, "--config", this.#configFile(name)];
     const server = this.#resources.node(name, words, environmentOf?.(index));

@@ -5,7 +5,7 @@
  * - A read must not show a value as live if, when the read began, it had expired for the coordinator or a replica that
  *   answered. A value reported as expired must have expired for all of those members when the read ends. So once one
  *   reader has seen a value expire, no later reader finds it live. These rules are relaxed if wall clocks are further
- *   apart than members will follow each other (ADR 23).
+ *   apart than members will follow each other (design/clocks.md#expiry-clock).
  * - A member must not issue a timestamp that is more than `clockBoundMs` ahead of its own clocks: it must not adopt
  *   another member's wrong clock.
  */
@@ -17,7 +17,7 @@ import { describe } from "../history/history.ts";
 const SLACK_MS = 2;
 /**
  * Wall clocks at most this far apart count as agreeing. This is half of the 500 ms by which members follow each other's
- * time (ADR 23).
+ * time (design/clocks.md#expiry-clock).
  */
 const AGREED_MS = 250;
 

@@ -1,6 +1,6 @@
 /**
- * Checks every value that a client saw in a `merge` namespace against the rules of ADR 89, without computing a join. Each problem
- * begins with the name of the rule that is broken.
+ * Checks every value that a client saw in a `merge` namespace against the rules (design/regions.md#active-active), without computing a
+ * join. Each problem begins with the name of the rule that is broken.
  */
 import {
   type Content,

@@ -1,7 +1,7 @@
 /**
  * Runs `restore --at latest` into one target again and again, while the archive may grow. Runs are killed, keys are refused, and
- * between runs clients empty the target or write to it. The rule of ADR 84 is checked after each run: a client's write is never
- * undone, and every key in which the target differs from the archive's newest state is named.
+ * between runs clients empty the target or write to it. One rule (design/backup.md#restoring) is checked after each run: a client's
+ * write is never undone, and every key in which the target differs from the archive's newest state is named.
  */
 import {
   EMPTY_BYTES,
@@ -45,7 +45,8 @@ export class RestoreRuns {
   /** Runs `count` restores, each after a random action by a client or an operator. Returns a description of each problem. */
   runMany(restored: RestoreChecker, nowMs: number, count: number): string[] {
     const random = this.#random;
-    // Once the archive has grown, a key that a client has deleted may look like one that is new in the archive (ADR 84).
+    // Once the archive has grown, a key that a client has deleted may look like one that is new in the archive
+    // (design/backup.md#restoring).
     if ([...this.#written.values()].some(({ length }) => length === 0)) this.empty();
     return Array.from({ length: count }, () => {
       const keys = [...this.target.keys.keys()];

@@ -1,4 +1,4 @@
-/** Checks that an idle key takes its size on disk only once (ADR 108). */
+/** Checks that an idle key takes its size on disk only once (design/conditional-writes.md#trimming). */
 import {
   type Bytes,
   decodeAcceptorRow,

@@ -176,8 +176,8 @@ function stillBound(
  */
 export function mustReflect(read: Operation, write: Operation, history: History): boolean {
   const bound = boundHolders(write, history, read.endedUs);
-  // While a partition moves, it has N + 1 replicas and a write waits for W + 1 of them (ADR 26). So holders beyond W do not prove
-  // an overlap. If the read names who answered, those decide.
+  // While a partition moves, it has N + 1 replicas and a write waits for W + 1 of them (design/moves.md#joint-quorums). So holders
+  // beyond W do not prove an overlap. If the read names who answered, those decide.
   const counted = read.answered.length === 0 ? bound.length : Math.min(bound.length, write.replicas);
   if (read.replicas + counted > history.n) return bound.length > 0;
   return bound.some((holder) => read.answered.includes(holder));

@@ -1,6 +1,7 @@
 /**
- * The stress scenario for deleting a namespace (ADR 112). The namespace is deleted and created again amid requests, crashes, network
- * partitions and topology changes. Afterward no disk may hold a trace of it, and the other namespaces must have lost nothing.
+ * The stress scenario for deleting a namespace (design/topology.md#deleting-a-namespace). The namespace is deleted and created again
+ * amid requests, crashes, network partitions and topology changes. Afterward no disk may hold a trace of it, and the other namespaces
+ * must have lost nothing.
  */
 import {
   CONFLICT_POLICIES,

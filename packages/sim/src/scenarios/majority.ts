@@ -1,8 +1,8 @@
 /**
- * The stress scenario for decisions by a majority of regions (ADRs 90 and 91). In each round, one region loses data amid crashes,
- * cuts, wrong clocks, takeovers and moves, often while a region is added or removed. The operator then follows the advice, and the
- * cluster must continue without any one region, or any two members of a large one. No loss of an acknowledged write is ever
- * excused.
+ * The stress scenario for decisions by a majority of regions (design/regions.md#majority-of-regions, design/topology.md#voting). In
+ * each round, one region loses data amid crashes, cuts, wrong clocks, takeovers and moves, often while a region is added or removed.
+ * The operator then follows the advice, and the cluster must continue without any one region, or any two members of a large one. No
+ * loss of an acknowledged write is ever excused.
  */
 import { type MemberId, Prng, type TopologyRequest, fromAll, regionNames } from "@kvorum/core";
 import { watchEpochs } from "../checkers/epochs.ts";

@@ -1,7 +1,8 @@
 /**
- * The stress scenario for a change of policy (ADR 110). Keys with siblings, TTLs and tombstones are written amid crashes, cuts, a lost
- * disk and moves, while the change is requested again and again. Every key must keep its exact value: afterward, after a purge, and in
- * a restore to before and after the change. In a third of the seeds, two regions are then added and the first one is destroyed.
+ * The stress scenario for a change of policy (design/versions.md#changing-a-policy). Keys with siblings, TTLs and tombstones are
+ * written amid crashes, cuts, a lost disk and moves, while the change is requested again and again. Every key must keep its exact
+ * value: afterward, after a purge, and in a restore to before and after the change. In a third of the seeds, two regions are then added
+ * and the first one is destroyed.
  */
 import { type MemberId, Prng, type TopologyRequest } from "@kvorum/core";
 import type { CoreCode } from "../environment/core-code.ts";

@@ -1,6 +1,7 @@
 /**
- * The stress scenario for rebuilding a cluster from its backup (ADR 118). Namespaces of all four policies are created, moved, changed and
- * deleted. Regions are cut off, lost, removed and added, also under a former name. Only some regions have a backup.
+ * The stress scenario for rebuilding a cluster from its backup (design/backup.md#other-regions). Namespaces of all four policies are
+ * created, moved, changed and deleted. Regions are cut off, lost, removed and added, also under a former name. Only some regions have a
+ * backup.
  *
  * After each step, the scenario notes what the cluster serves. In the end, a restore to each of these instants must warn, or yield those
  * keys, users and settings. It must not warn if all was well. Some instants are restored into a new cluster of the same shape.

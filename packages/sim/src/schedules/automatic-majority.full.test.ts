@@ -1,4 +1,4 @@
-/** Schedules in which the deciding regions of a `strong` namespace change without an operator (ADR 111). */
+/** Schedules in which the deciding regions of a `strong` namespace change without an operator (design/regions.md#majority-of-regions). */
 import type { TopologyRequest } from "@kvorum/core";
 import type { CoreCode } from "../environment/core-code.ts";
 import { patch } from "../mutants/mutant.ts";

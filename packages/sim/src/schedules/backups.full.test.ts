@@ -1,4 +1,7 @@
-/** Tests each rule of backups and feeds (ADR 71, ADR 72) with a schedule in which a restore or a feed goes wrong without it. */
+/**
+ * Tests each rule of backups and feeds (design/backup.md#archive, design/backup.md#change-feeds) with a schedule in which a restore or
+ * a feed goes wrong without it.
+ */
 import type { Limits, MemberId } from "@kvorum/core";
 import { expect } from "vitest";
 import { patch } from "../mutants/mutant.ts";

@@ -1,5 +1,6 @@
 /**
- * Tests plain writes concurrent with conditional writes (ADR 56). Each rule has a schedule that fails when the rule is patched out.
+ * Tests plain writes concurrent with conditional writes (design/conditional-writes.md#ordering-with-plain-writes). Each rule has a
+ * schedule that fails when the rule is patched out.
  */
 import { patch } from "../mutants/mutant.ts";
 import { FAST_GC } from "../scenarios/tombstone-gc.ts";

@@ -1,6 +1,6 @@
 /**
  * Tests that an empty data directory never bootstraps a cluster by itself, and that two clusters with the same name never
- * merge (ADR 45).
+ * merge (design/topology.md#bootstrapping).
  */
 import * as core from "@kvorum/core";
 import { type MemberId, isRecordKey, toyChange } from "@kvorum/core";

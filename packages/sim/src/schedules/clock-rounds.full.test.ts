@@ -1,4 +1,7 @@
-/** Tests SET and DEL coordinated by any member (ADR 55). Each rule has a schedule that fails when the rule is patched out. */
+/**
+ * Tests SET and DEL coordinated by any member (design/writes-and-reads.md#write-path). Each rule has a schedule that fails when the
+ * rule is patched out.
+ */
 import {
   DEFAULT_LIMITS,
   EACH_QUORUM,

@@ -1,4 +1,4 @@
-/** Runs the `deletions` scenario with three policies (ADR 112). */
+/** Runs the `deletions` scenario with three policies (design/topology.md#deleting-a-namespace). */
 import type { CoreCode } from "../environment/core-code.ts";
 import { patch } from "../mutants/mutant.ts";
 import { deletionScenario } from "../scenarios/deletions.ts";

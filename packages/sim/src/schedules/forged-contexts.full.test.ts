@@ -1,4 +1,7 @@
-/** Context tokens are not signed, so a client can write its own. These tests check that it gains nothing by that (ADR 83). */
+/**
+ * Context tokens are not signed, so a client can write its own. These tests check that it gains nothing by that
+ * (design/versions.md#context-tokens).
+ */
 import * as core from "@kvorum/core";
 import { type Dot, Prng, crc32c } from "@kvorum/core";
 import { expect, test } from "vitest";

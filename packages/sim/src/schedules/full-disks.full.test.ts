@@ -1,4 +1,7 @@
-/** A full disk is a condition of one replica. Clients see it only if too few replicas have space for a quorum (ADR 105). */
+/**
+ * A full disk is a condition of one replica. Clients see it only if too few replicas have space for a quorum
+ * (design/storage.md#full-disks).
+ */
 import * as core from "@kvorum/core";
 import { type ConditionalRequest, DEFAULT_LIMITS, toyChange } from "@kvorum/core";
 import { expect, test } from "vitest";

@@ -1,6 +1,6 @@
 /**
- * Measures, in fsyncs, the cost of a hot key whose clients wait for each answer before they send the next request (ADR 60), and
- * tests that two proposers do not compete for a key without need or without end.
+ * Measures, in fsyncs, the cost of a hot key whose clients wait for each answer before they send the next request
+ * (design/writes-and-reads.md#hot-keys), and tests that two proposers do not compete for a key without need or without end.
  */
 import { toyChange } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";

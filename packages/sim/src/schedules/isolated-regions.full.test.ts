@@ -1,4 +1,7 @@
-/** Schedules for a region that is cut off: its listings, the recovery of its members, and a split brain (ADR 103). */
+/**
+ * Schedules for a region that is cut off: its listings, the recovery of its members, and a split brain
+ * (design/recovery.md#unavailable-members).
+ */
 import {
   DEFAULT_LIMITS,
   type ExportPage,

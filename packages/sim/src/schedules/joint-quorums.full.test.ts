@@ -1,4 +1,4 @@
-/** Schedules in which a `strong` namespace serves requests during a takeover (ADR 120). */
+/** Schedules in which a `strong` namespace serves requests during a takeover (design/regions.md#takeovers). */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import type { CoreCode } from "../environment/core-code.ts";

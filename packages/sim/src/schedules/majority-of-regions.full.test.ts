@@ -1,6 +1,6 @@
 /**
- * Schedules for the rules of ADR 90. Most get Alice's lock chosen by a bare quorum, and change the cluster. Then Bob asks the
- * quorum that has the least in common with the first one, which must refuse him.
+ * Schedules for decisions by a majority of regions (design/regions.md#majority-of-regions). Most get Alice's lock chosen by a bare
+ * quorum, and change the cluster. Then Bob asks the quorum that has the least in common with the first one, which must refuse him.
  */
 import { type MemberId, isRecordKey, preferenceListOf, slotOf } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";

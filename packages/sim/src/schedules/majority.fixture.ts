@@ -1,6 +1,6 @@
 /**
- * A fixture for schedules in which a majority of regions decides (ADRs 90 and 91). Regions have a single member wherever the
- * counting within a region does not matter, so that member 2 is the whole of `region-2`.
+ * A fixture for schedules in which a majority of regions decides (design/regions.md#majority-of-regions, design/topology.md#voting).
+ * Regions have a single member wherever the counting within a region does not matter, so that member 2 is the whole of `region-2`.
  */
 import { DEFAULT_LIMITS, type MemberId, type Topology, type TopologyRequest } from "@kvorum/core";
 import type { CoreCode } from "../environment/core-code.ts";

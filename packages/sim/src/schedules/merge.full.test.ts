@@ -1,4 +1,7 @@
-/** Schedules for the rules of the policy `merge` (ADR 89), each with a planted bug. The checkers are those of the scenario. */
+/**
+ * Schedules for the rules of the policy `merge` (design/regions.md#active-active), each with a planted bug. The checkers are those of
+ * the scenario.
+ */
 import * as core from "@kvorum/core";
 import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** Measures the virtual time that moves take and the rows that they read, with the default limits (ADR 107). */
+/** Measures the virtual time that moves take and the rows that they read, with the default limits (design/moves.md#learners). */
 import {
   ByteReader,
   type CheckpointRead,

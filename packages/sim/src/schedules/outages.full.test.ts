@@ -1,4 +1,7 @@
-/** The cluster keeps working without any one of three regions, or any two of five or more members (ADRs 90 and 91). */
+/**
+ * The cluster keeps working without any one of three regions, or any two of five or more members
+ * (design/regions.md#majority-of-regions, design/topology.md#voting).
+ */
 import * as core from "@kvorum/core";
 import {
   DEFAULT_LIMITS,

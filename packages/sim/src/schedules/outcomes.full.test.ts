@@ -1,6 +1,6 @@
 /**
- * Tests that a conditional write that reaches two proposers takes effect once (ADR 57). Each rule has a schedule that
- * fails when the rule is patched out.
+ * Tests that a conditional write that reaches two proposers takes effect once (design/conditional-writes.md#retries). Each rule has a
+ * schedule that fails when the rule is patched out.
  */
 import * as core from "@kvorum/core";
 import { type ConditionalRequest, toyChange } from "@kvorum/core";

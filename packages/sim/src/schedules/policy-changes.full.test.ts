@@ -1,4 +1,7 @@
-/** Tests the change of a namespace's policy against writes that are in flight, late, or from a member that has missed it (ADR 110). */
+/**
+ * Tests the change of a namespace's policy against writes that are in flight, late, or from a member that has missed it
+ * (design/versions.md#changing-a-policy).
+ */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import type { CoreCode } from "../environment/core-code.ts";

@@ -1,4 +1,7 @@
-/** Tests each rule by which a backup accounts for all regions (ADR 118), with a seed or a schedule that fails without the rule. */
+/**
+ * Tests each rule by which a backup accounts for all regions (design/backup.md#other-regions), with a seed or a schedule that fails
+ * without the rule.
+ */
 import { LATEST, type MemberId } from "@kvorum/core";
 import type { CoreCode } from "../environment/core-code.ts";
 import { patch } from "../mutants/mutant.ts";

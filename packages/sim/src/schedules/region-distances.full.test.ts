@@ -1,4 +1,7 @@
-/** Measures, in virtual time and with the default limits, what requests cost when a majority of regions decides them (ADR 90). */
+/**
+ * Measures, in virtual time and with the default limits, what requests cost when a majority of regions decides them
+ * (design/regions.md#majority-of-regions).
+ */
 import * as core from "@kvorum/core";
 import { DEFAULT_LIMITS, type MemberId, toyChange } from "@kvorum/core";
 import { IS_NIGHTLY } from "@kvorum/testkit";

@@ -1,4 +1,7 @@
-/** Tests each rule for how a restore selects data, resumes and reports (ADR 84), with a schedule that fails without the rule. */
+/**
+ * Tests each rule for how a restore selects data, resumes and reports (design/backup.md#restoring), with a schedule that fails without
+ * the rule.
+ */
 import { LATEST, type MemberId, Prng } from "@kvorum/core";
 import { expect } from "vitest";
 import { RestoreRuns } from "../checkers/restore-runs.ts";

@@ -1,4 +1,6 @@
-/** Tests restoring members from copies of their directories that predate a change of the regions (ADR 82). */
+/**
+ * Tests restoring members from copies of their directories that predate a change of the regions (design/recovery.md#outdated-directories).
+ */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";

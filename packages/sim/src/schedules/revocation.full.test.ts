@@ -1,4 +1,7 @@
-/** Tests that a removed member's certificate and an outdated list of users stay invalid in every state of a member (ADRs 98 and 99). */
+/**
+ * Tests that a removed member's certificate and an outdated list of users stay invalid in every state of a member
+ * (design/access.md#users, design/access.md#authorizing-peers).
+ */
 import {
   type Bytes,
   type MemberApi,

@@ -1,4 +1,7 @@
-/** Schedules for the Paxos instance that decides each topology (ADR 91). A change that any member has adopted must never be lost. */
+/**
+ * Schedules for the Paxos instance that decides each topology (design/topology.md#voting). A change that any member has adopted must
+ * never be lost.
+ */
 import type { MemberId } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import type { CoreCode } from "../environment/core-code.ts";

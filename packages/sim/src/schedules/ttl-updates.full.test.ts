@@ -1,5 +1,6 @@
 /**
- * Tests EXPIRE and PERSIST concurrent with other writes (ADR 56). Each rule has a schedule that fails when the rule is patched out.
+ * Tests EXPIRE and PERSIST concurrent with other writes (design/conditional-writes.md#ttl-updates). Each rule has a schedule that fails
+ * when the rule is patched out.
  */
 import { type ConditionalRequest, QUORUM, fingerprintOf, toyChange } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
