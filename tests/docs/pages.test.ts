@@ -1,6 +1,6 @@
 // Checks that a reader can find things in the manual, and that no link or message leads to a missing page.
 import { existsSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { isTestCode, listFiles, read, root } from "../conventions/sources.ts";
 
@@ -57,11 +57,21 @@ test("every page and heading that the sources mention exists", () => {
   expect(mentions.filter(isBroken)).toEqual([]);
 });
 
+test("every section of the design book and every decision record that is cited exists", () => {
+  const texts = [...pages, ...["packages", "tests", "scripts", "deploy"].flatMap(listFiles)].map(read);
+  const matches = (pattern: RegExp): string[] => texts.flatMap((text) => text.match(pattern) ?? []);
+  const cited = matches(/\b(design|adr)\/[\w-]+\.md(#[\w-]+)?/g);
+  expect(cited).toContain("design/tombstone-gc.md#protocol");
+  expect(cited.filter((link) => isBroken(`docs/${link}`))).toEqual([]);
+
+  const records = listFiles("docs/adr").map((path) => `ADR ${parseInt(basename(path), 10)}`);
+  expect(matches(/\bADRs? \d+/g).filter((name) => !records.includes(name))).toEqual([]);
+});
+
 test("the indexes list every page", () => {
-  const listed = new Set(
-    ["docs/README.md", "docs/runbooks/README.md", "docs/contributing/README.md"].flatMap(pagesLinkedFrom),
-  );
-  expect(pages.filter((page) => /^docs\/(?!adr|design)/.test(page) && !listed.has(page))).toEqual([]);
+  const indexes = pages.filter((page) => /^docs\/(.+\/)?README\.md$/.test(page));
+  const listed = new Set(indexes.flatMap(pagesLinkedFrom));
+  expect(pages.filter((page) => page.startsWith("docs/") && !listed.has(page))).toEqual([]);
 });
 
 const questions = JSON.parse(read("tests/docs/questions.json")) as Record<
