@@ -1,6 +1,7 @@
 /**
- * Finds the acceptor rows of idle keys and trims them, so that a value is stored only once (ADR 108). A *pass* reads the rows of the
- * slots that have had conditional writes. The first pass after a start reads all slots, because a crash forgets which they were.
+ * Finds the acceptor rows of idle keys and trims them, so that a value is stored only once (design/conditional-writes.md#trimming). A
+ * *pass* reads the rows of the slots that have had conditional writes. The first pass after a start reads all slots, because a crash
+ * forgets which they were.
  *
  * Trimming a row drops the accepted value if this member's committed record includes it, and the outcomes of requests that
  * have ended. The ballots stay, because they show that the values at other acceptors are older.
