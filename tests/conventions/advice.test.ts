@@ -67,7 +67,7 @@ function replicaSets(topology: Topology): number[][] {
   return topology.namespaces.flatMap(({ n, regions }) =>
     topology.preferenceLists.map((_, partition) =>
       fromAll(topology)
-        .filter(({ region = 0 }) => regions?.includes(region) !== false)
+        .filter(({ region }) => regions?.includes(region) !== false)
         .flatMap(({ preferenceLists }) => preferenceLists[partition]?.replicas.slice(0, n) ?? []),
     ),
   );

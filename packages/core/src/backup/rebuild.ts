@@ -186,7 +186,7 @@ export class Rebuild implements Pick<RestoreTarget, "namespaces" | "prepare"> {
 /** A region that accepts requests for the namespace: `preferred` if it does, or if none does. */
 export function servingRegion(topology: Topology, info: NamespaceInfo, preferred: string): string {
   const serving = regionsWith(topology, info, true).filter(
-    (region) => topology.regions?.find(({ name }) => name === region)?.change === undefined,
+    (region) => topology.regions.find(({ name }) => name === region)?.change === undefined,
   );
   return serving.includes(preferred) ? preferred : (serving[0] ?? preferred);
 }

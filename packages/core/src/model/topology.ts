@@ -51,7 +51,7 @@ export interface Electorate {
   readonly only?: "old" | "new";
 }
 
-/** Regions are numbered in order of name when the cluster forms. */
+/** Regions are numbered from 1, in order of name when the cluster forms. A region keeps its ID for as long as it exists. */
 export type RegionId = number;
 
 /**
@@ -92,51 +92,47 @@ export interface Topology {
   /** The cluster's name: 1 to 64 characters of `[A-Za-z0-9._-]`. */
   readonly cluster: string;
   readonly epoch: Epoch;
-  /** Hexadecimal digest of the cluster's first topology; absent or empty in the first topology itself. */
-  readonly origin?: string;
-  /** The highest member ID ever issued, kept so that no ID is reused. If absent, the ID of the last member. */
-  readonly lastId?: MemberId;
+  /** Hexadecimal digest of the cluster's first topology; empty in the first topology itself. */
+  readonly origin: string;
+  /** The highest member ID ever issued, kept so that no ID is reused. */
+  readonly lastMemberId: MemberId;
   /** The members of all regions, sorted by ID. */
   readonly members: readonly MemberInfo[];
   /** The namespaces, sorted by ID. */
   readonly namespaces: readonly NamespaceInfo[];
-  /** The highest ID of a deleted namespace, kept so that no ID is reused. Absent or 0 if none was deleted. */
-  readonly lastDeleted?: NamespaceId;
+  /** The highest namespace ID ever issued, kept so that no ID is reused. */
+  readonly lastNamespaceId: NamespaceId;
   /** Replicas per partition and region: the largest n of any namespace, or fewer if there have never been enough hosts. */
   readonly replicas: number;
-  /** The preference list of each partition: 16 to 16,384 lists, a power of two. With several regions, the lists of `region`. */
+  /** The regions that have partitions, sorted by ID. There is always at least one. */
+  readonly regions: readonly Region[];
+  /** The region whose view this is, normally the local member's. See `algorithms/ring/regions.ts`. */
+  readonly region: RegionId;
+  /** The preference list of each partition in `region`: 16 to 16,384 lists, a power of two. */
   readonly preferenceLists: readonly PreferenceList[];
-  /** The regions, sorted by ID, if the cluster has, had or is about to have several. Absent or empty for a single region. */
-  readonly regions?: readonly Region[];
-  /** Name of a new region that members may join. The region gets partitions only once it has enough hosts. */
-  readonly announced?: string;
-  /** With several regions: the region whose view this is, normally the local member's. See `algorithms/ring/regions.ts`. */
-  readonly region?: RegionId;
+  /** Name of a new region that members may join, or empty. The region gets partitions only once it has enough hosts. */
+  readonly announced: string;
   /** Whether moves are paused: no partition starts to move, but moves in progress finish. */
-  readonly isPaused?: boolean;
+  readonly isPaused: boolean;
   /**
-   * The epoch since which the first region has decided conditional writes; absent or 0 if it has from the start. See
+   * The epoch since which the first region has decided conditional writes; 0 if it has from the start. See
    * `algorithms/version/cas-actor.ts`.
    */
-  readonly decidesSince?: Epoch;
+  readonly decidesSince: Epoch;
   /** The regions that decide the system namespace. If absent, the first region does. */
-  readonly systemDecision?: DecidingRegions | undefined;
-  /** In order of their creation. Absent means none. */
-  readonly readers?: readonly JournalReader[];
+  readonly systemDecision: DecidingRegions | undefined;
+  /** The backups and feeds, in order of their creation. */
+  readonly readers: readonly JournalReader[];
   /** A 16-byte digest of the topology's canonical text (`topologyText`). */
   readonly digest: Uint8Array;
 }
 
-/** The highest namespace ID ever issued. */
-export function lastNamespaceIdOf({ namespaces, lastDeleted = 0 }: Topology): NamespaceId {
-  return Math.max(lastDeleted, namespaces.at(-1)?.id ?? 0);
-}
-
 /** Whether a namespace existed and has been deleted. False for one whose creation the topology does not include yet. */
-export function isDeletedNamespace(topology: Topology, namespace: NamespaceId): boolean {
-  return (
-    namespace > 0 &&
-    namespace <= lastNamespaceIdOf(topology) &&
-    !topology.namespaces.some(({ id }) => id === namespace)
-  );
+export function isDeletedNamespace(
+  { namespaces, lastNamespaceId }: Topology,
+  namespace: NamespaceId,
+): boolean {
+  // Every request asks this, so avoid the search in a cluster that has never deleted a namespace.
+  if (namespaces.length === lastNamespaceId) return false;
+  return namespace > 0 && namespace <= lastNamespaceId && !namespaces.some(({ id }) => id === namespace);
 }

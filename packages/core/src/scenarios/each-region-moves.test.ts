@@ -11,7 +11,7 @@ import { TestCluster } from "./cluster.fixture.ts";
  * its replicas.
  */
 function movedAway(topology: Topology): Topology {
-  const regions = (topology.regions ?? []).map((region, i) => {
+  const regions = topology.regions.map((region, i) => {
     if (i === 0) return region;
     const preferenceLists = region.preferenceLists.map((list) => {
       const replicas = [7, 8, 9, 10, 11, 12].filter((member) => !list.replicas.includes(member));

@@ -27,7 +27,7 @@ test("a region leaves without losing any write that it has acknowledged", () => 
   cluster.run(10_000);
   for (const member of [1, 2, 3]) expect(cluster.at(member).fatals).toContain("removed");
   for (let i = 0; i < 50; i++) expect(cluster.values(4 + (i % 3), `key-${i}`, 2)).toEqual([`${i}`]);
-  expect(cluster.at(4).member?.topology.regions).toEqual([]);
+  expect(cluster.at(4).member?.topology.regions).toMatchObject([{ name: "region-2" }]);
   expect(increment(cluster, 5, "count")).toBe("OK 2");
   expect(cluster.at(6).fatals).toEqual([]);
 });
@@ -40,11 +40,11 @@ test("a region can leave although one of its members was declared lost", () => {
   cluster.run(2_000);
   expect(remove(cluster, 1, "region-2")).toBe("OK ");
   cluster.run(5_000);
-  expect(cluster.at(1).member?.topology.regions?.length).toBe(2);
+  expect(cluster.at(1).member?.topology.regions.length).toBe(2);
   expect(cluster.at(4).member?.planMoves(null)).toMatchObject({ replicas: 0 });
   expect(cluster.change(2, { kind: "remove", member: 6, state: "lost" })).toBe("OK ");
   cluster.run(10_000);
-  expect(cluster.at(1).member?.topology.regions).toEqual([]);
+  expect(cluster.at(1).member?.topology.regions).toMatchObject([{ name: "region-1" }]);
   for (const member of [4, 5]) expect(cluster.at(member).fatals).toEqual(["removed"]);
   expect(cluster.values(1, "key", 2)).toEqual(["one"]);
 });

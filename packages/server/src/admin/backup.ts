@@ -133,7 +133,7 @@ export function changeReader(
     return slot.error(
       `ERR KV.ADMIN ${verb} takes a name and a region; the name must begin with '${BACKUP_PREFIX}'`,
     );
-  const { members, readers = [] } = member.topology;
+  const { members, readers } = member.topology;
   if (verb === "ADD-BACKUP" && !members.some((each) => each.region === region))
     return slot.error("ERR the cluster has no such region; nothing was changed");
   // A backup repeats its registration, which changes nothing and must not fill the audit log.
@@ -146,7 +146,7 @@ export function changeReader(
         changeTimeoutMs(member),
         ended,
       ),
-    () => replyAnswer(slot, verb, member.topology.readers ?? []),
+    () => replyAnswer(slot, verb, member.topology.readers),
   );
 }
 

@@ -223,7 +223,7 @@ export function movesOf(member: MemberApi, change: TopologyRequest | null): Admi
   // sets the minimum time.
   const most = Math.max(...members.map(({ partitions, goal }) => goal - partitions));
   return {
-    isPaused: topology.isPaused ?? false,
+    isPaused: topology.isPaused,
     replicas,
     moving,
     bytes: Math.round(replicas * bytes),

@@ -8,7 +8,7 @@ import type { AdminAnswers } from "./answers.ts";
 import { changeTimeoutMs } from "../commands/session/change-timeout.ts";
 
 export function regionsOf({ topology }: MemberApi): AdminAnswers["REGIONS"] {
-  const { regions = [], members, replicas, announced = "", readers = [] } = topology;
+  const { regions, members, replicas, announced, readers } = topology;
   const tolerances = fromAll(topology).map(tolerancesOf);
   const rows = regionNames(topology).map((name, at) => {
     const change = regions.find((each) => each.name === name)?.change;

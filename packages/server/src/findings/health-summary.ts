@@ -9,6 +9,7 @@ import {
   isIn,
   localMembers,
   replicasNeeded,
+  localRegion,
 } from "@kvorum/core";
 import { holdsForMajority } from "@kvorum/core/terms";
 import type { AdminAnswers } from "../admin/answers.ts";
@@ -56,10 +57,10 @@ export function healthSummaryOf(topology: Topology, known: ClusterObservation): 
       "The two sides have declared each other lost. For the next step, run: kvorum status",
     );
   // A region that is being added or removed serves no clients.
-  const regions = fromAll(topology).filter((view) => regionIn(view)?.change === undefined);
+  const regions = fromAll(topology).filter((view) => localRegion(view).change === undefined);
   const reached = regions.filter((view) => localMembers(view).some(({ id }) => known.answering.has(id)));
   const unreachable = regions.filter((view) => !reached.includes(view));
-  const where = (view: Topology): string => (regions.length > 1 ? ` in ${regionIn(view)?.name}` : "");
+  const where = (view: Topology): string => (regions.length > 1 ? ` in ${localRegion(view).name}` : "");
   const worst = (counting: ReadonlySet<MemberId>): (Margin & { view: Topology; where: string }) | undefined =>
     reached
       .map((view) => ({ ...marginOf(view, counting), view, where: where(view) }))
@@ -114,7 +115,7 @@ export function healthSummaryOf(topology: Topology, known: ClusterObservation): 
  */
 function lossText(view: Topology, hasOtherRegions: boolean): string {
   if (!hasOtherRegions) return "reads and conditional writes of these keys fail.";
-  const merged = view.namespaces.filter((info) => info.policy === "merge" && isIn(info, view.region ?? 0));
+  const merged = view.namespaces.filter((info) => info.policy === "merge" && isIn(info, view.region));
   const decided = decidedIn(view);
   const local = `reads of these keys fail in that region.${merged.length === 0 ? "" : ` All writes to ${namesText(merged)} also fail in that region.`}`;
   if (decided.length === 0)
@@ -157,10 +158,10 @@ function partitionedSummary(
   unreachable: readonly Topology[],
 ): HealthSummary {
   const [here, there] = [reached, unreachable].map((views) =>
-    views.map((view) => regionIn(view)?.name).join(views.length === 2 ? " and " : ", "),
+    views.map((view) => localRegion(view).name).join(views.length === 2 ? " and " : ", "),
   );
   const namespaces = unreachable[0]?.namespaces ?? [];
-  const missing = namespaces.filter((info) => !reached.some(({ region = 0 }) => isIn(info, region)));
+  const missing = namespaces.filter((info) => !reached.some(({ region }) => isIn(info, region)));
   const refused = namespaces.filter((info) => !missing.includes(info) && !isDecidedBy(reached, info));
   const detail = [
     refused.length === 0 ? "" : `Rejected here: ${decidedText(refused)}.`,
@@ -177,10 +178,6 @@ function partitionedSummary(
 
 function failing(text: string, detail: string): HealthSummary {
   return { level: "error", text, detail };
-}
-
-function regionIn({ regions, region }: Topology): NonNullable<Topology["regions"]>[number] | undefined {
-  return regions?.find(({ id }) => id === region);
 }
 
 function worstFirst(a: Margin, b: Margin): number {
@@ -202,7 +199,7 @@ export function sparesOf(view: Topology, n: number, counting: ReadonlySet<Member
 
 /** The margin of the namespaces that are worst off in the region from which `view` is seen. */
 function marginOf(view: Topology, counting: ReadonlySet<MemberId>): Margin {
-  const namespaces = view.namespaces.filter((info) => isIn(info, view.region ?? 0));
+  const namespaces = view.namespaces.filter((info) => isIn(info, view.region));
   const margins = [...new Set(namespaces.map(({ n }) => n))].map((n): Margin => {
     const spares = sparesOf(view, n, counting);
     const of = ` of ${namesText(namespaces.filter((info) => info.n === n))}`;

@@ -10,6 +10,7 @@ import {
   type MemberId,
   type MemberState,
   type MemberStatus,
+  localRegion,
 } from "@kvorum/core";
 import type { CertificateStatus } from "../tls/certificates.ts";
 
@@ -61,8 +62,7 @@ export function readiness(
       recovery === "" ? `the member is ${state}; it is ready once its state is "serving"` : recovery;
     missing.push({ code: "state", text });
   }
-  const { regions = [], region } = member.topology;
-  if (wanted === "traffic" && regions.find(({ id }) => id === region)?.change !== undefined)
+  if (wanted === "traffic" && localRegion(member.topology).change !== undefined)
     missing.push({
       code: "state",
       text: "this region is not currently serving clients; see: kvorum region list",

@@ -131,7 +131,7 @@ export class Overviews {
     const { member } = this.#deps;
     const { topology } = member;
     const hasSigns =
-      topology.isPaused === true ||
+      topology.isPaused ||
       topology.members.some(({ state }) => state === "leaving") ||
       fromAll(topology).some(({ preferenceLists }) => preferenceLists.some(({ move }) => move !== undefined));
     const moves = hasSigns || this.#wasMoving ? movesOf(member, null) : "";

@@ -119,8 +119,7 @@ export class SimCluster {
 
   /** The highest ID that the cluster has given to a member. */
   get lastId(): MemberId {
-    const { members, lastId = members.length } = this.latestTopology;
-    return lastId;
+    return this.latestTopology.lastMemberId;
   }
 
   /** Members whose disks are not lost. */

@@ -343,9 +343,9 @@ class FaultInjector implements ScheduledTarget {
 
   #takeOver(): boolean {
     const api = this.#sim.member(this.#anyone()).process?.api ?? null;
-    const { regions = [] } = api?.topology ?? {};
+    const regions = api?.topology.regions ?? [];
     const region = regions[between(this.#random, 0, regions.length - 1)]?.name ?? "";
-    if (api === null || region === "") return false;
+    if (api === null || regions.length === 1) return false;
     api.changeMembers({ kind: "decide", namespace: 1, regions: [region] }, 3_000, () => undefined);
     return true;
   }

@@ -38,7 +38,7 @@ export function readSerially(sim: SimCluster, recorder: HistoryRecorder): void {
 
 /** A member of the region that decides conditional writes. */
 function deciderOf(sim: SimCluster): MemberId {
-  const { namespaces, regions = [], members } = sim.latestTopology;
+  const { namespaces, regions, members } = sim.latestTopology;
   const [info] = namespaces;
   const region = regions.find(({ id }) => id === info?.decision?.regions[0]) ?? regions[0];
   return members.find((member) => member.region === region?.name)?.id ?? 1;

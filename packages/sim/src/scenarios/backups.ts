@@ -214,8 +214,7 @@ class Scenario {
     this.#endFaults();
     const stuck = followAdvice(sim, true);
     if (stuck.length > 0) return stuck;
-    const isSettled = (): boolean =>
-      (sim.latestTopology.regions ?? []).every(({ change }) => change === undefined);
+    const isSettled = (): boolean => sim.latestTopology.regions.every(({ change }) => change === undefined);
     if (!sim.passUntil(120_000, isSettled)) return ["regions do not settle"];
     this.#endFaults();
     sim.pass(10_000);
@@ -291,13 +290,13 @@ class Scenario {
     const { sim } = this.#backups;
     const change = (spec: TopologyRequest): void =>
       sim.member(viaMember).process?.api?.changeMembers(spec, 3_000, () => undefined);
-    const { lastId = 0, preferenceLists } = sim.latestTopology;
+    const { preferenceLists } = sim.latestTopology;
     const what = this.#random.below(6);
     if (sim.options.regions === 3) {
       if (what < 3) join(sim, sim.member(viaMember));
       else if (what < 5 || this.#isGentle) change({ kind: "add-region", region: "region-3" });
       else change({ kind: "remove-region", region: "region-2" });
-    } else if (what < 3 && lastId < sim.ids.length - 1) join(sim, sim.member(viaMember));
+    } else if (what < 3 && sim.lastId < sim.ids.length - 1) join(sim, sim.member(viaMember));
     else if (what === 3) change({ kind: "weigh", member: this.#anyone(), weight: 1 + this.#random.below(3) });
     else if (what === 4 && !this.#isGentle)
       change({ kind: "remove", member: this.#anyone(), state: "leaving" });

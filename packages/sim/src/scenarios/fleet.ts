@@ -198,12 +198,12 @@ export class Fleet {
       5_000,
       () => undefined,
     );
-    this.runUntil("the members are listed", () => this.#viaMember.topology.isPaused === true, 10);
+    this.runUntil("the members are listed", () => this.#viaMember.topology.isPaused, 10);
     for (const machine of spares) start(sim, machine, this.#viaMember.topology);
     this.start(spares.map(({ id }) => id));
     this.run(WARM_MS / 1_000);
     this.#viaMember.changeMembers({ kind: "pause", isPaused: false }, 5_000, () => undefined);
-    this.runUntil("moves resume", () => this.#viaMember.topology.isPaused !== true, 10);
+    this.runUntil("moves resume", () => !this.#viaMember.topology.isPaused, 10);
   }
 
   /** Whether the member that takes the operator's commands reaches none of these, so that they can be declared lost. */

@@ -154,7 +154,7 @@ class GrayRun {
 
   #decideByMajority(): void {
     const { sim } = this;
-    const regions = (sim.topology.regions ?? []).map(({ name }) => name);
+    const regions = sim.topology.regions.map(({ name }) => name);
     const request = { kind: "decide", namespace: POLICIES.indexOf("strong") + 1, regions } as const;
     let code = "";
     sim.pass(REPLICATION_MS);

@@ -124,9 +124,9 @@ class Scenario {
   /** Adds a member through `viaMember`. If a member has been lost permanently, the new one replaces it. */
   #join(viaMember: SimMember): void {
     const { sim } = this.#script;
-    const { lastId = 0, members } = sim.latestTopology;
+    const { members } = sim.latestTopology;
     const lost = members.find(({ id, state }) => state !== "lost" && sim.member(id).diskLostUs < Infinity);
-    if (lastId < SCENARIO_MACHINES) join(sim, viaMember, lost?.id ?? null);
+    if (sim.lastId < SCENARIO_MACHINES) join(sim, viaMember, lost?.id ?? null);
   }
 
   /**

@@ -45,7 +45,7 @@ export function followAdvice(sim: SimCluster, replaces: boolean): readonly strin
 }
 
 function isFinished(sim: SimCluster): boolean {
-  if (sim.latestTopology.regions?.some(({ change }) => change !== undefined) === true) return false;
+  if (sim.latestTopology.regions.some(({ change }) => change !== undefined) === true) return false;
   const ids = sim.memberIds;
   const plan = sim.member(ids[0] ?? 1).process?.api?.planMoves(null);
   return sim.isSettled(ids) && sim.isFullyUp(ids) && typeof plan === "object" && plan.replicas === 0;
@@ -113,7 +113,7 @@ function machineOf(sim: SimCluster, name: string): SimMember {
 export function join(sim: SimCluster, viaMember: SimMember, replaces: MemberId | null = null): void {
   const api = viaMember.process?.api ?? null;
   // Pick the machine by the next member ID: machine IDs equal member IDs, which are assigned in order.
-  const machine = sim.members.find(({ id }) => id > (api?.topology.lastId ?? 0));
+  const machine = sim.members.find(({ id }) => id > (api?.topology.lastMemberId ?? 0));
   if (machine === undefined || api === null) return;
   const { id: _, ...spec } = infoOf(sim.options, machine.id);
   api.changeMembers({ kind: "add", spec, replaces }, COMMAND_MS, (code) => {

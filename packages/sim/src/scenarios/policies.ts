@@ -119,7 +119,7 @@ class Scenario {
     const isSettled = (): boolean =>
       sim.isFullyUp(sim.memberIds) &&
       sim.isSettled(sim.memberIds) &&
-      (sim.latestTopology.regions ?? []).every((region) => region.change === undefined);
+      sim.latestTopology.regions.every((region) => region.change === undefined);
     sim.pass(LIMITS.timeoutMsMax);
     if (!sim.passUntil(120_000, isSettled)) throw new Error("the cluster does not settle");
   }

@@ -396,7 +396,7 @@ class Scenario {
   }
 }
 
-function isSettled({ regions = [], namespaces, systemDecision }: Topology): boolean {
+function isSettled({ regions, namespaces, systemDecision }: Topology): boolean {
   return (
     [...regions, ...namespaces].every(({ change }) => change === undefined) &&
     namespaces.every(({ decision }) => decision?.from === undefined) &&

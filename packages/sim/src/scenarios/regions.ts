@@ -74,7 +74,7 @@ class Scenario {
     }
     const isOver = (): boolean => {
       endFaults();
-      const { regions = [] } = sim.latestTopology;
+      const { regions } = sim.latestTopology;
       const serving = this.#serving();
       return (
         regions.every(({ change }) => change === undefined) &&
@@ -101,10 +101,10 @@ class Scenario {
 
   /** The members that belong to a current region and are neither leaving nor lost. */
   #serving(): readonly MemberId[] {
-    const { members, regions = [] } = this.#script.sim.latestTopology;
+    const { members, regions } = this.#script.sim.latestTopology;
     const names = regions.map(({ name }) => name);
     return members
-      .filter(({ state, region }) => state === undefined && (names.length === 0 || names.includes(region)))
+      .filter(({ state, region }) => state === undefined && names.includes(region))
       .map(({ id }) => id);
   }
 
@@ -174,7 +174,7 @@ class Scenario {
   }
 
   #state(): string {
-    const { regions = [], namespaces, members, epoch } = this.#script.sim.latestTopology;
+    const { regions, namespaces, members, epoch } = this.#script.sim.latestTopology;
     const waits = regions.map(({ name, change }) => ({ name, change }));
     return JSON.stringify({
       epoch,

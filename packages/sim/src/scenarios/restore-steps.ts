@@ -75,7 +75,7 @@ export class RestoreSteps {
   /** Waits until all data has been moved, copied or cleared. */
   finish(): void {
     const isOver = (): boolean => {
-      const { regions = [], namespaces } = this.sim.latestTopology;
+      const { regions, namespaces } = this.sim.latestTopology;
       return [...regions, ...namespaces].every(({ change }) => change === undefined);
     };
     if (!this.sim.passUntil(SETTLING_MS_MAX, isOver)) throw new Error("a region change did not complete");

@@ -97,9 +97,9 @@ class RestoreScenario {
     // If all members that store a namespace are restored, give one a current copy. Otherwise none might know of the last purge request,
     // or of a member's removal, and the operator would have to abandon that member. The same goes for the members that a partition
     // lists, because only they receive its purge requests.
-    const { regions = [], preferenceLists } = this.#sim.latestTopology;
+    const { regions, preferenceLists } = this.#sim.latestTopology;
     const listed =
-      regions.length === 0 ? preferenceLists.map((list) => [...list.replicas, ...list.fallbacks]) : [];
+      regions.length === 1 ? preferenceLists.map((list) => [...list.replicas, ...list.fallbacks]) : [];
     for (const members of [...restores.namespaces.map(({ id }) => restores.membersWith(id)), ...listed])
       if (members.every((member) => chosen.has(member) && chosen.get(member) === this.#copies.get(member)))
         chosen.set(...restores.copy(this.#pick(members)));

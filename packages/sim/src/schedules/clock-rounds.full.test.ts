@@ -262,7 +262,7 @@ function regionLeavesInClockRound(k: OneKey): readonly string[] {
   k.until(
     "the handover",
     () =>
-      k.sim.member(F).process?.api?.topology.regions?.some((region) => region.change !== undefined) === true,
+      k.sim.member(F).process?.api?.topology.regions.some((region) => region.change !== undefined) === true,
   );
   k.release();
   k.expect("the answer", k.ended(set).code, "LOADING");

@@ -17,7 +17,7 @@ testPlanted([
     bug: "a new namespace gets the ID of a deleted one",
     problem: /is used again/,
     patches: [
-      patch("cluster/topology/succession.ts", "lastNamespaceIdOf(topology) + 1", "namespaces.length + 1"),
+      patch("cluster/topology/succession.ts", "topology.lastNamespaceId + 1", "namespaces.length + 1"),
     ],
     run,
   },
@@ -27,7 +27,7 @@ testPlanted([
     patches: [
       patch(
         "membership/moves/namespace-cleanup.ts",
-        "lastNamespaceIdOf(topology)",
+        "topology.lastNamespaceId",
         "topology.namespaces.at(-1).id",
       ),
     ],

@@ -21,7 +21,7 @@ function inSystemNamespace(code: CoreCode): ChosenWrite {
 /** Members 4 and 5 copy everything, and the report of member 5 is held back. Returns a function that releases the report. */
 function removeAlmost(c: ChosenWrite): () => void {
   const isReady = (): boolean => {
-    const { regions = [], systemDecision } = c.sim.latestTopology;
+    const { regions, systemDecision } = c.sim.latestTopology;
     return [regions[0]?.change, systemDecision].some((each) => each?.ready?.includes(4) === true);
   };
   const report = c.hold(5, FIRST, /ProposeTopology/);

@@ -130,7 +130,7 @@ export function smallChangesMs(code: CoreCode): { join: number; leave: number; r
     .member(1)
     .process?.api?.changeMembers({ kind: "add-region", region: "far" }, 5_000, () => undefined);
   const isServing = (): boolean =>
-    wide.sim.latestTopology.regions?.filter((each) => each.change === undefined).length === 2;
+    wide.sim.latestTopology.regions.filter((each) => each.change === undefined).length === 2;
   return { join, leave, region: wide.time(isServing) };
 }
 

@@ -39,7 +39,7 @@ function conditional(request: Partial<core.ConditionalRequest>): Phase["begin"] 
 
 function pauseMoves(cluster: MajorityFixture): () => boolean {
   cluster.request(1, { kind: "pause", isPaused: true });
-  return () => cluster.topologyAt(1).isPaused === true;
+  return () => cluster.topologyAt(1).isPaused;
 }
 
 const lock = conditional(lockBy("alice"));

@@ -46,7 +46,7 @@ function grow(code: CoreCode): readonly string[] {
   if (!sim.passUntil(60_000, () => sim.isFullyUp([1, 2, 3]))) throw new Error("the cluster did not form");
   write(script, 1);
   addRegion(script, "far", [4, 5, 6]);
-  const isServing = (): boolean => sim.latestTopology.regions?.[1]?.change === undefined;
+  const isServing = (): boolean => sim.latestTopology.regions[1]?.change === undefined;
   if (!sim.passUntil(60_000, () => isServing() && sim.isSettled(sim.memberIds)))
     throw new Error("the region does not get its data");
   return lacking(script, [1, 4, 5, 6]);
@@ -59,7 +59,7 @@ function shrink(code: CoreCode): readonly string[] {
   takeOver(script, 1, "region-2");
   write(script, 1);
   change(script, 1, { kind: "remove-region", region: "region-1" });
-  const isGone = (): boolean => sim.latestTopology.regions?.length === 0;
+  const isGone = (): boolean => sim.latestTopology.regions.length === 1;
   if (!sim.passUntil(60_000, isGone)) throw new Error("the region does not leave");
   sim.pass(10_000);
   return lacking(script, [4, 5, 6]);

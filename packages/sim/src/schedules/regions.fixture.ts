@@ -48,7 +48,7 @@ export function takeOver(script: Script, member: number, region: string): void {
   const { sim } = script;
   change(script, member, { kind: "decide", namespace: 1, regions: [region] });
   const isDone = (): boolean => {
-    const { namespaces, regions = [] } = sim.latestTopology;
+    const { namespaces, regions } = sim.latestTopology;
     const { decision } = namespaces[0] ?? {};
     const name = regions.find(({ id }) => id === decision?.regions[0])?.name;
     return name === region && decision?.from === undefined;

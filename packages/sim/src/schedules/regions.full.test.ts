@@ -163,7 +163,7 @@ testPlanted([
     problem: /holds keys of apart, which its region does not have/,
     patches: [
       patch("cluster/topology/key-placement.ts", "&& isIn(info, region);", ";"),
-      patch("cluster/topology/key-placement.ts", "isIn(info, this.#topology.region ?? 0)", "true"),
+      patch("cluster/topology/key-placement.ts", "isIn(info, this.#topology.region)", "true"),
     ],
     run: writeApart,
   },

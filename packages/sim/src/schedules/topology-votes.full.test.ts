@@ -14,13 +14,13 @@ const PAUSE = { kind: "pause", isPaused: true } as const;
 const LOST = /a change that was decided is lost/;
 
 function lossAt(m: MajorityFixture, member: MemberId): string[] {
-  return m.topologyAt(member).isPaused === true ? [] : ["a change that was decided is lost"];
+  return m.topologyAt(member).isPaused ? [] : ["a change that was decided is lost"];
 }
 
 /** Member 1 gets a change chosen by itself and `voters`. It adopts the topology, and is isolated before it has told anyone. */
 function chooseUnannounced(m: MajorityFixture, voters: readonly MemberId[]): void {
   m.isolate([1, ...voters]);
-  const news = m.holdWhen(1, voters, () => m.topologyAt(1).isPaused === true);
+  const news = m.holdWhen(1, voters, () => m.topologyAt(1).isPaused);
   m.request(1, PAUSE);
   m.until("the decision", () => news.isHeld);
   m.isolate([1]);
@@ -119,7 +119,7 @@ function loseVoteMeanwhile(code: CoreCode, meetsProposer: boolean): string[] {
   m.isolate([1, 2]);
   accept.release();
   decideAmong(m, [3, 4, 5]);
-  return m.topologyAt(1).isPaused === true ? lossAt(m, 3) : [];
+  return m.topologyAt(1).isPaused ? lossAt(m, 3) : [];
 }
 
 testPlanted([

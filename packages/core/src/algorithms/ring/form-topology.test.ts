@@ -113,7 +113,7 @@ describe("a topology built from member and namespace lists", () => {
 
   test("has the same digest in every release", () => {
     const digest = Buffer.from(formed({ partitions: 256 }).digest).toString("hex");
-    expect(digest).toBe("f002f7fc4eec416faf5748fbe4797fff");
+    expect(digest).toBe("adf213d7706f144cc2f7b1582c473abe");
   });
 });
 

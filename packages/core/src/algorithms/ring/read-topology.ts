@@ -9,6 +9,7 @@ import type {
   Region,
   Topology,
 } from "../../model/topology.ts";
+import type { Lists } from "./regions.ts";
 import { policyNamed } from "./topology-problems.ts";
 import {
   LINES_MAX,
@@ -36,7 +37,7 @@ export function readTopology(
 ): Topology | null {
   if (text.length > TEXT_LENGTH_MAX) return null;
   const lines = text.split("\n", LINES_MAX);
-  const listsAt = lines.findIndex((line) => line.startsWith("list ") || line.startsWith("region "));
+  const listsAt = lines.findIndex((line) => line.startsWith("region "));
   if (listsAt < 0 || lines.length === LINES_MAX) return null;
   const lists = readLists(lines, listsAt, before);
   if (lists === null) return null;
@@ -60,8 +61,8 @@ export function readTopology(
     cluster: settings.get("cluster") ?? "",
     epoch: Number(settings.get("epoch")),
     origin: settings.get("origin") ?? "",
-    lastId: Number(settings.get("last-id") ?? 0),
-    lastDeleted: Number(settings.get("last-deleted") ?? 0),
+    lastMemberId: Number(settings.get("last-member-id")),
+    lastNamespaceId: Number(settings.get("last-namespace-id")),
     replicas: Number(settings.get("replicas")),
     isPaused: settings.get("moves") === "paused",
     decidesSince: Number(settings.get("decides-since") ?? 0),
@@ -78,12 +79,8 @@ export function readTopology(
   return { ...read, digest: topologyDigest(text) };
 }
 
-/** Parses the preference lists of the only region, or of each region. Returns null if they are malformed. */
-function readLists(
-  lines: readonly string[],
-  from: number,
-  before: readonly PreferenceList[],
-): Pick<Topology, "preferenceLists" | "regions" | "region"> | null {
+/** Parses the preference lists of each region. Returns null if they are malformed. */
+function readLists(lines: readonly string[], from: number, before: readonly PreferenceList[]): Lists | null {
   const regions: Region[] = [];
   let preferenceLists: PreferenceList[] = [];
   let count = 0;
@@ -103,7 +100,7 @@ function readLists(
     preferenceLists.push(list);
   }
   const [first] = regions;
-  if (first === undefined) return { preferenceLists };
+  if (first === undefined) return null;
   const isEven = regions.every((each) => each.preferenceLists.length === first.preferenceLists.length);
   if (first.preferenceLists.length === 0 || !isEven) return null;
   return { preferenceLists: first.preferenceLists, regions, region: first.id };

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import type { MemberInfo } from "../../model/member.ts";
 import type { NamespaceInfo } from "../../model/namespace.ts";
 import type { Topology } from "../../model/topology.ts";
-import { memberAt } from "../../fixtures/algorithms/cluster.fixture.ts";
+import { memberAt, topologyWith } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { describeDifference, printable, topologyDigest, topologyText } from "./topology-text.ts";
 
 function member(id: number, other: Partial<MemberInfo> = {}): MemberInfo {
@@ -14,18 +14,14 @@ const SIDES = ["on m1", "on m2"] as const;
 const DEFAULT: NamespaceInfo = { id: 1, name: "default", policy: "siblings", n: 3 };
 
 function text(other: Partial<Topology> = {}): string {
-  return topologyText({
-    cluster: "demo",
-    epoch: 1,
-    members: [member(1), member(2)],
-    namespaces: [DEFAULT],
-    replicas: 2,
-    preferenceLists: [
+  const {
+    preferenceLists = [
       { replicas: [1, 2], fallbacks: [] },
       { replicas: [2, 1], fallbacks: [3, 4] },
     ],
-    ...other,
-  });
+  } = other;
+  const topology = topologyWith([member(1), member(2)], 3, preferenceLists);
+  return topologyText({ ...topology, cluster: "demo", ...other });
 }
 
 test("the canonical text format is stable", () => {
@@ -33,11 +29,14 @@ test("the canonical text format is stable", () => {
     "kvorum topology 2",
     "cluster demo",
     "epoch 1",
+    "last-member-id 2",
+    "last-namespace-id 1",
     "partitions 2",
     "replicas 2",
     "member 1 member-1 host-1 a local 1",
     "member 2 member-2 host-2 a local 1",
     "namespace 1 default siblings 3",
+    "region 1 local",
     "list 1,2 -",
     "list 2,1 3,4",
   ]);
@@ -121,8 +120,8 @@ describe("the reported difference", () => {
       "only the placement",
       { preferenceLists: [1, 2].map(() => ({ replicas: [1, 2], fallbacks: [] })) },
       [
-        "1 of 2 partitions are placed differently, starting with partition 1: replicas 2,1, fallbacks 3,4 on m1 but " +
-          "replicas 1,2, fallbacks - on m2; the two members run different releases or have different maxFallbacks",
+        "1 of 2 partitions are placed differently, starting with partition 1: replicas 2,1, fallbacks 3,4 in region local on m1 but " +
+          "replicas 1,2, fallbacks - in region local on m2; the two members run different releases or have different maxFallbacks",
       ],
     ],
     [

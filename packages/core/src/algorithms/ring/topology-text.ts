@@ -11,7 +11,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { digest16 } from "../../base/hash.ts";
 import { compareTexts } from "../../base/text-order.ts";
 import { utf8Encode } from "../../base/utf8.ts";
-import type { MemberId, MemberInfo } from "../../model/member.ts";
+import type { MemberInfo } from "../../model/member.ts";
 import type { DecidingRegions, NamespaceInfo, NamespaceRegionChange } from "../../model/namespace.ts";
 import type { PreferenceList, Region, Topology } from "../../model/topology.ts";
 
@@ -19,9 +19,10 @@ import type { PreferenceList, Region, Topology } from "../../model/topology.ts";
 const FORMAT = "kvorum topology 2";
 
 export function topologyText(topology: Omit<Topology, "digest">): string {
-  const { regions = [], preferenceLists } = topology;
-  if (regions.length === 0) return [headerText(topology), ...preferenceLists.map(listLine)].join("\n");
-  const lists = regions.flatMap((region) => [regionLine(region), ...region.preferenceLists.map(listLine)]);
+  const lists = topology.regions.flatMap((region) => [
+    regionLine(region),
+    ...region.preferenceLists.map(listLine),
+  ]);
   return [headerText(topology), ...lists].join("\n");
 }
 
@@ -33,13 +34,14 @@ export function regionLine({ id, name, change }: Omit<Region, "preferenceLists">
 
 /** Formats the part of the text before the preference lists, which follow it region by region. */
 export function headerText(topology: Omit<Topology, "digest">): string {
-  const { origin = "", isPaused = false, decidesSince = 0, announced = "", systemDecision } = topology;
+  const { origin, isPaused, decidesSince, announced, systemDecision } = topology;
   const lines = [
     FORMAT,
     `cluster ${topology.cluster}`,
     `epoch ${topology.epoch}`,
-    ...(origin === "" ? [] : [`origin ${origin}`, `last-id ${lastIdOf(topology)}`]),
-    ...((topology.lastDeleted ?? 0) === 0 ? [] : [`last-deleted ${topology.lastDeleted}`]),
+    ...(origin === "" ? [] : [`origin ${origin}`]),
+    `last-member-id ${topology.lastMemberId}`,
+    `last-namespace-id ${topology.lastNamespaceId}`,
     `partitions ${topology.preferenceLists.length}`,
     `replicas ${topology.replicas}`,
     ...(isPaused ? ["moves paused"] : []),
@@ -48,13 +50,9 @@ export function headerText(topology: Omit<Topology, "digest">): string {
     ...(announced === "" ? [] : [`announced ${announced}`]),
     ...topology.members.map(memberLine),
     ...topology.namespaces.flatMap((info) => [namespaceLine(info), ...settingsLines(info)]),
-    ...(topology.readers ?? []).map(({ name, region }) => `reader ${name} ${region}`),
+    ...topology.readers.map(({ name, region }) => `reader ${name} ${region}`),
   ];
   return lines.join("\n");
-}
-
-export function lastIdOf({ lastId = 0, members }: Pick<Topology, "lastId" | "members">): MemberId {
-  return Math.max(lastId, members.at(-1)?.id ?? 0);
 }
 
 function memberLine({ id, name, host, zone, region, weight, state }: MemberInfo): string {
@@ -208,8 +206,8 @@ function parse(text: string): Parsed | null {
         ...SETTINGS,
         "replicas",
         "origin",
-        "last-id",
-        "last-deleted",
+        "last-member-id",
+        "last-namespace-id",
         "moves",
         "decides-since",
         "system",

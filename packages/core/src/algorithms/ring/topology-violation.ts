@@ -16,7 +16,7 @@ import type { JournalReader, PreferenceList, Region, Topology } from "../../mode
 import { holdersOf } from "./placement.ts";
 import { fromAll, localMembers, systemNamespaceOf } from "./regions.ts";
 import { isIntegerInRange, topologyProblems } from "./topology-problems.ts";
-import { lastIdOf, printable } from "./topology-text.ts";
+import { printable } from "./topology-text.ts";
 
 const REGION_ID_MAX = 0xffff;
 /** Epochs are stored as u32. The rest of that range is room for successors, some of which skip many epochs. */
@@ -29,7 +29,7 @@ const READER = /^(backup|feed):[\w.-]{1,64} [\w.-]{1,64}$/;
  * earlier epoch; the lists that are taken over from it need no second check.
  */
 export function topologyViolation(topology: Topology, limits: Limits, before?: Topology): string | null {
-  const { cluster, namespaces, replicas, preferenceLists, regions = [], epoch, decidesSince = 0 } = topology;
+  const { cluster, namespaces, replicas, preferenceLists, regions, epoch, decidesSince } = topology;
   // Check with placeholder addresses: addresses are not part of the agreed topology, and a new member may reuse a removed member's.
   const members = topology.members.map((member) => ({ ...member, ...unknownAddresses(member.id) }));
   const partitions = preferenceLists.length;
@@ -38,11 +38,11 @@ export function topologyViolation(topology: Topology, limits: Limits, before?: T
   if (problem !== undefined) return problem.text;
   if (!isIntegerInRange(replicas, 1, limits.replicasMax))
     return `replicas is ${replicas}; it must be an integer from 1 to ${limits.replicasMax}`;
-  if (!areNumbered(members, SHARED_MEMBER - 1) || !isIntegerInRange(lastIdOf(topology), 1, SHARED_MEMBER - 1))
+  if (!areNumbered(members, topology.lastMemberId) || !areIds([topology.lastMemberId]))
     return "the member IDs are out of order or out of range";
   if (
-    !areNumbered(namespaces, SYSTEM_NAMESPACE - 1) ||
-    !isIntegerInRange(topology.lastDeleted ?? 0, 0, SYSTEM_NAMESPACE - 1)
+    !areNumbered(namespaces, topology.lastNamespaceId) ||
+    !isIntegerInRange(topology.lastNamespaceId, 1, SYSTEM_NAMESPACE - 1)
   )
     return "the namespace IDs are out of order or out of range";
   if (!areNumbered(regions, REGION_ID_MAX) || !areDistinct(regions.map(({ name }) => name)))
@@ -51,7 +51,7 @@ export function topologyViolation(topology: Topology, limits: Limits, before?: T
   if (!isIntegerInRange(decidesSince, 0, epoch))
     return `the 'decides-since' field is ${decidesSince}, which is not a past or current epoch`;
   return (
-    readersViolation(topology.readers ?? []) ??
+    readersViolation(topology.readers) ??
     firstOf(regions, (region) => regionViolation(topology, region)) ??
     firstOf([...namespaces, systemNamespaceOf(topology)], (namespace) =>
       namespaceViolation(topology, namespace),
@@ -68,7 +68,7 @@ export function readersViolation(readers: readonly JournalReader[]): string | nu
   return isValid ? null : "a backup or feed has an invalid name, or is listed twice";
 }
 
-function regionViolation({ regions = [], epoch }: Topology, { id, name, change }: Region): string | null {
+function regionViolation({ regions, epoch }: Topology, { id, name, change }: Region): string | null {
   if (change === undefined) return null;
   const { other, since, ready } = change;
   const isValid =
@@ -81,7 +81,7 @@ function regionViolation({ regions = [], epoch }: Topology, { id, name, change }
     : `the change to region ${printable(name)} refers to an unknown region, epoch or member`;
 }
 
-function namespaceViolation({ epoch, regions: all = [] }: Topology, info: NamespaceInfo): string | null {
+function namespaceViolation({ epoch, regions: all }: Topology, info: NamespaceInfo): string | null {
   const { name, decision, change, former, regions = [] } = info;
   if (former !== undefined && (allowsPlainWrites(info.policy) || !allowsPlainWrites(former.policy)))
     return `namespace ${name} cannot have changed its policy from '${former.policy}' to '${info.policy}'`;
@@ -99,9 +99,7 @@ function namespaceViolation({ epoch, regions: all = [] }: Topology, info: Namesp
       (list.length === 1 || info.policy === "strong")
     );
   };
-  const isDecided =
-    decision === undefined ||
-    (all.length === 0 ? deciding.length === 1 : hasMajority(deciding) && hasMajority(from));
+  const isDecided = decision === undefined || (hasMajority(deciding) && hasMajority(from));
   const isValid =
     named.every((region = 0) => isIntegerInRange(region, 0, REGION_ID_MAX)) &&
     epochs.every((since = 0) => isIntegerInRange(since, 0, epoch)) &&

@@ -78,7 +78,7 @@ export class JournalServer extends Timer {
   onTopology(): void {
     const { self, topology } = this.#deps;
     const here = memberOf(topology, self)?.region;
-    const listed = (topology.readers ?? []).filter(({ region }) => region === here);
+    const listed = topology.readers.filter(({ region }) => region === here);
     this.#readers = new Map(
       listed.map(({ name }) => [name, this.#readers.get(name) ?? { round: 0, ...NO_REPORT }]),
     );
@@ -95,7 +95,7 @@ export class JournalServer extends Timer {
   }
 
   status(): ReadersStatus {
-    const { readers = [], members } = this.#deps.topology;
+    const { readers, members } = this.#deps.topology;
     const isRemoved = (region: string): boolean =>
       !members.some((each) => each.region === region && isActive(each));
     const hasBackup = readers.some(

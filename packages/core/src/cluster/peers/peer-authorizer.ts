@@ -10,7 +10,6 @@ import { type MemberId, type MemberInfo, isActive, memberOf } from "../../model/
 import { entryOf } from "../../model/processes.ts";
 import type { Topology } from "../../model/topology.ts";
 import type { PeerCertificate } from "../../ports/transport.ts";
-import { lastIdOf } from "../../algorithms/ring/topology-text.ts";
 import type { Hello } from "../../wire/messages.ts";
 import type { Revocations } from "../topology/revocations.ts";
 import { votersAwaited } from "../topology/voters.ts";
@@ -69,7 +68,7 @@ export class PeerAuthorizer {
     const { names, issuedMs } = certificate;
     const subject = `the certificate of ${JSON.stringify(names.join(", "))}`;
     const isOurs = topology.epoch > 1 && [0, memory.clusterId].includes(hello.clusterId);
-    if (isOurs && !isActive(member) && hello.member <= lastIdOf(topology))
+    if (isOurs && !isActive(member) && hello.member <= topology.lastMemberId)
       return { code: "REMOVED", text: `member ${hello.member} was removed from the cluster` };
     if (names.every((name) => revocations.has(name, issuedMs)))
       return { code: "MEMBER", text: `${subject} was revoked when that member was removed` };
@@ -100,7 +99,8 @@ export class PeerAuthorizer {
     if (2 * certificatesOf(informed.filter(objects)) > certificatesOf(informed)) return false;
     if (this.#hasAdopted || this.#hasWaited(REDIALS_AWAITED)) return true;
     // Other regions can remove a member while no other member of its own region is running.
-    if ((topology.regions ?? []).length > 0 && others.length === 0) return false;
+    const mayHaveOtherRegions = topology.regions.length > 1 || topology.announced !== "";
+    if (mayHaveOtherRegions && others.length === 0) return false;
     const isIntact = !memory.isRecovering && !memory.isEmpty;
     const region = memberOf(topology, self)?.region;
     const witnesses = active.filter(({ id }) => id !== self || isIntact);
@@ -133,7 +133,7 @@ export class PeerAuthorizer {
     if (memory.clusterId === 0) return !this.#hasAdopted;
     if (clusterId !== memory.clusterId || epoch <= topology.epoch) return false;
     // Members that were all restored from early copies have a quorum among themselves, and know none of the later members.
-    const mayBeRolledBack = memory.recoveredLastId === lastIdOf(topology) || topology.members.length === 1;
+    const mayBeRolledBack = memory.recoveredLastId === topology.lastMemberId || topology.members.length === 1;
     if (mayBeRolledBack && [memory.directoryId, ...memory.formerDirectoryIds].includes(known)) return true;
     return votersAwaited(topology, (id) => (id === self ? !memory.isRecovering : isReachable(id))).length > 0;
   }

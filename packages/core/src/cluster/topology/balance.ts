@@ -5,7 +5,13 @@ import type { PreferenceList, RegionId, Topology } from "../../model/topology.ts
 import { candidatesOf, hostCount } from "../../algorithms/ring/domains.ts";
 import { succeeding, withArrived, withFormers } from "../../algorithms/ring/placement.ts";
 import { rebalancing } from "../../algorithms/ring/rebalance.ts";
-import { fromAll, localMembers, namesOfRegions, otherRegions } from "../../algorithms/ring/regions.ts";
+import {
+  fromAll,
+  localMembers,
+  namesOfRegions,
+  otherRegions,
+  localRegion,
+} from "../../algorithms/ring/regions.ts";
 import { awaitedHere, takenOver } from "./handovers.ts";
 import { lostAmong, withLostReplaced } from "./lost-replicas.ts";
 import { followedBy, isGone } from "./succession.ts";
@@ -32,8 +38,7 @@ export class PlacementTargets {
     const staying = members.filter(({ state }) => state === undefined);
     if (hostCount(staying) < topology.replicas) {
       // With too few hosts, only replace lost replicas. A region that is leaving needs no replacements at all.
-      const isLeaving =
-        topology.regions?.find(({ id }) => id === topology.region)?.change?.kind === "leaving";
+      const isLeaving = localRegion(topology).change?.kind === "leaving";
       return isLeaving ? lists : withLostReplaced(lists, members, staying);
     }
     const candidates = candidatesOf(staying);
@@ -76,7 +81,7 @@ export interface BalanceOptions {
 export function* balancing(topology: Topology, options: BalanceOptions): Steps<Topology | null> {
   const { members, preferenceLists: lists } = topology;
   // Start no moves while paused or during a handover between regions, whose `ready` list refers to the current replicas.
-  const isStill = topology.isPaused === true || awaitedHere(topology).length > 0;
+  const isStill = topology.isPaused || awaitedHere(topology).length > 0;
   const copies = isStill ? topology.replicas : replicasPossible(topology);
   if (copies > topology.replicas)
     return lists.some(({ move }) => move !== undefined) ? null : followedBy(topology, { replicas: copies });
@@ -116,7 +121,7 @@ export function balanced(topology: Topology, options: BalanceOptions): Topology 
  * enough hosts. The number never shrinks, so with just enough hosts a member can be replaced but not removed.
  */
 function replicasPossible(topology: Topology): number {
-  const { namespaces, replicas, regions = [] } = topology;
+  const { namespaces, replicas, regions } = topology;
   if (regions.some(({ change }) => change !== undefined)) return replicas;
   const hosts = fromAll(topology).map((seen) => {
     return hostCount(localMembers(seen).filter(({ state }) => state === undefined));
@@ -239,8 +244,7 @@ export interface MovePlan {
 }
 
 /**
- * Sums up the remaining moves of all regions. `goalsOf` returns a region's `PlacementTargets` by its ID, which is 0 in a
- * single-region cluster.
+ * Sums up the remaining moves of all regions. `goalsOf` returns a region's `PlacementTargets` by its ID.
  */
 export function movePlan(
   topology: Topology,
@@ -251,7 +255,7 @@ export function movePlan(
   const replicas = replicasPossible(topology);
   const whole = replicas > topology.replicas ? followedBy(topology, { replicas }) : topology;
   const plans = fromAll(whole).map((seen) => {
-    return planOf(seen, { goals: goalsOf(seen.region ?? 0), isReachable }, partitionBytes);
+    return planOf(seen, { goals: goalsOf(seen.region), isReachable }, partitionBytes);
   });
   const awaited = new Set(plans.flatMap((plan) => plan.awaited));
   if (plans.some((plan) => plan.replicas + plan.moving > 0))

@@ -78,7 +78,7 @@ test("a takeover ends when a majority of regions is ready, and reordering the re
 test.each([
   ["one member", [9], { regions: [1, 2, 3], since: 2, actorEpoch: 0 }],
   ["one region", [7, 8, 9], { regions: [1, 2, 0], since: 2, actorEpoch: 0 }],
-  ["two regions", [1, 2, 3, 7, 8, 9], { regions: [1], since: 8, actorEpoch: 8 }],
+  ["two regions", [1, 2, 3, 7, 8, 9], { regions: [2], since: 8, actorEpoch: 8 }],
   [
     "most of a region",
     [8, 9],

@@ -56,7 +56,7 @@ export function decisionsOf(
 }
 
 export function handoversOf(topology: Topology): readonly Handover[] {
-  const { namespaces, regions = [], replicas } = topology;
+  const { namespaces, regions, replicas } = topology;
   const decisions = decisionsOf(topology);
   const takeovers = decisions.flatMap((decision) => {
     const { id, regions: to, from, damaged = [], since, ready = [], n } = decision;
@@ -147,7 +147,7 @@ export function decisionsToCopy(
 
 /** Returns the handovers in which the region that the topology is seen from receives data. */
 export function takenOver(topology: Topology): readonly Handover[] {
-  return handoversOf(topology).filter(({ to }) => to.includes(topology.region ?? 0));
+  return handoversOf(topology).filter(({ to }) => to.includes(topology.region));
 }
 
 /**
@@ -155,7 +155,7 @@ export function takenOver(topology: Topology): readonly Handover[] {
  * data, and those in which it leaves, since its members must be ready before they are compared.
  */
 export function awaitedHere(topology: Topology): readonly Handover[] {
-  const { region = 0 } = topology;
+  const { region } = topology;
   return handoversOf(topology).filter(
     ({ to, from, isLast }) => to.includes(region) || (isLast && from.includes(region)),
   );
@@ -163,7 +163,7 @@ export function awaitedHere(topology: Topology): readonly Handover[] {
 
 /** The first `n` replicas of a partition in a region; none if the region is lost. */
 export function replicasIn(
-  { regions = [] }: Topology,
+  { regions }: Topology,
   region: RegionId,
   partition: number,
   n: number,
@@ -188,7 +188,7 @@ type Progress = readonly MemberId[] | null;
 
 /** Returns the next topology, with `member` marked ready in the named handovers. Null if it is ready already, or they are over. */
 export function withReady(topology: Topology, member: MemberId, names: readonly string[]): Topology | null {
-  const { regions = [], epoch } = topology;
+  const { regions, epoch } = topology;
   const progress = new Map<string, Progress>();
   for (const handover of awaitedHere(topology).filter(({ name }) => names.includes(name))) {
     const ready = [...new Set([...handover.ready, member])].toSorted((a, b) => a - b);

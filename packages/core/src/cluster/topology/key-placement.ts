@@ -24,6 +24,7 @@ import {
   fromAll,
   isIn,
   isReadAcrossRegions,
+  localRegion,
   otherRegions,
   systemNamespaceOf,
 } from "../../algorithms/ring/regions.ts";
@@ -37,7 +38,7 @@ export class KeyPlacement {
   #namespaces: ReadonlyMap<NamespaceId, NamespaceInfo> = new Map();
   #decisions: ReadonlyMap<NamespaceId, DecidingRegions> = new Map();
   /** The topology as seen from each region. */
-  #views: ReadonlyMap<RegionId | undefined, Topology> = new Map();
+  #views: ReadonlyMap<RegionId, Topology> = new Map();
   #lastMove: Epoch = 1;
   #regionChange: RegionChange | null = null;
   #lost: ReadonlySet<MemberId> = new Set();
@@ -90,13 +91,13 @@ export class KeyPlacement {
   /** Returns a slot's replicas in `region`, which receive writes from other regions. Excludes the moving member of a move. */
   replicasIn(region: RegionId, namespace: NamespaceId, slot: number): readonly MemberId[] {
     if (!this.isIn(region, namespace)) return [];
-    const { regions = [], preferenceLists } = this.#topology;
+    const { regions, preferenceLists } = this.#topology;
     const lists = regions.find(({ id }) => id === region)?.preferenceLists ?? [];
     const { replicas = [] } = lists[partitionOfSlot(slot, preferenceLists.length)] ?? {};
     return replicas.slice(0, this.#current().get(namespace)?.n ?? 0);
   }
 
-  /** Whether `region` (0 in a single-region cluster) holds the namespace. If not, the namespace's data must never be sent there. */
+  /** Whether `region` holds the namespace. If not, the namespace's data must never be sent there. */
   isIn(region: RegionId, namespace: NamespaceId): boolean {
     const info = this.#current().get(namespace);
     return info !== undefined && isIn(info, region);
@@ -152,12 +153,10 @@ export class KeyPlacement {
 
   /** Whether this region decides conditional writes of a namespace, alone or with others. */
   decidesHere(namespace: NamespaceId): boolean {
-    const { region = 0 } = this.#topology;
+    const { region } = this.#topology;
     if (this.isElsewhere(namespace)) return false;
     if (this.policyOf(namespace) === "merge") return !this.isHandedOver(namespace);
-    return (
-      !this.isSuspended(namespace) && (region === 0 || this.decisionOf(namespace).regions.includes(region))
-    );
+    return !this.isSuspended(namespace) && this.decisionOf(namespace).regions.includes(region);
   }
 
   /** Returns the Paxos acceptors of a key in each deciding region, for a member of one of those. */
@@ -261,7 +260,7 @@ export class KeyPlacement {
 
   /** Returns the slot's fencing epoch (see `sinceOf`) in `region`; null means this member's region. */
   sinceIn(region: RegionId | null, slot: number): Epoch {
-    const { regions = [], epoch } = this.#topology;
+    const { regions, epoch } = this.#topology;
     if (region === null) return this.sinceOf(slot);
     const lists = regions.find(({ id }) => id === region)?.preferenceLists;
     // The region may have been removed. In that case fence at the current epoch.
@@ -308,7 +307,7 @@ export class KeyPlacement {
   }
 
   #isHere(info: NamespaceInfo): boolean {
-    return isIn(info, this.#topology.region ?? 0);
+    return isIn(info, this.#topology.region);
   }
 
   #replicasElsewhere(storageKey: Bytes): readonly MemberId[] {
@@ -319,8 +318,8 @@ export class KeyPlacement {
 
   #current(): ReadonlyMap<NamespaceId, NamespaceInfo> {
     if (this.#epoch === this.#topology.epoch) return this.#namespaces;
-    const { epoch, members, namespaces, preferenceLists, regions = [], region } = this.#topology;
-    this.#regionChange = regions.find(({ id }) => id === region)?.change ?? null;
+    const { epoch, members, namespaces, preferenceLists } = this.#topology;
+    this.#regionChange = localRegion(this.#topology).change ?? null;
     this.#lost = lostAmong(members);
     const all = [...namespaces, systemNamespaceOf(this.#topology)];
     this.#namespaces = new Map(all.map((info) => [info.id, info]));

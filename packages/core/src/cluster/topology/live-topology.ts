@@ -11,93 +11,42 @@ import type {
   Topology,
 } from "../../model/topology.ts";
 import { seenBy } from "../../algorithms/ring/regions.ts";
-import { lastIdOf } from "../../algorithms/ring/topology-text.ts";
-
-const NO_REGIONS: readonly Region[] = [];
 
 export class LiveTopology implements Topology {
+  // These fields are copies of those of `current`.
+  declare readonly cluster: string;
+  declare readonly epoch: Epoch;
+  declare readonly origin: string;
+  declare readonly lastMemberId: MemberId;
+  /** The members with their current addresses. Each change produces a new array. */
+  declare readonly members: readonly MemberInfo[];
+  declare readonly namespaces: readonly NamespaceInfo[];
+  declare readonly lastNamespaceId: NamespaceId;
+  declare readonly replicas: number;
+  declare readonly regions: readonly Region[];
+  declare readonly region: RegionId;
+  declare readonly preferenceLists: readonly PreferenceList[];
+  declare readonly announced: string;
+  declare readonly isPaused: boolean;
+  declare readonly decidesSince: Epoch;
+  declare readonly systemDecision: DecidingRegions | undefined;
+  declare readonly readers: readonly JournalReader[];
+  declare readonly digest: Uint8Array;
+
   #current: Topology;
   readonly #addresses = new Map<MemberId, MemberAddresses>();
   readonly #member: MemberId;
 
-  /** With several regions, the topology is always seen from the region of `member`. */
+  /** The topology is always seen from the region of `member`. */
   constructor(first: Topology, member: MemberId = 0) {
     this.#member = member;
     this.#current = seenBy(first, member);
+    Object.assign(this, this.#current);
   }
 
   /** An immutable snapshot of the topology. Each change produces a new object. */
   get current(): Topology {
     return this.#current;
-  }
-
-  get cluster(): string {
-    return this.#current.cluster;
-  }
-
-  get epoch(): Epoch {
-    return this.#current.epoch;
-  }
-
-  get lastId(): MemberId {
-    return lastIdOf(this.#current);
-  }
-
-  get lastDeleted(): NamespaceId {
-    return this.#current.lastDeleted ?? 0;
-  }
-
-  get origin(): string {
-    return this.#current.origin ?? "";
-  }
-
-  /** The members with their current addresses. Each change produces a new array. */
-  get members(): readonly MemberInfo[] {
-    return this.#current.members;
-  }
-
-  get namespaces(): readonly NamespaceInfo[] {
-    return this.#current.namespaces;
-  }
-
-  get replicas(): number {
-    return this.#current.replicas;
-  }
-
-  get preferenceLists(): readonly PreferenceList[] {
-    return this.#current.preferenceLists;
-  }
-
-  get regions(): readonly Region[] {
-    return this.#current.regions ?? NO_REGIONS;
-  }
-
-  get announced(): string {
-    return this.#current.announced ?? "";
-  }
-
-  get readers(): readonly JournalReader[] {
-    return this.#current.readers ?? [];
-  }
-
-  get region(): RegionId {
-    return this.#current.region ?? 0;
-  }
-
-  get isPaused(): boolean {
-    return this.#current.isPaused ?? false;
-  }
-
-  get decidesSince(): Epoch {
-    return this.#current.decidesSince ?? 0;
-  }
-
-  get systemDecision(): DecidingRegions | undefined {
-    return this.#current.systemDecision;
-  }
-
-  get digest(): Uint8Array {
-    return this.#current.digest;
   }
 
   replace(next: Topology): void {
@@ -118,5 +67,6 @@ export class LiveTopology implements Topology {
       (only ?? member.id) === member.id ? { ...member, ...this.#addresses.get(member.id) } : member,
     );
     this.#current = { ...this.#current, members };
+    Object.assign(this, this.#current);
   }
 }

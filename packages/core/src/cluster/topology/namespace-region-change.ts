@@ -21,7 +21,7 @@ import {
   regionOf,
   regionsWith,
 } from "../../algorithms/ring/regions.ts";
-import { FIRST_REGION, listProblem, regionIdsOf, sourceOf, withInfo } from "./namespace-regions.ts";
+import { listProblem, regionIdsOf, sourceOf, withInfo } from "./namespace-regions.ts";
 import { MOVING, isMoving, rejected } from "./region-change.ts";
 import { type NextTopology, followedBy } from "./succession.ts";
 import { decidingProblem, withAutomaticDecisions } from "./decisions.ts";
@@ -35,7 +35,7 @@ export function withNamespaceRegions(
   namespace: NamespaceId,
   names: readonly string[],
 ): NextTopology | null {
-  const { regions = [], namespaces } = topology;
+  const { regions, namespaces } = topology;
   const info = namespaces.find(({ id }) => id === namespace);
   if (info === undefined) return rejected("there is no such namespace");
   const { name, change } = info;
@@ -48,7 +48,7 @@ export function withNamespaceRegions(
   const wanted = regionIdsOf(topology, names);
   if (typeof wanted === "string") return rejected(wanted);
   if (change !== undefined) return withRequestDuringChange(topology, info, change, wanted);
-  const before = info.regions ?? (regions.length === 0 ? [FIRST_REGION] : regions.map(({ id }) => id));
+  const before = info.regions ?? regions.map(({ id }) => id);
   const problem = listProblem(
     namespaces.filter((each) => each !== info),
     info.n,
@@ -66,8 +66,7 @@ export function withNamespaceRegions(
     );
   }
   // Pin the deciding region: the default, the cluster's first region, may one day not be among the namespace's regions.
-  const decided = decisionOf(topology, info);
-  const decision = { ...decided, regions: regions.length === 0 ? [FIRST_REGION] : decided.regions };
+  const decision = decisionOf(topology, info);
   const pinned = info.policy === "merge" ? info : { ...info, decision };
   const next = { ...pinned, regions: [...new Set([...before, ...added])].toSorted((a, b) => a - b) };
   if (region === null) return { ok: true, topology: following(topology, next) };
@@ -98,7 +97,7 @@ function withChange(
   region: RegionId,
   kind: "syncing" | "leaving",
 ): NextTopology {
-  const { regions = [], epoch } = topology;
+  const { regions, epoch } = topology;
   const names = regionNames(topology);
   const nameOf = (id: RegionId | null): string => names[regions.findIndex((each) => each.id === id)] ?? "";
   if (regions.find(({ id }) => id === region)?.change !== undefined)
@@ -138,7 +137,7 @@ function withRequestDuringChange(
   // Canceling an addition needs no handover, because the syncing region has acknowledged no client write.
   if (kind === "syncing" && isWithout)
     return { ok: true, topology: following(topology, withCleanupStarted(info, region, topology.epoch + 1)) };
-  const there = topology.regions?.find(({ id }) => id === region)?.name ?? "";
+  const there = topology.regions.find(({ id }) => id === region)?.name ?? "";
   const what = { syncing: "copying", leaving: "handing over", deleting: "deleting" }[kind];
   return rejected(
     `${there} is still ${what} the data of ${info.name}; wait for it to finish; see: kvorum namespace list`,

@@ -14,13 +14,6 @@ export interface RegionalNamespaceSpec extends NamespaceSpec {
   readonly regions?: readonly string[];
 }
 
-/** The ID that the region of a single-region cluster has once region IDs are needed. */
-export const FIRST_REGION: RegionId = 1;
-/** Returns the region whose shared actor this member uses for its dots. A single region keeps its actor when other regions are added. */
-export function sharedActorRegionOf({ region = 0 }: Topology): RegionId {
-  return region === 0 ? FIRST_REGION : region;
-}
-
 /**
  * Maximum number of distinct region lists. Members keep separate digests for each list, so that two regions compare only the data
  * that both hold.
@@ -29,12 +22,11 @@ const LISTS_MAX = 16;
 
 /** Returns the IDs of the named regions, ascending, or an error text if a region is unknown or does not serve clients. */
 export function regionIdsOf(topology: Topology, names: readonly string[]): readonly RegionId[] | string {
-  const { regions = [] } = topology;
+  const { regions } = topology;
   const known = regionNames(topology);
   const unknown = names.find((name) => !known.includes(name));
   if (unknown !== undefined)
     return `there is no region ${printable(unknown)}; the cluster has ${known.join(", ")}`;
-  if (regions.length === 0) return [FIRST_REGION];
   const wanted = regions.filter(({ name }) => names.includes(name));
   const unavailable = wanted.find(({ change }) => change !== undefined);
   if (unavailable !== undefined)

@@ -46,7 +46,7 @@ function problemOf(topology: Topology, info: NamespaceInfo, policy: ConflictPoli
   const { regions: deciding, from } = decisionOf(topology, info);
   if (from !== undefined || (info.change !== undefined && info.change.kind !== "deleting"))
     return `the regions of ${name} are changing; nothing was changed; retry when 'kvorum namespace list' shows that this has finished`;
-  const stored = (topology.regions ?? []).filter(({ id }) => isIn(info, id));
+  const stored = topology.regions.filter(({ id }) => isIn(info, id));
   const surplus = stored.findLast(({ id }) => !deciding.includes(id));
   if (surplus === undefined) return null;
   const rest = stored.filter((region) => region !== surplus).map((region) => region.name);

@@ -12,10 +12,17 @@ import type { MemberInfo } from "../../model/member.ts";
 import type { Region, Topology } from "../../model/topology.ts";
 import { allocate } from "../../algorithms/ring/allocator.ts";
 import { candidatesOf } from "../../algorithms/ring/domains.ts";
-import { fencedIn, fromAll, regionNames, regionsWith, isIn } from "../../algorithms/ring/regions.ts";
+import {
+  type Lists,
+  fencedIn,
+  fromAll,
+  regionNames,
+  regionsWith,
+  isIn,
+} from "../../algorithms/ring/regions.ts";
 import { printable } from "../../algorithms/ring/topology-text.ts";
-import { decidingProblem, mapDecisions, withAutomaticDecisions } from "./decisions.ts";
-import { FIRST_REGION, lackingIn, withinRegions } from "./namespace-regions.ts";
+import { decidingProblem, withAutomaticDecisions } from "./decisions.ts";
+import { lackingIn, withinRegions } from "./namespace-regions.ts";
 import { type NextTopology, followedBy } from "./succession.ts";
 
 const NAME = /^[A-Za-z0-9._-]{1,64}$/;
@@ -25,9 +32,8 @@ export const MOVING = "partitions are still moving; wait for them with: kvorum m
  * Announces the region `name` or, once it has enough hosts, starts to copy data to it. Null if it exists, or is still waiting for members.
  */
 export function withRegion(topology: Topology, name: string, limits: Limits): NextTopology | null {
-  const { members, replicas, epoch, preferenceLists, announced = "" } = topology;
+  const { members, replicas, epoch, regions, preferenceLists, announced } = topology;
   const names = regionNames(topology);
-  const regions = explicit(topology);
   const [first] = regions.filter(({ change }) => change === undefined);
   if (names.includes(name)) return null;
   if (!NAME.test(name))
@@ -46,7 +52,7 @@ export function withRegion(topology: Topology, name: string, limits: Limits): Ne
     const waiting = members.find(({ region }) => region === announced);
     if (announced !== "" && waiting !== undefined)
       return rejected(`finish adding region ${announced} first; members have already joined it`);
-    return { ok: true, topology: followedBy(topology, { ...listsOf(topology, regions), announced: name }) };
+    return { ok: true, topology: followedBy(topology, { announced: name }) };
   }
   if (fromAll(topology).some(isMoving)) return rejected(MOVING);
   const { maxFallbacks } = limits;
@@ -68,7 +74,7 @@ export function withRegion(topology: Topology, name: string, limits: Limits): Ne
 
 /** Starts to remove the region `name`. Returns null if there is no such region, or it is leaving already. */
 export function withoutRegion(topology: Topology, name: string): NextTopology | null {
-  const { regions = [], epoch, namespaces, announced = "", members } = topology;
+  const { regions, epoch, namespaces, announced, members } = topology;
   if (announced === name) {
     const waiting = members.filter(({ region, state }) => region === name && state === undefined);
     if (waiting.length > 0)
@@ -111,18 +117,16 @@ export function withoutRegion(topology: Topology, name: string): NextTopology | 
  * earlier epochs.
  */
 export function regionGone(topology: Topology, gone: Region): Topology {
-  const { regions = [], epoch, announced = "" } = topology;
+  const { regions, epoch } = topology;
   const left = regions
     .filter(({ id }) => id !== gone.id)
     .map((each) => ({ ...each, preferenceLists: fencedIn(each.preferenceLists, epoch + 1) }));
   const members = topology.members.map((member) =>
     member.region === gone.name && member.state !== "lost" ? { ...member, state: "left" as const } : member,
   );
-  const isOne = left.length === 1 && announced === "";
   const lists = listsOf(topology, left);
   const namespaces = withinRegions(topology.namespaces, left);
-  const alone = isOne ? { regions: [], region: 0, ...decidedAlone({ ...topology, namespaces }) } : {};
-  return followedBy(topology, { ...lists, members, namespaces, ...alone });
+  return followedBy(topology, { ...lists, members, namespaces });
 }
 
 /**
@@ -138,31 +142,8 @@ function keptText(topology: Topology, region: Region, others: readonly Region[])
   return `${least.other.name} would take over the data of ${region.name}, but does not store these namespaces: ${all}; first run: kvorum namespace regions ${info.name} ${names}`;
 }
 
-/** Renumbers regions to `FIRST_REGION` when one region is left, because it gets that ID when another is added. */
-export function decidedAlone(topology: Topology): Pick<Topology, "namespaces" | "systemDecision"> {
-  const namespaces = topology.namespaces.map((info) => {
-    const { change: _, ...rest } = info;
-    return (rest.regions ?? []).length === 0 ? rest : { ...rest, regions: [FIRST_REGION] };
-  });
-  return mapDecisions({ ...topology, namespaces }, ({ since, actorEpoch }) => ({
-    regions: [FIRST_REGION],
-    since,
-    actorEpoch,
-  }));
-}
-
-/** Returns the topology's regions, with an explicit entry also for a single-region cluster. */
-function explicit({ regions = [], preferenceLists, members }: Topology): readonly Region[] {
-  if (regions.length > 0) return regions;
-  const [name = ""] = regionNames({ regions, members });
-  return [{ id: FIRST_REGION, name, preferenceLists }];
-}
-
 /** Returns the placement fields for `regions`, seen from the same region as before or, if that is gone, from the first. */
-function listsOf(
-  { region = 0 }: Topology,
-  regions: readonly Region[],
-): Pick<Topology, "regions" | "region" | "preferenceLists"> {
+export function listsOf({ region }: Topology, regions: readonly Region[]): Lists {
   const own = regions.find(({ id }) => id === region) ?? regions[0];
   return { regions, region: own?.id ?? 0, preferenceLists: own?.preferenceLists ?? [] };
 }

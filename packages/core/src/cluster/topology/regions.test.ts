@@ -118,7 +118,7 @@ test("a region with no remaining members is removed, and its members are rejecte
   expect(replicasOf(next)).toEqual(US);
   expect(next.preferenceLists.every(({ since }) => since === next.epoch)).toBe(true);
   expect(next.decidesSince).toBe(next.epoch);
-  expect(topologyText(next)).not.toContain("\nregion ");
+  expect(next.regions).toMatchObject([{ id: 2, name: "us" }]);
   expect(adopted(topologyOfTwo(), next).decidesSince).toBe(next.epoch);
   // Losing the region that does not decide leaves the deciding region, and so `decidesSince`, unchanged.
   const other = changed(topologyOfTwo(), { kind: "abandon", members: [5, 6, 7, 8] });
@@ -131,26 +131,26 @@ test("a new region can be removed before it serves clients", () => {
   const announced = changed(topologyOfTwo(), { kind: "add-region", region: "asia" });
   const joined = joinedBy(announced, ...[9, 10, 11].map((id) => ({ ...member(id), region: "asia" })));
   const filling = changed(joined, { kind: "add-region", region: "asia" });
-  expect(filling.regions?.[2]).toMatchObject({ name: "asia", change: { kind: "syncing", other: 1 } });
+  expect(filling.regions[2]).toMatchObject({ name: "asia", change: { kind: "syncing", other: 1 } });
   expect(filling.announced).toBe("");
   expect(topologyText(adopted(joined, filling))).toBe(topologyText(filling));
   expect(afterChange(filling, { kind: "decide", namespace: 1, regions: ["asia"] }, DEFAULT_LIMITS)?.ok).toBe(
     false,
   );
   const gone = changed(filling, { kind: "remove-region", region: "asia" });
-  expect(gone.regions?.map(({ name }) => name)).toEqual(["eu", "us"]);
+  expect(gone.regions.map(({ name }) => name)).toEqual(["eu", "us"]);
   expect(gone.members.filter(({ state }) => state === "left").map(({ id }) => id)).toEqual([9, 10, 11]);
 });
 
-test("the remaining region keeps its name after the first region is removed", () => {
+test("the remaining region keeps its name and ID after the first region is removed", () => {
   const topology = topologyOfTwo();
-  const leaving = topology.regions?.[0];
+  const leaving = topology.regions[0];
   if (leaving === undefined) throw new Error("the first region must exist");
   const left = regionGone(topology, leaving);
   expect(regionNames(left)).toEqual(["us"]);
   const announced = changed(left, { kind: "add-region", region: "asia" });
-  expect(announced.regions?.map(({ name }) => name)).toEqual(["us"]);
-  expect([4, 5].map((id) => regionOf(left, id))).toEqual([-1, 0]);
+  expect(announced.regions.map(({ name }) => name)).toEqual(["us"]);
+  expect([4, 5].map((id) => regionOf(left, id))).toEqual([-1, 2]);
 });
 
 test("a lost member does not prevent its region from leaving", () => {

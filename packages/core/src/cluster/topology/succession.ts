@@ -18,10 +18,9 @@ import {
   withSettings,
   SYSTEM_NAMESPACE,
 } from "../../model/namespace.ts";
-import { type PreferenceList, type Topology, lastNamespaceIdOf } from "../../model/topology.ts";
+import { type PreferenceList, type Topology } from "../../model/topology.ts";
 import { readTopology } from "../../algorithms/ring/read-topology.ts";
 import {
-  type Lists,
   fromAll,
   isIn,
   regionNames,
@@ -33,7 +32,7 @@ import {
 import { topologyViolation } from "../../algorithms/ring/topology-violation.ts";
 import { policyNamed, topologyProblems } from "../../algorithms/ring/topology-problems.ts";
 import { type RegionalNamespaceSpec, listProblem, regionIdsOf, withInfo } from "./namespace-regions.ts";
-import { lastIdOf, printable, topologyDigest, topologyText } from "../../algorithms/ring/topology-text.ts";
+import { printable, topologyDigest, topologyText } from "../../algorithms/ring/topology-text.ts";
 
 /** The next topology, or the reason why the change was rejected. */
 export type NextTopology =
@@ -51,7 +50,7 @@ export const EPOCHS_SKIPPED = 1_000_000;
 
 /** Whether `member` once belonged to the cluster, and has left it or was declared lost. */
 export function wasRemoved(topology: Topology, member: MemberId): boolean {
-  return member <= lastIdOf(topology) && !isActive(memberOf(topology, member));
+  return member <= topology.lastMemberId && !isActive(memberOf(topology, member));
 }
 
 /**
@@ -68,51 +67,15 @@ export function isSplitFrom(topology: Topology, text: string): boolean {
   return theirs.some(({ id }) => wasRemoved(topology, id)) && !theirs.some(isShared);
 }
 
-type Changed =
-  | "replicas"
-  | "members"
-  | "lastId"
-  | "lastDeleted"
-  | "namespaces"
-  | "isPaused"
-  | "decidesSince"
-  | "systemDecision"
-  | "announced"
-  | "readers"
-  | keyof Lists;
-type Changes = Partial<Pick<Topology, Changed>>;
+type Changes = Partial<Omit<Topology, "cluster" | "epoch" | "origin" | "digest">>;
 
 /**
  * Returns `topology` with `changes` applied, for the next epoch or the given one. `changes.preferenceLists` replaces
  * only the lists of the region that the topology is seen from.
  */
 export function followedBy(topology: Topology, changes: Changes, epoch = topology.epoch + 1): Topology {
-  const {
-    cluster,
-    members,
-    namespaces,
-    replicas,
-    isPaused = false,
-    decidesSince = 0,
-    announced = "",
-    readers = [],
-    systemDecision,
-    lastDeleted = 0,
-  } = topology;
-  const { preferenceLists = topology.preferenceLists, regions = topology.regions ?? [] } = changes;
-  const lists = withLists({ regions, region: changes.region ?? topology.region ?? 0 }, preferenceLists);
-  const lastId = lastIdOf(topology);
-  const same = { cluster, lastId, members, namespaces, replicas, isPaused, decidesSince, announced, readers };
-  const changed = {
-    ...same,
-    systemDecision,
-    lastDeleted,
-    ...changes,
-    ...lists,
-    epoch,
-    origin: originOf(topology),
-    digest: topology.digest,
-  } as const;
+  const merged = { ...topology, ...changes, epoch, origin: originOf(topology) };
+  const changed = { ...merged, ...withLists(merged, merged.preferenceLists) };
   const next = { ...changed, ...withSharedFences(changed) };
   return { ...next, digest: topologyDigest(topologyText(next)) };
 }
@@ -142,7 +105,7 @@ export function withMember(topology: Topology, spec: MemberSpec, limits: Limits)
     const text = `${name} is not a region of this cluster, which has ${names.join(", ")}; add it with: kvorum region add ${name}`;
     return { ok: false, text };
   }
-  const id = lastIdOf(topology) + 1;
+  const id = topology.lastMemberId + 1;
   const members = [...topology.members, { ...spec, id }];
   const { cluster, namespaces, preferenceLists } = topology;
   const lists = {
@@ -155,7 +118,7 @@ export function withMember(topology: Topology, spec: MemberSpec, limits: Limits)
   };
   const [problem] = topologyProblems(lists, limits);
   if (problem !== undefined) return { ok: false, text: problem.text };
-  return { ok: true, topology: followedBy(topology, { members, lastId: id }) };
+  return { ok: true, topology: followedBy(topology, { members, lastMemberId: id }) };
 }
 
 /**
@@ -213,7 +176,7 @@ export function withNamespace(
     const text = `replication factor ${spec.n} is not available; use one of the replication factors that the cluster was initialized with: ${numbers.join(" or ")}`;
     return { ok: false, text };
   }
-  const id = lastNamespaceIdOf(topology) + 1;
+  const id = topology.lastNamespaceId + 1;
   if (id === SYSTEM_NAMESPACE)
     return {
       ok: false,
@@ -227,7 +190,10 @@ export function withNamespace(
   const text = typeof regions === "object" ? listProblem(namespaces, spec.n, regions) : null;
   if (typeof regions === "string" || text !== null) return { ok: false, text: text ?? String(regions) };
   const placed = withFirstDecision(topology, regions === undefined ? created : { ...created, regions }, isUp);
-  return { ok: true, topology: followedBy(topology, { namespaces: [...namespaces, placed] }) };
+  return {
+    ok: true,
+    topology: followedBy(topology, { namespaces: [...namespaces, placed], lastNamespaceId: id }),
+  };
 }
 
 /** Names the deciding regions, unless the default applies: the cluster's first region holds the namespace and can decide it alone. */
@@ -236,7 +202,7 @@ function withFirstDecision(
   info: NamespaceInfo,
   isUp: (region: string) => boolean,
 ): NamespaceInfo {
-  const { regions = [], epoch } = topology;
+  const { regions, epoch } = topology;
   const majority = info.policy === "strong" ? automaticDeciders(topology, info) : [];
   if (majority.length > 1)
     return { ...info, decision: { regions: majority, since: epoch + 1, actorEpoch: 0 } };
@@ -353,6 +319,6 @@ export function successorViolation(topology: Topology, next: Topology): string |
  * Identifies the cluster across all epochs by the digest of its first topology. The name is not enough: another cluster
  * may share it.
  */
-function originOf({ origin = "", digest }: Topology): string {
+function originOf({ origin, digest }: Topology): string {
   return origin === "" ? hex(digest) : origin;
 }

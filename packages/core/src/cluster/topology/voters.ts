@@ -7,15 +7,14 @@ import type { Electorate, Region, Topology } from "../../model/topology.ts";
 import { hasQuorum } from "../../algorithms/quorum/regions.ts";
 import { decidingAmong, localMembers, seenFrom } from "../../algorithms/ring/regions.ts";
 
-/** The regions that have voters. A new region has none until it serves. Empty in a cluster of one region. */
-export function votingRegions({ regions = [] }: Topology): readonly Region[] {
+/** The regions that have voters. A new region has none until it serves. */
+export function votingRegions({ regions }: Topology): readonly Region[] {
   return decidingAmong(regions.filter(({ change }) => change?.kind !== "syncing"));
 }
 
-/** Returns the voters of each of the `votingRegions`, or those of the only region. */
+/** Returns the voters of each of the `votingRegions`. */
 export function votersOf(topology: Topology): readonly Electorate[] {
-  const views = votingRegions(topology).map(({ name }) => seenFrom(topology, name));
-  return (views.length === 0 ? [topology] : views).map((view) => votersIn(view));
+  return votingRegions(topology).map(({ name }) => votersIn(seenFrom(topology, name)));
 }
 
 /** Returns the voters that do not count now, if the others are too few to decide a topology. Otherwise returns none. */

@@ -241,11 +241,10 @@ export class Conditionals implements ConditionalDispatchHost {
   /** Returns a refusal if the deciding regions are unreachable or a takeover suspends the namespace, otherwise null. */
   #decidingRegionRefusal(storageKey: Bytes): Refusal | null {
     const { topology, placement, peers } = this.#deps;
-    const { region = 0 } = topology;
     const { regions } = placement.decisionOfRecordKey(storageKey);
     if (placement.isSuspended(namespaceOfRecordKey(storageKey)))
       return { code: "QUORUM", text: takeoverText(this.#deps, storageKey) };
-    if (region === 0 || regions.includes(region)) return null;
+    if (regions.includes(topology.region)) return null;
     const isThere = placement.decidersOfRecordKey(storageKey).some((member) => peers.reachable(member));
     return isThere ? null : { code: "QUORUM", text: unreachableText(this.#deps, storageKey) };
   }

@@ -22,7 +22,7 @@ const BASICS = {
   actorEpoch: 0,
   actorFloor: 0,
   nowMs: 5,
-  regionOffsetMs: null,
+  regionOffsetMs: (_: number) => 0,
   ballot: NO_BALLOT,
   limits: DEFAULT_LIMITS,
   scope,

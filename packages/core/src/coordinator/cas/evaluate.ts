@@ -53,13 +53,13 @@ export interface BatchRules extends MergeRules {
   /** See `KeyPlacement.isLww`. */
   readonly isLww: boolean;
   readonly scope: TokenScope;
-  /** The time in a member's region minus `nowMs`. Null in a cluster of one region. */
-  readonly regionOffsetMs: ((member: MemberId) => number) | null;
+  /** The time in a member's region minus `nowMs`. */
+  readonly regionOffsetMs: (member: MemberId) => number;
   /** Epoch in which the current actor of conditional writes began. The actor is part of their dots (`algorithms/version/cas-actor.ts`). */
   readonly actorEpoch: Epoch;
   /** The outcomes of requests with an ID up to this clock may have been lost. Unlike `actorFloor`, a mere restart does not raise it. */
   readonly outcomesFloor: number;
-  /** The deciding region (as `sharedActorRegionOf` numbers it), or `NO_PLAIN_WRITES`. */
+  /** The deciding region, or `NO_PLAIN_WRITES`. */
   readonly region: RegionId;
   /** Requests with an ID (a hybrid clock value) below this are too old to be decided. */
   readonly oldest: number;

@@ -265,7 +265,7 @@ function atRequestTime(
   outcomes: Outcomes,
 ): BatchRules {
   const { nowMs, regionOffsetMs, policy, limits } = rules;
-  if (regionOffsetMs === null || policy === "merge") return rules;
+  if (policy === "merge") return rules;
   let requestMs = nowMs + regionOffsetMs(requester);
   for (const version of versionsOf(record)) {
     const { kind, dot, expiryMs } = version;

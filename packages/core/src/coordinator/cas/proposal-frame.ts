@@ -7,7 +7,6 @@ import { type Ballot, NO_BALLOT } from "../../algorithms/paxos/ballot.ts";
 import type { QuorumTally } from "../../algorithms/quorum/poll.ts";
 import { hasQuorum, majorityOf, tallyOf } from "../../algorithms/quorum/regions.ts";
 import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
-import { sharedActorRegionOf } from "../../cluster/topology/namespace-regions.ts";
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
 import { expiresWithin, metadataOf } from "../../algorithms/version/record.ts";
 import { contextCount } from "../../algorithms/version/record-layout.ts";
@@ -177,11 +176,11 @@ export abstract class ProposalFrame extends CoordinatorOperation {
       scope: { cluster: clusterHash, namespace },
       // This time is no earlier than that of any replica that answered: clocks are adopted from incoming frames.
       nowMs: clock.nowMs(),
-      regionOffsetMs: topology.regions === undefined ? null : clock.expiry.regionOffsetMs,
+      regionOffsetMs: clock.expiry.regionOffsetMs,
       actorEpoch,
       actorFloor: this.actorFloorOf(reportedFloor),
       outcomesFloor: reportedFloor,
-      region: placement.hasChangedPolicy(namespace) ? NO_PLAIN_WRITES : sharedActorRegionOf(topology),
+      region: placement.hasChangedPolicy(namespace) ? NO_PLAIN_WRITES : topology.region,
       oldest: clock.reading() - limits.recordAgeMsMax * HLC_TICKS,
       isDiskFull: namespace !== SYSTEM_NAMESPACE && isQuorumOutOfSpace(this.deps, this.regions),
       issue: (floor: number) => (clock.tooFarAhead(floor) ? 0 : issuer.issue(floor)),

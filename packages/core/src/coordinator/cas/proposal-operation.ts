@@ -25,7 +25,6 @@ import { type Ballot, NO_BALLOT, compareBallots, isBallot } from "../../algorith
 import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer.ts";
 import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
-import { sharedActorRegionOf } from "../../cluster/topology/namespace-regions.ts";
 import { casDot } from "../../algorithms/version/cas-actor.ts";
 import { latestClock } from "../../algorithms/version/record.ts";
 import type { PreparedReply } from "../../wire/messages.ts";
@@ -416,7 +415,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
     }
     const { actorEpoch } = placement.decisionOf(namespace);
     const clock = issuer.issue(actorEpoch + actorFloor);
-    const base = { clock: 0, member: 0, region: sharedActorRegionOf(topology) };
+    const base = { clock: 0, member: 0, region: topology.region };
     const version = {
       dot: casDot(clock, actorEpoch, actorFloor),
       kind: "tombstone",

@@ -46,7 +46,7 @@ export class EachRegionGet implements GetHandler, GetResult {
 
   start(): void {
     const { topology, placement } = this.#deps;
-    const { regions = [], region } = topology;
+    const { regions, region } = topology;
     const own = regions.filter(({ id }) => placement.isIn(id, this.#request.namespace));
     this.#left = own.length;
     for (const { id } of own) {
@@ -77,7 +77,7 @@ export class EachRegionGet implements GetHandler, GetResult {
     this.nowMs = Math.max(this.nowMs, result.nowMs);
     if (result.code !== "OK" && this.code === "OK") {
       this.code = result.code;
-      this.text = `${this.#deps.topology.regions?.find(({ id }) => id === region)?.name ?? ""}: ${result.text}`;
+      this.text = `${this.#deps.topology.regions.find(({ id }) => id === region)?.name ?? ""}: ${result.text}`;
     }
     if (--this.#left === 0) this.#handler.onGet(this.#tag, this);
   }

@@ -5,6 +5,7 @@ import { replicasNeeded, QUORUM } from "../../algorithms/quorum/needed.ts";
 import { electorateOf, replicasOf, partitionOfSlot } from "../../algorithms/ring/placement.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
 import { planScan } from "./scan-plan.ts";
+import { topologyWith } from "../../fixtures/algorithms/cluster.fixture.ts";
 
 const MEMBERS = [1, 2, 3, 4, 5, 6];
 const PARTITIONS = 16;
@@ -20,13 +21,12 @@ const topologies: fc.Arbitrary<Topology> = fc
     maxLength: PARTITIONS,
   })
   .map((lists) => ({
-    cluster: "test",
-    epoch: 1,
-    members: [],
-    namespaces: [],
+    ...topologyWith(
+      [],
+      5,
+      lists.map((replicas) => ({ replicas, fallbacks: [] })),
+    ),
     replicas: 5,
-    preferenceLists: lists.map((replicas) => ({ replicas, fallbacks: [] })),
-    digest: new Uint8Array(16),
   }));
 
 test("the plan includes a majority for every partition in its range, and ends before the first partition without a majority", () => {
@@ -69,18 +69,11 @@ test("the plan prefers replicas that are already selected, and then the cheapest
     [3, 2, 1],
     [4, 3, 2],
   ];
-  const topology: Topology = {
-    cluster: "test",
-    epoch: 1,
-    members: [],
-    namespaces: [],
-    replicas: 3,
-    preferenceLists: Array.from({ length: PARTITIONS }, (_, i) => ({
-      replicas: lists[i % 3] ?? [],
-      fallbacks: [],
-    })),
-    digest: new Uint8Array(16),
-  };
+  const topology = topologyWith(
+    [],
+    3,
+    Array.from({ length: PARTITIONS }, (_, i) => ({ replicas: lists[i % 3] ?? [], fallbacks: [] })),
+  );
   const plan = (partitions: number): number[] => [
     ...planScan(topology, electoratesIn(topology, 3), 0, SLOTS, partitions, (member) => member).members,
   ];

@@ -20,7 +20,6 @@ import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer
 import type { ProbeWaiter } from "../../replication/replica/probes.ts";
 import type { Resumable } from "../../replication/replica/record-merge.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
-import { sharedActorRegionOf } from "../../cluster/topology/namespace-regions.ts";
 import { contextMaxClock, contextUnion, isContext } from "../../algorithms/version/causal-context.ts";
 import { type Dot, type Version, sharedDot } from "../../algorithms/version/dot.ts";
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
@@ -177,7 +176,7 @@ export class PutOperation
   #lastPurgeClock(): number {
     const { clock, limits, topology, lastPurgeClock } = this.deps;
     // An unknown dot may still exist at a replica that was not asked, or in another region.
-    if (this.#contextReplies < this.where.replicas.length || (topology.regions ?? []).length > 0) return 0;
+    if (this.#contextReplies < this.where.replicas.length || topology.regions.length > 1) return 0;
     // Age alone is no proof, because a clock jump makes every write look old. Only a purge request removes a dot.
     return Math.min(clock.reading() - limits.recordAgeMsMax * HLC_TICKS, lastPurgeClock());
   }
@@ -275,9 +274,7 @@ export class PutOperation
     for (let at = 0; at < this.#replaced.length; at++) this.#replaced[at] = issuer.issue(floor);
     const clock = issuer.issue(floor);
     if (clock === 0) return null;
-    return this.#write.isShared
-      ? sharedDot(sharedActorRegionOf(topology), self, clock)
-      : { member: self, start, clock };
+    return this.#write.isShared ? sharedDot(topology.region, self, clock) : { member: self, start, clock };
   }
 
   #store(entry: KeyEntry, written: BuiltWrite): void {

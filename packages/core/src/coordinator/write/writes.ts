@@ -280,7 +280,7 @@ export class Writes {
   }
 
   #awaitsRegions({ w }: PutRequest): boolean {
-    return w === EACH_QUORUM && (this.#deps.topology.regions ?? []).length > 0;
+    return w === EACH_QUORUM && this.#deps.topology.regions.length > 1;
   }
 }
 

@@ -14,6 +14,7 @@ import {
   localMembers,
   namesOfRegions,
   regionNames,
+  localRegion,
 } from "../../algorithms/ring/regions.ts";
 import {
   type Handover,
@@ -138,16 +139,15 @@ function withLastCopies(topology: Topology, advice: AbsenceAdvice, counts: Count
     topology.members.flatMap(({ id, name }) => (advice.members.includes(name) ? id : [])),
   );
   const filling = new Set(
-    topology.regions?.flatMap(({ id, change }) => (change?.kind === "syncing" ? id : [])),
+    topology.regions.flatMap(({ id, change }) => (change?.kind === "syncing" ? id : [])),
   );
-  const views = fromAll(topology).filter(({ region = 0 }) => !filling.has(region));
+  const views = fromAll(topology).filter(({ region }) => !filling.has(region));
   // Most namespaces are placed alike, and a cluster may have many.
   const placements = new Map(
     topology.namespaces.map((info) => {
       const { n, change } = info;
       const holders = views.filter(
-        ({ region = 0 }) =>
-          isServedIn(info, region) || (change?.kind === "leaving" && change.region === region),
+        ({ region }) => isServedIn(info, region) || (change?.kind === "leaving" && change.region === region),
       );
       return [[n, ...holders.map(({ region }) => region)].join(), { n, holders }];
     }),
@@ -217,21 +217,20 @@ function aboutHandover(topology: Topology, handover: Handover, counts: Counts): 
 
 /** Advice on missing replicas in the topology's local region. A region that is being removed needs no new replicas. */
 function aboutMissingReplicas(topology: Topology, counts: Counts): Advice[] {
-  const here = topology.regions?.find(({ id }) => id === topology.region);
   const members = localMembers(topology);
   const going = members.filter(
     ({ id, state }) =>
       state !== undefined && topology.preferenceLists.some(({ replicas }) => replicas.includes(id)),
   );
-  if (going.length === 0 || here?.change?.kind === "leaving") return [];
+  if (going.length === 0 || localRegion(topology).change?.kind === "leaving") return [];
   const lost = namesOf(going.filter(({ state }) => state === "lost"));
   const count = topology.replicas - hostCount(members.filter(({ state }) => state === undefined));
-  const region = here?.name ?? regionNames(topology)[0] ?? "";
+  const region = localRegion(topology).name;
   const { replicas } = topology;
   const advice: Advice[] =
     count > 0 ? [{ kind: "add-members", region, count, replicas, left: fewestReplicas(topology) }] : [];
   if (lost.length === 0) return advice;
-  if (topology.isPaused === true) return [...advice, { kind: "resume-moves", members: lost }];
+  if (topology.isPaused) return [...advice, { kind: "resume-moves", members: lost }];
   return count > 0 ? advice : [aboutRepair(topology, lost, counts)];
 }
 

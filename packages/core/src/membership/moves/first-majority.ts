@@ -37,7 +37,7 @@ export class FirstMajority extends Timer {
   /** Called at startup and after every topology change. All members must be up for the takeover, so one proposer is enough. */
   onTopology(): void {
     const { self, topology, timers } = this.#deps;
-    const isProposer = topology.regions?.[0]?.preferenceLists[0]?.replicas[0] === self;
+    const isProposer = topology.regions[0]?.preferenceLists[0]?.replicas[0] === self;
     if (isProposer && topology.namespaces.some((info) => awaitsMajority(topology, info)))
       timers.after(this, POLL_MS);
     else timers.cancel(this);

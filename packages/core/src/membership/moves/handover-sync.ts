@@ -107,7 +107,7 @@ export class HandoverSync extends Timer implements SyncGoal {
   }
 
   #receives({ handover }: Copy): boolean {
-    return handover.to.includes(this.#deps.topology.region ?? 0);
+    return handover.to.includes(this.#deps.topology.region);
   }
 
   /** A quorum of the sources is enough. If too many were lost to form a quorum, all remaining replicas are required. */

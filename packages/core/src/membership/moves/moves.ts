@@ -137,7 +137,7 @@ export class Moves extends Timer implements SyncGoal {
   onTopology(): void {
     const { self, topology, timers, sync, handedOver } = this.#deps;
     if (this.#count !== topology.preferenceLists.length) this.#begin();
-    this.#votesWithOthers = decisionsOf(topology).some((each) => votesWithOthers(each, topology.region ?? 0));
+    this.#votesWithOthers = decisionsOf(topology).some((each) => votesWithOthers(each, topology.region));
     const seen = { epoch: topology.epoch, atMs: timers.nowMs() };
     this.#unneeded = afterLeaving(topology, self) === null ? null : (this.#unneeded ?? seen);
     for (const [partition, { replicas, move }] of topology.preferenceLists.entries()) {

@@ -110,7 +110,7 @@ test("a namespace is not marked as cleaned up if a row could not be read", () =>
 const clears = (region: number) => ({ kind: "deleting", region, other: 0, since: 2, ready: [] }) as const;
 
 test.each([
-  ["is reported if its region is awaited", { regions: [], change: clears(0) }, 1, 0],
+  ["is reported if its region is awaited", { regions: [], change: clears(1) }, 1, 0],
   ["is not reported if another region is awaited", { regions: [], change: clears(2) }, 0, 0],
   ["is saved once as arrived if it has returned", {}, 0, 1],
 ])("after a restart, a cleared namespace %s", (_, place, proposals, writes) => {

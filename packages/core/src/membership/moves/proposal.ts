@@ -166,6 +166,7 @@ export function noQuorumText(topology: Topology): string {
   const changes = "changes to members, regions and namespaces";
   if (names.length > 1)
     return `too few regions are reachable: ${changes} need ${Math.floor(names.length / 2) + 1} of the regions ${names.join(", ")}; nothing was changed`;
-  if (names.length === 0) return "too few members can be reached to decide this change; nothing was changed";
+  if (topology.regions.length === 1)
+    return "too few members can be reached to decide this change; nothing was changed";
   return `too few members can be reached in region ${names.join()}, which must approve ${changes}; nothing was changed`;
 }

@@ -44,7 +44,7 @@ class Harness extends OneReplica {
 
   constructor(states: States = {}) {
     super(null);
-    this.change({ ...withStates(4, states), ...placedOn([1, 2, 3]), replicas: 3, lastId: 4 });
+    this.change({ ...withStates(4, states), ...placedOn([1, 2, 3]), replicas: 3, lastMemberId: 4 });
   }
 
   ask(request: TopologyRequest): this {

@@ -11,6 +11,7 @@ import { latin1Encode } from "../../base/utf8.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Topology } from "../../model/topology.ts";
 import type { PersistedPeerState } from "../../cluster/peers/peer-state-store.ts";
+import { localRegion } from "../../algorithms/ring/regions.ts";
 
 type Known = Pick<PersistedPeerState, "clusterId" | "directoryId" | "directoryIds">;
 
@@ -41,10 +42,10 @@ export function classifyEmptyDirectory(topology: Topology, self: MemberId, known
 }
 
 /** Whether quorums rely on a member's data. They do not yet for a new replica, or for the members of a region that is being filled. */
-function isCountedOn({ preferenceLists, regions = [], region }: Topology, self: MemberId): boolean {
-  const change = regions.find(({ id }) => id === region)?.change;
+function isCountedOn(topology: Topology, self: MemberId): boolean {
+  const { change } = localRegion(topology);
   if (change?.kind === "syncing" && !change.ready.includes(self)) return false;
-  return preferenceLists.some(
+  return topology.preferenceLists.some(
     ({ replicas, move }) => replicas.includes(self) || (move?.member === self && move.stage === "joint"),
   );
 }

@@ -401,6 +401,6 @@ export class Recovery extends Timer {
 }
 
 function handoversOf(topology: Topology): string {
-  const votes = decisionsOf(topology).filter((decision) => votesWithOthers(decision, topology.region ?? 0));
+  const votes = decisionsOf(topology).filter((decision) => votesWithOthers(decision, topology.region));
   return [...takenOver(topology).map(({ name }) => name), ...votes.map(({ since }) => since)].join();
 }

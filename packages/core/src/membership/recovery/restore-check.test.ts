@@ -160,7 +160,7 @@ test("a removal that is overtaken by a split does not mark the new partition wit
 
 test("a namespace that was removed from the region is discarded once, without a newer replica or a warning", () => {
   const harness = new Harness();
-  const change = { kind: "deleting", region: 0, other: 0, since: 2, ready: [] } as const;
+  const change = { kind: "deleting", region: 1, other: 0, since: 2, ready: [] } as const;
   harness.change({ namespaces: [{ ...NAMESPACE, regions: [], change }] });
   harness.cleanup.uncleared = () => [1];
   harness.server.history.intactEpoch = 2;

@@ -341,7 +341,7 @@ export class RestoreCheck extends Timer {
       ({ lastLoss }) => lastLoss > own.lastUse,
     );
     const copy = { region: this.#region, history: own };
-    const here = topology.region ?? 0;
+    const here = topology.region;
     const all = topology.namespaces.filter((info) => isAskedIn(info, here));
     const returned = all.filter((info) => namespaces.has(info.id) && isIn(info, here));
     const isWhole = new Set(outdated);
@@ -381,7 +381,7 @@ export class RestoreCheck extends Timer {
       "a possible last copy of a key is never removed",
     );
     const returned = topology.namespaces.filter(
-      (info) => namespaces.has(info.id) && isIn(info, topology.region ?? 0),
+      (info) => namespaces.has(info.id) && isIn(info, topology.region),
     );
     const ranges = rangesOf(partitions, length);
     const text = `this member's data directory is outdated and could resurrect deleted keys whose tombstones have been purged. The member is discarding ${partitions.length} of ${length} partitions and will copy its data from newer replicas`;

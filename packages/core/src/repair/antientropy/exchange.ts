@@ -172,7 +172,7 @@ export class Exchange extends Timer implements RangeSyncHost {
   #advance(): void {
     if (this.#state !== "idle") return;
     const { topology, timers, isCatchingUp } = this.#deps;
-    const workers = regionOf(topology, this.peer) === (topology.region ?? 0) ? RANGES_NEAR : RANGES_FAR;
+    const workers = regionOf(topology, this.peer) === topology.region ? RANGES_NEAR : RANGES_FAR;
     if (this.purpose === "routine" && isCatchingUp(this.peer)) this.#giveUp("LOADING");
     this.#state = "advancing";
     while (
@@ -255,7 +255,7 @@ export class Exchange extends Timer implements RangeSyncHost {
           if (2 * tree.records < theirs.records) hashTrees.expect(slot, theirs.depth);
           const depth = Math.min(tree.depth, theirs.depth);
           const records = Math.max(tree.records, theirs.records);
-          const patienceMs = share.region === (topology.region ?? 0) ? patienceMsOf(tree, theirs) : 0;
+          const patienceMs = share.region === topology.region ? patienceMsOf(tree, theirs) : 0;
           const root = { slot, level: 0, index: 0, share, depth, records, patienceMs };
           differing.push({
             slot,

@@ -123,7 +123,7 @@ export class RegionRoutine extends Timer implements Routine {
     const { topology, peers, isRecovering, isCatchingUp } = this.#deps;
     if (this.#isDue && !isRecovering()) {
       // Of two regions, the one with the lower ID starts the exchanges.
-      const others = otherRegions(topology).filter(({ id }) => id > (topology.region ?? 0));
+      const others = otherRegions(topology).filter(({ id }) => id > topology.region);
       this.#planned = others.flatMap((each) => this.#plan(each));
     }
     this.#isDue = false;

@@ -292,12 +292,7 @@ export class SyncScheduler extends Timer {
    */
   #handlerOf(peer: MemberId, start: ExchangeStart, onEnded: Ended): ExchangeHandler {
     const { topology, log, epochOf, copyAcceptors, isRecovering } = this.#deps;
-    const decisions = decisionsToCopy(
-      topology,
-      regionOf(topology, peer),
-      topology.region ?? 0,
-      isRecovering(),
-    );
+    const decisions = decisionsToCopy(topology, regionOf(topology, peer), topology.region, isRecovering());
     const record = (partitions: readonly number[]): void => log.record(peer, partitions, start);
     if (decisions.length === 0 || !start.peerWasIntact) return { onInSync: record, onEnded };
     if (decisions.some((since) => epochOf(peer) < since)) return { onInSync: () => undefined, onEnded };
@@ -336,6 +331,6 @@ export class SyncScheduler extends Timer {
   #regionOf(peer: MemberId): Region | undefined {
     const { topology } = this.#deps;
     const region = regionOf(topology, peer);
-    return region === topology.region ? undefined : topology.regions?.find(({ id }) => id === region);
+    return region === topology.region ? undefined : topology.regions.find(({ id }) => id === region);
   }
 }

@@ -6,7 +6,7 @@
  * Two members compare the total of the ranks that both hold, so they need not number their ranks alike.
  */
 import { type NamespaceId, type NamespaceInfo, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
-import { type RegionId, type Topology, lastNamespaceIdOf } from "../../model/topology.ts";
+import { type RegionId, type Topology } from "../../model/topology.ts";
 import { KeyPlacement } from "../../cluster/topology/key-placement.ts";
 import { listOf, staysGrouped } from "../../cluster/topology/namespace-regions.ts";
 
@@ -51,14 +51,13 @@ export class Ranks {
 
   /** Describes which namespaces share a rank. Digests that were stored under another signature are invalid. */
   get signature(): string {
-    const { namespaces, lastDeleted = 0 } = this.#topology;
+    const { namespaces, lastNamespaceId } = this.#topology;
     const extra = namespaces
       .filter(({ regions }) => regions !== undefined)
       .map((info) => `${info.id}:${listOf(info)}`);
     // Digests from before a deletion include the deleted namespace's records.
-    const deleted =
-      lastDeleted === 0 ? [] : [`deleted:${lastNamespaceIdOf(this.#topology) - namespaces.length}`];
-    return [this.#replicas.join(), ...extra, ...deleted].join(" ");
+    const deleted = `deleted:${lastNamespaceId - namespaces.length}`;
+    return [this.#replicas.join(), ...extra, deleted].join(" ");
   }
 
   /** The rank of a namespace, or -1 if the topology has no such namespace. */

@@ -121,7 +121,7 @@ test.each([
   const { harness, hints, target } = fallback();
   target.isUp = false;
   hints.refer(2, KEY);
-  harness.change({ namespaces });
+  harness.change({ namespaces, lastNamespaceId: namespaces.length });
   hints.readdress();
   harness.run(0);
   harness.run(20_000);

@@ -309,7 +309,7 @@ export class RegionBacklog extends Timer implements RegionKeeper {
       isOpen: () => !isRecovering() && topology.members.some(isThere),
       isNeeded: ({ storageKey }) => {
         const namespace = namespaceOfRecordKey(storageKey);
-        return placement.isIn(region.id, namespace) && placement.isIn(topology.region ?? 0, namespace);
+        return placement.isIn(region.id, namespace) && placement.isIn(topology.region, namespace);
       },
       isAwaited: (hint) => this.#isAwaited(hint),
       receiversOf: ({ storageKey }) => this.#receiversOf(region.id, storageKey),

@@ -36,6 +36,7 @@ import { TreeChange } from "../hashtree/tree-change.ts";
 import { mergePage } from "../pages/merge-page.ts";
 import { readPackedRow } from "./packed-rows.ts";
 import { type StreamedPage, streamRecords } from "./stream-sender.ts";
+import { localRegion } from "../../algorithms/ring/regions.ts";
 
 export interface PieceDeps extends RangeSyncDeps {
   readonly timers: Timers;
@@ -71,11 +72,11 @@ export function ingestibleUntil(
   { self, topology, clock, limits, isRecovering }: PieceDeps,
   from: RegionId,
 ): number {
-  const { readers = [], regions = [], region: here = 0 } = topology;
+  const { readers, region: here } = topology;
   // A later clock has to be observed, and the persisted ceiling raised above it, as a merge does.
   const covered = Math.min(clock.reading(), clock.ceiling);
   if (!readers.some(({ region }) => region === memberOf(topology, self)?.region)) return covered;
-  const isGap = isRecovering() || regions.find(({ id }) => id === here)?.change?.kind === "syncing";
+  const isGap = isRecovering() || localRegion(topology).change?.kind === "syncing";
   return from === here || isGap ? covered - limits.recordAgeMsMax * HLC_TICKS : 0;
 }
 

@@ -79,7 +79,7 @@ export class StreamReceiver implements Streaming {
 
   stream(exchange: RangeSyncHost, slots: readonly DifferingSlot[], ended: () => void): void {
     const { clock, hashTrees, topology } = this.#deps;
-    const free = slots[0]?.share.region === (topology.region ?? 0) ? PIECES_NEAR : PIECES_FAR;
+    const free = slots[0]?.share.region === topology.region ? PIECES_NEAR : PIECES_FAR;
     const series = this.#series.get(exchange) ?? {
       exchange,
       since: clock.reading(),

@@ -10,9 +10,8 @@ import { holdersOf } from "../../algorithms/ring/placement.ts";
 import { isIn } from "../../algorithms/ring/regions.ts";
 
 /** Whether the local region is responsible for purging the keys of this namespace. */
-export function isPurgedHere({ regions = [], region }: Topology, info: NamespaceInfo): boolean {
-  const [first] = regions;
-  return first === undefined || (info.regions?.[0] ?? first.id) === region;
+export function isPurgedHere({ regions, region }: Topology, info: NamespaceInfo): boolean {
+  return (info.regions?.[0] ?? regions[0]?.id) === region;
 }
 
 /** Whether members of `region` may hold keys of the namespace, and so must be asked before any is purged. */
@@ -29,10 +28,7 @@ export function askedAbout(
   namespaces: readonly NamespaceInfo[],
   partition: number,
 ): MemberId[] {
-  const { regions = [], preferenceLists } = topology;
-  const asked = (regions.length === 0 ? [{ id: 0, preferenceLists }] : regions).filter(({ id }) =>
-    namespaces.some((info) => isAskedIn(info, id)),
-  );
+  const asked = topology.regions.filter(({ id }) => namespaces.some((info) => isAskedIn(info, id)));
   const lists = asked.flatMap((region) => region.preferenceLists[partition] ?? []);
   const isPresent = (id: MemberId): boolean =>
     !["left", "lost"].includes(memberOf(topology, id)?.state ?? "");

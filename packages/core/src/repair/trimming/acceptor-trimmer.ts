@@ -272,7 +272,7 @@ function trimmed(
   // The cache may have dropped a value that is still on disk. A lower ballot means that the value on disk no longer counts.
   const value = order === 0 && current.record.length === 0 ? scanned.record : current.record;
   if (value.length > 0 && !supersedes(committed, value)) return null;
-  const kept = (topology.regions?.length ?? 1) > 1 ? expiringWritesOf(committed) : [];
+  const kept = topology.regions.length > 1 ? expiringWritesOf(committed) : [];
   const outcomes = new Outcomes(current.outcomes, oldest).encodeTrimmed(kept);
   const next = { ...current, outcomes, record: EMPTY_BYTES };
   return isTrimmed(next) || payloadBytesOf(next) < payloadBytesOf(scanned) ? next : null;

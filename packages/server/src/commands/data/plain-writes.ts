@@ -144,10 +144,7 @@ export function usesPaxos({ frontend: { member }, namespace, defaults }: Session
     topology,
     topology.namespaces.find(({ id }) => id === namespace),
   );
-  const isOnlyRegion = (topology.regions ?? []).length === 0;
-  return (
-    defaults.w === QUORUM && from === undefined && (isOnlyRegion || regions.includes(topology.region ?? 0))
-  );
+  return defaults.w === QUORUM && from === undefined && regions.includes(topology.region);
 }
 
 /** GETEX with a time that has passed is a conditional write: it must return exactly the value that it deletes. */

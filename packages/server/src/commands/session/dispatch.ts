@@ -69,7 +69,7 @@ function standaloneRefusal(session: RequestOrigin, refused: string): string {
 function deletionRefusal({ frontend, namespace }: RequestOrigin): string {
   const { topology } = frontend.member;
   // The comparison spares most commands the search through the namespaces.
-  const isDeleted = namespace <= (topology.lastDeleted ?? 0) && isDeletedNamespace(topology, namespace);
+  const isDeleted = isDeletedNamespace(topology, namespace);
   return isDeleted ? `ERR ${DELETED_NAMESPACE_TEXT}` : "";
 }
 
