@@ -2,7 +2,6 @@
 import type { RegionSkew } from "../cluster/peers/wall-clocks.ts";
 import type { Bytes } from "../base/bytes.ts";
 import type { UserList } from "../access/user-list.ts";
-import type { Revocations } from "../cluster/topology/revocations.ts";
 import type { Reports } from "../replication/calls/reports.ts";
 import type { Changes } from "../backup/changes/changes.ts";
 import type { ReadersStatus } from "../backup/changes/journal-server.ts";
@@ -52,8 +51,6 @@ export interface MemberApi {
   readonly users: Readonly<Pick<UserList, "value" | "isKnown" | "watch" | "read" | "replace">>;
   /** Drops the second copy of a value that a conditional write leaves in the key's Paxos state. */
   readonly trimmer: Readonly<Pick<AcceptorTrimmer, "trimNow" | "trimmedBytes">>;
-  /** The certificates of removed members. */
-  readonly revocations: Pick<Revocations, "has" | "list">;
   /** Reads a key. Like `put`, it calls the handler exactly once, by the request's deadline and possibly before returning. */
   get(request: GetRequest, handler: GetHandler, tag: number): void;
   put(request: PutRequest, handler: PutHandler, tag: number): void;

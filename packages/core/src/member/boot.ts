@@ -15,7 +15,6 @@ import {
   loadAddresses,
   loadDirectoryState,
   loadLatestTopologyText,
-  loadRevocations,
   loadTopologyText,
   saveDirectoryState,
   saveTopologyText,
@@ -35,7 +34,7 @@ import { REMOVED } from "../membership/moves/topology-changes.ts";
 
 export interface BootDeps extends Omit<
   MemberDeps,
-  "memory" | "session" | "starts" | "topology" | "addresses" | "revocations" | "treeRows"
+  "memory" | "session" | "starts" | "topology" | "addresses" | "treeRows"
 > {
   /** The topology described by the configuration. */
   readonly topology: Topology;
@@ -61,7 +60,6 @@ export function bootMember(deps: BootDeps, handler: BootHandler): void {
   loadTopologyText(deps.storage, boot, TOPOLOGY);
   loadLatestTopologyText(deps.storage, boot, LATEST);
   loadAddresses(deps.storage, boot, ADDRESSES);
-  loadRevocations(deps.storage, boot, REVOCATIONS);
 }
 
 /**
@@ -84,8 +82,7 @@ const FLUSHED = 2;
 const LATEST = 3;
 const ADDRESSES = 4;
 const TREES = 5;
-const REVOCATIONS = 6;
-const STARTS = 7;
+const STARTS = 6;
 
 class Boot implements StorageHandler {
   readonly #deps: BootDeps;
@@ -108,8 +105,6 @@ class Boot implements StorageHandler {
   #topology: Topology | null = null;
   /** The stored address book. Null if it is missing or unreadable, undefined until it is read. */
   #addresses: Bytes | null | undefined;
-  /** The stored revocation list, with null and undefined as for the addresses. Peers send it again on every connection. */
-  #revocations: Bytes | null | undefined;
   /** The rows of the hash trees, once all are read. */
   #treeRows: Row[] | null = null;
   /** True once the directory ID and the start counter are on disk. Peers must not learn them earlier: a crash could undo them. */
@@ -149,7 +144,6 @@ class Boot implements StorageHandler {
     if (tag === DIRECTORY_STATE) this.#onDirectoryState(error, stored);
     else if (tag === STARTS) this.#startsRow = stored;
     else if (tag === ADDRESSES) this.#addresses = stored;
-    else if (tag === REVOCATIONS) this.#revocations = stored;
     else if (error !== null)
       this.#deps.events.fatal(
         "topology-unreadable",
@@ -179,15 +173,13 @@ class Boot implements StorageHandler {
     if (!this.#hasChosenTopology) this.#chooseTopology(isOpen ? null : this.#initialText, this.#latest);
     if (!this.#isIdPersisted || this.#topology === null || this.#addresses === undefined) return;
     const treeRows = this.#treeRows;
-    const revocations = this.#revocations;
-    if (treeRows === null || revocations === undefined) return;
+    if (treeRows === null) return;
     this.#treeRows = null;
     const topology = new LiveTopology(this.#topology, this.#deps.self);
     const known = {
       topology,
       memory: this.#state,
       addresses: this.#addresses,
-      revocations,
       session: this.#session,
       starts: this.#starts,
       treeRows,

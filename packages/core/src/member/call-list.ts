@@ -1,5 +1,4 @@
 /** Every background call that a member answers. A new call is added here; `npm run protocol` then raises the protocol number. */
-import { shareRevocations } from "../access/revocations-call.ts";
 import { fetchUsers } from "../access/user-list.ts";
 import { fetchAcceptors, fetchAcceptorsAsStored } from "../repair/antientropy/acceptor-fetch.ts";
 import { compareRecords } from "../repair/antientropy/range-sync.ts";
@@ -49,6 +48,5 @@ export const CALLS = [
   voteOnTopology,
   proposeTopology,
   fetchUsers,
-  shareRevocations,
   fencePeers,
 ] as const;

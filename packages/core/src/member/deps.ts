@@ -31,8 +31,6 @@ export interface MemberDeps {
   readonly memory: DirectoryState;
   /** The last known addresses of the members, as loaded from storage (`loadAddresses`). Null if none are stored. */
   readonly addresses: Bytes | null;
-  /** The stored certificate revocation list (`loadRevocations`), or null. */
-  readonly revocations: Bytes | null;
   /** The stored hash trees: all rows of `treeSpace`. The member takes them out of this array. */
   readonly treeRows: Row[];
   /** Random ID of this process. */

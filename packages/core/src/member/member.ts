@@ -39,17 +39,11 @@ import type { Probes } from "../replication/replica/probes.ts";
 import { Replica } from "../replication/replica/replica.ts";
 import { KeyPlacement } from "../cluster/topology/key-placement.ts";
 import { AddressBook } from "../cluster/topology/address-book.ts";
-import { Revocations } from "../cluster/topology/revocations.ts";
 import type { MovePlan } from "../cluster/topology/balance.ts";
 import type { LiveTopology } from "../cluster/topology/live-topology.ts";
 import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
 import type { TopologyRelation } from "../cluster/topology/succession.ts";
-import {
-  type DirectoryState,
-  abandonedRow,
-  saveAddresses,
-  saveRevocations,
-} from "../storage/metadata-store.ts";
+import { type DirectoryState, abandonedRow, saveAddresses } from "../storage/metadata-store.ts";
 import { RecordStore } from "../storage/records/record-store.ts";
 import { HybridClock } from "../algorithms/version/hlc.ts";
 import type { MessageHandler } from "../wire/messages.ts";
@@ -75,7 +69,6 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly limits: Limits;
   readonly hotRequests: HotRequests;
   readonly changes: Changes;
-  readonly revocations: Revocations;
   /** The handler for messages from peers. */
   readonly messages: MessageHandler;
   readonly #deps: MemberDeps;
@@ -121,7 +114,6 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       calls: coordination.calls,
       clocks: this.#links.clocks,
     }));
-    this.revocations = new Revocations(topology, deps.revocations, (rows) => saveRevocations(storage, rows));
     this.#links = this.#newLinks();
     this.#placement = new KeyPlacement(topology);
     this.#ledger = this.#newLedger();
@@ -197,7 +189,6 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       hlc: this.#clock,
       timers: this.#timers,
       addresses: new AddressBook({ self, topology, stored, save: (rows) => saveAddresses(storage, rows) }),
-      revocations: this.revocations,
       abandoned: abandonedRow(storage),
       syncedCommit: () => this.#deps.storage.syncedCommit,
       disk: this.#disk,

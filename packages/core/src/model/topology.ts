@@ -85,6 +85,12 @@ export interface JournalReader {
   readonly region: string;
 }
 
+/** The certificates for `name` that were issued until the Unix time `atMs` are no longer valid. */
+export interface Revocation {
+  readonly name: string;
+  readonly atMs: number;
+}
+
 export const BACKUP_PREFIX = "backup:";
 export const FEED_PREFIX = "feed:";
 
@@ -123,6 +129,8 @@ export interface Topology {
   readonly systemDecision: DecidingRegions | undefined;
   /** The backups and feeds, in order of their creation. */
   readonly readers: readonly JournalReader[];
+  /** The machines that were removed, oldest first. */
+  readonly revocations: readonly Revocation[];
   /** A 16-byte digest of the topology's canonical text (`topologyText`). */
   readonly digest: Uint8Array;
 }

@@ -66,17 +66,6 @@ test("a corrupt record is repaired without waiting for a member that was declare
   expect(cluster.values(corrupt, "key", 2)).toEqual(["one"]);
 });
 
-test("the certificate of a lost member stays revoked if the power fails right after its removal", () => {
-  const cluster = new TestCluster(4);
-  const survivor = cluster.at(1);
-  const issuedMs = survivor.wallMs();
-  // The isolation keeps peers from sharing their revocations, and from causing a later fsync.
-  cluster.isolate(1);
-  giveUp(cluster, 4);
-  cluster.restart(1);
-  expect(survivor.member?.revocations.has("member-4", issuedMs)).toBe(true);
-});
-
 test("a member recovers its data without waiting for a member that was declared lost", () => {
   const cluster = new TestCluster(4);
   const [lost = 0, recovering = 0] = cluster.explain(1, "key").replicas;

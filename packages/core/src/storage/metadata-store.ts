@@ -18,7 +18,6 @@ const EMPTY = 2;
 const CLOCK_KEY = metadataKey("clock");
 const TOPOLOGY_KEY = metadataKey("topology");
 const LATEST_TOPOLOGY_KEY = metadataKey("latest-topology");
-const REVOCATIONS_KEY = metadataKey("revocations");
 const ADDRESSES_KEY = metadataKey("addresses");
 const ABANDONED_KEY = metadataKey("abandoned");
 
@@ -178,15 +177,6 @@ export function loadAddresses(storage: Storage, handler: StorageHandler, tag: nu
 /** Stores the members' addresses without fsync: if a crash loses them, they are learned again from peers. */
 export function saveAddresses(storage: Storage, rows: Bytes): void {
   storage.append(ADDRESSES_KEY, rows, "os", { onStored: () => undefined, onRows: () => undefined }, 0);
-}
-
-/** Reads the certificate revocation list as last stored by `saveRevocations`. The row may be absent. */
-export function loadRevocations(storage: Storage, handler: StorageHandler, tag: number): void {
-  storage.get(REVOCATIONS_KEY, handler, tag);
-}
-
-export function saveRevocations(storage: Storage, rows: Bytes): void {
-  storage.append(REVOCATIONS_KEY, rows, "fsync", { onStored: () => undefined, onRows: () => undefined }, 0);
 }
 
 export interface StoredRow {

@@ -1,7 +1,7 @@
 /** Authenticates clients by their TLS certificates: users without a password, and members that connect to a client port. */
 import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
-import { type MemberApi, type PeerCertificate, entryOf, isActive } from "@kvorum/core";
+import { type MemberApi, type PeerCertificate, entryOf, isActive, isRevoked } from "@kvorum/core";
 import { certifiedNames, memberCertificateOf } from "../tls/certified-name.ts";
 import { newAccount } from "./account.ts";
 import type { AuditLog } from "./audit-log.ts";
@@ -95,6 +95,6 @@ class MemberLogin implements User {
 
   #validNames(): string[] {
     const { names, issuedMs } = this.certificate;
-    return names.filter((name) => !this.#deps.member.revocations.has(name, issuedMs));
+    return names.filter((name) => !isRevoked(this.#deps.member.topology, name, issuedMs));
   }
 }

@@ -110,7 +110,7 @@ const REPORTS: readonly Subcommand[] = [
   report("DECIDERS", "the regions that decide conditional writes", decidersOf),
   report("REGIONS", "the regions", regionsOf),
   report("ADVICE", "what an operator has to do", (member) => member.advice()),
-  report("REVOCATIONS", "the machines that were removed", (member) => member.revocations.list()),
+  report("REVOCATIONS", "the machines that were removed", (member) => member.topology.revocations),
   report("RING", "the replicas of each partition", ringOf),
   report("EXCHANGES", "the progress of anti-entropy", exchangesOf),
   report("HINTS", "the hints that this member holds", hintsOf),

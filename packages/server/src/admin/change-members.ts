@@ -15,6 +15,7 @@ import {
   EMPTY_BYTES,
   SLOTS,
   WEIGHT_MAX,
+  isRevoked,
 } from "@kvorum/core";
 import { CERTIFICATE_REVOKED } from "../access/certified-user.ts";
 import type { Session } from "../commands/session/session.ts";
@@ -52,7 +53,7 @@ function additionDenial({ frontend, user, guest }: Session, change: TopologyRequ
   const { names = [], issuedMs = 0 } = guest.certificate ?? {};
   const isOwn = names.includes(entry);
   // A removed machine still has its password file, so the password alone must not bring it back.
-  if (host().certificate !== null && member.revocations.has(entry, isOwn ? issuedMs : 0))
+  if (host().certificate !== null && isRevoked(member.topology, entry, isOwn ? issuedMs : 0))
     return CERTIFICATE_REVOKED;
   if (user.certificate === undefined || !users.isClosed) return "";
   const isMember = member.topology.members.some((each) => isActive(each) && entryOf(each.name) === entry);

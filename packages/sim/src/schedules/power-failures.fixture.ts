@@ -120,7 +120,7 @@ class Run {
     this.#repeat(["PauseWrites reply"], () => this.#changePolicy());
     if (this.problems.size > 0) return;
     this.#removeMember();
-    this.#repeat(["Refuse", "ShareRevocations reply"], () => this.#restart(4, 5));
+    this.#repeat(["Refuse"], () => this.#restart(4, 5));
     for (const key of this.#acknowledged) this.#requireMajority(key, "in the end");
     for (const fork of forks) this.problems.add(fork);
     if (this.problems.size === 0 && this.#unsent.size > 0)

@@ -88,7 +88,7 @@ function attack(
   expect(target.events.get("peer-refused")).toBeGreaterThan(0);
   sim.healLinks(sim.ids);
   if (!sim.passUntil(60_000, () => sim.isFullyUp([4, 5, 6]))) return [`${state}: the member did not rejoin`];
-  return apiOf(script, target.id).revocations.has("member-1", 0)
+  return code.isRevoked(apiOf(script, target.id).topology, "member-1", 0)
     ? []
     : [`${state}: the revocation was forgotten`];
 }
@@ -252,9 +252,9 @@ testPlanted([
     run: attackAsMember,
   },
   {
-    bug: "revocations do not survive a restart",
+    bug: "the next topology forgets the revocations",
     problem: /^restarted and cut off: the forged/,
-    patches: [patch("cluster/topology/revocations.ts", "this.#save(this.encoded());", "")],
+    patches: [patch("cluster/topology/revocations.ts", "...current.revocations,", "")],
     run: attackAsMember,
   },
   {

@@ -7,6 +7,7 @@ import type {
   MoveStage,
   PreferenceList,
   Region,
+  Revocation,
   Topology,
 } from "../../model/topology.ts";
 import type { Lists } from "./regions.ts";
@@ -45,6 +46,7 @@ export function readTopology(
   const members: MemberInfo[] = [];
   const namespaces: NamespaceInfo[] = [];
   const readers: JournalReader[] = [];
+  const revocations: Revocation[] = [];
   const head = lines.slice(0, listsAt);
   for (const line of head) {
     const words = line.split(" ", 10);
@@ -54,6 +56,7 @@ export function readTopology(
     else if (["settings", "pinned", "was-restricted"].includes(kind))
       namespaces.push(...namespaces.splice(-1).map((info) => readSettings(info, words)));
     else if (kind === "reader") readers.push({ name: first, region: words[2] ?? "" });
+    else if (kind === "revoked") revocations.push({ name: first, atMs: Number(words[2]) });
     else settings.set(kind, first);
   }
   const system = settings.get("system");
@@ -71,6 +74,7 @@ export function readTopology(
     members,
     namespaces,
     readers,
+    revocations,
     ...lists,
   };
   // Validate by formatting the result again: a field that was malformed or misread gives a different text.

@@ -51,6 +51,7 @@ export function headerText(topology: Omit<Topology, "digest">): string {
     ...topology.members.map(memberLine),
     ...topology.namespaces.flatMap((info) => [namespaceLine(info), ...settingsLines(info)]),
     ...topology.readers.map(({ name, region }) => `reader ${name} ${region}`),
+    ...topology.revocations.map(({ name, atMs }) => `revoked ${name} ${atMs}`),
   ];
   return lines.join("\n");
 }
@@ -217,7 +218,7 @@ function parse(text: string): Parsed | null {
       !settings.has(kind)
     ) {
       settings.set(kind, first);
-    } else if (!["reader", "pinned", "was-restricted"].includes(kind)) return null;
+    } else if (!["reader", "revoked", "pinned", "was-restricted"].includes(kind)) return null;
   }
   const replicas = settings.get("replicas") ?? "";
   const values = SETTINGS.map((name) => settings.get(name) ?? "");

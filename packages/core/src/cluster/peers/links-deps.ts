@@ -13,7 +13,6 @@ import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import type { MessageHandler } from "../../wire/messages.ts";
 import type { Start } from "../../storage/start-history.ts";
 import type { AddressBook } from "../topology/address-book.ts";
-import type { Revocations } from "../topology/revocations.ts";
 import type { TopologyRelation } from "../topology/succession.ts";
 import type { PersistedPeerState } from "./peer-state-store.ts";
 
@@ -46,7 +45,6 @@ export interface PeerLinksDeps {
   readonly random: Random;
   readonly transport: Transport;
   readonly addresses: AddressBook;
-  readonly revocations: Revocations;
   /** The members that were removed without a vote, as `SplitWatch` encodes them. */
   readonly abandoned: StoredRow;
   readonly events: Events;

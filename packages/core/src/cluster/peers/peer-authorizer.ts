@@ -11,7 +11,7 @@ import { entryOf } from "../../model/processes.ts";
 import type { Topology } from "../../model/topology.ts";
 import type { PeerCertificate } from "../../ports/transport.ts";
 import type { Hello } from "../../wire/messages.ts";
-import type { Revocations } from "../topology/revocations.ts";
+import { isRevoked } from "../topology/revocations.ts";
 import { votersAwaited } from "../topology/voters.ts";
 import type { PersistedPeerState } from "./peer-state-store.ts";
 
@@ -20,7 +20,6 @@ export interface PeerAuthorizerDeps {
   readonly topology: Topology;
   readonly limits: Limits;
   readonly memory: PersistedPeerState;
-  readonly revocations: Revocations;
   readonly isReachable: (peer: MemberId) => boolean;
 }
 
@@ -57,12 +56,12 @@ export class PeerAuthorizer {
   /** Whether `member` is active, and `certificate` is valid for it. */
   certifies({ names, issuedMs }: PeerCertificate, member: MemberInfo | undefined): boolean {
     const name = entryOf(member?.name ?? "");
-    return isActive(member) && names.includes(name) && !this.#deps.revocations.has(name, issuedMs);
+    return isActive(member) && names.includes(name) && !isRevoked(this.#deps.topology, name, issuedMs);
   }
 
   /** Returns why the sender of `hello` is refused, or null. The text reveals nothing about the cluster. */
   refusal(certificate: PeerCertificate, hello: Hello): PeerRefusal | null {
-    const { topology, memory, revocations } = this.#deps;
+    const { topology, memory } = this.#deps;
     const member = memberOf(topology, hello.member);
     if (this.certifies(certificate, member)) return null;
     const { names, issuedMs } = certificate;
@@ -70,7 +69,7 @@ export class PeerAuthorizer {
     const isOurs = topology.epoch > 1 && [0, memory.clusterId].includes(hello.clusterId);
     if (isOurs && !isActive(member) && hello.member <= topology.lastMemberId)
       return { code: "REMOVED", text: `member ${hello.member} was removed from the cluster` };
-    if (names.every((name) => revocations.has(name, issuedMs)))
+    if (names.every((name) => isRevoked(topology, name, issuedMs)))
       return { code: "MEMBER", text: `${subject} was revoked when that member was removed` };
     if (member !== undefined)
       return {

@@ -8,6 +8,7 @@ import type {
   PreferenceList,
   Region,
   RegionId,
+  Revocation,
   Topology,
 } from "../../model/topology.ts";
 import { seenBy } from "../../algorithms/ring/regions.ts";
@@ -31,6 +32,7 @@ export class LiveTopology implements Topology {
   declare readonly decidesSince: Epoch;
   declare readonly systemDecision: DecidingRegions | undefined;
   declare readonly readers: readonly JournalReader[];
+  declare readonly revocations: readonly Revocation[];
   declare readonly digest: Uint8Array;
 
   #current: Topology;

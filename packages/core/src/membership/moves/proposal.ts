@@ -9,6 +9,8 @@ import type { Epoch, Topology } from "../../model/topology.ts";
 import type { PeerLinks } from "../../cluster/peers/links.ts";
 import type { Random } from "../../ports/random.ts";
 import { topologyText } from "../../algorithms/ring/topology-text.ts";
+import type { HybridClock } from "../../algorithms/version/hlc.ts";
+import { revocationsAfter } from "../../cluster/topology/revocations.ts";
 import type { LiveTopology } from "../../cluster/topology/live-topology.ts";
 import { type NextTopology, successorViolation } from "../../cluster/topology/succession.ts";
 import { votingRegions } from "../../cluster/topology/voters.ts";
@@ -25,6 +27,7 @@ export interface ProposalDeps {
   readonly self: MemberId;
   readonly topology: LiveTopology;
   readonly timers: Timers;
+  readonly clock: HybridClock;
   readonly random: Random;
   readonly links: PeerLinks;
   readonly calls: Calls;
@@ -99,7 +102,7 @@ export class TopologyProposal extends Timer {
 
   /** Returns the text of the topology to propose. Ends the change and returns null if it is refused, or in effect already. */
   #nextText(): string | null {
-    const { topology } = this.#deps;
+    const { topology, clock } = this.#deps;
     const next = this.#change(topology.current);
     // An epoch is decided only once, so a topology that no member would adopt must never be proposed.
     const fault = next?.ok === true ? successorViolation(topology, next.topology) : null;
@@ -108,7 +111,9 @@ export class TopologyProposal extends Timer {
     else if (fault === null) {
       this.#isUnsure &&= this.#epoch === next.topology.epoch;
       this.#epoch = next.topology.epoch;
-      return topologyText(next.topology);
+      // The expiry clock is the median of the region's clocks, so one wrong clock cannot misdate a revocation.
+      const revocations = revocationsAfter(topology, next.topology, clock.expiry.nowMs());
+      return topologyText({ ...next.topology, revocations });
     } else
       this.#refuse(
         "INVALID",
