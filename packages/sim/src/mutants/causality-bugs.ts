@@ -22,7 +22,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     patches: [
       patch(
         "coordinator/write/put-operation.ts",
-        "writeWith(held, seen, version)",
+        "writeWith(held, seen, version, deps.clock.nowMs())",
         "writeOver(held, vectorEntries, version, deps.clock.nowMs())",
       ),
     ],

@@ -2,10 +2,24 @@
  * Tests EXPIRE and PERSIST concurrent with other writes (design/conditional-writes.md#ttl-updates). Each rule has a schedule that fails
  * when the rule is patched out.
  */
-import { type ConditionalRequest, QUORUM, fingerprintOf, toyChange } from "@kvorum/core";
+import * as core from "@kvorum/core";
+import { ALL, type ConditionalRequest, QUORUM, fingerprintOf, toyChange } from "@kvorum/core";
+import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { FAST_GC } from "../scenarios/tombstone-gc.ts";
-import { A, B, C, type OneKey, REPLICAS, X, Y, onOneKey } from "./one-key.fixture.ts";
+import {
+  A,
+  B,
+  C,
+  F,
+  FAR,
+  type OneKey,
+  type OneKeyOptions,
+  REPLICAS,
+  X,
+  Y,
+  onOneKey,
+} from "./one-key.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
 const ACCEPTOR = "replication/replica/cas-acceptor.ts";
@@ -201,7 +215,96 @@ function proposerMeetsLateExpiry(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
+const OLD = "old";
+
+/** Ways in which a client creates a key again after it has found the key expired. Each leaves the value "1". */
+const RECREATIONS = {
+  SET: (k) => k.ok(k.set(A, "1")),
+  "SET NX": (k) => k.ok(k.conditional(X, "1", { condition: "absent" })),
+  INCR: (k) => k.ok(k.incr(A)),
+  "a write with a context": (k) => k.ok(k.set(X, "1", { context: k.get(X).token() })),
+  "a write with a context that is sent after the regions have reconnected": (k) => {
+    const context = k.get(X).token();
+    k.sim.healAll();
+    k.sim.passUntil(60_000, () => k.values(A, { r: ALL }) === OLD);
+    k.ok(k.set(X, "1", { context }));
+  },
+  "two writes": (k) => [k.ok(k.incr(A)), k.ok(k.set(B, "1"))],
+  "a value that expires too": (k) => [
+    k.ok(k.set(A, "0", { expiryMs: k.in(100) })),
+    k.pass(200),
+    k.ok(k.incr(A)),
+  ],
+} satisfies Record<string, (k: OneKey) => unknown>;
+
+/** The second region extends a value while it is cut off, and the value expires in the first region. */
+function recreatedWhileExtended(recreate: (k: OneKey) => unknown, options: OneKeyOptions = {}) {
+  const schedule = (k: OneKey): readonly string[] => {
+    k.ok(k.set(A, OLD, { expiryMs: k.in(2_000) }));
+    k.until("the other region", () => k.values(F) === OLD);
+    for (const near of [...REPLICAS, X, Y]) for (const far of FAR) k.sim.cut(near, far);
+    k.ok(k.expire(F, k.in(HOUR_MS)));
+    k.pass(3_000);
+    recreate(k);
+    k.sim.healAll();
+    k.sim.passUntil(60_000, () => k.values(F) === "1");
+    k.expect("the extended value is in the ledger", k.ledger() === OLD, true);
+    return k.endsWith("1", 0);
+  };
+  return onOneKey(schedule, { regions: 2, ...options });
+}
+
+test.each(Object.entries(RECREATIONS))(
+  "the ledger has an extended value that is replaced by %s",
+  (_, recreate) => {
+    expect(recreatedWhileExtended(recreate)(core)).toEqual([]);
+  },
+);
+
+/** A rate limiter starts three windows, and its counter is finally overwritten. No value is lost. */
+function windowsExpire(k: OneKey): readonly string[] {
+  for (const at of [A, B, X]) {
+    k.pass(700);
+    k.expect("the first count of a window", k.ok(k.incr(at)).value, "1");
+    k.ok(k.expire(at, k.in(100), { w: QUORUM }));
+    k.ok(k.incr(at));
+  }
+  k.ok(k.set(A, "0"));
+  k.expect("the ledger", k.ledger(), "");
+  return k.wrong;
+}
+
+const NOT_LOGGED = /the extended value is in the ledger: false/;
+
 testPlanted([
+  {
+    bug: "a write does not record the expiry that it has seen",
+    problem: NOT_LOGGED,
+    patches: [patch(TTL, "expiryMs <= nowMs ? expiryMs : 0", "0")],
+    run: recreatedWhileExtended(RECREATIONS["SET NX"], { policy: "lww" }),
+  },
+  {
+    bug: "a write forgets the expiry that the write before it has seen",
+    problem: NOT_LOGGED,
+    patches: [patch(TTL, "versionSeenExpiryMs(held, at),", "")],
+    run: recreatedWhileExtended(RECREATIONS["two writes"]),
+    isNightly: true,
+  },
+  {
+    bug: "a write with a context records its coordinator's TTL instead of its client's",
+    problem: NOT_LOGGED,
+    patches: [patch("coordinator/write/build-record.ts", "seen.dots.length === 0", "false")],
+    run: recreatedWhileExtended(
+      RECREATIONS["a write with a context that is sent after the regions have reconnected"],
+    ),
+    isNightly: true,
+  },
+  {
+    bug: "the ledger records the values that were written after a key had expired",
+    problem: /the ledger: "1/,
+    patches: [patch(DISPLACED, "(version.seenExpiryMs ?? 0)", "0")],
+    run: onOneKey(windowsExpire),
+  },
   {
     bug: "EXPIRE writes the value again",
     problem: /in the end: "new \| old", not "new"/,

@@ -21,14 +21,32 @@ export interface Displaced {
 export function displacedIn(merged: Bytes, side: Bytes | null): Displaced[] {
   if (side === null) return [];
   const isFormerPolicy = excludesPlainWrites(merged) && !excludesPlainWrites(side);
-  // The other reasons concern only versions with a base.
+  // The other reasons concern only versions with a base or a TTL update.
   if (!isFormerPolicy && (extensionLength(side) === 0 || isMergeRecord(side))) return [];
   return versionsOf(side).flatMap((version) => {
-    const by = isFormerPolicy
-      ? unseenByNewPolicy(version, merged)
-      : (overtakenByOlderWrite(version, merged) ?? expiredByOlderUpdate(version, merged));
+    const by =
+      replacedAsExpired(version, merged) ??
+      (isFormerPolicy
+        ? unseenByNewPolicy(version, merged)
+        : (overtakenByOlderWrite(version, merged) ?? expiredByOlderUpdate(version, merged)));
     return by === null ? [] : [{ version, by }];
   });
+}
+
+/**
+ * A writer that has missed a TTL update can find the value expired, and create the key again. That write replaces the value, although
+ * the update had kept it alive.
+ */
+function replacedAsExpired(version: Version, merged: Bytes): Dot | null {
+  if (ttlOriginOf(version).ttlUpdate.clock === 0 || hasDot(merged, version.dot)) return null;
+  const writer = versionsOf(merged).find(
+    ({ dot, seenExpiryMs = 0 }) =>
+      // An expiry that the version's own writer had seen is that of an earlier value.
+      seenExpiryMs > (version.seenExpiryMs ?? 0) &&
+      // The writer's hybrid clock can be behind the clock by which it judged the expiry.
+      isLiveVersion(version, Math.max(seenExpiryMs, msOfHlc(dot.clock))),
+  );
+  return writer?.dot ?? null;
 }
 
 /**

@@ -123,6 +123,11 @@ export interface Version {
   readonly value: Uint8Array;
   /** The type of the value. Decoding leaves it out for a string, and for a tombstone. */
   readonly type?: ValueType | undefined;
+  /**
+   * The latest expiry that had passed when this write, or one that it replaced, read the key, in ms since 1970. Absent if none of them
+   * found an expired value. A merge uses it to notice that the expired value had been extended elsewhere (`displaced.ts`).
+   */
+  readonly seenExpiryMs?: number;
   /** The origin of the expiry. Absent if this write set the expiry itself and no TTL update has changed it. */
   readonly ttlOrigin?: TtlOrigin;
   /** The version's position among plain writes. Only conditional writes have a base. */

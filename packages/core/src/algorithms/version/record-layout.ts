@@ -2,15 +2,15 @@
  * The byte layout of a record. The encoding is canonical, so that equal records are equal byte for byte; big-endian
  * throughout.
  *
- *      0 u8   format, 2            16 + 20 i   context entry i: member u32, start u64, clock u64
- *      1 u8   reserved, 0                      in order of (member, start)
- *      2 u16  context entries C    then 24 j   version j: index of its actor in the context u16, kind u8 (index into
- *      4 u16  versions V                       `STORED_KINDS`), flags u8 (1 TTL origin, 2 base), clock u64, expiry
- *      6 u16  extension bytes / 8              u64 (ms, 0 none), value length u32; in order of (clock, actor index)
- *      8 u32  length of the whole  then        the extension. For each version, as its flags say: its TTL origin (the write and
- *     12 u32  CRC-32C of everything            the TTL update, each clock u64, member u32), then its base (clock u64, member
- *             but these four bytes             u32, region u32)
- *                                  then        the values, one after the other
+ *     header     0 format u8, 1 reserved u8 (0), 2 context entries u16, 4 versions u16, 6 length of the extension / 8 u16,
+ *                8 length of the whole record u32, 12 CRC-32C of all other bytes u32
+ *     context    20 bytes for each entry, in order of (member, start): member u32, start u64, clock u64
+ *     versions   32 bytes for each version, in order of (clock, actor): 0 index of its actor in the context u16,
+ *                2 kind u8 (index into `STORED_KINDS`), 3 flags u8 (1 TTL origin, 2 base), 4 clock u64, 12 expiry u64 (ms, 0 for none),
+ *                20 length of the value u32, 24 `seenExpiryMs` u64
+ *     extension  for each version, as its flags say: its TTL origin (`setBy` and `ttlUpdate`, each clock u64, member u32), then its
+ *                base (clock u64, member u32, region u32)
+ *     values     one after the other
  *
  * In a `merge` namespace the flags are 4, and a version's extension is its `MergeState`: number of actors u32, length of the entry table
  * u32, creation u64 (ms), last change u64, reset and setting of the expiry (each clock u64, member u32), and for each actor its member,
@@ -26,7 +26,7 @@ import { NO_PLAIN_WRITES } from "./dot.ts";
 export const RECORD_FORMAT = 2;
 export const FIXED_BYTES = 16;
 export const ENTRY_BYTES = 20;
-export const VERSION_BYTES = 24;
+export const VERSION_BYTES = 32;
 export const TTL_ORIGIN_BYTES = 24;
 const BASE_BYTES = 16;
 export const MERGE_BYTES = 48;
@@ -155,6 +155,10 @@ export function versionValueLength(record: Bytes, at: number): number {
   return readU32(record, at + 20);
 }
 
+export function versionSeenExpiryMs(record: Bytes, at: number): number {
+  return readU64(record, at + 24);
+}
+
 export function writeEntry(bytes: Bytes, at: number, member: number, start: number, clock: number): void {
   writeU32(bytes, at, member);
   writeU64(bytes, at + 4, start);
@@ -170,6 +174,7 @@ export function writeVersion(
   clock: number,
   expiryMs: number,
   valueLength: number,
+  seenExpiryMs: number,
 ): void {
   writeU16(bytes, at, actor);
   bytes[at + 2] = STORED_KINDS.indexOf(kind);
@@ -177,6 +182,7 @@ export function writeVersion(
   writeU64(bytes, at + 4, clock);
   writeU64(bytes, at + 12, expiryMs);
   writeU32(bytes, at + 20, valueLength);
+  writeU64(bytes, at + 24, seenExpiryMs);
 }
 
 /** Writes the record's fixed header except the CRC, which `sealRecord` adds last. */

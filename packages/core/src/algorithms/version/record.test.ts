@@ -25,7 +25,7 @@ import {
   newestLive,
   versionsOf,
 } from "./record.ts";
-import { sealRecord, versionAt, writeU16, writeU32, writeU64 } from "./record-layout.ts";
+import { VERSION_BYTES, sealRecord, versionAt, writeU16, writeU32, writeU64 } from "./record-layout.ts";
 import { seenOf } from "./seen-context.ts";
 
 const golden = unhex(GOLDEN_RECORD_HEX);
@@ -80,21 +80,22 @@ describe("a non-canonical record with a valid CRC", () => {
     ["a dot that the context does not cover", (record) => writeU64(record, first + 4, 2 ** 52)],
     ["a dot that predates its actor", (record) => writeU64(record, first + 4, 1)],
     ["an expiry that is not a safe integer", (record) => writeU64(record, first + 12, 2 ** 53)],
+    ["a seen expiry that is not a safe integer", (record) => writeU64(record, first + 24, 2 ** 53)],
     ["a value length that is too high", (record) => writeU32(record, second + 20, 6)],
     ["the maximum 32-bit value length", (record) => writeU32(record, second + 20, 2 ** 32 - 1)],
     [
       "versions out of order",
       (record) => {
-        const versions = record.slice(first, second + 24);
-        record.set(versions.subarray(24), first);
-        record.set(versions.subarray(0, 24), second);
+        const versions = record.slice(first, second + VERSION_BYTES);
+        record.set(versions.subarray(VERSION_BYTES), first);
+        record.set(versions.subarray(0, VERSION_BYTES), second);
       },
     ],
-    ["a duplicate version", (record) => void record.copyWithin(first, second, second + 24)],
+    ["a duplicate version", (record) => void record.copyWithin(first, second, second + VERSION_BYTES)],
   ])("is rejected: %s", (_, change) => {
     const record = altered(change);
     expect(isRecord(record)).toBe(false);
-    expect(isRecordMetadata(record.slice(0, second + 24))).toBe(false);
+    expect(isRecordMetadata(record.slice(0, second + VERSION_BYTES))).toBe(false);
   });
 
   it("is rejected: a dot with clock 0 and an unknown actor", () => {
@@ -107,7 +108,7 @@ describe("a non-canonical record with a valid CRC", () => {
 
   it("is rejected: a duplicate dot in an otherwise consistent record", () => {
     const twice = golden.slice(0, golden.length - 1);
-    twice.copyWithin(first, second, second + 24);
+    twice.copyWithin(first, second, second + VERSION_BYTES);
     writeU32(twice, 8, twice.length);
     sealRecord(twice);
     expect(isRecord(twice)).toBe(false);
@@ -116,7 +117,7 @@ describe("a non-canonical record with a valid CRC", () => {
   it("control: an unmodified record with a recomputed CRC is valid", () => {
     const same = altered(() => undefined);
     expect(isRecord(same)).toBe(true);
-    expect(isRecordMetadata(same.slice(0, second + 24))).toBe(true);
+    expect(isRecordMetadata(same.slice(0, second + VERSION_BYTES))).toBe(true);
   });
 });
 

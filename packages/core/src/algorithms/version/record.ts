@@ -50,6 +50,7 @@ import {
   versionExpiryMs,
   versionIsTombstone,
   versionActorIndex,
+  versionSeenExpiryMs,
   versionValueLength,
   writeFixed,
   writeVersion,
@@ -100,7 +101,7 @@ export function encodeRecord(context: Bytes, versions: readonly Version[]): Byte
   writeFixed(record, context.length / ENTRY_BYTES, sorted.length, extension);
   record.set(context, FIXED_BYTES);
   for (const version of sorted) {
-    const { dot, expiryMs, value } = version;
+    const { dot, expiryMs, value, seenExpiryMs = 0 } = version;
     assert(covers(context, dot), "a record's context must cover its own dots");
     const actor = actorIndexOf(context, dot.member, dot.start);
     assert(
@@ -110,7 +111,7 @@ export function encodeRecord(context: Bytes, versions: readonly Version[]): Byte
     const flags = flagsOf(version);
     const table = entryTableOf(version);
     const length = value.length + table.length;
-    writeVersion(record, at, actor, storedKindOf(version), flags, dot.clock, expiryMs, length);
+    writeVersion(record, at, actor, storedKindOf(version), flags, dot.clock, expiryMs, length, seenExpiryMs);
     writeExtension(record, extensionAt, flags, version);
     record.set(value, valueAt);
     if (table.length > 0) record.set(table, valueAt + value.length);
@@ -219,6 +220,7 @@ export function encodeSingle(
   kind: StoredKind,
   expiryMs: number,
   value: Bytes,
+  seenExpiryMs = 0,
 ): Bytes {
   const actor = actorIndexOf(context, member, start);
   assert(actor >= 0, "the context must contain the actor of the new dot");
@@ -226,7 +228,7 @@ export function encodeSingle(
   const record = transientBytes(at + VERSION_BYTES + value.length);
   writeFixed(record, context.length / ENTRY_BYTES, 1);
   record.set(context, FIXED_BYTES);
-  writeVersion(record, at, actor, kind, 0, clock, expiryMs, value.length);
+  writeVersion(record, at, actor, kind, 0, clock, expiryMs, value.length, seenExpiryMs);
   record.set(value, at + VERSION_BYTES);
   sealRecord(record);
   return record;
@@ -268,7 +270,8 @@ function isCanonicalMetadata(bytes: Bytes): boolean {
     const lowest = readU32(context, entry) === SHARED_MEMBER ? covered : readU64(context, entry + 4);
     if (clock > covered || clock < lowest) return false;
     extension += extensionBytesAt(bytes, at, extensionAt);
-    if (!Number.isSafeInteger(versionExpiryMs(bytes, at))) return false;
+    if (!Number.isSafeInteger(Math.max(versionExpiryMs(bytes, at), versionSeenExpiryMs(bytes, at))))
+      return false;
     if (clock < previous || (clock === previous && actor <= previousActor)) return false;
     previous = clock;
     previousActor = actor;
@@ -357,6 +360,8 @@ function versionHere(record: Bytes, at: number, extensionAt: number, value: Byte
   };
   const stored = STORED_KINDS[record[at + 2] ?? 0];
   if (stored !== "string" && stored !== "tombstone") version.type = stored;
+  const seenExpiryMs = versionSeenExpiryMs(record, at);
+  if (seenExpiryMs > 0) version.seenExpiryMs = seenExpiryMs;
   const flags = versionFlags(record, at);
   if (flags === HAS_MERGE) {
     version.merge = readMergeState(record, extensionAt, value);

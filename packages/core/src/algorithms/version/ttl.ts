@@ -17,7 +17,14 @@ import {
   offsetOfDot,
   versionsOf,
 } from "./record.ts";
-import { extensionLength, versionAt, versionCount, versionIsTombstone } from "./record-layout.ts";
+import {
+  extensionLength,
+  versionAt,
+  versionCount,
+  versionExpiryMs,
+  versionIsTombstone,
+  versionSeenExpiryMs,
+} from "./record-layout.ts";
 
 /**
  * Returns the whole `record` with its live values set to expire at `expiryMs` (0 for never). `ttlUpdate` stamps the
@@ -30,6 +37,18 @@ export function updateTtl(record: Bytes, nowMs: number, expiryMs: number, ttlUpd
       : version,
   );
   return encodeRecord(contextOf(record), versions);
+}
+
+/** Returns the new `version` with the `seenExpiryMs` of a write that has read `held` (or its metadata) at `nowMs`. */
+export function withSeenExpiry(version: Version, held: Bytes | null, nowMs: number): Version {
+  if (held === null) return version;
+  let seenExpiryMs = 0;
+  for (let i = versionCount(held) - 1; i >= 0; i--) {
+    const at = versionAt(held, i);
+    const expiryMs = versionExpiryMs(held, at);
+    seenExpiryMs = Math.max(seenExpiryMs, versionSeenExpiryMs(held, at), expiryMs <= nowMs ? expiryMs : 0);
+  }
+  return seenExpiryMs === 0 ? version : { ...version, seenExpiryMs };
 }
 
 /**

@@ -15,6 +15,7 @@ import { coveredClockOf, contextWith } from "../../algorithms/version/causal-con
 import type { Dot, Version } from "../../algorithms/version/dot.ts";
 import { contextOf, encodeRecord, latestClock, versionsOf } from "../../algorithms/version/record.ts";
 import { seenOfJoin } from "../../algorithms/version/seen-context.ts";
+import { withSeenExpiry } from "../../algorithms/version/ttl.ts";
 import { BuiltWrite, severalLive } from "../write/build-record.ts";
 
 export interface MergeRules {
@@ -51,11 +52,8 @@ export function writeEffects(
   if (dot === null) return null;
   const { nowMs } = rules;
   const before = asMergeVersion(live ?? versionsOf(record).at(-1) ?? null);
-  return writtenOver(
-    record,
-    nextVersion(before, { dot, nowMs, after, effects, isChange }),
-    severalLive(record, nowMs),
-  );
+  const version = nextVersion(before, { dot, nowMs, after, effects, isChange });
+  return writtenOver(record, version, severalLive(record, nowMs), nowMs);
 }
 
 /** Replaces the siblings of `record` by their join. Returns null if no timestamp could be issued. */
@@ -64,7 +62,7 @@ export function writeJoin(record: Bytes | null, rules: MergeRules, holder: Actor
   if (dot === null) return null;
   const { version, losers } = join(versionsOf(record), rules.nowMs);
   const merge = { ...version.merge, seen: withSeen(version.merge.seen, dot) };
-  return writtenOver(record, { ...version, dot, merge }, losers);
+  return writtenOver(record, { ...version, dot, merge }, losers, rules.nowMs);
 }
 
 function nextDot(
@@ -80,7 +78,13 @@ function nextDot(
   return { member: holder.actor.member, start: holder.actor.start, clock };
 }
 
-function writtenOver(record: Bytes | null, version: Version, losers: readonly Version[]): BuiltWrite {
+function writtenOver(
+  record: Bytes | null,
+  write: Version,
+  losers: readonly Version[],
+  nowMs: number,
+): BuiltWrite {
+  const version = withSeenExpiry(write, record, nowMs);
   const { member, start, clock } = version.dot;
   const context = contextWith(contextOf(record), member, start, clock);
   // Few writes ask for a receipt, so `receiptFor` computes the fingerprint of the value.

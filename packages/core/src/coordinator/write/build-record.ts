@@ -18,6 +18,7 @@ import {
 import { contextCount, versionCount } from "../../algorithms/version/record-layout.ts";
 import { writeWithContext } from "../../algorithms/version/reconcile.ts";
 import { type SeenContext, hasSeen, seenOf, seenWith } from "../../algorithms/version/seen-context.ts";
+import { withSeenExpiry } from "../../algorithms/version/ttl.ts";
 
 interface RecordLimitError {
   readonly code: OutcomeCode;
@@ -86,16 +87,26 @@ export class BuiltWrite {
 export function writeOver(
   held: Bytes | null,
   extra: Bytes,
-  version: Version,
+  write: Version,
   nowMs: number,
 ): BuiltWrite | null {
   const overwritten = severalLive(held, nowMs);
   if (overwritten.length > 0 && held !== null && isMetadataOnly(held)) return null;
-  const { dot, expiryMs, value, base } = version;
+  const version = withSeenExpiry(write, held, nowMs);
+  const { dot, expiryMs, value, base, seenExpiryMs } = version;
   const context = contextWith(contextUnion(contextOf(held), extra), dot.member, dot.start, dot.clock);
   const record =
     base === undefined
-      ? encodeSingle(context, dot.member, dot.start, dot.clock, storedKindOf(version), expiryMs, value)
+      ? encodeSingle(
+          context,
+          dot.member,
+          dot.start,
+          dot.clock,
+          storedKindOf(version),
+          expiryMs,
+          value,
+          seenExpiryMs,
+        )
       : encodeRecord(context, [version]);
   return new BuiltWrite(version, record, seenOf(record, nowMs), overwritten);
 }
@@ -111,9 +122,19 @@ export function severalLive(held: Bytes | null, nowMs: number): Version[] {
  * Builds a write that supersedes exactly the versions in `seen`. Returns null if siblings must be kept but `held` is
  * only metadata, without their values.
  */
-export function writeWith(held: Bytes | null, seen: SeenContext, version: Version): BuiltWrite | null {
+export function writeWith(
+  held: Bytes | null,
+  seen: SeenContext,
+  write: Version,
+  nowMs: number,
+): BuiltWrite | null {
   const stays = versionsOf(held).some(({ dot }) => !hasSeen(seen, dot));
   if (stays && held !== null && isMetadataOnly(held)) return null;
+  // A token has no expiries. If its client saw versions but no value, they may have expired at any time until now.
+  const sawNoValue = seen.dots.length === 0 && seen.vectorEntries.length > 0;
+  const version = sawNoValue
+    ? { ...write, seenExpiryMs: Math.floor(nowMs) }
+    : withSeenExpiry(write, held, nowMs);
   return new BuiltWrite(version, writeWithContext(held, seen, version), seenWith(seen, version));
 }
 

@@ -249,7 +249,7 @@ export class PutOperation
     const written =
       seen === null
         ? writeOver(held, vectorEntries, version, deps.clock.nowMs())
-        : writeWith(held, seen, version);
+        : writeWith(held, seen, version, deps.clock.nowMs());
     const refusal = written?.limitError(deps.limits) ?? null;
     if (written === null) {
       // The values are needed, so reload the record with them. The dot was never sent, so issuing another one is safe.

@@ -9,7 +9,7 @@ export interface Reducer {
    */
   reduce(storageKey: Bytes, record: Bytes): Bytes;
   /**
-   * Logs a conditional write that a merge is about to undo (see `displacedIn`). The ledger entry is durable no later
+   * Logs a write that a merge is about to undo (see `displacedIn`). The ledger entry is durable no later
    * than the next append.
    */
   noteDisplaced(storageKey: Bytes, version: Version, by: Dot): void;
