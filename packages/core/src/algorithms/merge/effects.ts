@@ -147,16 +147,15 @@ function withIncrement(own: readonly Entry[], dot: Dot, amount: Bytes): Entry[] 
   if (latest === null) return null;
   let earlier: Entry | null = null;
   for (const share of own.filter((each) => each !== current).sort((a, b) => a.dot.clock - b.dot.clock)) {
-    earlier = earlier === null ? share : combined(earlier, share, dot);
+    earlier = earlier === null ? share : combined(earlier, share);
     if (earlier === null) return null;
   }
   return [...(earlier === null ? [] : [earlier]), { dot, isShare: true, last: dot.clock, value: latest }];
 }
 
-function combined(older: Entry, newer: Entry, dot: Dot): Entry | null {
+function combined(older: Entry, newer: Entry): Entry | null {
   const value = sumInRange(older.value, newer.value);
-  // A join prefers the copy with the highest `last`, so it must rise even if release 1.0.0-beta.2 has added to the older share.
-  return value === null ? null : { ...older, last: newer.last > older.last ? newer.last : dot.clock, value };
+  return value === null ? null : { ...older, last: newer.last, value };
 }
 
 function sumInRange(a: Bytes, b: Bytes): Bytes | null {
