@@ -53,8 +53,6 @@ class Scenario {
     try {
       sim.boot();
       this.#await("the cluster forms", () => sim.isFullyUp(sim.memberIds));
-      const deciders = (): number => sim.latestTopology.namespaces[0]?.decision?.regions.length ?? 1;
-      this.#await("a majority takes over", () => this.#regions.length < 3 || deciders() > 1);
       this.#decideByAll();
       this.#withoutTwoMembers();
       this.#round();

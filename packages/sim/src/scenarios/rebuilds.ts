@@ -413,7 +413,7 @@ function settingsOf(topology: Topology): Map<string, string> {
     if (policy === "merge" || regionNames(topology).length === 1) return text;
     const deciders = namesOfRegions(topology, decisionOf(topology, info).regions);
     // No command can choose two deciding regions, so a restore has to report such a list.
-    return `${text}, decided by ${deciders.join()}${deciders.length === 2 ? " with a lost region" : ""}${followsRegions(topology, info) ? " automatically" : ""}`;
+    return `${text}, decided by ${deciders.join()}${deciders.length === 2 ? " with a lost region" : ""}${followsRegions(info) ? " automatically" : ""}`;
   };
   return new Map(topology.namespaces.map((info) => [info.name, textOf(info)]));
 }

@@ -9,7 +9,6 @@ import { testPlanted } from "./planted.fixture.ts";
 /** Forms regions of one member each, in which Alice then takes the lock. */
 function locked(code: CoreCode, regions: number): MajorityFixture {
   const m = new MajorityFixture(code, singles(regions));
-  m.awaitTakeover();
   if (m.ended(m.ask(2, lockBy("alice"))).code !== "OK") throw new Error("Alice does not get the lock");
   return m;
 }
@@ -49,13 +48,15 @@ testPlanted([
   {
     bug: "one region keeps deciding a strong namespace of the first topology",
     problem: /Bob's request ends in QUORUM/,
-    patches: [patch("membership/moves/first-majority.ts", "keys > MEMBER_KEYS_MAX", "true")],
+    patches: [
+      patch("algorithms/ring/form-topology.ts", 'info.policy === "strong" && majority', "false && majority"),
+    ],
     run: cutOffFirst,
   },
   {
     bug: "a region that is gone still counts toward the size of the majority",
     problem: /Bob's request ends in QUORUM/,
-    patches: [patch("cluster/topology/decisions.ts", "!followsRegions(before, known)", "true")],
+    patches: [patch("cluster/topology/decisions.ts", "followsRegions(info) ?", "false ?")],
     run: shrink,
   },
 ]);

@@ -10,7 +10,6 @@ import { awaitedHere, withReady } from "./handovers.ts";
 import { followedBy, successorViolation } from "./succession.ts";
 import { afterChange } from "./topology-request.ts";
 import { votersOf } from "./voters.ts";
-import { withFirstMajorities } from "./decisions.ts";
 
 /** Forms regions that are named by the letters of `names`, with three members each. */
 function formed(names: string, policy = "strong"): Topology {
@@ -69,20 +68,20 @@ test.each([
 });
 
 test("a takeover ends when a majority of regions is ready, and reordering the regions needs no takeover", () => {
-  const almost = ready(changed(formed("abc"), decide("abc")), [1, 2, 3, 4, 7]);
+  const almost = ready(changed(ready(changed(formed("abc"), decide("a"))), decide("abc")), [1, 2, 3, 4, 7]);
   expect(decisionIn(almost)?.from).toEqual([1]);
   const reordered = changed(ready(almost, [8]), decide("cab"));
   expect(decisionIn(reordered)).toEqual({ regions: [3, 1, 2], since: reordered.epoch, actorEpoch: 0 });
 });
 
 test.each([
-  ["one member", [9], { regions: [1, 2, 3], since: 2, actorEpoch: 0 }],
-  ["one region", [7, 8, 9], { regions: [1, 2, 0], since: 2, actorEpoch: 0 }],
-  ["two regions", [1, 2, 3, 7, 8, 9], { regions: [2], since: 8, actorEpoch: 8 }],
+  ["one member", [9], { regions: [1, 2, 3], since: 0, actorEpoch: 0 }],
+  ["one region", [7, 8, 9], { regions: [1, 2, 0], since: 0, actorEpoch: 0 }],
+  ["two regions", [1, 2, 3, 7, 8, 9], { regions: [2], since: 3, actorEpoch: 3 }],
   [
     "most of a region",
     [8, 9],
-    { regions: [1, 2, 3], since: 8, actorEpoch: 0, from: [1, 2, 3], damaged: [3], ready: [] },
+    { regions: [1, 2, 3], since: 3, actorEpoch: 0, from: [1, 2, 3], damaged: [3], ready: [] },
   ],
 ])("three deciding regions after the loss of %s", (_, members, decision) => {
   const before = seenBy(ready(changed(formed("abc"), decide("abc"))), 4);
@@ -91,7 +90,7 @@ test.each([
 
 test("a leaving region hands over the system namespace before its data", () => {
   const leaving = changed(formed("abc"), { kind: "remove-region", region: "c" });
-  expect(awaitedHere(leaving).map(({ isDeferred }) => isDeferred)).toEqual([false, true]);
+  expect(awaitedHere(leaving).map(({ isDeferred }) => isDeferred)).toEqual([false, false, true]);
   expect(leaving.systemDecision).toMatchObject({ regions: [1], from: [1, 2, 3] });
 });
 
@@ -108,9 +107,12 @@ test.each([[[1, 1, 2]], [[1, 2, 4]], [[1, 0, 0]], [[]]])(
   },
 );
 
+test("a majority of regions decides a strong namespace from the first epoch on", () => {
+  expect(decisionIn(formed("abc"))).toEqual({ regions: [1, 2, 3], since: 0, actorEpoch: 0 });
+});
+
 const AUTO = { kind: "decide", namespace: 1, regions: null } as const;
 const place = (names: string) => ({ kind: "place", namespace: 1, regions: names.split("") }) as const;
-const automatic = (names: string): Topology => ready(withFirstMajorities(formed(names)) ?? formed(names));
 
 function withRegionAdded(topology: Topology): Topology {
   const request = { kind: "add-region", region: "z" } as const;
@@ -125,7 +127,7 @@ test.each([
   ["ab", [1, 2, 3]],
   ["abc", [1, 2, 3, 4]],
 ])("a strong namespace in the regions '%s' follows the addition of a region", (names, regions) => {
-  expect(decisionIn(withRegionAdded(automatic(names)))?.regions).toEqual(regions);
+  expect(decisionIn(withRegionAdded(formed(names)))?.regions).toEqual(regions);
 });
 
 test.each([
@@ -135,7 +137,7 @@ test.each([
   ["abc", { kind: "abandon", members: [1, 2, 3] }, [0, 2, 3], [2]],
   ["abcd", { kind: "abandon", members: [7, 8, 9] }, [1, 2, 0, 4], [1, 2, 4]],
 ] as const)("a strong namespace in the regions '%s' follows %j", (names, request, from, regions) => {
-  const before = seenBy(automatic(names), 4);
+  const before = seenBy(formed(names), 4);
   const next = seenBy(adopted(before, changed(before, request)), 4);
   expect(decisionIn(next)).toMatchObject({ from, regions, actorEpoch: 0 });
   // The departing region keeps its data until the namespace's takeover has ended, even if the system namespace's ends first.
@@ -144,23 +146,17 @@ test.each([
 });
 
 test("canceling the removal of a namespace from a region cancels its takeover", () => {
-  const next = changed(changed(automatic("abc"), place("ab")), place("abc"));
+  const next = changed(changed(formed("abc"), place("ab")), place("abc"));
   expect(decisionIn(next)).toEqual({ regions: [1, 2, 3], since: next.epoch, actorEpoch: 0 });
 });
 
 test("an operator's list is kept until 'auto', even if it equals the automatic one", () => {
   const pinned = withRegionAdded(adopted(formed("ab"), changed(formed("ab"), decide("a"))));
-  expect([decisionIn(pinned), withFirstMajorities(pinned)]).toEqual([undefined, null]);
+  expect(decisionIn(pinned)).toBeUndefined();
   expect(() => changed(pinned, { kind: "remove-region", region: "a" })).toThrow("deciders default auto");
   expect(decisionIn(changed(pinned, AUTO))?.regions).toEqual([1, 2, 3]);
   expect(afterChange(changed(pinned, AUTO), AUTO, DEFAULT_LIMITS)).toBeNull();
   expect(() => changed(formed("abc", "lww"), AUTO)).toThrow("requires the 'strong' policy");
-});
-
-test("a list that was chosen under an earlier release is kept", () => {
-  const next = afterChange(formed("abc"), decide("b"), DEFAULT_LIMITS, false);
-  const [info] = next?.ok === true ? withRegionAdded(ready(next.topology)).namespaces : [];
-  expect([info?.isPinned, info?.decision?.regions]).toEqual([undefined, [2]]);
 });
 
 test("a namespace returns to all regions one region at a time, and a majority then decides it", () => {

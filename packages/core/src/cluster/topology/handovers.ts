@@ -204,7 +204,6 @@ export function withReady(topology: Topology, member: MemberId, names: readonly 
     decisionAfter(decision, progress.get(nameOf("decision", id, decision))),
   );
   return withAutomaticDecisions(
-    topology,
     followedBy(topology, {
       systemDecision,
       namespaces: namespaces.map((info) =>

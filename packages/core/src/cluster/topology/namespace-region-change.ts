@@ -173,7 +173,7 @@ export function withCleanupDone(
 
 function following(topology: Topology, info: NamespaceInfo, lists: Partial<Lists> = {}): Topology {
   const next = followedBy(topology, { ...lists, namespaces: withInfo(topology.namespaces, info) });
-  return withAutomaticDecisions(topology, next);
+  return withAutomaticDecisions(next);
 }
 
 function isSame(names: readonly string[], others: readonly string[]): boolean {

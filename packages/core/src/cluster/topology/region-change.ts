@@ -108,7 +108,7 @@ export function withoutRegion(topology: Topology, name: string): NextTopology | 
   const next = regions.map((each) => (each.id === region.id ? { ...each, preferenceLists, change } : each));
   return {
     ok: true,
-    topology: withAutomaticDecisions(topology, followedBy(topology, listsOf(topology, next))),
+    topology: withAutomaticDecisions(followedBy(topology, listsOf(topology, next))),
   };
 }
 
