@@ -48,16 +48,6 @@ test.each([
   expect(cluster.ask(1, `KV.ADMIN SET-NAMESPACE default POLICY ${policy}`)).toContain("can be changed only");
 });
 
-test("a change is refused while the release of a member is unknown", () => {
-  const cluster = new VirtualCluster({ members: 3 });
-  for (const member of [1, 3]) cluster.site.sim.member(member).kill();
-  cluster.start([1]);
-  expect(cluster.ask(1, "KV.ADMIN SET-NAMESPACE default POLICY merge")).toMatch(
-    /beta\.2.*member-3; nothing was changed/,
-  );
-  expect(cluster.ask(2, "KV.ADMIN SET-NAMESPACE default POLICY merge")).toContain('"policy":"merge"');
-});
-
 test("a namespace in two regions is restricted to one for the change, as the error advises", () => {
   const cluster = new VirtualCluster({ members: 6, regions: 2 });
   const change = "KV.ADMIN SET-NAMESPACE default POLICY merge";

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { eventually, killNow, processesOf, untilTrue } from "@kvorum/testkit";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
 import { protocolLines } from "../../packages/core/src/fixtures/wire/fingerprint.fixture.ts";
-import { PROTOCOL_MAX } from "../../packages/core/src/wire/messages.ts";
+import { PROTOCOL_MAX } from "../../packages/core/src/model/protocol.ts";
 import { RELEASE } from "../../packages/server/src/release.ts";
 import { type Contents, Site, clientAt } from "../processes/site.fixture.ts";
 import { type ReleasedProtocol, folderOf, releases } from "./releases.fixture.ts";

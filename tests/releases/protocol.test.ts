@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { protocolLines } from "../../packages/core/src/fixtures/wire/fingerprint.fixture.ts";
-import { PROTOCOL_MAX, PROTOCOL_MIN } from "../../packages/core/src/wire/messages.ts";
+import { PROTOCOL_MAX, PROTOCOL_MIN } from "../../packages/core/src/model/protocol.ts";
 import { RELEASE } from "../../packages/server/src/release.ts";
 import { read } from "../conventions/sources.ts";
 import { type ReleasedProtocol, folderOf, releases } from "./releases.fixture.ts";

@@ -14,6 +14,7 @@ import {
   topologyViolation,
   unknownAddresses,
   freshStartAdvice,
+  PROTOCOL_MAX,
 } from "@kvorum/core";
 import { ADMIN_ANSWERS, type AdminAnswers } from "./admin/answers.ts";
 import { parseAddress } from "./config/address.ts";
@@ -60,7 +61,16 @@ export async function joiningMember(
     );
   const { name, host, zone, region, weight, peer, resp, http } = own;
   const { cluster } = topology;
-  const words = [cluster, name, host, zone, region, String(weight), ...[peer, resp, http].map(addressText)];
+  const words = [
+    cluster,
+    name,
+    host,
+    zone,
+    region,
+    String(weight),
+    ...[peer, resp, http].map(addressText),
+    String(PROTOCOL_MAX),
+  ];
   const keep = (joined: Joined): void => {
     const decoded = topologyOf(joined, own);
     if (typeof decoded === "string")

@@ -3,6 +3,7 @@ import { deflateRawSync } from "node:zlib";
 import { encode, readJournal } from "@kvorum/core";
 import { describe, expect, test } from "vitest";
 import { chunkHeader } from "../../../packages/core/src/backup/archive.ts";
+import { NO_HISTORY } from "../../../packages/core/src/backup/history.ts";
 import { NOTHING_COVERED } from "../../../packages/core/src/backup/changes/coverage.ts";
 import { FrameBuilder } from "../../../packages/core/src/wire/frame-builder.ts";
 import * as messages from "../../../packages/core/src/wire/data-messages.ts";
@@ -42,6 +43,8 @@ const head = {
   regions: [],
   steps: [],
   usersStamp: 0,
+  protocol: 1,
+  history: NO_HISTORY,
 };
 const chunk = `kvorumbk${["label", "manifest", latin1(deflateRawSync(encode(chunkHeader, head)))].map(withLength).join("")}`;
 const request = { reader: "b", from: position, saved: position, slots: { first: 0, last: 1 }, keysOf: 0 };

@@ -137,6 +137,10 @@ test("a gap in a region's only replica is reported, unless its writes had reache
   expect(warnings(confirmedUntil(90), [50])).toEqual([]);
 });
 
+test("an archive that needs a newer release is not reported as damaged", () => {
+  expect(() => archiveWith(a({ protocol: 900 }))).toThrow("was written by a newer release");
+});
+
 test("a lost user list matters only for the time in which it may have applied", () => {
   const { archive, catalog, reads } = archiveWith([users(10), users(30, 10), users(70, 50)]);
   finish(usersAt(archive, catalog, 20));

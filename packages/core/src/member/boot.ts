@@ -53,13 +53,16 @@ export interface BootHandler {
  * The caller must call `storage.onIterationEnd` for the reads to be sent, and again for the writes that follow them.
  */
 export function bootMember(deps: BootDeps, handler: BootHandler): void {
-  const boot = new Boot(deps, handler);
-  boot.loadTrees();
-  loadDirectoryState(deps.storage, boot, DIRECTORY_STATE);
-  loadStarts(deps.storage, boot, STARTS);
-  loadTopologyText(deps.storage, boot, TOPOLOGY);
-  loadLatestTopologyText(deps.storage, boot, LATEST);
-  loadAddresses(deps.storage, boot, ADDRESSES);
+  // The topology of a member that has just joined may already use a one-way feature.
+  deps.storage.requireFormat(deps.topology.protocol, () => {
+    const boot = new Boot(deps, handler);
+    boot.loadTrees();
+    loadDirectoryState(deps.storage, boot, DIRECTORY_STATE);
+    loadStarts(deps.storage, boot, STARTS);
+    loadTopologyText(deps.storage, boot, TOPOLOGY);
+    loadLatestTopologyText(deps.storage, boot, LATEST);
+    loadAddresses(deps.storage, boot, ADDRESSES);
+  });
 }
 
 /**

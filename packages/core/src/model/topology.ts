@@ -97,6 +97,8 @@ export const FEED_PREFIX = "feed:";
 export interface Topology {
   /** The cluster's name: 1 to 64 characters of `[A-Za-z0-9._-]`. */
   readonly cluster: string;
+  /** The protocol version that every member must support. The first use of a one-way feature raises it (`protocol.ts`). */
+  readonly protocol: number;
   readonly epoch: Epoch;
   /** Hexadecimal digest of the cluster's first topology; empty in the first topology itself. */
   readonly origin: string;

@@ -112,6 +112,11 @@ export interface Storage {
    * Absent if the storage has no engine, as in some tests.
    */
   ingest?(keys: readonly Bytes[], values: readonly Bytes[], ended: () => void): void;
+  /**
+   * Durably marks the directory as unreadable for releases before the protocol version `format`. Calls `ended` at once if it is
+   * marked already. The calls end in order.
+   */
+  requireFormat(format: number, ended: () => void): void;
   /** Completes when everything appended before is in the engine's own durable files. */
   flush(handler: StorageHandler, tag: number): void;
   /**

@@ -140,7 +140,7 @@ test("members can be reweighted, removed or kept, and moves can be paused", asyn
 
 test("a dry run reports the effect of adding a member, including replacing another", async () => {
   const frontend = await startFrontend();
-  const spec = ["test", "plum", "h", "z", "local", "100", "a:1", "a:2", "a:3"];
+  const spec = ["test", "plum", "h", "z", "local", "100", "a:1", "a:2", "a:3", "900"];
   const trial = (...more: string[]) => json(frontend, "MOVES", "ADD-MEMBER", ...spec, ...more);
   expect(await trial()).toMatchObject({ members: [{ goal: 8 }, {}, {}] });
   expect(await trial("REPLACES", "member-2")).toMatchObject({ members: [{ goal: 8 }, {}, {}] });
@@ -152,6 +152,10 @@ test("a dry run reports the effect of adding a member, including replacing anoth
   const words = `KV.ADMIN ADD-MEMBER ${spec.join(" ")}`;
   await expectConversation(frontend, [
     [`${words} REPLACES nobody`, NO_MEMBER],
+    [
+      words.replace("900", "1"),
+      `-ERR the new member runs an older release, which does not support this cluster's protocol version ${frontend.member.topology.protocol}; nothing was changed; upgrade it\r\n`,
+    ],
     [
       words.replace("test", "other"),
       "-ERR the new member's cluster name must match this cluster's name, 'test'; nothing was changed\r\n",

@@ -80,19 +80,30 @@ function forEach(
     : { kind: "several", changes: members.map(change) };
 }
 
+/** The newest protocol version that a joining member supports, from the arguments of `ADD-MEMBER`. */
+function protocolOf(words: readonly Bytes[]): number {
+  return wholeNumber(words[9] ?? EMPTY_BYTES, 1, 0xffff);
+}
+
 function addition(member: MemberApi, words: readonly Bytes[]): TopologyRequest | string {
   const [, name = "", host = "", zone = "", region = ""] = words.map(utf8);
   const [peer, resp, http] = words.slice(6, 9).map((word) => parseAddress(utf8(word)));
   const weight = wholeNumber(words[5] ?? EMPTY_BYTES, 1, WEIGHT_MAX);
-  const isReplacing = words.length === 11 && isWord(argument(words, 9), "replaces");
-  if ((words.length !== 9 && !isReplacing) || !peer || !resp || !http || Number.isNaN(weight))
-    return "the cluster's name, then the member's name, host, zone, region, weight, and the peer, RESP and HTTP addresses; optionally followed by REPLACES and the name of a lost member";
+  const isReplacing = words.length === 12 && isWord(argument(words, 10), "replaces");
+  if (
+    (words.length !== 10 && !isReplacing) ||
+    !peer ||
+    !resp ||
+    !http ||
+    Number.isNaN(weight + protocolOf(words))
+  )
+    return "the cluster's name, then the member's name, host, zone, region, weight, its peer, RESP and HTTP addresses, and its protocol version; optionally followed by REPLACES and the name of a lost member";
   const spec = { name, host, zone, region, weight, peer, resp, http };
   // Ignore REPLACES if the member has already joined. A service keeps its startup flags, so after losing its disk it
   // asks again, when the replaced member is long gone.
   const hasJoined = named(member, name) !== undefined;
   if (!isReplacing || hasJoined) return { kind: "add", spec, replaces: null };
-  return forEach(idsOf(member, words.slice(10)), (lost, at) =>
+  return forEach(idsOf(member, words.slice(11)), (lost, at) =>
     at === 0 ? { kind: "add", spec, replaces: lost } : { kind: "remove", member: lost, state: "lost" },
   );
 }
@@ -156,11 +167,15 @@ function changeOf(
   words: readonly Bytes[],
 ): TopologyRequest | null {
   const change = CHANGES[verb]?.(member, words) ?? `one of ${Object.keys(CHANGES).join(", ")}`;
-  const { cluster } = member.topology;
+  const { cluster, protocol } = member.topology;
   if (typeof change === "string") slot.error(`ERR KV.ADMIN ${verb} takes ${change}`);
   else if (newMemberOf(change) !== null && utf8(argument(words, 0)) !== cluster)
     slot.error(
       `ERR the new member's cluster name must match this cluster's name, '${cluster}'; nothing was changed`,
+    );
+  else if (newMemberOf(change) !== null && protocolOf(words) < protocol)
+    slot.error(
+      `ERR the new member runs an older release, which does not support this cluster's protocol version ${protocol}; nothing was changed; upgrade it`,
     );
   else if (membersIn(change).includes(NO_MEMBER))
     slot.error("ERR no such member; use a name that kvorum members lists");

@@ -113,7 +113,7 @@ describe("a topology built from member and namespace lists", () => {
 
   test("has the same digest in every release", () => {
     const digest = Buffer.from(formed({ partitions: 256 }).digest).toString("hex");
-    expect(digest).toBe("adf213d7706f144cc2f7b1582c473abe");
+    expect(digest).toBe("1625f92708fa66a2cae0568dc010dea9");
   });
 });
 

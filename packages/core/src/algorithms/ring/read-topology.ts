@@ -17,6 +17,7 @@ import {
   TEXT_LENGTH_MAX,
   headerText,
   listLine,
+  protocolOfText,
   regionLine,
   topologyDigest,
 } from "./topology-text.ts";
@@ -36,7 +37,8 @@ export function readTopology(
   addressesOf: (member: MemberId) => MemberAddresses,
   before: readonly PreferenceList[] = [],
 ): Topology | null {
-  if (text.length > TEXT_LENGTH_MAX) return null;
+  const protocol = protocolOfText(text);
+  if (protocol === null || text.length > TEXT_LENGTH_MAX) return null;
   const lines = text.split("\n", LINES_MAX);
   const listsAt = lines.findIndex((line) => line.startsWith("region "));
   if (listsAt < 0 || lines.length === LINES_MAX) return null;
@@ -62,6 +64,7 @@ export function readTopology(
   const system = settings.get("system");
   const read = {
     cluster: settings.get("cluster") ?? "",
+    protocol,
     epoch: Number(settings.get("epoch")),
     origin: settings.get("origin") ?? "",
     lastMemberId: Number(settings.get("last-member-id")),

@@ -26,7 +26,7 @@ function text(other: Partial<Topology> = {}): string {
 
 test("the canonical text format is stable", () => {
   expect(text().split("\n")).toEqual([
-    "kvorum topology 2",
+    "kvorum topology 19",
     "cluster demo",
     "epoch 1",
     "last-member-id 2",
@@ -149,15 +149,15 @@ describe("the reported difference", () => {
 
   test.each([
     ["nothing", ""],
-    ["another format", text().replace("topology 2", "topology 1")],
+    ["another format", text().replace("topology 19", "topology 900")],
     ["an unknown line type", `${text()}\nsecret 1`],
     ["a member line with a missing field", text().replace(" local 1", " 1")],
     ["a member line with extra fields", text().replace(" local 1", " local 1 1 1")],
     ["a duplicate setting", text().replace("epoch 1", "epoch 1\nepoch 1")],
     ["an empty line", `${text()}\n`],
-    ["too many lines", `kvorum topology 2${"\nlist 1 2".repeat(70_000)}`],
-    ["an oversized text", `kvorum topology 2\ncluster ${"x".repeat(5_000_000)}`],
-    ["a line of nothing but spaces", `kvorum topology 2\n${" ".repeat(1_000_000)}`],
+    ["too many lines", `kvorum topology 19${"\nlist 1 2".repeat(70_000)}`],
+    ["an oversized text", `kvorum topology 19\ncluster ${"x".repeat(5_000_000)}`],
+    ["a line of nothing but spaces", `kvorum topology 19\n${" ".repeat(1_000_000)}`],
   ])("%s is reported as an unsupported format", (_, theirs) => {
     expect(describeDifference(text(), theirs, SIDES)).toEqual(UNKNOWN);
     expect(describeDifference(theirs, text(), SIDES)).toEqual([UNKNOWN[0]?.replace("m2", "m1")]);

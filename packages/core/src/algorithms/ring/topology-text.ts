@@ -13,10 +13,14 @@ import { compareTexts } from "../../base/text-order.ts";
 import { utf8Encode } from "../../base/utf8.ts";
 import type { MemberInfo } from "../../model/member.ts";
 import type { DecidingRegions, NamespaceInfo, NamespaceRegionChange } from "../../model/namespace.ts";
+import { isSupportedProtocol, requiredProtocol } from "../../model/protocol.ts";
 import type { PreferenceList, Region, Topology } from "../../model/topology.ts";
 
-/** First line of the text, with the format version. */
-const FORMAT = "kvorum topology 2";
+/** The protocol version in the first line of a topology's text; null unless this release can read that version. */
+export function protocolOfText(text: string): number | null {
+  const protocol = Number(/^kvorum topology (\d{1,5})\n/.exec(text)?.[1]);
+  return isSupportedProtocol(protocol) ? protocol : null;
+}
 
 export function topologyText(topology: Omit<Topology, "digest">): string {
   const lists = topology.regions.flatMap((region) => [
@@ -36,7 +40,7 @@ export function regionLine({ id, name, change }: Omit<Region, "preferenceLists">
 export function headerText(topology: Omit<Topology, "digest">): string {
   const { origin, isPaused, decidesSince, announced, systemDecision } = topology;
   const lines = [
-    FORMAT,
+    `kvorum topology ${topology.protocol}`,
     `cluster ${topology.cluster}`,
     `epoch ${topology.epoch}`,
     ...(origin === "" ? [] : [`origin ${origin}`]),
@@ -83,7 +87,7 @@ function decisionText({
   return [regions.join(), since, actorEpoch, ...takeover].join(":");
 }
 
-/** The lines that follow a namespace's own, for settings that are not the default. Only the first is known before protocol 18. */
+/** The lines that follow a namespace's own, for settings that are not the default. */
 function settingsLines({ name, multiKey, database, isPinned, wasRestricted }: NamespaceInfo): string[] {
   const isDefault = multiKey === undefined && database === undefined;
   return [
@@ -105,6 +109,12 @@ export function listLine({ replicas, fallbacks, since = 1, move, formers }: Pref
   if (since === 1 && move === undefined && formers === undefined) return list;
   const moving = move === undefined ? "-" : `${move.member}:${move.position}:${move.stage}`;
   return `${list} ${since} ${moving}${formers === undefined ? "" : ` ${formers.join()}`}`;
+}
+
+/** Completes a new topology with the protocol version that it needs, and with its digest. */
+export function withDigest(topology: Omit<Topology, "digest">): Topology {
+  const complete = { ...topology, protocol: requiredProtocol(topology) };
+  return { ...complete, digest: topologyDigest(topologyText(complete)) };
 }
 
 /** Returns the 16-byte digest of a topology's text. */
@@ -178,7 +188,7 @@ interface Parsed {
 
 /** Splits a topology text into comparable parts. Returns null if its form is unknown to this release. */
 function parse(text: string): Parsed | null {
-  if (text.length > TEXT_LENGTH_MAX || !text.startsWith(`${FORMAT}\n`)) return null;
+  if (text.length > TEXT_LENGTH_MAX || protocolOfText(text) === null) return null;
   const lines = text.split("\n", LINES_MAX + 1);
   if (lines.length > LINES_MAX) return null;
   const settings = new Map<string, string>();

@@ -4,10 +4,11 @@
  */
 import { type Bytes, bytesEqual } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
+import { PROTOCOL_MAX } from "../../model/protocol.ts";
 import type { Topology } from "../../model/topology.ts";
 import type { LinkChannel } from "../../ports/transport.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
-import { type Hello, PROTOCOL_MAX, PROTOCOL_MIN } from "../../wire/messages.ts";
+import type { Hello } from "../../wire/messages.ts";
 import { type Start, lastCommitOf } from "../../storage/start-history.ts";
 import type { PeerStateStore } from "./peer-state-store.ts";
 
@@ -42,7 +43,7 @@ export type HelloCheckResult =
 export function otherProtocolText(protocol: number): string {
   const older = Math.min(protocol, PROTOCOL_MAX);
   const newer = Math.max(protocol, PROTOCOL_MAX);
-  return `the members' releases are incompatible (peer protocols ${older} and ${newer}): run the same release on all members, and leave the data directories unchanged`;
+  return `the members' releases are incompatible (peer protocols ${older} and ${newer}): upgrade the member that runs the older release, and leave the data directories unchanged`;
 }
 
 export interface HelloCheckDeps {
@@ -73,7 +74,7 @@ export class HelloCheck {
   hello(channel: LinkChannel, peer: MemberId): Hello {
     const { self, topology, addresses, session, memory } = this.#deps;
     return {
-      protocolMin: PROTOCOL_MIN,
+      protocolMin: topology.protocol,
       protocolMax: PROTOCOL_MAX,
       cluster: topology.cluster,
       clusterId: memory.clusterId,
@@ -114,7 +115,7 @@ export class HelloCheck {
         `cluster name mismatch: the two members belong to different clusters, ${JSON.stringify(topology.cluster)} and ${JSON.stringify(hello.cluster)}`,
       );
     }
-    if (hello.protocolMax < PROTOCOL_MIN || hello.protocolMin > PROTOCOL_MAX) {
+    if (hello.protocolMax < topology.protocol || hello.protocolMin > PROTOCOL_MAX) {
       return refused("PROTOCOL", otherProtocolText(hello.protocolMax));
     }
     if (hello.clusterId !== 0 && memory.clusterId !== 0 && hello.clusterId !== memory.clusterId)

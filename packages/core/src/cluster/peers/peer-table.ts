@@ -79,9 +79,9 @@ export class PeerTable {
     return this.peers.get(peer)?.session ?? 0;
   }
 
-  /** See `Peer.protocol`. */
+  /** The newest protocol version that the peer supports; 0 while it has no foreground link, because it may return with any release. */
   protocolOf(peer: MemberId): number {
-    return this.peers.get(peer)?.protocol ?? 0;
+    return this.peers.get(peer)?.links.foreground?.protocol ?? 0;
   }
 
   state(peer: MemberId): PeerState {

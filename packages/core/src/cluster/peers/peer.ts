@@ -51,8 +51,6 @@ export class Peer {
   metDirectoryId = 0;
   /** Why the last handshake with this peer was rejected, by either side; empty if it was not. */
   refusal = "";
-  /** The newest protocol version that the peer spoke on its latest link; 0 if it has had none since this process started. */
-  protocol = 0;
   downReason = "not connected yet";
   /** When the last foreground link ended, or this member learned of the peer, in monotonic ms. */
   downSinceMs = 0;

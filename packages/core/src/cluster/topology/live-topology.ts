@@ -16,6 +16,7 @@ import { seenBy } from "../../algorithms/ring/regions.ts";
 export class LiveTopology implements Topology {
   // These fields are copies of those of `current`.
   declare readonly cluster: string;
+  declare readonly protocol: number;
   declare readonly epoch: Epoch;
   declare readonly origin: string;
   declare readonly lastMemberId: MemberId;

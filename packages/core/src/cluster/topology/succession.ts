@@ -32,7 +32,7 @@ import {
 import { topologyViolation } from "../../algorithms/ring/topology-violation.ts";
 import { policyNamed, topologyProblems } from "../../algorithms/ring/topology-problems.ts";
 import { type RegionalNamespaceSpec, listProblem, regionIdsOf, withInfo } from "./namespace-regions.ts";
-import { printable, topologyDigest, topologyText } from "../../algorithms/ring/topology-text.ts";
+import { printable, topologyDigest, withDigest } from "../../algorithms/ring/topology-text.ts";
 
 /** The next topology, or the reason why the change was rejected. */
 export type NextTopology =
@@ -76,8 +76,7 @@ type Changes = Partial<Omit<Topology, "cluster" | "epoch" | "origin" | "digest">
 export function followedBy(topology: Topology, changes: Changes, epoch = topology.epoch + 1): Topology {
   const merged = { ...topology, ...changes, epoch, origin: originOf(topology) };
   const changed = { ...merged, ...withLists(merged, merged.preferenceLists) };
-  const next = { ...changed, ...withSharedFences(changed) };
-  return { ...next, digest: topologyDigest(topologyText(next)) };
+  return withDigest({ ...changed, ...withSharedFences(changed) });
 }
 
 /** A joining member's description of itself. */

@@ -4,7 +4,7 @@ import { Timer } from "../../base/timer-wheel.ts";
 import { utf8Encode } from "../../base/utf8.ts";
 import type { CallResult, Calls } from "../../replication/calls/calls.ts";
 import type { Timers } from "../../control/timers.ts";
-import type { MemberId } from "../../model/member.ts";
+import { type MemberId, isActive } from "../../model/member.ts";
 import type { Epoch, Topology } from "../../model/topology.ts";
 import type { PeerLinks } from "../../cluster/peers/links.ts";
 import type { Random } from "../../ports/random.ts";
@@ -103,23 +103,39 @@ export class TopologyProposal extends Timer {
   /** Returns the text of the topology to propose. Ends the change and returns null if it is refused, or in effect already. */
   #nextText(): string | null {
     const { topology, clock } = this.#deps;
-    const next = this.#change(topology.current);
-    // An epoch is decided only once, so a topology that no member would adopt must never be proposed.
-    const fault = next?.ok === true ? successorViolation(topology, next.topology) : null;
+    const changed = this.#change(topology.current);
+    const next = changed?.ok === true ? this.#checked(changed.topology) : changed;
     if (next === null) this.#end("OK", "");
     else if (!next.ok) this.#refuse("INVALID", next.text);
-    else if (fault === null) {
+    else {
       this.#isUnsure &&= this.#epoch === next.topology.epoch;
       this.#epoch = next.topology.epoch;
       // The expiry clock is the median of the region's clocks, so one wrong clock cannot misdate a revocation.
       const revocations = revocationsAfter(topology, next.topology, clock.expiry.nowMs());
       return topologyText({ ...next.topology, revocations });
-    } else
-      this.#refuse(
-        "INVALID",
-        `the next topology would be invalid (${fault}); this is a bug: please report it`,
-      );
+    }
     return null;
+  }
+
+  /** An epoch is decided only once, so a topology that some member would not adopt must never be proposed. */
+  #checked(next: Topology): NextTopology {
+    const { self, topology, links } = this.#deps;
+    const fault = successorViolation(topology, next);
+    if (fault !== null)
+      return {
+        ok: false,
+        text: `the next topology would be invalid (${fault}); this is a bug: please report it`,
+      };
+    if (next.protocol === topology.protocol) return { ok: true, topology: next };
+    // The gate of all one-way features (design/upgrades.md#one-way-features).
+    const older = next.members
+      .filter(
+        (member) => member.id !== self && isActive(member) && links.protocolOf(member.id) < next.protocol,
+      )
+      .map(({ name }) => name);
+    if (older.length === 0) return { ok: true, topology: next };
+    const text = `this change needs protocol version ${next.protocol} on all members, but these run an older release or are not connected: ${older.join(", ")}; nothing was changed; upgrade or start them, and retry`;
+    return { ok: false, text };
   }
 
   #onDecided(text: string): void {

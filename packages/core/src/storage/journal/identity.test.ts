@@ -10,13 +10,13 @@ import {
 import { KEEP_EVERYTHING, KEEP_NOTHING } from "../memory/memory-files.ts";
 
 const options = { segmentBytesMax: 4096 };
-const own = { cluster: "lab", member: 1, createdBy: "kvorum 0.1.0" };
+const own = { format: 19, cluster: "lab", member: 1, createdBy: "kvorum 0.1.0" };
 
 describe("the identity file", () => {
   it("is plain text and round-trips", () => {
     const bytes = encodeIdentity(own);
     expect(latin1Decode(bytes)).toBe(
-      "kvorum storage\nformat 3\ncluster lab\nmember 1\ncreated-by kvorum 0.1.0\ncrc32c 19a8367e\n",
+      "kvorum storage\nformat 19\ncluster lab\nmember 1\ncreated-by kvorum 0.1.0\ncrc32c 446086f0\n",
     );
     expect(readIdentity(bytes)).toEqual({ kind: "identity", identity: own });
   });
@@ -31,9 +31,9 @@ describe("the identity file", () => {
   });
 
   it("is recognized as a newer format regardless of its remaining content", () => {
-    expect(readIdentity(latin1Encode("kvorum storage\nformat 12\nanything"))).toEqual({
+    expect(readIdentity(latin1Encode("kvorum storage\nformat 912\nanything"))).toEqual({
       kind: "newer",
-      format: 12,
+      format: 912,
     });
   });
 });
@@ -50,7 +50,7 @@ describe("a directory", () => {
   it("that is empty gets a durable identity file before any other write", () => {
     const instance = openWith(null);
     const identity = readIdentity(instance.files.remains(KEEP_NOTHING).get("identity") ?? new Uint8Array(0));
-    expect(identity).toEqual({ kind: "identity", identity: { cluster: "lab", member: 1, createdBy: "lab" } });
+    expect(identity).toEqual({ kind: "identity", identity: { ...own, createdBy: "lab" } });
     expect([...instance.files.remains(KEEP_EVERYTHING).keys()]).not.toContain("identity.tmp");
   });
 
@@ -61,7 +61,7 @@ describe("a directory", () => {
   it.each([
     [encodeIdentity({ ...own, member: 2 }), "OTHER_MEMBER", "data belongs to member 2 of the cluster 'lab'"],
     [encodeIdentity({ ...own, cluster: "prod" }), "OTHER_CLUSTER", "member 1 of the cluster 'prod'"],
-    [latin1Encode("kvorum storage\nformat 4\n"), "NEWER_FORMAT", "start the newer release"],
+    [latin1Encode("kvorum storage\nformat 900\n"), "NEWER_FORMAT", "start the newer release"],
     [
       latin1Encode(
         "kvorum storage\nformat 1\ncluster lab\nmember 1\ncreated-by kvorum 0.1.0\ncrc32c 87b838c6\n",

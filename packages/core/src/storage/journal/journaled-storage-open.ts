@@ -1,5 +1,6 @@
 /** Opens a journaled storage: checks the directory's owner, replays the journal, and begins a new segment. */
 import { assert } from "../../base/assert.ts";
+import { PROTOCOL_MIN } from "../../model/protocol.ts";
 import type { Engine } from "../../ports/engine.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Files } from "../../ports/files.ts";
@@ -71,19 +72,19 @@ class Opening implements StepsHandler<Recovered>, JournaledStorageOpener {
       engineMayHaveGaps = false,
     } = this.#options;
     const runner = new StepRunner<Recovered>(files, engine, this);
-    const identity = { cluster, member, createdBy };
+    const identity = { format: PROTOCOL_MIN, cluster, member, createdBy };
     runner.run(recover(runner, { identity, directoryPath, mayHaveGaps: engineMayHaveGaps }));
   }
 
-  onStepsEnded({ start, report, isEmpty }: Recovered): void {
-    const { files, engine, events, cluster, member, limits = DEFAULT_JOURNAL_LIMITS } = this.#options;
+  onStepsEnded({ identity, start, report, isEmpty }: Recovered): void {
+    const { files, engine, events, limits = DEFAULT_JOURNAL_LIMITS } = this.#options;
     this.#report = report;
     this.#storage = new JournaledStorage(
       {
         files,
         engine,
         events,
-        owner: { cluster, member },
+        owner: identity,
         start,
         isEmpty,
         limits,

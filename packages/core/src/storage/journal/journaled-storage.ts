@@ -26,13 +26,14 @@ import { EngineFeed, type FeedHost } from "./engine-feed.ts";
 import { KeyFilter } from "./key-filter.ts";
 import type { CommitGroup } from "./commit-group.ts";
 import type { CommitGroupContents } from "./commit-group-codec.ts";
-import type { SegmentOwner } from "./segment-log.ts";
+import { IDENTITY_FILE, type StorageIdentity, encodeIdentity } from "./identity.ts";
+import { StepRunner } from "./recovery-steps.ts";
 
 export interface JournaledStorageDeps {
   readonly files: Files;
   readonly engine: Engine;
   readonly events: Events;
-  readonly owner: SegmentOwner;
+  readonly owner: StorageIdentity;
   readonly start: JournalStart;
   /** True if the engine holds no rows. */
   readonly isEmpty: boolean;
@@ -61,6 +62,10 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
   /** Bloom filter of all keys ever appended; null if the engine has other keys too, from before startup or from `ingest`. */
   #stored: KeyFilter | null;
   readonly #engine: Engine;
+  readonly #files: Files;
+  #identity: StorageIdentity;
+  /** The calls of `requireFormat` that wait for the identity file to be replaced; null while it is not being replaced. */
+  #afterIdentity: (() => void)[] | null = null;
   readonly #ingestions: Ingestion[] = [];
   readonly #points: PointReads;
   readonly #ranges: RangeReads;
@@ -85,6 +90,8 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
     );
     this.#feed = new EngineFeed(deps.engine, this, deps.owner.member, engineBatchBytes);
     this.#engine = deps.engine;
+    this.#files = deps.files;
+    this.#identity = deps.owner;
     this.#opener = opener;
     this.#endedSequence = deps.start.sequence;
     this.#stored = deps.isEmpty ? new KeyFilter() : null;
@@ -146,6 +153,23 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
     this.#appended++;
     if (value !== null) this.#stored?.add(key);
     this.#journal.append(key, value, durability, handler, tag, isCopy);
+  }
+
+  requireFormat(format: number, ended: () => void): void {
+    if (this.#afterIdentity === null && format <= this.#identity.format) return ended();
+    const isReplacing = this.#afterIdentity !== null;
+    const waiting = (this.#afterIdentity ??= []);
+    waiting.push(() => this.requireFormat(format, ended));
+    if (isReplacing) return;
+    this.#identity = { ...this.#identity, format };
+    const runner = new StepRunner<void>(this.#files, this.#engine, {
+      onStepsEnded: () => {
+        this.#afterIdentity = null;
+        for (const retry of waiting) retry();
+      },
+      onStepsRefused: ({ text }) => this.#fail("journal-failed", text),
+    });
+    runner.run(runner.replaceFile(IDENTITY_FILE, encodeIdentity(this.#identity)));
   }
 
   setTrailer(trailer: Trailer): void {

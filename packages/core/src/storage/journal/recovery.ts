@@ -61,6 +61,7 @@ export interface RecoveryReport {
 }
 
 export interface Recovered {
+  readonly identity: StorageIdentity;
   readonly start: JournalStart;
   readonly report: RecoveryReport;
   /** True if the engine was checked and holds no rows. */
@@ -87,7 +88,7 @@ interface CheckedSegment {
 
 export function* recover<Result>(runner: StepRunner<Result>, options: RecoveryOptions): IoSteps<Recovered> {
   const names = yield* runner.list();
-  yield* checkIdentity(runner, names, options.identity, options.directoryPath);
+  const identity = yield* checkIdentity(runner, names, options.identity, options.directoryPath);
   const spares = names.map(spareNumber).filter((number) => number >= 0);
   // The previous process may have died after renaming a segment to a spare, before syncing the directory. Sync now:
   // otherwise a power cut could bring an overwritten spare back under its old segment name.
@@ -136,6 +137,7 @@ export function* recover<Result>(runner: StepRunner<Result>, options: RecoveryOp
     },
     report: { segments: checked.length, ...replayed, cutBytes, hasLostCommits },
     isEmpty: needed.length === 0,
+    identity,
   };
 }
 
