@@ -1,9 +1,11 @@
-/** Builds the commit that froze a release's formats, from the Git history. */
+/** Builds other releases than this checkout: the frozen ones from the Git history, and an imitation of the next one. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
+import { PROTOCOL_MAX } from "../../packages/core/src/model/protocol.ts";
+import { RELEASE } from "../../packages/server/src/release.ts";
 import { root } from "../conventions/sources.ts";
 import { folderOf } from "./releases.fixture.ts";
 
@@ -44,4 +46,25 @@ export async function frozenBuild(release: string, folder: string): Promise<Buil
   await run(folder, "npm", "ci", "--prefer-offline", "--ignore-scripts", "--no-audit");
   await run(folder, process.execPath, "scripts/build.mjs", "--noCheck", "packages/cli");
   return { launcher: join(folder, "packages/cli/bin/kvorum.js"), version };
+}
+
+/** Copies this checkout's build, and gives it the next protocol version. In that version, a namespace named `next` is a one-way feature. */
+export function nextBuild(folder: string): Build {
+  const version = `${RELEASE}+next`;
+  const feature = `{ protocol: ${PROTOCOL_MAX + 1}, isUsedBy: (t) => t.namespaces.some(({ name }) => name === "next") },`;
+  const edits = new Map([
+    [`PROTOCOL_MAX = ${PROTOCOL_MAX};`, `PROTOCOL_MAX = ${PROTOCOL_MAX + 1};`],
+    ["ONE_WAY_FEATURES = [", `ONE_WAY_FEATURES = [${feature}`],
+    [`RELEASE = "${RELEASE}"`, `RELEASE = "${version}"`],
+  ]);
+  for (const part of ["bin", "dist/bundle", "package.json"])
+    cpSync(join(root, "packages/cli", part), join(folder, part), { recursive: true });
+  symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
+  const scripts = readdirSync(join(folder, "dist/bundle")).map((name) => join(folder, "dist/bundle", name));
+  for (const [find, replace] of edits) {
+    const script = scripts.find((path) => readFileSync(path, "utf8").includes(find));
+    assert(script !== undefined, `the bundle does not contain: ${find}`);
+    writeFileSync(script, readFileSync(script, "utf8").replace(find, replace));
+  }
+  return { launcher: join(folder, "bin/kvorum.js"), version };
 }

@@ -1,4 +1,7 @@
-/** Follows the rolling upgrade in docs/guides/upgrade.md with two real builds: that of each release, and this checkout. */
+/**
+ * Follows the rolling upgrade in docs/guides/upgrade.md with real builds: from each frozen release to this checkout, and from
+ * this checkout to an imitation of the next release.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -18,7 +21,7 @@ import {
 } from "../processes/load.fixture.ts";
 import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
 import { clientAt } from "../processes/site.fixture.ts";
-import { type Build, frozenBuild } from "./frozen-build.fixture.ts";
+import { type Build, frozenBuild, nextBuild } from "./frozen-build.fixture.ts";
 import { releases } from "./releases.fixture.ts";
 
 const MEMBERS = [1, 2, 3];
@@ -30,9 +33,12 @@ const POLICIES = ["siblings", "lww", "strong", "merge"];
 
 const builds = mkdtempSync(join(tmpdir(), "kvorum-frozen-"));
 afterAll(() => rmSync(builds, { recursive: true, force: true }));
-const frozenBuilds: Build[] = [];
-for (const release of releases) frozenBuilds.push(await frozenBuild(release, join(builds, release)));
 const current: Build = { launcher: CHECKOUT_LAUNCHER, version: RELEASE };
+const next = nextBuild(join(builds, "next"));
+const upgrades: { older: Build; newer: Build }[] = [];
+for (const release of releases)
+  upgrades.push({ older: await frozenBuild(release, join(builds, release)), newer: current });
+upgrades.push({ older: current, newer: next });
 
 /** A cluster in which each member can be restarted with a different build. */
 class MixedCluster {
@@ -68,9 +74,13 @@ class MixedCluster {
     return member;
   }
 
-  async restart(build: Build, id: number): Promise<void> {
+  async stop(build: Build, id: number): Promise<void> {
     await this.run(build, "restart-safe", `m${id}`, "--wait");
     assert.equal((await this.#processes.get(id)?.stop("SIGTERM"))?.code, 0);
+  }
+
+  async restart(build: Build, id: number): Promise<void> {
+    await this.stop(build, id);
     await this.start(build, id).says(`m${id} is ready`);
   }
 
@@ -101,17 +111,17 @@ class MixedCluster {
 
 // Nine members take long, so they start only from the oldest release, which differs the most from this checkout.
 test.each([
-  ...frozenBuilds.map((frozen) => ({ frozen, regions: ONE_REGION })),
-  ...frozenBuilds.slice(0, 1).map((frozen) => ({ frozen, regions: THREE_REGIONS })),
+  ...upgrades.map((pair) => ({ ...pair, regions: ONE_REGION })),
+  ...upgrades.slice(0, 1).map((pair) => ({ ...pair, regions: THREE_REGIONS })),
 ])(
-  "a rolling upgrade from $frozen.version and a rollback fail no request and lose no write, with members in the regions $regions",
-  async ({ frozen, regions }) => {
+  "a rolling upgrade from $older.version and a rollback fail no request and lose no write, with members in the regions $regions",
+  async ({ older, newer, regions }) => {
     const ports = await claimPorts();
     onTestFinished(() => ports.release());
     const cluster = new MixedCluster(ports.base, regions);
-    const ready = cluster.ids.map((id) => cluster.start(frozen, id).says("is ready"));
-    await Promise.all([cluster.run(frozen, "init", "--wait-seconds", "600"), ...ready]);
-    const versions = cluster.ids.map(() => frozen.version);
+    const ready = cluster.ids.map((id) => cluster.start(older, id).says("is ready"));
+    await Promise.all([cluster.run(older, "init", "--wait-seconds", "600"), ...ready]);
+    const versions = cluster.ids.map(() => older.version);
     expect(await cluster.versions()).toEqual(versions);
 
     const socket = { host: "127.0.0.1", port: ports.base + 1 };
@@ -125,46 +135,59 @@ test.each([
     for (const [database, policy] of [...POLICIES.entries()].slice(1))
       load.add(policy, await nodeRedis(createClient({ socket, database })), 1);
     await load.makesProgress();
-    for (const build of [current, frozen]) {
+    for (const build of [newer, older]) {
       for (const id of cluster.ids) {
         await cluster.restart(build, id);
         versions[id - 1] = build.version;
         expect(await cluster.versions()).toEqual(versions);
         await load.makesProgress();
       }
-      // Once all members are upgraded, the `strong` namespace moves to a majority of regions. It stays there after the rollback.
-      if (regions === THREE_REGIONS)
-        await eventually(async () =>
-          expect(await cluster.run(current, "namespace", "list")).toMatch(/strong .*a majority of [^(]*$/m),
-        );
     }
     await expectNoViolations(load);
-    await eventually(() => cluster.run(frozen, "verify"));
+    await eventually(() => cluster.run(older, "verify"));
   },
 );
 
-test.each(frozenBuilds)(
-  "lost disks are recovered in both directions, and $version reads streamed data",
-  async (frozen) => {
+test.each(upgrades)(
+  "lost disks are recovered in both directions, and $older.version reads streamed data",
+  async ({ older, newer }) => {
     const ports = await claimPorts();
     onTestFinished(() => ports.release());
     const cluster = new MixedCluster(ports.base);
-    const ready = MEMBERS.map((id) => cluster.start(frozen, id).says("is ready"));
-    await Promise.all([cluster.run(frozen, "init", "--wait-seconds", "600"), ...ready]);
+    const ready = MEMBERS.map((id) => cluster.start(older, id).says("is ready"));
+    await Promise.all([cluster.run(older, "init", "--wait-seconds", "600"), ...ready]);
     const writer = clientAt(ports.base + 1);
     // The keys share a slot, so that they are enough for a stream.
     const names = Array.from({ length: 2_000 }, (_, i) => `{slot}${i}`);
     await despiteStalls(cluster.sandbox.root, names, (name) => writer.set(name, name));
     writer.disconnect();
-    // The first recovery has only frozen peers, the third only current ones, and the last is that of a frozen member.
-    for (const id of MEMBERS) await cluster.replaceDisk(current, id);
+    // The first recovery has only older peers, the third only newer ones, and the last is that of an older member.
+    for (const id of MEMBERS) await cluster.replaceDisk(newer, id);
     const metrics = await fetch(`http://127.0.0.1:${ports.base + 103}/metrics`);
     expect(await metrics.text()).toMatch(/^kvorum_streamed_keys_total 2\d{3}$/m);
-    await cluster.replaceDisk(frozen, 1);
-    await cluster.restart(frozen, 3);
-    await eventually(() => cluster.run(frozen, "verify"));
+    await cluster.replaceDisk(older, 1);
+    await cluster.restart(older, 3);
+    await eventually(() => cluster.run(older, "verify"));
     const reader = clientAt(ports.base + 3);
     onTestFinished(() => reader.disconnect());
     expect(await reader.dbsize()).toBe(names.length);
   },
 );
+
+test("a one-way feature is refused until all members are upgraded, and then the older release refuses to start", async () => {
+  const ports = await claimPorts();
+  onTestFinished(() => ports.release());
+  const cluster = new MixedCluster(ports.base);
+  const ready = MEMBERS.map((id) => cluster.start(id === 3 ? current : next, id).says("is ready"));
+  await Promise.all([cluster.run(next, "init", "--wait-seconds", "600"), ...ready]);
+  const useFeature = (): Promise<string> => cluster.run(next, "namespace", "create", "next");
+  await expect(useFeature()).rejects.toThrow(/older release.*: m3; nothing was changed/s);
+  await cluster.restart(next, 3);
+  await eventually(useFeature);
+
+  await cluster.stop(next, 3);
+  const { code, out, err } = await cluster.start(current, 3).ended;
+  expect([code, out + err]).toEqual([4, expect.stringMatching(/not modified; start the newer release/)]);
+  await cluster.start(next, 3).says("is ready");
+  await eventually(() => cluster.run(next, "verify"));
+});

@@ -16,15 +16,23 @@ import type { SimConfig } from "./config.ts";
 import type { Compose, CoreProcess, ProcessPorts } from "./sim-member.ts";
 import { topologyOf } from "./topology.ts";
 
-/** `programsOf` is called for each start of a member. */
+/** `programsOf` and `codeOf` are called for each start of a member. */
 export function composeWith(
   code: CoreCode,
   options: SimConfig,
   programsOf = (_member: MemberId): Programs => TOY_PROGRAMS,
+  codeOf = (_member: MemberId): CoreCode => code,
 ): Compose {
   const topology = topologyOf(code, options);
   return (member, ports, onReady) =>
-    new ComposedProcess(code, options, topology, member, { ...ports, programs: programsOf(member) }, onReady);
+    new ComposedProcess(
+      codeOf(member),
+      options,
+      topology,
+      member,
+      { ...ports, programs: programsOf(member) },
+      onReady,
+    );
 }
 
 type Ports = ProcessPorts & { readonly programs: Programs };

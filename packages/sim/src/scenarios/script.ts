@@ -27,6 +27,8 @@ import { type OperationSpec, plainRead } from "../workloads/workload-target.ts";
 export interface ScriptOptions {
   readonly members: number;
   readonly code: CoreCode;
+  /** Chooses the code for each start of a member, as in a rolling upgrade. Defaults to `code`. */
+  readonly codeOf?: (member: MemberId) => CoreCode;
   /** Decides the delays of network and disks, and the limits that are not given. Defaults to `members`. */
   readonly seed?: number;
   readonly tracer?: Tracer;
@@ -56,16 +58,18 @@ export interface OperationOptions {
 export class Script {
   readonly sim: SimCluster;
   readonly recorder: HistoryRecorder;
+  readonly codeOf: (member: MemberId) => CoreCode;
   readonly #tokens = new Map<Operation, string>();
 
-  constructor({ members, seed = members, code, tracer, change, limits, programs }: ScriptOptions) {
+  constructor({ members, seed = members, code, codeOf, tracer, change, limits, programs }: ScriptOptions) {
     const root = new Prng(seed);
+    this.codeOf = codeOf ?? (() => code);
     const chosen = { ...calm(drawOptions(members, root), members), engineBatchBytes: 0, ...change };
     const options = { ...chosen, limits: { ...chosen.limits, ...limits } };
     this.sim = new SimCluster(
       options,
       root,
-      composeWith(code, options, programs && (() => programs)),
+      composeWith(code, options, programs && (() => programs), this.codeOf),
       tracer ?? null,
     );
     this.recorder = new HistoryRecorder(this.sim);

@@ -1,5 +1,5 @@
 /** Topology changes for scripted clusters. Each function waits for its change, and throws if it fails. */
-import { type TopologyRequest, readTopology, topologyText } from "@kvorum/core";
+import { type TopologyRequest, topologyText } from "@kvorum/core";
 import { infoOf } from "../environment/topology.ts";
 import type { Script } from "./script.ts";
 
@@ -16,13 +16,13 @@ export function change({ sim }: Script, member: number, spec: TopologyRequest): 
 }
 
 /** Adds the spare machine `id` to the cluster through member 1, in `place.region` if given, and waits until it serves. */
-export function addMember({ sim }: Script, id: number, place: { region?: string } = {}): void {
+export function addMember({ sim, codeOf }: Script, id: number, place: { region?: string } = {}): void {
   const { id: _, ...spec } = { ...infoOf(sim.options, id), ...place };
   const api = sim.member(1).process?.api;
   const machine = sim.member(id);
   api?.changeMembers({ kind: "add", spec, replaces: null }, 5_000, (code) => {
     if (code !== "OK") throw new Error(`member ${id} is refused: ${code}`);
-    machine.joined = readTopology(topologyText(api.topology), (each) => infoOf(sim.options, each));
+    machine.joined = codeOf(id).readTopology(topologyText(api.topology), (each) => infoOf(sim.options, each));
     machine.boot();
   });
   if (!sim.passUntil(60_000, () => sim.isFullyUp(sim.memberIds) && sim.memberIds.includes(id)))
