@@ -287,7 +287,7 @@ testPlanted([
   {
     bug: "an unrecorded reply is accepted while a duplicate request is in flight",
     problem: /in the end: "second", not ""/,
-    patches: [patch(ASK, "(!isFailure && isOnlyCopy)", "!isFailure")],
+    patches: [patch("coordinator/cas/proposer-answer.ts", 'isOnlyCopy ? "final" : "unconfirmed"', '"final"')],
     run: onOneKey(refusalWhileCopyIsUnderWay),
   },
   {
@@ -359,7 +359,7 @@ testPlanted([
   {
     bug: "a request that may have taken effect is sent to another region",
     problem: /the increment: "OK 2"/,
-    patches: [patch(ASK, "if (this.#awaited.length === 0 && !this.#isOutcomeUnknown)", "if (true)")],
+    patches: [patch(ASK, "if (!this.#hasOpenCopy)", "if (true)")],
     run: onOneKey(decidingRegionIsLost, { regions: 2 }),
   },
 ]);
