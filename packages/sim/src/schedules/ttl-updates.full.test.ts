@@ -343,7 +343,7 @@ testPlanted([
   {
     bug: "a watched transaction undoes a TTL update that it has not seen",
     problem: /the expiry: 0/,
-    patches: [patch(VERDICT, ' || condition === "fingerprint";', ";")],
+    patches: [patch(VERDICT, ' || request.condition === "fingerprint";', ";")],
     run: onOneKey(expireWithinWatchedSet),
   },
   {

@@ -2,8 +2,8 @@
  * Decides one conditional write or serial read against a record. Each write of a batch gets its own dot, so that the
  * context in its receipt covers no later write.
  */
+import { assert } from "../../base/assert.ts";
 import { type Bytes, EMPTY_BYTES, bytesEqual } from "../../base/bytes.ts";
-import type { OutcomeCode } from "../../base/outcome.ts";
 import { latin1Decode } from "../../base/utf8.ts";
 import type { Limits } from "../../model/limits.ts";
 import { hasEffects, asMergeVersion } from "../../algorithms/merge/effects.ts";
@@ -12,7 +12,7 @@ import { type ConflictPolicy, SYSTEM_NAMESPACE } from "../../model/namespace.ts"
 import type { Epoch, RegionId } from "../../model/topology.ts";
 import type { Ballot } from "../../algorithms/paxos/ballot.ts";
 import type { RecordedOutcome } from "../../algorithms/paxos/outcomes.ts";
-import type { LiveValue, Programs } from "../../ports/programs.ts";
+import type { LiveValue, ProgramResult, Programs } from "../../ports/programs.ts";
 import { casDot } from "../../algorithms/version/cas-actor.ts";
 import { contextDots } from "../../algorithms/version/causal-context.ts";
 import { type TokenScope, decodeToken, isTokenOfJoin } from "../../algorithms/version/context-token.ts";
@@ -39,6 +39,7 @@ import {
 import { updateTtl } from "../../algorithms/version/ttl.ts";
 import { isAsSeen, seenOf } from "../../algorithms/version/seen-context.ts";
 import type { ForwardedConditional } from "../../wire/conditional.ts";
+import type { Refusal } from "../operation/request-checks.ts";
 import { liveVersionOf, shownVersions } from "../read/read-answer.ts";
 import { BuiltWrite, writeOver } from "../write/build-record.ts";
 import { changeOf, conditionHolds, mergeChangeOf } from "./conditional-change.ts";
@@ -71,22 +72,35 @@ export interface BatchRules extends MergeRules {
 export interface ConditionalEvaluation extends RecordedOutcome {
   /** The new version and record. Null if the request changes nothing, or another proposer has already decided it. */
   readonly written: BuiltWrite | null;
-  /** Estimated CPU time that the result took, in µs. Absent if it is negligible. */
-  readonly costUs?: number;
+  /** Estimated CPU time that the result took, in µs. */
+  readonly costUs: number;
 }
 
 /** Bytes of a record that are copied and checksummed in a microsecond, at a low estimate. */
 const BYTES_PER_US = 500;
 
-const OUT_OF_SPACE =
-  "too few replicas of this key have free disk space; nothing was written; free up space or add capacity";
+const OUT_OF_SPACE: Refusal = {
+  code: "DISKFULL",
+  text: "too few replicas of this key have free disk space; nothing was written; free up space or add capacity",
+};
+
+type Applied = Pick<ProgramResult, "reply" | "costUs">;
+
+/** A request, and the state of the key that it is decided on. */
+interface Input {
+  readonly record: Bytes | null;
+  /** The version that GET returns, or null if the key has no value. */
+  readonly live: Version | null;
+  readonly request: ForwardedConditional;
+  readonly rules: BatchRules;
+}
 
 /**
  * Evaluates `request` against `record`, which must include its values. Returns null if no timestamp could be issued for the write.
  *
  * On a key with siblings, the request runs on the newest one, which is the value that GET returns. A write replaces them all, and
- * `BuiltWrite.overwritten` has them for the conflict ledger. Only a comparison of the value is refused: the clients that send one know
- * about siblings, and can merge them. Under `merge`, the caller has joined the siblings before a write, and `holder` has the actor ID.
+ * `BuiltWrite.overwritten` has them for the conflict ledger. Under `merge`, the caller has joined the siblings before a write, and
+ * `holder` has the actor ID.
  */
 export function evaluate(
   record: Bytes | null,
@@ -94,117 +108,127 @@ export function evaluate(
   rules: BatchRules,
   holder: ActorHolder = { actor: null },
 ): ConditionalEvaluation | null {
-  const { nowMs, policy, isLww } = rules;
-  const { condition, change, type } = request;
-  const live = liveVersionOf(record, isLww, nowMs);
-  const unwritten = {
-    code: "OK",
-    text: "",
-    existed: live !== null,
-    isLeftOut: false,
-    clock: 0,
-    attempt: rules.ballot,
-    written: null,
-  } as const;
-  const refused = (code: OutcomeCode, text = ""): ConditionalEvaluation => ({
-    ...unwritten,
-    code,
-    text,
-    bytes: null,
-  });
-  // No client could resolve the siblings that a rollback leaves in the system namespace, so the newest one counts there.
-  const showsSiblings = !isLww && request.namespace !== SYSTEM_NAMESPACE;
-  if (showsSiblings && (condition === "value" || condition === "not-value")) {
-    const siblings = liveVersions(record, nowMs).length;
-    if (siblings > 1)
-      return refused(
-        "CONFLICT",
-        `the key has ${siblings} siblings (concurrent values); to resolve them, read the key with KV.GET and write it with the returned context`,
-      );
+  const input = { record, live: liveVersionOf(record, rules.isLww, rules.nowMs), request, rules };
+  const refusal = checkCondition(input);
+  if (refusal !== null) return refusal;
+  if (rules.policy === "merge") return changeUnderMerge(input, holder);
+  if (request.change === "touch") return changeTtl(input, request.expiryMs, result(input, found(input)));
+  return changeValue(input);
+}
+
+/** Returns the result of a request that must not run on this state of the key, or null if it may. */
+function checkCondition(input: Input): ConditionalEvaluation | null {
+  const { record, live, request, rules } = input;
+  const { condition, change, type, namespace } = request;
+  // Clients that compare a value know about siblings, and can merge them. But no client could resolve the siblings that a rollback
+  // leaves in the system namespace, so the newest one counts there.
+  if (
+    (condition === "value" || condition === "not-value") &&
+    !rules.isLww &&
+    namespace !== SYSTEM_NAMESPACE
+  ) {
+    const siblings = liveVersions(record, rules.nowMs).length;
+    if (siblings > 1) return refused(input, { code: "CONFLICT", text: siblingsText(siblings) });
   }
   if (change === "touch" && type !== undefined && live !== null && typeOf(live) !== type)
-    return refused("WRONGTYPE");
-  if (!holds(record, request, live, rules))
-    return { ...unwritten, code: "CONDITION", bytes: found(record, request, live) };
+    return refused(input, { code: "WRONGTYPE", text: "" });
+  return holds(input) ? null : { ...result(input, found(input)), code: "CONDITION" };
+}
 
-  if (policy === "merge")
-    return evaluateMerge(record, request, live, { ...unwritten, bytes: null }, rules, holder);
-  if (change === "touch")
-    return touched(record, request.expiryMs, { ...unwritten, bytes: found(record, request, live) }, rules);
-
-  const applied = changeOf(request, live, rules.programs, nowMs);
-  const { after, reply, costUs } = applied;
-  if (after === "same" || (after === null && live === null))
-    return { ...unwritten, bytes: change === "apply" ? reply : found(record, request, live), costUs };
-  if (rules.isDiskFull && storesMore(after, live)) return { ...refused("DISKFULL", OUT_OF_SPACE), costUs };
+/** Decides a put, a delete or a program under `siblings`, `lww` or `strong`. */
+function changeValue(input: Input): ConditionalEvaluation | null {
+  const { record, live, request, rules } = input;
+  const applied = changeOf(request, live, rules.programs, rules.nowMs);
+  const { after, costUs } = applied;
+  if (after === "same" || (after === null && live === null)) return unchanged(input, applied);
+  if (rules.isDiskFull && storesMore(after, live)) return refused(input, OUT_OF_SPACE, costUs);
   if (applied.isExpiryOnly === true && after !== null)
-    return touched(record, after.expiryMs, { ...unwritten, bytes: reply, costUs }, rules);
+    return changeTtl(input, after.expiryMs, unchanged(input, applied));
   const clock = rules.issue(Math.max(latestClock(record), rules.actorEpoch + rules.actorFloor));
   if (clock === 0) return null;
   // A fingerprint covers the expiry, so the write has read it, and must not undo a TTL update that it has not seen.
-  const keepsTtl = applied.keepsTtl || condition === "fingerprint";
-  const version = versionOf(
-    after,
-    keepsTtl ? live : null,
-    casDot(clock, rules.actorEpoch, rules.actorFloor),
-    baseOf(record, clock, rules),
-  );
-  const written = writeOver(record, EMPTY_BYTES, version, nowMs);
-  if (written === null) return refused("CORRUPT");
+  const keepsTtl = applied.keepsTtl || request.condition === "fingerprint";
+  const dot = casDot(clock, rules.actorEpoch, rules.actorFloor);
+  const version = versionOf(after, keepsTtl ? live : null, dot, baseOf(record, clock, rules));
+  const written = writeOver(record, EMPTY_BYTES, version, rules.nowMs);
+  if (written === null) return refused(input, { code: "CORRUPT", text: "" });
   const limitError = written.limitError(rules.limits);
-  if (limitError !== null) return { ...refused(limitError.code, limitError.text), costUs };
-  const bytes = change === "apply" ? reply : request.want === "before" ? (live?.value ?? null) : null;
-  return { ...unwritten, bytes, clock, written, costUs: costUs + written.record.length / BYTES_PER_US };
-}
-
-/** Decides a request in a `merge` namespace whose condition holds. Its effects are written even if the value stays as it is. */
-function evaluateMerge(
-  record: Bytes | null,
-  request: ForwardedConditional,
-  live: Version | null,
-  unwritten: ConditionalEvaluation,
-  rules: BatchRules,
-  holder: ActorHolder,
-): ConditionalEvaluation | null {
-  const { change, want } = request;
-  const { reply, costUs, ...write } = mergeChangeOf(request, live, rules.programs, rules.nowMs);
-  if (!write.isChange && !hasEffects(write.effects))
-    return { ...unwritten, bytes: change === "apply" ? reply : found(record, request, live), costUs };
-  const written = writeEffects(record, live, write, rules, holder);
-  if (written === null) return null;
-  const isGrowth =
-    storesMore(write.after, live) || storedBytesOf(written.version) > storedBytesOf(asMergeVersion(live));
-  if (rules.isDiskFull && isGrowth) return { ...unwritten, code: "DISKFULL", text: OUT_OF_SPACE, costUs };
-  // A join may exceed the limits, and it must remain possible to shrink or delete it.
-  const limitError = isGrowth ? written.limitError(rules.limits) : null;
-  if (limitError !== null) return { ...unwritten, ...limitError, costUs };
-  const bytes = change === "apply" ? reply : want === "before" ? (live?.value ?? null) : null;
-  const { clock } = written.version.dot;
-  return { ...unwritten, bytes, clock, written, costUs: costUs + written.record.length / BYTES_PER_US };
+  return limitError === null ? changed(input, applied, written) : refused(input, limitError, costUs);
 }
 
 /**
  * Decides a change of only the expiry. The result is a TTL update, which keeps the versions and their dots, so that it makes no sibling
- * and undoes no delete in another region. `unchanged` is the result if the expiry is already as requested.
+ * and undoes no delete in another region. `asIs` is the result if the expiry is already as requested.
  */
-function touched(
-  record: Bytes | null,
+function changeTtl(
+  { record, rules: { self, nowMs, issue } }: Input,
   expiryMs: number,
-  unchanged: ConditionalEvaluation,
-  { self, nowMs, issue }: BatchRules,
+  asIs: ConditionalEvaluation,
 ): ConditionalEvaluation | null {
   const version = liveVersions(record, nowMs).find((each) => each.expiryMs !== expiryMs);
-  if (record === null || version === undefined) return unchanged;
+  if (record === null || version === undefined) return asIs;
   const clock = issue(latestClock(record));
   if (clock === 0) return null;
-  const withNewExpiry = updateTtl(record, nowMs, expiryMs, { clock, member: self });
-  const written = new BuiltWrite({ ...version, expiryMs }, withNewExpiry, seenOf(withNewExpiry, nowMs));
+  const updated = updateTtl(record, nowMs, expiryMs, { clock, member: self });
+  const written = new BuiltWrite({ ...version, expiryMs }, updated, seenOf(updated, nowMs));
+  return { ...asIs, clock, written, costUs: asIs.costUs + updated.length / BYTES_PER_US };
+}
+
+/** Decides any change under `merge`. Its effects are written even if the value stays as it is. */
+function changeUnderMerge(input: Input, holder: ActorHolder): ConditionalEvaluation | null {
+  const { record, live, request, rules } = input;
+  const write = mergeChangeOf(request, live, rules.programs, rules.nowMs);
+  if (!write.isChange && !hasEffects(write.effects)) return unchanged(input, write);
+  const written = writeEffects(record, live, write, rules, holder);
+  if (written === null) return null;
+  const isGrowth =
+    storesMore(write.after, live) || storedBytesOf(written.version) > storedBytesOf(asMergeVersion(live));
+  // A join may exceed the limits, and it must remain possible to shrink or delete it.
+  if (!isGrowth) return changed(input, write, written);
+  const refusal = rules.isDiskFull ? OUT_OF_SPACE : written.limitError(rules.limits);
+  return refusal === null ? changed(input, write, written) : refused(input, refusal, write.costUs);
+}
+
+/** The result of a request that succeeds, returns `bytes`, and writes nothing. */
+function result({ live, rules }: Input, bytes: Bytes | null, costUs = 0): ConditionalEvaluation {
+  const existed = live !== null;
   return {
-    ...unchanged,
-    clock,
-    written,
-    costUs: (unchanged.costUs ?? 0) + withNewExpiry.length / BYTES_PER_US,
+    code: "OK",
+    text: "",
+    existed,
+    bytes,
+    isLeftOut: false,
+    clock: 0,
+    attempt: rules.ballot,
+    written: null,
+    costUs,
   };
+}
+
+function refused(input: Input, { code, text }: Refusal, costUs = 0): ConditionalEvaluation {
+  return { ...result(input, null, costUs), code, text };
+}
+
+function unchanged(input: Input, { reply, costUs }: Applied): ConditionalEvaluation {
+  return result(input, input.request.change === "apply" ? reply : found(input), costUs);
+}
+
+function changed(input: Input, { reply, costUs }: Applied, written: BuiltWrite): ConditionalEvaluation {
+  const { change, want } = input.request;
+  const { clock } = written.version.dot;
+  assert(clock > latestClock(input.record), "a write must be later than all that it has read");
+  const bytes = change === "apply" ? reply : want === "before" ? found(input) : null;
+  return { ...result(input, bytes, costUs + written.record.length / BYTES_PER_US), clock, written };
+}
+
+/** The part of the key's state that the client has asked for with `want`. */
+function found({ record, live, request: { want } }: Input): Bytes | null {
+  if (want === "record") return record;
+  return want === "before" ? (live?.value ?? null) : null;
+}
+
+function siblingsText(siblings: number): string {
+  return `the key has ${siblings} siblings (concurrent values); to resolve them, read the key with KV.GET and write it with the returned context`;
 }
 
 /** Whether `after` is new content that is no shorter than the `live` value that it replaces. */
@@ -222,13 +246,9 @@ function liveVersions(record: Bytes | null, nowMs: number): Version[] {
   return versionsOf(record).filter((version) => isLiveVersion(version, nowMs));
 }
 
-function holds(
-  record: Bytes | null,
-  request: ForwardedConditional,
-  live: Version | null,
-  rules: BatchRules,
-): boolean {
-  if (request.condition === "context") return matchesContext(record, request, live, rules);
+function holds(input: Input): boolean {
+  const { record, live, request, rules } = input;
+  if (request.condition === "context") return matchesContext(input);
   if (request.condition !== "fingerprint") return conditionHolds(request, live);
   return bytesEqual(
     fingerprintOf(shownVersions(record, rules.isLww, rules.nowMs), rules.nowMs),
@@ -271,21 +291,11 @@ function baseOf(record: Bytes | null, clock: number, { limits, region }: BatchRu
 }
 
 /** Evaluates the `context` condition: whether the record's values are exactly those that the holder of the token had read. */
-function matchesContext(
-  record: Bytes | null,
-  { key, operand }: ForwardedConditional,
-  live: Version | null,
-  { scope, policy, isLww, nowMs }: BatchRules,
-): boolean {
+function matchesContext({ record, live, request: { key, operand }, rules }: Input): boolean {
+  const { scope, policy, isLww, nowMs } = rules;
   const seen = decodeToken(scope, key, latin1Decode(operand));
   if (policy === "merge" && (record === null || isMergeRecord(record)))
     return seen !== null && isTokenOfJoin(latin1Decode(operand), live);
   // Under `lww` a reader sees only the winning version, so compare only that one.
   return seen !== null && isAsSeen(rankedVersions(record).slice(isLww ? -1 : 0), seen, nowMs);
-}
-
-/** The bytes to return to the client, as selected by `want`, when the request writes nothing. */
-function found(record: Bytes | null, { want }: ForwardedConditional, live: Version | null): Bytes | null {
-  if (want === "record") return record;
-  return want === "before" ? (live?.value ?? null) : null;
 }

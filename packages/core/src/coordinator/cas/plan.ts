@@ -106,7 +106,7 @@ export function planOf(
     if (evaluation === null) break;
     evaluations.push(evaluation);
     timesMs.push(timed.nowMs);
-    costUs += evaluation.costUs ?? 0;
+    costUs += evaluation.costUs;
     needsRound ||= mustRecord || job.isProposed || evaluation.clock !== 0;
     if (known !== null || job.isRead) continue;
     outcomes.add(job.requester, job.envelope.id, evaluation);
@@ -152,7 +152,7 @@ const REPLY_NOT_RECORDED = unwritten("UNKNOWN", `the write took effect, but ${AN
 function repeated(job: ConditionalJob, outcome: RecordedOutcome): ConditionalEvaluation {
   const own = job.proposed.find(({ attempt }) => compareStamps(attempt, outcome.attempt) === 0);
   if (own !== undefined) return own;
-  if (!outcome.isLeftOut) return { ...outcome, written: null };
+  if (!outcome.isLeftOut) return { ...outcome, written: null, costUs: 0 };
   return outcome.clock === 0 ? REFUSAL_NOT_RECORDED : REPLY_NOT_RECORDED;
 }
 
@@ -182,6 +182,7 @@ function unwritten(code: OutcomeCode, text: string): ConditionalEvaluation {
     clock: 0,
     attempt: NO_BALLOT,
     written: null,
+    costUs: 0,
   };
 }
 
