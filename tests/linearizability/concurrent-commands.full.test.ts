@@ -203,9 +203,9 @@ if (IS_NIGHTLY)
     {
       bug: "a program that changes nothing answers without a majority",
       file: "coordinator/cas/proposal-operation.ts",
-      find: "const isRead = this.jobs.every((job) => job.isRead);",
-      replace: `const isRead = this.jobs.every((job) => job.isRead);
-      const plan = this.decided(this.#own);
+      find: "const isRead = this.#jobs.every((job) => job.isRead);",
+      replace: `const isRead = this.#jobs.every((job) => job.isRead);
+      const plan = this.#planOnOwnRecord();
       if (!isRead && !plan.needsRound) return this.#answer(plan);`,
       family: SETS,
     },

@@ -317,7 +317,7 @@ function restarts(policy: "merge" | "siblings", actorsMax: number): PlantedSched
 }
 
 const CHECK = "cluster/peers/rollback-check.ts";
-const NEVER_WAITS = patch("coordinator/cas/proposal-frame.ts", "isRecent && hasTime", "false");
+const NEVER_WAITS = patch("coordinator/cas/proposal-operation.ts", "isRecent && hasTime", "false");
 
 testPlanted([
   {

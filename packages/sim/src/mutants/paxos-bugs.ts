@@ -52,8 +52,8 @@ export const PAXOS_BUGS: readonly Mutant[] = [
     patches: [
       patch(
         "coordinator/cas/fast-serial-read.ts",
-        "else if (this.poll.isReached)",
-        "else if (!this.poll.isLost)",
+        "else if (this.#acceptors.poll.isReached)",
+        "else if (!this.#acceptors.poll.isLost)",
       ),
     ],
     checkers: ["linearizability"],

@@ -234,7 +234,7 @@ testPlanted([
   {
     bug: "a write that timed out while the ledger was fsynced is proposed",
     problem: /in the end: "new", not "one \| two"/,
-    patches: [patch(PROPOSAL, "this.jobs.some(({ isDone }) => isDone)", "false")],
+    patches: [patch(PROPOSAL, "this.#jobs.some(({ isDone }) => isDone)", "false")],
     run: onOneKey(timeoutWhileLogging),
   },
   {

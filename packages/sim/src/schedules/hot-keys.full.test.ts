@@ -97,9 +97,7 @@ testPlanted([
   {
     bug: "the longest backoff is shorter than a round, so two proposers preempt each other until the deadline",
     problem: /the answer: "TIMEOUT", not "OK"/,
-    patches: [
-      patch("coordinator/cas/proposal-frame.ts", "BACKOFF_ANSWERS_MAX = 16", "BACKOFF_ANSWERS_MAX = 0"),
-    ],
+    patches: [patch("coordinator/cas/backoff.ts", "BACKOFF_ANSWERS_MAX = 16", "BACKOFF_ANSWERS_MAX = 0")],
     run: onOneKey(slowRounds, {
       disk: { writeUs: 20, readUs: 20, syncUs: 100_000 },
       network: { ...CALM_NETWORK, delayUsMin: 10_000, delayUsMean: 20_000 },

@@ -302,8 +302,8 @@ testPlanted([
     patches: [
       patch(
         PROPOSAL,
-        "this.jobs = this.jobs.filter(",
-        "this.jobs = this.jobs.concat(this.#proposer.queue.splice(0)).filter(",
+        "this.#jobs = this.#jobs.filter(",
+        "this.#jobs = this.#jobs.concat(this.#proposer.queue.splice(0)).filter(",
       ),
     ],
     run: onOneKey(requestDuringReadOnlyPrepare),

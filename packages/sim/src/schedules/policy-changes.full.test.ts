@@ -154,7 +154,7 @@ testPlanted([
   {
     bug: "a late write undoes a delete under strong",
     problem: /at member 3, and not null/,
-    patches: [patch("coordinator/cas/proposal-frame.ts", "placement.hasChangedPolicy(namespace)", "false")],
+    patches: [patch("coordinator/cas/batch-rules.ts", "placement.hasChangedPolicy(namespace)", "false")],
     run: lateWrite("strong"),
   },
   {

@@ -199,7 +199,7 @@ testPlanted([
     patches: [
       patch(
         "coordinator/cas/proposal-operation.ts",
-        'this.#phase === "accepting" && this.poll.hasPositiveReply(peer)',
+        'this.#phase === "accepting" && this.#acceptors.poll.hasPositiveReply(peer)',
         "false",
       ),
     ],

@@ -172,7 +172,7 @@ testPlanted([
     problem: /the key has third: an acknowledged write is gone/,
     patches: [
       patch(
-        "coordinator/cas/proposal-frame.ts",
+        "coordinator/cas/batch-rules.ts",
         "const { actorEpoch } = placement.decisionOf(namespace);",
         "const actorEpoch = 0;",
       ),

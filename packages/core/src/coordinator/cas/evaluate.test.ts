@@ -12,7 +12,8 @@ import type { GetResult, PutRequest } from "../request/request.ts";
 import type { ConditionalJob } from "./conditional-job.ts";
 import { planOf } from "./plan.ts";
 import { SerialGet, conditionalPut } from "./strong.ts";
-import { type BatchRules, evaluate } from "./evaluate.ts";
+import type { BatchRules } from "./batch-rules.ts";
+import { evaluate } from "./evaluate.ts";
 
 const [key, scope] = [latin1Encode("k"), { cluster: 1, namespace: 1 }];
 const PUT = { ...BLANK_CONDITIONAL, namespace: 1, key, change: "put" } as const;

@@ -5,17 +5,14 @@
 import { assert } from "../../base/assert.ts";
 import { type Bytes, EMPTY_BYTES, bytesEqual } from "../../base/bytes.ts";
 import { latin1Decode } from "../../base/utf8.ts";
-import type { Limits } from "../../model/limits.ts";
 import { hasEffects, asMergeVersion } from "../../algorithms/merge/effects.ts";
-import { CAS_MEMBER, type MemberId } from "../../model/member.ts";
-import { type ConflictPolicy, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
-import type { Epoch, RegionId } from "../../model/topology.ts";
-import type { Ballot } from "../../algorithms/paxos/ballot.ts";
+import { CAS_MEMBER } from "../../model/member.ts";
+import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import type { RecordedOutcome } from "../../algorithms/paxos/outcomes.ts";
-import type { LiveValue, ProgramResult, Programs } from "../../ports/programs.ts";
+import type { LiveValue, ProgramResult } from "../../ports/programs.ts";
 import { casDot } from "../../algorithms/version/cas-actor.ts";
 import { contextDots } from "../../algorithms/version/causal-context.ts";
-import { type TokenScope, decodeToken, isTokenOfJoin } from "../../algorithms/version/context-token.ts";
+import { decodeToken, isTokenOfJoin } from "../../algorithms/version/context-token.ts";
 import {
   type ConditionalBase,
   type Dot,
@@ -42,31 +39,9 @@ import type { ForwardedConditional } from "../../wire/conditional.ts";
 import type { Refusal } from "../operation/request-checks.ts";
 import { liveVersionOf, shownVersions } from "../read/read-answer.ts";
 import { BuiltWrite, writeOver } from "../write/build-record.ts";
+import type { BatchRules } from "./batch-rules.ts";
 import { changeOf, conditionHolds, mergeChangeOf } from "./conditional-change.ts";
-import { type MergeRules, type ActorHolder, writeEffects } from "./merge-write.ts";
-
-export interface BatchRules extends MergeRules {
-  /** The ballot at which the batch will be proposed; `NO_BALLOT` if the proposer has none yet. */
-  readonly ballot: Ballot;
-  readonly limits: Limits;
-  readonly programs: Programs;
-  readonly policy: ConflictPolicy;
-  /** See `KeyPlacement.isLww`. */
-  readonly isLww: boolean;
-  readonly scope: TokenScope;
-  /** The time in a member's region minus `nowMs`. */
-  readonly regionOffsetMs: (member: MemberId) => number;
-  /** Epoch in which the current actor of conditional writes began. The actor is part of their dots (`algorithms/version/cas-actor.ts`). */
-  readonly actorEpoch: Epoch;
-  /** The outcomes of requests with an ID up to this clock may have been lost. Unlike `actorFloor`, a mere restart does not raise it. */
-  readonly outcomesFloor: number;
-  /** The deciding region, or `NO_PLAIN_WRITES`. */
-  readonly region: RegionId;
-  /** Requests with an ID (a hybrid clock value) below this are too old to be decided. */
-  readonly oldest: number;
-  /** Whether too few acceptors have disk space for a quorum. A write may then only delete or shrink a value, or change its expiry. */
-  readonly isDiskFull: boolean;
-}
+import { type ActorHolder, writeEffects } from "./merge-write.ts";
 
 /** The outcome that a request has if the proposal is chosen. */
 export interface ConditionalEvaluation extends RecordedOutcome {

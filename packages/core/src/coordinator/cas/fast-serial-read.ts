@@ -2,7 +2,7 @@
  * Serial read without a proposer, from any replica: if a majority holds the same record and has accepted nothing
  * newer, that record is the answer. It costs the same as a quorum read. Otherwise the key's proposer decides.
  */
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import { NO_BALLOT } from "../../algorithms/paxos/ballot.ts";
@@ -11,10 +11,10 @@ import { WATCH_AFTER_MS } from "../../replication/replica/probes.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
 import type { PreparedReply } from "../../wire/messages.ts";
 import { Acceptors } from "./acceptors.ts";
-import { answerAll } from "./plan.ts";
+import { batchRules } from "./batch-rules.ts";
+import { answerAll, planOf } from "./plan.ts";
 import type { ConditionalJob } from "./conditional-job.ts";
-import type { CoordinatorDeps } from "../operation/coordination.ts";
-import { ProposalFrame, metadataBytes } from "./proposal-frame.ts";
+import { type CoordinatorDeps, CoordinatorOperation } from "../operation/coordination.ts";
 import { Promises } from "./promises.ts";
 
 /**
@@ -23,7 +23,7 @@ import { Promises } from "./promises.ts";
  */
 const ASK_ALL_AFTER_MS = 3;
 
-export class FastSerialRead extends ProposalFrame implements RecordHandler {
+export class FastSerialRead extends CoordinatorOperation implements RecordHandler {
   readonly #job: ConditionalJob;
   readonly #otherwise: () => void;
   readonly #acceptors: Acceptors;
@@ -39,15 +39,14 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
 
   /** This member must be a replica of the key. If the fast path cannot answer, it releases `job` and calls `otherwise`. */
   constructor(deps: CoordinatorDeps, storageKey: Bytes, job: ConditionalJob, otherwise: () => void) {
-    super(deps, storageKey);
+    super(deps);
     this.#job = job;
     this.#otherwise = otherwise;
     this.#acceptors = new Acceptors(deps, storageKey, this);
-    this.jobs = [job];
   }
 
   start(): void {
-    this.deps.store.withEntry(this.where.storageKey, true, this, 0);
+    this.deps.store.withEntry(this.#acceptors.where.storageKey, true, this, 0);
   }
 
   onEntry(_tag: number, entry: KeyEntry): void {
@@ -66,14 +65,16 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
    */
   #askMajority(): void {
     this.#promises = new Promises(this.#own);
-    this.beginPhase();
-    this.watch(WATCH_AFTER_MS);
+    this.#acceptors.beginPhase();
+    this.register();
+    this.#watch(WATCH_AFTER_MS);
     this.#isWatched = false;
     this.#isAsking = true;
     // Multiple regions are asked concurrently, so that the nearest ones answer first.
     for (const replica of this.#replicasInOrder())
-      if (!this.#isOver && (this.poll.needsMore || this.regions.length > 1)) this.#ask(replica);
-    this.#first = this.where.replicas.filter((replica) => this.poll.isAwaited(replica));
+      if (!this.#isOver && (this.#acceptors.poll.needsMore || this.#acceptors.regions.length > 1))
+        this.#ask(replica);
+    this.#first = this.#acceptors.where.replicas.filter((replica) => this.#acceptors.poll.isAwaited(replica));
     this.#askedMs = this.deps.timers.nowMs();
     this.#isAsking = false;
     this.#settle();
@@ -84,7 +85,7 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
     const { self, peers, probes } = this.deps;
     const order = (replica: MemberId): number =>
       replica === self ? 0 : !peers.reachable(replica) ? 3 : probes.isSlow(replica) ? 2 : 1;
-    return this.acceptors.toSorted((a, b) => order(a) - order(b));
+    return this.#acceptors.members.toSorted((a, b) => order(a) - order(b));
   }
 
   onCommitted(): void {
@@ -92,17 +93,17 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
   }
 
   override onPrepared(peer: MemberId, code: OutcomeCode, reply: PreparedReply): void {
-    if (!this.poll.isAwaited(peer)) return;
+    if (!this.#acceptors.poll.isAwaited(peer)) return;
     if (code === "OK") {
-      this.poll.onSuccess(peer);
+      this.#acceptors.poll.onSuccess(peer);
       this.#promises.add(reply);
-    } else this.poll.onFailure(peer, false);
+    } else this.#acceptors.poll.onFailure(peer, false);
     this.#settle();
   }
 
   override onPeerDown(peer: MemberId): void {
-    if (!this.poll.isAwaited(peer)) return;
-    this.poll.onFailure(peer, false);
+    if (!this.#acceptors.poll.isAwaited(peer)) return;
+    this.#acceptors.poll.onFailure(peer, false);
     this.#settle();
   }
 
@@ -111,7 +112,7 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
   }
 
   override onTopology(): void {
-    if (this.follow()) this.#giveUp();
+    if (this.#acceptors.follow()) this.#giveUp();
   }
 
   override onPeerSilent(): void {
@@ -119,7 +120,7 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
   }
 
   override onPeerSlow(peer: MemberId): void {
-    if (this.poll.isAwaited(peer)) this.#proceed();
+    if (this.#acceptors.poll.isAwaited(peer)) this.#proceed();
   }
 
   /** Fires when a replica is slow to answer, or when the job's deadline has passed. */
@@ -131,9 +132,9 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
     const { self, probes } = this.deps;
     // First probe the awaited replicas, which detects a stopped process. A replica whose disk hangs still answers
     // probes, so ask the other replicas when this timer fires again.
-    this.watch(this.#isWatched ? this.deps.limits.readHedgeMs : ASK_ALL_AFTER_MS);
-    for (const replica of this.where.replicas)
-      if (replica !== self && this.poll.isAwaited(replica)) probes.watch(replica);
+    this.#watch(this.#isWatched ? this.deps.limits.readHedgeMs : ASK_ALL_AFTER_MS);
+    for (const replica of this.#acceptors.where.replicas)
+      if (replica !== self && this.#acceptors.poll.isAwaited(replica)) probes.watch(replica);
     if (this.#isWatched) this.#proceed();
     this.#isWatched = true;
   }
@@ -144,43 +145,49 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
   #proceed(): void {
     const { self, peers } = this.deps;
     const mayAnswer = (replica: MemberId): boolean =>
-      replica === self || this.poll.hasPositiveReply(replica) || peers.reachable(replica);
-    if (hasQuorum(this.regions, mayAnswer)) this.#askAll();
+      replica === self || this.#acceptors.poll.hasPositiveReply(replica) || peers.reachable(replica);
+    if (hasQuorum(this.#acceptors.regions, mayAnswer)) this.#askAll();
     else this.#giveUp();
   }
 
   #askAll(): void {
     this.#isAsking = true;
-    for (const replica of this.acceptors) if (!this.poll.wasAsked(replica)) this.#ask(replica);
+    for (const replica of this.#acceptors.members)
+      if (!this.#acceptors.poll.wasAsked(replica)) this.#ask(replica);
     this.#isAsking = false;
     this.#settle();
   }
 
   #ask(replica: MemberId): void {
-    this.poll.ask(replica);
-    const isSent = this.#acceptors.prepare(replica, this.deadline, NO_BALLOT, metadataBytes(this.#own));
-    if (!isSent) this.poll.onFailure(replica, false);
+    const deadline = this.deadlineClock(Math.max(0, this.#job.deadlineMs - this.deps.timers.nowMs()));
+    const isSent = this.#acceptors.prepare(replica, deadline, NO_BALLOT, this.#own);
+    if (!isSent) this.#acceptors.poll.onFailure(replica, false);
     // The local acceptor can answer synchronously. If that answer already rules out the fast path, do not ask the others.
     else if (!this.#promises.isClean) this.#giveUp();
   }
 
   #settle(): void {
     if (this.#isOver || this.#isAsking) return;
-    if (!this.#promises.isClean || this.poll.isLost) this.#giveUp();
-    else if (this.poll.isReached) this.#answer();
-    else if (this.poll.needsMore) this.#askAll();
+    if (!this.#promises.isClean || this.#acceptors.poll.isLost) this.#giveUp();
+    else if (this.#acceptors.poll.isReached) this.#answer();
+    else if (this.#acceptors.poll.needsMore) this.#askAll();
   }
 
   #answer(): void {
     for (const replica of this.#first)
-      if (this.poll.isAwaited(replica)) this.deps.probes.onOvertaken(replica, this.#askedMs);
-    const plan = this.decided(this.#own);
+      if (this.#acceptors.poll.isAwaited(replica)) this.deps.probes.onOvertaken(replica, this.#askedMs);
+    const plan = planOf(this.#own, EMPTY_BYTES, [this.#job], batchRules(this.deps, this.#acceptors));
     if (plan.needsRound) this.#giveUp();
-    else if (!this.atMajority(this.#own, plan)) this.#askMajority();
+    else if (!this.#acceptors.agreeOnExpiry(this.#own, plan)) this.#askMajority();
     else {
       this.#end();
       answerAll(this.deps, plan, null);
     }
+  }
+
+  #watch(delayMs: number): void {
+    const { timers } = this.deps;
+    timers.at(this, Math.min(timers.nowMs() + delayMs, this.#job.deadlineMs + 1));
   }
 
   #giveUp(): void {

@@ -26,7 +26,8 @@ import type { Replication } from "../write/replication.ts";
 import { receiptFor } from "../write/write-outcome.ts";
 import type { ConditionalJob } from "./conditional-job.ts";
 import { actorClockIn, writeJoin } from "./merge-write.ts";
-import { type BatchRules, type ConditionalEvaluation, evaluate } from "./evaluate.ts";
+import type { BatchRules } from "./batch-rules.ts";
+import { type ConditionalEvaluation, evaluate } from "./evaluate.ts";
 import type { MemberId } from "../../model/member.ts";
 
 /** The results of a batch of jobs, valid if Paxos chooses `record` and `outcomes`. */

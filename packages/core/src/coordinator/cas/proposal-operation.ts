@@ -21,25 +21,30 @@ import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { NO_EFFECTS } from "../../algorithms/merge/effects.ts";
 import type { MemberId } from "../../model/member.ts";
+import type { Epoch } from "../../model/topology.ts";
 import { type Ballot, NO_BALLOT, compareBallots, isBallot } from "../../algorithms/paxos/ballot.ts";
 import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer.ts";
-import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
+import { VECTOR_ENTRIES_TOLERATED } from "../../repair/tombstone-gc/gc-queue.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
 import { casDot } from "../../algorithms/version/cas-actor.ts";
+import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
 import { latestClock } from "../../algorithms/version/record.ts";
+import { contextCount } from "../../algorithms/version/record-layout.ts";
 import type { PreparedReply } from "../../wire/messages.ts";
-import type { CoordinatorDeps } from "../operation/coordination.ts";
+import { type CoordinatorDeps, CoordinatorOperation } from "../operation/coordination.ts";
 import { lingerMs, lingerTarget } from "../operation/linger.ts";
 import { STALLED } from "../operation/request-checks.ts";
 import { writeOver } from "../write/build-record.ts";
 import { Commit } from "../write/commit.ts";
 import type { Replication } from "../write/replication.ts";
 import { Acceptors } from "./acceptors.ts";
+import { backoffMs } from "./backoff.ts";
+import { type BatchRules, batchRules } from "./batch-rules.ts";
+import type { ConditionalJob } from "./conditional-job.ts";
 import type { KeyProposer } from "./key-proposer.ts";
 import { writeEffects } from "./merge-write.ts";
-import { type ProposalPlan, answerAll, newWritesOf, refuseAll } from "./plan.ts";
+import { type ProposalPlan, answerAll, newWritesOf, planOf, refuseAll } from "./plan.ts";
 import { Promises } from "./promises.ts";
-import { ProposalFrame, metadataBytes } from "./proposal-frame.ts";
 
 /**
  * Phases of a round, including four outside Paxos. `opening`: reading this member's own record. `logging`: waiting for the conflict
@@ -61,6 +66,8 @@ type Phase = (typeof PHASES)[number];
 const BATCH_MAX = 256;
 /** Interval at which a batch is decided again while it waits for restarted acceptors to be confirmed. */
 const CONFIRMATION_POLL_MS = 50;
+/** A restarted member whose peers are all running is confirmed within this many periods of `redialMsMax` and `pingEveryMs`. */
+const CONFIRMATION_PERIODS = 3;
 
 /**
  * Error text for requests that were never proposed. A proposed request ends in UNKNOWN, because the new deciding region
@@ -86,32 +93,45 @@ function isPolling(phase: Phase): boolean {
   return phase === "reading" || phase === "preparing" || phase === "accepting";
 }
 
-export class ProposalOperation extends ProposalFrame implements RecordHandler, TimestampWaiter {
+export class ProposalOperation extends CoordinatorOperation implements RecordHandler, TimestampWaiter {
   readonly #proposer: KeyProposer;
   readonly #ended: () => void;
   readonly #acceptors: Acceptors;
-  #phase: Phase = "opening";
-  /** The proposal of this round, or null until one is sent. */
-  #proposed: { readonly plan: ProposalPlan; readonly record: Bytes; readonly outcomes: Bytes } | null = null;
-  #ballot: Ballot = NO_BALLOT;
-  #next: Ballot = NO_BALLOT;
-  /** This member's committed record of the key. Null if it has none, or the record is corrupt. */
-  #own: Bytes | null = null;
-  #promises = new Promises(null);
   /** The highest competing ballot reported in a refusal. The next ballot must exceed it. */
   #outbid: Ballot = NO_BALLOT;
-  /** True once an acceptor has refused the ballot of this phase. */
-  #isContested = false;
-  #refusal: OutcomeCode = "QUORUM";
-  #failures = 0;
-  #isAsking = false;
-  /** When this round took its jobs, and the queue length that ends lingering (Infinity when not lingering). */
-  #beganMs = 0;
+  /** The queue length that ends lingering; Infinity when not lingering. */
   #lingersFor = Infinity;
+
+  // The state of the current batch, which may take several attempts.
+  #jobs: ConditionalJob[] = [];
+  #beganMs = 0;
+  /** The value of `#decidingSince` when the batch began. */
+  #batchDecidingSince: Epoch = 0;
+  #failures = 0;
+  /** The longest time that an acceptor has taken to answer. */
+  #answerMs = 0;
+
+  // The state of the current attempt.
+  /** This member's committed record of the key. Null if it has none, or the record is corrupt. */
+  #own: Bytes | null = null;
+  #ballot: Ballot = NO_BALLOT;
+  /** The ballot that acceptors promise along with accepting, so that the next batch needs no prepare on disk. */
+  #next: Ballot = NO_BALLOT;
+  #promises = new Promises(null);
+  /** The latest proposal for this batch, or null until one is sent. */
+  #proposed: { readonly plan: ProposalPlan; readonly record: Bytes; readonly outcomes: Bytes } | null = null;
   #committing: Commit | null = null;
 
+  // The state of the current phase.
+  #phase: Phase = "opening";
+  #askedMs = 0;
+  #isAsking = false;
+  /** True once an acceptor has refused the ballot. */
+  #isContested = false;
+  #refusal: OutcomeCode = "QUORUM";
+
   constructor(deps: CoordinatorDeps, proposer: KeyProposer, ended: () => void) {
-    super(deps, proposer.key);
+    super(deps);
     this.#proposer = proposer;
     this.#ended = ended;
     this.#acceptors = new Acceptors(deps, proposer.key, this);
@@ -130,16 +150,16 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
     if (this.#phase !== "opening" || tag !== this.id) return;
     if (entry.corrupt) this.deps.repairer.repair(entry, null);
     this.#own = entry.corrupt ? null : entry.committed;
-    const isRead = this.jobs.every((job) => job.isRead);
+    const isRead = this.#jobs.every((job) => job.isRead);
     // An idle member has to reserve timestamps on disk. Finding that out after a read-only prepare would waste a round trip between
     // regions.
-    if (!isRead && this.regions.length > 1 && this.deps.issuer.issue(0) === 0) {
+    if (!isRead && this.#acceptors.regions.length > 1 && this.deps.issuer.issue(0) === 0) {
       this.#backOff();
       this.deps.issuer.wait(this);
     } else if (this.#hasProposed || (entry.corrupt && !isRead)) this.#prepare();
     // If nothing will be written, use a read-only prepare. A promise is stored on disk, and for a key without a
     // record it would never be removed.
-    else if (isRead || isBallot(this.#proposer.ballot) || !this.decided(this.#own).needsRound)
+    else if (isRead || isBallot(this.#proposer.ballot) || !this.#planOnOwnRecord().needsRound)
       this.#readAcceptors();
     else this.#prepare();
   }
@@ -155,19 +175,19 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
 
   override onPrepared(peer: MemberId, code: OutcomeCode, reply: PreparedReply): void {
     const isAsked = this.#phase === "reading" || this.#phase === "preparing";
-    if (!isAsked || !this.poll.isAwaited(peer)) return;
-    this.noteAnswer();
+    if (!isAsked || !this.#acceptors.poll.isAwaited(peer)) return;
+    this.#noteAnswer();
     if (code === "OK") {
-      this.poll.onSuccess(peer);
+      this.#acceptors.poll.onSuccess(peer);
       this.#promises.add(reply);
     } else this.#fail(peer, code, reply.promised);
     this.#settle();
   }
 
   override onAccepted(peer: MemberId, code: OutcomeCode, promised: Ballot): void {
-    if (this.#phase !== "accepting" || !this.poll.isAwaited(peer)) return;
-    this.noteAnswer();
-    if (code === "OK") this.poll.onSuccess(peer);
+    if (this.#phase !== "accepting" || !this.#acceptors.poll.isAwaited(peer)) return;
+    this.#noteAnswer();
+    if (code === "OK") this.#acceptors.poll.onSuccess(peer);
     else this.#fail(peer, code, promised);
     this.#settle();
   }
@@ -184,10 +204,10 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
    */
   override onTopology(): void {
     const before = this.#phase;
-    if (!this.follow()) return;
+    if (!this.#acceptors.follow()) return;
     this.#proposer.dropBallot();
     this.#next = NO_BALLOT;
-    if (!this.isStillDecider) {
+    if (!this.#isStillDecider) {
       this.#refuse("QUORUM", DECIDED_ELSEWHERE);
       return;
     }
@@ -206,7 +226,8 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
 
   /** Fails requests immediately in an isolated region, instead of letting them wait for their deadlines. */
   override onPeerSilent(): void {
-    const shortage = this.regions.length > 1 && this.jobs.length > 0 ? this.shortage : null;
+    const shortage =
+      this.#acceptors.regions.length > 1 && this.#jobs.length > 0 ? this.#acceptors.shortage : null;
     if (shortage !== null) this.#refuse("QUORUM", shortage);
   }
 
@@ -222,7 +243,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
    */
   override onPeerLostData(peer: MemberId): void {
     if (this.#phase === "committing") this.#committing?.onDataLost(peer);
-    else if (this.#phase === "accepting" && this.poll.hasPositiveReply(peer))
+    else if (this.#phase === "accepting" && this.#acceptors.poll.hasPositiveReply(peer))
       this.#fail(peer, "QUORUM", NO_BALLOT);
     this.#settle();
   }
@@ -241,12 +262,12 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
       this.#begin();
       return;
     }
-    if (this.jobs.every(({ isDone }) => isDone)) {
+    if (this.#jobs.every(({ isDone }) => isDone)) {
       // Every job of this round has timed out, so move on to the next batch.
       this.#refuse("TIMEOUT", "");
       return;
     }
-    this.watch();
+    this.#watch();
     if (this.#phase === "backoff" || this.#isContested) this.#open();
     else if (this.#phase === "reading" || this.#phase === "preparing") this.#settle();
   }
@@ -255,19 +276,42 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
    * True if an earlier proposal for these jobs may still be chosen. Only a value chosen at a higher ballot settles their outcome.
    */
   get #hasProposed(): boolean {
-    return this.jobs.some(({ isProposed }) => isProposed);
+    return this.#jobs.some(({ isProposed }) => isProposed);
+  }
+
+  /** True if no other region has begun to take over decisions during this batch, and this member is still a replica of the key. */
+  get #isStillDecider(): boolean {
+    const { self, placement } = this.deps;
+    const { namespace, where } = this.#acceptors;
+    const isUnchanged = this.#batchDecidingSince === this.#decidingSince;
+    return isUnchanged && placement.decidesHere(namespace) && where.replicas.includes(self);
+  }
+
+  /** With joint quorums, a takeover only changes the acceptors, as a move does. A batch then continues as long as the actor is the same. */
+  get #decidingSince(): Epoch {
+    const { placement } = this.deps;
+    const { namespace } = this.#acceptors;
+    const decision = placement.decisionOf(namespace);
+    return placement.policyOf(namespace) === "strong" ? decision.actorEpoch : decision.since;
+  }
+
+  /** Decides the jobs on this member's record alone, to guess whether they will write. */
+  #planOnOwnRecord(): ProposalPlan {
+    return planOf(this.#own, EMPTY_BYTES, this.#jobs, batchRules(this.deps, this.#acceptors));
   }
 
   /** Starts the next round with up to `BATCH_MAX` queued jobs, or ends the operation if the queue is empty. */
   #begin(): void {
     const { queue } = this.#proposer;
+    assert(this.#committing === null, "a batch begins only after the commit phase of the last one");
     this.#proposed = null;
     this.#failures = 0;
     this.#beganMs = this.deps.timers.nowMs();
     this.#lingersFor = Infinity;
-    this.beginBatch();
-    this.jobs = queue.splice(0, BATCH_MAX).filter(({ isDone }) => !isDone);
-    if (this.jobs.length > 0) this.#open();
+    this.#batchDecidingSince = this.#decidingSince;
+    this.#answerMs = 0;
+    this.#jobs = queue.splice(0, BATCH_MAX).filter(({ isDone }) => !isDone);
+    if (this.#jobs.length > 0) this.#open();
     else if (queue.length > 0) this.#begin();
     else {
       this.retire();
@@ -276,9 +320,9 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
   }
 
   #open(): void {
-    this.renew();
-    const { shortage } = this;
-    if (!this.isDecider) {
+    this.#acceptors.renew();
+    const { shortage } = this.#acceptors;
+    if (!this.deps.placement.decidesHere(this.#acceptors.namespace)) {
       this.#refuse("QUORUM", DECIDED_ELSEWHERE);
       return;
     }
@@ -291,7 +335,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
       return;
     }
     this.#enter("opening");
-    this.deps.store.withEntry(this.where.storageKey, true, this, this.id);
+    this.deps.store.withEntry(this.#proposer.key, true, this, this.id);
   }
 
   #readAcceptors(): void {
@@ -313,20 +357,17 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
       return;
     }
     this.#proposer.dropBallot();
-    this.#askAll(this.ballotAt(issued));
+    this.#askAll(this.#acceptors.ballotAt(issued));
   }
 
   /** Sends PREPARE to all replicas rather than a bare majority, so that one slow replica cannot delay the phase. */
   #askAll(ballot: Ballot): void {
-    const metadata = metadataBytes(this.#own);
     this.#ballot = ballot;
     this.#promises = new Promises(this.#own);
     this.#ask(() => {
-      for (const replica of this.acceptors) {
-        this.poll.ask(replica);
-        if (!this.#acceptors.prepare(replica, this.deadline, ballot, metadata))
+      for (const replica of this.#acceptors.members)
+        if (!this.#acceptors.prepare(replica, this.#deadline, ballot, this.#own))
           this.#fail(replica, "QUORUM", NO_BALLOT);
-      }
     });
   }
 
@@ -347,8 +388,8 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
       return;
     }
     if (!isPolling(this.#phase)) return;
-    if (this.poll.isReached) this.#onMajority();
-    else if (this.poll.isLost) this.#onRefused();
+    if (this.#acceptors.poll.isReached) this.#onMajority();
+    else if (this.#acceptors.poll.isLost) this.#onRefused();
   }
 
   #onMajority(): void {
@@ -367,21 +408,40 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
    */
   #decide(ballot: Ballot, outcomes: Bytes): void {
     // Drop jobs that have timed out: their clients may have been told that nothing was written.
-    this.jobs = this.jobs.filter(({ isDone }) => !isDone);
-    if (this.jobs.length === 0) {
+    this.#jobs = this.#jobs.filter(({ isDone }) => !isDone);
+    if (this.#jobs.length === 0) {
       this.#refuse("TIMEOUT", "");
       return;
     }
     const base = this.#promises.base();
-    const plan = this.decided(base, outcomes, ballot, this.#promises.actorFloor);
-    if (plan.isFull) this.#proposer.queue.unshift(...this.jobs.splice(plan.evaluations.length));
-    if (plan.evaluations.length < this.jobs.length) this.#postpone(plan);
-    else if (!this.atMajority(base, plan)) this.#open();
+    const rules = batchRules(this.deps, this.#acceptors, ballot, this.#promises.actorFloor);
+    const plan = planOf(base, outcomes, this.#jobs, rules);
+    if (plan.isFull) this.#proposer.queue.unshift(...this.#jobs.splice(plan.evaluations.length));
+    if (plan.evaluations.length < this.#jobs.length) this.#postpone(plan);
+    else if (!this.#acceptors.agreeOnExpiry(base, plan)) this.#open();
     else if (!plan.needsRound && this.#promises.isClean) this.#answer(plan);
     else if (!isBallot(ballot)) this.#prepare();
-    else if (this.awaitsConfirmation(base, plan, this.#promises.actorFloor, this.#beganMs))
-      this.watch(CONFIRMATION_POLL_MS);
-    else this.#propose(plan, ballot);
+    else if (this.#awaitsConfirmation(base, plan, rules.actorFloor)) this.#watch(CONFIRMATION_POLL_MS);
+    else this.#propose(plan, rules);
+  }
+
+  /**
+   * Whether to delay `plan`, because it adds an actor to `base` only for acceptors that have just restarted. Another answer or their
+   * confirmation usually makes that unnecessary. Without the delay, a key that is written constantly would grow with every restart.
+   * A batch waits for at most a quarter of its time.
+   */
+  #awaitsConfirmation(base: Bytes | null, { record, outcomes }: ProposalPlan, floor: number): boolean {
+    const { clock, limits, timers } = this.deps;
+    if (base === null || record === null) return false;
+    // Only `merge` keys have an actor in their outcomes. Tombstone GC cannot trim those keys, so every actor counts.
+    const tolerated = outcomes.actor === null ? VECTOR_ENTRIES_TOLERATED : 0;
+    if (contextCount(record) <= Math.max(tolerated, contextCount(base))) return false;
+    const expectedMs = CONFIRMATION_PERIODS * (limits.redialMsMax + limits.pingEveryMs);
+    const isRecent = clock.reading() - floor < expectedMs * HLC_TICKS;
+    const hasTime = this.#jobs.every(
+      ({ deadlineMs }) => timers.nowMs() - this.#beganMs < (deadlineMs - this.#beganMs) / 4,
+    );
+    return floor > this.#promises.actorFloor && isRecent && hasTime;
   }
 
   /**
@@ -395,7 +455,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
       return;
     }
     if (!this.#hasProposed)
-      this.#proposer.queue.unshift(...this.jobs.splice(Math.max(1, evaluations.length)));
+      this.#proposer.queue.unshift(...this.#jobs.splice(Math.max(1, evaluations.length)));
     this.#backOff();
     issuer.wait(this);
   }
@@ -404,16 +464,16 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
    * Builds a tombstone to propose with the outcomes of an absent key, so that the acceptors' rows are removed when that
    * tombstone is. Null if no timestamp can be issued now.
    */
-  #tombstone({ nowMs, outcomes }: ProposalPlan): Bytes | null {
-    const { self, placement, issuer, topology } = this.deps;
-    const namespace = namespaceOfRecordKey(this.where.storageKey);
-    const actorFloor = this.actorFloorOf(this.#promises.actorFloor);
-    if (placement.policyOf(namespace) === "merge") {
+  #tombstone(
+    { outcomes }: ProposalPlan,
+    { policy, nowMs, actorEpoch, actorFloor }: BatchRules,
+  ): Bytes | null {
+    const { self, issuer, topology } = this.deps;
+    if (policy === "merge") {
       const rules = { self, nowMs, actorFloor, issue: issuer.issue.bind(issuer) };
       const write = { after: null, effects: NO_EFFECTS, isChange: false };
       return writeEffects(null, null, write, rules, outcomes)?.record ?? null;
     }
-    const { actorEpoch } = placement.decisionOf(namespace);
     const clock = issuer.issue(actorEpoch + actorFloor);
     const base = { clock: 0, member: 0, region: topology.region };
     const version = {
@@ -426,14 +486,15 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
     return clock === 0 ? null : (writeOver(null, EMPTY_BYTES, version, nowMs)?.record ?? null);
   }
 
-  #propose(plan: ProposalPlan, ballot: Ballot): void {
-    const record = plan.record ?? this.#tombstone(plan);
+  #propose(plan: ProposalPlan, rules: BatchRules): void {
+    const { ballot } = rules;
+    const record = plan.record ?? this.#tombstone(plan, rules);
     if (record === null) {
       this.#postpone(plan);
       return;
     }
     // A corrupt acceptor may accept this ballot if all others have promised it: no lower ballot can be chosen without one of them.
-    const corrupt = this.#phase === "preparing" ? this.poll.lastCorrupt : 0;
+    const corrupt = this.#phase === "preparing" ? this.#acceptors.poll.lastCorrupt : 0;
     if (!this.#logDropped(plan)) {
       this.#sendAccept(plan, record, ballot, corrupt);
       return;
@@ -443,7 +504,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
     this.deps.ledger.whenStored(() => {
       if (this.id !== id) return;
       // A job that has timed out meanwhile was told that nothing was written, so this plan must not be proposed.
-      if (this.jobs.some(({ isDone }) => isDone)) this.#open();
+      if (this.#jobs.some(({ isDone }) => isDone)) this.#open();
       else this.#sendAccept(plan, record, ballot, corrupt);
     });
   }
@@ -455,8 +516,10 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
    */
   #logDropped(plan: ProposalPlan): boolean {
     const { ledger } = this.deps;
-    const { storageKey } = this.where;
-    const carried = this.jobs.flatMap(({ envelope }) => (envelope.carried?.length ? [envelope.carried] : []));
+    const storageKey = this.#proposer.key;
+    const carried = this.#jobs.flatMap(({ envelope }) =>
+      envelope.carried?.length ? [envelope.carried] : [],
+    );
     const displaced = [...this.#promises.expiredByMerge(carried), ...plan.losers];
     for (const { version, by } of displaced) ledger.noteDisplaced(storageKey, version, by);
     for (const each of plan.losers)
@@ -468,6 +531,11 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
 
   /** Sends ACCEPT to all replicas. `corrupt` is an acceptor that may replace its corrupt state with this proposal, or 0. */
   #sendAccept(plan: ProposalPlan, record: Bytes, ballot: Ballot, corrupt: MemberId): void {
+    assert(
+      isBallot(ballot) && ballot.member === this.deps.self,
+      "a value is proposed only at a ballot of this member",
+    );
+    assert(plan.evaluations.length === plan.jobs.length, "a proposal decides all jobs of its batch");
     const outcomes = plan.outcomes.encode();
     this.#proposed = { plan, record, outcomes };
     for (const [i, evaluation] of plan.evaluations.entries())
@@ -476,14 +544,12 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
     this.#enter("accepting");
     this.#ballot = ballot;
     const issued = this.deps.issuer.issue(ballot.clock);
-    this.#next = issued === 0 ? NO_BALLOT : this.ballotAt(issued);
+    this.#next = issued === 0 ? NO_BALLOT : this.#acceptors.ballotAt(issued);
     const proposal = { ballot, outcomes, next: this.#next, record };
     this.#ask(() => {
-      for (const replica of this.acceptors) {
-        this.poll.ask(replica);
-        if (!this.#acceptors.accept(replica, this.deadline, replica === corrupt, proposal))
+      for (const replica of this.#acceptors.members)
+        if (!this.#acceptors.accept(replica, this.#deadline, replica === corrupt, proposal))
           this.#fail(replica, "QUORUM", NO_BALLOT);
-      }
     });
   }
 
@@ -501,16 +567,16 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
   #backOff(): void {
     const failures = this.#isContested ? this.#failures - 1 : this.#failures++;
     this.#enter("backoff");
-    this.deps.timers.after(this, this.backoffMs(failures));
+    this.deps.timers.after(this, backoffMs(this.deps, this.#acceptors, failures, this.#answerMs));
   }
 
   #fail(replica: MemberId, code: OutcomeCode, promised: Ballot): void {
-    this.poll.onFailure(replica, code === "CORRUPT");
+    this.#acceptors.poll.onFailure(replica, code === "CORRUPT");
     if (compareBallots(promised, this.#outbid) > 0) this.#outbid = promised;
     if ((code === "CONFLICT" || code === "EPOCH") && !this.#isContested) {
       // The other acceptors may still form a majority, but one of them may hang. Wait for them no longer than one backoff.
       this.#isContested = true;
-      this.watch(this.backoffMs(this.#failures++));
+      this.#watch(backoffMs(this.deps, this.#acceptors, this.#failures++, this.#answerMs));
     }
     // Remember a specific error (such as `CORRUPT`) for the client: it says more than an unreachable replica or a lost ballot does.
     if (code !== "CONFLICT" && code !== "QUORUM") this.#refusal = code;
@@ -520,12 +586,12 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
    * Counts an awaited peer as failed after its link broke. The peer may have received the request, but its reply will not arrive.
    */
   #lose(peer: MemberId): void {
-    if (this.poll.isAwaited(peer)) this.#fail(peer, "QUORUM", NO_BALLOT);
+    if (this.#acceptors.poll.isAwaited(peer)) this.#fail(peer, "QUORUM", NO_BALLOT);
   }
 
   #commit(): void {
     assert(
-      this.#proposed !== null && this.poll.isReached,
+      this.#proposed !== null && this.#acceptors.poll.isReached,
       "a chosen proposal exists when the commit phase begins",
     );
     this.#enter("committing");
@@ -536,10 +602,10 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
   #sendCommit(): void {
     assert(this.#proposed !== null, "only a proposed record is committed");
     const { record } = this.#proposed;
-    const commit = new Commit(this.deps, this.where, this.regions);
+    const commit = new Commit(this.deps, this.#acceptors.where, this.#acceptors.regions);
     this.#committing = commit;
-    this.deps.regions.enqueue(this.where.storageKey, null);
-    commit.send(this.id, this.deadline, record, () => {
+    this.deps.regions.enqueue(this.#proposer.key, null);
+    commit.send(this.id, this.#deadline, record, () => {
       // A commit that `onTopology` has replaced may reach the local disk after this operation has ended.
       if (this.#committing === commit) this.#settle();
     });
@@ -563,13 +629,13 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
 
   #answer(plan: ProposalPlan): void {
     const { queue } = this.#proposer;
-    const target = Math.min(lingerTarget(this.jobs.length, queue.length), BATCH_MAX);
+    const target = Math.min(lingerTarget(this.#jobs.length, queue.length), BATCH_MAX);
     answerAll(this.deps, plan, this.#endCommit());
     if (this.#phase !== "committing" || queue.length >= target) {
       this.#begin();
       return;
     }
-    this.jobs = [];
+    this.#jobs = [];
     this.#lingersFor = target;
     this.#enter("lingering");
     this.deps.timers.after(this, lingerMs(this.deps.timers.nowMs() - this.#beganMs));
@@ -579,7 +645,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
   #refuse(code: OutcomeCode, text: string): void {
     this.#endCommit();
     this.#proposer.dropBallot();
-    refuseAll(this.jobs, code, text);
+    refuseAll(this.#jobs, code, text);
     this.#begin();
   }
 
@@ -595,12 +661,35 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, T
     return commit.replication;
   }
 
+  /** Starts a phase under a new operation ID, so that late replies to earlier phases are dropped. */
   #enter(phase: Phase): void {
     if (!COMES_AFTER[phase].includes(this.#phase))
       unreachable(`phase ${phase} must not follow phase ${this.#phase}`);
     this.#phase = phase;
     this.#isContested = false;
     this.#refusal = "QUORUM";
-    this.beginPhase();
+    this.#askedMs = this.deps.timers.nowMs();
+    this.#acceptors.beginPhase();
+    this.register();
+    this.#watch();
+  }
+
+  #noteAnswer(): void {
+    this.#answerMs = Math.max(this.#answerMs, this.deps.timers.nowMs() - this.#askedMs);
+  }
+
+  /** Sets the timer to fire after `delayMs`, or just after the last job's deadline if that is sooner. */
+  #watch(delayMs = Infinity): void {
+    const { timers } = this.deps;
+    timers.at(this, Math.min(timers.nowMs() + delayMs, this.#lastMs + 1));
+  }
+
+  /** The latest deadline of this round's jobs, as a hybrid clock value for messages. */
+  get #deadline(): number {
+    return this.deadlineClock(Math.max(0, this.#lastMs - this.deps.timers.nowMs()));
+  }
+
+  get #lastMs(): number {
+    return this.#jobs.reduce((latest, { deadlineMs }) => Math.max(latest, deadlineMs), 0);
   }
 }

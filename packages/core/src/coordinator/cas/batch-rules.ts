@@ -1,0 +1,85 @@
+/** Collects what the decision of a batch depends on, apart from the key's record and recorded outcomes. */
+import type { Limits } from "../../model/limits.ts";
+import type { MemberId } from "../../model/member.ts";
+import { type ConflictPolicy, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
+import type { Epoch, RegionId } from "../../model/topology.ts";
+import type { Programs } from "../../ports/programs.ts";
+import { type Ballot, NO_BALLOT } from "../../algorithms/paxos/ballot.ts";
+import { hasQuorum } from "../../algorithms/quorum/regions.ts";
+import type { TokenScope } from "../../algorithms/version/context-token.ts";
+import { NO_PLAIN_WRITES } from "../../algorithms/version/dot.ts";
+import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
+import type { CoordinatorDeps } from "../operation/coordination.ts";
+import { isQuorumOutOfSpace } from "../operation/disk-space.ts";
+import type { Acceptors } from "./acceptors.ts";
+import type { MergeRules } from "./merge-write.ts";
+
+export interface BatchRules extends MergeRules {
+  /** The ballot at which the batch will be proposed; `NO_BALLOT` if the proposer has none yet. */
+  readonly ballot: Ballot;
+  readonly limits: Limits;
+  readonly programs: Programs;
+  readonly policy: ConflictPolicy;
+  /** See `KeyPlacement.isLww`. */
+  readonly isLww: boolean;
+  readonly scope: TokenScope;
+  /** The time in a member's region minus `nowMs`. */
+  readonly regionOffsetMs: (member: MemberId) => number;
+  /** Epoch in which the current actor of conditional writes began. The actor is part of their dots (`algorithms/version/cas-actor.ts`). */
+  readonly actorEpoch: Epoch;
+  /** The outcomes of requests with an ID up to this clock may have been lost. Unlike `actorFloor`, a mere restart does not raise it. */
+  readonly outcomesFloor: number;
+  /** The deciding region, or `NO_PLAIN_WRITES`. */
+  readonly region: RegionId;
+  /** Requests with an ID (a hybrid clock value) below this are too old to be decided. */
+  readonly oldest: number;
+  /** Whether too few acceptors have disk space for a quorum. A write may then only delete or shrink a value, or change its expiry. */
+  readonly isDiskFull: boolean;
+}
+
+/** Returns the rules for a proposal at `ballot`. `reportedFloor` is the highest actor floor in the acceptors' answers. */
+export function batchRules(
+  deps: CoordinatorDeps,
+  acceptors: Acceptors,
+  ballot = NO_BALLOT,
+  reportedFloor = 0,
+): BatchRules {
+  const { self, limits, programs, placement, topology, clusterHash, clock, issuer } = deps;
+  const { namespace } = acceptors;
+  const { actorEpoch } = placement.decisionOf(namespace);
+  return {
+    self,
+    ballot,
+    limits,
+    programs,
+    policy: placement.policyOf(namespace),
+    isLww: placement.isLww(namespace),
+    scope: { cluster: clusterHash, namespace },
+    // This time is no earlier than that of any replica that answered: clocks are adopted from incoming frames.
+    nowMs: clock.nowMs(),
+    regionOffsetMs: clock.expiry.regionOffsetMs,
+    actorEpoch,
+    actorFloor: actorFloorOf(deps, acceptors, reportedFloor),
+    outcomesFloor: reportedFloor,
+    region: placement.hasChangedPolicy(namespace) ? NO_PLAIN_WRITES : topology.region,
+    oldest: clock.reading() - limits.recordAgeMsMax * HLC_TICKS,
+    isDiskFull: namespace !== SYSTEM_NAMESPACE && isQuorumOutOfSpace(deps, acceptors.regions),
+    issue: (floor: number) => (clock.tooFarAhead(floor) ? 0 : issuer.issue(floor)),
+  };
+}
+
+/**
+ * Raises the floor that the acceptors have `reported` if they may have been rolled back (design/recovery.md#rollbacks). The result is
+ * the lowest clock since which a quorum of those that answered has certainly lost nothing.
+ */
+function actorFloorOf(
+  { rollbacks }: CoordinatorDeps,
+  { members, regions, poll }: Acceptors,
+  reported: number,
+): number {
+  if (members.every((id) => rollbacks.floorOf(id) <= reported)) return reported;
+  const isEnough = (floor: number): boolean =>
+    hasQuorum(regions, (id) => poll.hasPositiveReply(id) && rollbacks.floorOf(id) <= floor);
+  const floors = members.map((id) => rollbacks.floorOf(id)).toSorted((a, b) => a - b);
+  return Math.max(reported, floors.find(isEnough) ?? Math.max(...floors));
+}
