@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { type Task, TaskError } from "../base/task.ts";
 import type { ExportRequest } from "./changes/export-page.ts";
+import { SLOTS } from "../algorithms/ring/slot.ts";
 import { bucketStart } from "../storage/keyspace.ts";
 import { STREAM, atOnce, finish, momentAt, written } from "../fixtures/backup/archive.fixture.ts";
 import { DAMAGED, partName } from "./archive.ts";
@@ -51,9 +52,9 @@ test("the log is read starting from the oldest snapshot of any shard", () => {
   expect(replayed(objects, { shards: 2 })).toMatchObject({ keys: { length: 1 }, reads: [1, 2, 3, 4] });
 });
 
-test("a shard has at most 1,024 buckets, and the visitor can stop after any of them", () => {
-  const huge = [snapshot(10, { bytes: 30e9 })];
-  expect([true, false].map((goesOn) => replayed(huge, { goesOn }).buckets)).toEqual([1_024, 1]);
+test("a bucket has at least one slot, and the visitor can stop after any of them", () => {
+  const huge = [snapshot(10, { bytes: 1e12 })];
+  expect([true, false].map((goesOn) => replayed(huge, { goesOn }).buckets)).toEqual([SLOTS, 1]);
 });
 
 test.each([true, false])("records after the first instant are kept only on request: %s", (keepsLater) => {

@@ -3,7 +3,7 @@
  * ended before the instant, and merge into it every entry of the log whose stamp is at least its page's `logFrom`, and whose time is
  * not after the instant. Records merge in any order and any number of times, so repeats and overlaps do no harm.
  *
- * The log is read once, before anything is returned, and sorted into buckets of keys that fit into memory.
+ * The log is read once, before anything is returned, and sorted into buckets of whole slots that fit into memory.
  */
 import { assert } from "../base/assert.ts";
 import { type ByteKeyed, ByteMap, keyHash } from "../base/byte-map.ts";
@@ -14,7 +14,7 @@ import { readChanges, writeChange } from "./changes/journal-call.ts";
 import type { NamespaceId } from "../model/namespace.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
 import { SLOTS } from "../algorithms/ring/slot.ts";
-import { hashOfRecordKey, isWithin, namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
+import { isWithin, namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import {
   type Archive,
   type SnapshotPage,
@@ -62,15 +62,12 @@ export interface Replayed {
   readonly keys: readonly KeyRecords[];
   /** The fraction of the slots that is done, from 0 to 1. */
   readonly share: number;
-  /** All keys whose `positionOf` is below this are done. */
-  readonly positionEnd: number;
+  /** All slots below this are done. */
+  readonly slotEnd: number;
 }
 
 const BUCKET_BYTES = 16 * 1024 * 1024;
-const BUCKETS_PER_SHARD_MAX = 1_024;
 const BUFFERED_BYTES_MAX = 32 * 1024 * 1024;
-/** A key's position in storage order: its slot, then its hash. */
-const POSITIONS_PER_SLOT = 0x1_0000;
 
 /**
  * Calls `visit` with one bucket after the other, in the order of slots, until it returns false. It does not check for completeness;
@@ -96,8 +93,8 @@ export function* replay(
     (snapshot?.bytes ?? 0) + loggedBytes / shardsIn(stream.slots, archive.shards).length;
   const largest = Math.max(0, ...sources.map(sizeOf));
   let split = 1;
-  while (split < BUCKETS_PER_SHARD_MAX && largest / split > BUCKET_BYTES) split *= 2;
-  const width = (SLOTS * POSITIONS_PER_SLOT) / archive.shards / split;
+  while (split < SLOTS / archive.shards && largest / split > BUCKET_BYTES) split *= 2;
+  const width = SLOTS / archive.shards / split;
   const accepts = (key: Bytes): boolean =>
     namespaces.has(namespaceOfRecordKey(key)) && isWithin(key, slots) && options.accepts(key);
   const log = new SortedLog(spill, width);
@@ -109,12 +106,12 @@ export function* replay(
     for (let bucket = shard * split; bucket < (shard + 1) * split; bucket++) {
       const from = bucket * width;
       const to = (bucket + 1) * width;
-      if (to <= slots.first * POSITIONS_PER_SLOT || from >= (slots.last + 1) * POSITIONS_PER_SLOT) continue;
+      if (to <= slots.first || from > slots.last) continue;
       const keys = new Merger(options);
       for (const snapshot of snapshots) {
         for (const { rows } of yield* snapshot.pagesOf(from, to))
           for (const { key, value } of rows)
-            if (positionOf(key) >= from && positionOf(key) < to && accepts(key))
+            if (isWithin(key, { first: from, last: to - 1 }) && accepts(key))
               keys.merge(key, value, snapshot.source.snapshotMs, snapshot.source.only);
         yield* log.take(snapshot.source.stream, bucket, (piece) => {
           for (const { storageKey, record, stamp, ms } of readChanges(piece))
@@ -122,8 +119,8 @@ export function* replay(
               keys.merge(storageKey, record, ms, snapshot.source.only);
         });
       }
-      const share = Math.min(1, (to / POSITIONS_PER_SLOT - slots.first) / (slots.last + 1 - slots.first));
-      if (!(yield* visit({ keys: [...keys.found], share, positionEnd: to }))) return;
+      const share = Math.min(1, (to - slots.first) / (slots.last + 1 - slots.first));
+      if (!(yield* visit({ keys: [...keys.found], share, slotEnd: to }))) return;
     }
   }
   assert(log.isEmpty, "every entry that was read from the log belongs to a bucket that was visited");
@@ -143,10 +140,6 @@ function chunksOf(sources: readonly RestoreSource[], untilMs: number): Map<strin
         names.set(chunkName(stream, chunk), source);
   }
   return names;
-}
-
-export function positionOf(storageKey: Bytes): number {
-  return slotOfRecordKey(storageKey) * POSITIONS_PER_SLOT + hashOfRecordKey(storageKey);
 }
 
 class Merger {
@@ -201,7 +194,7 @@ class SortedLog {
       const { storageKey, record, stamp } = change;
       const ms = timeline.timeOf(change);
       if (!isWanted(storageKey, ms)) continue;
-      const at = Math.floor(positionOf(storageKey) / this.#width);
+      const at = Math.floor(slotOfRecordKey(storageKey) / this.#width);
       const bucket = buckets.get(at) ?? { out: new ByteWriter(), pieces: [] };
       buckets.set(at, bucket);
       writeChange(bucket.out, { stamp, ms }, storageKey, record);
@@ -240,17 +233,17 @@ class SnapshotReader {
     this.#names = snapshot === null ? [] : partNames(stream, snapshot);
   }
 
-  /** Returns all pages with keys whose positions are from `from` to below `to`, and perhaps some after these. */
+  /** Returns all pages with keys in the slots from `from` to below `to`, and perhaps some after these. */
   *pagesOf(from: number, to: number): Task<readonly SnapshotPage[]> {
     for (;;) {
       this.#pages = this.#pages.slice(
         Math.max(
           0,
-          this.#pages.findLastIndex((page) => positionOf(page.from) < from),
+          this.#pages.findLastIndex((page) => slotOfRecordKey(page.from) < from),
         ),
       );
       const last = this.#pages.at(-1);
-      const name = last !== undefined && positionOf(last.from) >= to ? undefined : this.#names.shift();
+      const name = last !== undefined && slotOfRecordKey(last.from) >= to ? undefined : this.#names.shift();
       if (name === undefined) return this.#pages;
       this.#pages.push(...decoded(snapshotPages, name, yield* this.#archive.body(name)));
     }

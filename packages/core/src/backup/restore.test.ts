@@ -16,8 +16,8 @@ import {
 } from "../fixtures/backup/objects.fixture.ts";
 import { Omissions } from "./omissions.ts";
 import { LATEST } from "./plan.ts";
-import { positionOf } from "./replay.ts";
 import { Restore, type RestoreTarget } from "./restore.ts";
+import { slotOfRecordKey } from "../storage/keyspace.ts";
 import { TargetReader } from "./target-reader.ts";
 import { undoOf } from "./values.ts";
 
@@ -157,7 +157,7 @@ test("the target is read page by page, no further than needed, and for all names
   };
   const reader = new TargetReader(read, [1, 2], STREAM.slots);
   for (const rows of [[rowOf(B)], [rowOf(C)], null])
-    expect(finish(reader.next(positionOf(A.storageKey)))).toEqual(rows);
+    expect(finish(reader.next(slotOfRecordKey(A.storageKey)))).toEqual(rows);
   expect(asked).toEqual([0, 0]);
 });
 

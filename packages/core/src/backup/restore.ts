@@ -263,14 +263,14 @@ export class Restore {
   }
 
   *#pairsOf(
-    { keys, positionEnd }: Replayed,
+    { keys, slotEnd }: Replayed,
     reader: Pick<TargetReader, "next">,
     isResumed: boolean,
     phase: "comparing" | "writing",
   ): Task<Pair[]> {
     const { target, choice } = this.#deps;
     const records = new Map<string, { readonly id: number; readonly key: Bytes; readonly value: Bytes }>();
-    for (let rows = yield* reader.next(positionEnd); rows !== null; rows = yield* reader.next(positionEnd))
+    for (let rows = yield* reader.next(slotEnd); rows !== null; rows = yield* reader.next(slotEnd))
       for (const { key, value } of rows.filter((row) => this.#accepts(row.key))) {
         const id = namespaceOfRecordKey(key);
         records.set(`${id} ${latin1Decode(keyOfRecordKey(key))}`, { id, key: keyOfRecordKey(key), value });
@@ -341,9 +341,9 @@ export class Restore {
       },
     );
     return {
-      *next(positionEnd) {
+      *next(slotEnd) {
         for (const reader of readers) {
-          const rows = yield* reader.next(positionEnd);
+          const rows = yield* reader.next(slotEnd);
           if (rows !== null) return rows;
         }
         return null;

@@ -15,7 +15,7 @@ import type { Timers } from "../../control/timers.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Storage, StorageError, StorageHandler } from "../../ports/storage.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
-import { hashOfRecordKey, slotOfRecordKey, slotStart, metadataKey } from "../../storage/keyspace.ts";
+import { slotOfRecordKey, slotStart, metadataKey } from "../../storage/keyspace.ts";
 import type { RecordStore } from "../../storage/records/record-store.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import type { RecordRepairer } from "../../replication/replica/record-merge.ts";
@@ -178,7 +178,7 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
   #advance(): void {
     const { storage, timers, limits, clock, builder } = this.#deps;
     const next = builder.from;
-    const share = (positionOf(next) - positionOf(this.#from)) / SLOTS;
+    const share = (slotOfRecordKey(next) - slotOfRecordKey(this.#from)) / SLOTS;
     this.#tries = 0;
     this.#from = next;
     if (slotOfRecordKey(next) >= SLOTS) {
@@ -231,11 +231,6 @@ class Finding extends Timer implements HealHandler {
   override onTimer(): void {
     this.check();
   }
-}
-
-/** A key's position in the key space, in slots: its slot plus the fraction of the slot that lies before it. */
-function positionOf(storageKey: Bytes): number {
-  return slotOfRecordKey(storageKey) + hashOfRecordKey(storageKey) / 0x1_0000;
 }
 
 const SCRUB_KEY = metadataKey("scrub");
