@@ -2,6 +2,7 @@
  * The hash tree and the record counts of one slot. Its snapshot on disk has this layout:
  *
  *     depth u8, records u64, their bytes u64, records that need a join u32
+ *     records by namespace: count of namespaces u16, then namespace u16 and records u64 for each
  *     live keys: count of namespaces u16, then namespace u16 and `LiveKeys` for each
  *     for each rank with digests: its label u32, the root's digest and then each leaf's, as little-endian 32-bit integers
  */
@@ -36,6 +37,8 @@ export class SlotTree {
   bytes = 0;
   /** The number of records whose siblings are still to be joined. */
   unjoined = 0;
+  /** The number of records of each namespace that has any, including tombstones. */
+  readonly namespaces = new Map<NamespaceId, number>();
   readonly live = new Map<NamespaceId, LiveKeys>();
 
   constructor(depth: number) {
@@ -54,6 +57,7 @@ export class SlotTree {
     this.unjoined += Number(after.isUnjoined) - Number(before.isUnjoined);
     // Skip the counts if the overwrite leaves them unchanged, as many do. Touching them is usually a CPU cache miss.
     if (before.bytes === after.bytes && before.untilMs === after.untilMs) return;
+    if (before.bytes === 0 || after.bytes === 0) this.#countRecord(namespace, after.bytes === 0 ? -1 : 1);
     this.#count(namespace, before, -1);
     this.#count(namespace, after, 1);
   }
@@ -75,7 +79,11 @@ export class SlotTree {
   equals(other: SlotTree): boolean {
     for (let rank = Math.max(this.digests.length, other.digests.length) - 1; rank >= 0; rank--)
       if (!sameDigest(this.digests[rank] ?? ZERO_DIGEST, other.digests[rank] ?? ZERO_DIGEST)) return false;
-    return this.records === other.records && this.bytes === other.bytes;
+    return (
+      this.records === other.records &&
+      this.bytes === other.bytes &&
+      [...this.namespaces].every(([namespace, records]) => other.namespaces.get(namespace) === records)
+    );
   }
 
   /** Returns a tree of the same records with at most `depth`. This tree must not be used afterward. */
@@ -85,6 +93,7 @@ export class SlotTree {
     folded.records = this.records;
     folded.bytes = this.bytes;
     folded.unjoined = this.unjoined;
+    for (const [namespace, records] of this.namespaces) folded.namespaces.set(namespace, records);
     for (const [namespace, keys] of this.live) folded.live.set(namespace, keys);
     for (const [rank, digests] of this.digests.entries()) {
       if (digests === undefined) continue;
@@ -101,6 +110,11 @@ export class SlotTree {
     out.u64(this.records);
     out.u64(this.bytes);
     out.u32(Math.max(0, this.unjoined));
+    out.u16(this.namespaces.size);
+    for (const [namespace, records] of this.namespaces) {
+      out.u16(namespace);
+      out.u64(Math.max(0, records));
+    }
     out.u16(this.live.size);
     for (const [namespace, keys] of this.live) {
       out.u16(namespace);
@@ -121,6 +135,7 @@ export class SlotTree {
     tree.records = from.u64();
     tree.bytes = from.u64();
     tree.unjoined = from.u32();
+    for (let left = from.u16(); left > 0 && !from.failed; left--) tree.namespaces.set(from.u16(), from.u64());
     for (let left = from.u16(); left > 0 && !from.failed; left--)
       tree.live.set(from.u16(), LiveKeys.read(from));
     while (from.left > 0) {
@@ -140,9 +155,15 @@ export class SlotTree {
     return (this.digests[rank] ??= new Int32Array(this.rankBytes / 4));
   }
 
+  #countRecord(namespace: NamespaceId, sign: 1 | -1): void {
+    const records = (this.namespaces.get(namespace) ?? 0) + sign;
+    if (records === 0) this.namespaces.delete(namespace);
+    else this.namespaces.set(namespace, records);
+    this.records += sign;
+  }
+
   #count(namespace: NamespaceId, { bytes, untilMs }: RecordStats, sign: 1 | -1): void {
     if (bytes === 0) return;
-    this.records += sign;
     this.bytes += sign * bytes;
     if (untilMs === 0) return;
     let keys = this.live.get(namespace);
