@@ -59,14 +59,14 @@ test("SCAN iterates over all keys, COUNT at a time", async () => {
   expect((await scanAll(frontend, "type", "list")).keys).toEqual([]);
 });
 
-test("SCAN skips empty pages for up to a second, then returns an empty page", async () => {
+test("SCAN skips empty pages for a moment, then returns an empty page", async () => {
   const clock = { nowMs: 0, stepMs: 0 };
   const frontend = await startFrontend({ nowMs: () => (clock.nowMs += clock.stepMs) });
   await expectConversation(frontend, [["set key v", "+OK\r\n"]]);
   frontend.member.deadPages = 50;
   expect(await scanAll(frontend)).toEqual({ keys: ["key"], calls: 1 });
   frontend.member.deadPages = 50;
-  clock.stepMs = 100;
+  clock.stepMs = 5;
   const { keys, calls } = await scanAll(frontend);
   expect(keys).toEqual(["key"]);
   expect(calls).toBeGreaterThan(1);
