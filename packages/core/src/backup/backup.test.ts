@@ -42,7 +42,7 @@ test.each<[number, string, Setting, Setting?]>([
 });
 
 test.each([
-  [2, [{ key: bucketStart(0, 0, 1), value: new Uint8Array(8 * 1024 * 1024) }]],
+  [2, [{ key: bucketStart(0, 1, 0), value: new Uint8Array(8 * 1024 * 1024) }]],
   [PART_PAGES_MAX + 1, []],
 ])("a snapshot whose %i pages do not fit into one part is stored in two", (pages, rows) => {
   let left = pages;

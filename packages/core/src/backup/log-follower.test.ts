@@ -100,7 +100,7 @@ test("one lagging journal does not delay the backup, and each chunk records when
 });
 
 test("a chunk drops a duplicate from the previous chunk, but keeps a much later one and a different key with the same hash", () => {
-  const [first, other, buffer] = [written(10, "32337k", "v"), written(10, "71666k", "v"), new ChunkBuffer()];
+  const [first, other, buffer] = [written(10, "52075k", "v"), written(10, "55103k", "v"), new ChunkBuffer()];
   expect(keyHash(other.storageKey)).toBe(keyHash(first.storageKey));
   buffer.add(logOf([first]));
   buffer.cut();

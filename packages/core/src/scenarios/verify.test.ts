@@ -106,9 +106,9 @@ describe("a comparison of all replicas", () => {
   test("by slot range counts each key once", () => {
     const cluster = filled(60);
     const keysOf = (first: number, untilSlot: number): number =>
-      ask(cluster, 2, { from: bucketStart(first, 0, 1), untilSlot }).keys;
+      ask(cluster, 2, { from: bucketStart(first, 1, 0), untilSlot }).keys;
     expect(keysOf(0, 5_000) + keysOf(5_000, 5_001) + keysOf(5_001, SLOTS)).toBe(60);
-    expect(ask(cluster, 2, { from: bucketStart(9, 0, 1), untilSlot: 9 }).code).toBe("INVALID");
+    expect(ask(cluster, 2, { from: bucketStart(9, 1, 0), untilSlot: 9 }).code).toBe("INVALID");
   });
 
   test("reports a replica with a corrupt record", () => {

@@ -36,8 +36,8 @@ const places = fc.tuple(slots, namespaces, keys);
 
 describe("the storage key of a record", () => {
   it("has a stable encoding", () => {
-    // Expected layout: key space byte, slot 12,345, the low 16 bits of the key's hash, namespace 7, the key.
-    const expected = [0x10, 0x30, 0x39, 0x40, 0x31, 0x00, 0x07, ...latin1Encode("cart")];
+    // Expected layout: key space byte, slot 12,345, namespace 7, the low 16 bits of the key's hash, the key.
+    const expected = [0x10, 0x30, 0x39, 0x00, 0x07, 0x40, 0x31, ...latin1Encode("cart")];
     expect([...recordKey(12_345, 7, latin1Encode("cart"))]).toEqual(expected);
   });
 
@@ -64,12 +64,12 @@ describe("the storage key of a record", () => {
     );
   });
 
-  it("sorts by slot and then key hash, so hash tree leaves are contiguous ranges", () => {
-    const hashOf = (stored: Bytes): number => ((stored[3] ?? 0) << 8) | (stored[4] ?? 0);
+  it("sorts by slot, then by namespace, then by key hash", () => {
+    const hashOf = (stored: Bytes): number => ((stored[5] ?? 0) << 8) | (stored[6] ?? 0);
     fc.assert(
       fc.property(places, places, (a, b) => {
         const [left, right] = [recordKey(...a), recordKey(...b)];
-        const order = a[0] - b[0] || hashOf(left) - hashOf(right) || a[1] - b[1] || compareBytes(a[2], b[2]);
+        const order = a[0] - b[0] || a[1] - b[1] || hashOf(left) - hashOf(right) || compareBytes(a[2], b[2]);
         expect(Math.sign(compareBytes(left, right))).toBe(Math.sign(order));
       }),
     );
@@ -78,8 +78,8 @@ describe("the storage key of a record", () => {
   it("contains a hash that depends only on the key", () => {
     fc.assert(
       fc.property(places, slots, namespaces, ([slot, namespace, key], otherSlot, otherNamespace) => {
-        const hash = recordKey(slot, namespace, key).slice(3, 5);
-        expect(recordKey(otherSlot, otherNamespace, key).slice(3, 5)).toEqual(hash);
+        const hash = recordKey(slot, namespace, key).slice(5, 7);
+        expect(recordKey(otherSlot, otherNamespace, key).slice(5, 7)).toEqual(hash);
       }),
     );
   });

@@ -1,7 +1,7 @@
 /**
  * Layout of the storage engine's keys. The first byte of a key selects one of these key spaces:
  *
- * - `0x10` records: slot u16, hash of the key u16, namespace u16, key
+ * - `0x10` records: slot u16, namespace u16, hash of the key u16, key
  * - `0x18` conflict ledger: instant (HLC) u64, number u32
  * - `0x20` hash trees: nothing (their marker), or slot u16 (its snapshot)
  * - `0x21` log of changes to the hash trees: sequence u64
@@ -12,8 +12,11 @@
  * - `0x40` metadata: name
  * - `0x48` journal marks: the last commit groups that the engine has applied and flushed
  *
- * Records sort by slot and then by key hash, so each partition (a run of slots) and each hash tree leaf is one
- * contiguous key range. Nothing sorts before them: every file that the engine flushes has a mark and a row of the log, and while a
+ * Records sort by slot first, so each partition (a run of slots) is one key range, which can be copied, compacted and removed as a
+ * whole. Within a slot they sort by namespace, so one namespace can be read without the others. Within a namespace they sort by key
+ * hash, so a hash tree leaf is one key range for each namespace of its slot.
+ *
+ * Nothing sorts before the records: every file that the engine flushes has a mark and a row of the log, and while a
  * copy arrives in key order, a file that spanned the records copied so far would have them compacted again.
  */
 import { ByteReader } from "../base/byte-reader.ts";
@@ -65,10 +68,10 @@ export function recordKey(slot: number, namespace: number, key: Bytes): Bytes {
   out[0] = RECORD_SPACE;
   out[1] = slot >>> 8;
   out[2] = slot;
-  out[3] = hash >>> 8;
-  out[4] = hash;
-  out[5] = namespace >>> 8;
-  out[6] = namespace;
+  out[3] = namespace >>> 8;
+  out[4] = namespace;
+  out[5] = hash >>> 8;
+  out[6] = hash;
   out.set(key, RECORD_PREFIX_BYTES);
   return out;
 }
@@ -99,11 +102,11 @@ export function isWithin(storageKey: Bytes, { first, last }: SlotRange): boolean
 }
 
 export function namespaceOfRecordKey(storageKey: Bytes): number {
-  return ((storageKey[5] ?? 0) << 8) | (storageKey[6] ?? 0);
+  return ((storageKey[3] ?? 0) << 8) | (storageKey[4] ?? 0);
 }
 
 export function hashOfRecordKey(storageKey: Bytes): number {
-  return ((storageKey[3] ?? 0) << 8) | (storageKey[4] ?? 0);
+  return ((storageKey[5] ?? 0) << 8) | (storageKey[6] ?? 0);
 }
 
 /** The client's key without the storage prefix: a view, not a copy. */
@@ -111,10 +114,15 @@ export function keyOfRecordKey(storageKey: Bytes): Bytes {
   return storageKey.subarray(RECORD_PREFIX_BYTES);
 }
 
-/** Lower bound of the storage keys with this slot, key hash and namespace. Keys with a lower prefix sort before it. */
-export function bucketStart(slot: number, hash: number, namespace: number): Bytes {
-  const prefix = [RECORD_SPACE, slot >>> 8, slot, hash >>> 8, hash, namespace >>> 8, namespace];
+/** Lower bound of the storage keys with this slot, namespace and key hash. Keys with a lower prefix sort before it. */
+export function bucketStart(slot: number, namespace: number, hash: number): Bytes {
+  const prefix = [RECORD_SPACE, slot >>> 8, slot, namespace >>> 8, namespace, hash >>> 8, hash];
   return new Uint8Array(prefix);
+}
+
+/** Exclusive upper bound of the storage keys of one namespace in a slot. */
+export function namespaceEnd(slot: number, namespace: number): Bytes {
+  return namespace < 0xffff ? bucketStart(slot, namespace + 1, 0) : bucketStart(slot + 1, 0, 0);
 }
 
 /** The smallest key that sorts after `storageKey`. */

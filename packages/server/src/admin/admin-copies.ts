@@ -70,7 +70,7 @@ export function replyVerified(
   const [first = 0, last = SLOTS - 1] =
     words.length < 2 ? [] : words.slice(0, 2).map((word) => wholeNumber(word, 0, SLOTS - 1));
   const cursor = words.length % 2 === 1 ? words.at(-1) : undefined;
-  const from = cursor === undefined ? bucketStart(first, 0, namespace) : bytesOfCursor(cursor);
+  const from = cursor === undefined ? bucketStart(first, namespace, 0) : bytesOfCursor(cursor);
   if (words.length > 3 || !(first <= last))
     slot.error(`ERR specify a slot range, a cursor, or both; slots must be between 0 and ${SLOTS - 1}`);
   else if (from === null || !isRecordKey(from) || slotOfRecordKey(from) > last)

@@ -295,9 +295,9 @@ test("VERIFY resumes from its cursor and reports keys byte for byte", async () =
   expect(await json(frontend, "VERIFY", "16", "31")).toMatchObject({ slots: 32, cursor: null });
   await json(frontend, "VERIFY", "8192", "8200", cursor);
   expect(frontend.member.requestLog).toEqual([
-    "verify 1 10000000000001 16384",
+    "verify 1 10000000010000 16384",
     "verify 1 102001ff000000 16384",
-    "verify 1 10001000000001 32",
+    "verify 1 10001000010000 32",
     "verify 1 102001ff000000 8201",
   ]);
   await expectConversation(frontend, [

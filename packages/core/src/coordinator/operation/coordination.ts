@@ -25,7 +25,8 @@ import type { Probes } from "../../replication/replica/probes.ts";
 import { isClientLoad } from "../../replication/replica/admission.ts";
 import type { RegionKeeper } from "../../replication/replica/region-keeper.ts";
 import type { RecordRepairer, Storable } from "../../replication/replica/record-merge.ts";
-import type { ScanServer, SlotContents } from "../../replication/replica/scan-server.ts";
+import type { ScanServer } from "../../replication/replica/scan-server.ts";
+import type { SlotContents } from "../../storage/namespace-page.ts";
 import type { RecordStore } from "../../storage/records/record-store.ts";
 
 export interface ReadRepairer {

@@ -120,7 +120,7 @@ export class ScanOperation extends PagedOperation implements GetHandler {
     super(
       deps,
       request.namespace,
-      bucketStart(slotOfBucket(bucket), hashOfBucket(bucket), request.namespace),
+      bucketStart(slotOfBucket(bucket), request.namespace, hashOfBucket(bucket)),
     );
     const { limits, timers } = deps;
     this.#request = request;
@@ -345,7 +345,7 @@ export class ScanOperation extends PagedOperation implements GetHandler {
     const isAfterGap = this.#isSkipAhead && end !== null && compareBytes(end, this.from) > 0;
     if (this.#isSkipAhead && end !== null && !isAfterGap) this.#maySkipAhead = false;
     if (end === null) {
-      this.from = bucketStart(this.slotEnd, 0, this.#request.namespace);
+      this.from = bucketStart(this.slotEnd, this.#request.namespace, 0);
       this.#partitionsPerRound *= this.#isRemote ? REMOTE_GROWTH : 2;
     } else this.from = end;
     const rows = isAfterGap ? ROWS_AFTER_GAP : Math.max(2 * this.#rows, collector.wanted + SPARE_ROWS);
@@ -355,9 +355,7 @@ export class ScanOperation extends PagedOperation implements GetHandler {
     );
     const { length } = this.#found;
     const hasEnoughRows = length >= Math.min(SPARSE_ROWS_MIN, this.deps.limits.scanPageRowsMax);
-    // The keys of a small namespace lie between those of the large ones, which would fill many pages from another region.
-    const isAmongOthers = this.#isRemote && !this.#isSkipAhead && end !== null && length === 0;
-    const isSparse = isAmongOthers || (hasEnoughRows && SPARSE_RATIO * this.#live <= length);
+    const isSparse = hasEnoughRows && SPARSE_RATIO * this.#live <= length;
     this.#isSkipAhead = this.#maySkipAhead && (isSparse || (this.#isSkipAhead && end === null));
     this.#nextRound();
   }

@@ -56,7 +56,7 @@ export class VerifyOperation extends PagedOperation {
   readonly #differences: KeyDifference[] = [];
 
   constructor(deps: CoordinatorDeps, request: VerifyRequest, n: number, handler: VerifyHandler, tag: number) {
-    super(deps, request.namespace, request.from ?? bucketStart(0, 0, request.namespace));
+    super(deps, request.namespace, request.from ?? bucketStart(0, request.namespace, 0));
     this.#request = request;
     this.#n = n;
     this.#handler = handler;
@@ -144,7 +144,7 @@ export class VerifyOperation extends PagedOperation {
     for (const each of differing) if (suspects?.has(latin1Decode(each.storageKey)) === true) this.#note(each);
     if (this.end === null) {
       this.#partitionsPerRound *= 2;
-      this.from = bucketStart(this.slotEnd, 0, this.#request.namespace);
+      this.from = bucketStart(this.slotEnd, this.#request.namespace, 0);
     } else this.from = this.end;
     const isOver = slotOfRecordKey(this.from) >= this.#request.untilSlot;
     const isLong = this.round >= ROUNDS_MAX || this.deps.timers.nowMs() >= this.#deadlineMs;

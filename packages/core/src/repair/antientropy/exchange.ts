@@ -19,7 +19,7 @@ import type { MemberId } from "../../model/member.ts";
 import { slotsOfPartition } from "../../algorithms/ring/placement.ts";
 import { regionOf } from "../../algorithms/ring/regions.ts";
 import type { KeySpace } from "../../storage/keyspace.ts";
-import { RangeQueue } from "./range-queue.ts";
+import { RangeQueue, type SlotRecords } from "./range-queue.ts";
 import { type ExchangeCounts, RangeSync, type RangeSyncHost, type RangeSyncDeps } from "./range-sync.ts";
 import {
   type ExchangePurpose,
@@ -47,10 +47,9 @@ export interface ExchangeDeps extends RangeSyncDeps {
 }
 
 /** A slot that differs, with the number of the peer's records. */
-export interface DifferingSlot {
+export interface DifferingSlot extends SlotRecords {
   readonly slot: number;
   readonly share: SharedScope;
-  readonly records: number;
 }
 
 /** Copies slots faster than an exchange does. Streaming may leave out any record, and proves nothing. */
@@ -75,11 +74,10 @@ export interface ExchangeHandler {
 }
 
 /** A node that differs, and whose children are yet to be compared. */
-interface Suspect extends TreeNode {
+interface Suspect extends TreeNode, SlotRecords {
   readonly share: SharedScope;
-  /** The lesser depth of the slot's two trees, and the greater number of records. */
+  /** The lesser depth of the slot's two trees. */
   readonly depth: number;
-  readonly records: number;
   /** For a recheck: a bit for each leaf that has differed every time, when to compare again, and when to stop waiting. */
   readonly again?: { readonly leaves: number; readonly atMs: number; readonly untilMs: number };
   /** How long the slot's differing leaves are compared again before they are read. */
@@ -256,11 +254,15 @@ export class Exchange extends Timer implements RangeSyncHost {
           const depth = Math.min(tree.depth, theirs.depth);
           const records = Math.max(tree.records, theirs.records);
           const patienceMs = share.region === topology.region ? patienceMsOf(tree, theirs) : 0;
-          const root = { slot, level: 0, index: 0, share, depth, records, patienceMs };
+          const namespaces = [...new Set([...tree.namespaces.keys(), ...theirs.namespaces])]
+            .filter((namespace) => share.has(namespace))
+            .sort((a, b) => a - b);
+          const root = { slot, level: 0, index: 0, share, depth, records, namespaces, patienceMs };
           differing.push({
             slot,
             share,
             records: theirs.records,
+            namespaces,
             root,
             isOneSided: isZero(own) || isZero(theirs.digest),
           });
@@ -328,7 +330,7 @@ export class Exchange extends Timer implements RangeSyncHost {
   #descend(node: Suspect, isWhole: boolean, deeper: Suspect[]): void {
     const isLeaf = isWhole || node.level >= node.depth;
     if (!isLeaf) deeper.push(node);
-    if (!isLeaf || this.#ranges.add(node.share.partition, node, node.records)) this.#count(node.share, 1);
+    if (!isLeaf || this.#ranges.add(node.share.partition, node, node)) this.#count(node.share, 1);
   }
 
   /** Whether two digests are known to differ. If either is unknown, the partition cannot be verified by this exchange. */

@@ -18,7 +18,18 @@ export class SlotCounts {
 
   /** Whether the slot may hold records, including tombstones. */
   mayHold(slot: number): boolean {
-    return !this.#isKnown(slot) || this.#trees.of(slot).records !== 0;
+    return this.#trees.exact[slot] === 0 || !this.#isKnown(slot) || this.#trees.of(slot).records !== 0;
+  }
+
+  /** Whether the slot may hold records of the namespace, including tombstones. */
+  mayHoldIn(slot: number, namespace: NamespaceId): boolean {
+    return !this.#isKnown(slot) || this.#trees.of(slot).namespaces.has(namespace);
+  }
+
+  /** The number of the slot's committed records that belong to other namespaces; `Infinity` if the slot is not counted yet. */
+  othersIn(slot: number, namespace: NamespaceId): number {
+    const { records, namespaces } = this.#trees.of(slot);
+    return this.#trees.counted[slot] === 1 ? records - (namespaces.get(namespace) ?? 0) : Infinity;
   }
 
   /** Whether the slot may hold live keys of the namespace. */
@@ -43,10 +54,10 @@ export class SlotCounts {
     return keys;
   }
 
-  /** Whether the slot's counts are complete: its digests are exact, no record was unreadable, and no append is in flight. */
+  /** Whether the slot's counts are complete: it was counted, no record was unreadable, and no append is in flight. */
   #isKnown(slot: number): boolean {
-    const { exact, incomplete, pending } = this.#trees;
-    return exact[slot] === 1 && incomplete[slot] === 0 && pending[slot] === 0;
+    const { counted, incomplete, pending } = this.#trees;
+    return counted[slot] === 1 && incomplete[slot] === 0 && pending[slot] === 0;
   }
 
   /** Total bytes of the records in the slot range, including their storage keys. Null while any of the slots is being rebuilt. */

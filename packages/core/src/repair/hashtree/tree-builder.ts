@@ -129,7 +129,7 @@ export class TreeBuilder {
   #take(keys: readonly Bytes[], values: readonly (Bytes | null)[], next: Bytes): BuiltPage {
     const store = this.#deps.store();
     const meanwhile = this.#meanwhile ?? new Map<string, never>();
-    // Keys are in the order of their hash, so a slot is large if a whole page does not get far into it.
+    // A namespace's keys are in the order of their hash, so a slot is likely large if a whole page does not get far into them.
     const large = hashOfRecordKey(next) < LARGE_BELOW_HASH ? slotOfRecordKey(next) : -1;
     const corrupt: Bytes[] = [];
     let bytes = 0;

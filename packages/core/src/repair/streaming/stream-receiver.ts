@@ -119,8 +119,8 @@ class Stream {
     this.#series = series;
     this.#slots = slots;
     this.#ranges = new RangeQueue((slot) => deps.hashTrees.trees.of(slot).records);
-    for (const { slot, share, records } of slots)
-      this.#ranges.add(share.partition, { slot, level: 0, index: 0 }, records);
+    for (const each of slots)
+      this.#ranges.add(each.share.partition, { slot: each.slot, level: 0, index: 0 }, each);
   }
 
   /** Returns whether all slots were streamed to their end. */

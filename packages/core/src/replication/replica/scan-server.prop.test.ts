@@ -15,19 +15,22 @@ import { ScanServer } from "./scan-server.ts";
 const RECORD = encodeSingle(contextWith(EMPTY_BYTES, 1, 1, 2), 1, 1, 2, "string", 0, latin1Encode("v"));
 
 /**
- * Stores a record in each of `slots` and scans them page by page. Returns the slots found, and the number of pages and
+ * Stores a record of namespace 2 in each of `slots`, between two of other namespaces, and scans them page by page. Returns the slots found, and the number of pages and
  * engine reads.
  */
 function scanAll(
   slots: readonly number[],
   { first, end, rows }: Readonly<Record<"first" | "end" | "rows", number>>,
+  others = 2,
 ): { found: number[]; pages: number; reads: number } {
   const storage = new HeldStorage();
   for (const slot of slots)
-    storage.rows.set(latin1Decode(recordKey(slot, 1, latin1Encode(`${slot}`))), RECORD);
+    for (const namespace of [1, 2, 3])
+      storage.rows.set(latin1Decode(recordKey(slot, namespace, latin1Encode(`${slot}`))), RECORD);
   const store = new RecordStore(storage, DEFAULT_LIMITS);
   const scans = new ScanServer(storage, store, DEFAULT_LIMITS, {
-    mayHold: (slot) => slots.includes(slot),
+    mayHoldIn: (slot) => slots.includes(slot),
+    othersIn: (slot) => (slots.includes(slot) ? others : 0),
     mayLive: () => true,
   });
   const found: number[] = [];
@@ -38,7 +41,7 @@ function scanAll(
       for (const { storageKey } of readScanRows(page, rows) ?? []) found.push(slotOfRecordKey(storageKey));
       if (next.length > 0) ask(next);
     };
-    const page = { namespace: 1, from, to: slotStart(end), rows };
+    const page = { namespace: 2, from, to: slotStart(end), rows };
     expect(scans.read(page, { onScanPage }, 0)).toBe("OK");
   };
   ask(bucketStart(first, 0, 0));
@@ -56,11 +59,11 @@ test("a scan returns every record in its range once and in order, however sparse
     rows: fc.integer({ min: 1, max: 9 }),
   });
   fc.assert(
-    fc.property(groups, range, (drawn, { first, end, rows }) => {
+    fc.property(groups, range, fc.constantFrom(2, Infinity), (drawn, { first, end, rows }, others) => {
       fc.pre(first < end);
       const near = drawn.flatMap(([at, steps]) => [at, ...steps.map((step) => (at + step) % SLOTS)]);
       const slots = [...new Set(near)].toSorted((a, b) => a - b);
-      expect(scanAll(slots, { first, end, rows }).found).toEqual(
+      expect(scanAll(slots, { first, end, rows }, others).found).toEqual(
         slots.filter((each) => each >= first && each < end),
       );
     }),

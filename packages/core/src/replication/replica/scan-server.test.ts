@@ -24,7 +24,7 @@ function page({ keyBytes, scanPageBytesMax, engineRowsMax, knowsSlots, ...reques
   const onScanPage = (_tag: number, _code: string, next: Bytes, rows: Bytes): void => {
     result = `${readScanRows(rows, 99)?.length} rows, next ${next.length > 0 ? slotOfRecordKey(next) : "none"}`;
   };
-  const scans = new ScanServer(storage, store, limits, { mayHold: has, mayLive: has });
+  const scans = new ScanServer(storage, store, limits, { mayHoldIn: has, mayLive: has, othersIn: () => 0 });
   let result: string = scans.read(request, { onScanPage }, 0);
   for (const key of keys) store.withEntry(key, false, new Caller(), 0);
   while (storage.pump());

@@ -1,0 +1,110 @@
+/**
+ * Reads the records of one namespace at a cost that does not depend on the other namespaces. A namespace has one run of keys in each
+ * slot. The counts in memory say which slots have such a run, so the reader seeks to those and skips the rest.
+ */
+import { type Bytes, EMPTY_BYTES, compareBytes } from "../base/bytes.ts";
+import type { NamespaceId } from "../model/namespace.ts";
+import type { Row, Storage, StorageHandler } from "../ports/storage.ts";
+import { SLOTS } from "../algorithms/ring/slot.ts";
+import {
+  type KeySpace,
+  bucketStart,
+  namespaceEnd,
+  namespaceOfRecordKey,
+  slotOfRecordKey,
+  successorOf,
+} from "./keyspace.ts";
+
+/** What a member knows about its slots without reading them. */
+export interface SlotContents {
+  /** Whether the slot may have records of the namespace, including tombstones. */
+  mayHoldIn(slot: number, namespace: NamespaceId): boolean;
+  /** Whether the slot may have live (not deleted) keys of the namespace. */
+  mayLive(slot: number, namespace: NamespaceId): boolean;
+  /** The approximate number of the slot's records that belong to other namespaces; `Infinity` if it is unknown. */
+  othersIn(slot: number, namespace: NamespaceId): number;
+}
+
+export interface NamespacePageRequest extends KeySpace {
+  /** Null reads all namespaces. */
+  readonly namespace: NamespaceId | null;
+  /** Limits on the rows that are read, and on their approximate size. */
+  readonly rowsMax: number;
+  readonly bytesMax: number;
+}
+
+export interface NamespacePage {
+  /** The rows as the engine has them: unchecked, and perhaps not committed yet. May be empty before the range has ended. */
+  readonly rows: readonly Row[];
+  /** The storage key at which the next page begins. Empty after the last page. */
+  readonly next: Bytes;
+}
+
+/**
+ * A seek costs as much as stepping over this many slots without records, in which the engine may have deleted rows, or as reading
+ * this many rows of other namespaces.
+ */
+const SLOTS_OF_SEEK = 64;
+const ROWS_OF_SEEK = 16;
+/** The seeks of a page follow each other, so they are limited in proportion to its rows. A small page may still take this many. */
+const SEEKS_MIN = 8;
+
+/** Reads the first page of a range. `ended` runs once, after this has returned, and gets null if a read fails. */
+export function readNamespacePage(
+  storage: Storage,
+  slots: SlotContents,
+  request: NamespacePageRequest,
+  ended: (page: NamespacePage | null) => void,
+): void {
+  const { namespace } = request;
+  const rows: Row[] = [];
+  let { rowsMax: rowsLeft, bytesMax: bytesLeft } = request;
+  let seeksLeft = Math.max(SEEKS_MIN, rowsLeft / ROWS_OF_SEEK);
+  const rangeAt = (from: Bytes): KeySpace | null => {
+    if (compareBytes(from, request.to) >= 0) return null;
+    return namespace === null ? { from, to: request.to } : nextRange(slots, namespace, from, request.to);
+  };
+  const read = ({ from, to }: KeySpace): void => {
+    const onRows: StorageHandler["onRows"] = (_tag, error, keys, values, more) => {
+      if (error !== null) return ended(null);
+      for (const [i, key] of keys.entries()) {
+        const value = values[i] ?? EMPTY_BYTES;
+        rowsLeft--;
+        bytesLeft -= key.length + value.length;
+        if (namespace === null || namespaceOfRecordKey(key) === namespace) rows.push({ key, value });
+      }
+      const last = keys.at(-1);
+      const rest = rangeAt(more && last !== undefined ? successorOf(last) : to);
+      const isFull = more || rowsLeft <= 0 || bytesLeft <= 0 || --seeksLeft <= 0;
+      if (rest === null || isFull) ended({ rows, next: rest?.from ?? EMPTY_BYTES });
+      else read(rest);
+    };
+    storage.range(from, to, rowsLeft, bytesLeft, { onRows, onStored: () => undefined }, 0);
+  };
+  const first = rangeAt(request.from);
+  if (first !== null) return read(first);
+  // The answer must be asynchronous. A point read defers it, and unlike a range read does not step over deleted rows.
+  const onRows = (): void => ended({ rows, next: EMPTY_BYTES });
+  storage.get(request.from, { onRows, onStored: () => undefined }, 0);
+}
+
+/** The next range in `[from, to)` that may have records of the namespace, up to the first gap that is worth a seek; null if none. */
+function nextRange(slots: SlotContents, namespace: NamespaceId, from: Bytes, to: Bytes): KeySpace | null {
+  const lastSlot = Math.min(slotOfRecordKey(to), SLOTS - 1);
+  let first = slotOfRecordKey(from) + (namespaceOfRecordKey(from) > namespace ? 1 : 0);
+  while (first <= lastSlot && !slots.mayHoldIn(first, namespace)) first++;
+  const runStart = bucketStart(first, namespace, 0);
+  const start = compareBytes(from, runStart) > 0 ? from : runStart;
+  if (compareBytes(start, to) >= 0) return null;
+  let last = first;
+  let others = slots.othersIn(last, namespace);
+  for (let slot = first + 1; slot <= lastSlot && slot - last <= SLOTS_OF_SEEK; slot++) {
+    others += slots.othersIn(slot, namespace);
+    if (others > ROWS_OF_SEEK) break;
+    if (!slots.mayHoldIn(slot, namespace)) continue;
+    last = slot;
+    others = slots.othersIn(last, namespace);
+  }
+  const end = namespaceEnd(last, namespace);
+  return { from: start, to: compareBytes(end, to) < 0 ? end : to };
+}
