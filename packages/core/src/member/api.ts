@@ -18,6 +18,8 @@ import type { ConflictsRequest, ConflictsHandler } from "../coordinator/request/
 import type {
   CountHandler,
   ExplainHandler,
+  FlushEnded,
+  FlushRequest,
   GetRequest,
   GetHandler,
   PutRequest,
@@ -63,6 +65,8 @@ export interface MemberApi {
    * trips, however few keys match.
    */
   scan(request: ScanRequest, handler: ScanHandler, tag: number): void;
+  /** Deletes all keys of a namespace. Calls `ended` once, after about `timeoutMsMax` at the latest, and possibly before returning. */
+  flush(request: FlushRequest, ended: FlushEnded): void;
   /** Reads one page of the conflict ledgers of all reachable members. Calls the handler by the deadline. */
   conflicts(request: ConflictsRequest, handler: ConflictsHandler, tag: number): void;
   /** Runs the next part of a comparison of all replicas of all keys. Calls the handler by the deadline. */

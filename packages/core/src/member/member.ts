@@ -17,6 +17,8 @@ import type { HotRequests } from "../coordinator/operation/hot-requests.ts";
 import type {
   CountHandler,
   ExplainHandler,
+  FlushEnded,
+  FlushRequest,
   GetRequest,
   GetHandler,
   PutRequest,
@@ -205,6 +207,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#links.start();
     this.#ledger.start();
     this.#background.start();
+    this.#coordinator.flushes.start();
     this.#changes.voting.voter.onTopology();
     this.#issuer.start();
     // The first clock ceiling is normally reserved when a peer has accepted our clock. A lone member has no peer to wait for.
@@ -227,6 +230,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
 
   leave(): void {
     this.#state = "stopping";
+    this.#coordinator.flushes.stop();
     this.#links.leave();
   }
 
@@ -288,6 +292,10 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
 
   scan(request: ScanRequest, handler: ScanHandler, tag: number): void {
     this.#coordinator.scan(request, handler, tag);
+  }
+
+  flush(request: FlushRequest, ended: FlushEnded): void {
+    this.#coordinator.flushes.flush(request, ended);
   }
 
   conflicts(request: ConflictsRequest, handler: ConflictsHandler, tag: number): void {

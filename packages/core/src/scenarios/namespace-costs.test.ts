@@ -8,7 +8,7 @@ import type { VerifyPage } from "../coordinator/request/verify.ts";
 import { bucketStart, isRecordKey } from "../storage/keyspace.ts";
 import { runAt } from "./change-readers.fixture.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
-import { scanAll } from "./scan.fixture.ts";
+import { askFlush, scanAll } from "./scan.fixture.ts";
 
 const SMALL = 2;
 const KEYS = Array.from({ length: 100 }, (_, i) => `key-${i}`);
@@ -54,6 +54,11 @@ function verified(cluster: TestCluster): number {
   return keys;
 }
 
+function flushed(cluster: TestCluster): number {
+  expect(cluster.wait(askFlush(cluster, 1, { namespace: SMALL }))).toBe("OK ");
+  return cluster.at(1).member?.status().counters.deletes ?? 0;
+}
+
 const scanned = (cluster: TestCluster): number =>
   scanAll(cluster, 1, { namespace: SMALL, count: 100 }).keys.length;
 
@@ -67,6 +72,8 @@ const STEPS: readonly [name: string, keys: number, run: (cluster: TestCluster) =
   ],
   ["an export", 100, exported],
   ["a comparison of the replicas", 100, verified],
+  ["a flush", 100, flushed],
+  ["a scan after a flush", 0, scanned],
 ];
 
 function costsBeside(otherKeys: readonly string[]): { keys: number; rows: number; seeks: number }[] {

@@ -1,7 +1,7 @@
 /** Helpers that scan a test cluster page by page. */
 import { latin1Decode } from "../base/utf8.ts";
-import type { ScanRequest, ScanResult } from "../coordinator/request/request.ts";
-import { ALL } from "../algorithms/quorum/needed.ts";
+import type { FlushRequest, ScanRequest, ScanResult } from "../coordinator/request/request.ts";
+import { ALL, QUORUM } from "../algorithms/quorum/needed.ts";
 import { SLOTS } from "../algorithms/ring/slot.ts";
 import type { Answer, TestCluster } from "./cluster.fixture.ts";
 
@@ -64,6 +64,20 @@ export function scanAll(
     pages++;
   } while (cursor !== 0);
   return { keys, pages };
+}
+
+export const FLUSH_DELETES = { w: QUORUM, fallbacks: "deny", durability: "fsync", timeoutMs: 1_000 } as const;
+
+/** Starts a flush. The result is its code and text. */
+export function askFlush(
+  cluster: TestCluster,
+  at: number,
+  request: Partial<FlushRequest> = {},
+): Answer<string> {
+  const answer: Answer<string> = { result: null };
+  const whole = { namespace: 1, deletes: FLUSH_DELETES, isAwaited: () => true, ...request };
+  cluster.at(at).member?.flush(whole, (code, text) => (answer.result = `${code} ${text}`));
+  return answer;
 }
 
 /** Writes `keys` to all their replicas, and returns them sorted. */

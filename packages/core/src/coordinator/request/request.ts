@@ -204,3 +204,17 @@ export interface ScanResult {
   /** Cursor for the next call, valid at any member. 0 when the scan is over. */
   readonly cursor: number;
 }
+
+export interface FlushRequest {
+  readonly namespace: NamespaceId;
+  /** The options of each delete. The client waits for the whole flush for up to `timeoutMsMax`. */
+  readonly deletes: Pick<PutRequest, "w" | "fallbacks" | "durability" | "timeoutMs">;
+  /** Whether the client still waits for the answer. */
+  readonly isAwaited: () => boolean;
+}
+
+/**
+ * Receives the answer to a flush. `OK`: all keys are deleted. A definite code: this request has deleted nothing, and never will.
+ * Otherwise `text` says whether the flush continues in the background.
+ */
+export type FlushEnded = (code: OutcomeCode, text: string) => void;

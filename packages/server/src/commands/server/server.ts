@@ -4,7 +4,6 @@ import { argument } from "../../protocol/arguments.ts";
 import { audit } from "../session/audit.ts";
 import { command, type Command } from "../session/command.ts";
 import { isWord } from "../../protocol/command-table.ts";
-import { Flush } from "../keyspace/flush.ts";
 import { AUTOMATIC_DATABASE_MAX } from "../session/new-databases.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { Session } from "../session/session.ts";
@@ -24,7 +23,7 @@ export const SERVER_COMMANDS: readonly Command[] = ["flushall", "flushdb"].map((
   }),
 );
 
-/** Runs FLUSHALL or FLUSHDB. `ASYNC` and `SYNC` are accepted and ignored: the reply always comes after the keys are deleted. */
+/** Runs FLUSHALL or FLUSHDB. `ASYNC` and `SYNC` are accepted and ignored: `OK` always comes after the keys are deleted. */
 function flush(session: Session, slot: ReplySlot, args: readonly Bytes[], name: string): void {
   const { frontend, namespace, address } = session;
   const info = frontend.member.topology.namespaces.find(({ id }) => id === namespace);
@@ -44,7 +43,13 @@ function flush(session: Session, slot: ReplySlot, args: readonly Bytes[], name: 
   }
   const text = `a client is deleting all keys in namespace ${what}`;
   frontend.events.event("warn", "flush", text, { command: name, namespace: what, address });
-  new Flush(session, slot).resume();
+  const { w, fallbacks, durability, timeoutMs } = session.defaults;
+  const deletes = { w, fallbacks, durability, timeoutMs };
+  frontend.member.flush({ namespace, deletes, isAwaited: () => !slot.isOrphan }, (code, failure) => {
+    if (!slot.wanted()) return;
+    if (code === "OK") slot.ok();
+    else slot.fail(code, failure);
+  });
 }
 
 /**

@@ -53,7 +53,7 @@ test.each([
   const frontend = await withDatabases();
   frontend.member.answering = "later";
   expect(await repliesTo(frontend, ...line.split("; "))).toContain(reason);
-  expect(frontend.member.requestLog.filter((each) => each.startsWith("scan"))).toEqual([]);
+  expect(frontend.member.requestLog.filter((each) => each.startsWith("flush"))).toEqual([]);
 });
 
 test("allowFlush: false protects every database", async () => {
@@ -69,28 +69,12 @@ test("a namespace that loses its number is protected from the connections that h
   expect(await client.ask("FLUSHDB\r\n", "-")).toMatch(/^-UNSUPPORTED/);
 });
 
-test("deletes every key, page by page, and replies when all are deleted", async () => {
-  const frontend = await filled(2_500);
+test("replies when the member has deleted all keys", async () => {
+  const frontend = await filled(10);
   frontend.member.answering = "later";
   expect(await repliesTo(frontend, "FLUSHALL")).toBe(OK);
-  expect(left(frontend, 2_500)).toBe(0);
-  expect(frontend.member.requestLog.filter((each) => each.startsWith("scan"))).toHaveLength(3);
+  expect(left(frontend, 10)).toBe(0);
   expect(frontend.events).toContain("flush: a client is deleting all keys in namespace default");
-});
-
-test("limits concurrent deletes like other multi-key commands", async () => {
-  const frontend = await filled(100, { resp: { fanOutMax: 7 } });
-  frontend.member.answering = "held";
-  const answer = repliesTo(frontend, "FLUSHALL");
-  let most = 0;
-  let ended = false;
-  void answer.then(() => (ended = true));
-  while (!ended) {
-    most = Math.max(most, frontend.member.held);
-    frontend.member.release();
-    await new Promise((resolve) => setImmediate(resolve));
-  }
-  expect([await answer, most]).toEqual([OK, 7]);
 });
 
 test("uses the connection's W and durability, and deletes nothing after a syntax error", async () => {
@@ -100,7 +84,7 @@ test("uses the connection's W and durability, and deletes nothing after a syntax
     ["kv.defaults w all durability os timeout 700", OK],
     ["flushall", OK],
   ]);
-  expect(frontend.member.puts).toMatchObject([{ kind: "delete", w: -1, durability: "os", timeoutMs: 700 }]);
+  expect(frontend.member.flushes).toMatchObject([{ deletes: { w: -1, durability: "os", timeoutMs: 700 } }]);
 });
 
 test("blocks later commands on the same connection", async () => {
@@ -109,69 +93,22 @@ test("blocks later commands on the same connection", async () => {
   expect(await repliesTo(frontend, "FLUSHALL", "SET key-1 new", "GET key-1")).toBe(OK + OK + bulk("new"));
 });
 
-test("skips and counts keys that cannot be deleted", async () => {
-  const frontend = await filled(2_500);
-  for (const key of ["key-7", "key-2001"])
-    frontend.member.failures.set(key, { code: "QUORUM", text: "too few" });
-  expect(await repliesTo(frontend, "FLUSHALL")).toBe(
-    "-UNKNOWN 2498 keys were deleted and 2 may remain; the first failure was: QUORUM too few; run the command again\r\n",
-  );
-  expect(left(frontend, 2_500)).toBe(2);
-});
-
-test("returns a definite error if nothing was deleted", async () => {
+test("passes on the member's error", async () => {
   const frontend = await filled(1);
-  frontend.member.failures.set("key-0", { code: "QUORUM", text: "too few" });
-  expect(await repliesTo(frontend, "FLUSHALL")).toBe(
-    "-QUORUM too few; no keys were deleted (1 attempted)\r\n",
-  );
-  frontend.member.failures.set("key-0", { code: "TIMEOUT", text: "late" });
-  expect(await repliesTo(frontend, "FLUSHALL")).toBe(
-    "-UNKNOWN 0 keys were deleted and 1 may remain; the first failure was: TIMEOUT late; run the command again\r\n",
-  );
-  frontend.member.failures.set("*", { code: "CORRUPT", text: "a bad page" });
-  expect(await repliesTo(frontend, "FLUSHALL")).toBe("-CORRUPT a bad page\r\n");
+  frontend.member.failures.set("*", { code: "QUORUM", text: "too few" });
+  expect(await repliesTo(frontend, "FLUSHALL")).toBe("-QUORUM too few\r\n");
 });
 
-test("reports its progress if the scan fails", async () => {
-  const frontend = await filled(2_500);
-  const { member } = frontend;
-  const scan = member.scan.bind(member);
-  member.scan = (page, handler, tag) => {
-    if (page.cursor > 0) member.failures.set("*", { code: "QUORUM", text: "too few" });
-    scan(page, handler, tag);
-  };
-  expect(await repliesTo(frontend, "FLUSHALL")).toMatch(
-    /^-UNKNOWN 1000 keys were deleted in (?:[5-7]\d{3}) of 16384 slots: QUORUM too few\r\n$/,
-  );
-});
-
-test("stops at its deadline and reports its progress", async () => {
-  let nowMs = 0;
-  const frontend = await filled(2_500, { nowMs: () => nowMs });
-  const put = frontend.member.put.bind(frontend.member);
-  const timeouts = new Set<number>();
-  frontend.member.put = (call, handler, tag) => {
-    timeouts.add(call.timeoutMs);
-    nowMs += 59.999;
-    put(call, handler, tag);
-  };
-  expect(await repliesTo(frontend, "FLUSHALL")).toMatch(
-    /^-TIMEOUT 2000 keys were deleted within 60000 ms \(timeoutMsMax\) in 1[0-6]\d{3} of 16384 slots; run the command again to continue\r\n$/,
-  );
-  expect([Math.max(...timeouts), Math.min(...timeouts)]).toEqual([5_000, 1]);
-  expect(left(frontend, 2_500)).toBe(500);
-});
-
-test("stops when its client disconnects", async () => {
-  const frontend = await filled(2_500);
+test("tells the member when its client has disconnected", async () => {
+  const frontend = await filled(1);
   frontend.member.answering = "held";
   const client = await TestClient.connect(frontend.port);
   client.send(request("FLUSHALL"));
   while (frontend.member.held === 0) await new Promise((resolve) => setImmediate(resolve));
+  const [flush] = frontend.member.flushes;
+  expect(flush?.isAwaited()).toBe(true);
   client.socket.resetAndDestroy();
   while (frontend.server.stats.connections > 0) await new Promise((resolve) => setImmediate(resolve));
-  frontend.member.answering = "inside";
+  expect(flush?.isAwaited()).toBe(false);
   frontend.member.release();
-  expect(frontend.member.requestLog).toHaveLength(1);
 });
