@@ -90,6 +90,36 @@ describe("while a member hangs", () => {
       });
 });
 
+describe("beside a large database", () => {
+  const BATCHES = Array.from({ length: 50 }, (_, batch) =>
+    Array.from({ length: 1_000 }, (__, i) => `key:${batch}:${i}`),
+  );
+
+  async function largeDatabase() {
+    const client = await cluster.connected(1);
+    await client.select(BATCH_DATABASE);
+    return client;
+  }
+
+  beforeAll(async () => {
+    await start(1, "cache:lww");
+    const client = await largeDatabase();
+    for (const keys of BATCHES) await client.mset(keys.flatMap((key) => [key, "v"]));
+  });
+  afterAll(() => cluster.dispose());
+
+  for (const library of LIBRARIES.filter(({ name }) => /^(Rails|Flask)/.test(name)))
+    for (const database of [0, 1])
+      test(
+        `${library.name} clears database ${database}, and no other`,
+        needs(...library.language.needs),
+        async () => {
+          expect(await runCheck(library, database, 1)).toEqual(PASSED);
+          expect(await (await largeDatabase()).exists(BATCHES[0] ?? [])).toBe(1_000);
+        },
+      );
+});
+
 describe("in merge namespaces of three regions", () => {
   /** The first member of each region. */
   const FIRSTS = [1, 4, 7];

@@ -120,6 +120,25 @@ def check_django_redis():
     return run
 
 
+def check_flask_caching():
+    from flask import Flask
+    from flask_caching import Cache
+
+    here, there = [Cache(Flask(NAME), config={"CACHE_TYPE": "RedisCache", "CACHE_REDIS_URL": url}) for url in URLS]
+
+    def run(keys):
+        a, b, c = keys
+        here.set_many({a: 1, b: "two"}, timeout=HOUR)
+        same([here.add(c, [3], timeout=HOUR), there.add(c, [4], timeout=HOUR)], [True, False])
+        same(there.get_many(*keys), [1, "two", [3]])
+        expires_in(f"flask_cache_{a}", 1)
+        # `clear` lists the keys that have its prefix with KEYS, and deletes them.
+        same(here.clear(), True)
+        same(there.get_many(*keys), [None] * 3)
+
+    return run
+
+
 def check_limits():
     from limits import parse, storage, strategies
 
@@ -303,6 +322,7 @@ def check_feast():
 CHECKS = {
     "Django: RedisCache": check_django,
     "django-redis": check_django_redis,
+    "Flask-Caching": check_flask_caching,
     "limits: fixed window": check_limits,
     "limits: moving window": check_moving_window,
     "LangChain: history, store": check_langchain,
