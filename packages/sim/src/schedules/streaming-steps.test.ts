@@ -156,7 +156,7 @@ const BUGS: readonly (readonly [bug: string, problem: RegExp, ...patches: Patch[
   [
     "a checkpoint is never renewed",
     /purged key/,
-    patch(SENDER, "LIFETIME_SHARE = 1 / 6", "LIFETIME_SHARE = 1_000"),
+    patch(SENDER, "LIFETIME_FRACTION = 1 / 6", "LIFETIME_FRACTION = 1_000"),
   ],
   [
     "a checkpoint outlives its directory",

@@ -3,7 +3,7 @@
  * (design/repair.md#streaming). A stream that fails simply ends. The exchange then copies the rest of these slots, and tries streaming
  * again with the next ones.
  */
-import { unreachable } from "../../base/assert.ts";
+import { assert, unreachable } from "../../base/assert.ts";
 import { compareBytes } from "../../base/bytes.ts";
 import { type Task, wait, all, runTask } from "../../base/task.ts";
 import { type KeySpace, slotOfRecordKey } from "../../storage/keyspace.ts";
@@ -47,10 +47,10 @@ export class StreamReceiver implements Streaming {
   readonly #deps: PieceDeps;
   readonly #series = new WeakMap<RangeSyncHost, Series>();
   /**
-   * A peer's count of records includes namespaces that it does not share. For slots in which that matters, this has the share of
-   * the count that a complete stream has left here, so that they are not streamed over and over.
+   * A peer's count of records includes namespaces that it does not share. For slots in which that matters, this has the
+   * fraction of the count that a complete stream has left here, so that they are not streamed over and over.
    */
-  readonly #yields = new Map<number, { readonly scope: string; readonly share: number }>();
+  readonly #fractions = new Map<number, { readonly signature: string; readonly fraction: number }>();
 
   constructor(deps: PieceDeps) {
     this.#deps = deps;
@@ -65,11 +65,9 @@ export class StreamReceiver implements Streaming {
     )
       return [];
     let total = 0;
-    const selected = slots.filter(({ slot, share, records }) => {
-      const own = hashTrees.trees.of(slot).records;
-      const known = this.#yields.get(slot);
-      const lacking =
-        records * (known !== undefined && known.scope === this.#scopeOf(share) ? known.share : 1) - own;
+    const selected = slots.filter((differing) => {
+      const own = hashTrees.trees.of(differing.slot).records;
+      const lacking = this.#expectedRecords(differing) - own;
       const isWorthIt = lacking > Math.min(own, LARGE_GAP * limits.streamKeysMin);
       if (isWorthIt) total += lacking;
       return isWorthIt;
@@ -78,27 +76,38 @@ export class StreamReceiver implements Streaming {
   }
 
   stream(exchange: RangeSyncHost, slots: readonly DifferingSlot[], ended: () => void): void {
-    const { clock, hashTrees, topology } = this.#deps;
-    const free = slots[0]?.share.region === topology.region ? PIECES_NEAR : PIECES_FAR;
+    const { clock, topology } = this.#deps;
+    assert(slots[0] !== undefined, "a stream has at least one slot");
+    const concurrency = slots[0].share.region === topology.region ? PIECES_NEAR : PIECES_FAR;
     const series = this.#series.get(exchange) ?? {
       exchange,
       since: clock.reading(),
-      free,
+      free: concurrency,
       waiting: [],
       pieceRows: FIRST_PIECE_ROWS,
     };
     this.#series.set(exchange, series);
-    runTask(new Stream(this.#deps, series, slots).run(free), (isComplete) => {
-      for (const { slot, share, records } of isComplete === true ? slots : []) {
-        const own = hashTrees.trees.of(slot).records;
-        if (own < records) this.#yields.set(slot, { scope: this.#scopeOf(share), share: own / records });
-        else this.#yields.delete(slot);
-      }
+    runTask(new Stream(this.#deps, series, slots).run(concurrency), (isComplete) => {
+      if (isComplete === true) for (const streamed of slots) this.#noteFraction(streamed);
       ended();
     });
   }
 
-  #scopeOf({ position, region }: SharedScope): string {
+  /** The number of records that this member would have in the slot after streaming it. */
+  #expectedRecords({ slot, share, records }: DifferingSlot): number {
+    const known = this.#fractions.get(slot);
+    return known?.signature === this.#signatureOf(share) ? known.fraction * records : records;
+  }
+
+  #noteFraction({ slot, share, records }: DifferingSlot): void {
+    const own = this.#deps.hashTrees.trees.of(slot).records;
+    if (own < records)
+      this.#fractions.set(slot, { signature: this.#signatureOf(share), fraction: own / records });
+    else this.#fractions.delete(slot);
+  }
+
+  /** Identifies the namespaces of a share. A fraction is valid only as long as they stay the same. */
+  #signatureOf({ position, region }: SharedScope): string {
     return `${position} ${region} ${this.#deps.hashTrees.trees.ranks.signature}`;
   }
 }
@@ -127,15 +136,19 @@ class Stream {
   *run(concurrency: number): Task<boolean> {
     yield* all(Array.from({ length: concurrency }, () => this.#takeTurn()));
     yield* this.#flush();
+    assert(this.#unflushed.length === 0, "a stream ends only when all its pieces are flushed");
     return !this.#hasFailed;
   }
 
   *#takeTurn(): Task {
     const series = this.#series;
-    if (series.free-- <= 0) yield* wait<void>((resume) => series.waiting.push(resume));
+    assert(series.free === 0 || series.waiting.length === 0, "no task waits while a turn is free");
+    if (series.free > 0) series.free--;
+    else yield* wait<void>((resume) => series.waiting.push(resume));
     yield* this.#loadRanges();
-    series.free++;
-    series.waiting.shift()?.();
+    const next = series.waiting.shift();
+    if (next === undefined) series.free++;
+    else next();
   }
 
   *#loadRanges(): Task {
@@ -157,7 +170,7 @@ class Stream {
   }
 
   *#loadRange({ from: start, to }: KeySpace, share: SharedScope, slots: readonly number[]): Task {
-    const { hashTrees, timers, limits } = this.#deps;
+    const { hashTrees, limits } = this.#deps;
     // Deepening a hash tree reads its slot, which is cheap only before the slot is loaded.
     for (
       let waitedMs = 0;
@@ -181,12 +194,16 @@ class Stream {
       if (failures >= FAILURES_MAX) this.#hasFailed = true;
       if (piece.rows > 0)
         this.#series.pieceRows = Math.ceil((PIECE_PAGES * limits.streamPageBytes * piece.rows) / piece.bytes);
-      if (this.#unflushed.length === 0) this.#unflushedMs = timers.nowMs();
+      if (this.#unflushed.length === 0) this.#unflushedMs = this.#deps.timers.nowMs();
       this.#unflushed.push(piece);
-      const bytes = this.#unflushed.reduce((sum, each) => sum + each.bytes, 0);
-      if (bytes >= FLUSH_PAGES * limits.streamPageBytes || timers.nowMs() - this.#unflushedMs >= PIECE_MS)
-        yield* this.#flush();
+      if (this.#isFlushDue()) yield* this.#flush();
     }
+  }
+
+  #isFlushDue(): boolean {
+    const { limits, timers } = this.#deps;
+    const bytes = this.#unflushed.reduce((sum, piece) => sum + piece.bytes, 0);
+    return bytes >= FLUSH_PAGES * limits.streamPageBytes || timers.nowMs() - this.#unflushedMs >= PIECE_MS;
   }
 
   /** A completed flush also ends the replay of earlier journal entries, among which a removal could delete ingested records. */
