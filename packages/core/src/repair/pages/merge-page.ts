@@ -14,10 +14,10 @@ import { type RecordPage, outcomes, recordPage } from "./record-page.ts";
  * `begin` either starts the merge of a row and returns `OK`, or returns why the row is refused. `ended` runs once, possibly before
  * this returns, with the outcome of each row.
  */
-export function mergePage(
+export function mergePage<Item extends Row>(
   deps: MergeDeps,
-  { rows, deadline }: RecordPage,
-  begin: (merge: RecordMerge, row: Row, index: number) => OutcomeCode,
+  { rows, deadline }: { readonly rows: readonly Item[]; readonly deadline: number },
+  begin: (merge: RecordMerge, row: Item, index: number) => OutcomeCode,
   ended: (codes: OutcomeCode[]) => void,
 ): void {
   const codes = new Array<OutcomeCode>(rows.length).fill("OK");
@@ -89,7 +89,7 @@ export function storePage(
   if (page.isOld !== true) return mergePage(deps, page, begin, onMerged);
   deps.merges.add<OutcomeCode>(
     page.rows,
-    (rows, _first, merged) => mergePage(deps, { ...page, rows }, begin, merged),
+    (rows, merged) => mergePage(deps, { ...page, rows }, begin, merged),
     onMerged,
   );
 }

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { Timers } from "../../control/timers.ts";
 import { TestCluster } from "../../scenarios/cluster.fixture.ts";
 import { setAll } from "../../scenarios/scan.fixture.ts";
+import type { Row } from "../../ports/storage.ts";
 import { MergeQueue } from "./merge-queue.ts";
 
 class Bench {
@@ -15,12 +16,12 @@ class Bench {
   readonly #queue = new MergeQueue(this.#timers, this);
 
   add(length: number, bytes = 0): void {
-    const rows = Array.from({ length }, () => ({ key: new Uint8Array(), value: new Uint8Array(bytes) }));
+    const rows = Array.from({ length }, (): Row => ({ key: new Uint8Array(), value: new Uint8Array(bytes) }));
     this.#queue.add<number>(
       rows,
-      (piece, first, merged) => {
+      (piece, merged) => {
         this.pieces.push(piece.length);
-        this.completions.push(() => merged(piece.map((_, i) => first + i)));
+        this.completions.push(() => merged(piece.map((row) => rows.indexOf(row))));
       },
       (results) => this.results.push(results),
     );

@@ -38,19 +38,19 @@ export class MergeQueue extends Timer {
   }
 
   /**
-   * Calls `merge` for each piece of `rows` in order, with the index of its first row. Anything may have changed between two pieces.
+   * Calls `merge` for each piece of `rows` in order. Anything may have changed between two pieces.
    * `ended` runs once, possibly before this returns, with the results of all rows.
    */
-  add<Result>(
-    rows: readonly Row[],
-    merge: (piece: readonly Row[], first: number, merged: (results: readonly Result[]) => void) => void,
+  add<Result, Item extends Row = Row>(
+    rows: readonly Item[],
+    merge: (piece: readonly Item[], merged: (results: readonly Result[]) => void) => void,
     ended: (results: Result[]) => void,
   ): void {
     if (rows.length === 0) return ended([]);
     const all = new Array<Result>(rows.length);
     let waiting = rows.length;
     const mergePiece = (first: number, end: number): void =>
-      merge(rows.slice(first, end), first, (results) => {
+      merge(rows.slice(first, end), (results) => {
         for (const [i, result] of results.entries()) all[first + i] = result;
         waiting -= end - first;
         if (waiting === 0) ended(all);

@@ -10,7 +10,7 @@ import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
 import { supersedes } from "../../algorithms/version/reconcile.ts";
 import { assert } from "../../base/assert.ts";
 import { ByteReader } from "../../base/byte-reader.ts";
-import { type Bytes, EMPTY_BYTES, compareBytes, copyBytes } from "../../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES, bytesEqual, compareBytes, copyBytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { type Task, wait } from "../../base/task.ts";
 import { type Timers, Delay } from "../../control/timers.ts";
@@ -21,9 +21,10 @@ import type { Row } from "../../ports/storage.ts";
 import type { CallResult } from "../../replication/calls/calls.ts";
 import { isTooOld, type RecordMerge } from "../../replication/replica/record-merge.ts";
 import type { TimestampIssuer } from "../../replication/replica/timestamp-issuer.ts";
-import { type KeySpace, successorOf } from "../../storage/keyspace.ts";
+import { type KeySpace } from "../../storage/keyspace.ts";
 import type { RangeWatch } from "../../storage/records/range-watch.ts";
 import {
+  type IncomingRow,
   type RangeSyncDeps,
   type RangeSyncHost,
   type SharedPage,
@@ -80,9 +81,9 @@ export function ingestibleUntil(
   return from === here || isGap ? covered - limits.recordAgeMsMax * HLC_TICKS : 0;
 }
 
-/** This member's records in the range of `watch` that no page has passed yet, up to the key `to`. */
+/** One read of this member's records, up to the key `to`. It may serve several pages. `watch` says for which keys it is still current. */
 interface OwnRecords {
-  readonly rows: Row[];
+  readonly rows: readonly Row[];
   readonly to: Bytes;
   readonly watch: RangeWatch;
 }
@@ -91,8 +92,8 @@ interface SortedPage {
   /** The rows to ingest. */
   readonly keys: Bytes[];
   readonly records: Bytes[];
-  /** The rows to merge, each with the record that this member had. */
-  readonly merged: (Row & { readonly stored: Bytes | null })[];
+  /** The rows to merge. */
+  readonly merged: IncomingRow[];
 }
 
 export class Piece {
@@ -109,6 +110,10 @@ export class Piece {
 
   /** Each piece must end with `onFlushed`, even if `load` fails. */
   constructor(deps: PieceDeps, plan: PiecePlan) {
+    assert(
+      compareBytes(plan.from, plan.to) < 0 && plan.slots.length > 0,
+      "a piece has keys and slots to load",
+    );
     this.#deps = deps;
     this.#plan = plan;
     this.from = plan.from;
@@ -147,6 +152,10 @@ export class Piece {
     );
     const own = this.#own ?? (yield* this.#readOwn());
     if (own === null) return "CORRUPT";
+    assert(
+      bytesEqual(own.watch.from, this.from),
+      "a page begins where the watch of this member's records does",
+    );
     const range = { from: this.from, to: own.to };
     const { code, reply, bytes } = yield* wait<CallResult<StreamedPage>>((resume) =>
       calls.call(peer, streamRecords, { purpose, ...range, since }, resume),
@@ -161,6 +170,7 @@ export class Piece {
     const stored = summary === null ? "CORRUPT" : yield* this.#store(reply, summary, own);
     if (stored !== "OK") return stored;
     this.from = end;
+    own.watch.advanceTo(end);
     if (end === own.to || !own.watch.isValid) this.#discardOwn();
     return "OK";
   }
@@ -168,13 +178,15 @@ export class Piece {
   *#readOwn(): Task<OwnRecords | null> {
     const { to } = this.#plan;
     // All namespaces are read, because more of them may be shared by the time that a page arrives.
-    const scope = { has: () => true, region: this.#plan.share.region };
+    const allNamespaces = { has: () => true, region: this.#plan.share.region };
     const watch = this.#deps.store.watch({ from: this.from, to });
-    const page = yield* wait<SharedPage | null>((resume) => readRecordPage(this.#deps, watch, scope, resume));
+    const page = yield* wait<SharedPage | null>((resume) =>
+      readRecordPage(this.#deps, watch, allNamespaces, resume),
+    );
     // A corrupt record is left out of the page, but is not absent.
     if (page === null || page.hasCorruptRecord) watch.invalidate();
     const { rows = [], next = EMPTY_BYTES } = page ?? {};
-    this.#own = { rows: [...rows], to: next.length > 0 ? next : to, watch };
+    this.#own = { rows, to: next.length > 0 ? next : to, watch };
     return page && this.#own;
   }
 
@@ -185,7 +197,7 @@ export class Piece {
 
   /** Checks the conditions of a merge once for the whole page, in the event-loop iteration that ingests it. */
   *#store({ rows, deadline }: StreamedPage, summary: Bytes, own: OwnRecords): Task<OutcomeCode> {
-    const { store, storable, merges } = this.#deps;
+    const { store, storable } = this.#deps;
     const { exchange, share } = this.#plan;
     if (!exchange.isWanted(share)) return "EPOCH";
     if (isTooOld(this.#deps, deadline)) return "TIMEOUT";
@@ -193,30 +205,29 @@ export class Piece {
     if (admitted !== "OK") return admitted;
     const { keys, records, merged } = this.#sort(new ByteReader(rows), new ByteReader(summary), own);
     yield* wait<void>((resume) => store.ingest(keys, records, own.watch, resume));
-    const begin = (merge: RecordMerge, row: Row, at: number): OutcomeCode => {
-      const code = prepareMerge(this.#deps, exchange.purpose, share, merge, row);
-      if (code === "OK") merge.startFrom(merged[at]?.stored ?? null, own.watch);
-      // The watch moves on, or it would count this merge as a change.
-      own.watch.from = successorOf(row.key);
-      return code;
-    };
-    const mergePart = (part: readonly Row[], first: number, ended: (codes: OutcomeCode[]) => void): void => {
-      if (!exchange.isWanted(share)) ended(part.map(() => "EPOCH"));
-      else
-        mergePage(
-          this.#deps,
-          { rows: part, deadline },
-          (merge, row, at) => begin(merge, row, first + at),
-          ended,
-        );
-    };
-    const codes = yield* wait<OutcomeCode[]>((resume) => merges.add(merged, mergePart, resume));
+    const codes = yield* this.#merge(merged, deadline, own.watch);
     const copied = keys.length + codes.filter((code) => code === "OK").length;
     exchange.counts.different += copied;
     exchange.counts.repaired += copied;
     this.#deps.streamed.keys += keys.length;
     this.bytes += rows.length;
     return "OK";
+  }
+
+  /** Merges rows as an exchange does: in parts, between which requests are served. Returns the outcome of each row. */
+  #merge(rows: readonly IncomingRow[], deadline: number, watch: RangeWatch): Task<OutcomeCode[]> {
+    const { exchange, share } = this.#plan;
+    const mergePart = (part: readonly IncomingRow[], ended: (codes: OutcomeCode[]) => void): void => {
+      // The partition may have been handed over and deleted while the part waited.
+      if (!exchange.isWanted(share)) return ended(part.map(() => "EPOCH"));
+      const begin = (merge: RecordMerge, row: IncomingRow): OutcomeCode => {
+        const code = prepareMerge(this.#deps, exchange.purpose, share, merge, row);
+        if (code === "OK") merge.startFrom(row.stored, watch);
+        return code;
+      };
+      mergePage(this.#deps, { rows: part, deadline }, begin, ended);
+    };
+    return wait((resume) => this.#deps.merges.add(rows, mergePart, resume));
   }
 
   /** Divides the rows of a page, and adds those that will be ingested to the hash trees. Corrupt rows are left to the exchange. */
@@ -240,8 +251,12 @@ export class Piece {
       }
       if (!isPlanned) continue;
       this.rows++;
-      const stored = takeRecord(own.rows, key);
+      const stored = recordOf(own.rows, key);
       if (stored === null && clock <= until && store.isUntouched(key, own.watch)) {
+        assert(
+          hashTrees.trees.loading[slot] !== 0,
+          "a record is ingested only while its slot is stored as unknown",
+        );
         hashTrees.trees.apply(change);
         sorted.keys.push(key);
         sorted.records.push(value);
@@ -253,12 +268,16 @@ export class Piece {
   }
 }
 
-/** Returns the record of `key` in the sorted `rows`, or null. Removes the rows before that key. */
-function takeRecord(rows: Row[], key: Bytes): Bytes | null {
-  for (let row = rows[0]; row !== undefined; row = rows[0]) {
+/** Returns the record of `key` in the sorted `rows`, or null, by binary search. */
+function recordOf(rows: readonly Row[], key: Bytes): Bytes | null {
+  for (let [low, high] = [0, rows.length]; low < high;) {
+    const middle = (low + high) >>> 1;
+    const row = rows[middle];
+    assert(row !== undefined, "the middle of a range of rows is a row");
     const order = compareBytes(row.key, key);
-    if (order >= 0) return order === 0 ? row.value : null;
-    rows.shift();
+    if (order === 0) return row.value;
+    if (order < 0) low = middle + 1;
+    else high = middle;
   }
   return null;
 }

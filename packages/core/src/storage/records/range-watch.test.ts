@@ -24,3 +24,18 @@ test("a watch validates only unchanged keys in its range, and no keys once too m
   for (let name = 1; name <= 4_096; name++) readers.onAppended(keyAt(5, name), 1);
   expect(watch.isUnchanged(keyAt(6))).toBe(false);
 });
+
+test("changes of the keys that a watch has passed do not count toward its limit", () => {
+  const readers = new RangeReaders();
+  const watch = readers.watch({ from: slotStart(5), to: slotStart(8) });
+  readers.onAppended(keyAt(7), 1);
+  for (const slot of [5, 6]) {
+    for (let name = 0; name < 3_000; name++) readers.onAppended(keyAt(slot, name), 1);
+    watch.advanceTo(slotStart(slot + 1));
+  }
+  expect([keyAt(6, 3_000), keyAt(7), keyAt(7, 1)].map((key) => watch.isUnchanged(key))).toEqual([
+    false,
+    false,
+    true,
+  ]);
+});

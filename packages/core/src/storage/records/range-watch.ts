@@ -1,4 +1,5 @@
 /** Tracks the keys for which the result of a range read is still current, so that merging into those keys needs no second read. */
+import { assert } from "../../base/assert.ts";
 import { type Bytes, compareBytes } from "../../base/bytes.ts";
 import { latin1Decode } from "../../base/utf8.ts";
 import { type KeySpace, slotOfRecordKey, overlaps } from "../keyspace.ts";
@@ -7,8 +8,7 @@ import { type KeySpace, slotOfRecordKey, overlaps } from "../keyspace.ts";
 const CHANGED_MAX = 4_096;
 
 export class RangeWatch {
-  /** The start of the watched range. The reader moves it forward when it is done with the keys before it. */
-  from: Bytes;
+  #from: Bytes;
   readonly to: Bytes;
   readonly #firstSlot: number;
   readonly #lastSlot: number;
@@ -16,10 +16,22 @@ export class RangeWatch {
   #changed: Set<string> | null = new Set();
 
   constructor({ from, to }: KeySpace) {
-    this.from = from;
+    this.#from = from;
     this.to = to;
     this.#firstSlot = slotOfRecordKey(from);
     this.#lastSlot = slotOfRecordKey(to);
+  }
+
+  get from(): Bytes {
+    return this.#from;
+  }
+
+  /** Stops watching the keys before `from`, and forgets their changes, so that the reader's own writes do not add up to the limit. */
+  advanceTo(from: Bytes): void {
+    assert(compareBytes(this.#from, from) <= 0, "a watch never takes back keys that it has stopped watching");
+    this.#from = from;
+    const first = latin1Decode(from);
+    for (const key of this.#changed ?? []) if (key < first) this.#changed?.delete(key);
   }
 
   onAppended(key: Bytes): void {
