@@ -1,6 +1,6 @@
 /**
  * Deletes all keys of a namespace, page by page, with ordinary deletes. The member that a client asks for a flush runs it to the end,
- * however long that takes:
+ * however long that takes (design/writes-and-reads.md#flushes):
  *
  * 1. While the client waits, every key that the scan finds is deleted. `OK` means that the scan has ended and that no delete is in
  *    flight, so a key that is written after `OK` is safe.
