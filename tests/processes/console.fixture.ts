@@ -42,6 +42,8 @@ export function thousandMembers(real: Overview): Overview {
       members: 500,
       hosts: 125,
       hostsNeeded: 3,
+      hasBackup: false,
+      tolerates: ["nothing", "nothing", "zone"],
     })),
     health: {
       level: "warning",

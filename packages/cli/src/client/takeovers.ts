@@ -54,9 +54,7 @@ export async function takenOver(
   const notify = handoverNotices(terminal, servers);
   for (;;) {
     const placement = await askPlacement(servers);
-    const automatic = placement.namespaces.flatMap(({ name, isAutomatic }) =>
-      isAutomatic === true ? name : [],
-    );
+    const automatic = placement.namespaces.flatMap(({ name, isAutomatic }) => (isAutomatic ? name : []));
     const open = takeoversOf(placement).filter(({ name }) => isAwaited(name, automatic.includes(name)));
     if (open.length === 0) return placement;
     await notify(...open.map(({ text }) => `waiting: ${text}`));

@@ -207,7 +207,7 @@ function addChanges(namespace: Command, terminal: Terminal): void {
       terminal.out(
         `${seatsText(value.decides) || "the only region"} decides conditional writes for namespace ${name}\n`,
       );
-      if (value.isAutomatic === true) terminal.out("kvorum updates this when regions are added or removed\n");
+      if (value.isAutomatic) terminal.out("kvorum updates this when regions are added or removed\n");
     });
   withCommonOptions(namespace.command("regions"))
     .summary("set the regions that store a namespace")
@@ -254,7 +254,8 @@ function listText(namespaces: readonly (NamespaceRow & Pick<Survival, "survives"
       survives,
     }) => {
       const settings = hasSettings ? [multiKey, String(database ?? (name === "default" ? 0 : ""))] : [];
-      const decider = `${seatsText(decides)}${isAutomatic === false ? " (pinned)" : ""}${before.length === 0 ? "" : ` (taking over from ${seatsText(before)})`}`;
+      const isPinned = policy === "strong" && !isAutomatic && regions?.length !== 0;
+      const decider = `${seatsText(decides)}${isPinned ? " (pinned)" : ""}${before.length === 0 ? "" : ` (taking over from ${seatsText(before)})`}`;
       const region = policy === "merge" && regions?.length !== 0 ? "every region" : decider;
       const names = regions?.map((each) =>
         each === change?.region ? `${each} (${CHANGE_LABELS[change.state]})` : each,

@@ -30,11 +30,12 @@ const healthy: StatusRow = {
   peers: [],
   storage: { journalBytes: 4096 },
   counters: { gets: 500, puts: 20, deletes: 5, failures: { TIMEOUT: 1 }, corruptRecords: 0 },
-  conflicts: { overflowed: 0 },
+  conflicts: { overflowed: 0, doubleGrants: [] },
+  largeCollections: [],
   tombstoneGc: { waiting: 0, waitingBytes: 0, blockedMs: 0, awaited: [] },
   backups: [],
   feeds: [],
-  clock: { suspended: false, nowMs: NOW_MS },
+  clock: { suspended: false, nowMs: NOW_MS, aheadMs: 0, skews: [] },
   recovery: "",
   disk: { stall: "" },
   maintenance: {
@@ -164,7 +165,7 @@ describe("errors", () => {
     expect(healthOf([seen(1, lost)]).errors).toEqual([
       "m1 is not serving yet: its disk was lost; it catches up",
     ]);
-    expect(healthOf([seen(1, { clock: { suspended: true, nowMs: NOW_MS } })]).errors).toEqual([
+    expect(healthOf([seen(1, { clock: { ...healthy.clock, suspended: true } })]).errors).toEqual([
       expect.stringContaining("the clock on m1 is too far ahead"),
     ]);
     expect(healthOf([seen(1), seen(2, { topologyDigest: "bb" }), seen(3)]).errors).toEqual([
@@ -207,7 +208,7 @@ describe("warnings", () => {
         "the conflict ledger on m1 overflowed: 12 entries have been evicted early since startup; to read the ledger: kvorum conflicts",
       ],
     });
-    expect(healthOf([seen(1, { peers: [peer(2, { clockOffsetMs: 3_000 })] })]).warnings).toEqual([
+    expect(healthOf([seen(1, { peers: [peer(2, { clockOffsetMs: 3_000 })] }), seen(2)]).warnings).toEqual([
       "the clock on m2 is 3s ahead of the clock on m1",
     ]);
     expect(healthOf([seen(1), seen(2, { release: "0.2.0" })]).warnings).toEqual([
@@ -305,8 +306,17 @@ describe("the text output", () => {
 });
 
 test("a sync goal shows its progress and the members it is waiting for", () => {
+  const estimate = { bytes: 0, bytesPerSecond: 0, remainingBytes: null, remainingMs: null };
   const goals = [
-    { name: "move", partitions: 12, verified: 4, keys: 900, awaited: ["m2", "m3"], absent: ["m3"] },
+    {
+      ...estimate,
+      name: "move",
+      partitions: 12,
+      verified: 4,
+      keys: 900,
+      awaited: ["m2", "m3"],
+      absent: ["m3"],
+    },
   ];
   expect(healthOf([seen(1, { maintenance: { ...healthy.maintenance, goals } })]).warnings).toEqual([
     "move on m1: 900 keys copied, 4 of 12 partitions verified; waiting for m3 to respond",

@@ -16,6 +16,7 @@ function clusterOf(
       ...region,
       name,
       isWitness: name === "tie",
+      hasBackup: false,
       tolerates: ["nothing", "nothing", "zone"],
     })),
     namespaces: changes.map((change) => ({
@@ -23,6 +24,7 @@ function clusterOf(
       regions: null,
       decides: [],
       before: [],
+      isAutomatic: false,
       change: null,
       ...change,
     })),

@@ -49,7 +49,7 @@ test("MEMBERS and NAMESPACES list the members and namespaces", async () => {
   ]);
   const settings = { policy: "siblings", n: 3, multiKey: "refuse", database: null, regions: null };
   expect(await json(frontend, "NAMESPACES")).toEqual([
-    { id: 1, name: "default", ...settings, decides: [], before: [], change: null },
+    { id: 1, name: "default", ...settings, decides: [], before: [], isAutomatic: false, change: null },
   ]);
   const carts = { id: 2, name: "carts", ...settings };
   expect(await json(frontend, "CREATE-NAMESPACE", "carts", "POLICY", "siblings", "N", "3")).toEqual(carts);

@@ -94,8 +94,8 @@ const decision = z.object({ decides: list(text.nullable()), before: list(text.nu
  */
 const decided = namespace.extend({
   ...decision.shape,
-  /** True for a `strong` namespace whose deciding regions change automatically. Absent for others, and before protocol 18. */
-  isAutomatic: z.boolean().optional(),
+  /** True for a `strong` namespace whose deciding regions change automatically. */
+  isAutomatic: z.boolean(),
   change: z.object({ region: text, state: text, other: text }).nullable(),
 });
 
@@ -114,11 +114,11 @@ const regionState = z.object({
   hosts: number,
   hostsNeeded: number,
   /** Whether a backup is registered for the region. This is known even while the region is down. */
-  hasBackup: z.boolean().optional(),
+  hasBackup: z.boolean(),
   /** Whether the region only breaks ties, and is not meant to serve clients. Beta.2 does not send this. */
   isWitness: z.boolean().optional(),
-  /** At index `n - 1`, the largest failure after which all keys with `n` replicas keep a quorum here. Beta.2 does not send this. */
-  tolerates: list(z.enum(["nothing", "member", "zone"])).optional(),
+  /** At index `n - 1`, the largest failure after which all keys with `n` replicas keep a quorum here. Empty for an announced region. */
+  tolerates: list(z.enum(["nothing", "member", "zone"])),
 });
 
 const exchange = z.object({
@@ -155,11 +155,11 @@ const maintenance = z.object({
       partitions: number,
       verified: number,
       keys: number,
-      /** See `CopyEstimate` in core. Beta.2 does not send these. */
-      bytes: number.optional(),
-      bytesPerSecond: number.optional(),
-      remainingBytes: number.nullish(),
-      remainingMs: number.nullish(),
+      /** See `CopyEstimate` in core. The remaining amounts are null until they can be estimated. */
+      bytes: number,
+      bytesPerSecond: number,
+      remainingBytes: number.nullable(),
+      remainingMs: number.nullable(),
       awaited: list(text),
       absent: list(text),
     }),
@@ -209,9 +209,9 @@ const status = z.object({
     suspended: z.boolean(),
     nowMs: number,
     /** How far the member's timestamps are ahead of `nowMs`. */
-    aheadMs: number.optional(),
-    /** Other regions whose clocks differ from those of the member's region (`RegionSkew` in core). Absent in 1.0.0-beta.2. */
-    skews: list(z.object({ region: text, offsetMs: number, changed: text })).optional(),
+    aheadMs: number,
+    /** Other regions whose clocks differ from those of the member's region (`RegionSkew` in core). */
+    skews: list(z.object({ region: text, offsetMs: number, changed: text })),
   }),
   counters: z.object({
     gets: number,
@@ -220,10 +220,10 @@ const status = z.object({
     failures: z.record(text, number),
     corruptRecords: number,
   }),
-  /** See `ConflictStatus` in core. Beta.2 does not send `doubleGrants`. */
+  /** See `ConflictStatus` in core. */
   conflicts: z.object({
     overflowed: number,
-    doubleGrants: list(z.object({ namespace: text, lastMs: number })).optional(),
+    doubleGrants: list(z.object({ namespace: text, lastMs: number })),
   }),
   /**
    * Tombstones that wait to be removed from disk: their number and size, and for how long and by which unavailable members
@@ -231,20 +231,23 @@ const status = z.object({
    */
   tombstoneGc: z.object({ waiting: number, waitingBytes: number, blockedMs: number, awaited: list(text) }),
   maintenance,
-  /** The backups and feeds of the member's region, as they have reported since it started. Times are since 1970; 0 means never. */
+  /**
+   * The backups and feeds of the member's region, as they have reported since it started. Times are since 1970; 0 means never.
+   * Only a reader whose region is no longer part of the cluster has `removedRegion`.
+   */
   backups: list(
     z.object({
       name: text,
       completeMs: number,
       restoreTestedMs: number,
-      gapFromMs: number.optional(),
-      gapToMs: number.optional(),
+      gapFromMs: number,
+      gapToMs: number,
       removedRegion: text.optional(),
     }),
   ),
   feeds: list(z.object({ name: text, completeMs: number, removedRegion: text.optional() })),
   /** Collections near their limit. `key` is null for a user who may not read it. */
-  largeCollections: list(z.object({ namespace: text, key: text.nullable(), percent: number })).optional(),
+  largeCollections: list(z.object({ namespace: text, key: text.nullable(), percent: number })),
   /** The commands that the member has refused recently. `observability/refused.ts` explains the fields. */
   refused: list(z.object({ reason: z.enum(REFUSAL_REASONS), subject: text, count: number })),
   release: text,

@@ -18,11 +18,13 @@ export function regionsOf({ topology }: MemberApi): AdminAnswers["REGIONS"] {
       state: change?.kind ?? "serving",
       other,
       ready: change?.ready.length ?? 0,
-      tolerates: tolerances[at],
+      tolerates: tolerances[at] ?? [],
     };
   });
   const all =
-    announced === "" ? rows : [...rows, { name: announced, state: "announced", other: "", ready: 0 }];
+    announced === ""
+      ? rows
+      : [...rows, { name: announced, state: "announced", other: "", ready: 0, tolerates: [] }];
   return all.map((row) => {
     const own = members.filter(({ region, state }) => region === row.name && state === undefined);
     const hosts = new Set(own.map(({ host }) => host)).size;

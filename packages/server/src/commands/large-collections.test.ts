@@ -9,7 +9,7 @@ import { type TestFrontend, startFrontend } from "../fixtures/resp/resp-server.f
 const LONG = "x".repeat(52_500);
 
 function warning({ server }: TestFrontend, user = "default"): string {
-  return largeCollectionTexts(statusOf(server, server.users.find(user)).largeCollections ?? []).join();
+  return largeCollectionTexts(statusOf(server, server.users.find(user)).largeCollections).join();
 }
 
 test.each([

@@ -4,7 +4,7 @@ import { bytesText, durationText } from "./units.ts";
 
 type Maintenance = Pick<AdminAnswers["STATUS"]["maintenance"], "goals">;
 
-/** A goal of the named member. The estimates are null while unknown, and absent if the member runs an older release. */
+/** A goal of the named member. */
 export type Copy = Maintenance["goals"][number] & { readonly member: string };
 
 /** Lists all members' goals. A member knows only its current batch of moves, so the later batches are added from `moves`, if given. */
@@ -20,7 +20,7 @@ export function copiesOf(
     (status?.maintenance.goals ?? []).map((goal): Copy => {
       const { partitions = 0, goal: target = 0 } = moves?.members.find((each) => each.name === name) ?? {};
       const laterBytes = Math.round(Math.max(0, target - partitions - arriving) * partitionBytes);
-      const { remainingBytes: inBatch = null, bytesPerSecond = 0 } = goal;
+      const { remainingBytes: inBatch, bytesPerSecond } = goal;
       if (goal.name !== "move" || laterBytes === 0 || inBatch === null) return { member: name, ...goal };
       const remainingBytes = inBatch + laterBytes;
       const isRunning = bytesPerSecond > 0 && moves?.isPaused === false;
@@ -41,9 +41,9 @@ export function copyText(copy: Copy): string {
 /** Sums up copies that run in parallel: `25% of 4.0 GiB, 30 MiB/s, about 1m 42s left`. Omits the parts that are unknown. */
 export function speedText(copies: readonly Copy[]): string {
   const sum = (of: (copy: Copy) => number): number => copies.reduce((total, copy) => total + of(copy), 0);
-  const bytes = sum((copy) => copy.bytes ?? 0);
+  const bytes = sum((copy) => copy.bytes);
   const left = sum((copy) => copy.remainingBytes ?? NaN);
-  const speed = sum((copy) => copy.bytesPerSecond ?? 0);
+  const speed = sum((copy) => copy.bytesPerSecond);
   // A copy that waits for a member has no foreseeable end.
   const leftMs = Math.max(
     ...copies.map(({ remainingMs, absent }) => (absent.length > 0 ? NaN : (remainingMs ?? NaN))),

@@ -7,7 +7,7 @@ const REPORTED_MS = 86_400_000;
 
 /** Returns one warning for each namespace with such a conflict in the last day. */
 export function doubleGrantWarnings(statuses: readonly StatusRow[], { namespaces }: Placement): string[] {
-  const reports = statuses.flatMap(({ conflicts: { doubleGrants = [] }, clock }) =>
+  const reports = statuses.flatMap(({ conflicts: { doubleGrants }, clock }) =>
     doubleGrants.map(({ namespace, lastMs }) => ({ namespace, ageMs: Math.max(0, clock.nowMs - lastMs) })),
   );
   return namespaces.flatMap(({ name }) => {

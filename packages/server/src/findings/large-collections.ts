@@ -3,9 +3,7 @@ import type { AdminAnswers } from "../admin/answers.ts";
 
 const NAMED_MAX = 5;
 
-export function largeCollectionTexts(
-  reports: NonNullable<AdminAnswers["STATUS"]["largeCollections"]>,
-): string[] {
+export function largeCollectionTexts(reports: AdminAnswers["STATUS"]["largeCollections"]): string[] {
   const fullest = new Map<string, number>();
   for (const { namespace, key, percent } of reports.toSorted((a, b) => b.percent - a.percent)) {
     const name = `${key === null ? "a key" : JSON.stringify(key)} in ${namespace}`;

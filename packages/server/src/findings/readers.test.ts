@@ -13,6 +13,8 @@ const backup = (name: string, completeS: number | null, restoreTestedS: number |
   name: `backup:${name}`,
   completeMs: ago(completeS),
   restoreTestedMs: ago(restoreTestedS),
+  gapFromMs: 0,
+  gapToMs: 0,
 });
 const feed = (name: string, completeS: number | null) => ({ name, completeMs: ago(completeS) });
 

@@ -44,7 +44,7 @@ export function readersOf(
       const title = `${baseName.replace(":", " ")}${where}`;
       const restoreTest =
         restoreTestedMs === 0 ? "has not been test-restored" : `was test-restored ${ago(restoreTestedMs)}`;
-      const { gapFromMs = 0, gapToMs = 0 } = latestGapOf(own, parts);
+      const { gapFromMs, gapToMs } = latestGapOf(own, parts);
       const exception =
         gapToMs === 0
           ? ""
@@ -120,9 +120,9 @@ type BackupReport = MemberReaders["status"]["backups"][number];
 function latestGapOf(
   reports: readonly BackupReport[],
   newest: ReadonlyMap<string, number>,
-): Partial<BackupReport> {
+): Pick<BackupReport, "gapFromMs" | "gapToMs"> {
   const current = reports.filter(({ name, completeMs }) => newest.get(name) === completeMs);
-  return current.sort((a, b) => (b.gapToMs ?? 0) - (a.gapToMs ?? 0))[0] ?? {};
+  return current.sort((a, b) => b.gapToMs - a.gapToMs)[0] ?? { gapFromMs: 0, gapToMs: 0 };
 }
 
 /**
@@ -130,7 +130,7 @@ function latestGapOf(
  * cluster has no backup at all. `responding` lists the regions in which a member has responded.
  */
 export function backupWarnings(placement: Placement, responding: readonly string[]): string[] {
-  const backedUp = placement.regions.flatMap(({ name, hasBackup }) => (hasBackup === true ? [name] : []));
+  const backedUp = placement.regions.flatMap(({ name, hasBackup }) => (hasBackup ? [name] : []));
   const unknown = backedUp
     .filter((region) => !responding.includes(region))
     .map(

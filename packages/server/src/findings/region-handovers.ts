@@ -42,7 +42,7 @@ export function takeoversOf({
 }: Placement): { name: string; text: string; isSuspended: boolean }[] {
   const all = [
     ...namespaces.map((each) => ({ ...each, requests: decidedText([each]) })),
-    { ...deciders.system, name: SYSTEM_NAME, policy: "strong", requests: SYSTEM_REQUESTS },
+    { ...deciders.system, name: SYSTEM_NAME, policy: "strong", isAutomatic: true, requests: SYSTEM_REQUESTS },
   ];
   return all
     .filter(({ before }) => before.length > 0)
@@ -64,10 +64,10 @@ export function takeoversOf({
 
 function cancelText(
   name: string,
-  { decides, before, isAutomatic }: Decision & { readonly isAutomatic?: boolean | undefined },
+  { decides, before, isAutomatic }: Decision & { readonly isAutomatic: boolean },
 ): string {
   // An automatic takeover from a region that is leaving cannot be canceled.
-  const isForced = isAutomatic === true && before.some((region) => !decides.includes(region));
+  const isForced = isAutomatic && before.some((region) => !decides.includes(region));
   const canCancel =
     name !== SYSTEM_NAME && !isForced && !before.includes(null) && before.join() !== decides.join();
   return canCancel ? `; to cancel the takeover: kvorum namespace deciders ${name} ${before.join()}` : "";

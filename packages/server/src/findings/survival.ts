@@ -11,12 +11,11 @@ type Cluster = Pick<Placement, "namespaces" | "regions">;
 type Namespace = Cluster["namespaces"][number];
 type Region = Cluster["regions"][number];
 
-/** In ascending order. Members that run beta.2 do not report their placement, so anything below a region is then `unknown`. */
-const LEVELS = ["unknown", "nothing", "member", "zone", "region"] as const;
+/** In ascending order. */
+const LEVELS = ["nothing", "member", "zone", "region"] as const;
 type Survives = (typeof LEVELS)[number];
 
 export const SURVIVES_TEXTS: Readonly<Record<Survives, string>> = {
-  unknown: "unknown",
   nothing: "nothing",
   member: "a member",
   zone: "a zone",
@@ -124,7 +123,7 @@ function namesOf(regions: readonly Region[]): string[] {
 
 /** The largest failure that keys with `n` replicas survive in every one of `regions`. */
 function toleratedIn(regions: readonly Region[], n: number): Survives {
-  const levels: Survives[] = regions.map(({ tolerates }) => tolerates?.slice(0, n).at(-1) ?? "unknown");
+  const levels: Survives[] = regions.map(({ tolerates }) => tolerates.slice(0, n).at(-1) ?? "nothing");
   return LEVELS.find((level) => levels.includes(level)) ?? "nothing";
 }
 

@@ -57,7 +57,7 @@ function statusOf(self: number, isCut: IsCut): StatusRow {
       roundTripMs: regionOf(id) === regionOf(self) ? 1 : 80,
     }),
   );
-  return { ...canned, peers, release: "1", process: testHost(), refused: [] };
+  return { ...canned, peers, release: "1", process: testHost(), largeCollections: [], refused: [] };
 }
 
 function consoleAt(self: number, isCut: IsCut, full: readonly number[] = []) {
@@ -169,7 +169,7 @@ test("a region tolerates a zone failure only with three zones, and no failure wh
     each.id === 9 ? { ...each, state: "lost" as const } : each,
   );
   member.topology = { ...member.topology, members };
-  expect(regionsOf(member).map(({ tolerates }) => tolerates?.[2])).toEqual(["member", "member", "nothing"]);
+  expect(regionsOf(member).map(({ tolerates }) => tolerates[2])).toEqual(["member", "member", "nothing"]);
 });
 
 test("a lock that two regions granted is reported once, for a day, with the database to use", () => {
@@ -188,7 +188,15 @@ test("a lock that two regions granted is reported once, for a day, with the data
 });
 
 test("the progress of a move includes its later batches, as in kvorum status", () => {
-  const counts = { partitions: 1, verified: 0, keys: 9, bytes: 100, remainingBytes: 100 };
+  const counts = {
+    partitions: 1,
+    verified: 0,
+    keys: 9,
+    bytes: 100,
+    bytesPerSecond: 0,
+    remainingBytes: 100,
+    remainingMs: null,
+  };
   const goals = [{ name: "move", awaited: [], absent: [], ...counts }];
   const status = { ...statusOf(1, isolating()), maintenance: { ...canned.maintenance, goals } };
   const members = [{ name: "member-1", partitions: 0, goal: 4 }];

@@ -92,7 +92,7 @@ export function overviewOf(
       arcs: arcsOf(preferenceLists, serving),
     })),
     availability: availabilityOf(topology, placement, seen, full),
-    hasBackup: placement.regions.some(({ hasBackup }) => hasBackup === true),
+    hasBackup: placement.regions.some(({ hasBackup }) => hasBackup),
     hotKeys: { reads: hotKeysOf(member, reports, "reads"), writes: hotKeysOf(member, reports, "writes") },
   };
 }

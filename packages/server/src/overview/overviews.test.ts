@@ -16,7 +16,13 @@ beforeEach(() => void vi.useFakeTimers({ now: 1_800_000_000_000 }));
 afterEach(() => void vi.useRealTimers());
 
 const process = testHost();
-const statusOf = (status: MemberStatus) => ({ ...status, release: "1", process, refused: [] });
+const statusOf = (status: MemberStatus) => ({
+  ...status,
+  release: "1",
+  process,
+  largeCollections: [],
+  refused: [],
+});
 
 /** Members in virtual time. A request takes a millisecond, unless its receiver is `paused`. */
 class FakeCluster {
