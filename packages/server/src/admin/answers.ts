@@ -3,7 +3,6 @@
  * validates replies with them. Addresses are `host:port`; fields ending in `Ms` are milliseconds.
  */
 import * as z from "zod";
-import { REFUSAL_REASONS } from "../observability/refused.ts";
 import { ADVICE } from "./advice-answer.ts";
 
 /** Array schema whose inferred type is read-only, for both the server and the CLI. */
@@ -248,8 +247,8 @@ const status = z.object({
   feeds: list(z.object({ name: text, completeMs: number, removedRegion: text.optional() })),
   /** Collections near their limit. `key` is null for a user who may not read it. */
   largeCollections: list(z.object({ namespace: text, key: text.nullable(), percent: number })),
-  /** The commands that the member has refused recently. `observability/refused.ts` explains the fields. */
-  refused: list(z.object({ reason: z.enum(REFUSAL_REASONS), subject: text, count: number })),
+  /** The commands that the member has refused recently. `observability/refused.ts` explains the fields. A newer release may have more reasons. */
+  refused: list(z.object({ reason: text, subject: text, count: number })),
   release: text,
   process: z.object({
     pid: number,

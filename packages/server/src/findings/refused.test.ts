@@ -16,10 +16,12 @@ test("rejections from 1,000 members produce one message per reason", () => {
   expect(refusedTexts([])).toEqual([]);
 });
 
-test("a disabled flush has its own advice", () => {
-  const subjects = ["flushdb", "msetnx on several keys"];
-  expect(refusedTexts(subjects.map((subject) => ({ reason: "unknown", subject, count: 1 })))).toEqual([
+test("flushes and unsupported forms have their own advice, and a reason from a newer release is skipped", () => {
+  const subjects = { flush: "flushdb", form: "msetnx on several keys", newer: "get" };
+  expect(
+    refusedTexts(Object.entries(subjects).map(([reason, subject]) => ({ reason, subject, count: 1 }))),
+  ).toEqual([
     expect.stringMatching(/\(FLUSHDB: 1\); .* its own database/),
-    expect.stringContaining("(MSETNX on several keys: 1); disable"),
+    expect.stringContaining("(MSETNX on several keys: 1); use these commands on one key"),
   ]);
 });

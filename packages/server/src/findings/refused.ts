@@ -1,8 +1,6 @@
 /** Reports recently rejected commands with advice. Produces one message per reason, regardless of the number of members. */
-import { REFUSED_MINUTES } from "../observability/refused.ts";
+import { REFUSED_MINUTES, type RefusedCommand } from "../observability/refused.ts";
 import type { AdminAnswers } from "../admin/answers.ts";
-
-type RefusedCommand = AdminAnswers["STATUS"]["refused"][number];
 
 /** The maximum number of subjects listed in one message. */
 const NAMED_MAX = 5;
@@ -18,14 +16,7 @@ interface Wording {
 const commandName = (subject: string): string =>
   subject.replace(/^\S+/, (name) => name.replace("|", " ").toUpperCase());
 
-type Topic = RefusedCommand["reason"] | "flush";
-
-/** Members count a disabled flush as an unsupported command, but it needs other advice. */
-function topicOf({ reason, subject }: RefusedCommand): Topic {
-  return reason === "unknown" && subject.startsWith("flush") ? "flush" : reason;
-}
-
-const WORDINGS: Readonly<Record<Topic, Wording>> = {
+const WORDINGS: Readonly<Record<RefusedCommand["reason"], Wording>> = {
   "multi-key": {
     what: "MULTI, RENAME or COPY on several keys",
     named: (name) => `in ${name}`,
@@ -49,6 +40,11 @@ const WORDINGS: Readonly<Record<Topic, Wording>> = {
     named: commandName,
     advice: () => "disable the feature that sends them, or use Redis for that feature",
   },
+  form: {
+    what: "unsupported forms of a command",
+    named: commandName,
+    advice: () => "use these commands on one key in the selected database, or use Redis for these clients",
+  },
   transaction: {
     what: "commands that are not allowed in a transaction",
     named: commandName,
@@ -71,10 +67,10 @@ const WORDINGS: Readonly<Record<Topic, Wording>> = {
 };
 
 /** `refusals` are those of all members together. */
-export function refusedTexts(refusals: readonly RefusedCommand[]): string[] {
-  return Object.entries(WORDINGS).flatMap(([topic, { what, named, advice }]) => {
+export function refusedTexts(refusals: AdminAnswers["STATUS"]["refused"]): string[] {
+  return Object.entries(WORDINGS).flatMap(([reason, { what, named, advice }]) => {
     const counts = new Map<string, number>();
-    for (const { subject, count } of refusals.filter((each) => topicOf(each) === topic))
+    for (const { subject, count } of refusals.filter((each) => each.reason === reason))
       counts.set(subject, (counts.get(subject) ?? 0) + count);
     const total = [...counts.values()].reduce((sum, count) => sum + count, 0);
     if (total === 0) return [];

@@ -8,13 +8,16 @@ export const REFUSED_MINUTES = 10;
  * - `multi-key`: a transaction, RENAME or COPY on several keys; the namespace.
  * - `database`: SELECT of a number that no namespace has; the number.
  * - `unknown`, `transaction`, `script-command`: unsupported everywhere, in MULTI, or in a script; the command.
- *   `unknown` also counts disabled flushes and unsupported forms of a command, because older releases reject any new reason.
+ * - `form`: a supported command in a form that is not, such as MSETNX on several keys; the command and the form.
+ * - `flush`: FLUSHDB or FLUSHALL where it is disabled; the command.
  * - `watch`, `script-keys`: WATCH or a script on several keys; no subject.
  */
 export const REFUSAL_REASONS = [
   "multi-key",
   "database",
   "unknown",
+  "form",
+  "flush",
   "transaction",
   "watch",
   "script-keys",

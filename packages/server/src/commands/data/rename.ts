@@ -76,7 +76,7 @@ function copy(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
       const database = decimalOf(argument(args, i));
       if (Number.isNaN(database)) return slot.error(NOT_AN_INTEGER);
       if (database !== session.choice.database) {
-        session.frontend.refused.add("unknown", "copy to another database");
+        session.frontend.refused.add("form", "copy to another database");
         return slot.error(
           "UNSUPPORTED COPY to another database is not supported; nothing was written; use DUMP and RESTORE",
         );

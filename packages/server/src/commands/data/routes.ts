@@ -88,7 +88,7 @@ function deciding(found: KeyCommand): Command["run"] {
     if (keys?.length === 0 || (args.length - 1) % found.step !== 0)
       replyWith(slot, () => applyCommand(found, new KeyState(null, 0, limits), args));
     else if (keys?.some((other) => !bytesEqual(other, key)) === true) {
-      session.frontend.refused.add("unknown", `${found.name} on several keys`);
+      session.frontend.refused.add("form", `${found.name} on several keys`);
       slot.error(
         `UNSUPPORTED ${name} supports only one key, because operations are atomic only per key; nothing was written; send a command for each key`,
       );

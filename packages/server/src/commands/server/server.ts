@@ -31,7 +31,7 @@ function flush(session: Session, slot: ReplySlot, args: readonly Bytes[], name: 
   audit(session, slot, "flush", `${name} in namespace ${what}`);
   const reason = protectionOf(session, name, info);
   if (reason !== "") {
-    frontend.refused.add("unknown", name.toLowerCase());
+    frontend.refused.add("flush", name.toLowerCase());
     slot.error(
       `UNSUPPORTED ${name} is disabled ${reason}; nothing was deleted; to enable it everywhere, set allowFlush: true in this member's configuration`,
     );

@@ -64,10 +64,10 @@ test("a refusal is no longer reported once a setting has removed its cause", asy
 });
 
 test.each([
-  ["flushdb", "flushdb"],
-  ["msetnx a 1 b 1", "msetnx on several keys"],
-  ["rpoplpush a b", "rpoplpush on several keys"],
-  ["copy a b db 1", "copy to another database"],
-])("%s is counted, although kvorum has that command", async (command, subject) => {
-  expect(await refusedAfter(await startFrontend(), command)).toEqual([`unknown ${subject} 1`]);
+  ["flushdb", "flush flushdb"],
+  ["msetnx a 1 b 1", "form msetnx on several keys"],
+  ["rpoplpush a b", "form rpoplpush on several keys"],
+  ["copy a b db 1", "form copy to another database"],
+])("%s is counted, although kvorum has that command", async (command, counted) => {
+  expect(await refusedAfter(await startFrontend(), command)).toEqual([`${counted} 1`]);
 });
