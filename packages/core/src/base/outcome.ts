@@ -69,6 +69,12 @@ export const OUTCOMES = Object.fromEntries(
   CODES.map((code) => [code, { ...FORMS[code], text: TEXTS[code] }]),
 ) as Readonly<Record<OutcomeCode, OutcomeInfo>>;
 
+/** Returns the code of a RESP error, which is its first word. The rest is for people, and no code may depend on it. */
+export function errorCodeOf(error: string): string {
+  const space = error.indexOf(" ");
+  return space < 0 ? error : error.slice(0, space);
+}
+
 const byWire: OutcomeCode[] = [];
 for (const code of CODES) byWire[OUTCOMES[code].wire] = code;
 

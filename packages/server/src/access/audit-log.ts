@@ -2,7 +2,7 @@
  * The audit log: who did what, from where, and with which outcome. Its entries are `audit` events in the member's log. Every change that may
  * have taken effect is written. Other entries can be repeated very fast, so their repetitions are counted and written as a summary.
  */
-import type { Events } from "@kvorum/core";
+import { type Events, errorCodeOf } from "@kvorum/core";
 
 export interface AuditEntry {
   readonly action: "login" | "denial" | "export" | "user-change" | "cluster-change" | "flush" | "restore";
@@ -102,6 +102,7 @@ function shortened(text: string, charsMax: number): string {
 
 function outcomeOf(error: string): "success" | "denied" | "unknown" | "failure" {
   if (error === "") return "success";
-  if (/^(NOAUTH|NOPERM|WRONGPASS)\b/.test(error)) return "denied";
-  return /^(UNKNOWN|TIMEOUT)\b/.test(error) ? "unknown" : "failure";
+  const code = errorCodeOf(error);
+  if (["NOAUTH", "NOPERM", "WRONGPASS"].includes(code)) return "denied";
+  return code === "UNKNOWN" || code === "TIMEOUT" ? "unknown" : "failure";
 }

@@ -1,6 +1,6 @@
 /** Error responses by RFC 9457 (`application/problem+json`). */
 import { STATUS_CODES } from "node:http";
-import { OUTCOMES } from "@kvorum/core";
+import { OUTCOMES, errorCodeOf } from "@kvorum/core";
 import * as z from "zod";
 
 export const PROBLEM_TYPE = "application/problem+json";
@@ -42,7 +42,7 @@ export class HttpProblem extends Error {
 
   /** Converts a RESP error, whose first word is its code. Only the outcome of a write can be unknown. */
   static of(error: string, isWrite = false): HttpProblem {
-    const [code = ""] = error.split(" ", 1);
+    const code = errorCodeOf(error);
     const known = Object.values(OUTCOMES).find(({ resp }) => resp === code);
     const status = REDIS_STATUSES[code] ?? known?.http ?? 400;
     return new HttpProblem(status, error.slice(code.length + 1), code, !isWrite || known?.definite !== false);

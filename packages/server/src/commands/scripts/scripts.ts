@@ -1,5 +1,5 @@
 /** EVAL, EVALSHA, their read-only variants, and SCRIPT. A script runs on one key, as a program at the key's proposer. */
-import type { Bytes } from "@kvorum/core";
+import { type Bytes, errorCodeOf } from "@kvorum/core";
 import { keysAmong } from "../../access/key-flags.ts";
 import { digestOf } from "../../programs/lua/engine.ts";
 import { withScripts } from "../keyspace/with-scripts.ts";
@@ -106,7 +106,7 @@ function exists({ frontend }: Session, slot: ReplySlot, args: readonly Bytes[]):
   for (const [index, digest] of args.slice(2).entries())
     frontend.scripts.find(latin1(digest), (script) => {
       found[index] = typeof script === "string" ? 0 : 1;
-      if (typeof script === "string" && script.startsWith("LOADING")) error = script;
+      if (typeof script === "string" && errorCodeOf(script) === "LOADING") error = script;
       if (--open > 0 || !slot.wanted()) return;
       if (error === "") slot.value(found);
       else slot.error(error);

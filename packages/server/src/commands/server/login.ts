@@ -1,8 +1,7 @@
 /** AUTH, and the AUTH option of HELLO. No other command of the connection starts while its password is being checked. */
-import type { Bytes } from "@kvorum/core";
+import { type Bytes, errorCodeOf } from "@kvorum/core";
 import { DEFAULT_USER } from "../../access/account.ts";
 import { CERTIFICATE_REVOKED, untilUsersAreKnown } from "../../access/certified-user.ts";
-import { USERS_UNKNOWN } from "../../access/users.ts";
 import { argument, latin1 } from "../../protocol/arguments.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { Session } from "../session/session.ts";
@@ -46,9 +45,10 @@ export function logIn(
   };
   const refuse = (error: string): void => {
     const { users } = session.frontend;
-    if (error === USERS_UNKNOWN) session.become(untilUsersAreKnown(users));
+    const code = errorCodeOf(error);
+    if (code === "LOADING") session.become(untilUsersAreKnown(users));
     // The password may be right, so the commands behind it must not run as the previous user, in that user's namespace.
-    else if (!error.startsWith("WRONGPASS")) session.become({ ...users.guest, permissions: users.nobody });
+    else if (code !== "WRONGPASS") session.become({ ...users.guest, permissions: users.nobody });
     slot.error(error);
   };
   session.frontend.authenticator.check(name, password, session.address).then(

@@ -1,5 +1,5 @@
 /** SELECT. A database is a namespace that has a number, and those from 1 to 15 are created on first use (design/requests.md#databases). */
-import { type Bytes, DATABASE_MAX, type NamespaceId, OUTCOMES } from "@kvorum/core";
+import { type Bytes, DATABASE_MAX, type NamespaceId, OUTCOMES, errorCodeOf } from "@kvorum/core";
 import { USERS_UNKNOWN } from "../../access/users.ts";
 import { NOT_AN_INTEGER } from "../../programs/commands/expiry-time.ts";
 import { argument } from "../../protocol/arguments.ts";
@@ -19,7 +19,8 @@ export function select(session: Session, slot: ReplySlot, args: readonly Bytes[]
     slot.ok();
   };
   const found = lookUp(session, database);
-  if (found === USERS_UNKNOWN) session.choice.retry = () => retry(session, database);
+  if (typeof found === "string" && errorCodeOf(found) === "LOADING")
+    session.choice.retry = () => retry(session, database);
   if (found !== null) return answer(found);
   session.login.beginChange();
   create(session, database, (error) => {

@@ -2,7 +2,7 @@
  * Counts the outcomes and durations of commands, cheaply: with two clock readings per iteration and preallocated counters.
  * Slow commands are logged by name, never with keys or values.
  */
-import { OUTCOMES, type Events, type OutcomeCode } from "@kvorum/core";
+import { OUTCOMES, type Events, type OutcomeCode, errorCodeOf } from "@kvorum/core";
 import { FixedHistogram, type BucketCounts } from "../../observability/fixed-histogram.ts";
 import { EventThrottle } from "../../observability/event-throttle.ts";
 import { IterationClock } from "../../observability/iteration-clock.ts";
@@ -28,8 +28,7 @@ const IS_FAILURE = Uint8Array.from({ length: COLUMNS }, (_, column) =>
 
 /** Maps an error reply to its outcome column by its first word. Redis error codes that match no kvorum outcome count as `ERR`. */
 export function columnOfError(text: string): number {
-  const space = text.indexOf(" ");
-  return COLUMN_OF_WORD.get(space < 0 ? text : text.slice(0, space)) ?? OUTCOMES.INVALID.wire;
+  return COLUMN_OF_WORD.get(errorCodeOf(text)) ?? OUTCOMES.INVALID.wire;
 }
 
 /** Capacity of the buffer of finished commands. If it fills up, it is counted before the iteration ends. */

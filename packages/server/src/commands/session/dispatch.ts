@@ -1,5 +1,11 @@
 /** Finds the command of a request, or the error text that refuses it. */
-import { type Bytes, bytesEqual, isDeletedNamespace, DELETED_NAMESPACE_TEXT } from "@kvorum/core";
+import {
+  type Bytes,
+  bytesEqual,
+  isDeletedNamespace,
+  DELETED_NAMESPACE_TEXT,
+  errorCodeOf,
+} from "@kvorum/core";
 import { keyCount, keysAmong, usedKeyCount } from "../../access/key-flags.ts";
 import { fitsArity, wrongArity } from "../../programs/commands/key-command.ts";
 import { isRedisOnly } from "../../access/redis-only.ts";
@@ -61,7 +67,7 @@ export function refusal(session: RequestOrigin, found: CommandInfo | null, reque
  */
 function standaloneRefusal(session: RequestOrigin, refused: string): string {
   if (redisModeOf(session) === "cluster" || session.transaction.isOpen) return refused;
-  const isValidInRedis = refused === "" || refused.startsWith("UNSUPPORTED");
+  const isValidInRedis = refused === "" || errorCodeOf(refused) === "UNSUPPORTED";
   return isValidInRedis ? "ERR This instance has cluster support disabled" : refused;
 }
 
@@ -147,7 +153,7 @@ export function queue(
 ): string {
   const { transaction, frontend } = session;
   const error = transaction.add(found, args, limits);
-  if (error.startsWith("UNSUPPORTED")) frontend.refused.add("transaction", found.name);
+  if (errorCodeOf(error) === "UNSUPPORTED") frontend.refused.add("transaction", found.name);
   if (error !== "") return error;
   const { keys, watched } = transaction;
   if (watched === null) return batchRefusal(session);

@@ -1,5 +1,5 @@
 /** A Redis command as a function of one key's state. The same function runs standalone, in a transaction and in a script. */
-import { type Bytes, parseInt64 } from "@kvorum/core";
+import { type Bytes, parseInt64, errorCodeOf } from "@kvorum/core";
 import type { CommandAcl } from "../../access/command-acl.ts";
 import type { KeyPositions } from "../../access/key-flags.ts";
 import { argument } from "../../protocol/arguments.ts";
@@ -87,7 +87,7 @@ export function fitsArity({ arity }: Pick<KeyCommand, "arity">, count: number): 
  * (design/requests.md#unsupported-commands).
  */
 export function isOwnRefusal(text: string): boolean {
-  return /^(UNSUPPORTED|LIMIT|TOOLARGE|BUSY) /.test(text);
+  return ["UNSUPPORTED", "LIMIT", "TOOLARGE", "BUSY"].includes(errorCodeOf(text));
 }
 
 /** Ends a command with an error reply. An error that Redis would not have given also ends the transaction or script. */
