@@ -208,8 +208,9 @@ export function moves(session: Session, slot: ReplySlot, words: readonly Bytes[]
   // Planning a change can occupy the member for seconds, so a dry run needs the permission for the change itself.
   const previewed = findCommand(commands, [Buffer.from("kv.admin"), ...words]);
   const { permissions } = session.user;
-  const error = previewed === null || permissions === null ? "" : denial(session, permissions, previewed, []);
-  if (error !== "") return slot.error(error);
+  const denied =
+    previewed === null || permissions === null ? null : denial(session, permissions, previewed, []);
+  if (denied !== null) return slot.error(denied.text);
   const change = changeOf(member, slot, CHANGES[verb] === undefined ? "MOVES" : verb, words.slice(1));
   if (change !== null) replyMoves(member, slot, change);
 }

@@ -161,8 +161,8 @@ function abortText(session: Session): string {
   // The user's permissions may have changed since the commands were queued.
   const { permissions } = session.user;
   for (const each of commands) {
-    const denied = permissions === null ? "" : denial(session, permissions, each.command, each.args);
-    if (denied !== "") return denied;
+    const denied = permissions === null ? null : denial(session, permissions, each.command, each.args);
+    if (denied !== null) return denied.text;
   }
   // The namespace's policy and settings may have changed too.
   const refusal = batchRefusal(session);

@@ -19,7 +19,7 @@ import type { CommandTable } from "../../protocol/command-table.ts";
 import type { RespLimits } from "../../config/limits.ts";
 import type { RequestParser } from "../../protocol/parser.ts";
 import { type ServerContext, type Session, redisModeOf } from "./session.ts";
-import { ONE_WATCH, DISCARDED } from "./transaction.ts";
+import { ONE_WATCH, DISCARDED, type Refusal } from "./transaction.ts";
 
 /** Maximum length of a client's input that an error reply echoes. */
 const ECHO_CHARS_MAX = 128;
@@ -44,31 +44,37 @@ export function findCommand<Command extends Described<Command>>(
   return found.subcommands.find(second) ?? found;
 }
 
-/**
- * Checks whether a request may run. Returns "" if so; otherwise counts it as rejected and returns the error reply,
- * including its code.
- */
-export function refusal(session: RequestOrigin, found: CommandInfo | null, request: RequestParser): string {
+/** Checks whether a request may run. Returns null if so; otherwise counts it as rejected. */
+export function refusal(
+  session: RequestOrigin,
+  found: CommandInfo | null,
+  request: RequestParser,
+): Refusal | null {
   const { frontend, user, choice } = session;
   if (found?.effect === "none") choice.note(found, request.args);
   else choice.retry?.();
-  let text = refusalText(frontend, found, request);
-  if (text === "" && user.permissions !== null && found !== null)
-    text = denial(session, user.permissions, found, request.args);
-  if (found?.group === "cluster") text = standaloneRefusal(session, text);
-  if (text === "" && found?.effect !== "none") text = choice.refusal || deletionRefusal(session);
-  if (text !== "") countRejected(session, found, request.args);
-  return text;
+  let refused = formRefusal(frontend, found, request);
+  if (user.permissions !== null && found !== null)
+    refused ??= denial(session, user.permissions, found, request.args);
+  if (found?.group === "cluster") refused = standaloneRefusal(session, refused);
+  if (found?.effect !== "none") refused ??= refusalWith(choice.refusal || deletionRefusal(session));
+  if (refused !== null) countRejected(session, found, request.args);
+  return refused;
+}
+
+/** Converts an error reply that Redis would not give, or "" for none. */
+function refusalWith(text: string): Refusal | null {
+  return text === "" ? null : { text };
 }
 
 /**
  * Clients such as rueidis ignore the mode in INFO, and take any answer to CLUSTER SLOTS for a cluster. Returns Redis's error in
  * standalone mode, unless `refused` is an error that Redis would give first. No cluster command is supported inside MULTI.
  */
-function standaloneRefusal(session: RequestOrigin, refused: string): string {
+function standaloneRefusal(session: RequestOrigin, refused: Refusal | null): Refusal | null {
   if (redisModeOf(session) === "cluster" || session.transaction.isOpen) return refused;
-  const isValidInRedis = refused === "" || errorCodeOf(refused) === "UNSUPPORTED";
-  return isValidInRedis ? "ERR This instance has cluster support disabled" : refused;
+  const isValidInRedis = refused === null || errorCodeOf(refused.text) === "UNSUPPORTED";
+  return isValidInRedis ? { text: "ERR This instance has cluster support disabled" } : refused;
 }
 
 /** A connection stays in a deleted namespace, so that a watched key or a cursor is never applied to another one with the same name. */
@@ -93,27 +99,27 @@ function countRejected(
 
 type RequestOrigin = Pick<Session, "frontend" | "user" | "namespace" | "address" | "choice" | "transaction">;
 
-/** Checks the user's permissions. Returns the error reply, or "" if the command is allowed. */
+/** Checks the user's permissions. Returns null if the command is allowed. */
 export function denial(
   { frontend, user, namespace, address, transaction }: RequestOrigin,
   permissions: Permissions,
   found: CommandInfo,
   args: readonly Bytes[],
-): string {
+): Refusal | null {
   const reason = permissions.denial(found, args, namespace, frontend.member.topology);
-  if (reason === null) return "";
-  if (!frontend.users.areKnown) return USERS_UNKNOWN;
+  if (reason === null) return null;
+  if (!frontend.users.areKnown) return { text: USERS_UNKNOWN };
   const what = found.name.toUpperCase().replace("|", " ");
   if (reason === "auth") {
     const error = "NOAUTH Authentication required.";
     frontend.auditLog.record({ action: "denial", user: "(unauthenticated)", address, what, error });
-    return error;
+    return { text: error, isAsInRedis: true };
   }
   const key = reason === "key" ? permissions.deniedKey(found, args) : null;
   const object = key === null ? found.name : latin1(key);
   const context = transaction.isOpen ? "multi" : "toplevel";
   frontend.accessLog.add({ reason, context, object, username: user.name, address }, what);
-  return `NOPERM ${denialText(reason, user.name, found.name)}`;
+  return { text: `NOPERM ${denialText(reason, user.name, found.name)}`, isAsInRedis: reason !== "namespace" };
 }
 
 /**
@@ -169,11 +175,16 @@ export function denialText(reason: Denial, user: string, command: string): strin
   return `User ${user} has no permissions to run the '${command}' command`;
 }
 
-function refusalText(frontend: ServerContext, found: CommandInfo | null, request: RequestParser): string {
+/** Checks a request's name, its number of arguments and its size. */
+function formRefusal(
+  frontend: ServerContext,
+  found: CommandInfo | null,
+  request: RequestParser,
+): Refusal | null {
   const { args } = request;
   if (found === null && args.length > 0) return missing(echo(args[0], ECHO_CHARS_MAX), unknownCommand(args));
-  if (request.oversize !== "none") return oversized(frontend, found, request);
-  if (found === null) return "ERR unknown command";
+  if (request.oversize !== "none") return { text: oversized(frontend, found, request) };
+  if (found === null) return { text: "ERR unknown command", isAsInRedis: true };
   if (found.subcommands !== null && args.length > 1) {
     const container = found.name.toUpperCase();
     const word = echo(args[1], ECHO_CHARS_MAX);
@@ -181,8 +192,12 @@ function refusalText(frontend: ServerContext, found: CommandInfo | null, request
   }
   if (!fitsArity(found, args.length)) {
     const text = wrongArity(found.name);
-    return found.name === "exec" ? text.replace("ERR", `${DISCARDED}:`) : text;
+    return { text: found.name === "exec" ? text.replace("ERR", `${DISCARDED}:`) : text, isAsInRedis: true };
   }
+  return refusalWith(limitError(frontend, found, args));
+}
+
+function limitError(frontend: ServerContext, found: CommandInfo, args: readonly Bytes[]): string {
   const { keysMax, wordsMax } = frontend.limits;
   if (found.firstKey === 0) {
     if (args.length <= wordsMax) return "";
@@ -211,10 +226,11 @@ const PROBES: ReadonlySet<string> = new Set(["debug", "ft._list", "module", "rol
  * The error for a command or `command|subcommand` that is not in the table. If Redis has it, the code must not be `ERR`, which
  * phpredis turns into `false`. Redis's wording (`unknown`) follows, because clients search for it before they use a fallback.
  */
-function missing(name: string, unknown: string): string {
+function missing(name: string, unknown: string): Refusal {
   const lower = name.toLowerCase();
-  if (!isRedisOnly(lower) || lower.startsWith("@") || PROBES.has(lower)) return unknown;
-  return `UNSUPPORTED kvorum does not support this Redis command; nothing was done: ${unknown}`;
+  if (!isRedisOnly(lower) || lower.startsWith("@")) return { text: unknown, isAsInRedis: true };
+  if (PROBES.has(lower)) return { text: unknown };
+  return { text: `UNSUPPORTED kvorum does not support this Redis command; nothing was done: ${unknown}` };
 }
 
 function unknownCommand(args: readonly Bytes[]): string {

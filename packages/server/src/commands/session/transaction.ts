@@ -15,7 +15,6 @@ import type { RespLimits } from "../../config/limits.ts";
 import { argument, latin1 } from "../../protocol/arguments.ts";
 import { ARGUMENT_COST_BYTES } from "../../protocol/parser.ts";
 import type { CommandInfo } from "./command-info.ts";
-import { isRedisOnly } from "../../access/redis-only.ts";
 
 /** Why WATCH is limited: if two clients watched a and b, and each wrote the other one, both would succeed. */
 export const ONE_WATCH =
@@ -33,6 +32,14 @@ const CACHE_COMMANDS: ReadonlySet<string> = new Set(
 );
 
 export const DISCARDED = "EXECABORT Transaction discarded because of";
+
+/** Why a command is answered without running. */
+export interface Refusal {
+  /** The error reply, including its code. */
+  readonly text: string;
+  /** Whether Redis refuses the command for the same reason, so that clients expect the error. Omitting this is always safe. */
+  readonly isAsInRedis?: boolean;
+}
 
 export interface QueuedCommand {
   readonly command: CommandInfo;
@@ -140,15 +147,19 @@ export class Transaction {
    * Called for every command that is refused without running. A client may send a whole transaction before it reads a reply, so
    * EXEC must not succeed after a part of it, or its WATCH, was refused.
    */
-  onRefused(name: string, namespace: NamespaceId, args: readonly Bytes[], error: string): void {
+  onRefused(
+    name: string,
+    namespace: NamespaceId,
+    args: readonly Bytes[],
+    { text, isAsInRedis = false }: Refusal,
+  ): void {
     if (!this.isOpen && name !== "watch" && name !== "multi") return;
-    const isExpected = wouldRedisRefuse(args, error);
-    if (name === "exec" || (name === "discard" && !isExpected)) this.end();
+    if (name === "exec" || (name === "discard" && !isAsInRedis)) this.end();
     else if (!this.isOpen && name === "watch") {
-      if (args.length > 1 || !isExpected) this.watch(namespace, args.slice(1));
-    } else if (!isExpected && this.#state !== "aborted") {
+      if (args.length > 1 || !isAsInRedis) this.watch(namespace, args.slice(1));
+    } else if (!isAsInRedis && this.#state !== "aborted") {
       this.#state = "aborted";
-      this.#reason = error;
+      this.#reason = text;
     } else if (this.#state === "queuing") this.#state = "failed";
     this.#drop();
   }
@@ -165,11 +176,4 @@ export class Transaction {
     this.hasOnlyCacheCommands = true;
     this.bytes = 0;
   }
-}
-
-/** Whether Redis has the same reason to refuse a request. The list is of Redis's reasons, so that a new one of kvorum's is safe. */
-function wouldRedisRefuse([name = EMPTY_BYTES]: readonly Bytes[], error: string): boolean {
-  if (error.startsWith("ERR unknown command"))
-    return !isRedisOnly(latin1(name.subarray(0, 64)).toLowerCase());
-  return /^(ERR unknown subcommand|ERR wrong number|NOAUTH|NOPERM (?!.*this namespace))/.test(error);
 }

@@ -284,7 +284,7 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
     this.accounts.unfinished.set(0);
     if (!this.acceptsCommands) return;
     this.frontend.closing(reason, text, this.address);
-    this.#pipeline.refuse(text, null);
+    this.#pipeline.refuse({ text }, null);
     this.closeAfterReplies();
   }
 

@@ -25,6 +25,7 @@ import { countRead } from "../../commands/session/frontend-stats.ts";
 import type { ReplySlot, SlotOwner } from "../../commands/session/reply-slot.ts";
 import { type Session, redisModeOf } from "../../commands/session/session.ts";
 import { SlotRedirect } from "../../commands/session/slot-redirect.ts";
+import type { Refusal } from "../../commands/session/transaction.ts";
 import { LOW_MEMORY_PAUSE_BYTES, BACKLOG_BYTES, INTERACTIVE_SHED_AFTER_MS } from "../../config/limits.ts";
 import { ARGUMENT_COST_BYTES, type RequestParser } from "../../protocol/parser.ts";
 import type { ReplyWriter } from "../../protocol/reply-writer.ts";
@@ -215,10 +216,10 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
   }
 
   /** Answers the command just parsed with an error, without running it. */
-  refuse(text: string, found: Command | null): null {
+  refuse(refused: Refusal, found: Command | null): null {
     const { transaction, namespace } = this.#session;
-    transaction.onRefused(found?.name ?? "", namespace, this.#parser.args, text);
-    this.#slotFor(found).error(text);
+    transaction.onRefused(found?.name ?? "", namespace, this.#parser.args, refused);
+    this.#slotFor(found).error(refused.text);
     return null;
   }
 
@@ -376,17 +377,18 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     const session = this.#session;
     const { args } = this.#parser;
     const found = findCommand(this.#frontend.commands, args);
-    const text = refusal(session, found, this.#parser);
-    if (found === null || text !== "") return this.refuse(text, found);
+    const refused = refusal(session, found, this.#parser);
+    if (refused !== null) return this.refuse(refused, found);
+    assert(found !== null, "an unknown command is refused");
     if (session.transaction.intercepts(found)) {
       const error = queue(session, found, args, this.#frontend.limits);
-      if (error !== "") return this.refuse(error, found);
+      if (error !== "") return this.refuse({ text: error }, found);
       this.#slotFor(found).reply(QUEUED);
       return null;
     }
     const keys = keyCount(found, args);
     const moved = this.#redirection(found, keys === 1 ? args[found.firstKey] : undefined);
-    if (moved !== "") return this.refuse(moved, found);
+    if (moved !== "") return this.refuse({ text: moved }, found);
     const keyAccess = this.#keyAccess;
     // Use half the threshold, because the choice of the bulk link depends on the whole record, not only on the value.
     keyAccess.access = accessOf(found, args, this.#frontend.member.limits.bulkBytesMin / 2);
@@ -436,7 +438,7 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
 
   #shed(text: string, found: Command | null): null {
     this.#frontend.stats.commandsShed++;
-    return this.refuse(text, found);
+    return this.refuse({ text }, found);
   }
 
   /** Queues the parsed command behind its keys. While half of the in-flight budget is used, it blocks the pipeline instead. */
@@ -508,7 +510,7 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     const timeoutMs = defaults.timeoutMs - session.ageMs;
     // kvorum's own commands can carry a longer timeout. Core refuses them if that has run out too.
     if (timeoutMs <= 0 && found.group !== "kvorum") {
-      session.transaction.onRefused(found.name, session.namespace, args, TOO_LATE);
+      session.transaction.onRefused(found.name, session.namespace, args, { text: TOO_LATE });
       slot.error(TOO_LATE);
       return;
     }
