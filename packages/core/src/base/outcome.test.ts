@@ -20,6 +20,7 @@ const PUBLISHED = [
   [14, "CONFLICT", "CONFLICT", 409, "definite", false],
   [15, "CONDITION", "CONDITION", 412, "definite", false],
   [16, "WRONGTYPE", "WRONGTYPE", 409, "definite", false],
+  [17, "UNSUPPORTED", "UNSUPPORTED", 400, "definite", false],
 ] as const;
 
 test.each(PUBLISHED)("%d is %s", (wire, code, resp, http, definite, retriable) => {
@@ -33,7 +34,7 @@ test("the table contains only published codes, with unique wire numbers", () => 
   expect(new Set(numbers).size).toBe(numbers.length);
 });
 
-test.each([-1, 17, 255, 0.5, NaN])("%d is not a valid wire number", (wire) => {
+test.each([-1, 18, 255, 0.5, NaN])("%d is not a valid wire number", (wire) => {
   expect(outcomeOfWire(wire)).toBeNull();
 });
 

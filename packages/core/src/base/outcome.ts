@@ -27,6 +27,7 @@ const FORMS = {
   CONFLICT: { wire: 14, definite: true, retriable: false, resp: "CONFLICT", http: 409 },
   CONDITION: { wire: 15, definite: true, retriable: false, resp: "CONDITION", http: 412 },
   WRONGTYPE: { wire: 16, definite: true, retriable: false, resp: "WRONGTYPE", http: 409 },
+  UNSUPPORTED: { wire: 17, definite: true, retriable: false, resp: "UNSUPPORTED", http: 400 },
 } as const;
 
 export type OutcomeCode = keyof typeof FORMS;
@@ -52,6 +53,7 @@ const TEXTS: Readonly<Record<OutcomeCode, string>> = {
   CONFLICT: "the key has changed since it was read; nothing was written; read it again",
   CONDITION: "the condition was not met; nothing was written",
   WRONGTYPE: "Operation against a key holding the wrong kind of value",
+  UNSUPPORTED: "this member does not support the request; nothing was done",
 };
 
 export interface OutcomeInfo {

@@ -112,7 +112,7 @@ test("a region removed from a namespace hands over its data and then deletes it"
   expect(changeOf(cluster)).toBe(undefined);
   expect([...holding(cluster, "key-"), ...holding(cluster, "new-")]).toEqual([]);
   expect(read(cluster, 4, "new-1")).toContain(
-    "INVALID namespace own is stored only in region-1, not in region-2",
+    "UNSUPPORTED namespace own is stored only in region-1, not in region-2",
   );
   for (let i = 1; i < 30; i += 3) cluster.remove(1, `new-${i}`, how);
   cluster.run(20_000);

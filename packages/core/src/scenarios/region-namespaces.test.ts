@@ -87,10 +87,10 @@ test("a namespace's data never leaves its regions through writes, anti-entropy, 
 
 test("a request in another region is refused, and the error names the regions that have the namespace", () => {
   const cluster = withOwn();
-  const refusal = { code: "INVALID", text: ELSEWHERE };
+  const refusal = { code: "UNSUPPORTED", text: ELSEWHERE };
   expect(cluster.set(4, "key", "one", OWN)).toMatchObject(refusal);
-  expect(read(cluster, 5, "key")).toBe(`INVALID ${ELSEWHERE}`);
-  expect(decide(cluster, 6, "key", { ...OWN, change: "put", value: "one" })).toBe("INVALID");
+  expect(read(cluster, 5, "key")).toBe(`UNSUPPORTED ${ELSEWHERE}`);
+  expect(decide(cluster, 6, "key", { ...OWN, change: "put", value: "one" })).toBe("UNSUPPORTED");
   expect(cluster.set(4, "key", "one").code).toBe("OK");
   expect(create(cluster, 4, "own", ["region-1"])).toBe("OK ");
   expect(create(cluster, 4, "own")).toBe(

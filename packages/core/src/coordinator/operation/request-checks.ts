@@ -76,7 +76,10 @@ export class RequestChecks {
     if (info.regions === undefined) return null;
     const region = regionOf(topology, self);
     if (isServedIn(info, region)) return null;
-    return { code: isIn(info, region) ? "LOADING" : "INVALID", text: elsewhereText(topology, info, self) };
+    return {
+      code: isIn(info, region) ? "LOADING" : "UNSUPPORTED",
+      text: elsewhereText(topology, info, self),
+    };
   }
 
   /** Returns a refusal if the namespace is not served here or the key or value is too large, otherwise null. */

@@ -14,10 +14,9 @@ import { SlowLog } from "./slow-log.ts";
 export const NO_COMMAND_ROW = 0;
 
 const CODES = Object.keys(OUTCOMES) as OutcomeCode[];
-/** The reply code of each column: outcomes at their wire numbers, then `UNSUPPORTED`, which is not an outcome of core. */
+/** The reply code of each column: the outcomes at their wire numbers. */
 const WORDS: string[] = [];
 for (const code of CODES) WORDS[OUTCOMES[code].wire] = OUTCOMES[code].resp;
-WORDS.push("UNSUPPORTED");
 const COLUMNS = WORDS.length;
 const COLUMN_OF_WORD: ReadonlyMap<string, number> = new Map(WORDS.map((word, column) => [word, column]));
 

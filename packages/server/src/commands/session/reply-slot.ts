@@ -8,7 +8,6 @@ import {
   QUORUM,
   TaskError,
   assert,
-  isElsewhereText,
   runTask,
   type Task,
   type Bytes,
@@ -419,7 +418,6 @@ export class ReplySlot
 
 /** Formats an error reply: the outcome's RESP code, then `text`, or the outcome's default text if `text` is empty. */
 export function failureText(code: OutcomeCode, text: string): string {
-  if (code === "INVALID" && isElsewhereText(text)) return `UNSUPPORTED ${text}`;
   const outcome = OUTCOMES[code];
   return `${outcome.resp} ${text === "" ? outcome.text : text}`;
 }
