@@ -18,7 +18,7 @@ const NO_PLACEMENT = {
 const GIB = 1024 ** 3;
 
 function peer(id: number, change: Partial<PeerRow> = {}): PeerRow {
-  return { name: `m${id}`, state: "up", reason: "", roundTripMs: 0.4, clockOffsetMs: 0, ...change };
+  return { name: `m${id}`, state: "up", reason: "", code: "", roundTripMs: 0.4, clockOffsetMs: 0, ...change };
 }
 
 const healthy: StatusRow = {
@@ -105,7 +105,9 @@ describe("errors", () => {
 
   test("a certificate error is reported from the peers' side if they reject the member too", () => {
     const expired = gone(1, "certificate has expired");
-    const rejecting = seen(2, { peers: [{ ...down(1), reason: "rejected the remote certificate" }] });
+    const rejecting = seen(2, {
+      peers: [{ ...down(1), reason: "rejected the remote certificate", code: "CERTIFICATE" }],
+    });
     expect(healthOf([expired, rejecting]).errors).toEqual([
       "m1 is not responding at 10.0.0.1:7400; m2 reports: rejected the remote certificate",
     ]);
@@ -142,7 +144,7 @@ describe("errors", () => {
   test("a mismatched member list is reported once, even if several peers reject the member", () => {
     const refusing = (id: number, others: number[], hosts: string): ObservedMember => {
       const reason = `the topologies differ: member 2: host is ${hosts}`;
-      const peers = others.map((other) => peer(other, { state: "refused", reason }));
+      const peers = others.map((other) => peer(other, { state: "refused", reason, code: "TOPOLOGY" }));
       const recovery = `its data directory is empty, and ${reason}`;
       return seen(id, { state: "recovering", recovery, peers, topologyDigest: hosts });
     };
@@ -202,7 +204,7 @@ describe("warnings", () => {
     expect(healthOf([seen(1, { counters: { ...healthy.counters, corruptRecords: 2 } })]).warnings).toEqual([
       expect.stringContaining("corrupt records (2 since startup)"),
     ]);
-    expect(healthOf([seen(1, { conflicts: { overflowed: 12 } })])).toEqual({
+    expect(healthOf([seen(1, { conflicts: { overflowed: 12, doubleGrants: [] } })])).toEqual({
       errors: [],
       warnings: [
         "the conflict ledger on m1 overflowed: 12 entries have been evicted early since startup; to read the ledger: kvorum conflicts",
@@ -332,7 +334,11 @@ test("a thousand members are shown by zone, and a silent zone or host is one fin
     const host = at >> 3;
     const isSilent = host % 3 === 1 || host === 0;
     const member = memberRow(at + 1, { host: `h${host}`, zone: `z${host % 3}`, reachable: !isSilent });
-    return { member, status: isSilent ? null : { ...healthy, conflicts: { overflowed: 1 } }, error: "" };
+    return {
+      member,
+      status: isSilent ? null : { ...healthy, conflicts: { overflowed: 1, doubleGrants: [] } },
+      error: "",
+    };
   });
   const health = healthOf(all);
   expect(health.errors).toEqual([

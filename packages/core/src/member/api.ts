@@ -173,7 +173,10 @@ export interface PeerStatus {
    * - `stalled`: connected, but its disk does not respond.
    */
   readonly state: "up" | "suspect" | "down" | "refused" | "recovering" | "stopping" | "stalled";
+  /** Why the peer is not `up`, for operators. */
   readonly reason: string;
+  /** The same for programs: a `RefuseCode` if the peer is `refused`, a `DialCode` if it is `down`, and otherwise empty. */
+  readonly code: string;
   /** Smoothed round trip in ms; 0 when unknown. */
   readonly roundTripMs: number;
   /** The peer's wall clock minus this member's, in ms; 0 when unknown. */

@@ -33,7 +33,13 @@ import { PeerLinks } from "../cluster/peers/links.ts";
 import type { PeerEvents } from "../cluster/peers/links-deps.ts";
 import type { MemberId } from "../model/member.ts";
 import type { NamespaceId } from "../model/namespace.ts";
-import type { LinkChannel, LinkId, LinkInputs, PeerCertificate } from "../ports/transport.ts";
+import {
+  type LinkChannel,
+  type LinkId,
+  type LinkInputs,
+  type PeerCertificate,
+  type DialCode,
+} from "../ports/transport.ts";
 import { ConflictLedger } from "../replication/ledger/conflict-ledger.ts";
 import { TimestampIssuer } from "../replication/replica/timestamp-issuer.ts";
 import type { AnyOperation } from "../replication/replica/operation.ts";
@@ -411,8 +417,8 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#links.onLinkUp(link, peer, channel, certificate);
   }
 
-  onDialFailed(peer: MemberId, channel: LinkChannel, reason: string): void {
-    this.#links.onDialFailed(peer, channel, reason);
+  onDialFailed(peer: MemberId, channel: LinkChannel, reason: string, code?: DialCode): void {
+    this.#links.onDialFailed(peer, channel, reason, code);
   }
 
   onLinkBytes(link: LinkId, chunk: Bytes): void {

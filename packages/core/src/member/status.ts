@@ -94,6 +94,7 @@ function peerStatus(links: PeerLinks, id: MemberId, name: string): PeerStatus {
     name,
     state: links.state(id),
     reason: links.reason(id),
+    code: links.code(id),
     roundTripMs: links.roundTripMs(id),
     clockOffsetMs: links.clocks.offsetMs(id),
   };

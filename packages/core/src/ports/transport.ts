@@ -53,8 +53,11 @@ export interface LinkInputs {
    * end identifies itself. `certificate` is absent if the other end has authenticated with the cluster secret instead.
    */
   onLinkUp(link: LinkId, peer: MemberId, channel: LinkChannel | null, certificate?: PeerCertificate): void;
-  onDialFailed(peer: MemberId, channel: LinkChannel, reason: string): void;
+  onDialFailed(peer: MemberId, channel: LinkChannel, reason: string, code?: DialCode): void;
   /** Delivers received bytes, split at arbitrary points. `chunk` is valid only during the call. */
   onLinkBytes(link: LinkId, chunk: Bytes): void;
   onLinkDown(link: LinkId, reason: string): void;
 }
+
+/** `CERTIFICATE` if a dial failed because this member rejected the certificate of the other end; otherwise empty. */
+export type DialCode = "CERTIFICATE" | "";

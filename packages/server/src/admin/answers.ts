@@ -182,7 +182,15 @@ const hint = z.object({
   lastCode: text,
 });
 
-const peer = z.object({ name: text, state: text, reason: text, roundTripMs: number, clockOffsetMs: number });
+/** See `PeerStatus` in core. */
+const peer = z.object({
+  name: text,
+  state: text,
+  reason: text,
+  code: text,
+  roundTripMs: number,
+  clockOffsetMs: number,
+});
 
 /** The latest manual compaction since the member started. Sizes are those of the storage engine's table files. */
 const compaction = z.object({

@@ -2,8 +2,6 @@ import { expect, test } from "vitest";
 import { type MemberClocks, clockErrors, clockWarnings } from "./clocks.ts";
 
 const NOW_MS = Date.UTC(2026, 4, 9, 12);
-const OLD_REASON =
-  "the clock of a1 is 60000 ms ahead of this member's clock: restart the peer with an empty directory";
 
 /** Members whose clocks are off by the given ms. A name begins with its region, whose time is that of its first member. */
 function cluster(offsets: Record<string, number>, changed = "", aheadMs = 0): MemberClocks[] {
@@ -18,7 +16,8 @@ function cluster(offsets: Record<string, number>, changed = "", aheadMs = 0): Me
       .map((other) => ({
         name: other.name,
         state: Math.abs(other.ms - ms) > 10_000 ? "refused" : "up",
-        reason: OLD_REASON,
+        reason: "",
+        code: Math.abs(other.ms - ms) > 10_000 ? "CLOCK" : "",
         roundTripMs: 1,
         clockOffsetMs: other.ms - ms,
       }));

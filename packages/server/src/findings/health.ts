@@ -1,6 +1,6 @@
 /** Finds problems in the status of all members, the most urgent first. */
 import type { AdminAnswers, MemberRow } from "../admin/answers.ts";
-import { clockErrors, clockWarnings, isClockRefusal } from "./clocks.ts";
+import { clockErrors, clockWarnings } from "./clocks.ts";
 import { copyText } from "./copies.ts";
 import { groupedBy } from "./member-groups.ts";
 import { readersOf } from "./readers.ts";
@@ -45,34 +45,33 @@ const VERIFIED_INTERVALS_MAX = 30;
 /** Longer lists of responding members are replaced by their number. */
 const NAMED_MAX = 4;
 
-/** Prefix of the reason with which a member refuses a peer that was configured with other members or namespaces. */
-const TOPOLOGIES_DIFFER = "the topologies differ";
-
 type RegionLinks = AdminAnswers["OVERVIEW"]["links"];
 
 /** Leaves out the silent regions and the broken links between regions that `links` show, because `outageErrors` reports those. */
 export function healthOf(seen: readonly ObservedMember[], links: RegionLinks = []): Health {
   const cause = disagreement(seen);
+  // A topology mismatch is reported once, although every member and every link repeats it.
+  const reportedCodes = cause.explainsRefusals ? ["CLOCK", "TOPOLOGY"] : ["CLOCK"];
   const views = viewsOfSilent(seen);
   const { texts, silent } = unresponsiveGroups(seen, views, links);
   const peers = minorityView(seen) ?? "its peers";
   const effects = [
     ...texts,
     ...seen.flatMap((one) =>
-      silent.has(one) ? [] : memberErrors(one, views.get(one.member.name) ?? [], peers),
+      silent.has(one)
+        ? []
+        : memberErrors(one, views.get(one.member.name) ?? [], peers, cause.explainsRefusals),
     ),
     ...clockErrors(seen),
-    ...refusedLinks(seen),
+    ...refusedLinks(seen, reportedCodes),
     ...silentLinks(seen, links),
   ];
   const readers = readersOf(
     seen.flatMap(({ member, status }) => (status === null ? [] : [{ region: member.region, status }])),
     [...new Set(seen.flatMap(({ member }) => (member.state === "left" ? [] : [member.region])))],
   );
-  // Report a topology mismatch once, although every member and every link repeats it.
-  const isNamed = cause.some((text) => text.includes(TOPOLOGIES_DIFFER));
   return {
-    errors: [...effects.filter((text) => !isNamed || !text.includes(TOPOLOGIES_DIFFER)), ...cause],
+    errors: [...effects, ...cause.texts],
     warnings: [
       ...clockWarnings(seen, Date.now()),
       ...seen.flatMap(memberWarnings),
@@ -136,6 +135,7 @@ function memberErrors(
   { member, status, error }: ObservedMember,
   views: readonly View[],
   peers: string,
+  isMismatchReported: boolean,
 ): string[] {
   if (status === null) {
     if (error === "" || views.some(rejectsCertificate)) return [silence(member, views, peers)];
@@ -148,8 +148,11 @@ function memberErrors(
       `the disk on ${member.name} has stalled: ${disk.stall}; ${member.name} rejects requests and is treated as down ` +
         "until the disk responds; check the disk",
     );
-  if (recovery !== "") found.push(`${member.name} is not serving yet: ${recovery}`);
-  else if (state !== "serving" && state !== "stalled") found.push(`${member.name} is ${state}, not serving`);
+  if (recovery !== "") {
+    const isExplained = isMismatchReported && status.peers.some(({ code }) => code === "TOPOLOGY");
+    if (!isExplained) found.push(`${member.name} is not serving yet: ${recovery}`);
+  } else if (state !== "serving" && state !== "stalled")
+    found.push(`${member.name} is ${state}, not serving`);
   if (status.clock.suspended)
     found.push(
       `the clock on ${member.name} is too far ahead, so the member does not coordinate writes; check time synchronization`,
@@ -169,6 +172,7 @@ interface View {
   readonly by: string;
   readonly state: string;
   readonly reason: string;
+  readonly code: string;
 }
 
 /** How the others see each member that does not answer, by its name. */
@@ -176,8 +180,7 @@ function viewsOfSilent(seen: readonly ObservedMember[]): Map<string, View[]> {
   const views = new Map<string, View[]>();
   for (const { member, status } of seen) if (status === null) views.set(member.name, []);
   for (const { member, status } of seen)
-    for (const { name, state, reason } of status?.peers ?? [])
-      views.get(name)?.push({ by: member.name, state, reason });
+    for (const peer of status?.peers ?? []) views.get(peer.name)?.push({ ...peer, by: member.name });
   return views;
 }
 
@@ -186,8 +189,8 @@ export function isPlaceholder(address: string): boolean {
   return /\.invalid:\d+$/.test(address);
 }
 
-function rejectsCertificate({ state, reason }: View): boolean {
-  return state !== "up" && reason.includes("certificate");
+function rejectsCertificate({ code }: View): boolean {
+  return code === "CERTIFICATE";
 }
 
 /** Describes a member that does not answer. Its peers' view distinguishes a dead member from one that only the CLI cannot reach. */
@@ -201,13 +204,14 @@ function silence({ name, resp }: MemberRow, views: readonly View[], peers: strin
   return views.length === 0 ? text : `${text}, and ${peers} cannot reach it`;
 }
 
-function refusedLinks(seen: readonly ObservedMember[]): string[] {
+/** Describes the rejected handshakes, except those with `reportedCodes`, which have findings of their own. */
+function refusedLinks(seen: readonly ObservedMember[], reportedCodes: readonly string[]): string[] {
   const by = new Map<string, string[]>();
   const known = new Set(seen.map(({ member }) => member.name));
   for (const { member, status } of seen) {
-    for (const { name, state, reason } of status?.peers ?? []) {
+    for (const { name, state, reason, code } of status?.peers ?? []) {
       const key = `${name}\0${reason}`;
-      if (state === "refused" && known.has(name) && !isClockRefusal(reason))
+      if (state === "refused" && known.has(name) && !reportedCodes.includes(code))
         by.set(key, [...(by.get(key) ?? []), member.name]);
     }
   }
@@ -260,26 +264,34 @@ function silentLinks(seen: readonly ObservedMember[], links: RegionLinks): strin
 }
 
 /** Reports members that disagree on the topology. Members configured with different lists are two clusters with the same name. */
-function disagreement(seen: readonly ObservedMember[]): string[] {
+function disagreement(seen: readonly ObservedMember[]): { texts: string[]; explainsRefusals: boolean } {
   const groups = grouped(seen, ({ topologyDigest }) => topologyDigest);
-  if (groups.length < 2) return [];
+  if (groups.length < 2) return { texts: [], explainsRefusals: false };
   const epochs = grouped(seen, ({ epoch }) => String(epoch)).toSorted(
     (a, b) => Number(b.key) - Number(a.key),
   );
   if (epochs.length === groups.length) {
     const behind = epochs.slice(1).flatMap(({ names }) => names);
-    return [`the latest change to members, namespaces, or regions has not reached ${behind.join(", ")} yet`];
+    const text = `the latest change to members, namespaces, or regions has not reached ${behind.join(", ")} yet`;
+    return { texts: [text], explainsRefusals: false };
   }
   const text = groups.map(({ names }) => names.join(", ")).join(" / ");
   const step = epochs.some(({ key }) => key === "1")
     ? "fix the incorrect configuration and restart that member"
     : 'if the configurations are correct, both sides have changed the topology: see "Volume snapshots" in docs/runbooks/copied-data.md';
-  const [difference = "compare their configurations"] = seen.flatMap(({ member, status }) =>
-    (status?.peers ?? [])
-      .filter(({ state, reason }) => state === "refused" && reason.startsWith(`${TOPOLOGIES_DIFFER}:`))
-      .map(({ name, reason }) => `${member.name} rejects ${name} because ${reason}; ${step}`),
+  const refusals = seen.flatMap(({ member, status }) =>
+    (status?.peers ?? []).flatMap((peer) => (peer.code === "TOPOLOGY" ? { ...peer, by: member.name } : [])),
   );
-  return [`the members do not agree on the topology: ${text}; ${difference}`];
+  // Only a member that has received the other topology lists the differences, so the longest reason says most.
+  const [refusal] = refusals.sort((a, b) => b.reason.length - a.reason.length);
+  const difference =
+    refusal === undefined
+      ? "compare their configurations"
+      : `${refusal.by} rejects ${refusal.name} because ${refusal.reason}; ${step}`;
+  return {
+    texts: [`the members do not agree on the topology: ${text}; ${difference}`],
+    explainsRefusals: refusal !== undefined,
+  };
 }
 
 function memberWarnings({ member: { name, arriving, leaving }, status }: ObservedMember): string[] {

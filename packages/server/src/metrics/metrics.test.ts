@@ -163,7 +163,17 @@ test("error codes, peers and peer states become labels", () => {
   const status = new MemoryMember().status();
   const extended = {
     ...status,
-    peers: [{ id: 2, name: "pear", state: "down" as const, reason: "x", roundTripMs: 20, clockOffsetMs: -5 }],
+    peers: [
+      {
+        id: 2,
+        name: "pear",
+        state: "down" as const,
+        reason: "x",
+        code: "",
+        roundTripMs: 20,
+        clockOffsetMs: -5,
+      },
+    ],
     counters: { ...status.counters, failures: { QUORUM: 3, TIMEOUT: 1 }, readRepairs: 7 },
   };
   const families = new Map(STATUS_METRICS.map((metric) => metric(extended)).map((one) => [one.name, one]));

@@ -57,7 +57,15 @@ test("a member's certificate cannot be used to impersonate another member", asyn
   const authority = await TestAuthority.make([...NAMES, "plum"]);
   const [a, b] = await startPair(await onlyTls(authority, "member-1"), await onlyTls(authority, "plum"));
   await eventually(() => expect(a.links.reason(2)).toContain('"plum" does not belong to a current member'));
-  expect([a.peerEvents, b.peerEvents]).toEqual([[], []]);
+  expect([a.links.code(2), a.peerEvents, b.peerEvents]).toEqual(["CERTIFICATE", [], []]);
+});
+
+test("a dial that fails because of the peer's certificate has a code, and one to a closed port has none", async () => {
+  const [ours, other] = [await TestAuthority.make(NAMES), await TestAuthority.make(NAMES)];
+  const [a, b] = await startPair(await onlyTls(ours, "member-1"), await onlyTls(other, "member-2"));
+  await eventually(() => expect([a.links.state(2), a.links.code(2)]).toEqual(["down", "CERTIFICATE"]));
+  await b.transport.stop();
+  await eventually(() => expect(a.links.code(2)).toBe(""));
 });
 
 test("during a migration to TLS, members with and without TLS can connect", async () => {

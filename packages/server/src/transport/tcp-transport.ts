@@ -15,6 +15,7 @@ import {
   type MemberId,
   type PeerCertificate,
   type Transport,
+  type DialCode,
 } from "@kvorum/core";
 import type { Certificates } from "../tls/certificates.ts";
 import { rejectionOf, reasonOf } from "../tls/reasons.ts";
@@ -246,7 +247,7 @@ export class TcpTransport implements Transport {
         if (rejectionOf(socket) !== null)
           this.#deps.onRefused?.(`connected to ${addressText(address)}, but ${reason}`, "");
         if (isPlain && secret !== null && !this.#stopped) this.#connect(secret, peer, channel, address);
-        else this.#dialFailed(peer, channel, reason);
+        else this.#dialFailed(peer, channel, reason, socket.authorizationError ? "CERTIFICATE" : "");
       },
     });
     this.#dialing.set(socket, peer);
@@ -370,8 +371,8 @@ export class TcpTransport implements Transport {
     this.#deps.iteration.arm();
   }
 
-  #dialFailed(peer: MemberId, channel: LinkChannel, reason: string): void {
-    this.#input((inputs) => inputs.onDialFailed(peer, channel, reason));
+  #dialFailed(peer: MemberId, channel: LinkChannel, reason: string, code?: DialCode): void {
+    this.#input((inputs) => inputs.onDialFailed(peer, channel, reason, code));
   }
 
   /** Delivers an infrequent link event to core. `#received` does the same for data, without allocating a closure. */

@@ -33,7 +33,7 @@ test("a clock too far ahead is rejected, and only the member that has it stops c
   expect(suspended(cluster)).toEqual([false, true, false]);
   expect(peerAt(cluster.at(1), 3).state).toBe("up");
   for (const member of [cluster.at(1), cluster.at(3)]) {
-    expect(peerAt(member, 2).state).toBe("refused");
+    expect(peerAt(member, 2)).toMatchObject({ state: "refused", code: "CLOCK" });
     expect(peerAt(member, 2).reason).toContain(
       "ms ahead of this member's clock (the limit is 10000 ms): check time",
     );

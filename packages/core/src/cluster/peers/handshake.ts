@@ -97,7 +97,7 @@ export class Handshake implements LinkHandshakeHandler {
     else
       this.refuse(
         link,
-        "MEMBER",
+        "CERTIFICATE",
         `the certificate of ${JSON.stringify(certificate.names.join(", "))} does not belong to a current member`,
       );
   }
@@ -400,8 +400,10 @@ export class Handshake implements LinkHandshakeHandler {
     const { peers, notices, timers } = this.#deps;
     const peer = peers.get(link.peer);
     const nowMs = timers.nowMs();
-    if (peer !== undefined) peer.refusal = text;
-    else if (code === "TOPOLOGY" || code === "UNLISTED") this.unlistedCaller = { text, atMs: nowMs };
+    if (peer !== undefined) {
+      peer.refusal = text;
+      peer.refusalCode = code;
+    } else if (code === "TOPOLOGY" || code === "UNLISTED") this.unlistedCaller = { text, atMs: nowMs };
     const who = peer?.title ?? "an unauthenticated peer";
     const { names, address = "" } = link.certificate ?? {};
     const presented = names === undefined ? {} : { certificate: names.join(), address };

@@ -18,6 +18,7 @@ export type RefuseCode =
   | "PROTOCOL"
   | "SAMEID"
   | "MEMBER"
+  | "CERTIFICATE"
   | "REMOVED"
   | "LOST"
   | "UNLISTED"

@@ -25,7 +25,7 @@ export interface PeerAuthorizerDeps {
 
 export interface PeerRefusal {
   /** `REMOVED` makes the peer stop. After the other codes it tries again. */
-  readonly code: "REMOVED" | "UNLISTED" | "MEMBER";
+  readonly code: "REMOVED" | "UNLISTED" | "CERTIFICATE";
   readonly text: string;
 }
 
@@ -70,10 +70,10 @@ export class PeerAuthorizer {
     if (isOurs && !isActive(member) && hello.member <= topology.lastMemberId)
       return { code: "REMOVED", text: `member ${hello.member} was removed from the cluster` };
     if (names.every((name) => isRevoked(topology, name, issuedMs)))
-      return { code: "MEMBER", text: `${subject} was revoked when that member was removed` };
+      return { code: "CERTIFICATE", text: `${subject} was revoked when that member was removed` };
     if (member !== undefined)
       return {
-        code: "MEMBER",
+        code: "CERTIFICATE",
         text: `certificate mismatch: ${subject} is not valid for member ${member.id}`,
       };
     if (this.#mayHaveMissed(hello)) return null;

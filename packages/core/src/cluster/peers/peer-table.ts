@@ -93,6 +93,10 @@ export class PeerTable {
     return this.peers.get(peer)?.reason ?? "not a member";
   }
 
+  code(peer: MemberId): string {
+    return this.peers.get(peer)?.code ?? "";
+  }
+
   /** The topology epoch in the peer's last frame; 0 while it has no foreground link. */
   epochOf(peer: MemberId): Epoch {
     return this.peers.get(peer)?.links.foreground?.epoch ?? 0;

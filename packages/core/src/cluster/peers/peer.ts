@@ -1,7 +1,7 @@
 /** State of one other member: its links, when it last responded, why it is rejected. */
 import { Ewma } from "../../base/ewma.ts";
 import type { MemberId } from "../../model/member.ts";
-import type { LinkChannel } from "../../ports/transport.ts";
+import { type LinkChannel, type DialCode } from "../../ports/transport.ts";
 import type { StartState } from "../../wire/messages.ts";
 import type { Dialer } from "./dialer.ts";
 import type { PeerLink } from "./link.ts";
@@ -51,7 +51,9 @@ export class Peer {
   metDirectoryId = 0;
   /** Why the last handshake with this peer was rejected, by either side; empty if it was not. */
   refusal = "";
+  refusalCode = "";
   downReason = "not connected yet";
+  downCode: DialCode = "";
   /** When the last foreground link ended, or this member learned of the peer, in monotonic ms. */
   downSinceMs = 0;
   /**
@@ -104,6 +106,12 @@ export class Peer {
       case "down":
         return this.downReason;
     }
+  }
+
+  /** The code that goes with `reason`; see `PeerStatus`. */
+  get code(): string {
+    if (this.state === "refused") return this.refusalCode;
+    return this.state === "down" ? this.downCode : "";
   }
 
   /** The peer's ID and name, for log messages. */
