@@ -47,10 +47,10 @@ export function decodeProgram(bytes: Bytes): Program {
 
 /**
  * An event during a program that its replies need not show, for the member at which the client is connected: a script has called a
- * command that its user may not run (`denied`), or that is not supported (`refused`); or a write has left a collection near its limit
- * (`full`, with the percentage), or has made such a collection smaller.
+ * command that its user may not run (`denied`), or that is not supported (`refused`), or has used a key other than its own
+ * (`other-key`); or a write has left a collection near its limit (`full`, with the percentage), or has made such a collection smaller.
  */
-export type Note = `${"denied" | "refused"} ${string}` | `full ${number}`;
+export type Note = `${"denied" | "refused"} ${string}` | "other-key" | `full ${number}`;
 
 export function encodeAnswer(replies: readonly Bytes[], notes: ReadonlySet<Note>): Bytes {
   return encodeItems(
@@ -58,12 +58,26 @@ export function encodeAnswer(replies: readonly Bytes[], notes: ReadonlySet<Note>
   );
 }
 
-/** The answer of a program that was aborted. A list of replies cannot begin like it: its first would have 700 MB. */
-export function encodeAbort(text: string): Bytes {
-  return Buffer.from(`-${text}`, "latin1");
+/**
+ * The answer of a program that was aborted: a minus sign, and then an answer whose only reply is the error `text`. A list of replies
+ * cannot begin like it: its first would have 700 MB.
+ */
+export function encodeAbort(text: string, notes: ReadonlySet<Note>): Bytes {
+  return Buffer.concat([Buffer.of(MINUS), encodeAnswer([Buffer.from(text, "latin1")], notes)]);
 }
 
-/** Decodes a program's answer: the reply of each command in RESP and then the notes, or the error with which it was aborted. */
-export function decodeAnswer(answer: Bytes): Bytes[] | string {
-  return answer[0] === MINUS ? latin1(answer.subarray(1)) : (decodeItems(answer) ?? []);
+export interface ProgramAnswer {
+  /** The reply of each command in RESP, or the error with which the program was aborted. */
+  readonly replies: Bytes[] | string;
+  readonly notes: readonly Bytes[];
+}
+
+/** Decodes the answer of a program of `count` commands. */
+export function decodeAnswer(answer: Bytes, count: number): ProgramAnswer {
+  if (answer[0] === MINUS) {
+    const [error = EMPTY_BYTES, ...notes] = decodeItems(answer.subarray(1)) ?? [];
+    return { replies: latin1(error), notes };
+  }
+  const replies = decodeItems(answer) ?? [];
+  return { replies, notes: replies.splice(count) };
 }

@@ -28,8 +28,11 @@ function run(
     commands: commands.map((words) => words.map((word) => Buffer.from(word))),
   });
   const applied = programs.run(program, Buffer.from("k"), before, nowMs);
-  const answer = decodeAnswer(applied.reply);
-  return { ...applied, commandLine: typeof answer === "string" ? answer : answer.map(latin1).join("") };
+  const { replies, notes } = decodeAnswer(applied.reply, commands.length);
+  return {
+    ...applied,
+    commandLine: typeof replies === "string" ? replies : [...replies, ...notes].map(latin1).join(""),
+  };
 }
 
 function script(text: string, how?: Run): ReturnType<typeof run> {

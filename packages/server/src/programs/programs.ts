@@ -36,9 +36,9 @@ export class RedisPrograms implements Programs {
     const { protocol, caller, abortsOnError, commands } = program;
     const key = new KeyState(before, nowMs, this.#limits);
     const most = programBytesMax(this.#limits);
+    const notes = new Set<Note>();
     try {
       let bytes = 0;
-      const notes = new Set<Note>();
       const replies = commands.map((args) => {
         key.charge(args.length * ENTRY_US);
         const word = argument(args, 0);
@@ -68,7 +68,7 @@ export class RedisPrograms implements Programs {
       return {
         after: "same",
         keepsTtl: true,
-        reply: encodeAbort(error.message),
+        reply: encodeAbort(error.message, notes),
         costUs: key.costUs,
       };
     }

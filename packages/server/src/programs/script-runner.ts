@@ -5,21 +5,22 @@ import { isRedisOnly } from "../access/redis-only.ts";
 import { argument, latin1 } from "../protocol/arguments.ts";
 import { isWord } from "../protocol/command-table.ts";
 import { decimalOf } from "../protocol/decimal.ts";
-import { OK, type Reply, isError } from "../protocol/reply.ts";
+import { OK, type Reply } from "../protocol/reply.ts";
 import { type KeyCommand, callsOf, fitsArity, wrongArity } from "./commands/key-command.ts";
 import { Abort, CommandError, type KeyState } from "./commands/key-state.ts";
 import { KEY_COMMANDS } from "./commands/table.ts";
 import { Allowance, SCRIPT_FUEL_MAX } from "./lua/allowance.ts";
-import { FUEL_PER_US, LuaEngine, MEMORY_BYTES, type ScriptCall, ScriptStopped } from "./lua/engine.ts";
-import { SCRIPT_CANNOT } from "./lua/prelude.ts";
+import {
+  FUEL_PER_US,
+  LuaEngine,
+  MEMORY_BYTES,
+  type ScriptCall,
+  ScriptRefused,
+  ScriptStopped,
+} from "./lua/engine.ts";
 import type { ProgramCaller, Note } from "./program.ts";
 
 export const SCRIPT_BYTES_MAX = 64 * 1024;
-
-/** The beginnings of two errors that the frontend counts for `kvorum status`. The first is followed by a name in quotes. */
-export const NOT_IN_SCRIPTS = `${SCRIPT_CANNOT} call`;
-export const ONE_KEY_IN_SCRIPTS =
-  "UNSUPPORTED a script can use only one key, which must be the first in KEYS";
 
 /** A script can call any number of made-up module commands, and each would lengthen the answer. */
 const NOTES_MAX = 16;
@@ -71,11 +72,7 @@ export class ScriptRunner {
       return reply;
     };
     const keys = args.slice(3, 3 + count);
-    const reply = this.#metered(key, caller.user, { text, keys, args: args.slice(3 + count), command });
-    // A script that does not handle a refusal was not written to stop at that point, so its earlier writes must not stay.
-    if (isError(reply) && reply.error.startsWith(SCRIPT_CANNOT))
-      throw new Abort(`${reply.error.replace(/ script: .*/, "")}; nothing was written`);
-    return reply;
+    return this.#metered(key, caller.user, { text, keys, args: args.slice(3 + count), command });
   }
 
   /** Compiles a script without running it. Returns an error reply, or null. `key` is used only to account for the cost. Throws `Abort`. */
@@ -92,6 +89,8 @@ export class ScriptRunner {
     try {
       return engine.run({ ...script, fuel });
     } catch (error) {
+      // A script that does not handle a refusal was not written to stop at that point, so its earlier writes must not stay.
+      if (error instanceof ScriptRefused) throw new Abort(`${error.message}; nothing was written`);
       if (!(error instanceof ScriptStopped)) throw error;
       if (error.lack === "fuel" && fuel < SCRIPT_FUEL_MAX) throw new Abort(BUSY);
       throw new Abort(`LIMIT the script ${LIMITS[error.lack]} and was stopped; nothing was written`);
@@ -124,7 +123,7 @@ function call(
     if (!/^[\w.-]+$/.test(shown) || !(isRedisOnly(shown) || FOR_CLIENTS.has(shown)))
       return { error: unknown };
     if (notes.size < NOTES_MAX) notes.add(`refused ${shown}`);
-    return { error: `${NOT_IN_SCRIPTS} '${shown}' here (${unknown})` };
+    return { error: `UNSUPPORTED a script cannot call '${shown}' here (${unknown})` };
   }
   if (!fitsArity(command, args.length))
     return { error: "ERR Wrong number of args calling Redis command from script" };
@@ -134,8 +133,12 @@ function call(
   }
   if (command.effect === "write" && !mayWrite)
     return { error: "ERR Write commands are not allowed from read-only scripts." };
-  if (keysAmong(command, args).some((each) => name === null || !bytesEqual(each, name)))
-    throw new Abort(`${ONE_KEY_IN_SCRIPTS}, because operations are atomic only per key; nothing was written`);
+  if (keysAmong(command, args).some((each) => name === null || !bytesEqual(each, name))) {
+    notes.add("other-key");
+    throw new Abort(
+      "UNSUPPORTED a script can use only one key, which must be the first in KEYS, because operations are atomic only per key; nothing was written",
+    );
+  }
   const most = key.limits.maxValueBytes;
   const large = args.find(({ length }) => length > most);
   if (large !== undefined)

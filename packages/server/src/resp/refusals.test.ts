@@ -73,6 +73,13 @@ test.each([
   );
 });
 
+test("a script's own error keeps its writes, as in Redis, even if it reads like a refusal", async () => {
+  const own = script(`${WRITE} return redis.error_reply('UNSUPPORTED a script cannot fly')`, "a");
+  expect(await repliesTo(await startFrontend(), own, "exists a")).toBe(
+    "-UNSUPPORTED a script cannot fly\r\n:1\r\n",
+  );
+});
+
 test.each([
   ["redis.pcall('select', 1).err", "select"],
   ["server.pcall('HEXPIRE', KEYS[1], 1).err", "hexpire"],

@@ -130,7 +130,7 @@ function* integerOf(sendStep: SendStep, name: string, key: Bytes, ...rest: Bytes
     value: encodeProgram({ protocol: 2, caller: null, commands }),
   });
   if (outcome.code !== "OK") return failure(outcome, `the ${name.toUpperCase()} step failed`);
-  const replies = decodeAnswer(outcome.bytes);
+  const { replies } = decodeAnswer(outcome.bytes, commands.length);
   const reply = typeof replies === "string" ? `-${replies}` : latin1(argument(replies, 0)).trimEnd();
   return reply.startsWith("-") ? { error: reply.slice(1) } : Number(reply.slice(1));
 }

@@ -51,14 +51,14 @@ export function repliesOf(
   program: Program,
   { bytes, read }: Pick<ConditionalResult, "bytes" | "read">,
 ): Bytes[] | string {
-  const { programs, member, refused } = scope.frontend;
-  const answer = decodeAnswer(
+  const { programs, member } = scope.frontend;
+  const { replies, notes } = decodeAnswer(
     bytes ??
       programs.apply(program, key, heldOf(read?.newestLive() ?? null), read?.nowMs ?? member.nowMs()).reply,
+    program.commands.length,
   );
-  if (typeof answer === "string") refused.addScriptError(answer);
-  else for (const note of answer.splice(program.commands.length)) record(scope, key, program, latin1(note));
-  return answer;
+  for (const note of notes) record(scope, key, program, latin1(note));
+  return replies;
 }
 
 /** Records a `Note` of a program. */
@@ -71,6 +71,7 @@ function record(
   const [kind, object = ""] = note.split(" ");
   if (kind === "full") frontend.largeCollections.onWritten(namespace, key, Number(object));
   else if (kind === "refused") frontend.refused.add("script-command", object);
+  else if (kind === "other-key") frontend.refused.add("script-keys");
   else if (kind === "denied")
     frontend.accessLog.add(
       {

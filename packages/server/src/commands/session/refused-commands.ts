@@ -4,7 +4,6 @@
  */
 import type { Bytes, Topology } from "@kvorum/core";
 import { isRedisOnly } from "../../access/redis-only.ts";
-import { NOT_IN_SCRIPTS, ONE_KEY_IN_SCRIPTS } from "../../programs/script-runner.ts";
 import { REFUSAL_REASONS, REFUSED_MINUTES, type RefusedCommand } from "../../observability/refused.ts";
 import { latin1 } from "../../protocol/arguments.ts";
 
@@ -53,12 +52,6 @@ export class RefusedCommands {
     if (isRedisOnly(name) && /^[a-z][\w.|-]*$/.test(name)) this.add("unknown", name);
     // An unknown subcommand is usually a client's probe for a feature of a later Redis, such as CLIENT CAPA.
     else if (container === null) this.add("unknown");
-  }
-
-  /** Counts the error that ended a script, if it is one that Redis would not have given. */
-  addScriptError(text: string): void {
-    if (text.startsWith(ONE_KEY_IN_SCRIPTS)) this.add("script-keys");
-    else if (text.startsWith(NOT_IN_SCRIPTS)) this.add("script-command", /'([\w.-]+)'/.exec(text)?.[1]);
   }
 
   /** The count since the member started. */

@@ -1,6 +1,6 @@
-import { DEFAULT_LIMITS, type LiveValue, encodeItems } from "@kvorum/core";
+import { DEFAULT_LIMITS, type LiveValue, encodeItems, errorCodeOf } from "@kvorum/core";
 import { expect, test } from "vitest";
-import { latin1 } from "../../protocol/arguments.ts";
+import { decodeAnswer } from "../program.ts";
 import { RedisPrograms } from "../programs.ts";
 
 const programs = new RedisPrograms(DEFAULT_LIMITS);
@@ -15,7 +15,9 @@ function filled(type: LiveValue["type"], length: number, entry: (at: string) => 
 function outcome(held: LiveValue, ...commandLine: string[]): string {
   const commands = commandLine.map((text) => text.split(" ").map(bytesOf));
   const { reply, after } = programs.apply({ protocol: 2, caller: null, commands }, bytesOf("k"), held, 1);
-  return /^-(\w+)/.exec(latin1(reply))?.[1] ?? (after === "same" ? "same" : "changed");
+  const { replies } = decodeAnswer(reply, commands.length);
+  if (typeof replies === "string") return errorCodeOf(replies);
+  return after === "same" ? "same" : "changed";
 }
 
 test("a sorted set holds 1,149 UUIDs with times in milliseconds", () => {

@@ -36,6 +36,9 @@ export class ScriptStopped extends Error {
   }
 }
 
+/** Thrown when a script has ended with an error that Redis would not have given. The message is that error. */
+export class ScriptRefused extends Error {}
+
 /** Functions that return a block of memory write its address and length to the address in their first argument. */
 interface Exports {
   readonly memory: { readonly buffer: ArrayBuffer };
@@ -149,7 +152,7 @@ export class LuaEngine {
     this.#heap = Buffer.from(this.#memory.subarray(this.#stackTop, heapEnd + 64));
   }
 
-  /** Runs a script and returns its reply, which is an error if the script has raised one. Throws `ScriptStopped`. */
+  /** Runs a script and returns its reply, which is an error if the script has raised one. Throws `ScriptStopped` or `ScriptRefused`. */
   run({ text, keys, args, fuel, command }: ScriptCall): Reply {
     const wasm = this.#wasm;
     const seed = Buffer.from(command === null ? "" : String(Math.floor(Math.random() * FUEL_MAX)));
@@ -354,6 +357,8 @@ function untagged(result: Reply, text: Bytes): Reply {
       return { bigNumber: textAt(0) };
     case TAGS.raised:
       return { error: `${textAt(0)} script: ${digestOf(text)}, on @user_script:${textAt(1)}.` };
+    case TAGS.refused:
+      throw new ScriptRefused(textAt(0));
     case TAGS.syntax:
       return { error: `ERR Error compiling script (new function): ${textAt(0)}` };
     default:

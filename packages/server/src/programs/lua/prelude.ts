@@ -5,17 +5,30 @@
 import { REDIS_VERSION } from "../../protocol/redis-version.ts";
 
 /** The first element of each table in a result says what the other elements are. */
-export const TAGS = { list: 0, map: 1, set: 2, double: 3, raised: 4, syntax: 5, bigNumber: 6 } as const;
+export const TAGS = {
+  list: 0,
+  map: 1,
+  set: 2,
+  double: 3,
+  raised: 4,
+  syntax: 5,
+  bigNumber: 6,
+  refused: 7,
+} as const;
 
 /** Runs the script in the second-to-last element of `ARGV`. The last element is a seed for `math.random`, or empty to only compile it. */
 export const RUN = "return redis.__run()";
 
-/** Prefix of the errors for script features that Redis supports and kvorum does not. The script can catch these errors. */
-export const SCRIPT_CANNOT = "UNSUPPORTED a script cannot";
-
 export const PRELUDE = String.raw`
 local format, try = string.format, redis.pcall
-local CANNOT = '${SCRIPT_CANNOT} '
+
+-- The errors of this run for features that Redis supports and kvorum does not. The script can catch them, and raise them again.
+local refusals = {}
+local function cannot(what)
+  local text = 'UNSUPPORTED a script cannot ' .. what
+  refusals[text] = true
+  return text
+end
 
 -- Negative numbers count too: the engine turns them into 0 for the unsigned formats.
 local function isLong(value)
@@ -34,7 +47,7 @@ function string.format(pattern, ...)
     if not (kind:find('[diouxX]') and isLong(values[index])) then return end
     local whole = math.modf(values[index])
     if kind:find('[di]') and whole >= -2147483648 and whole <= 2147483647 then return end
-    if kind == 'o' or (kind == 'u' and whole < 0) then error(CANNOT .. 'format a number below 0 or above 2^31 with %' .. kind, 0) end
+    if kind == 'o' or (kind == 'u' and whole < 0) then error(cannot('format a number below 0 or above 2^31 with %' .. kind), 0) end
     if kind ~= 'x' and kind ~= 'X' then
       values[index] = whole
       return '%' .. flags:gsub('#', '') .. width .. '.0f'
@@ -57,13 +70,13 @@ function tonumber(text, base)
   for digit in tostring(text):gsub('^%s*0[xX]', ''):gmatch('%w') do number = number * base + parse(digit, base) end
   return number
 end
-local LONG_STRUCT = CANNOT .. 'use struct with integers of more than 4 bytes'
+local LONG_STRUCT = 'use struct with integers of more than 4 bytes'
 for _, name in ipairs({'pack', 'unpack', 'size'}) do
   local original = struct[name]
   struct[name] = function(pattern, ...)
-    if tostring(pattern):find('[lLT]') or tostring(pattern):find('[iI][5-9]') then error(LONG_STRUCT, 0) end
+    if tostring(pattern):find('[lLT]') or tostring(pattern):find('[iI][5-9]') then error(cannot(LONG_STRUCT), 0) end
     for _, value in ipairs(name == 'pack' and not tostring(pattern):find('[dfcs]') and {...} or {}) do
-      if math.abs(parse(value) or 0) >= 2^32 then error(LONG_STRUCT, 0) end
+      if math.abs(parse(value) or 0) >= 2^32 then error(cannot(LONG_STRUCT), 0) end
     end
     return original(pattern, ...)
   end
@@ -90,6 +103,7 @@ local function command(...)
     elseif kind ~= 'string' then return {err = 'ERR Lua redis lib command arguments must be strings or integers'} end
   end
   local reply = try(spread(values, 1, count))
+  if type(reply) == 'table' and reply.err and reply.err:find('^UNSUPPORTED ') then refusals[reply.err] = true end
   if protocol == 2 then return reply end
   if reply == false then return nil end
   for i = 1, type(reply) == 'table' and #reply or 0 do reply[i] = reply[i] or nil end
@@ -192,18 +206,21 @@ function redis.__run()
   if isDone and result == nil then return nil end
   if isDone then
     local reply = plain(result, 1)
-    return isTooDeep and {err = CANNOT .. 'nest its reply more than 24 levels deep'} or reply
+    if isTooDeep then return {${TAGS.refused}, cannot('nest its reply more than 24 levels deep')} end
+    return type(reply) == 'table' and refusals[reply.err] and {${TAGS.refused}, reply.err} or reply
   end
   if type(result) == 'string' then
-    if result:find("attempt to call field 'acl_check_cmd'") then result = CANNOT .. 'use redis.acl_check_cmd' end
+    if result:find("attempt to call field 'acl_check_cmd'") then result = cannot('use redis.acl_check_cmd') end
     -- A script that raises a caught refusal again puts its own position before the text.
-    local at = result:find(CANNOT, 1, true)
-    if at then return {err = result:sub(at)} end
+    for refusal in pairs(refusals) do
+      if result:find(refusal, 1, true) then return {${TAGS.refused}, refusal} end
+    end
   end
   -- The line of a tail call, such as return redis.call(...), is not known.
   local line = source:find('\n', 1, true) and '?' or '1'
   if result ~= nil and result == failure then return {${TAGS.raised}, failure, failureLine or line} end
   local text = type(result) == 'table' and rawget(result, 'err')
+  if refusals[text] then return {${TAGS.refused}, text} end
   if type(text) ~= 'string' then text = 'ERR ' .. ((type(result) == 'string' or type(result) == 'number') and result or 'unknown error') end
   text = text:gsub('kvorum:%d+: ', '')
   return {${TAGS.raised}, text, text:match('user_script:(%d+):') or line}
