@@ -1,6 +1,6 @@
 /** Sends a command to a list of members, one after another, until one answers. */
 import { usesTls } from "./access.ts";
-import { type Connection, PING_MS, Unanswered, type Reply } from "./connection.ts";
+import { type Connection, PING_MS, Unanswered, UnusableFile, type Reply } from "./connection.ts";
 import { Failover } from "./failover.ts";
 import { EXIT, Failure, errorMessageOf } from "../shell/failure.ts";
 import type { AdminAnswers, AdminVerb } from "@kvorum/server/admin-answers";
@@ -29,9 +29,9 @@ export interface Answer {
 }
 
 export async function ask(servers: readonly string[], request: CommandRequest): Promise<Answer> {
-  const reasons = new Map<string, string>();
+  const failures = new Map<string, Unanswered | Failure>();
   const onFailure = (error: unknown, server: string): boolean => {
-    reasons.set(server, errorMessageOf(retriableError(error, request)));
+    failures.set(server, retriableError(error, request));
     return error instanceof Unanswered && error.isSilent && !error.sent;
   };
   const send = async (connection: Connection, pingMs: number): Promise<Answer> => {
@@ -43,17 +43,20 @@ export async function ask(servers: readonly string[], request: CommandRequest): 
   const answer = await failover
     .atFirst(servers, { timeoutsMs: [PING_MS, SLOW_PING_MS], onFailure }, send)
     .finally(() => failover.close());
-  if (answer === null) throw new Unreachable([...reasons.values()].join("; "));
+  if (answer === null) throw new Unreachable([...failures.values()]);
   return answer;
 }
 
 /** Thrown when no member answers. `cause` is the likely reason, so that a command can give advice that fits its own options. */
 export class Unreachable extends Failure {
   override readonly cause: keyof typeof NEXT;
+  /** Whether a member was silent, and so may just be slow. */
+  readonly hasTimedOut: boolean;
 
-  /** `tried` lists each server and why it did not answer. */
-  constructor(tried: string) {
-    const cause = likelyCause(tried);
+  /** `failures` says for each server why it did not answer. */
+  constructor(failures: readonly (Unanswered | Failure)[]) {
+    const tried = failures.map(({ message }) => message).join("; ");
+    const cause = likelyCause(failures);
     const next = cause === "away" && /ENOTFOUND|EAI_AGAIN/.test(tried) ? UNKNOWN_HOST : NEXT[cause];
     // The client library takes a reply from an HTTP port for a bug of its own.
     super(
@@ -63,6 +66,7 @@ export class Unreachable extends Failure {
       next,
     );
     this.cause = cause;
+    this.hasTimedOut = failures.some((each) => each instanceof Unanswered && each.isSilent);
   }
 }
 
@@ -83,8 +87,11 @@ const NEXT = {
   away: "start a local cluster with: kvorum dev; or specify a member with --server HOST:PORT or --config FILE. If the member should already be running, check its log",
 };
 
-function likelyCause(tried: string): keyof typeof NEXT {
-  if (/\bLOADING\b|is not serving requests yet/.test(tried)) return "loading";
+/** The client library and OpenSSL have no codes for most of these errors, so their messages are classified here. */
+function likelyCause(failures: readonly (Unanswered | Failure)[]): keyof typeof NEXT {
+  if (failures.some(({ code }) => code === "LOADING")) return "loading";
+  if (usesTls() && failures.some(({ cause }) => cause instanceof UnusableFile)) return "invalid-certificate";
+  const tried = failures.map(({ cause }) => errorMessageOf(cause)).join("; ");
   if (tried.includes("Unknown RESP type")) return "other-port";
   if (!usesTls()) return /Connection is closed|ECONNRESET/.test(tried) ? "needs-tls" : "away";
   if (tried.includes("certificate required")) return "needs-certificate";
@@ -97,7 +104,7 @@ function likelyCause(tried: string): keyof typeof NEXT {
  * Returns `error` if the next member may be tried. Throws if the error is final, or if a command that is unsafe to
  * repeat may have run.
  */
-function retriableError(error: unknown, { repeatable }: CommandRequest): unknown {
+function retriableError(error: unknown, { repeatable }: CommandRequest): Unanswered | Failure {
   const isUnanswered = error instanceof Unanswered;
   if (!isUnanswered && !(error instanceof Failure && error.exitCode === EXIT.unreachable)) throw error;
   if (isUnanswered && error.sent && !repeatable) {

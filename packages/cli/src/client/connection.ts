@@ -2,7 +2,7 @@
 import { isIP } from "node:net";
 import { createSecureContext } from "node:tls";
 import type { SingleConnection } from "@kvorum/client/single-connection";
-import { ADDRESS_ATTEMPT_MS, OUTCOMES } from "@kvorum/core/terms";
+import { ADDRESS_ATTEMPT_MS, OUTCOMES, errorCodeOf } from "@kvorum/core/terms";
 import { parseAddress } from "@kvorum/server";
 import { EXIT, Failure, errorMessageOf, type ExitCode } from "../shell/failure.ts";
 import { type Access, currentAccess, repairAccess } from "./access.ts";
@@ -18,29 +18,37 @@ export const PING_MS = 1000;
 /** Timeout for `AUTH`. Long, because a member delays its reply to a wrong password. */
 const AUTH_TIMEOUT_MS = 8000;
 
-/** Matches the error codes for missing authentication, a wrong password or a missing permission. */
-const REFUSED = /^(NOAUTH|WRONGPASS|NOPERM) /;
-
 class ReplyTimeout extends Error {
   constructor(timeoutMs: number) {
     super(`no response within ${timeoutMs / 1000} s`);
   }
 }
 
+/** The certificate, key or password file cannot be used. */
+export class UnusableFile extends Error {}
+
 /** A member was unreachable or did not reply. Another member might. */
 export class Unanswered extends Error {
   /** Whether the member may have received the command. */
   readonly sent: boolean;
-  /** Whether this was a timeout, in which case the member may just be slow. */
-  readonly isSilent: boolean;
-  readonly reason: string;
+  /** The error of the socket, the client library or the member, or a `ReplyTimeout` or an `UnusableFile`. */
+  override readonly cause: unknown;
 
-  constructor(server: string, reason: string, sent: boolean, isSilent = false) {
-    super(`${server}: ${reason}`);
+  constructor(server: string, cause: unknown, sent: boolean) {
+    super(`${server}: ${errorMessageOf(cause)}`);
     this.name = "Unanswered";
-    this.reason = reason;
+    this.cause = cause;
     this.sent = sent;
-    this.isSilent = isSilent;
+  }
+
+  /** Whether this was a timeout, in which case the member may just be slow. */
+  get isSilent(): boolean {
+    return this.cause instanceof ReplyTimeout;
+  }
+
+  /** The code of the error with which the member has answered the login or the first ping, such as `LOADING`, or "". */
+  get code(): string {
+    return isErrorReply(this.cause) ? errorCodeOf(this.cause.message) : "";
   }
 }
 
@@ -61,8 +69,7 @@ export class Connection {
     try {
       return await Connection.#open(server, accessFor(server), pingMs, authTimeoutMs);
     } catch (error) {
-      const repair =
-        error instanceof Unanswered && error.reason.startsWith("LOADING") ? repairAccess(server) : null;
+      const repair = error instanceof Unanswered && error.code === "LOADING" ? repairAccess(server) : null;
       if (repair === null) throw error;
       return Connection.#open(server, repair, pingMs, authTimeoutMs).catch(() => Promise.reject(error));
     }
@@ -79,8 +86,8 @@ export class Connection {
     const { singleConnection } = await import("@kvorum/client/single-connection");
     const redis = singleConnection(address, { tls: tls ?? undefined, protocol: 2 });
     const isName = isIP(address.host) === 0;
-    let reason = "";
-    redis.on("error", (error) => (reason = errorMessageOf(error)));
+    let cause: unknown;
+    redis.on("error", (error) => (cause = error));
     const connection = new Connection(server, redis);
     try {
       // The first address of a name may be one that drops all packets.
@@ -91,14 +98,10 @@ export class Connection {
       return connection;
     } catch (error) {
       connection.close();
-      if (error instanceof Error && REFUSED.test(error.message)) throw failureOf(error.message);
-      // Prefer the reason from the `error` event: the rejection only says that the connection is closed.
-      throw new Unanswered(
-        server,
-        reason === "" ? errorMessageOf(error) : reason,
-        false,
-        error instanceof ReplyTimeout,
-      );
+      if (isErrorReply(error) && isDenial({ code: errorCodeOf(error.message) }))
+        throw failureOf(error.message);
+      // Prefer the error from the `error` event: the rejection only says that the connection is closed.
+      throw new Unanswered(server, cause ?? error, false);
     }
   }
 
@@ -111,7 +114,7 @@ export class Connection {
       await this.call(pingMs, "KV.USE", namespace);
     } catch (error) {
       if (!(error instanceof Unanswered)) throw error;
-      throw new Unanswered(this.server, error.reason, false, error.isSilent);
+      throw new Unanswered(this.server, error.cause, false);
     }
   }
 
@@ -120,8 +123,8 @@ export class Connection {
     try {
       return replyOf(await within(timeoutMs, this.#redis.callBuffer(name, ...words)));
     } catch (error) {
-      if (error instanceof Error && error.name === "ReplyError") throw failureOf(error.message);
-      throw new Unanswered(this.server, errorMessageOf(error), true, error instanceof ReplyTimeout);
+      if (isErrorReply(error)) throw failureOf(error.message);
+      throw new Unanswered(this.server, error, true);
     }
   }
 
@@ -135,7 +138,7 @@ export class Connection {
         return error === null ? replyOf(reply) : failureOf(error.message);
       });
     } catch (error) {
-      throw new Unanswered(this.server, errorMessageOf(error), true, error instanceof ReplyTimeout);
+      throw new Unanswered(this.server, error, true);
     }
   }
 
@@ -154,7 +157,7 @@ function accessFor(server: string): Access {
   } catch (error) {
     throw new Unanswered(
       server,
-      `unusable certificate, key, or password file: ${errorMessageOf(error)}`,
+      new UnusableFile(`unusable certificate, key, or password file: ${errorMessageOf(error)}`),
       false,
     );
   }
@@ -165,11 +168,21 @@ export function isLoginFailure({ code }: Pick<Failure, "code">): boolean {
   return code === "NOAUTH" || code === "WRONGPASS";
 }
 
+/** Whether a member rejected the credentials, or the user lacks a permission. */
+export function isDenial({ code }: Pick<Failure, "code">): boolean {
+  return isLoginFailure({ code }) || code === "NOPERM";
+}
+
+function isErrorReply(error: unknown): error is Error {
+  return error instanceof Error && error.name === "ReplyError";
+}
+
 /** Converts a RESP error into a `Failure`. The error's first word is looked up in `OUTCOMES` to choose the exit code. */
 export function failureOf(message: string): Failure {
-  const [word = "", ...rest] = message.split(" ");
+  const word = errorCodeOf(message);
   const outcome = Object.values(OUTCOMES).find((info) => info.resp === word);
-  const text = outcome === undefined || outcome.resp === "ERR" ? message : `${word}: ${rest.join(" ")}`;
+  const text =
+    outcome === undefined || outcome.resp === "ERR" ? message : `${word}:${message.slice(word.length)}`;
   let exitCode: ExitCode = EXIT.refused;
   if (outcome !== undefined && !outcome.definite) exitCode = EXIT.unknown;
   if (word === OUTCOMES.CONDITION.resp) exitCode = EXIT.no;

@@ -1,4 +1,5 @@
 /** Adds a member to a running cluster before its first start. */
+import { isDenial } from "./connection.ts";
 import { clientSettings, joiningMember, type ConfigChoice } from "@kvorum/server";
 import { abandonWarning, unconfirmed } from "../shell/confirmation.ts";
 import { EXIT, Failure, withConfigErrors } from "../shell/failure.ts";
@@ -87,9 +88,9 @@ async function asMember<T>(choice: ConfigChoice, { env }: JoinOptions, ask: () =
   useAccess(accessOf({}, env, { ...settings, needsCertificate: true }));
   try {
     return await ask().catch((error: unknown) => {
-      if (!isDenial(error) || !usesTls()) throw error;
+      if (!isDenied(error) || !usesTls()) throw error;
       useAccess(memberAccessOf({}, env, settings));
-      return ask().catch((second: unknown) => Promise.reject(isDenial(second) ? error : second));
+      return ask().catch((second: unknown) => Promise.reject(isDenied(second) ? error : second));
     });
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
@@ -97,8 +98,8 @@ async function asMember<T>(choice: ConfigChoice, { env }: JoinOptions, ask: () =
   }
 }
 
-function isDenial(error: unknown): boolean {
-  return error instanceof Failure && ["NOAUTH", "WRONGPASS", "NOPERM"].includes(error.code);
+function isDenied(error: unknown): boolean {
+  return error instanceof Failure && isDenial(error);
 }
 
 /** Advice for a failed join. The usual advice does not fit, because it names options such as `--ca` that `kvorum start` lacks. */

@@ -26,7 +26,7 @@ async function isBootstrapped(server: string): Promise<boolean> {
     try {
       return (await askAdmin([server], ADMIN_MS, "STATUS")).value.isBootstrapped;
     } catch (error) {
-      const isStarting = error instanceof Unreachable && /no response within|LOADING/.test(error.message);
+      const isStarting = error instanceof Unreachable && (error.hasTimedOut || error.cause === "loading");
       if (!isStarting || performance.now() >= untilMs) throw error;
       await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
     }
