@@ -222,7 +222,9 @@ test("a joining member refuses them, and needs no password after it has lost its
 test("a removed machine needs a new certificate to join again, and its old one stays revoked", async () => {
   expect((await start(1).ended).err).toContain("was removed from the cluster");
   await replaceDisk(1, null);
-  expect((await start(1, writeJoinConfig(1, "password")).ended).err).toContain("certificate was revoked");
+  expect((await start(1, writeJoinConfig(1, "password")).ended).err).toMatch(
+    /REVOKED this certificate was revoked.*--renew/s,
+  );
   await sandbox.run("certs", "create", "--renew", "--config", "m1.yaml");
   await start(1, "m1.yaml").says("m1 is ready");
   await kvorum("moves --wait m1");

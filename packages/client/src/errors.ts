@@ -28,6 +28,7 @@ const CODES = {
   NOAUTH: "final",
   WRONGPASS: "final",
   NOPERM: "final",
+  REVOKED: "final",
   // The remaining codes come from the client itself.
   UNAVAILABLE: "transient",
   ABORTED: "final",

@@ -168,9 +168,9 @@ export function isLoginFailure({ code }: Pick<Failure, "code">): boolean {
   return code === "NOAUTH" || code === "WRONGPASS";
 }
 
-/** Whether a member rejected the credentials, or the user lacks a permission. */
+/** Whether a member rejected the credentials or the certificate, or the user lacks a permission. */
 export function isDenial({ code }: Pick<Failure, "code">): boolean {
-  return isLoginFailure({ code }) || code === "NOPERM";
+  return isLoginFailure({ code }) || code === "NOPERM" || code === "REVOKED";
 }
 
 function isErrorReply(error: unknown): error is Error {

@@ -110,7 +110,7 @@ function nextStep(failure: Failure, config: string): string {
     return `copy the password file from another member, and set passwordFile in ${config}`;
   if (failure.code === "WRONGPASS")
     return `put the current password of the user default in this member's password file (with kvorum setup: in the cluster's directory, then repeat kvorum setup and the installer); or, ${asAdmin}`;
-  if (failure.message.includes("certificate was revoked"))
+  if (failure.code === "REVOKED")
     return "on the machine that has ca.key, run 'kvorum setup CLUSTER MACHINE' and the new installer; or run 'kvorum certs create --renew' with this member's configuration, and copy the new files here";
   if (failure.code === "NOPERM") return asAdmin;
   if (!(failure instanceof Unreachable)) return failure.next;

@@ -103,6 +103,6 @@ function shortened(text: string, charsMax: number): string {
 function outcomeOf(error: string): "success" | "denied" | "unknown" | "failure" {
   if (error === "") return "success";
   const code = errorCodeOf(error);
-  if (["NOAUTH", "NOPERM", "WRONGPASS"].includes(code)) return "denied";
+  if (["NOAUTH", "NOPERM", "REVOKED", "WRONGPASS"].includes(code)) return "denied";
   return code === "UNKNOWN" || code === "TIMEOUT" ? "unknown" : "failure";
 }

@@ -9,7 +9,7 @@ import { Permissions } from "./permissions.ts";
 import { CERTIFICATE, type User, type Users } from "./users.ts";
 
 export const CERTIFICATE_REVOKED =
-  "NOPERM this certificate was revoked when its member was removed; to add the machine again, issue a new certificate for it";
+  "REVOKED this certificate was revoked when its member was removed; to add the machine again, issue a new certificate for it";
 
 /**
  * The permissions of a member's certificate. A member that has lost its disk asks for its ID with
