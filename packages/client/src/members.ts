@@ -1,5 +1,5 @@
 /** Finds the members of a region, keeps connections to some of them, and chooses a live one for each request. */
-import { Connection, askNodes, hostAndPort, type Settings } from "./connection.ts";
+import { Connection, hostAndPort, type Settings } from "./connection.ts";
 import { type KvorumError, refusal, unless } from "./errors.ts";
 
 /** Any member serves any key, so a client of a large cluster needs only a sample of them. */
@@ -152,8 +152,7 @@ export class Members {
     const [connection] = this.alive();
     if (connection === undefined) return;
     this.#discoverMs = nowMs + DISCOVER_EVERY_MS;
-    const asking = askNodes((...words) => connection.send(words));
-    const nodes = await unless("NOPERM", null, asking);
+    const nodes = await unless("NOPERM", null, connection.send(["KV.NODES"]).then(String));
     if (nodes === null) this.#discoverMs = Infinity;
     else {
       this.#checkRegion(nodes);
@@ -162,7 +161,7 @@ export class Members {
   }
 }
 
-/** The client addresses in a reply of `CLUSTER NODES`, which lists the region of the member that was asked. */
+/** The client addresses in a reply of `KV.NODES`, which lists the region of the member that was asked. */
 function addressesIn(nodes: string): string[] {
   return [...nodes.matchAll(/^\S+ ([^\s/@]+:\d+)@/gm)].map(([, address = ""]) => address);
 }

@@ -63,7 +63,7 @@ export const CLUSTER_COMMAND: Command = container({
   ],
 });
 
-/** kvorum's own client finds the members of its region with KV.NODES where standalone mode disables CLUSTER NODES. */
+/** kvorum's own client finds the members of its region with KV.NODES, because standalone mode disables CLUSTER NODES. */
 export const NODES_COMMAND: Command = command({
   name: "kv.nodes",
   arity: 1,
