@@ -11,6 +11,7 @@
 import { type BigIntStats, closeSync, fstatSync, openSync, readFileSync } from "node:fs";
 import { type FileHandle, open, readFile, rename, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
+import * as z from "zod";
 import type { SuspectedDataLoss, SlotRange } from "@kvorum/core";
 import { writeDurably } from "../files/durable.ts";
 
@@ -20,9 +21,11 @@ export const JOINED_FILE = "joined.json";
 /** File with the local copy of the cluster's users. */
 export const USERS_FILE = "users.json";
 
-/** Prefix of the marker when the directory is known to have lost data. The reason follows, and perhaps a line with the slots concerned. */
-const DATA_LOSS = "data loss: ";
-const ONLY_IN = "\nonly in slots:";
+/** The JSON that replaces the marker when the directory is known to have lost data. See `SuspectedDataLoss`. */
+const NOTED_LOSS = z.object({
+  text: z.string(),
+  onlyIn: z.array(z.object({ first: z.int(), last: z.int() })).exactOptional(),
+});
 
 /**
  * How often the marker is replaced. A copy made within this time before a crash, and restored over the directory, goes undetected.
@@ -39,18 +42,16 @@ export function detectDataLoss(dir: string): SuspectedDataLoss | null {
   if (found === null) writeDurably(path, markerOf);
   if (found === null || found.text === found.own) return null;
   const resolve = (): void => writeDurably(path, markerOf);
-  if (!found.text.startsWith(DATA_LOSS))
-    return {
-      text: `${dir} is a copy of this member's data directory, and may be missing writes made after the copy was taken`,
-      resolve,
-    };
-  const [text = "", slots] = found.text.slice(DATA_LOSS.length).trim().split(ONLY_IN);
-  if (slots === undefined) return { text, resolve };
-  const onlyIn = [...slots.matchAll(/(\d+)-(\d+)/g)].map(([, first, last]) => ({
-    first: Number(first),
-    last: Number(last),
-  }));
-  return { text, onlyIn, resolve };
+  const text = `${dir} is a copy of this member's data directory, and may be missing writes made after the copy was taken`;
+  return { ...(notedLossIn(found.text) ?? { text }), resolve };
+}
+
+function notedLossIn(marker: string): z.output<typeof NOTED_LOSS> | null {
+  try {
+    return NOTED_LOSS.parse(JSON.parse(marker));
+  } catch {
+    return null;
+  }
 }
 
 /**
@@ -59,11 +60,8 @@ export function detectDataLoss(dir: string): SuspectedDataLoss | null {
  */
 export function noteLoss(dir: string, why: string, onlyIn?: readonly SlotRange[]): void {
   const earlier = onlyIn === undefined ? undefined : (detectDataLoss(dir) ?? { onlyIn: [] }).onlyIn;
-  const slots = earlier?.concat(onlyIn ?? []).map(({ first, last }) => ` ${first}-${last}`);
-  writeDurably(
-    join(dir, COPY_MARKER_FILE),
-    () => `${DATA_LOSS}${why}${slots === undefined ? "" : ONLY_IN + slots.join("")}\n`,
-  );
+  const loss = { text: why, onlyIn: earlier?.concat(onlyIn ?? []) };
+  writeDurably(join(dir, COPY_MARKER_FILE), () => `${JSON.stringify(loss)}\n`);
 }
 
 /**
@@ -128,7 +126,7 @@ function readMarker(path: string): { readonly text: string; readonly own: string
     throw error;
   }
   try {
-    return { text: readFileSync(descriptor, "latin1"), own: markerOf(descriptor) };
+    return { text: readFileSync(descriptor, "utf8"), own: markerOf(descriptor) };
   } finally {
     closeSync(descriptor);
   }
