@@ -76,7 +76,7 @@ export function absencesText(cluster: Cluster, region: string): string {
       const { name, regions } = namespace;
       if (regions === null || regions.length === 0 || regions.includes(region)) return [];
       const command = `kvorum namespace regions ${name} ${[...regions, region].join()}`;
-      if (survivalOf(namespace, cluster).limits.some(({ remedy }) => remedy.endsWith(command))) return [];
+      if (survivalOf(namespace, cluster).limits.some(({ addedRegion }) => addedRegion === region)) return [];
       return `${wrapped("note: ", `${region} does not serve namespace ${name}. If its data may be stored there, run: ${command}`)}\n`;
     })
     .join("");

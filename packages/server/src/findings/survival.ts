@@ -30,6 +30,8 @@ interface Limit {
   readonly cause: string;
   /** Sentences that end with a command. */
   readonly remedy: string;
+  /** The region in which the remedy stores the namespace too, if any. */
+  readonly addedRegion?: string;
 }
 
 export interface Survival {
@@ -184,5 +186,6 @@ function regionLimit(
     level: "warning",
     cause,
     remedy: `If its data must stay in ${stored.join(" and ")}, no action is needed. Otherwise, store it in ${spare.name} too. ${choice}Run: ${commands.join("; ")}`,
+    addedRegion: spare.name,
   };
 }

@@ -227,8 +227,9 @@ function trial(name: string, args: readonly Bytes[]): CompatibilityFinding[] {
       return problem(`${name} has an option that is not supported, or that is also invalid in Redis`);
   } catch (error) {
     if (!(error instanceof Abort)) throw error;
-    // The rest of the error may quote an argument.
-    const [limit = ""] = / \((?:\w+Max|max[A-Z]\w+)\)/.exec(error.message) ?? [];
+    // Only the name of the limit is repeated, because the rest of the error may quote an argument.
+    const named = Object.keys(LIMITS).find((each) => error.message.includes(`(${each})`));
+    const limit = named === undefined ? "" : ` (${named})`;
     return problem(`${name} has arguments that are not supported, or exceed a limit${limit}`);
   }
   const { held } = key;
