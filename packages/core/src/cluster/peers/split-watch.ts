@@ -37,7 +37,8 @@ const PROBE_FOR_MS = 30 * 86_400_000;
 /** The alarm ends this long after the last contact. A round of probes that are answered takes less. */
 const ALARM_MS = 15_000;
 
-const CLAIM = /^member (\d+) \(([!-~]{1,80})\) of cluster (\d+) has declared member (\d+) lost$/;
+/** The fields of a probe: the sender's ID and name, the ID of its cluster, and the ID of the member that it has declared lost. */
+const CLAIM = /^(\d+) ([!-~]{1,80}) (\d+) (\d+)$/;
 
 export class SplitWatch {
   readonly #deps: PeerLinksDeps;
@@ -136,7 +137,7 @@ export class SplitWatch {
 
   #claimAbout(peer: MemberId): string {
     const { self, topology } = this.#deps;
-    return `member ${self} (${memberOf(topology, self)?.name}) of cluster ${this.#memory.clusterId} has declared member ${peer} lost`;
+    return [self, memberOf(topology, self)?.name, this.#memory.clusterId, peer].join(" ");
   }
 }
 
