@@ -128,7 +128,11 @@ testPlanted([
     bug: "an outdated copy is removed although no newer replica has its partitions",
     problem: /the last copies are gone for/,
     patches: [
-      patch("membership/recovery/last-copy.ts", "const witnesses =", "return true;\nconst witnesses ="),
+      patch(
+        "membership/recovery/last-copy.ts",
+        "const newerReplicas =",
+        "return true;\nconst newerReplicas =",
+      ),
     ],
     run: (code) => copiesOfAllAges(code).judge(),
   },

@@ -35,7 +35,7 @@ export function isKeptElsewhere(
   { region: here, history: own }: OutdatedCopy,
   reportOfPeer: (member: MemberId) => DirectoryReport | null,
 ): boolean {
-  const witnesses = (lists: readonly PreferenceList[], region: string): number => {
+  const newerReplicas = (lists: readonly PreferenceList[], region: string): number => {
     const { replicas = [], since = 1 } = lists[partition] ?? {};
     return replicas.slice(0, info.n).filter((member) => {
       const { history, isIntact } = reportOfPeer(member) ?? {};
@@ -48,12 +48,12 @@ export function isKeptElsewhere(
     }).length;
   };
   return (
-    witnesses(topology.preferenceLists, here) > 0 ||
+    newerReplicas(topology.preferenceLists, here) > 0 ||
     otherRegions(topology).some(
       ({ id, name, change, preferenceLists }) =>
         change?.kind !== "syncing" &&
         isServedIn(info, id) &&
-        witnesses(preferenceLists, name) > Math.min(info.n, topology.replicas) / 2,
+        newerReplicas(preferenceLists, name) > Math.min(info.n, topology.replicas) / 2,
     )
   );
 }

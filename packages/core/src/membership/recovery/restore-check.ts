@@ -90,8 +90,11 @@ export class RestoreCheck extends Timer {
   readonly #deps: RestoreCheckDeps;
   #phase: Phase = "idle";
   readonly #reports = new Map<MemberId, PeerHistory>();
-  /** The other replicas of the partitions that this directory has data for, with those partitions. They have the relevant purge history. */
-  #witnesses: { readonly epoch: Epoch; readonly kept: ReadonlyMap<MemberId, readonly number[]> } | null =
+  /**
+   * The other replicas of the partitions that this directory has data for, each with those partitions, in the topology of `epoch`. They
+   * have the relevant purge history, so the check needs all their answers. Null until it is known what the directory holds.
+   */
+  #replicas: { readonly epoch: Epoch; readonly shared: ReadonlyMap<MemberId, readonly number[]> } | null =
     null;
   readonly #asking = new Set<MemberId>();
   /** True if the directory was empty when the recovery began. Data that is copied from peers since cannot be outdated. */
@@ -138,7 +141,7 @@ export class RestoreCheck extends Timer {
     this.#phase = "checking";
     this.#reports.clear();
     this.#givenUp.clear();
-    this.#witnesses = null;
+    this.#replicas = null;
     this.#beganClock = this.#deps.clock.reading();
     this.#beganCeiling = this.#deps.clock.ceiling;
     this.#deps.timers.after(this, POLL_MS);
@@ -155,34 +158,39 @@ export class RestoreCheck extends Timer {
     const isAwaited = (id: MemberId): boolean =>
       log.partners.has(id) || (!this.#isFresh && (this.#awaitsAll || peers.linked(id)));
     return this.#others()
-      .filter((id) => this.#witnesses?.kept.has(id) === true || (!this.#reports.has(id) && isAwaited(id)))
+      .filter((id) => this.#replicas?.shared.has(id) === true || (!this.#reports.has(id) && isAwaited(id)))
       .filter((id) => !this.#hasAnswered(id));
   }
 
-  /** Whether the peer has answered, and blocks tombstone GC in all partitions of which it is a witness. */
+  /** Whether the peer has answered, and blocks tombstone GC in all partitions that it shares with this directory. */
   #hasAnswered(peer: MemberId): boolean {
     const report = this.#reports.get(peer);
     return (
       report !== undefined &&
-      (this.#witnesses?.kept.get(peer) ?? []).every((partition) => report.kept.has(partition))
+      (this.#replicas?.shared.get(peer) ?? []).every((partition) => report.kept.has(partition))
     );
   }
 
-  /** Finds the witnesses for the current topology. Returns false while it is not known yet what the directory holds. */
-  #findWitnesses(): boolean {
-    const { self, topology, gcServer, hints, hashTrees, holdings, cleanup } = this.#deps;
+  /** Whether it is known yet what the directory holds. */
+  get #isLoaded(): boolean {
+    const { gcServer, cleanup, hints, hashTrees } = this.#deps;
+    return gcServer.isLoaded && cleanup.isLoaded && hints.isKnown && hashTrees.unknown === 0;
+  }
+
+  /** Brings `#givenUp` and `#replicas` up to date with the topology. */
+  #takeInventory(): void {
+    const { self, topology, holdings, cleanup } = this.#deps;
     for (const id of cleanup.uncleared()) if (!this.#givenUp.has(id)) this.#givenUp.set(id, "found");
-    if (!gcServer.isLoaded || !cleanup.isLoaded || !hints.isKnown || hashTrees.unknown > 0) return false;
-    if (this.#witnesses?.epoch === topology.epoch) return true;
+    if (!this.#isLoaded || this.#replicas?.epoch === topology.epoch) return;
     const holds = holdings.holds();
-    const kept = new Map<MemberId, number[]>();
+    const shared = new Map<MemberId, number[]>();
     for (const [partition, { replicas }] of topology.preferenceLists.entries())
       for (const id of holds(partition) ? replicas : []) {
-        const partitions = kept.get(id) ?? [];
-        if (partitions.push(partition) === 1 && id !== self) kept.set(id, partitions);
+        const partitions = shared.get(id) ?? [];
+        partitions.push(partition);
+        if (id !== self) shared.set(id, partitions);
       }
-    this.#witnesses = { epoch: topology.epoch, kept };
-    return true;
+    this.#replicas = { epoch: topology.epoch, shared };
   }
 
   /** Keeps the held partitions on the operator's command, and removes the others. Returns how many were held. */
@@ -234,7 +242,7 @@ export class RestoreCheck extends Timer {
   override onTimer(nowMs: number): void {
     const { timers, peers } = this.#deps;
     timers.after(this, POLL_MS);
-    if (this.#phase === "checking" && !this.#isFresh) this.#findWitnesses();
+    if (this.#phase === "checking" && !this.#isFresh) this.#takeInventory();
     for (const id of this.#others()) {
       const receivedMs = this.#reports.get(id)?.atMs ?? 0;
       const isDue = !this.#hasAnswered(id) || (this.held > 0 && nowMs - receivedMs >= ASK_AGAIN_MS);
@@ -252,7 +260,7 @@ export class RestoreCheck extends Timer {
 
   #ask(peer: MemberId): void {
     const { peers, timers, topology } = this.#deps;
-    const kept = this.#witnesses?.epoch === topology.epoch ? (this.#witnesses.kept.get(peer) ?? []) : [];
+    const kept = this.#replicas?.epoch === topology.epoch ? (this.#replicas.shared.get(peer) ?? []) : [];
     const asked = { isIntact: peers.reachable(peer), session: peers.session(peer), kept: new Set(kept) };
     this.#asking.add(peer);
     fetchGcHistory(this.#deps, peer, kept, (_code, history) => {
@@ -267,8 +275,10 @@ export class RestoreCheck extends Timer {
   #decide(): void {
     const wasHeld = this.held > 0;
     this.#held = [];
-    if (this.#phase !== "checking" || this.#isFresh || !this.#findWitnesses()) return;
-    if (this.unasked().length > 0) return;
+    if (this.#phase !== "checking" || this.#isFresh) return;
+    this.#takeInventory();
+    if (!this.#isLoaded || this.unasked().length > 0) return;
+    this.#saveEmptyAsCurrent();
     const outdated = this.#outdated();
     const namespaces = this.#outdatedNamespaces();
     if (outdated.length + namespaces.size === 0) {
@@ -281,23 +291,29 @@ export class RestoreCheck extends Timer {
       this.#deps.events.event("error", "copy-held", heldText(this.held), { partitions: this.held });
   }
 
-  /**
-   * The partitions in which this directory has data (or fallback copies), and has missed a purge request. An empty one is marked as
-   * current, or the data that the recovery is about to copy into it would count as outdated.
-   */
-  #outdated(): number[] {
-    const { gcServer, holdings } = this.#deps;
-    const { history: own } = gcServer;
+  /** The partitions in which this directory has missed a purge request that a peer has reported, in ascending order. */
+  #missedPurges(): number[] {
+    const { history: own } = this.#deps.gcServer;
     const missed = [...this.#reports.values()].flatMap(({ history }) =>
       history
         .splitInto(own.count)
         .purgedPartitions()
         .filter((each) => own.isOutdatedBy(history, this.#region, each)),
     );
+    return [...new Set(missed)].toSorted((a, b) => a - b);
+  }
+
+  /** The partitions that have missed a purge request, and in which this directory has data or fallback copies. */
+  #outdated(): number[] {
+    return this.#missedPurges().filter(this.#deps.holdings.holds());
+  }
+
+  /** Saves that the empty partitions are current. Otherwise the data that the recovery is about to copy there would count as outdated. */
+  #saveEmptyAsCurrent(): void {
+    const { gcServer, holdings } = this.#deps;
     const holds = holdings.holds();
-    this.#markCurrent(missed.filter((partition) => !holds(partition)));
+    this.#markCurrent(this.#missedPurges().filter((partition) => !holds(partition)));
     gcServer.saveChanges();
-    return [...new Set(missed)].filter(holds).toSorted((a, b) => a - b);
   }
 
   /** The namespaces of which this directory may have records from before they were removed from its region. */
@@ -376,6 +392,7 @@ export class RestoreCheck extends Timer {
     const { topology, gcServer, hints, events, cleanup } = this.#deps;
     const { length } = topology.preferenceLists;
     const isRemoved = new Set(partitions);
+    assert(this.#phase === "checking", "one removal runs at a time, and only during the check");
     assert(
       this.#lastCopies(partitions, namespaces).length === 0,
       "a possible last copy of a key is never removed",

@@ -37,7 +37,7 @@ test("a new fallback takes copies once a reachable replica has seen it listed, a
   expect(mayKeepWith({ peerEpoch: listedIn - 1, away: [] })).toBe(false);
   expect(mayKeepWith({ peerEpoch: listedIn, away: [2, 3] })).toBe(false);
   expect(mayKeepWith({ peerEpoch: listedIn, away: [2] })).toBe(true);
-  // The next epoch lists the member again, which needs neither a witness nor a sync.
+  // The next epoch lists the member again, which needs neither a restore check nor a sync.
   const { syncedCommit } = harness.place(FALLBACK).storage;
   expect(mayKeepWith({ peerEpoch: listedIn, away: [] })).toBe(true);
   expect(mayKeepWith({ peerEpoch: listedIn + 1, away: [] })).toBe(true);
