@@ -89,7 +89,11 @@ const BUGS: readonly (readonly [bug: string, problem: RegExp, ...patches: Patch[
   [
     "the journal is replayed over a flushed piece",
     /after a power cut/,
-    patch(RECEIVER, "storage.flush({ onStored,", "storage.engine.flush({ onEngine: onStored,"),
+    patch(
+      RECEIVER,
+      "flush(storage)",
+      "(function* () { yield (onEngine) => storage.engine.flush({ onEngine }, 0); })()",
+    ),
     patch(STORAGE, "this.#engine = deps.engine;", "this.engine = this.#engine = deps.engine;"),
   ],
   [
@@ -150,7 +154,7 @@ const BUGS: readonly (readonly [bug: string, problem: RegExp, ...patches: Patch[
   [
     "the sender does not flush before a checkpoint",
     /purged key/,
-    patch(SENDER, "storage.flush(", "((handler) => handler.onStored())("),
+    patch(SENDER, "flush(storage)", "(function* () {})()"),
   ],
   ["a checkpoint predates the stream", /purged key/, patch(SENDER, "Math.max(since,", "Math.max(0,")],
   [

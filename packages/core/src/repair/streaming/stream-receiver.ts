@@ -6,6 +6,7 @@
 import { assert, unreachable } from "../../base/assert.ts";
 import { compareBytes } from "../../base/bytes.ts";
 import { type Task, wait, all, runTask } from "../../base/task.ts";
+import { flush } from "../../storage/flush.ts";
 import { type KeySpace, slotOfRecordKey } from "../../storage/keyspace.ts";
 import type { Streaming, DifferingSlot } from "../antientropy/exchange.ts";
 import { RangeQueue } from "../antientropy/range-queue.ts";
@@ -210,8 +211,7 @@ class Stream {
   *#flush(): Task {
     const { storage } = this.#deps;
     const pieces = this.#unflushed.splice(0);
-    if (pieces.some(({ rows }) => rows > 0))
-      yield* wait((onStored) => storage.flush({ onStored, onRows: () => undefined }, 0));
+    if (pieces.some(({ rows }) => rows > 0)) yield* flush(storage);
     for (const piece of pieces) {
       piece.onFlushed();
       // Each piece stores its hash trees in an event-loop iteration of its own.

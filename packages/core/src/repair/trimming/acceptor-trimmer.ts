@@ -18,6 +18,7 @@ import { type Timers, Delay } from "../../control/timers.ts";
 import { type AcceptorState, decodeAcceptorRow } from "../../algorithms/paxos/acceptor-row.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
 import { HLC_TICKS, type HybridClock } from "../../algorithms/version/hlc.ts";
+import { flush } from "../../storage/flush.ts";
 import {
   acceptorKey,
   slotOfRecordKey,
@@ -139,8 +140,7 @@ export class AcceptorTrimmer extends Timer {
     if (dueMs > timers.nowMs())
       yield* wait<void>((resume) => new Delay(timers, dueMs - timers.nowMs(), resume));
     yield* this.#pass(() => idleSince);
-    if (this.trimmedBytes > 0 && storable() === "OK")
-      yield* wait<void>((resume) => storage.flush({ onStored: () => resume(), onRows: () => undefined }, 0));
+    if (this.trimmedBytes > 0 && storable() === "OK") yield* flush(storage);
   }
 
   /** Trims the rows of dirty slots whose last ballot is not above the clock that `idleSince` returns. */
