@@ -1,6 +1,6 @@
 /** Every background call that a member answers. A new call is added here; `npm run protocol` then raises the protocol number. */
 import { fetchUsers } from "../access/user-list.ts";
-import { fetchAcceptors, fetchAcceptorsAsStored } from "../repair/antientropy/acceptor-fetch.ts";
+import { fetchAcceptors } from "../repair/antientropy/acceptor-fetch.ts";
 import { compareRecords } from "../repair/antientropy/range-sync.ts";
 import { childDigests, partitionDigests, slotDigests } from "../repair/antientropy/digest-calls.ts";
 import { askForReport } from "../replication/calls/reports.ts";
@@ -29,7 +29,6 @@ export const CALLS = [
   compareRecords,
   streamRecords,
   fetchAcceptors,
-  fetchAcceptorsAsStored,
   pauseWrites,
   gcPrepare,
   purge,
