@@ -21,6 +21,16 @@ const FEW = 2;
  * member accepts only one connection in each iteration, so the baseline of a new one can be seconds' worth of requests.
  */
 const OVERLOADED_GROWTH = 1.25;
+/** After growing for this share of the grace period, a backlog is gradual. A batch grows as fast as the network allows, and then stops. */
+const GRADUAL_SHARE = 1 / 3;
+/** Growth counts as interrupted if it pauses, or no request is answered, for this share of the grace period. */
+const INTERRUPTION_SHARE = 1 / 2;
+/** This share of the grace period is enough while others are being shed, because a pool's connections fall behind one after another. */
+const OVERLOADED_GRACE_SHARE = 1 / 3;
+/** A backlog is harmless if it can be answered within this share of the time for which it must have grown. */
+const HARMLESS_WAIT_SHARE = 1 / 6;
+/** The commands of an open loop are refused once its input has been waiting for this long. */
+const INPUT_WAIT_MS_MAX = LATE_MS / 2;
 /** An open loop is treated as a normal client again after this long without a refusal. */
 const CALM_MS = 500;
 /** For this long after its last refusal, a former open loop that is delayed again counts as an open loop immediately. */
@@ -97,37 +107,62 @@ export class Shedder {
     this.#inputMs = nowMs;
   }
 
+  /** Measures the backlog of a delayed client, and returns whether it grows like that of an open loop. */
   #keepsGrowing(nowMs: number): boolean {
-    const { graceMs, unanswered, answered, oldestMs } = this.#backlog;
-    // While other clients are refused, this one gets their capacity, which masks the growth of its backlog.
-    const isOverloaded = this.#window.openLoops.busy > 0;
+    const { unanswered, answered } = this.#backlog;
     if (answered > this.#answered) this.#answeredMs = nowMs;
     this.#answered = answered;
-    // Growth that was gradual until it was masked is assumed to continue. A batch fills the memory as fast as the network can.
-    const growsUnseen = (this.isCapped || isOverloaded) && this.#peakMs - this.#sinceMs >= graceMs / 3;
-    if (unanswered <= this.#peak && !growsUnseen) return false;
-    // Start over after a pause in the growth, and behind a request that hangs: that is a fault or a slow command, not load.
-    const pauseMs = (growsUnseen ? this.#inputMs : nowMs) - this.#peakMs;
-    const hangsMs = nowMs - Math.max(this.#answeredMs, oldestMs);
-    if (Math.max(pauseMs, hangsMs) > graceMs / 2) {
+    if (unanswered <= this.#peak && !this.#growsUnseen) return false;
+    if (this.#wasInterrupted(nowMs)) {
       this.#sinceMs = nowMs;
       this.#answeredBefore = answered;
     }
     this.#peak = Math.max(this.#peak, unanswered);
     this.#peakMs = nowMs;
-    const grownMs = nowMs - this.#sinceMs;
-    if (grownMs < LEARN_MS) this.#baseline = this.#peak;
+    if (nowMs - this.#sinceMs < LEARN_MS) this.#baseline = this.#peak;
+    return this.#hasGrownTooFar(nowMs - this.#sinceMs);
+  }
+
+  /** Whether the member is shedding the load of some client. */
+  get #isOverloaded(): boolean {
+    return this.#window.openLoops.busy > 0;
+  }
+
+  /**
+   * Whether gradual growth is assumed to continue although it is masked: either input is left in the socket, or other clients are
+   * refused and this one gets their capacity.
+   */
+  get #growsUnseen(): boolean {
+    const wasGradual = this.#peakMs - this.#sinceMs >= this.#backlog.graceMs * GRADUAL_SHARE;
+    return wasGradual && (this.isCapped || this.#isOverloaded);
+  }
+
+  /** Whether the growth has paused, or a request hangs. A backlog behind such a request shows a fault or a slow command, not load. */
+  #wasInterrupted(nowMs: number): boolean {
+    const { graceMs, oldestMs } = this.#backlog;
+    const pauseMs = (this.#growsUnseen ? this.#inputMs : nowMs) - this.#peakMs;
+    const hangsMs = nowMs - Math.max(this.#answeredMs, oldestMs);
+    return Math.max(pauseMs, hangsMs) > graceMs * INTERRUPTION_SHARE;
+  }
+
+  /** Whether the backlog has grown for long enough, would take long to answer at the rate so far, and far exceeds its baseline. */
+  #hasGrownTooFar(grownMs: number): boolean {
+    const { graceMs, unanswered, answered } = this.#backlog;
+    const neededMs = this.#isOverloaded ? graceMs * OVERLOADED_GRACE_SHARE : graceMs;
     const waitMs = (unanswered * grownMs) / (answered - this.#answeredBefore);
-    const neededMs = isOverloaded ? graceMs / 3 : graceMs;
-    const growth = isOverloaded && waitMs >= graceMs ? OVERLOADED_GROWTH : GROWTH;
-    return grownMs >= neededMs && waitMs >= neededMs / 6 && this.#peak > growth * this.#baseline + FEW;
+    const growth = this.#isOverloaded && waitMs >= graceMs ? OVERLOADED_GROWTH : GROWTH;
+    return (
+      grownMs >= neededMs &&
+      waitMs >= neededMs * HARMLESS_WAIT_SHARE &&
+      this.#peak > growth * this.#baseline + FEW
+    );
   }
 
   /** Whether to refuse a command: its client is an open loop, and is over its share, has a backlog, or `mustWait` for a key. */
   refuses(nowMs: number, membership: GroupMembership, mustWait: boolean): boolean {
     if (!this.isShedding) return false;
     // Commands wait for keys at any load, so such a wait does not prolong the shedding.
-    if (!this.#window.isFull(membership) && nowMs - this.#drainedMs <= LATE_MS / 2) return mustWait;
+    if (!this.#window.isFull(membership) && nowMs - this.#drainedMs <= INPUT_WAIT_MS_MAX) return mustWait;
     this.#refusedMs = nowMs;
     return true;
   }
