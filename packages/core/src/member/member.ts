@@ -30,6 +30,7 @@ import type { VerifyRequest, VerifyHandler } from "../coordinator/request/verify
 import type { ChangeEnded } from "../membership/moves/proposal.ts";
 import { RELAY_SLACK_MS } from "../cluster/peers/peer-clocks.ts";
 import { PeerLinks } from "../cluster/peers/links.ts";
+import type { PersistedPeerState } from "../cluster/peers/peer-state-store.ts";
 import type { PeerEvents } from "../cluster/peers/links-deps.ts";
 import type { MemberId } from "../model/member.ts";
 import type { NamespaceId } from "../model/namespace.ts";
@@ -173,7 +174,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     );
     this.#recovery = this.#background.recovery;
     const reading = { ...proposing, topology, journalServer: this.#background.journalServer };
-    this.changes = changesOf({ ...coordination, ...reading }, () => this.#links.remembered().clusterId);
+    this.changes = changesOf({ ...coordination, ...reading }, () => this.#links.memory.clusterId);
   }
 
   #newLedger(): ConflictLedger {
@@ -268,7 +269,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   #onDisk(isStalled: boolean): void {
-    this.#links.pingAll();
+    this.#links.pings.pingAll();
     if (isStalled) this.#operations.forEach((operation) => operation.onDiskStalled());
   }
 
@@ -370,12 +371,12 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   isWarmingUp(member: MemberId): boolean {
-    return member === this.id ? this.#links.isWarmingUp : this.#links.isPeerWarmingUp(member);
+    return member === this.id ? this.#links.pings.isWarmingUp : this.#links.isPeerWarmingUp(member);
   }
 
   setWarmingUp(isWarmingUp: boolean): void {
-    this.#links.isWarmingUp = isWarmingUp;
-    this.#links.pingAll();
+    this.#links.pings.isWarmingUp = isWarmingUp;
+    this.#links.pings.pingAll();
   }
 
   status(): MemberStatus {
@@ -465,7 +466,8 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
 
   /** The state that is persisted together with the clock ceiling. */
   #persistedState(): Omit<DirectoryState, "ceiling"> {
-    return { ...this.#links.remembered(), startCount: this.#deps.memory.startCount };
+    const memory: Omit<PersistedPeerState, "ceiling"> = this.#links.memory;
+    return { ...memory, startCount: this.#deps.memory.startCount };
   }
 
   #backgroundView(): BackgroundView {

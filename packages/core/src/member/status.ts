@@ -43,7 +43,7 @@ export function memberStatus(sources: StatusSources): MemberStatus {
     state,
     recovery: sources.recovery,
     cluster: topology.cluster,
-    isBootstrapped: links.remembered().clusterId !== 0,
+    isBootstrapped: links.memory.clusterId !== 0,
     isSplitBrain: links.split.otherSide !== "",
     epoch: topology.epoch,
     topologyDigest: hex(topology.digest),

@@ -157,7 +157,7 @@ testPlanted([
     problem: /the lock is taken again: OK CONDITION/,
     patches: [
       patch("membership/recovery/bootstrap.ts", 'return "uninitialized";', 'return "new";'),
-      patch("membership/recovery/recovery.ts", "assert(links.remembered().clusterId !== 0,", "assert(true,"),
+      patch("membership/recovery/recovery.ts", "assert(links.memory.clusterId !== 0,", "assert(true,"),
     ],
     run: lockAgain,
   },

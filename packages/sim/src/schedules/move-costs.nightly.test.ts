@@ -35,7 +35,7 @@ testPlanted([
   {
     bug: "a new member waits to be dialed",
     problem: /join took/,
-    patches: [patch("cluster/peers/links.ts", "hasJoined && ", "false && ")],
+    patches: [patch("cluster/peers/dialing.ts", "hasJoined && ", "false && ")],
     run: smallChanges,
   },
   {

@@ -153,7 +153,7 @@ export class JournalServer extends Timer {
   }
 
   #isOwn({ directory }: JournalCursor): boolean {
-    const { directoryId, formerDirectoryIds } = this.#deps.links.remembered();
+    const { directoryId, formerDirectoryIds } = this.#deps.links.memory;
     return directory === directoryId || (directory === 0 && formerDirectoryIds.length === 0);
   }
 
@@ -162,7 +162,7 @@ export class JournalServer extends Timer {
     const now = this.#now();
     const { end } = tail;
     const isRetired = this.#isRetired();
-    const directory = links.remembered().directoryId;
+    const directory = links.memory.directoryId;
     const out = new ByteWriter();
     let written: JournalTime = { stamp: 0, ms: 0 };
     const onEntry = (key: Bytes, record: Bytes | null): void => {

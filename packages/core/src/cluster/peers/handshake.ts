@@ -26,6 +26,9 @@ import type { PeerEvents } from "./links-deps.ts";
 import type { PersistedPeerState } from "./peer-state-store.ts";
 import type { Notices } from "./notices.ts";
 import type { PeerAuthorizer } from "./peer-authorizer.ts";
+import type { PeerClocks } from "./peer-clocks.ts";
+import type { Dialing } from "./dialing.ts";
+import type { TopologyGossip } from "./topology-gossip.ts";
 import type { Peer } from "./peer.ts";
 import type { SplitWatch } from "./split-watch.ts";
 
@@ -42,17 +45,10 @@ const UNPRINTABLE = /[\p{Cc}\p{Cf}]/gu;
 const UNCONFIRMED = "waiting for other members to confirm that it still belongs to the cluster";
 
 export interface HandshakeHandler {
-  /** Merges the current frame's clock into ours. Returns false, after closing the link, if that clock is rejected. */
-  adoptClock(link: PeerLink): boolean;
-  /** Records the current frame's clock as a sample of the peer's clock, without adopting it. */
-  noteClock(link: PeerLink): void;
   /** Called when the handshake has succeeded: `link` becomes the peer's active link on its channel. */
   attach(link: PeerLink): void;
   /** Called when a peer with a higher ID has dialed us to be called back at `addresses`. */
   callBack(link: PeerLink, addresses: Bytes): void;
-  /** The encoded text of the current topology. */
-  topologyBytes(): Bytes;
-  dial(peer: MemberId): void;
   drop(link: PeerLink, reason: string): void;
   violation(link: PeerLink, reason: string): void;
 }
@@ -65,6 +61,9 @@ export interface HandshakeDeps {
   readonly check: HelloCheck;
   readonly authorizer: PeerAuthorizer;
   readonly split: SplitWatch;
+  readonly clocks: PeerClocks;
+  readonly dialing: Dialing;
+  readonly gossip: TopologyGossip;
   readonly memory: PersistedPeerState;
   readonly notices: Notices;
   readonly peers: ReadonlyMap<MemberId, Peer>;
@@ -118,7 +117,7 @@ export class Handshake implements LinkHandshakeHandler {
       this.#postponed.delete(peer);
       // Most peers are confirmed at the same moment, so checking the rest would be wasted. The next call begins with another peer.
       if (!this.#deps.authorizer.isConfirmed(peer.id)) return void this.#postponed.add(peer);
-      if (peer.links.foreground === null) this.#deps.handler.dial(peer.id);
+      if (peer.links.foreground === null) this.#deps.dialing.dial(peer.id);
     }
   }
 
@@ -133,6 +132,21 @@ export class Handshake implements LinkHandshakeHandler {
     const writer = link.writer();
     if (writer !== null) encodeRefuse(writer, code, text);
     this.#deps.handler.drop(link, text);
+  }
+
+  /** Merges the clock of the current frame into ours. Returns false, after refusing the link, if that clock is too far ahead. */
+  adoptClock(link: PeerLink): boolean {
+    const { peers, clocks, limits, notices, timers } = this.#deps;
+    const peer = peers.get(link.peer);
+    if (peer === undefined) return false;
+    if (link.phase === "hello") clocks.onFirstFrame(link);
+    const rejectedMs = clocks.adopt(link);
+    if (rejectedMs <= 0) return true;
+    const aheadMs = Math.round(rejectedMs / 100) * 100;
+    const text = `the clock of ${peer.title} is ${aheadMs} ms ahead of this member's clock (the limit is ${limits.maxClockDriftMs} ms): check time synchronization on both machines, and keep their data directories. They reconnect automatically once their clocks and timestamps agree`;
+    notices.note(timers.nowMs(), "error", "clock-drift", peer.id, text, { peer: peer.id, aheadMs });
+    this.refuse(link, "CLOCK", text);
+    return false;
   }
 
   onHello(link: PeerLink, hello: Hello): void {
@@ -244,7 +258,7 @@ export class Handshake implements LinkHandshakeHandler {
       return;
     }
     // Several peers announce each epoch, so most texts describe an epoch that this member has adopted already.
-    if (link.up && link.epoch <= topology.epoch && bytesEqual(bytes, handler.topologyBytes())) return;
+    if (link.up && link.epoch <= topology.epoch && bytesEqual(bytes, this.#deps.gossip.text)) return;
     const text = utf8Decode(bytes);
     // Adopting that topology would stop this side, although it may be the one that the clients use.
     if (!link.up && isSplitFrom(topology, text))
@@ -296,7 +310,8 @@ export class Handshake implements LinkHandshakeHandler {
     }
     const sanitized = text.replaceAll(UNPRINTABLE, "?");
     // Record the peer's clock although it rejected us: this is our only sample, and the wrong clock may be ours.
-    if (code === "CLOCK" && this.isTrusted(link)) handler.noteClock(link);
+    if (code === "CLOCK" && this.isTrusted(link) && this.#deps.peers.has(peer))
+      this.#deps.clocks.onFirstFrame(link);
     this.#noteRefusal(
       link,
       `the peer rejected the connection: ${sanitized}`,
@@ -313,7 +328,7 @@ export class Handshake implements LinkHandshakeHandler {
 
   #agree(link: PeerLink): void {
     const { handler, peers } = this.#deps;
-    if (!handler.adoptClock(link)) return;
+    if (!this.adoptClock(link)) return;
     if (link.dialed) {
       this.#up(link);
       return;
@@ -379,7 +394,7 @@ export class Handshake implements LinkHandshakeHandler {
     link.phase = "comparing";
     if (!link.dialed) this.#sendHello(link);
     const writer = sendsOwn ? link.writer() : null;
-    if (writer !== null) encodeTopology(writer, this.#deps.handler.topologyBytes());
+    if (writer !== null) encodeTopology(writer, this.#deps.gossip.text);
     if (!link.dialed && !this.#reserveTopologyTransfer(link))
       this.refuse(link, "TOPOLOGY", "the topologies differ");
     else link.setPayloadLimit(TOPOLOGY_FRAME_BYTES_MAX);

@@ -11,6 +11,7 @@ import type { Limits } from "../../model/limits.ts";
 import type { Timers } from "../../control/timers.ts";
 import type { PeerLink } from "./link.ts";
 import type { Peer } from "./peer.ts";
+import type { Pings } from "./pings.ts";
 
 /** A link that has been silent for this many times `suspectAfterMs` is closed, even if TCP reports no error. */
 const DEAD_AFTER_SUSPICIONS = 10;
@@ -18,8 +19,6 @@ const DEAD_AFTER_SUSPICIONS = 10;
 const BULK_EVERY_BEATS = 10;
 
 export interface HeartbeatHandler {
-  ping(link: PeerLink): void;
-  onSilent(peer: Peer): void;
   drop(link: PeerLink, reason: string): void;
   onBeat(nowMs: number): void;
 }
@@ -28,15 +27,23 @@ export class Heartbeat extends Timer {
   readonly #limits: Limits;
   readonly #timers: Timers;
   readonly #peers: Iterable<Peer>;
+  readonly #pings: Pings;
   readonly #handler: HeartbeatHandler;
   /** The position, among the distant peers, of the first one that the next beat pings. */
   #turn = 0;
 
-  constructor(limits: Limits, timers: Timers, peers: Iterable<Peer>, handler: HeartbeatHandler) {
+  constructor(
+    limits: Limits,
+    timers: Timers,
+    peers: Iterable<Peer>,
+    pings: Pings,
+    handler: HeartbeatHandler,
+  ) {
     super();
     this.#limits = limits;
     this.#timers = timers;
     this.#peers = peers;
+    this.#pings = pings;
     this.#handler = handler;
   }
 
@@ -68,7 +75,7 @@ export class Heartbeat extends Timer {
   pingClosest(): void {
     const areFew = this.#distantCount() <= this.#limits.distantPingsMax;
     for (const { isPartner, links } of this.#peers)
-      if ((isPartner || areFew) && links.foreground !== null) this.#handler.ping(links.foreground);
+      if ((isPartner || areFew) && links.foreground !== null) this.#pings.ping(links.foreground);
   }
 
   #distantCount(): number {
@@ -81,7 +88,7 @@ export class Heartbeat extends Timer {
     const { foreground, bulk } = peer.links;
     const bulkToo = peer.turns++ % BULK_EVERY_BEATS === 0;
     if (foreground !== null) this.#checkPeer(peer, foreground, nowMs);
-    if (bulk !== null && !this.#dead(bulk, nowMs) && bulkToo) this.#handler.ping(bulk);
+    if (bulk !== null && !this.#dead(bulk, nowMs) && bulkToo) this.#pings.ping(bulk);
   }
 
   /** Checks the links of a distant peer between its turns. */
@@ -90,7 +97,7 @@ export class Heartbeat extends Timer {
     if (foreground !== null && !this.#isIdle(peer, foreground, nowMs))
       this.#checkPeer(peer, foreground, nowMs);
     if (bulk !== null && !this.#isIdle(peer, bulk, nowMs) && !this.#dead(bulk, nowMs) && !bulk.isPinged)
-      this.#handler.ping(bulk);
+      this.#pings.ping(bulk);
   }
 
   /** Whether no response is outstanding on the link, either to a ping or to a request that has waited for more than a round trip. */
@@ -119,8 +126,8 @@ export class Heartbeat extends Timer {
   #checkPeer(peer: Peer, link: PeerLink, nowMs: number): void {
     if (this.#dead(link, nowMs)) return;
     const silentMs = nowMs - Math.max(link.idleMs, Math.min(link.heardMs, link.answeredMs));
-    if (!peer.suspect && silentMs > this.#limits.suspectAfterMs) this.#handler.onSilent(peer);
-    this.#handler.ping(link);
+    if (!peer.suspect && silentMs > this.#limits.suspectAfterMs) this.#pings.onSilent(peer);
+    this.#pings.ping(link);
   }
 
   #dead(link: PeerLink, nowMs: number): boolean {

@@ -27,8 +27,6 @@ export type LinkPhase = "hello" | "comparing" | "confirming" | "up" | "closed";
 export interface LinkOwner {
   /** Called when a whole frame has arrived, before its messages are decoded. Return false to discard the frame. */
   onLinkFrame(link: PeerLink, header: Readonly<FrameHeader>): boolean;
-  onLinkPing(link: PeerLink, echo: number, issued: number, status: PingStatus): void;
-  onLinkPong(link: PeerLink, echo: number, issued: number): void;
   onLinkLeave(link: PeerLink): void;
   onLinkAddresses(link: PeerLink, rows: Bytes): void;
   /** Called when the received bytes violate the protocol. */
@@ -43,6 +41,8 @@ export interface LinkHandshakeHandler {
   onOtherProtocol(link: PeerLink, protocol: number): void;
   onTopology(link: PeerLink, text: Bytes): void;
   onRefuse(link: PeerLink, code: string, text: string): void;
+  /** Called for the first ping on an accepted link. */
+  confirm(link: PeerLink): void;
   /** Called when the handshake has timed out. */
   onLate(link: PeerLink): void;
 }
@@ -51,6 +51,10 @@ export interface LinkHandshakeHandler {
 export interface LinkDeps {
   readonly owner: LinkOwner;
   readonly handshakeHandler: LinkHandshakeHandler;
+  readonly pings: {
+    onPing(link: PeerLink, echo: number, issued: number, status: PingStatus): void;
+    onPong(link: PeerLink, echo: number, issued: number): void;
+  };
   readonly transport: Transport;
   readonly decoder: MessageDecoder;
   readonly clock: HybridClock;
@@ -241,11 +245,12 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   }
 
   onPing(echo: number, issued: number, status: PingStatus): void {
-    this.#deps.owner.onLinkPing(this, echo, issued, status);
+    if (this.phase === "confirming") this.#deps.handshakeHandler.confirm(this);
+    this.#deps.pings.onPing(this, echo, issued, status);
   }
 
   onPong(echo: number, issued: number): void {
-    this.#deps.owner.onLinkPong(this, echo, issued);
+    this.#deps.pings.onPong(this, echo, issued);
   }
 
   onLeave(): void {

@@ -11,8 +11,6 @@ export class PeerTable {
    * must not count in any quorum, because its replacement would not know of the write (`electorateOf`).
    */
   protected lost: ReadonlySet<MemberId> = new Set();
-  /** The status that this member reports in its pings. */
-  isWarmingUp = false;
 
   isPeerWarmingUp(peer: MemberId): boolean {
     return this.linked(peer) && this.peers.get(peer)?.isWarmingUp === true;

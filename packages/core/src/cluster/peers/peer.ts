@@ -1,6 +1,7 @@
 /** State of one other member: its links, when it last responded, why it is rejected. */
 import { Ewma } from "../../base/ewma.ts";
 import type { MemberId } from "../../model/member.ts";
+import type { EventLevel, Events } from "../../ports/events.ts";
 import { type LinkChannel, type DialCode } from "../../ports/transport.ts";
 import type { StartState } from "../../wire/messages.ts";
 import type { Dialer } from "./dialer.ts";
@@ -117,6 +118,11 @@ export class Peer {
   /** The peer's ID and name, for log messages. */
   get title(): string {
     return `member ${this.id} (${this.name})`;
+  }
+
+  /** Logs an event about this peer. */
+  log(events: Events, level: EventLevel, name: string, text: string): void {
+    events.event(level, name, text, { peer: this.id, name: this.name });
   }
 
   /** Records the synced commit group from a frame, unless an earlier process of the peer sent it. */

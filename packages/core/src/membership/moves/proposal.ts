@@ -96,7 +96,7 @@ export class TopologyProposal extends Timer {
     const isInUse = topology.epoch >= this.#epoch;
     if (nowMs >= this.#deadlineMs) this.#end(this.#state === "decided" ? "OK" : "TIMEOUT", "");
     else if (this.#state === "waiting" && (isInUse || nowMs >= this.#retryMs)) this.propose();
-    else if (this.#state === "decided" && isInUse && links.behindTopology().length === 0) this.#end("OK", "");
+    else if (this.#state === "decided" && isInUse && links.gossip.behind().length === 0) this.#end("OK", "");
     else timers.after(this, CHECK_EVERY_MS);
   }
 

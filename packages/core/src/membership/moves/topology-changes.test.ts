@@ -26,7 +26,7 @@ class Harness extends OneReplica {
     epochOf: () => 1,
     protocolOf: () => 18,
     rollbacks: { hasRestartedInIsolation: false } as PeerLinks["rollbacks"],
-    behindTopology: () => [],
+    gossip: { behind: (): unknown[] => [] } as PeerLinks["gossip"],
     onIterationEnd: vi.fn<() => void>(),
     onAdopted: vi.fn<() => void>(),
   };
@@ -110,7 +110,7 @@ test.each<[answers: (OutcomeCode | "no-quorum")[], outcome: string]>([
 
 test("a chosen proposal waits until its deadline for a peer that is behind, and an unanswered one times out", () => {
   const [chosen, unanswered] = [new Harness().ask(PAUSE), new Harness().ask(PAUSE)];
-  chosen.links.behindTopology = () => [{} as never];
+  Object.assign(chosen.links.gossip ?? {}, { behind: () => [{}] });
   expect(chosen.answer("OK")).toBe("open");
   for (const harness of [chosen, unanswered]) harness.run(1_000);
   expect([chosen.outcome, unanswered.answer("OK")]).toEqual(["OK", "TIMEOUT"]);

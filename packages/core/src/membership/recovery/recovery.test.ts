@@ -1,6 +1,7 @@
 import { expect, test, vi } from "vitest";
 import { OneReplica, lists, twoRegions } from "../../fixtures/repair/one-replica.fixture.ts";
-import type { PersistedPeerState } from "../../cluster/peers/peer-state-store.ts";
+import { PeerStateStore } from "../../cluster/peers/peer-state-store.ts";
+import { NEW_DIRECTORY_STATE } from "../../storage/metadata-store.ts";
 import { topologyOf } from "../../fixtures/cluster/topology.fixture.ts";
 import { TestCluster } from "../../scenarios/cluster.fixture.ts";
 import { classifyEmptyDirectory } from "./bootstrap.ts";
@@ -40,13 +41,14 @@ test("a wiped member that lists only itself does not bootstrap a cluster while o
 
 /** Member 1, started with an empty directory. It has no partition to verify. */
 class Harness extends OneReplica {
-  readonly memory = {
+  readonly memory = new PeerStateStore({
+    ...NEW_DIRECTORY_STATE,
     isEmpty: true,
     isRecovering: false,
     clusterId: 0,
     directoryId: 1,
     directoryIds: new Map([[2, 2]]),
-  };
+  });
   unmet: number[] = [];
   refused = 0;
   readonly saves: (() => void)[] = [];
@@ -66,10 +68,7 @@ class Harness extends OneReplica {
   readonly recovery = new Recovery(
     this.depsWith({
       links: {
-        remembered: () => this.memory as Partial<PersistedPeerState> as PersistedPeerState,
-        setClusterId: (clusterId) => (this.memory.clusterId = clusterId),
-        acceptEmpty: () => (this.memory.isEmpty = false),
-        beginRecovery: () => Object.assign(this.memory, { isEmpty: false, isRecovering: true }),
+        memory: this.memory,
         state: (id) => (id === this.refused ? "refused" : "up"),
         reason: () => "another release",
         unlistedCallerSince: () => (this.refused === 0 ? "" : "a stranger"),
@@ -77,6 +76,7 @@ class Harness extends OneReplica {
         reachable: () => true,
         reconnect: vi.fn<() => void>(),
       },
+      random: { u32: () => 1 },
       issuer: { saveNow: (saved) => this.saves.push(saved) },
       log: { unverifiedSince: () => new Map(), isIntactSince: () => true },
       sync: this.sync,

@@ -25,6 +25,8 @@ import { Timer } from "../../base/timer-wheel.ts";
 import type { Limits } from "../../model/limits.ts";
 import type { Timers } from "../../control/timers.ts";
 import type { PeerLinks } from "../../cluster/peers/links.ts";
+import { randomId } from "../../cluster/peers/random-id.ts";
+import type { Random } from "../../ports/random.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Topology } from "../../model/topology.ts";
@@ -46,6 +48,7 @@ export interface RecoveryDeps {
   readonly limits: Limits;
   readonly timers: Timers;
   readonly clock: HybridClock;
+  readonly random: Random;
   readonly links: PeerLinks;
   readonly issuer: TimestampIssuer;
   readonly acceptors: AcceptorStore;
@@ -156,7 +159,7 @@ export class Recovery extends Timer {
    */
   start(suspectedLoss = "this member stopped before its recovery had finished"): void {
     const { links, timers, events } = this.#deps;
-    const { isRecovering, isEmpty } = links.remembered();
+    const { isRecovering, isEmpty } = links.memory;
     if (isRecovering) this.#meet(suspectedLoss);
     else if (isEmpty) {
       this.#enter("empty");
@@ -171,7 +174,7 @@ export class Recovery extends Timer {
    */
   bootstrap(): string {
     const { self, topology, links, events } = this.#deps;
-    if (links.remembered().clusterId !== 0) return "";
+    if (links.memory.clusterId !== 0) return "";
     if (topology.epoch > 1)
       return "the cluster is already initialized, and this member is waiting to connect to one of its members";
     const refusal = this.#refusalAtStart();
@@ -182,7 +185,7 @@ export class Recovery extends Timer {
       const reasons = missing.map(({ id, name }) => `${name} (${links.reason(id)})`);
       return `all configured members must be running, but these are not responding: ${reasons.join(", ")}; start them`;
     }
-    links.setClusterId(clusterIdOf(topology, self, links.remembered()));
+    links.memory.clusterId = clusterIdOf(topology, self, links.memory);
     events.event("warn", "bootstrapped", `the cluster ${topology.cluster} has been initialized`, {});
     if (this.#phase === "empty") this.#classifyEmpty();
     return "";
@@ -191,8 +194,10 @@ export class Recovery extends Timer {
   /** Starts a recovery in a member that is already running, and gives its directory a new ID. */
   begin(why: string): void {
     if (this.isActive && !this.isEmpty) return;
-    const { links, issuer } = this.#deps;
-    links.beginRecovery();
+    const { links, issuer, random } = this.#deps;
+    links.memory.beginRecovery(randomId(random));
+    // Peers learn of the new ID and of the recovery from the next handshake.
+    links.reconnect("this member is recovering its data");
     // No need to wait for this save: a member that crashes before it is durable detects the data loss again.
     issuer.saveNow(() => undefined);
     this.#meet(why);
@@ -220,18 +225,18 @@ export class Recovery extends Timer {
 
   #end(): void {
     const { links, onRecovered } = this.#deps;
-    assert(links.remembered().clusterId !== 0, "a member serves requests only in a bootstrapped cluster");
+    assert(links.memory.clusterId !== 0, "a member serves requests only in a bootstrapped cluster");
     this.#enter("none");
     onRecovered();
   }
 
   #classifyEmpty(): void {
     const { self, topology, links, issuer } = this.#deps;
-    const kind = classifyEmptyDirectory(topology, self, links.remembered());
+    const kind = classifyEmptyDirectory(topology, self, links.memory);
     if (kind === "lost")
       this.begin("this member's data directory is empty, but the cluster expects it to hold data");
     if (kind !== "new") return;
-    links.acceptEmpty();
+    links.memory.isEmpty = false;
     this.#enter("accepting");
     issuer.saveNow(() => {
       // A recovery may have begun during the save, if a peer remembered an earlier directory of this member.
@@ -266,7 +271,7 @@ export class Recovery extends Timer {
 
   #emptyText(): string {
     const { self, topology, links } = this.#deps;
-    const { clusterId, directoryIds } = links.remembered();
+    const { clusterId, directoryIds } = links.memory;
     if (clusterId === 0 && topology.epoch === 1)
       return "its data directory is empty, and no member of an initialized cluster has connected to it. If the cluster is new, run 'kvorum init' once. If the cluster already has data, start its other members instead";
     const unmet = topology.members.map(({ id }) => id).filter((id) => id !== self && !directoryIds.has(id));
@@ -281,7 +286,7 @@ export class Recovery extends Timer {
 
   /** Changes the phase. The stored state, from which peers learn whether this member counts, must have been changed first. */
   #enter(phase: Phase): void {
-    const { isRecovering, isEmpty } = this.#deps.links.remembered();
+    const { isRecovering, isEmpty } = this.#deps.links.memory;
     assert(
       COMES_AFTER[phase].includes(this.#phase),
       `recovery must not move from phase ${this.#phase} to phase ${phase}`,
@@ -372,7 +377,7 @@ export class Recovery extends Timer {
     // The lost directory may have promised any ballot up to now.
     const floor = clock.reading();
     acceptors.floor = floor;
-    links.endRecovery(floor);
+    links.memory.endRecovery(floor, this.#deps.topology.lastMemberId);
     this.#enter("ending");
     issuer.saveNow(() => this.#onEndSaved());
   }

@@ -91,7 +91,7 @@ export class Admission {
    * stores no client value, so it may use the disk reserve.
    */
   writable(mayUseReserve: boolean): OutcomeCode {
-    if (this.#links.clockSuspended()) return "CLOCK";
+    if (this.#links.clocks.isSuspended) return "CLOCK";
     return this.isDiskFull && !(mayUseReserve && this.#hasReserve) ? "DISKFULL" : this.#load();
   }
 

@@ -178,7 +178,7 @@ test.each([
   harness.change({ preferenceLists: lists(2).map((list) => ({ ...list, move })) });
   const key = hintKey("record", 2, KEY);
   const limits = { ...DEFAULT_LIMITS, diskReserveBytes: 1_000 };
-  const links = { clockSuspended: () => true } as PeerLinks;
+  const links = { clocks: { isSuspended: true } } as PeerLinks;
   const admission = new Admission({ ...deps, limits, freeDiskBytes: () => free }, store, links);
   expect([admission.storable(key, record), admission.writable(true)]).toEqual([code, "CLOCK"]);
 });
