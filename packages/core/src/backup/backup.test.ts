@@ -27,7 +27,12 @@ test.each<[number, string, Setting, Setting?]>([
   [
     1,
     "a namespace's only replica is down",
-    { faults: ONE_DOWN, topology: { namespaces: [namespace({ n: 1 })] } },
+    {
+      faults: ONE_DOWN,
+      topology: {
+        namespaces: [{ ...namespace({ n: 1 }), decision: { regions: [1], since: 0, actorEpoch: 0 } }],
+      },
+    },
   ],
   [
     2,

@@ -235,7 +235,7 @@ function mismatch(text: string, advice: string): TaskError {
 
 /** Whether a change in progress has to end first. A region takes minutes to delete its copy, which delays only further changes of regions. */
 function mustWait(topology: Topology, info: NamespaceInfo, goal: Goal): boolean {
-  if (info.decision?.from !== undefined) return true;
+  if (info.decision.from !== undefined) return true;
   if (info.change?.kind === "deleting") return placementStep(topology, info, goal)?.kind === "place";
   return info.change !== undefined;
 }

@@ -42,7 +42,7 @@ export const LOST_REGION = 0;
 export interface DecidingRegions {
   /**
    * One region, or three or more of which a majority decides (design/regions.md#majority-of-regions). Proposers are preferred in this
-   * order.
+   * order. Empty under `merge`, where each region decides for itself, and for a namespace that was lost with its regions.
    */
   readonly regions: readonly number[];
   /** The epoch since which `regions` decide, or have been taking over. */
@@ -82,11 +82,8 @@ export interface NamespaceInfo {
   /** The namespace's name: 1 to 64 characters of `[A-Za-z0-9._-]`. */
   readonly name: string;
   readonly policy: ConflictPolicy;
-  /**
-   * Set if the policy has been changed. A key is read by the former policy until it is written again. `actorEpoch` is that of the
-   * deciding region at the change, which `merge` would otherwise forget.
-   */
-  readonly former?: { readonly policy: ConflictPolicy; readonly actorEpoch: number };
+  /** Set if the policy has been changed. A key is read by the former policy until it is written again. */
+  readonly formerPolicy?: ConflictPolicy;
   /** How many replicas a key of this namespace has: the first `n` of its partition's preference list. */
   readonly n: number;
   /**
@@ -96,8 +93,8 @@ export interface NamespaceInfo {
   readonly multiKey?: "batch";
   /** The number by which Redis's `SELECT` chooses the namespace: 1 to `DATABASE_MAX`, unique in the cluster. */
   readonly database?: number;
-  /** The regions that decide conditional writes. If absent, the cluster's first region decides. Always absent under `merge`. */
-  readonly decision?: DecidingRegions;
+  /** The regions that decide conditional writes. */
+  readonly decision: DecidingRegions;
   /** Set if an operator has chosen the deciding regions of a `strong` namespace, so that they do not change automatically. */
   readonly isPinned?: true;
   /** Set if the namespace has returned from a list of `regions` to all regions. A backup may have missed its absence from a region. */

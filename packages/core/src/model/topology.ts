@@ -122,13 +122,8 @@ export interface Topology {
   readonly announced: string;
   /** Whether moves are paused: no partition starts to move, but moves in progress finish. */
   readonly isPaused: boolean;
-  /**
-   * The epoch since which the first region has decided conditional writes; 0 if it has from the start. See
-   * `algorithms/version/cas-actor.ts`.
-   */
-  readonly decidesSince: Epoch;
-  /** The regions that decide the system namespace. If absent, the first region does. */
-  readonly systemDecision: DecidingRegions | undefined;
+  /** The regions that decide the system namespace. */
+  readonly systemDecision: DecidingRegions;
   /** The backups and feeds, in order of their creation. */
   readonly readers: readonly JournalReader[];
   /** The machines that were removed, oldest first. */

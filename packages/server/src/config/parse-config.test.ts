@@ -53,7 +53,9 @@ describe("a valid configuration", () => {
   });
 
   test("includes a default namespace with three replicas unless overridden", () => {
-    expect(parse(valid).topology.namespaces).toEqual([{ id: 1, name: "default", policy: "siblings", n: 3 }]);
+    expect(parse(valid).topology.namespaces).toMatchObject([
+      { id: 1, name: "default", policy: "siblings", n: 3 },
+    ]);
     const two = parse(`${valid}namespaces: [{ name: default, n: 2 }]\n`).topology.namespaces;
     expect(two.map(({ name, n }) => [name, n])).toEqual([["default", 2]]);
     const more = parse(`${valid}namespaces: [{ name: carts }]\n`).topology.namespaces;
@@ -143,10 +145,12 @@ describe("errors are reported with their location", () => {
   });
 
   test("a namespace's policy is applied", () => {
-    expect(parse(`${valid}namespaces: [{ name: a, policy: lww, n: 1 }]\n`).topology.namespaces).toEqual([
-      { id: 1, name: "default", policy: "siblings", n: 3 },
-      { id: 2, name: "a", policy: "lww", n: 1 },
-    ]);
+    expect(parse(`${valid}namespaces: [{ name: a, policy: lww, n: 1 }]\n`).topology.namespaces).toMatchObject(
+      [
+        { id: 1, name: "default", policy: "siblings", n: 3 },
+        { id: 2, name: "a", policy: "lww", n: 1 },
+      ],
+    );
   });
 
   test("a region with fewer hosts than another", () => {

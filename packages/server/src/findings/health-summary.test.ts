@@ -53,7 +53,16 @@ test("responding members do not count toward a quorum if they are not serving or
 
 test("the namespace with the fewest replicas determines the result and is named", () => {
   const topology = cluster(4);
-  const namespaces = [...topology.namespaces, { id: 2, name: "Cache", policy: "lww", n: 1 } as const];
+  const namespaces = [
+    ...topology.namespaces,
+    {
+      id: 2,
+      name: "Cache",
+      policy: "lww",
+      n: 1,
+      decision: { regions: [1], since: 0, actorEpoch: 0 },
+    } as const,
+  ];
   expect(said({ ...topology, namespaces }, [])).toBe(TIGHT);
   expect(said({ ...topology, namespaces }, [2])).toBe("error: 25% of the keys of Cache have no quorum.");
 });
@@ -106,7 +115,12 @@ test("regions are evaluated separately, and unreachable regions are skipped", ()
   );
   expect(detail(4, 5, 6)).toMatch(/^Rejected here: conditional writes .* in namespace default\./);
 
-  topology = { ...topology, namespaces: [{ id: 1, name: "carts", policy: "merge", n: 3 }] };
+  topology = {
+    ...topology,
+    namespaces: [
+      { id: 1, name: "carts", policy: "merge", n: 3, decision: { regions: [], since: 0, actorEpoch: 0 } },
+    ],
+  };
   expect(said(topology, [1, 2, 3], { self: 4 })).toContain("Keys are readable and writable in us;");
   expect(detail(1, 4, 5, 6)).toContain(
     "reads of these keys fail in that region. All writes to carts also fail in that region. Writes such as",

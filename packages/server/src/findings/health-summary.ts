@@ -128,7 +128,7 @@ function lossText(view: Topology, hasOtherRegions: boolean): string {
 
 /** Describes the availability of namespaces with several deciding regions, when only the `intact` regions have a quorum for every key. */
 function majoritiesText(topology: Topology, intact: readonly Topology[]): string {
-  const shared = topology.namespaces.filter((info) => decisionOf(topology, info).regions.length > 1);
+  const shared = topology.namespaces.filter((info) => info.decision.regions.length > 1);
   const served = shared.filter((info) => isDecidedBy(intact, info));
   const others = shared.filter((info) => !served.includes(info));
   return [
@@ -146,9 +146,7 @@ function isDecidedBy(views: readonly Topology[], info: Topology["namespaces"][nu
 
 /** The namespaces whose conditional writes the region of `view` decides for all regions. */
 function decidedIn(view: Topology): Topology["namespaces"] {
-  return view.namespaces.filter(
-    (info) => info.policy !== "merge" && decisionOf(view, info).regions.join() === String(view.region),
-  );
+  return view.namespaces.filter((info) => info.decision.regions.join() === String(view.region));
 }
 
 /** The health summary when the `reached` regions have their quorums, and those that are `unreachable` do not answer the member `name`. */
@@ -218,7 +216,7 @@ function marginOf(view: Topology, counting: ReadonlySet<MemberId>): Margin {
 /** Null unless a takeover suspends the conditional writes of some namespace. */
 function takeoverSummary(topology: Topology): HealthSummary | null {
   const paused = topology.namespaces.filter(
-    ({ policy, decision }) => policy !== "strong" && decision?.from !== undefined,
+    ({ policy, decision }) => policy !== "strong" && decision.from !== undefined,
   );
   if (paused.length === 0) return null;
   return {

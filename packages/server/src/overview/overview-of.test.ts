@@ -22,7 +22,12 @@ function memberOf(self: number, zones = 3): MemoryMember {
     host: `h${id}`,
     zone: `z${id % zones}`,
   }));
-  const first = { name: "default", policy: "siblings", n: 3 } as const;
+  const first = {
+    name: "default",
+    policy: "siblings",
+    n: 3,
+    decision: { regions: [1], since: 0, actorEpoch: 0 },
+  } as const;
   const formed = formTopology(
     { cluster: "test", members, namespaces: [first], partitions: 16, maxFallbacks: 0 },
     DEFAULT_LIMITS,
@@ -31,7 +36,14 @@ function memberOf(self: number, zones = 3): MemoryMember {
   const namespaces: Topology["namespaces"] = [
     { id: 1, ...first },
     { id: 2, name: "locks", policy: "strong", n: 3, database: 1, decision },
-    { id: 3, name: "carts", policy: "merge", n: 3, regions: [1, 2] },
+    {
+      id: 3,
+      name: "carts",
+      policy: "merge",
+      n: 3,
+      regions: [1, 2],
+      decision: { regions: [], since: 0, actorEpoch: 0 },
+    },
   ];
   const member = new MemoryMember({ id: self, members });
   member.topology = {

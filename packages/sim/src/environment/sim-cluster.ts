@@ -174,8 +174,8 @@ export class SimCluster {
     const lists = fromAll(this.latestTopology).flatMap(({ preferenceLists }) => preferenceLists);
     return (
       lists.every(({ move }) => move === undefined) &&
-      this.latestTopology.namespaces.every(({ decision }) => decision?.from === undefined) &&
-      this.latestTopology.systemDecision?.from === undefined &&
+      this.latestTopology.namespaces.every(({ decision }) => decision.from === undefined) &&
+      this.latestTopology.systemDecision.from === undefined &&
       ids.every((id) => this.member(id).process?.api?.topology.epoch === epoch)
     );
   }

@@ -40,7 +40,7 @@ export function readSerially(sim: SimCluster, recorder: HistoryRecorder): void {
 function deciderOf(sim: SimCluster): MemberId {
   const { namespaces, regions, members } = sim.latestTopology;
   const [info] = namespaces;
-  const region = regions.find(({ id }) => id === info?.decision?.regions[0]) ?? regions[0];
+  const region = regions.find(({ id }) => id === info?.decision.regions[0]) ?? regions[0];
   return members.find((member) => member.region === region?.name)?.id ?? 1;
 }
 

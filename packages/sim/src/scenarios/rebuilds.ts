@@ -15,7 +15,6 @@ import {
   SLOTS,
   type Topology,
   type TopologyRequest,
-  decisionOf,
   followsRegions,
   isActive,
   namesOfRegions,
@@ -399,8 +398,8 @@ class Scenario {
 function isSettled({ regions, namespaces, systemDecision }: Topology): boolean {
   return (
     [...regions, ...namespaces].every(({ change }) => change === undefined) &&
-    namespaces.every(({ decision }) => decision?.from === undefined) &&
-    systemDecision?.from === undefined
+    namespaces.every(({ decision }) => decision.from === undefined) &&
+    systemDecision.from === undefined
   );
 }
 
@@ -411,7 +410,7 @@ function settingsOf(topology: Topology): Map<string, string> {
       info.regions === undefined ? "all regions" : regionsWith(topology, info).toSorted().join();
     const text = `${policy}, database ${database}, ${multiKey}, in ${regions}`;
     if (policy === "merge" || regionNames(topology).length === 1) return text;
-    const deciders = namesOfRegions(topology, decisionOf(topology, info).regions);
+    const deciders = namesOfRegions(topology, info.decision.regions);
     // No command can choose two deciding regions, so a restore has to report such a list.
     return `${text}, decided by ${deciders.join()}${deciders.length === 2 ? " with a lost region" : ""}${followsRegions(info) ? " automatically" : ""}`;
   };

@@ -48,9 +48,7 @@ testPlanted([
   {
     bug: "one region keeps deciding a strong namespace of the first topology",
     problem: /Bob's request ends in QUORUM/,
-    patches: [
-      patch("algorithms/ring/form-topology.ts", 'info.policy === "strong" && majority', "false && majority"),
-    ],
+    patches: [patch("algorithms/ring/form-topology.ts", "decidingAmong(stored)", "stored.slice(0, 1)")],
     run: cutOffFirst,
   },
   {

@@ -55,7 +55,7 @@ export class ChosenWrite {
     this.sim.pass(300);
   }
 
-  get decision(): NamespaceInfo["decision"] {
+  get decision(): NamespaceInfo["decision"] | undefined {
     return this.sim.latestTopology.namespaces[0]?.decision;
   }
 

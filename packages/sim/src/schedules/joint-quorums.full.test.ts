@@ -44,7 +44,7 @@ function inTakeover(code: CoreCode): MajorityFixture {
   const m = new MajorityFixture(code, singles(3)).decidedBy([1]);
   m.request(2, decideBy(2));
   m.until("the takeover", () =>
-    [1, 2, 3].every((id) => m.topologyAt(id).namespaces[0]?.decision?.from !== undefined),
+    [1, 2, 3].every((id) => m.topologyAt(id).namespaces[0]?.decision.from !== undefined),
   );
   return m;
 }
@@ -65,7 +65,7 @@ function complete(code: CoreCode): string[] {
   const m = new MajorityFixture(code, singles(3)).decidedBy([1]);
   m.request(1, decideBy(1, 2, 3));
   m.until("the takeover", () =>
-    [2, 3].every((id) => m.topologyAt(id).namespaces[0]?.decision?.from !== undefined),
+    [2, 3].every((id) => m.topologyAt(id).namespaces[0]?.decision.from !== undefined),
   );
   const reports = [2, 3].map((id) => m.holdWhen(id, [1], (lines) => lines.includes("ProposeTopology")));
   m.until("the copies", () => reports.every(({ isHeld }) => isHeld));

@@ -466,7 +466,10 @@ testPlanted([
     bug: "one region decides for all",
     patches: [
       patch("cluster/topology/key-placement.ts")('if (this.policyOf(namespace) === "merge")', "if (false)"),
-      patch("algorithms/ring/regions.ts")('if (namespace?.policy === "merge")', "if (false)"),
+      patch("algorithms/ring/regions.ts")(
+        "{ ...decision, regions: [region] }",
+        "{ ...decision, regions: [1] }",
+      ),
     ],
     run: countingApart,
     problem: /^refused: /,

@@ -77,7 +77,7 @@ test.each(
     work(11, "destroyed");
 
     expect(m.codeOf(m.request(second, { kind: "abandon", members: region }))).toBe("OK");
-    m.until("the takeover", () => sim.latestTopology.systemDecision?.from === undefined);
+    m.until("the takeover", () => sim.latestTopology.systemDecision.from === undefined);
     sim.pass(500);
     work(10, "abandoned");
   },

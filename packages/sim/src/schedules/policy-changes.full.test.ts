@@ -178,7 +178,7 @@ testPlanted([
   {
     bug: "old records are no longer read as lww",
     problem: /at member 3, and not null/,
-    patches: [patch("cluster/topology/key-placement.ts", "(info?.former ?? info)", "info")],
+    patches: [patch("cluster/topology/key-placement.ts", "info?.formerPolicy ?? ", "")],
     run: unmergedLoser,
   },
   {

@@ -117,7 +117,7 @@ function loseReady(code: CoreCode): readonly string[] {
   decide(script, 1, key, "first");
   for (const near of [1, 2, 3]) for (const far of [5, 6]) sim.cut(near, far);
   change(script, 4, { kind: "decide", namespace: 1, regions: ["region-2"] });
-  const decision = (): NamespaceInfo["decision"] => sim.latestTopology.namespaces[0]?.decision;
+  const decision = (): NamespaceInfo["decision"] | undefined => sim.latestTopology.namespaces[0]?.decision;
   if (!sim.passUntil(30_000, () => decision()?.ready?.includes(4) === true))
     throw new Error("member 4 did not become ready");
   for (const near of [1, 2, 3]) sim.cut(near, 4);

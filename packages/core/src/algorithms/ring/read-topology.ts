@@ -1,6 +1,6 @@
 /** Parses the canonical text of a topology. The text may come from a peer, so any text that is not canonical is rejected. */
 import type { MemberAddresses, MemberRemovalState, MemberId, MemberInfo } from "../../model/member.ts";
-import { type DecidingRegions, type NamespaceInfo, withSettings } from "../../model/namespace.ts";
+import type { DecidingRegions, NamespaceInfo } from "../../model/namespace.ts";
 import type {
   JournalReader,
   Move,
@@ -18,6 +18,7 @@ import {
   headerText,
   listLine,
   protocolOfText,
+  optionalFields,
   regionLine,
   topologyDigest,
 } from "./topology-text.ts";
@@ -51,17 +52,14 @@ export function readTopology(
   const revocations: Revocation[] = [];
   const head = lines.slice(0, listsAt);
   for (const line of head) {
-    const words = line.split(" ", 10);
+    const words = line.split(" ", 16);
     const [kind = "", first = ""] = words;
     if (kind === "member") members.push(readMember(words, addressesOf));
     else if (kind === "namespace") namespaces.push(readNamespace(words));
-    else if (["settings", "pinned", "was-restricted"].includes(kind))
-      namespaces.push(...namespaces.splice(-1).map((info) => readSettings(info, words)));
     else if (kind === "reader") readers.push({ name: first, region: words[2] ?? "" });
     else if (kind === "revoked") revocations.push({ name: first, atMs: Number(words[2]) });
     else settings.set(kind, first);
   }
-  const system = settings.get("system");
   const read = {
     cluster: settings.get("cluster") ?? "",
     protocol,
@@ -71,8 +69,7 @@ export function readTopology(
     lastNamespaceId: Number(settings.get("last-namespace-id")),
     replicas: Number(settings.get("replicas")),
     isPaused: settings.get("moves") === "paused",
-    decidesSince: Number(settings.get("decides-since") ?? 0),
-    systemDecision: system === undefined ? undefined : readDecision(system),
+    systemDecision: readDecision(settings.get("system") ?? ""),
     announced: settings.get("announced") ?? "",
     members,
     namespaces,
@@ -137,30 +134,25 @@ function readNamespace([
   name = "",
   policy = "",
   n,
-  decision = "-",
-  regionList,
-  change = "",
+  decision = "",
+  ...words
 ]: readonly string[]): NamespaceInfo {
-  const regions =
-    regionList === undefined ? {} : { regions: regionList === "-" ? [] : regionList.split(",").map(Number) };
-  const known = {
+  const optional = optionalFields(words);
+  const formerPolicy = policyNamed(optional.get("formerPolicy") ?? "");
+  return {
     id: Number(id),
     name,
-    ...readPolicy(policy),
+    policy: policyNamed(policy) ?? "siblings",
     n: Number(n),
-    ...regions,
-    ...readNamespaceRegionChange(change),
+    decision: readDecision(decision),
+    ...(formerPolicy !== null && { formerPolicy }),
+    ...(optional.has("multiKey") && { multiKey: "batch" }),
+    ...(optional.has("database") && { database: Number(optional.get("database")) }),
+    ...(optional.has("isPinned") && { isPinned: true }),
+    ...(optional.has("wasRestricted") && { wasRestricted: true }),
+    ...(optional.has("regions") && { regions: readIds(optional.get("regions")) }),
+    ...readNamespaceRegionChange(optional.get("change") ?? ""),
   };
-  return decision === "-" ? known : { ...known, decision: readDecision(decision) };
-}
-
-function readPolicy(text: string): Pick<NamespaceInfo, "policy" | "former"> {
-  const [name = "", formerName = "", actorEpoch] = text.split(":", 4);
-  const policy = policyNamed(name) ?? "siblings";
-  const former = policyNamed(formerName);
-  return former === null
-    ? { policy }
-    : { policy, former: { policy: former, actorEpoch: Number(actorEpoch) } };
 }
 
 function readDecision(text: string): DecidingRegions {
@@ -172,13 +164,6 @@ function readDecision(text: string): DecidingRegions {
 
 function readIds(text = ""): number[] {
   return text === "" ? [] : text.split(",").map(Number);
-}
-
-function readSettings(info: NamespaceInfo, [kind, , keys, number]: readonly string[]): NamespaceInfo {
-  if (kind === "pinned") return { ...info, isPinned: true };
-  if (kind === "was-restricted") return { ...info, wasRestricted: true };
-  const multiKey = keys === "batch" ? keys : "refuse";
-  return withSettings(info, { multiKey, database: number === "none" ? 0 : Number(number) });
 }
 
 function readNamespaceRegionChange(text: string): Pick<NamespaceInfo, "change"> {

@@ -11,7 +11,13 @@ function member(id: number, other: Partial<MemberInfo> = {}): MemberInfo {
 }
 
 const SIDES = ["on m1", "on m2"] as const;
-const DEFAULT: NamespaceInfo = { id: 1, name: "default", policy: "siblings", n: 3 };
+const DEFAULT: NamespaceInfo = {
+  id: 1,
+  name: "default",
+  policy: "siblings",
+  n: 3,
+  decision: { regions: [1], since: 0, actorEpoch: 0 },
+};
 
 function text(other: Partial<Topology> = {}): string {
   const {
@@ -33,20 +39,21 @@ test("the canonical text format is stable", () => {
     "last-namespace-id 1",
     "partitions 2",
     "replicas 2",
+    "system 1:0:0",
     "member 1 member-1 host-1 a local 1",
     "member 2 member-2 host-2 a local 1",
-    "namespace 1 default siblings 3",
+    "namespace 1 default siblings 3 1:0:0",
     "region 1 local",
     "list 1,2 -",
     "list 2,1 3,4",
   ]);
 });
 
-test("namespace settings are on a separate line, and differences in them are reported", () => {
+test("namespace settings are written only if set, and differences in them are reported", () => {
   const theirs = text({ namespaces: [{ ...DEFAULT, database: 2 }] });
-  expect(theirs).toContain("\nnamespace 1 default siblings 3\nsettings default refuse 2\n");
+  expect(theirs).toContain("\nnamespace 1 default siblings 3 1:0:0 database=2\n");
   expect(describeDifference(text(), theirs, SIDES)).toEqual([
-    expect.stringMatching(/^namespace default: database .*none.*2/),
+    expect.stringMatching(/^namespace default: database .*not set.*2/),
   ]);
 });
 

@@ -38,7 +38,7 @@ export function regionLine({ id, name, change }: Omit<Region, "preferenceLists">
 
 /** Formats the part of the text before the preference lists, which follow it region by region. */
 export function headerText(topology: Omit<Topology, "digest">): string {
-  const { origin, isPaused, decidesSince, announced, systemDecision } = topology;
+  const { origin, isPaused, announced } = topology;
   const lines = [
     `kvorum topology ${topology.protocol}`,
     `cluster ${topology.cluster}`,
@@ -49,11 +49,10 @@ export function headerText(topology: Omit<Topology, "digest">): string {
     `partitions ${topology.preferenceLists.length}`,
     `replicas ${topology.replicas}`,
     ...(isPaused ? ["moves paused"] : []),
-    ...(decidesSince === 0 ? [] : [`decides-since ${decidesSince}`]),
-    ...(systemDecision === undefined ? [] : [`system ${decisionText(systemDecision)}`]),
+    `system ${decisionText(topology.systemDecision)}`,
     ...(announced === "" ? [] : [`announced ${announced}`]),
     ...topology.members.map(memberLine),
-    ...topology.namespaces.flatMap((info) => [namespaceLine(info), ...settingsLines(info)]),
+    ...topology.namespaces.map(namespaceLine),
     ...topology.readers.map(({ name, region }) => `reader ${name} ${region}`),
     ...topology.revocations.map(({ name, atMs }) => `revoked ${name} ${atMs}`),
   ];
@@ -65,14 +64,42 @@ function memberLine({ id, name, host, zone, region, weight, state }: MemberInfo)
   return ["member", id, name, host, zone, region, weight, ...removalState].join(" ");
 }
 
-function namespaceLine({ id, name, policy, former, n, decision, regions, change }: NamespaceInfo): string {
-  const policies = former === undefined ? policy : `${policy}:${former.policy}:${former.actorEpoch}`;
-  const line = `namespace ${id} ${name} ${policies} ${n}`;
-  // A namespace that is in all regions has no region list in its line.
-  const regionList =
-    regions === undefined ? "" : ` ${regions.join() || "-"}${namespaceRegionChangeText(change)}`;
-  if (decision === undefined) return regionList === "" ? line : `${line} -${regionList}`;
-  return `${line} ${decisionText(decision)}${regionList}`;
+/** After its fixed fields, a namespace's line has a word `field=value` for each optional field that is set. */
+function namespaceLine(info: NamespaceInfo): string {
+  const { id, name, policy, n, decision, change } = info;
+  const optional: Record<(typeof OPTIONAL_NAMESPACE_FIELDS)[number], string | number | true | undefined> = {
+    formerPolicy: info.formerPolicy,
+    multiKey: info.multiKey,
+    database: info.database,
+    isPinned: info.isPinned,
+    wasRestricted: info.wasRestricted,
+    regions: info.regions?.join(),
+    change: change && namespaceRegionChangeText(change),
+  };
+  const words = Object.entries(optional).flatMap(([field, value]) =>
+    value === undefined ? [] : `${field}=${value}`,
+  );
+  return ["namespace", id, name, policy, n, decisionText(decision), ...words].join(" ");
+}
+
+const OPTIONAL_NAMESPACE_FIELDS = [
+  "formerPolicy",
+  "multiKey",
+  "database",
+  "isPinned",
+  "wasRestricted",
+  "regions",
+  "change",
+] as const;
+
+/** Returns the values of the `field=value` words of a namespace's line, by field. */
+export function optionalFields(words: readonly string[]): ReadonlyMap<string, string> {
+  return new Map(
+    words.map((word) => {
+      const [field = "", value = ""] = word.split("=", 2);
+      return [field, value];
+    }),
+  );
 }
 
 function decisionText({
@@ -87,20 +114,8 @@ function decisionText({
   return [regions.join(), since, actorEpoch, ...takeover].join(":");
 }
 
-/** The lines that follow a namespace's own, for settings that are not the default. */
-function settingsLines({ name, multiKey, database, isPinned, wasRestricted }: NamespaceInfo): string[] {
-  const isDefault = multiKey === undefined && database === undefined;
-  return [
-    ...(isDefault ? [] : [`settings ${name} ${multiKey ?? "refuse"} ${database ?? "none"}`]),
-    ...(isPinned === true ? [`pinned ${name}`] : []),
-    ...(wasRestricted === true ? [`was-restricted ${name}`] : []),
-  ];
-}
-
-function namespaceRegionChangeText(change: NamespaceRegionChange | undefined): string {
-  if (change === undefined) return "";
-  const { kind, region, other, since, ready } = change;
-  return ` ${kind}:${region}:${other}:${since}:${ready.join()}`;
+function namespaceRegionChangeText({ kind, region, other, since, ready }: NamespaceRegionChange): string {
+  return [kind, region, other, since, ready.join()].join(":");
 }
 
 export function listLine({ replicas, fallbacks, since = 1, move, formers }: PreferenceList): string {
@@ -146,13 +161,7 @@ export function describeDifference(mine: string, theirs: string, sides: Sides): 
   const differences = [...different("", SETTINGS, here.settings, there.settings, sides)];
   differences.push(...differentEntries("member", MEMBER_FIELDS, here.members, there.members, sides));
   differences.push(
-    ...differentEntries(
-      "namespace",
-      [...NAMESPACE_SETTINGS, ...NAMESPACE_FIELDS],
-      here.namespaces,
-      there.namespaces,
-      sides,
-    ),
+    ...differentEntries("namespace", NAMESPACE_FIELDS, here.namespaces, there.namespaces, sides),
   );
   // Placement is derived from the settings, members and namespaces, so report it only if those are equal.
   if (differences.length === 0) differences.push(...differentPlacement(here, there, sides));
@@ -166,8 +175,18 @@ export function describeDifference(mine: string, theirs: string, sides: Sides): 
 
 const SETTINGS = ["cluster", "epoch", "partitions"];
 const MEMBER_FIELDS = ["name", "host", "zone", "region", "weight", "state"];
-const NAMESPACE_SETTINGS = ["multiKey", "database"];
-const NAMESPACE_FIELDS = ["policy", "n", "decision", "regions", "change"];
+const NAMESPACE_FIELDS = ["policy", "n", "decision", ...OPTIONAL_NAMESPACE_FIELDS];
+/** Kinds of lines that are not compared, because they follow from the others or from the epoch. */
+const UNCOMPARED = [
+  "origin",
+  "last-member-id",
+  "last-namespace-id",
+  "moves",
+  "system",
+  "announced",
+  "reader",
+  "revoked",
+];
 
 interface Entry {
   /** The entry's name in messages, such as `3 (member-3)`. */
@@ -198,37 +217,22 @@ function parse(text: string): Parsed | null {
   const lists: string[] = [];
   let where = "";
   for (const line of lines.slice(1)) {
-    const [kind = "", first = "", second = "", ...rest] = line.split(" ", 12);
+    const [kind = "", first = "", second = "", ...rest] = line.split(" ", 16);
     if (kind === "member" && [0, 1].includes(MEMBER_FIELDS.length - 1 - rest.length)) {
       members.set(first, { title: `${first} (${second})`, values: [second, ...rest] });
-    } else if (kind === "namespace" && [0, 1, 2, 3].includes(NAMESPACE_FIELDS.length - rest.length)) {
-      namespaces.set(second, { title: second, values: ["refuse", "none", ...rest] });
+    } else if (kind === "namespace" && rest.length >= 3) {
+      const optional = optionalFields(rest.slice(3));
+      const values = OPTIONAL_NAMESPACE_FIELDS.map((field) => optional.get(field) ?? "not set");
+      namespaces.set(second, { title: second, values: [...rest.slice(0, 3), ...values] });
       namespaceIds.push(`${first} ${second}`);
-    } else if (kind === "settings" && namespaces.has(first) && rest.length === 1) {
-      const others = namespaces.get(first)?.values.slice(NAMESPACE_SETTINGS.length) ?? [];
-      namespaces.set(first, { title: first, values: [second, ...rest, ...others] });
     } else if (kind === "list" && second !== "" && [0, 2, 3].includes(rest.length)) {
       const move = rest.length === 0 || rest[1] === "-" ? "" : `, move ${rest[1]}`;
       lists.push(`replicas ${first}, fallbacks ${second}${move}${where}`);
     } else if (kind === "region" && second !== "" && rest.length <= 1) {
       where = ` in region ${second}`;
-    } else if (
-      [
-        ...SETTINGS,
-        "replicas",
-        "origin",
-        "last-member-id",
-        "last-namespace-id",
-        "moves",
-        "decides-since",
-        "system",
-        "announced",
-      ].includes(kind) &&
-      second === "" &&
-      !settings.has(kind)
-    ) {
+    } else if ([...SETTINGS, "replicas"].includes(kind) && second === "" && !settings.has(kind)) {
       settings.set(kind, first);
-    } else if (!["reader", "revoked", "pinned", "was-restricted"].includes(kind)) return null;
+    } else if (!UNCOMPARED.includes(kind)) return null;
   }
   const replicas = settings.get("replicas") ?? "";
   const values = SETTINGS.map((name) => settings.get(name) ?? "");

@@ -29,7 +29,7 @@ const READER = /^(backup|feed):[\w.-]{1,64} [\w.-]{1,64}$/;
  * earlier epoch; the lists that are taken over from it need no second check.
  */
 export function topologyViolation(topology: Topology, limits: Limits, before?: Topology): string | null {
-  const { cluster, namespaces, replicas, preferenceLists, regions, epoch, decidesSince } = topology;
+  const { cluster, namespaces, replicas, preferenceLists, regions, epoch } = topology;
   // Check with placeholder addresses: addresses are not part of the agreed topology, and a new member may reuse a removed member's.
   const members = topology.members.map((member) => ({ ...member, ...unknownAddresses(member.id) }));
   const partitions = preferenceLists.length;
@@ -48,8 +48,6 @@ export function topologyViolation(topology: Topology, limits: Limits, before?: T
   if (!areNumbered(regions, REGION_ID_MAX) || !areDistinct(regions.map(({ name }) => name)))
     return "the regions are out of order, or one is listed twice";
   if (epoch > EPOCH_MAX) return `the epoch is ${epoch}; the limit is ${EPOCH_MAX}`;
-  if (!isIntegerInRange(decidesSince, 0, epoch))
-    return `the 'decides-since' field is ${decidesSince}, which is not a past or current epoch`;
   return (
     readersViolation(topology.readers) ??
     firstOf(regions, (region) => regionViolation(topology, region)) ??
@@ -82,13 +80,13 @@ function regionViolation({ regions, epoch }: Topology, { id, name, change }: Reg
 }
 
 function namespaceViolation({ epoch, regions: all }: Topology, info: NamespaceInfo): string | null {
-  const { name, decision, change, former, regions = [] } = info;
-  if (former !== undefined && (allowsPlainWrites(info.policy) || !allowsPlainWrites(former.policy)))
-    return `namespace ${name} cannot have changed its policy from '${former.policy}' to '${info.policy}'`;
-  const { regions: deciding = [], from = deciding, damaged = [] } = decision ?? {};
+  const { name, decision, change, formerPolicy, regions = [] } = info;
+  if (formerPolicy !== undefined && (allowsPlainWrites(info.policy) || !allowsPlainWrites(formerPolicy)))
+    return `namespace ${name} cannot have changed its policy from '${formerPolicy}' to '${info.policy}'`;
+  const { regions: deciding, from = deciding, damaged = [] } = decision;
   // A removed region may still be named as a source of data.
   const named = [...regions, ...deciding, ...from, ...damaged, change?.region, change?.other];
-  const epochs = [decision?.since, decision?.actorEpoch, change?.since, former?.actorEpoch];
+  const epochs = [decision.since, decision.actorEpoch, change?.since];
   // A region that is listed twice would vote twice.
   const hasMajority = (list: readonly number[]): boolean => {
     const seated = list.filter((region) => region !== LOST_REGION);
@@ -99,12 +97,15 @@ function namespaceViolation({ epoch, regions: all }: Topology, info: NamespaceIn
       (list.length === 1 || info.policy === "strong")
     );
   };
-  const isDecided = decision === undefined || (hasMajority(deciding) && hasMajority(from));
+  const needsDeciders = info.policy !== "merge" && info.regions?.length !== 0;
+  const isDecided = needsDeciders
+    ? hasMajority(deciding) && hasMajority(from)
+    : deciding.length + from.length === 0;
   const isValid =
     named.every((region = 0) => isIntegerInRange(region, 0, REGION_ID_MAX)) &&
     epochs.every((since = 0) => isIntegerInRange(since, 0, epoch)) &&
-    areIds([...(decision?.ready ?? []), ...(change?.ready ?? [])]) &&
-    (isDecided || info.regions?.length === 0);
+    areIds([...(decision.ready ?? []), ...(change?.ready ?? [])]) &&
+    isDecided;
   return isValid ? null : `namespace ${name} refers to an unknown region, epoch or member`;
 }
 

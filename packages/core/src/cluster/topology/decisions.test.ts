@@ -123,7 +123,7 @@ function withRegionAdded(topology: Topology): Topology {
 }
 
 test.each([
-  ["a", undefined],
+  ["a", [1]],
   ["ab", [1, 2, 3]],
   ["abc", [1, 2, 3, 4]],
 ])("a strong namespace in the regions '%s' follows the addition of a region", (names, regions) => {
@@ -152,7 +152,7 @@ test("canceling the removal of a namespace from a region cancels its takeover", 
 
 test("an operator's list is kept until 'auto', even if it equals the automatic one", () => {
   const pinned = withRegionAdded(adopted(formed("ab"), changed(formed("ab"), decide("a"))));
-  expect(decisionIn(pinned)).toBeUndefined();
+  expect(decisionIn(pinned)?.regions).toEqual([1]);
   expect(() => changed(pinned, { kind: "remove-region", region: "a" })).toThrow("deciders default auto");
   expect(decisionIn(changed(pinned, AUTO))?.regions).toEqual([1, 2, 3]);
   expect(afterChange(changed(pinned, AUTO), AUTO, DEFAULT_LIMITS)).toBeNull();
@@ -166,5 +166,5 @@ test("a namespace returns to all regions one region at a time, and a majority th
   topology = changed(topology, request);
   expect(afterChange(topology, request, DEFAULT_LIMITS)).toBeNull();
   const [info] = adopted(topology, changed(ready(ready(topology)), request)).namespaces;
-  expect([info?.regions, info?.wasRestricted, info?.decision?.regions]).toEqual([undefined, true, [1, 2, 3]]);
+  expect([info?.regions, info?.wasRestricted, info?.decision.regions]).toEqual([undefined, true, [1, 2, 3]]);
 });

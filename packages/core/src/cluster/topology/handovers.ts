@@ -46,13 +46,15 @@ function nameOf(subject: Handover["subject"], id: NamespaceId, { since }: { read
   return `${subject} ${id} ${since}`;
 }
 
-/** Every decision that the topology names explicitly, with the ID and the replica count of its namespace. */
+/** Every decision, with the ID and the replica count of its namespace. */
 export function decisionsOf(
   topology: Topology,
 ): readonly (DecidingRegions & Pick<NamespaceInfo, "id" | "n">)[] {
-  return [...topology.namespaces, systemNamespaceOf(topology)].flatMap(({ id, n, decision }) =>
-    decision === undefined ? [] : { ...decision, id, n },
-  );
+  return [...topology.namespaces, systemNamespaceOf(topology)].map(({ id, n, decision }) => ({
+    ...decision,
+    id,
+    n,
+  }));
 }
 
 export function handoversOf(topology: Topology): readonly Handover[] {
@@ -77,8 +79,7 @@ export function handoversOf(topology: Topology): readonly Handover[] {
   });
   const namespaceChanges = namespaces.flatMap(({ id, change, n, decision }) => {
     if (change === undefined || change.kind === "deleting") return [];
-    const isDeferred =
-      change.kind === "leaving" && decision !== undefined && involves(decision, change.region);
+    const isDeferred = change.kind === "leaving" && involves(decision, change.region);
     return { ...copyOf("namespace", id, change.region, { ...change, kind: change.kind }, n), isDeferred };
   });
   const regionChanges = regions.flatMap(({ id, change }) => {

@@ -21,6 +21,7 @@ import {
 import { electorateOf, partitionOfSlot, preferenceListOf } from "../../algorithms/ring/placement.ts";
 import {
   decisionOf,
+  firstDecision,
   fromAll,
   isIn,
   isReadAcrossRegions,
@@ -32,6 +33,7 @@ import { namespaceOfRecordKey, slotOfRecordKey } from "../../storage/keyspace.ts
 import { lostAmong } from "./lost-replicas.ts";
 
 const NO_ELECTORATE: Electorate = { members: [], extra: 0 };
+const NO_DECISION = firstDecision([]);
 
 export class KeyPlacement {
   readonly #topology: Topology;
@@ -61,11 +63,11 @@ export class KeyPlacement {
   /** Whether the last of concurrent plain writes wins. That remains so for the old records of a namespace that was `lww`. */
   isLww(namespace: NamespaceId): boolean {
     const info = this.#current().get(namespace);
-    return (info?.former ?? info)?.policy === "lww";
+    return (info?.formerPolicy ?? info?.policy) === "lww";
   }
 
   hasChangedPolicy(namespace: NamespaceId): boolean {
-    return this.#current().get(namespace)?.former !== undefined;
+    return this.#current().get(namespace)?.formerPolicy !== undefined;
   }
 
   /** Returns the members that count in the quorums of a slot. Empty if the namespace is unknown or not in this region. */
@@ -122,10 +124,10 @@ export class KeyPlacement {
     return kind !== "deleting" || region !== this.#topology.region || ready.includes(member);
   }
 
-  /** Which regions decide conditional writes of a namespace. */
+  /** Which regions decide conditional writes of a namespace; none if the topology has no such namespace. */
   decisionOf(namespace: NamespaceId): DecidingRegions {
     this.#current();
-    return this.#decisions.get(namespace) ?? decisionOf(this.#topology);
+    return this.#decisions.get(namespace) ?? NO_DECISION;
   }
 
   decisionOfRecordKey(storageKey: Bytes): DecidingRegions {

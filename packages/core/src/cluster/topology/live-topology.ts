@@ -30,8 +30,7 @@ export class LiveTopology implements Topology {
   declare readonly preferenceLists: readonly PreferenceList[];
   declare readonly announced: string;
   declare readonly isPaused: boolean;
-  declare readonly decidesSince: Epoch;
-  declare readonly systemDecision: DecidingRegions | undefined;
+  declare readonly systemDecision: DecidingRegions;
   declare readonly readers: readonly JournalReader[];
   declare readonly revocations: readonly Revocation[];
   declare readonly digest: Uint8Array;

@@ -13,7 +13,6 @@ import type { NamespaceId, NamespaceInfo, NamespaceRegionChange } from "../../mo
 import type { Epoch, RegionId, Topology } from "../../model/topology.ts";
 import {
   type Lists,
-  decisionOf,
   fencedIn,
   fromAll,
   listsOfAll,
@@ -65,10 +64,7 @@ export function withNamespaceRegions(
       `regions must be added or removed one at a time; first run: kvorum namespace regions ${name} ${list}`,
     );
   }
-  // Pin the deciding region: the default, the cluster's first region, may one day not be among the namespace's regions.
-  const decision = decisionOf(topology, info);
-  const pinned = info.policy === "merge" ? info : { ...info, decision };
-  const next = { ...pinned, regions: [...new Set([...before, ...added])].toSorted((a, b) => a - b) };
+  const next = { ...info, regions: [...new Set([...before, ...added])].toSorted((a, b) => a - b) };
   if (region === null) return { ok: true, topology: following(topology, next) };
   return withChange(topology, next, region, added.length > 0 ? "syncing" : "leaving");
 }
@@ -105,8 +101,7 @@ function withChange(
   const other = sourceOf(info, region, regions);
   if (other === null)
     return rejected(`no other region currently serves ${info.name}; see: kvorum region list`);
-  const known = topology.namespaces.find(({ id }) => id === info.id) ?? info;
-  const problem = kind === "leaving" ? decidingProblem(topology, known, region, other) : null;
+  const problem = kind === "leaving" ? decidingProblem(topology, info, region, other) : null;
   if (problem !== null) return rejected(problem);
   if (fromAll(topology).some(isMoving)) return rejected(MOVING);
   const since = epoch + 1;

@@ -4,7 +4,7 @@
  */
 import type { NamespaceInfo } from "../../model/namespace.ts";
 import type { Region, RegionId, Topology } from "../../model/topology.ts";
-import { isIn, isServedIn, regionNames } from "../../algorithms/ring/regions.ts";
+import { firstDecision, isIn, isServedIn, regionNames } from "../../algorithms/ring/regions.ts";
 import type { NamespaceSpec } from "../../algorithms/ring/topology-problems.ts";
 import { printable } from "../../algorithms/ring/topology-text.ts";
 
@@ -103,8 +103,8 @@ export function withinRegions(
   return namespaces.map((info) => {
     if (info.regions === undefined) return info;
     const regions = info.regions.filter((region) => left.some(({ id }) => id === region));
-    const { decision, ...rest } = { ...withSource(info, left), regions };
-    return regions.length === 0 || decision === undefined ? rest : { ...rest, decision };
+    const decision = regions.length === 0 ? firstDecision([]) : info.decision;
+    return { ...withSource(info, left), regions, decision };
   });
 }
 

@@ -5,7 +5,7 @@
  * The epoch fences all partitions. The first write of a key under the new policy reads a majority of fenced replicas, so it builds on
  * every write that a majority has acknowledged under the former one.
  */
-import { decisionOf, listsOfAll, fencedIn, isIn } from "../../algorithms/ring/regions.ts";
+import { listsOfAll, fencedIn, isIn } from "../../algorithms/ring/regions.ts";
 import {
   type ConflictPolicy,
   type NamespaceId,
@@ -28,9 +28,9 @@ export function withPolicy(
   if (info.policy === policy) return null;
   const text = problemOf(topology, info, policy);
   if (text !== null) return { ok: false, text };
-  const { decision: _, ...undecided } = info;
-  const former = { policy: info.policy, actorEpoch: decisionOf(topology, info).actorEpoch };
-  const changed = { ...(policy === "merge" ? undecided : info), policy, former };
+  // Under `merge` no region decides for the others, but conditional writes keep their actor.
+  const decision = policy === "merge" ? { ...info.decision, regions: [] } : info.decision;
+  const changed = { ...info, policy, formerPolicy: info.policy, decision };
   const lists = listsOfAll(topology, ({ preferenceLists }) => fencedIn(preferenceLists, epoch + 1));
   return {
     ok: true,
@@ -43,7 +43,7 @@ function problemOf(topology: Topology, info: NamespaceInfo, policy: ConflictPoli
   if (!allowsPlainWrites(info.policy) || allowsPlainWrites(policy))
     return `${name} has the '${info.policy}' policy, and a policy can be changed only from 'siblings' or 'lww' to 'merge' or 'strong'; nothing was changed; copy the data into a new namespace with 'kvorum export' and 'kvorum import'`;
   if (info.regions?.length === 0) return `${name} was lost with its regions; create it again`;
-  const { regions: deciding, from } = decisionOf(topology, info);
+  const { regions: deciding, from } = info.decision;
   if (from !== undefined || (info.change !== undefined && info.change.kind !== "deleting"))
     return `the regions of ${name} are changing; nothing was changed; retry when 'kvorum namespace list' shows that this has finished`;
   const stored = topology.regions.filter(({ id }) => isIn(info, id));

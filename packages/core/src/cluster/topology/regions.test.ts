@@ -117,12 +117,12 @@ test("a region with no remaining members is removed, and its members are rejecte
   const next = changed(seenBy(topologyOfTwo(), 5), { kind: "abandon", members: [1, 2, 3, 4] });
   expect(replicasOf(next)).toEqual(US);
   expect(next.preferenceLists.every(({ since }) => since === next.epoch)).toBe(true);
-  expect(next.decidesSince).toBe(next.epoch);
+  expect(next.namespaces[0]?.decision.actorEpoch).toBe(next.epoch);
   expect(next.regions).toMatchObject([{ id: 2, name: "us" }]);
-  expect(adopted(topologyOfTwo(), next).decidesSince).toBe(next.epoch);
-  // Losing the region that does not decide leaves the deciding region, and so `decidesSince`, unchanged.
+  expect(adopted(topologyOfTwo(), next).namespaces[0]?.decision.actorEpoch).toBe(next.epoch);
+  // Losing the region that does not decide leaves the deciding region, and so the actor of conditional writes, unchanged.
   const other = changed(topologyOfTwo(), { kind: "abandon", members: [5, 6, 7, 8] });
-  expect(other.decidesSince).toBe(0);
+  expect(other.namespaces[0]?.decision.actorEpoch).toBe(0);
   const options = { goals: new PlacementTargets(1), concurrency: 100, isReachable: () => false };
   expect(balanced(next, options)?.members.map(({ id }) => id)).toEqual([5, 6, 7, 8]);
 });

@@ -1,4 +1,5 @@
 /** Builds the successor of a topology, with a later epoch, and checks the successors that peers send. */
+import { assert } from "../../base/assert.ts";
 import { bytesEqual } from "../../base/bytes.ts";
 import { hex } from "../../base/utf8.ts";
 import { DEFAULT_LIMITS, type Limits } from "../../model/limits.ts";
@@ -27,6 +28,7 @@ import {
   regionsWith,
   withLists,
   automaticDeciders,
+  firstDecision,
   withSharedFences,
 } from "../../algorithms/ring/regions.ts";
 import { topologyViolation } from "../../algorithms/ring/topology-violation.ts";
@@ -182,7 +184,13 @@ export function withNamespace(
       text: `a cluster can create at most ${id - 1} namespaces, including deleted ones; reuse an existing namespace`,
     };
   const created = withSettings(
-    { id, name: spec.name, policy: policyNamed(spec.policy) ?? "siblings", n: spec.n },
+    {
+      id,
+      name: spec.name,
+      policy: policyNamed(spec.policy) ?? "siblings",
+      n: spec.n,
+      decision: firstDecision([]),
+    },
     spec,
   );
   const regions = spec.regions && regionIdsOf(topology, spec.regions);
@@ -195,20 +203,20 @@ export function withNamespace(
   };
 }
 
-/** Names the deciding regions, unless the default applies: the cluster's first region holds the namespace and can decide it alone. */
+/** Names the deciding regions of a new namespace. */
 function withFirstDecision(
   topology: Topology,
   info: NamespaceInfo,
   isUp: (region: string) => boolean,
 ): NamespaceInfo {
-  const { regions, epoch } = topology;
+  if (info.policy === "merge") return info;
   const majority = info.policy === "strong" ? automaticDeciders(topology, info) : [];
   if (majority.length > 1)
-    return { ...info, decision: { regions: majority, since: epoch + 1, actorEpoch: 0 } };
-  const able = regions.find(({ id, name, change }) => isIn(info, id) && change === undefined && isUp(name));
-  const region = (able === regions[0] ? undefined : able?.id) ?? info.regions?.[0];
-  if (region === undefined || info.policy === "merge") return info;
-  return { ...info, decision: { regions: [region], since: 0, actorEpoch: 0 } };
+    return { ...info, decision: { ...firstDecision(majority), since: topology.epoch + 1 } };
+  const serving = topology.regions.filter(({ id, change }) => isIn(info, id) && change === undefined);
+  const region = serving.find(({ name }) => isUp(name)) ?? serving[0];
+  assert(region !== undefined, "a new namespace is stored in a region that serves clients");
+  return { ...info, decision: firstDecision([region.id]) };
 }
 
 /** Returns the next topology, in which the namespace has `settings`. Null if it has them already. */
@@ -306,7 +314,7 @@ export function successorViolation(topology: Topology, next: Topology): string |
     next.namespaces.some(
       (now) =>
         now.id === id &&
-        (now.name !== name || ![now.policy, now.former?.policy].includes(policy) || now.n !== n),
+        (now.name !== name || ![now.policy, now.formerPolicy].includes(policy) || now.n !== n),
     ),
   );
   return changed === undefined

@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
 import { OUTCOMES, type OutcomeCode } from "../../base/outcome.ts";
 import type { CallResult } from "../../replication/calls/calls.ts";
-import { OneReplica } from "../../fixtures/repair/one-replica.fixture.ts";
+import { OneReplica, NAMESPACE } from "../../fixtures/repair/one-replica.fixture.ts";
 import type { PeerLinks } from "../../cluster/peers/links.ts";
 import { type States, placedOn, withStates } from "../../fixtures/membership/placement.fixture.ts";
 import { memberAt } from "../../fixtures/algorithms/cluster.fixture.ts";
@@ -130,7 +130,7 @@ test("a failed creation returns no namespace, even if another member has created
   const [harness, onNamespaceCreated] = [new Harness(), vi.fn<() => void>()];
   const options = { name: "new", policy: "siblings", n: 3 } as const;
   harness.changes.createNamespace({ ...options, timeoutMs: 1_000 }, { onNamespaceCreated }, 0);
-  harness.change({ namespaces: [{ ...options, id: 2 }] });
+  harness.change({ namespaces: [{ ...NAMESPACE, ...options, id: 2 }], lastNamespaceId: 2 });
   harness.run(1_100);
   expect(onNamespaceCreated.mock.calls).toEqual([[0, "TIMEOUT", "", null]]);
 });

@@ -28,6 +28,7 @@ const APART = [[1], [1], [1, 2]].map((regions, i) => ({
   id: i + 2,
   name: `apart-${i}`,
   policy: "siblings" as const,
+  decision: { regions: [1], since: 0, actorEpoch: 0 },
   n: FORMED.replicas,
   regions,
 }));
@@ -388,7 +389,15 @@ test("an uncommitted append that a page includes is counted when it commits", ()
 
 test("system records are counted even while the cluster has few members", () => {
   const name = latin1Encode("topology 2");
-  const namespaces = [{ id: 1, name: "default", policy: "siblings" as const, n: 3 }];
+  const namespaces = [
+    {
+      id: 1,
+      name: "default",
+      policy: "siblings" as const,
+      n: 3,
+      decision: { regions: [1], since: 0, actorEpoch: 0 },
+    },
+  ];
   const trees = new SlotTrees({ ...FORMED, namespaces, replicas: 1 }, SEED);
   trees.install(slotOf(name), null);
   trees.apply(trees.describe(recordKey(slotOf(name), SYSTEM_NAMESPACE, name), null, over(null, "text")));

@@ -140,10 +140,9 @@ function expire(session: Session, slot: ReplySlot, args: readonly Bytes[], time:
 /** Whether the proposer decides this connection's changes of an expiry. Their replies are then exact, unlike that of DEL. */
 export function usesPaxos({ frontend: { member }, namespace, defaults }: Session): boolean {
   const { topology } = member;
-  const { regions, from } = decisionOf(
-    topology,
-    topology.namespaces.find(({ id }) => id === namespace),
-  );
+  const info = topology.namespaces.find(({ id }) => id === namespace);
+  if (info === undefined) return false;
+  const { regions, from } = decisionOf(topology, info);
   return defaults.w === QUORUM && from === undefined && regions.includes(topology.region);
 }
 
