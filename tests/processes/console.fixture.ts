@@ -36,6 +36,7 @@ export function thousandMembers(real: Overview): Overview {
     rings,
     regions: names.map((name) => ({
       name,
+      isWitness: false,
       state: "serving",
       other: "",
       ready: 0,

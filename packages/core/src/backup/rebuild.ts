@@ -2,13 +2,22 @@
  * Gives the namespaces of a restore's target their archived policies, regions, deciding regions and database numbers
  * (design/backup.md#restoring). Each step follows from the current topology alone, so an interrupted restore continues where it stopped.
  */
-import { MAJORITY_REGIONS_MIN, decidingAmong, regionNames, regionsWith } from "../algorithms/ring/regions.ts";
+import {
+  MAJORITY_REGIONS_MIN,
+  automaticDeciders,
+  firstDecision,
+  isIn,
+  replacementOfLoneWitness,
+  regionsServing,
+  regionNames,
+  regionsWith,
+} from "../algorithms/ring/regions.ts";
 import { type Task, TaskError } from "../base/task.ts";
 import type { RegionalNamespaceSpec } from "../cluster/topology/namespace-regions.ts";
 import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
 import { type ConflictPolicy, type NamespaceInfo, allowsPlainWrites } from "../model/namespace.ts";
 import type { Topology } from "../model/topology.ts";
-import { settingsOf } from "./history.ts";
+import { settingsOf, type ArchivedSettings } from "./history.ts";
 import type { Omissions } from "./omissions.ts";
 import type { ArchivedNamespace } from "./regions.ts";
 import type { RestoreTarget, TargetNamespace } from "./restore.ts";
@@ -253,9 +262,28 @@ function placementStep(topology: Topology, info: NamespaceInfo, goal: Goal): Nam
   if (missing !== undefined) return { kind: "place", namespace, regions: [...stored, missing] };
   const surplus = stored.find((region) => !wanted.includes(region));
   if (surplus === undefined && info.regions !== undefined) return null;
-  if (surplus !== undefined && deciders.includes(surplus) && !isAutomatic)
-    return { kind: "decide", namespace, regions: info.policy === "strong" ? null : wanted.slice(0, 1) };
+  if (surplus !== undefined && deciders.includes(surplus) && !isAutomatic) {
+    const heirs = regionsServing(topology, info).flatMap(({ name }) => (wanted.includes(name) ? name : []));
+    return { kind: "decide", namespace, regions: info.policy === "strong" ? null : heirs.slice(0, 1) };
+  }
   return { kind: "place", namespace, regions: stored.filter((region) => region !== surplus) };
+}
+
+/** Whether an archived list of deciding regions is possible in this cluster, whose regions and witnesses may differ. */
+function mayDecide(
+  topology: Topology,
+  info: NamespaceInfo,
+  { deciders, isAutomatic }: Pick<ArchivedSettings, "deciders" | "isAutomatic">,
+): boolean {
+  const stored = topology.regions.filter(({ id }) => isIn(info, id));
+  const ids = deciders.flatMap((decider) => stored.find(({ name }) => name === decider)?.id ?? []);
+  if (ids.length < deciders.length) return false;
+  if (isAutomatic)
+    return automaticDeciders(topology, { ...info, decision: firstDecision(ids) }).join() === ids.join();
+  return (
+    ids.length >= MAJORITY_REGIONS_MIN ||
+    (ids.length === 1 && replacementOfLoneWitness(topology, info, ids) === null)
+  );
 }
 
 /** An automatic list keeps its order, and so its first region. The archived order is therefore pinned first, and then released. */
@@ -273,11 +301,7 @@ function decidersStep(
   )
     return null;
   const { deciders, isAutomatic } = placement;
-  const stored = regionsWith(topology, info);
-  const hasValidLength = isAutomatic
-    ? deciders.length === decidingAmong(stored).length
-    : deciders.length === 1 || deciders.length >= MAJORITY_REGIONS_MIN;
-  const fits = hasValidLength && deciders.every((region) => stored.includes(region));
+  const fits = mayDecide(topology, info, placement);
   if (fits && (current.deciders.join() !== deciders.join() || (current.isAutomatic && !isAutomatic)))
     return { kind: "decide", namespace: info.id, regions: deciders };
   return isAutomatic && !current.isAutomatic ? { kind: "decide", namespace: info.id, regions: null } : null;

@@ -67,11 +67,17 @@ export interface RegionChange {
   readonly ready: readonly MemberId[];
 }
 
-/** Each region has all partitions, with replicas of its own. */
-export interface Region {
-  readonly id: RegionId;
+/** An operator's description of a region. Neither field changes once the region has partitions. */
+export interface RegionSpec {
   /** The region's name, as in `MemberInfo.region`. */
   readonly name: string;
+  /** Whether the region exists only to let the other, *full* regions form a majority (design/regions.md#witnesses). */
+  readonly isWitness: boolean;
+}
+
+/** Each region has all partitions, with replicas of its own. */
+export interface Region extends RegionSpec {
+  readonly id: RegionId;
   readonly preferenceLists: readonly PreferenceList[];
   /** Set while the region is being added or removed. If absent, the region serves clients. */
   readonly change?: RegionChange;
@@ -118,8 +124,8 @@ export interface Topology {
   readonly region: RegionId;
   /** The preference list of each partition in `region`: 16 to 16,384 lists, a power of two. */
   readonly preferenceLists: readonly PreferenceList[];
-  /** Name of a new region that members may join, or empty. The region gets partitions only once it has enough hosts. */
-  readonly announced: string;
+  /** A new region that members may join, or null. The region gets partitions only once it has enough hosts. */
+  readonly announced: RegionSpec | null;
   /** Whether moves are paused: no partition starts to move, but moves in progress finish. */
   readonly isPaused: boolean;
   /** The regions that decide the system namespace. */

@@ -52,10 +52,10 @@ test("a region can leave although one of its members was declared lost", () => {
 test("a region that was announced but never joined can be removed", () => {
   const cluster = new TestCluster(3);
   expect(add(cluster, "far")).toBe("OK ");
-  expect(cluster.at(2).member?.topology.announced).toBe("far");
+  expect(cluster.at(2).member?.topology.announced?.name).toBe("far");
   expect(add(cluster, "near by")).toContain("a region name must be 1 to 64 letters");
   expect(remove(cluster, 1, "far")).toBe("OK ");
-  expect(cluster.at(2).member?.topology.announced).toBe("");
+  expect(cluster.at(2).member?.topology.announced).toBeNull();
   expect(remove(cluster, 1, "local")).toBe("INVALID local is the only region");
   expect(cluster.set(1, "key", "one").code).toBe("OK");
 });

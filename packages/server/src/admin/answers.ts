@@ -114,8 +114,8 @@ const regionState = z.object({
   hostsNeeded: number,
   /** Whether a backup is registered for the region. This is known even while the region is down. */
   hasBackup: z.boolean(),
-  /** Whether the region only breaks ties, and is not meant to serve clients. Beta.2 does not send this. */
-  isWitness: z.boolean().optional(),
+  /** Whether the region only breaks ties, and is not meant to serve clients. */
+  isWitness: z.boolean(),
   /** At index `n - 1`, the largest failure after which all keys with `n` replicas keep a quorum here. Empty for an announced region. */
   tolerates: list(z.enum(["nothing", "member", "zone"])),
 });

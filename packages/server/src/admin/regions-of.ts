@@ -1,7 +1,14 @@
-/** `KV.ADMIN REGIONS`, `ADD-REGION name` and `REMOVE-REGION name`. A change is answered once all reachable members know of it. */
-import { BACKUP_PREFIX, type Bytes, type MemberApi, type Topology, fromAll, regionNames } from "@kvorum/core";
-import { entryOf } from "@kvorum/core/terms";
+/** `KV.ADMIN REGIONS`, `ADD-REGION name [WITNESS]` and `REMOVE-REGION name`. A change is answered once all reachable members know of it. */
+import {
+  BACKUP_PREFIX,
+  type Bytes,
+  type MemberApi,
+  type Topology,
+  type TopologyRequest,
+  fromAll,
+} from "@kvorum/core";
 import { argument, utf8 } from "../protocol/arguments.ts";
+import { isWord } from "../protocol/command-table.ts";
 import type { ReplySlot } from "../commands/session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";
 import type { AdminAnswers } from "./answers.ts";
@@ -10,11 +17,11 @@ import { changeTimeoutMs } from "../commands/session/change-timeout.ts";
 export function regionsOf({ topology }: MemberApi): AdminAnswers["REGIONS"] {
   const { regions, members, replicas, announced, readers } = topology;
   const tolerances = fromAll(topology).map(tolerancesOf);
-  const rows = regionNames(topology).map((name, at) => {
-    const change = regions.find((each) => each.name === name)?.change;
+  const rows = regions.map(({ name, isWitness, change }, at) => {
     const other = regions.find(({ id }) => id === change?.other)?.name ?? "";
     return {
       name,
+      isWitness,
       state: change?.kind ?? "serving",
       other,
       ready: change?.ready.length ?? 0,
@@ -22,20 +29,16 @@ export function regionsOf({ topology }: MemberApi): AdminAnswers["REGIONS"] {
     };
   });
   const all =
-    announced === ""
+    announced === null
       ? rows
-      : [...rows, { name: announced, state: "announced", other: "", ready: 0, tolerates: [] }];
+      : [...rows, { ...announced, state: "announced", other: "", ready: 0, tolerates: [] }];
   return all.map((row) => {
     const own = members.filter(({ region, state }) => region === row.name && state === undefined);
     const hosts = new Set(own.map(({ host }) => host)).size;
     const hasBackup = readers.some(
       ({ name, region }) => region === row.name && name.startsWith(BACKUP_PREFIX),
     );
-    // The topology does not mark witnesses, but only the processes of a witness machine count as hosts of their own.
-    const isWitness =
-      row.name === "witness" ||
-      own.some(({ name, host }) => entryOf(name) !== name && entryOf(host) !== host);
-    return { ...row, isWitness, members: own.length, hosts, hostsNeeded: replicas, hasBackup };
+    return { ...row, members: own.length, hosts, hostsNeeded: replicas, hasBackup };
   });
 }
 
@@ -66,9 +69,16 @@ export function changeRegions(
   verb: "ADD-REGION" | "REMOVE-REGION",
   words: readonly Bytes[],
 ): void {
-  if (words.length !== 1) return slot.error(`ERR KV.ADMIN ${verb} takes the name of a region`);
-  const kind = verb === "ADD-REGION" ? "add-region" : "remove-region";
-  const change = { kind, region: utf8(argument(words, 0)) } as const;
+  const isAdding = verb === "ADD-REGION";
+  const isWitness = isAdding && words.length === 2 && isWord(argument(words, 1), "witness");
+  if (words.length !== 1 && !isWitness)
+    return slot.error(
+      `ERR KV.ADMIN ${verb} takes the name of a region${isAdding ? ", and optionally WITNESS" : ""}`,
+    );
+  const region = utf8(argument(words, 0));
+  const change: TopologyRequest = isAdding
+    ? { kind: "add-region", region, isWitness }
+    : { kind: "remove-region", region };
   slot.change(
     (ended) => member.changeMembers(change, changeTimeoutMs(member), ended),
     () => replyAnswer(slot, verb, regionsOf(member)),

@@ -87,7 +87,12 @@ test("regions are evaluated separately, and unreachable regions are skipped", ()
   let topology: Topology = {
     ...cluster(3),
     members: parts.flatMap(([region, { members }]) => members.map((member) => ({ ...member, region }))),
-    regions: parts.map(([name, { preferenceLists }], at) => ({ id: at + 1, name, preferenceLists })),
+    regions: parts.map(([name, { preferenceLists }], at) => ({
+      id: at + 1,
+      name,
+      isWitness: false,
+      preferenceLists,
+    })),
     region: 1,
   };
   expect(said(topology, [])).toBe(HEALTHY.replace(".", " in each region."));
@@ -132,7 +137,12 @@ test("a namespace that a majority of regions decides is refused only on the smal
   const decided = (regions: number[], more = {}): Topology => ({
     ...cluster(3),
     members: parts.flatMap(([region, { members }]) => members.map((member) => ({ ...member, region }))),
-    regions: parts.map(([name, { preferenceLists }], at) => ({ id: at + 1, name, preferenceLists })),
+    regions: parts.map(([name, { preferenceLists }], at) => ({
+      id: at + 1,
+      name,
+      isWitness: false,
+      preferenceLists,
+    })),
     region: 1,
     namespaces: [
       {

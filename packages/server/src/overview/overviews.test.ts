@@ -162,7 +162,7 @@ test("a member's report stays small in a 1,000-member cluster with many problems
 test("hot keys do not reach a region that must not have their namespace", () => {
   const member = new MemoryMember({ members: [1, 2].map((id) => ({ ...testMember(id), region: `r${id}` })) });
   const { preferenceLists } = member.topology;
-  const regions = [1, 2].map((id) => ({ id, name: `r${id}`, preferenceLists }));
+  const regions = [1, 2].map((id) => ({ id, name: `r${id}`, isWitness: false, preferenceLists }));
   member.topology = { ...member.topology, regions, region: 1 };
   member.changeNamespaces({ regions: [1] });
   member.hotKeys.reads = [{ namespace: 1, key: Buffer.from("a"), perSecond: 1 }];

@@ -119,6 +119,8 @@ export interface SimConfig {
   readonly regions?: number;
   /** The names of the regions, by default `region-1` and so on. Spare machines may repeat the name of a region that will be gone. */
   readonly regionNames?: readonly string[];
+  /** The names of the initial regions that are witnesses. */
+  readonly witnesses?: readonly string[];
   /** The number of each machine's region, for regions of different sizes. That of a spare machine may change until it joins. */
   readonly regionNumbers?: readonly number[];
   /** Number of replicas of a key in each region. */

@@ -18,6 +18,7 @@ export function topologyOf(code: Pick<CoreCode, "formTopology">, options: SimCon
       ],
       partitions: options.partitions,
       maxFallbacks: options.limits.maxFallbacks,
+      witnesses: options.witnesses ?? [],
     },
     options.limits,
   );

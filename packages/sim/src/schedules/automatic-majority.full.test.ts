@@ -2,6 +2,7 @@
 import type { TopologyRequest } from "@kvorum/core";
 import type { CoreCode } from "../environment/core-code.ts";
 import { patch } from "../mutants/mutant.ts";
+import { addRegion, change } from "../scenarios/topology-steps.ts";
 import { lockBy } from "./chosen-write.fixture.ts";
 import { MajorityFixture, singles } from "./majority.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
@@ -44,7 +45,45 @@ function shrink(code: CoreCode): string[] {
   });
 }
 
+/** Region au replaces eu, and us is then lost. The witness is older than au, but au must not depend on it. */
+function outliveWitness(code: CoreCode): string[] {
+  const regions = { regionNames: ["eu", "us", "witness", "au"], witnesses: ["witness"] };
+  const m = new MajorityFixture(code, { ...singles(4), ...regions, spares: 1 });
+  if (m.ended(m.ask(2, lockBy("alice"))).code !== "OK") throw new Error("Alice does not get the lock");
+  const settle = (count: number): void =>
+    m.until(`${count} regions`, () => {
+      const { regions: all, systemDecision } = m.sim.latestTopology;
+      const isChanging = all.some((region) => region.change !== undefined);
+      return all.length === count && !isChanging && (systemDecision.from ?? m.decision?.from) === undefined;
+    });
+  addRegion(m.script, "au", [4]);
+  settle(4);
+  change(m.script, 4, { kind: "remove-region", region: "eu" });
+  settle(3);
+  m.isolate([2]);
+  change(m.script, 4, { kind: "abandon", members: [2] });
+  settle(2);
+  m.sim.pass(1_000);
+  m.isolate([3]);
+  const problems = askForLock(m, 4);
+  const codes = {
+    GET: m.script.ended(m.script.get(4, m.key)).code,
+    SET: m.script.ended(m.script.put(4, "other")).code,
+    "a new namespace": m.codeOf(m.create(4, "new")),
+  };
+  return [
+    ...problems,
+    ...Object.entries(codes).flatMap(([what, ended]) => (ended === "OK" ? [] : `${what} ends in ${ended}`)),
+  ];
+}
+
 testPlanted([
+  {
+    bug: "a witness is taken for a full region",
+    problem: /GET ends in QUORUM/,
+    patches: [patch("algorithms/ring/form-topology.ts", "witnesses.includes(name)", "false")],
+    run: outliveWitness,
+  },
   {
     bug: "one region keeps deciding a strong namespace of the first topology",
     problem: /Bob's request ends in QUORUM/,
@@ -54,7 +93,9 @@ testPlanted([
   {
     bug: "a region that is gone still counts toward the size of the majority",
     problem: /Bob's request ends in QUORUM/,
-    patches: [patch("cluster/topology/decisions.ts", "followsRegions(info) ?", "false ?")],
+    patches: [
+      patch("cluster/topology/decisions.ts", "if (followsRegions(info)) return", "if (false) return"),
+    ],
     run: shrink,
   },
 ]);

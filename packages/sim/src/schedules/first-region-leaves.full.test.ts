@@ -58,10 +58,12 @@ testPlanted([
     bug: "the first region decides system keys while it leaves",
     problem: /an acknowledged write was lost when its region was removed/,
     patches: [
+      patch("cluster/topology/decisions.ts", "decidedBy(system, deciding,", "decidedBy(system, [],"),
+      patch("cluster/topology/handovers.ts", "decisions.some((decision) => involves(decision, id))", "false"),
       patch(
-        "cluster/topology/decisions.ts",
-        "systemNamespaceOf(next), serving,",
-        "systemNamespaceOf(next), [],",
+        "cluster/topology/region-change.ts",
+        "{ ...lists, members, namespaces }",
+        "{ ...lists, members, namespaces, systemDecision: { ...topology.systemDecision, regions: [2] } }",
       ),
     ],
     run: writeAfterTheCopy,

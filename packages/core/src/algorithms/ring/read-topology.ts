@@ -7,6 +7,7 @@ import type {
   MoveStage,
   PreferenceList,
   Region,
+  RegionSpec,
   Revocation,
   Topology,
 } from "../../model/topology.ts";
@@ -50,12 +51,14 @@ export function readTopology(
   const namespaces: NamespaceInfo[] = [];
   const readers: JournalReader[] = [];
   const revocations: Revocation[] = [];
+  let announced: RegionSpec | null = null;
   const head = lines.slice(0, listsAt);
   for (const line of head) {
     const words = line.split(" ", 16);
     const [kind = "", first = ""] = words;
     if (kind === "member") members.push(readMember(words, addressesOf));
     else if (kind === "namespace") namespaces.push(readNamespace(words));
+    else if (kind === "announced") announced = { name: first, isWitness: words[2] === "witness" };
     else if (kind === "reader") readers.push({ name: first, region: words[2] ?? "" });
     else if (kind === "revoked") revocations.push({ name: first, atMs: Number(words[2]) });
     else settings.set(kind, first);
@@ -70,7 +73,7 @@ export function readTopology(
     replicas: Number(settings.get("replicas")),
     isPaused: settings.get("moves") === "paused",
     systemDecision: readDecision(settings.get("system") ?? ""),
-    announced: settings.get("announced") ?? "",
+    announced,
     members,
     namespaces,
     readers,
@@ -91,9 +94,15 @@ function readLists(lines: readonly string[], from: number, before: readonly Pref
   for (let at = from; at < lines.length; at++) {
     const line = lines[at] ?? "";
     if (line.startsWith("region ")) {
-      const [, id, name = "", change = ""] = line.split(" ", 5);
+      const [, id, name = "", role, change = ""] = line.split(" ", 6);
       preferenceLists = [];
-      const region = { id: Number(id), name, preferenceLists, ...readChange(change) };
+      const region = {
+        id: Number(id),
+        name,
+        isWitness: role === "witness",
+        preferenceLists,
+        ...readChange(change),
+      };
       if (regionLine(region) !== line || region.id <= (regions.at(-1)?.id ?? 0)) return null;
       regions.push(region);
       continue;

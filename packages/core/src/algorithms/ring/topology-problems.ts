@@ -29,7 +29,7 @@ export interface TopologyLists {
    * count, since hosts may be added gradually.
    */
   readonly replicas?: number;
-  /** Set only for a new cluster: the regions that store only the `strong` namespaces, in order to vote on their writes. */
+  /** Set only for a new cluster: the names of the regions that are witnesses. */
   readonly witnesses?: readonly string[];
 }
 

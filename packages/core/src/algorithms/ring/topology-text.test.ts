@@ -43,7 +43,7 @@ test("the canonical text format is stable", () => {
     "member 1 member-1 host-1 a local 1",
     "member 2 member-2 host-2 a local 1",
     "namespace 1 default siblings 3 1:0:0",
-    "region 1 local",
+    "region 1 local full",
     "list 1,2 -",
     "list 2,1 3,4",
   ]);

@@ -14,7 +14,7 @@ import { utf8Encode } from "../../base/utf8.ts";
 import type { MemberInfo } from "../../model/member.ts";
 import type { DecidingRegions, NamespaceInfo, NamespaceRegionChange } from "../../model/namespace.ts";
 import { isSupportedProtocol, requiredProtocol } from "../../model/protocol.ts";
-import type { PreferenceList, Region, Topology } from "../../model/topology.ts";
+import type { PreferenceList, Region, RegionSpec, Topology } from "../../model/topology.ts";
 
 /** The protocol version in the first line of a topology's text; null unless this release can read that version. */
 export function protocolOfText(text: string): number | null {
@@ -30,10 +30,15 @@ export function topologyText(topology: Omit<Topology, "digest">): string {
   return [headerText(topology), ...lists].join("\n");
 }
 
-export function regionLine({ id, name, change }: Omit<Region, "preferenceLists">): string {
-  const line = `region ${id} ${name}`;
+export function regionLine(region: Omit<Region, "preferenceLists">): string {
+  const { id, change } = region;
+  const line = `region ${id} ${regionSpecText(region)}`;
   if (change === undefined) return line;
   return `${line} ${change.kind}:${change.other}:${change.since}:${change.ready.join()}`;
+}
+
+function regionSpecText({ name, isWitness }: RegionSpec): string {
+  return `${name} ${isWitness ? "witness" : "full"}`;
 }
 
 /** Formats the part of the text before the preference lists, which follow it region by region. */
@@ -50,7 +55,7 @@ export function headerText(topology: Omit<Topology, "digest">): string {
     `replicas ${topology.replicas}`,
     ...(isPaused ? ["moves paused"] : []),
     `system ${decisionText(topology.systemDecision)}`,
-    ...(announced === "" ? [] : [`announced ${announced}`]),
+    ...(announced === null ? [] : [`announced ${regionSpecText(announced)}`]),
     ...topology.members.map(memberLine),
     ...topology.namespaces.map(namespaceLine),
     ...topology.readers.map(({ name, region }) => `reader ${name} ${region}`),
@@ -228,8 +233,8 @@ function parse(text: string): Parsed | null {
     } else if (kind === "list" && second !== "" && [0, 2, 3].includes(rest.length)) {
       const move = rest.length === 0 || rest[1] === "-" ? "" : `, move ${rest[1]}`;
       lists.push(`replicas ${first}, fallbacks ${second}${move}${where}`);
-    } else if (kind === "region" && second !== "" && rest.length <= 1) {
-      where = ` in region ${second}`;
+    } else if (kind === "region" && [1, 2].includes(rest.length)) {
+      where = ` in ${rest[0] === "witness" ? "witness" : "region"} ${second}`;
     } else if ([...SETTINGS, "replicas"].includes(kind) && second === "" && !settings.has(kind)) {
       settings.set(kind, first);
     } else if (!UNCOMPARED.includes(kind)) return null;

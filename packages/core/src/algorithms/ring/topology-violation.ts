@@ -14,7 +14,7 @@ import {
 } from "../../model/namespace.ts";
 import type { JournalReader, PreferenceList, Region, Topology } from "../../model/topology.ts";
 import { holdersOf } from "./placement.ts";
-import { fromAll, localMembers, systemNamespaceOf } from "./regions.ts";
+import { fromAll, localMembers, systemNamespaceOf, replacementOfLoneWitness } from "./regions.ts";
 import { isIntegerInRange, topologyProblems } from "./topology-problems.ts";
 import { printable } from "./topology-text.ts";
 
@@ -51,8 +51,9 @@ export function topologyViolation(topology: Topology, limits: Limits, before?: T
   return (
     readersViolation(topology.readers) ??
     firstOf(regions, (region) => regionViolation(topology, region)) ??
-    firstOf([...namespaces, systemNamespaceOf(topology)], (namespace) =>
-      namespaceViolation(topology, namespace),
+    firstOf(
+      [...namespaces, systemNamespaceOf(topology)],
+      (namespace) => namespaceViolation(topology, namespace) ?? witnessViolation(topology, namespace),
     ) ??
     firstOf(fromAll(topology), (seen, at) => listsViolation(seen, before && fromAll(before)[at]))
   );
@@ -107,6 +108,12 @@ function namespaceViolation({ epoch, regions: all }: Topology, info: NamespaceIn
     areIds([...(decision.ready ?? []), ...(change?.ready ?? [])]) &&
     isDecided;
   return isValid ? null : `namespace ${name} refers to an unknown region, epoch or member`;
+}
+
+/** A witness may still be the old region of a takeover, because it can have the latest writes after a loss. */
+function witnessViolation(topology: Topology, info: NamespaceInfo): string | null {
+  const full = replacementOfLoneWitness(topology, info, info.decision.regions);
+  return full && `a witness decides namespace ${info.name} alone, although ${printable(full.name)} serves it`;
 }
 
 /** Returns the first violation in the preference lists of the region that the topology is seen from, or null. */

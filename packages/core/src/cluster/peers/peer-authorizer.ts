@@ -98,7 +98,7 @@ export class PeerAuthorizer {
     if (2 * certificatesOf(informed.filter(objects)) > certificatesOf(informed)) return false;
     if (this.#hasAdopted || this.#hasWaited(REDIALS_AWAITED)) return true;
     // Other regions can remove a member while no other member of its own region is running.
-    const mayHaveOtherRegions = topology.regions.length > 1 || topology.announced !== "";
+    const mayHaveOtherRegions = topology.regions.length > 1 || topology.announced !== null;
     if (mayHaveOtherRegions && others.length === 0) return false;
     const isIntact = !memory.isRecovering && !memory.isEmpty;
     const region = memberOf(topology, self)?.region;

@@ -8,6 +8,7 @@ import type {
   PreferenceList,
   Region,
   RegionId,
+  RegionSpec,
   Revocation,
   Topology,
 } from "../../model/topology.ts";
@@ -28,7 +29,7 @@ export class LiveTopology implements Topology {
   declare readonly regions: readonly Region[];
   declare readonly region: RegionId;
   declare readonly preferenceLists: readonly PreferenceList[];
-  declare readonly announced: string;
+  declare readonly announced: RegionSpec | null;
   declare readonly isPaused: boolean;
   declare readonly systemDecision: DecidingRegions;
   declare readonly readers: readonly JournalReader[];

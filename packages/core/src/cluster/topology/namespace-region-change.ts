@@ -20,7 +20,7 @@ import {
   regionOf,
   regionsWith,
 } from "../../algorithms/ring/regions.ts";
-import { listProblem, regionIdsOf, sourceOf, withInfo } from "./namespace-regions.ts";
+import { listProblem, regionIdsOf, otherRegionOf, withInfo } from "./namespace-regions.ts";
 import { MOVING, isMoving, rejected } from "./region-change.ts";
 import { type NextTopology, followedBy } from "./succession.ts";
 import { decidingProblem, withAutomaticDecisions } from "./decisions.ts";
@@ -98,9 +98,9 @@ function withChange(
   const nameOf = (id: RegionId | null): string => names[regions.findIndex((each) => each.id === id)] ?? "";
   if (regions.find(({ id }) => id === region)?.change !== undefined)
     return rejected(`region ${nameOf(region)} is not currently serving clients; see: kvorum region list`);
-  const other = sourceOf(info, region, regions);
+  const other = otherRegionOf(info, { kind, region }, regions);
   if (other === null)
-    return rejected(`no other region currently serves ${info.name}; see: kvorum region list`);
+    return rejected(`no other full region currently serves ${info.name}; see: kvorum region list`);
   const problem = kind === "leaving" ? decidingProblem(topology, info, region, other) : null;
   if (problem !== null) return rejected(problem);
   if (fromAll(topology).some(isMoving)) return rejected(MOVING);

@@ -2,9 +2,15 @@
  * Namespaces that are restricted to some regions. The other regions hold none of their data and are sent none. A
  * namespace without a region list is in all regions, including those added later.
  */
-import type { NamespaceInfo } from "../../model/namespace.ts";
+import type { NamespaceInfo, NamespaceRegionChange } from "../../model/namespace.ts";
 import type { Region, RegionId, Topology } from "../../model/topology.ts";
-import { firstDecision, isIn, isServedIn, regionNames } from "../../algorithms/ring/regions.ts";
+import {
+  firstDecision,
+  isIn,
+  isServedIn,
+  regionNames,
+  regionsServing,
+} from "../../algorithms/ring/regions.ts";
 import type { NamespaceSpec } from "../../algorithms/ring/topology-problems.ts";
 import { printable } from "../../algorithms/ring/topology-text.ts";
 
@@ -20,7 +26,7 @@ export interface RegionalNamespaceSpec extends NamespaceSpec {
  */
 const LISTS_MAX = 16;
 
-/** Returns the IDs of the named regions, ascending, or an error text if a region is unknown or does not serve clients. */
+/** Returns the IDs of the named regions, ascending, or why they cannot store a namespace. */
 export function regionIdsOf(topology: Topology, names: readonly string[]): readonly RegionId[] | string {
   const { regions } = topology;
   const known = regionNames(topology);
@@ -31,6 +37,9 @@ export function regionIdsOf(topology: Topology, names: readonly string[]): reado
   const unavailable = wanted.find(({ change }) => change !== undefined);
   if (unavailable !== undefined)
     return `region ${unavailable.name} is not currently serving clients; see: kvorum region list`;
+  const full = regions.find(({ isWitness }) => !isWitness);
+  if (full !== undefined && wanted.every(({ isWitness }) => isWitness))
+    return `a namespace cannot be stored only in a witness; nothing was changed; also name a full region, such as ${full.name}`;
   return wanted.map(({ id }) => id);
 }
 
@@ -77,11 +86,18 @@ export function lackingIn(
   return namespaces.filter((info) => isIn(info, from.id) && !isServedIn(info, to.id));
 }
 
-/** Returns a region other than `to` that serves the namespace and is not changing, or null if there is none. */
-export function sourceOf(info: NamespaceInfo, to: RegionId, regions: readonly Region[]): RegionId | null {
-  const isSource = ({ id, change }: Region): boolean =>
-    id !== to && change === undefined && isServedIn(info, id);
-  return regions.find(isSource)?.id ?? null;
+/**
+ * Returns the region from which `region` copies a namespace (`syncing`) or to which it hands the namespace over (`leaving`), or null if
+ * there is none. Only a full region qualifies for the latter, so that a planned change never leaves a namespace to a witness.
+ */
+export function otherRegionOf(
+  info: NamespaceInfo,
+  { kind, region }: Pick<NamespaceRegionChange, "kind" | "region">,
+  regions: readonly Region[],
+): RegionId | null {
+  const qualifies = ({ id, isWitness }: Region): boolean =>
+    id !== region && !(isWitness && kind === "leaving");
+  return regionsServing({ regions }, info).find(qualifies)?.id ?? null;
 }
 
 /** Returns `namespaces` with the namespace of the same ID replaced by `info`. */
@@ -114,6 +130,6 @@ function withSource(info: NamespaceInfo, left: readonly Region[]): NamespaceInfo
   const isLeft = (region: RegionId): boolean => left.some(({ id }) => id === region);
   if (change === undefined) return info;
   if (isLeft(change.region) && (change.kind === "deleting" || isLeft(change.other))) return info;
-  const other = isLeft(change.region) ? sourceOf(info, change.region, left) : null;
+  const other = isLeft(change.region) ? otherRegionOf(info, change, left) : null;
   return other === null ? rest : { ...rest, change: { ...change, other, ready: [] } };
 }

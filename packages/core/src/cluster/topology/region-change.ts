@@ -9,7 +9,8 @@
  */
 import type { Limits } from "../../model/limits.ts";
 import type { MemberInfo } from "../../model/member.ts";
-import type { Region, Topology } from "../../model/topology.ts";
+import type { NamespaceInfo } from "../../model/namespace.ts";
+import type { Region, RegionSpec, Topology } from "../../model/topology.ts";
 import { allocate } from "../../algorithms/ring/allocator.ts";
 import { candidatesOf } from "../../algorithms/ring/domains.ts";
 import {
@@ -19,42 +20,52 @@ import {
   regionNames,
   regionsWith,
   isIn,
+  witnessesLast,
 } from "../../algorithms/ring/regions.ts";
 import { printable } from "../../algorithms/ring/topology-text.ts";
 import { decidingProblem, withAutomaticDecisions } from "./decisions.ts";
-import { lackingIn, withinRegions } from "./namespace-regions.ts";
+import { lackingIn, listProblem, withInfo, withinRegions } from "./namespace-regions.ts";
 import { type NextTopology, followedBy } from "./succession.ts";
 
 const NAME = /^[A-Za-z0-9._-]{1,64}$/;
 export const MOVING = "partitions are still moving; wait for them with: kvorum moves --wait";
 
 /**
- * Announces the region `name` or, once it has enough hosts, starts to copy data to it. Null if it exists, or is still waiting for members.
+ * Announces a region or, once it has enough hosts, starts to copy data to it. Null if it exists, or is still waiting for members.
  */
-export function withRegion(topology: Topology, name: string, limits: Limits): NextTopology | null {
+export function withRegion(topology: Topology, spec: RegionSpec, limits: Limits): NextTopology | null {
   const { members, replicas, epoch, regions, preferenceLists, announced } = topology;
-  const names = regionNames(topology);
-  const [first] = regions.filter(({ change }) => change === undefined);
-  if (names.includes(name)) return null;
+  const { name } = spec;
+  const existing = regions.find((region) => region.name === name);
+  if (existing?.isWitness === false && spec.isWitness)
+    return rejected(
+      `${name} is a full region, and cannot become a witness; nothing was changed; choose another name`,
+    );
+  if (existing !== undefined) return null;
+  const isAnnounced = announced?.name === name;
+  const isWitness = spec.isWitness || (isAnnounced && announced.isWitness);
+  const [first] = witnessesLast(regions.filter(({ change }) => change === undefined));
   if (!NAME.test(name))
     return rejected(
       `a region name must be 1 to 64 letters, digits, dots, dashes or underscores, not ${printable(name)}`,
     );
-  if (names.length >= limits.regionsMax)
-    return rejected(`the cluster already has ${names.length} regions, which is the maximum`);
-  if ((names.length + 1) * preferenceLists.length > 2 * limits.partitionsMax)
+  if (regions.length >= limits.regionsMax)
+    return rejected(`the cluster already has ${regions.length} regions, which is the maximum`);
+  if ((regions.length + 1) * preferenceLists.length > 2 * limits.partitionsMax)
     return rejected(
       `the cluster has too many partitions (${preferenceLists.length}) to add another region; partitions multiplied by regions cannot exceed ${2 * limits.partitionsMax}`,
     );
   const own = members.filter(({ region, state }) => region === name && state === undefined);
   if (first === undefined || new Set(own.map(({ host }) => host)).size < replicas) {
-    if (announced === name) return null;
-    const waiting = members.find(({ region }) => region === announced);
-    if (announced !== "" && waiting !== undefined)
-      return rejected(`finish adding region ${announced} first; members have already joined it`);
-    return { ok: true, topology: followedBy(topology, { announced: name }) };
+    if (isAnnounced && announced.isWitness === isWitness) return null;
+    const waiting = members.find(({ region }) => region === announced?.name);
+    if (!isAnnounced && waiting !== undefined)
+      return rejected(`finish adding region ${waiting.region} first; members have already joined it`);
+    return { ok: true, topology: followedBy(topology, { announced: { name, isWitness } }) };
   }
   if (fromAll(topology).some(isMoving)) return rejected(MOVING);
+  const namespaces = isWitness ? keptOffNewRegion(topology) : topology.namespaces;
+  if (typeof namespaces === "string") return rejected(namespaces);
   const { maxFallbacks } = limits;
   const placed = allocate({
     members: candidatesOf(own),
@@ -65,21 +76,42 @@ export function withRegion(topology: Topology, name: string, limits: Limits): Ne
   const created: Region = {
     id: Math.max(...regions.map(({ id }) => id)) + 1,
     name,
+    isWitness,
     preferenceLists: fencedIn(placed.lists, epoch + 1),
     change: { kind: "syncing", other: first.id, since: epoch + 1, ready: [] },
   };
   const lists = listsOf(topology, [...regions, created]);
-  return { ok: true, topology: followedBy(topology, { ...lists, announced: "" }) };
+  return { ok: true, topology: followedBy(topology, { ...lists, namespaces, announced: null }) };
+}
+
+/**
+ * Restricts the namespaces that need no votes from a new witness to the regions that store them now. Returns an error text if that is
+ * not possible.
+ */
+function keptOffNewRegion({ regions, namespaces }: Topology): readonly NamespaceInfo[] | string {
+  // A region that is being added must not enter a list: if its source is lost, it may continue with one that lacks the namespace.
+  const changing = regions.find(({ change }) => change !== undefined);
+  if (changing !== undefined)
+    return `region ${changing.name} is still being added or removed; see: kvorum region list`;
+  const all = regions.map(({ id }) => id);
+  let restricted = namespaces;
+  for (const info of namespaces) {
+    if (info.policy === "strong" || info.regions !== undefined) continue;
+    const problem = listProblem(restricted, info.n, all);
+    if (problem !== null) return problem;
+    restricted = withInfo(restricted, { ...info, regions: all });
+  }
+  return restricted;
 }
 
 /** Starts to remove the region `name`. Returns null if there is no such region, or it is leaving already. */
 export function withoutRegion(topology: Topology, name: string): NextTopology | null {
   const { regions, epoch, namespaces, announced, members } = topology;
-  if (announced === name) {
+  if (announced?.name === name) {
     const waiting = members.filter(({ region, state }) => region === name && state === undefined);
     if (waiting.length > 0)
       return rejected(`the region is not empty; remove its members first: ${namesOf(waiting)}`);
-    return { ok: true, topology: followedBy(topology, { announced: "" }) };
+    return { ok: true, topology: followedBy(topology, { announced: null }) };
   }
   const region = regions.find((each) => each.name === name);
   if (regionNames(topology).join() === name) return rejected(`${name} is the only region`);
@@ -92,8 +124,10 @@ export function withoutRegion(topology: Topology, name: string): NextTopology | 
     return rejected(
       `the data of ${filled.name} is still being transferred between regions; see: kvorum namespace list`,
     );
-  const others = regions.filter(({ id, change }) => id !== region.id && change === undefined);
-  if (others.length === 0) return rejected("no other region has a complete copy of the data");
+  const others = regions.filter(
+    ({ id, change, isWitness }) => id !== region.id && change === undefined && !isWitness,
+  );
+  if (others.length === 0) return rejected("no other full region has a complete copy of the data");
   const other = others.find((each) => lackingIn(namespaces, region, each).length === 0);
   if (other === undefined) return rejected(keptText(topology, region, others));
   const [problem] = namespaces.flatMap((info) =>

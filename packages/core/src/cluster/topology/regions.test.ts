@@ -132,7 +132,7 @@ test("a new region can be removed before it serves clients", () => {
   const joined = joinedBy(announced, ...[9, 10, 11].map((id) => ({ ...member(id), region: "asia" })));
   const filling = changed(joined, { kind: "add-region", region: "asia" });
   expect(filling.regions[2]).toMatchObject({ name: "asia", change: { kind: "syncing", other: 1 } });
-  expect(filling.announced).toBe("");
+  expect(filling.announced).toBeNull();
   expect(topologyText(adopted(joined, filling))).toBe(topologyText(filling));
   expect(afterChange(filling, { kind: "decide", namespace: 1, regions: ["asia"] }, DEFAULT_LIMITS)?.ok).toBe(
     false,

@@ -23,7 +23,7 @@ import { type PreferenceList, type Topology } from "../../model/topology.ts";
 import { readTopology } from "../../algorithms/ring/read-topology.ts";
 import {
   fromAll,
-  isIn,
+  regionsServing,
   regionNames,
   regionsWith,
   withLists,
@@ -101,7 +101,7 @@ export function withMember(topology: Topology, spec: MemberSpec, limits: Limits)
     return { ok: false, text };
   }
   const names = regionNames(topology);
-  if (!names.includes(spec.region) && topology.announced !== spec.region) {
+  if (!names.includes(spec.region) && topology.announced?.name !== spec.region) {
     const name = printable(spec.region);
     const text = `${name} is not a region of this cluster, which has ${names.join(", ")}; add it with: kvorum region add ${name}`;
     return { ok: false, text };
@@ -138,7 +138,7 @@ export function afterLeaving(topology: Topology, id: MemberId): Topology | null 
 
 /**
  * Returns the next topology, with the namespace added, or the reason why it cannot be created. Unless a majority of its regions
- * decides, the first one that `isUp` does.
+ * decides, the first full region that `isUp` does.
  */
 export function withNamespace(
   topology: Topology,
@@ -213,8 +213,8 @@ function withFirstDecision(
   const majority = info.policy === "strong" ? automaticDeciders(topology, info) : [];
   if (majority.length > 1)
     return { ...info, decision: { ...firstDecision(majority), since: topology.epoch + 1 } };
-  const serving = topology.regions.filter(({ id, change }) => isIn(info, id) && change === undefined);
-  const region = serving.find(({ name }) => isUp(name)) ?? serving[0];
+  const serving = regionsServing(topology, info);
+  const region = serving.find(({ name, isWitness }) => !isWitness && isUp(name)) ?? serving[0];
   assert(region !== undefined, "a new namespace is stored in a region that serves clients");
   return { ...info, decision: firstDecision([region.id]) };
 }
