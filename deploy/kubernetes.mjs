@@ -216,11 +216,8 @@ function addRegion() {
       );
       process.exit(1);
     }
-    for (const each of listNamespaces())
-      if (each.policy !== "strong" && each.regions === null)
-        atSeeds("namespace", "regions", each.name, others.join());
   }
-  atSeeds("region", "add", name, "--wait");
+  atSeeds("region", "add", name, "--wait", ...(witness === true ? ["--witness"] : []));
 }
 
 /** Whether DNS reports that the release's Service does not exist. A DNS outage produces a different error code. */

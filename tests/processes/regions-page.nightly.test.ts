@@ -280,6 +280,17 @@ describe("two regions and a witness", NEEDS, () => {
     await untilReply("au", "get session:ann", "hello");
     await expectToSurvive(deploymentOf("au", "us", "witness"), "us", "isolated");
   });
+
+  test("once the other old region is lost too, the new one does not depend on the witness", async () => {
+    await destroy("us");
+    const inAu = (command: string) => follow(`kvorum ${command} --server au-1:7401`);
+    await soon(() => inAu("region lost us --yes"));
+    await soon(async () => expect(await inAu("region list")).toMatch(/witness \(witness\) +3 +voting/));
+    await destroy("witness");
+    await untilReply("au", "-n 1 set lock:other mine", "OK");
+    await untilReply("au", "-n 1 get lock:other", "mine");
+    await inAu("namespace create carts --policy strong --regions au");
+  });
 });
 
 describe("a cluster that began in one region", NEEDS, () => {

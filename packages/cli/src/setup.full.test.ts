@@ -187,6 +187,7 @@ test.each(["merge", "strong"])(
     expect(
       Object.fromEntries(topology.namespaces.map((each) => [each.policy, each.regions ?? "all"])),
     ).toEqual({ merge: [2, 3], strong: "all" });
+    expect(topology.regions.map(({ isWitness }) => isWitness)).toEqual([true, false, false]);
     expect(third).toMatchObject({
       self: 9,
       join: [],

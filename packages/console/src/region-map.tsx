@@ -134,7 +134,7 @@ function RegionNode({
       <small>
         {severity === "unknown"
           ? "state unknown"
-          : region.isWitness === true
+          : region.isWitness
             ? "witness"
             : `${countText(Math.round(requests))} requests/s`}
       </small>

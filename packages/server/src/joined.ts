@@ -15,6 +15,7 @@ import {
   unknownAddresses,
   freshStartAdvice,
   PROTOCOL_MAX,
+  localRegion,
 } from "@kvorum/core";
 import { ADMIN_ANSWERS, type AdminAnswers } from "./admin/answers.ts";
 import { parseAddress } from "./config/address.ts";
@@ -71,6 +72,7 @@ export async function joiningMember(
     ...[peer, resp, http].map(addressText),
     String(PROTOCOL_MAX),
   ];
+  if (localRegion(topology).isWitness) words.push("WITNESS");
   const keep = (joined: Joined): void => {
     const decoded = topologyOf(joined, own);
     if (typeof decoded === "string")

@@ -35,6 +35,7 @@ export function addRegion(program: Command, terminal: Terminal): void {
       "Add a region. First, run this command to register the region's name. Next, start the region's members with --join. When they have joined, run this command again to copy all data to the region, which then starts serving clients.",
     )
     .argument("<name>")
+    .option("--witness", "add a witness, which only breaks ties between the other regions")
     .option("--wait", "wait until enough members have joined and the region is serving")
     .option("--yes", "add the region even if a namespace would still depend on a single region")
     .action((name: string, options: AddOptions) => add(terminal, name, options));
@@ -87,7 +88,7 @@ async function list(terminal: Terminal, options: CommonOptions): Promise<void> {
       ({ region, reachable, self }) => region === each.name && (reachable || self),
     );
     return [
-      each.name,
+      each.isWitness ? `${each.name} (witness)` : each.name,
       String(each.members),
       isReached || each.state !== "serving" ? stateText(each) : unreachable,
     ];
@@ -96,6 +97,7 @@ async function list(terminal: Terminal, options: CommonOptions): Promise<void> {
 }
 
 interface AddOptions extends CommonOptions, ConfirmationOptions {
+  readonly witness?: true;
   readonly wait?: true;
 }
 
@@ -103,7 +105,7 @@ async function add(terminal: Terminal, name: string, options: AddOptions): Promi
   const servers = serversOf(terminal, options);
   const refusal = options.yes === true ? null : dependencyRefusal(await askPlacement(servers), name);
   if (refusal !== null) throw refusal;
-  await askAdmin(servers, CHANGE_MS, "ADD-REGION", [name]);
+  await askAdmin(servers, CHANGE_MS, "ADD-REGION", options.witness === true ? [name, "WITNESS"] : [name]);
   const regions = await (options.wait === true ? serving : settled)(terminal, servers, name);
   report(terminal, options, name, regions);
   if (regions.find((each) => each.name === name)?.state !== "serving") return;
@@ -163,10 +165,10 @@ function report(terminal: Terminal, options: AddOptions, name: string, regions: 
   );
 }
 
-function stateText({ name, state, other, hosts, hostsNeeded }: Regions[number]): string {
+function stateText({ name, isWitness, state, other, hosts, hostsNeeded }: Regions[number]): string {
   if (state === "syncing") return `receiving data from ${other}`;
   if (state === "leaving") return `handing data over to ${other}`;
-  if (state === "serving") return "serving clients";
+  if (state === "serving") return isWitness ? "voting" : "serving clients";
   const next = `start ${hostsNeeded - hosts} more with kvorum start --join, then: kvorum region add ${name}`;
   return `accepting members (${hosts} of ${hostsNeeded} hosts have joined); ${next}`;
 }

@@ -33,7 +33,10 @@ export function survivalSection(cluster: Cluster): string {
   }
   const rows = [...groups].map(([key, group]) => [namesText(group), ...key.split(",")]);
   const notes = survivalTexts(cluster, "note").map((text) => `\n${wrapped("  note: ", text)}\n`);
-  return `\n${indent(table(["namespace", "policy", "survives the loss of"], rows))}${notes.join("")}`;
+  const witnesses = cluster.regions.flatMap(({ name, isWitness }) =>
+    isWitness ? `\n  witness region: ${name}\n` : [],
+  );
+  return `\n${indent(table(["namespace", "policy", "survives the loss of"], rows))}${witnesses.join("")}${notes.join("")}`;
 }
 
 /**
@@ -70,7 +73,7 @@ export function dependencyRefusal({ namespaces, regions }: Cluster, region: stri
 
 /** Names the namespaces for which a new region rejects requests, unless `limitsText` already advises storing them there. */
 export function absencesText(cluster: Cluster, region: string): string {
-  if (cluster.regions.some(({ name, isWitness }) => name === region && isWitness === true)) return "";
+  if (cluster.regions.some(({ name, isWitness }) => name === region && isWitness)) return "";
   return cluster.namespaces
     .flatMap((namespace) => {
       const { name, regions } = namespace;

@@ -117,7 +117,7 @@ function regionSteps(options: ClusterFilesOptions, result: SetUpCluster, added: 
       old.every((each) => regions?.includes(each) === true),
   );
   const addition = (name: string): string[] => [
-    `  kvorum region add ${name}`,
+    `  kvorum region add ${name}${full.includes(name) ? "" : " --witness"}`,
     ...members.filter(({ region }) => region === name).map(install),
     `  kvorum region add ${name} --wait`,
     // A machine's additional processes may have joined late, and their moves would block the next step.
@@ -132,14 +132,7 @@ function regionSteps(options: ClusterFilesOptions, result: SetUpCluster, added: 
           (each) => `  kvorum namespace regions ${each.name} ${[...old, ...names.slice(0, at + 1)].join()}`,
         ),
       ]),
-    ...added
-      .filter((name) => !full.includes(name))
-      .flatMap((name) => [
-        ...local
-          .filter(({ regions }) => regions === null)
-          .map((each) => `  kvorum namespace regions ${each.name} ${full.join()}`),
-        ...addition(name),
-      ]),
+    ...added.filter((name) => !full.includes(name)).flatMap(addition),
   ];
 }
 

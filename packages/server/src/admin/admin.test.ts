@@ -153,6 +153,10 @@ test("a dry run reports the effect of adding a member, including replacing anoth
   await expectConversation(frontend, [
     [`${words} REPLACES nobody`, NO_MEMBER],
     [
+      `${words} WITNESS`,
+      "-ERR this machine is configured as a witness, but its region is not one; nothing was changed; first run: kvorum region add local --witness\r\n",
+    ],
+    [
       words.replace("900", "1"),
       `-ERR the new member runs an older release, which does not support this cluster's protocol version ${frontend.member.topology.protocol}; nothing was changed; upgrade it\r\n`,
     ],

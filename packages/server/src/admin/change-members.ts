@@ -16,6 +16,7 @@ import {
   SLOTS,
   WEIGHT_MAX,
   isRevoked,
+  printable,
 } from "@kvorum/core";
 import { CERTIFICATE_REVOKED } from "../access/certified-user.ts";
 import type { Session } from "../commands/session/session.ts";
@@ -35,7 +36,9 @@ export function addMember(session: Session, slot: ReplySlot, words: readonly Byt
   const change = changeOf(member, slot, ADD, words);
   const spec = change === null ? null : newMemberOf(change);
   if (change === null || spec === null) return;
-  const error = additionDenial(session, change, entryOf(spec.name));
+  const error =
+    additionDenial(session, change, entryOf(spec.name)) ||
+    (isWitnessMachine(words) ? witnessDenial(member, spec.region) : "");
   if (error !== "") return slot.error(error);
   slot.change(
     (ended) => member.changeMembers(change, changeTimeoutMs(member), ended),
@@ -64,7 +67,7 @@ function additionDenial({ frontend, user, guest }: Session, change: TopologyRequ
 const ADD = "ADD-MEMBER";
 
 /** The member that `change` adds, or null. */
-function newMemberOf(change: TopologyRequest): { readonly name: string } | null {
+function newMemberOf(change: TopologyRequest): { readonly name: string; readonly region: string } | null {
   const first = change.kind === "several" ? change.changes[0] : change;
   return first?.kind === "add" ? first.spec : null;
 }
@@ -85,25 +88,36 @@ function protocolOf(words: readonly Bytes[]): number {
   return wholeNumber(words[9] ?? EMPTY_BYTES, 1, 0xffff);
 }
 
+function isWitnessMachine(words: readonly Bytes[]): boolean {
+  return isWord(words[10] ?? EMPTY_BYTES, "witness");
+}
+
+/** Returns the error reply if a witness machine asks to join `region`, which would then be a full region on one machine, or "". */
+function witnessDenial({ topology: { regions, announced } }: MemberApi, region: string): string {
+  if ([...regions, announced].some((each) => each?.name === region && each.isWitness)) return "";
+  return `ERR this machine is configured as a witness, but its region is not one; nothing was changed; first run: kvorum region add ${printable(region)} --witness`;
+}
+
 function addition(member: MemberApi, words: readonly Bytes[]): TopologyRequest | string {
   const [, name = "", host = "", zone = "", region = ""] = words.map(utf8);
   const [peer, resp, http] = words.slice(6, 9).map((word) => parseAddress(utf8(word)));
   const weight = wholeNumber(words[5] ?? EMPTY_BYTES, 1, WEIGHT_MAX);
-  const isReplacing = words.length === 12 && isWord(argument(words, 10), "replaces");
+  const options = words.slice(isWitnessMachine(words) ? 11 : 10);
+  const isReplacing = options.length === 2 && isWord(argument(options, 0), "replaces");
   if (
-    (words.length !== 10 && !isReplacing) ||
+    (options.length > 0 && !isReplacing) ||
     !peer ||
     !resp ||
     !http ||
     Number.isNaN(weight + protocolOf(words))
   )
-    return "the cluster's name, then the member's name, host, zone, region, weight, its peer, RESP and HTTP addresses, and its protocol version; optionally followed by REPLACES and the name of a lost member";
+    return "the cluster's name, then the member's name, host, zone, region, weight, its peer, RESP and HTTP addresses, and its protocol version; optionally followed by WITNESS, and by REPLACES and the name of a lost member";
   const spec = { name, host, zone, region, weight, peer, resp, http };
   // Ignore REPLACES if the member has already joined. A service keeps its startup flags, so after losing its disk it
   // asks again, when the replaced member is long gone.
   const hasJoined = named(member, name) !== undefined;
   if (!isReplacing || hasJoined) return { kind: "add", spec, replaces: null };
-  return forEach(idsOf(member, words.slice(11)), (lost, at) =>
+  return forEach(idsOf(member, options.slice(1)), (lost, at) =>
     at === 0 ? { kind: "add", spec, replaces: lost } : { kind: "remove", member: lost, state: "lost" },
   );
 }

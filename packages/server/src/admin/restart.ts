@@ -21,12 +21,12 @@ export function restartSafe(frontend: ServerContext, slot: ReplySlot, words: rea
     ({ id }) => readiness(member, "restart", certificate, id, leaving).missing,
   );
   // The processes of a witness count as separate hosts. Stopping them takes a whole region's vote away.
-  const isWitness = new Set(stopping.map((each) => each.host)).size > 1;
+  const stopsSeveralHosts = new Set(stopping.map((each) => each.host)).size > 1;
   const down = member.topology.members.filter(
     (each) =>
       isActive(each) && !stopping.includes(each) && (leaving.includes(each.id) || !member.reachable(each.id)),
   );
-  if (isWitness && down.length > 0)
+  if (stopsSeveralHosts && down.length > 0)
     missing.push({
       code: "quorum",
       text: `the witness's vote may be needed without ${down.map(({ name }) => name).join(", ")}`,

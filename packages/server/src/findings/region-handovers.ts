@@ -38,6 +38,7 @@ export const SYSTEM_NAME = "";
 /** Describes each takeover in progress, together with the name of its namespace. */
 export function takeoversOf({
   namespaces,
+  regions,
   deciders,
 }: Placement): { name: string; text: string; isSuspended: boolean }[] {
   const all = [
@@ -57,7 +58,10 @@ export function takeoversOf({
       return {
         name,
         isSuspended,
-        text: !isSuspended && decides.join() === before.join() ? rebuilding : text + cancelText(name, each),
+        text:
+          !isSuspended && decides.join() === before.join()
+            ? rebuilding
+            : text + cancelText(name, each, regions),
       };
     });
 }
@@ -65,9 +69,12 @@ export function takeoversOf({
 function cancelText(
   name: string,
   { decides, before, isAutomatic }: Decision & { readonly isAutomatic: boolean },
+  regions: Placement["regions"],
 ): string {
-  // An automatic takeover from a region that is leaving cannot be canceled.
-  const isForced = isAutomatic && before.some((region) => !decides.includes(region));
+  // An automatic takeover from a region that is leaving cannot be canceled, nor can one from a witness.
+  const isForced =
+    (isAutomatic && before.some((region) => !decides.includes(region))) ||
+    regions.some((region) => region.isWitness && region.name === before.join());
   const canCancel =
     name !== SYSTEM_NAME && !isForced && !before.includes(null) && before.join() !== decides.join();
   return canCancel ? `; to cancel the takeover: kvorum namespace deciders ${name} ${before.join()}` : "";

@@ -171,8 +171,8 @@ function regionLimit(
   const cause = `${failure}, because ${stored.length === 1 ? "no other region stores it" : "the 'strong' policy needs three regions for that"}`;
   // A witness is too small for anything but the votes of strong namespaces.
   const [spare] = serving
-    .filter((region) => !stored.includes(region.name) && (policy === "strong" || region.isWitness !== true))
-    .toSorted((a, b) => Number(a.isWitness === true) - Number(b.isWitness === true));
+    .filter((region) => !stored.includes(region.name) && (policy === "strong" || !region.isWitness))
+    .toSorted((a, b) => Number(a.isWitness) - Number(b.isWitness));
   if (spare === undefined)
     return stored.length === 1
       ? { level: "warning", cause, remedy: "Add a region that can store it: kvorum region add NAME" }
