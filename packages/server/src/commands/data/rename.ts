@@ -28,7 +28,7 @@ import { OK, type Reply } from "../../protocol/reply.ts";
 import { type Command, command } from "../session/command.ts";
 import { multiKeyRefusal } from "../session/dispatch.ts";
 import { type ReplySlot, failureText } from "../session/reply-slot.ts";
-import type { Session } from "../session/session.ts";
+import { type Session, timeLeftMs } from "../session/session.ts";
 
 const NO_SUCH_KEY = { error: "ERR no such key" };
 
@@ -227,8 +227,9 @@ type Step = Partial<ConditionalRequest> & { readonly key: Bytes };
 export type SendStep = (request: Step) => Task<MultiKeyStepOutcome>;
 
 /** Returns a function that sends conditional requests, which share the deadline of one command. */
-export function requesterOf({ frontend, namespace, defaults }: Session): SendStep {
-  const endMs = frontend.nowMs() + defaults.timeoutMs;
+export function requesterOf(session: Session): SendStep {
+  const { frontend, namespace } = session;
+  const endMs = frontend.nowMs() + timeLeftMs(session);
   return (request) =>
     wait((resume) => {
       const timeoutMs = Math.ceil(endMs - frontend.nowMs());

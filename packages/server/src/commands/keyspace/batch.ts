@@ -19,7 +19,7 @@ import { OK, type Reply, writeReply } from "../../protocol/reply.ts";
 import type { ReplyWriter } from "../../protocol/reply-writer.ts";
 import { NO_RESULT, fillProgram, repliesOf } from "../session/conditional-call.ts";
 import { ConditionalCall, type ReplySlot, failureText } from "../session/reply-slot.ts";
-import { type Scope, scopeOf } from "../session/session.ts";
+import { type Scope, scopeOf, timeLeftMs } from "../session/session.ts";
 import type { QueuedCommand, Watch } from "../session/transaction.ts";
 import { KeyGather } from "./key-gather.ts";
 
@@ -144,7 +144,7 @@ class Batch extends KeyGather implements ConditionalHandler {
     this.#parts = parts;
     this.#fingerprint = fingerprint;
     this.#reply = reply;
-    this.#endMs = scope.frontend.nowMs() + scope.defaults.timeoutMs;
+    this.#endMs = scope.frontend.nowMs() + timeLeftMs(scope);
   }
 
   protected override ask(index: number): void {

@@ -42,10 +42,9 @@ export function withScripts(
   }
   slot.delay();
   const scope = scopeOf(session);
-  const endMs = frontend.nowMs() + scope.defaults.timeoutMs;
+  const beganMs = frontend.nowMs();
   resume = () => {
-    if (slot.wanted())
-      then({ ...scope, defaults: { ...scope.defaults, timeoutMs: endMs - frontend.nowMs() } }, resolved);
+    if (slot.wanted()) then({ ...scope, ageMs: scope.ageMs + frontend.nowMs() - beganMs }, resolved);
   };
 }
 

@@ -113,7 +113,7 @@ export function parseKvOptions(
     if (option !== undefined) seen.add(option);
   }
   options.hasExplicitR = seen.has("r");
-  if (seen.has("timeout")) options.timeoutMs -= ageMs;
+  options.timeoutMs -= ageMs;
   if (options.error === "") options.error = mixed(options, seen);
   return options;
 }

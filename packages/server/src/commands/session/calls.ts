@@ -1,7 +1,7 @@
 /** Builds the member requests for plain Redis commands, using the connection's defaults. */
 import { EMPTY_BYTES, type Bytes, bytesEqual } from "@kvorum/core";
 import type { GetCall, PutCall } from "./reply-slot.ts";
-import type { Scope } from "./session.ts";
+import { type Scope, timeLeftMs } from "./session.ts";
 
 export function fillRead(call: GetCall, session: Scope, key: Bytes, metadataOnly: boolean): GetCall {
   call.namespace = session.namespace;
@@ -12,7 +12,7 @@ export function fillRead(call: GetCall, session: Scope, key: Bytes, metadataOnly
   // A plain read could return a SET in flight that the proposer misses. EXEC would succeed, and the SET would then overwrite it.
   const { watched } = session.transaction;
   call.serial = (watched?.namespace === session.namespace && bytesEqual(watched.key, key)) || undefined;
-  call.timeoutMs = session.defaults.timeoutMs;
+  call.timeoutMs = timeLeftMs(session);
   return call;
 }
 
@@ -27,7 +27,7 @@ export function fillPut(call: PutCall, session: Scope, key: Bytes, value: Bytes)
   call.w = session.defaults.w;
   call.durability = session.defaults.durability;
   call.fallbacks = session.defaults.fallbacks;
-  call.timeoutMs = session.defaults.timeoutMs;
+  call.timeoutMs = timeLeftMs(session);
   call.wantReceipt = false;
   return call;
 }

@@ -5,7 +5,7 @@ import { KEY_COMMANDS } from "../../programs/commands/table.ts";
 import { type ProgramCaller, type Program, decodeAnswer, encodeProgram } from "../../programs/program.ts";
 import { latin1 } from "../../protocol/arguments.ts";
 import type { ConditionalCall, ReplySlot } from "./reply-slot.ts";
-import type { Scope, Session } from "./session.ts";
+import { type Scope, type Session, timeLeftMs } from "./session.ts";
 
 /** Resets `call` to a no-op on `key`. The caller then sets the condition and the change. */
 export function fillConditional(call: ConditionalCall, session: Scope, key: Bytes): ConditionalCall {
@@ -19,7 +19,7 @@ export function fillConditional(call: ConditionalCall, session: Scope, key: Byte
   call.expiryMs = 0;
   call.want = "nothing";
   call.wantReceipt = false;
-  call.timeoutMs = session.defaults.timeoutMs;
+  call.timeoutMs = timeLeftMs(session);
   return call;
 }
 

@@ -50,9 +50,9 @@ export interface Session {
   namespace: NamespaceId;
   /** Tracks a failed `SELECT` or `KV.USE`, after which commands on keys are refused. */
   readonly choice: KeyspaceChoice;
-  /** Request options set by `KV.DEFAULTS`. While a write starts, `timeoutMs` is the time left until its deadline. */
+  /** Request options set by `KV.DEFAULTS`. */
   defaults: RequestDefaults;
-  /** How much of its timeout the write now starting has already used (`RequestClock`). Normally 0. */
+  /** How much of its timeout the write now starting has already used, in ms (`RequestClock`). 0 at all other times. */
   readonly ageMs: number;
   readonly transaction: Transaction;
   protocol: Protocol;
@@ -87,7 +87,9 @@ export interface Session {
  * The connection settings that a command's requests use. A command that sends further requests later takes a snapshot
  * (`scopeOf`) when it starts, so that a later `KV.USE` or `KV.DEFAULTS` does not affect it.
  */
-export type Scope = Readonly<Pick<Session, "id" | "address" | "frontend" | "namespace" | "defaults">> & {
+export type Scope = Readonly<
+  Pick<Session, "id" | "address" | "frontend" | "namespace" | "defaults" | "ageMs">
+> & {
   readonly transaction: Readonly<Pick<Transaction, "watched">>;
 };
 
@@ -97,9 +99,15 @@ export function scopeOf({
   frontend,
   namespace,
   defaults,
+  ageMs,
   transaction: { watched },
 }: Scope): Scope {
-  return { id, address, frontend, namespace, defaults, transaction: { watched } };
+  return { id, address, frontend, namespace, defaults, ageMs, transaction: { watched } };
+}
+
+/** The part of the connection's timeout that was left when the command started, in ms. */
+export function timeLeftMs({ defaults, ageMs }: Scope): number {
+  return defaults.timeoutMs - ageMs;
 }
 
 /**

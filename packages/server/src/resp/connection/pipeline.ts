@@ -50,6 +50,13 @@ const TOO_LATE = `${PAUSED.code} ${PAUSED.text}`;
  */
 type Blocker = "login" | "order" | "window" | "turn" | "memory" | "readBudget";
 
+/** The ways in which the pipeline takes a command: it runs, waits for its keys, is kept for `EXEC`, or gets an error. */
+type Taken = "started" | "queued" | "kept" | "refused";
+
+function isTaken(result: Taken | Blocker): result is Taken {
+  return result === "started" || result === "queued" || result === "kept" || result === "refused";
+}
+
 /** An `idle` pipeline waits for input. It is `starting` only within `#advance`. */
 type PipelineState = "idle" | "starting" | Blocker;
 
@@ -216,11 +223,11 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
   }
 
   /** Answers the command just parsed with an error, without running it. */
-  refuse(refused: Refusal, found: Command | null): null {
+  refuse(refused: Refusal, found: Command | null): "refused" {
     const { transaction, namespace } = this.#session;
     transaction.onRefused(found?.name ?? "", namespace, this.#parser.args, refused);
     this.#slotFor(found).error(refused.text);
-    return null;
+    return "refused";
   }
 
   /** Discards the input that has been neither started nor queued. */
@@ -309,9 +316,9 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
       const isMore = this.#isHolding || this.#parser.unreadBytes > 0;
       if (isMore && !(isShedding && shares.sheddingLeft-- > 0) && !this.#share.take(shares)) return "turn";
       if (!this.#isHolding && !this.#parse()) return "idle";
-      const blocker = this.#dispatch();
-      this.#isHolding = blocker !== null;
-      if (blocker !== null) return blocker;
+      const result = this.#dispatch();
+      this.#isHolding = !isTaken(result);
+      if (!isTaken(result)) return result;
     }
   }
 
@@ -325,7 +332,7 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     return step === "command";
   }
 
-  /** Starts the queued commands whose keys are free. If one of them is blocked, new commands must wait too. */
+  /** Starts the queued commands whose keys are free. Returns what blocks one of them, and with it all new commands, or null. */
   #startQueued(): Blocker | null {
     const { shares, limits, meter } = this.#frontend;
     const replies = this.#replies;
@@ -372,8 +379,8 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     return this.#frontend.budgets.output.isTight ? Math.min(bytesMax, LOW_MEMORY_PAUSE_BYTES) : bytesMax;
   }
 
-  /** Checks the command just parsed, and passes it to the transaction or to admission. Returns null unless it must be tried again. */
-  #dispatch(): Blocker | null {
+  /** Checks the command just parsed, and passes it to the transaction or to admission. A blocked command must be tried again. */
+  #dispatch(): Taken | Blocker {
     const session = this.#session;
     const { args } = this.#parser;
     const found = findCommand(this.#frontend.commands, args);
@@ -384,7 +391,7 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
       const error = queue(session, found, args, this.#frontend.limits);
       if (error !== "") return this.refuse({ text: error }, found);
       this.#slotFor(found).reply(QUEUED);
-      return null;
+      return "kept";
     }
     const keys = keyCount(found, args);
     const moved = this.#redirection(found, keys === 1 ? args[found.firstKey] : undefined);
@@ -395,10 +402,10 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     keyAccess.namespace = session.namespace;
     keyAccess.keys = keysIn(found, args);
     const values = found.keyAccess?.(session, keyAccess) ?? valuesOf(found, keys);
-    const blocker = this.#admit(found, keyAccess, values);
-    if (blocker === null && keyAccess.access !== "none") this.shedder.onCommand(keyAccess.access === "read");
+    const result = this.#admit(found, keyAccess, values);
+    if (isTaken(result) && keyAccess.access !== "none") this.shedder.onCommand(keyAccess.access === "read");
     keyAccess.keys = null;
-    return blocker;
+    return result;
   }
 
   /** Returns the `MOVED` error for a command whose only key is `key`, or "". */
@@ -412,7 +419,7 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     return this.#redirect.moved(key, isAlone, this.#frontend.meter.clock.nowMs());
   }
 
-  #admit(found: Command, keyAccess: KeyAccess, values: number): Blocker | null {
+  #admit(found: Command, keyAccess: KeyAccess, values: number): Taken | Blocker {
     const { transaction } = this.#session;
     const heldBytes = this.#parser.keptBytes + transaction.bytes;
     if (keyAccess.access === "none") {
@@ -433,16 +440,16 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     if (readBytes === null) return "readBudget";
     const slot = this.#takeIn(found, keyAccess, heldBytes);
     this.#start(found, slot, this.#parser.args, values, readBytes, this.#stamp);
-    return null;
+    return "started";
   }
 
-  #shed(text: string, found: Command | null): null {
+  #shed(text: string, found: Command | null): "refused" {
     this.#frontend.stats.commandsShed++;
     return this.refuse({ text }, found);
   }
 
   /** Queues the parsed command behind its keys. While half of the in-flight budget is used, it blocks the pipeline instead. */
-  #enqueue(found: Command, keyAccess: KeyAccess): Blocker | null {
+  #enqueue(found: Command, keyAccess: KeyAccess): "queued" | "order" {
     const { args } = this.#parser;
     const bytes = args.reduce((sum, arg) => sum + arg.length + ARGUMENT_COST_BYTES, 0);
     const { inFlight } = this.#frontend.budgets;
@@ -452,7 +459,7 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     slot.keys = keysIn(found, queued.args);
     this.#order.enqueue(queued);
     found.onQueued?.(this.#session, queued.args);
-    return null;
+    return "queued";
   }
 
   #ageMs(stamp: number): number {
@@ -498,25 +505,16 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     if (slot.access === "conditional")
       slot.conditionalCall.follows = this.#order.predecessorOf(slot)?.conditionalCall ?? null;
     // A late read does no harm, and its client may still want the reply.
-    session.ageMs = slot.access === "none" || slot.access === "read" ? 0 : this.#ageMs(stamp);
-    if (session.ageMs === 0) found.run(session, slot, args);
-    else this.#runDelayed(found, slot, args);
-  }
-
-  /** Runs a write with the rest of its timeout, or refuses it if nothing is left. */
-  #runDelayed(found: Command, slot: ReplySlot, args: readonly Bytes[]): void {
-    const session = this.#session;
-    const { defaults } = session;
-    const timeoutMs = defaults.timeoutMs - session.ageMs;
+    const ageMs = slot.access === "none" || slot.access === "read" ? 0 : this.#ageMs(stamp);
     // kvorum's own commands can carry a longer timeout. Core refuses them if that has run out too.
-    if (timeoutMs <= 0 && found.group !== "kvorum") {
+    if (ageMs >= session.defaults.timeoutMs && found.group !== "kvorum") {
       session.transaction.onRefused(found.name, session.namespace, args, { text: TOO_LATE });
       slot.error(TOO_LATE);
       return;
     }
-    session.defaults = { ...defaults, timeoutMs };
+    session.ageMs = ageMs;
     found.run(session, slot, args);
-    session.defaults = defaults;
+    session.ageMs = 0;
   }
 
   /** Takes a reply slot for a command that is answered immediately. */
