@@ -35,7 +35,7 @@ export function displacedIn(merged: Bytes, side: Bytes | null): Displaced[] {
 
 /**
  * A writer that has missed a TTL update can find the value expired, and create the key again. That write replaces the value, although
- * the update had kept it alive.
+ * the update had kept it alive (design/conditional-writes.md#ttl-updates).
  */
 function replacedAsExpired(version: Version, merged: Bytes): Dot | null {
   if (ttlOriginOf(version).ttlUpdate.clock === 0 || hasDot(merged, version.dot)) return null;
