@@ -37,7 +37,8 @@ export class Unanswered extends Error {
   constructor(server: string, cause: unknown, sent: boolean) {
     super(`${server}: ${errorMessageOf(cause)}`);
     this.name = "Unanswered";
-    this.cause = cause;
+    // An error reply of ioredis lists the command's arguments, and so perhaps the password. Only its text is kept.
+    this.cause = isErrorReply(cause) ? Object.assign(new Error(cause.message), { name: cause.name }) : cause;
     this.sent = sent;
   }
 
