@@ -335,7 +335,7 @@ testPlanted([
   {
     bug: "a second restart hides a rollback",
     run: restartedAgain,
-    patches: [patch("member/boot.ts", "...decodeStarts(startsRow, memory.startCount),", "")],
+    patches: [patch("member/boot.ts", "...memory.starts,", "")],
     problem: /^lost: /,
   },
   {

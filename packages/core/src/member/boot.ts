@@ -1,5 +1,5 @@
 /**
- * Creates a member from an opened storage: loads its stored clock state, topology and hash trees, increments the start counter,
+ * Creates a member from an opened storage: loads its stored clock state, topology and hash trees, records this start,
  * and gives a new or recovering directory a fresh ID.
  */
 import { assert } from "../base/assert.ts";
@@ -11,6 +11,7 @@ import { describeDifference, topologyText } from "../algorithms/ring/topology-te
 import {
   type DirectoryState,
   NEW_DIRECTORY_STATE,
+  STARTS_MAX,
   decodeDirectoryState,
   loadAddresses,
   loadDirectoryState,
@@ -19,7 +20,6 @@ import {
   saveDirectoryState,
   saveTopologyText,
 } from "../storage/metadata-store.ts";
-import { type Start, decodeStarts, loadStarts, saveStarts } from "../storage/start-history.ts";
 import { freshStartAdvice } from "../storage/journal/fresh-start.ts";
 import { treeSpace } from "../storage/keyspace.ts";
 import { RowScan } from "../storage/row-scan.ts";
@@ -34,7 +34,7 @@ import { REMOVED } from "../membership/moves/topology-changes.ts";
 
 export interface BootDeps extends Omit<
   MemberDeps,
-  "memory" | "session" | "starts" | "topology" | "addresses" | "treeRows"
+  "memory" | "session" | "topology" | "addresses" | "treeRows"
 > {
   /** The topology described by the configuration. */
   readonly topology: Topology;
@@ -58,7 +58,6 @@ export function bootMember(deps: BootDeps, handler: BootHandler): void {
     const boot = new Boot(deps, handler);
     boot.loadTrees();
     loadDirectoryState(deps.storage, boot, DIRECTORY_STATE);
-    loadStarts(deps.storage, boot, STARTS);
     loadTopologyText(deps.storage, boot, TOPOLOGY);
     loadLatestTopologyText(deps.storage, boot, LATEST);
     loadAddresses(deps.storage, boot, ADDRESSES);
@@ -85,19 +84,14 @@ const FLUSHED = 2;
 const LATEST = 3;
 const ADDRESSES = 4;
 const TREES = 5;
-const STARTS = 6;
 
 class Boot implements StorageHandler {
   readonly #deps: BootDeps;
   readonly #handler: BootHandler;
   /** The last synced commit group when the storage was opened. This boot's own appends are in later commit groups. */
   readonly #startCommit: number;
-  /** The directory state as it was stored, and as this start has changed it. */
-  #storedState: DirectoryState | null = null;
+  /** The directory state, as this start has changed it. Null until it is read. */
   #state: DirectoryState | null = null;
-  /** The stored start history. Null if it is missing or unreadable, undefined until it is read. */
-  #startsRow: Bytes | null | undefined;
-  #starts: readonly Start[] = [];
   #session = 0;
   /** Text of the topology that the directory was first configured with. Null if none is stored, undefined until it is read. */
   #initialText: string | null | undefined;
@@ -110,7 +104,7 @@ class Boot implements StorageHandler {
   #addresses: Bytes | null | undefined;
   /** The rows of the hash trees, once all are read. */
   #treeRows: Row[] | null = null;
-  /** True once the directory ID and the start counter are on disk. Peers must not learn them earlier: a crash could undo them. */
+  /** True once the directory ID and this start are on disk. Peers must not learn them earlier: a crash could undo them. */
   #isIdPersisted = false;
 
   constructor(deps: BootDeps, handler: BootHandler) {
@@ -145,7 +139,6 @@ class Boot implements StorageHandler {
   ): void {
     const stored = values[0] ?? null;
     if (tag === DIRECTORY_STATE) this.#onDirectoryState(error, stored);
-    else if (tag === STARTS) this.#startsRow = stored;
     else if (tag === ADDRESSES) this.#addresses = stored;
     else if (error !== null)
       this.#deps.events.fatal(
@@ -168,8 +161,6 @@ class Boot implements StorageHandler {
   }
 
   #finish(): void {
-    if (this.#state === null && this.#storedState !== null && this.#startsRow !== undefined)
-      this.#saveState(this.#storedState, this.#startsRow);
     if (this.#state === null || this.#initialText === undefined || this.#latest === undefined) return;
     // Until the cluster is bootstrapped no data is placed, so the configured member list may still be corrected.
     const isOpen = this.#state.clusterId === 0 && this.#latest === null;
@@ -184,7 +175,6 @@ class Boot implements StorageHandler {
       memory: this.#state,
       addresses: this.#addresses,
       session: this.#session,
-      starts: this.#starts,
       treeRows,
     };
     this.#handler.onBooted(new Member({ ...this.#deps, ...known }));
@@ -192,10 +182,7 @@ class Boot implements StorageHandler {
 
   #onDirectoryState(error: StorageError | null, stored: Bytes | null): void {
     const memory = stored === null ? NEW_DIRECTORY_STATE : decodeDirectoryState(stored);
-    if (error === null && memory !== null) {
-      this.#storedState = memory;
-      return;
-    }
+    if (error === null && memory !== null) return this.#saveState(memory);
     const why = error === null ? "it cannot be decoded" : error.text;
     this.#deps.events.fatal(
       "clock-state-corrupt",
@@ -203,7 +190,7 @@ class Boot implements StorageHandler {
     );
   }
 
-  #saveState(memory: DirectoryState, startsRow: Bytes | null): void {
+  #saveState(memory: DirectoryState): void {
     const { random, storage, suspectedLoss } = this.#deps;
     const { directoryId, formerDirectoryIds } = memory;
     // A directory that belongs to no cluster holds no data, so it has nothing to recover even if it is a copy.
@@ -212,19 +199,18 @@ class Boot implements StorageHandler {
     // A recovering member takes a new directory ID at every start. That voids the acknowledgments it gave during the
     // recovery, which its directory may have lost too.
     const isNew = directoryId === 0 || isRecovering || suspectedLoss !== null;
+    const newDirectoryId = isNew ? randomId(random) : directoryId;
+    this.#session = randomId(random);
     this.#state = {
       ...memory,
-      directoryId: isNew ? randomId(random) : directoryId,
+      directoryId: newDirectoryId,
       formerDirectoryIds: isRecovering
         ? withDirectoryId(formerDirectoryIds, directoryId)
         : formerDirectoryIds,
-      startCount: memory.startCount + 1,
+      starts: [...memory.starts, { session: this.#session, commit: this.#startCommit }].slice(-STARTS_MAX),
       isRecovering,
       isEmpty: isUninitialized || (memory.isEmpty && !isRecovering),
     };
-    this.#session = randomId(random);
-    this.#starts = [...decodeStarts(startsRow), { session: this.#session, commit: this.#startCommit }];
-    saveStarts(storage, this.#starts);
     saveDirectoryState(storage, this.#state, this, DIRECTORY_STATE);
   }
 

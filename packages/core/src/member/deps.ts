@@ -10,7 +10,6 @@ import type { Row, Storage } from "../ports/storage.ts";
 import type { Transport } from "../ports/transport.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
 import type { LiveTopology } from "../cluster/topology/live-topology.ts";
-import type { Start } from "../storage/start-history.ts";
 import type { DirectoryState } from "../storage/metadata-store.ts";
 import type { BulkWorker } from "../ports/bulk-worker.ts";
 
@@ -35,8 +34,6 @@ export interface MemberDeps {
   readonly treeRows: Row[];
   /** Random ID of this process. */
   readonly session: number;
-  /** The latest starts of the directory, oldest first. The last one is that of this process. */
-  readonly starts: readonly Start[];
   /** A reason to suspect that the directory lacks acknowledged data, or null if the environment sees none. */
   readonly suspectedLoss: SuspectedDataLoss | null;
   /** Free bytes on the disk that holds the data, as last measured. */

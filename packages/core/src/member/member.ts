@@ -198,6 +198,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     const { self, topology, storage, addresses: stored } = this.#deps;
     return new PeerLinks({
       ...this.#deps,
+      starts: this.#deps.memory.starts,
       hlc: this.#clock,
       timers: this.#timers,
       addresses: new AddressBook({ self, topology, stored, save: (rows) => saveAddresses(storage, rows) }),
@@ -467,7 +468,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   /** The state that is persisted together with the clock ceiling. */
   #persistedState(): Omit<DirectoryState, "ceiling"> {
     const memory: Omit<PersistedPeerState, "ceiling"> = this.#links.memory;
-    return { ...memory, startCount: this.#deps.memory.startCount };
+    return { ...memory, starts: this.#deps.memory.starts };
   }
 
   #backgroundView(): BackgroundView {

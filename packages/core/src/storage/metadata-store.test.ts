@@ -38,7 +38,7 @@ const memories: fc.Arbitrary<DirectoryState> = fc
     recoveredLastId: fc.nat(),
     directoryId: clocks,
     formerDirectoryIds: fc.array(clocks, { maxLength: 32 }),
-    startCount: fc.nat(),
+    starts: fc.array(fc.record({ session: clocks, commit: clocks }), { maxLength: 4 }),
     heard: numbers,
     directoryIds: numbers,
     seenCommits,
@@ -84,7 +84,7 @@ describe("the directory state", () => {
       recoveredLastId: 9,
       directoryId: 0xa1b2_c3d4_e5f6,
       formerDirectoryIds: [0x11, 0x12],
-      startCount: 258,
+      starts: [{ session: 1, commit: 2 }],
       heard: HEARD,
       directoryIds,
       seenCommits: new Map([[2, { session: 0x0a0b, round: 0x0c0d }]]),
@@ -94,23 +94,21 @@ describe("the directory state", () => {
       actorFloor: 0x1314,
     };
     expect(hex(bytesOf(memory))).toBe(
-      "070002c1873c00000000000000000007080000a1b2c3d4e5f60002000000020002c1873c000001000000030002c1873c0000020001000000030000010203040506000001020001000000020000000000000a0b" +
-        "0001000000020000000000000c0d01000000090000000000000e0f00000000000013140200000000000000110000000000000012",
+      "0002c1873c00000000000000000007080000a1b2c3d4e5f60002000000000000001100000000000000120001000000000000000100000000000000020002000000020002c1873c00000100" +
+        "0000030002c1873c00000200010000000300000102030405060001000000020000000000000a0b0000000000000c0d0100000000090000000000000e0f0000000000001314",
     );
   });
 });
 
 describe("invalid encodings", () => {
-  it("that are truncated, too long or in another format are rejected", () => {
+  it("that are truncated or too long are rejected", () => {
     fc.assert(
-      fc.property(memories, fc.integer({ min: 0, max: 255 }), (memory, format) => {
+      fc.property(memories, (memory) => {
         const bytes = bytesOf(memory);
         for (let end = 0; end < bytes.length; end++) {
           expect(decodeDirectoryState(bytes.subarray(0, end))).toBeNull();
         }
         expect(decodeDirectoryState(new Uint8Array([...bytes, 0]))).toBeNull();
-        bytes[0] = format;
-        expect(decodeDirectoryState(bytes) === null).toBe(format !== 7);
       }),
       { numRuns: 300 },
     );
@@ -121,12 +119,11 @@ describe("invalid encodings", () => {
       ...NEW_DIRECTORY_STATE,
       ceiling: Number.MAX_SAFE_INTEGER,
       directoryId: Number.MAX_SAFE_INTEGER,
-      startCount: 1,
       heard: new Map([[1, Number.MAX_SAFE_INTEGER]]),
       directoryIds: new Map([[1, Number.MAX_SAFE_INTEGER]]),
     });
     expect(decodeDirectoryState(bytes)).not.toBeNull();
-    for (const at of [2, 18, 32, 46]) {
+    for (const at of [1, 17, 35, 49]) {
       const beyond = bytes.slice();
       beyond[at] = 0x20;
       expect(decodeDirectoryState(beyond)).toBeNull();

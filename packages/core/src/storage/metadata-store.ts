@@ -1,25 +1,28 @@
 /**
- * Loads and saves a member's metadata: its clock ceiling, its directory ID and number of starts, the highest clock and
+ * Loads and saves a member's metadata: its clock ceiling, its directory ID and latest starts, the highest clock and
  * the directory ID received from each peer, the topology by which its data was placed, and the members' addresses.
  */
 import { type Bytes, bytesEqual } from "../base/bytes.ts";
-import { ByteReader } from "../base/byte-reader.ts";
-import { ByteWriter } from "../base/byte-writer.ts";
 import type { SeenCommit, MemberId } from "../model/member.ts";
 import type { Storage, StorageHandler } from "../ports/storage.ts";
 import { utf8Encode } from "../base/utf8.ts";
+import { type Codec, bool, decode, encode, fields, list, mapped, u32, u64 } from "../wire/codec.ts";
 import { metadataKey } from "./keyspace.ts";
 
-const FORMAT = 7;
-/** Values of the state byte that says whether the data directory is valid, recovering or empty. */
-const VALID = 0;
-const RECOVERING = 1;
-const EMPTY = 2;
 const CLOCK_KEY = metadataKey("clock");
 const TOPOLOGY_KEY = metadataKey("topology");
 const LATEST_TOPOLOGY_KEY = metadataKey("latest-topology");
 const ADDRESSES_KEY = metadataKey("addresses");
 const ABANDONED_KEY = metadataKey("abandoned");
+
+export const STARTS_MAX = 64;
+
+export interface Start {
+  /** The random ID of the process. */
+  readonly session: number;
+  /** The last commit group that the directory held when the process started. */
+  readonly commit: number;
+}
 
 export interface DirectoryState {
   /** Upper bound of every clock that this member has issued for a dot; 0 if it has never issued. */
@@ -30,8 +33,11 @@ export interface DirectoryState {
   readonly directoryId: number;
   /** IDs of the directories whose data this directory has recovered, including its own earlier IDs. Newest last. */
   readonly formerDirectoryIds: readonly number[];
-  /** Number of starts in this directory, including the current one. Unlike a clock, this count never goes back. */
-  readonly startCount: number;
+  /**
+   * The latest starts of this directory, oldest first. They reveal a rollback even after further restarts, when the journal has grown
+   * beyond the commit group that a peer remembers (design/recovery.md#rollbacks).
+   */
+  readonly starts: readonly Start[];
   /** The highest clock received from each peer. */
   readonly heard: ReadonlyMap<MemberId, number>;
   /** The ID of each peer's data directory. */
@@ -55,7 +61,7 @@ export const NEW_DIRECTORY_STATE: DirectoryState = {
   clusterId: 0,
   directoryId: 0,
   formerDirectoryIds: [],
-  startCount: 0,
+  starts: [],
   heard: new Map(),
   directoryIds: new Map(),
   seenCommits: new Map(),
@@ -65,6 +71,30 @@ export const NEW_DIRECTORY_STATE: DirectoryState = {
   acceptorFloor: 0,
   actorFloor: 0,
 };
+
+function byMember<Value>(value: Codec<Value>): Codec<ReadonlyMap<MemberId, Value>> {
+  return mapped(
+    list(fields<{ member: MemberId; value: Value }>({ member: u32, value }), 0xffff),
+    (map) => [...map].map(([member, each]) => ({ member, value: each })),
+    (entries) => new Map(entries.map((entry) => [entry.member, entry.value])),
+  );
+}
+
+const directoryState = fields<DirectoryState>({
+  ceiling: u64,
+  clusterId: u64,
+  directoryId: u64,
+  formerDirectoryIds: list(u64, 0xff),
+  starts: list(fields<Start>({ session: u64, commit: u64 }), STARTS_MAX),
+  heard: byMember(u64),
+  directoryIds: byMember(u64),
+  seenCommits: byMember(fields<SeenCommit>({ session: u64, round: u64 })),
+  isRecovering: bool,
+  isEmpty: bool,
+  recoveredLastId: u32,
+  acceptorFloor: u64,
+  actorFloor: u64,
+});
 
 /** Reads the stored `DirectoryState`. `handler.onRows` gets one value, to be passed to `decodeDirectoryState`. */
 export function loadDirectoryState(storage: Storage, handler: StorageHandler, tag: number): void {
@@ -76,79 +106,19 @@ export function isDirectoryStateKey(storageKey: Bytes): boolean {
   return bytesEqual(storageKey, CLOCK_KEY);
 }
 
-/** Decodes a stored `DirectoryState`; null if the bytes are malformed or in a format that this release cannot read. */
+/** Decodes a stored `DirectoryState`; null if the bytes are malformed. */
 export function decodeDirectoryState(bytes: Bytes): DirectoryState | null {
-  const reader = new ByteReader(bytes, 0, bytes.length);
-  if (reader.u8() !== FORMAT) return null;
-  const ceiling = reader.u64();
-  const clusterId = reader.u64();
-  const directoryId = reader.u64();
-  const heard = readNumbers(reader);
-  const directoryIds = readNumbers(reader);
-  const startCount = reader.u32();
-  const sessions = readNumbers(reader);
-  const numbers = readNumbers(reader);
-  const state = reader.u8();
-  const recoveredLastId = reader.u32();
-  const acceptorFloor = reader.u64();
-  const actorFloor = reader.u64();
-  const formerDirectoryIds = Array.from({ length: reader.u8() }, () => reader.u64());
-  if (!reader.complete) return null;
-  const seenCommits = new Map<MemberId, SeenCommit>();
-  for (const [member, session] of sessions)
-    seenCommits.set(member, { session, round: numbers.get(member) ?? 0 });
-  return {
-    ceiling,
-    clusterId,
-    directoryId,
-    formerDirectoryIds,
-    startCount,
-    heard,
-    directoryIds,
-    seenCommits,
-    isRecovering: state === RECOVERING,
-    isEmpty: state === EMPTY,
-    recoveredLastId,
-    acceptorFloor,
-    actorFloor,
-  };
+  return decode(directoryState, bytes);
 }
 
-/**
- * Appends `state` with fsync; `handler.onStored` follows.
- *
- * Layout: format u8, ceiling u64, cluster ID u64, directory ID u64, map of clocks seen, map of directory IDs, start count
- * u32, map of sessions seen, map of commit groups seen, state u8, last member ID at the last recovery u32, acceptor floor
- * u64, actor floor u64, former directory IDs (count u8, then u64 each). A map is a count u16, then member u32 and number u64 for each
- * entry.
- */
+/** Appends `state` with fsync; `handler.onStored` follows. */
 export function saveDirectoryState(
   storage: Storage,
   state: DirectoryState,
   handler: StorageHandler,
   tag: number,
 ): void {
-  const { formerDirectoryIds, heard, directoryIds, seenCommits } = state;
-  const writer = new ByteWriter(
-    62 + 8 * formerDirectoryIds.length + (heard.size + directoryIds.size + 2 * seenCommits.size) * 12,
-  );
-  writer.u8(FORMAT);
-  writer.u64(state.ceiling);
-  writer.u64(state.clusterId);
-  writer.u64(state.directoryId);
-  writeNumbers(writer, heard);
-  writeNumbers(writer, directoryIds);
-  writer.u32(state.startCount);
-  writeNumbers(writer, new Map([...seenCommits].map(([member, { session }]) => [member, session])));
-  writeNumbers(writer, new Map([...seenCommits].map(([member, { round }]) => [member, round])));
-  const notRecovering = state.isEmpty ? EMPTY : VALID;
-  writer.u8(state.isRecovering ? RECOVERING : notRecovering);
-  writer.u32(state.recoveredLastId);
-  writer.u64(state.acceptorFloor);
-  writer.u64(state.actorFloor);
-  writer.u8(formerDirectoryIds.length);
-  for (const former of formerDirectoryIds) writer.u64(former);
-  storage.append(CLOCK_KEY, writer.copy(), "fsync", handler, tag);
+  storage.append(CLOCK_KEY, encode(directoryState, state), "fsync", handler, tag);
 }
 
 /** Reads the text that `saveTopologyText` stored: the topology by which the data on disk was placed. */
@@ -197,22 +167,4 @@ export function abandonedRow(storage: Storage): StoredRow {
     },
     save: (row) => storage.append(ABANDONED_KEY, row, "fsync", ignored, 0),
   };
-}
-
-function readNumbers(reader: ByteReader): Map<MemberId, number> {
-  const count = reader.u16();
-  const numbers = new Map<MemberId, number>();
-  for (let i = 0; i < count && !reader.failed; i++) {
-    const member = reader.u32();
-    numbers.set(member, reader.u64());
-  }
-  return numbers;
-}
-
-function writeNumbers(writer: ByteWriter, numbers: ReadonlyMap<MemberId, number>): void {
-  writer.u16(numbers.size);
-  for (const [member, number] of numbers) {
-    writer.u32(member);
-    writer.u64(number);
-  }
 }

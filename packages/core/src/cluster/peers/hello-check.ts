@@ -9,7 +9,7 @@ import type { Topology } from "../../model/topology.ts";
 import type { LinkChannel } from "../../ports/transport.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import type { Hello } from "../../wire/messages.ts";
-import { type Start, lastCommitOf } from "../../storage/start-history.ts";
+import type { Start } from "../../storage/metadata-store.ts";
 import type { PeerStateStore } from "./peer-state-store.ts";
 
 /** The reason codes of a REFUSE message. They must stay stable. */
@@ -240,4 +240,12 @@ export class HelloCheck {
 
 function refused(code: RefuseCode, text: string): HelloCheckResult {
   return { outcome: "refused", code, text };
+}
+
+/**
+ * The last commit group that the process `session` can have reported if the directory has lost nothing. It is Infinity for the
+ * running process, which is the last of `starts`. An unlisted process must have ended before the first of them.
+ */
+function lastCommitOf(starts: readonly Start[], session: number): number {
+  return starts[starts.findLastIndex((start) => start.session === session) + 1]?.commit ?? Infinity;
 }

@@ -6,10 +6,8 @@
  * A probe is a REFUSE message that says who has removed whom. The receiver replies in kind only if it has removed the sender too. Neither
  * side trusts the other, whose certificates it has revoked, so a probe raises an alarm and changes nothing else.
  */
-import { ByteReader } from "../../base/byte-reader.ts";
-import { ByteWriter } from "../../base/byte-writer.ts";
-import type { Bytes } from "../../base/bytes.ts";
-import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
+import { decode, encode, fields, list, shortText, u32, u64 } from "../../wire/codec.ts";
+import { storedAddress } from "../topology/address-book.ts";
 import { type Address, type MemberId, addressText, isActive, memberOf } from "../../model/member.ts";
 import { entryOf } from "../../model/processes.ts";
 import { splitBrainText } from "../../model/split-brain.ts";
@@ -68,7 +66,10 @@ export class SplitWatch {
   start(): void {
     const { topology, abandoned } = this.#deps;
     if (topology.epoch < EPOCHS_SKIPPED) return;
-    abandoned.load((rows) => (this.#abandoned = [...this.#abandoned, ...decoded(rows)].slice(0, PROBED_MAX)));
+    abandoned.load(
+      (rows) =>
+        (this.#abandoned = [...this.#abandoned, ...(decode(abandonedList, rows) ?? [])].slice(0, PROBED_MAX)),
+    );
   }
 
   /** Remembers the members that a new topology has removed without a vote, which shows in a jump of the epoch. */
@@ -87,7 +88,7 @@ export class SplitWatch {
         atMs: hlc.readingMs(),
       }));
     this.#abandoned = [...spread(removed, self, PROBED_MAX), ...this.#abandoned].slice(0, PROBED_MAX);
-    abandoned.save(encoded(this.#abandoned));
+    abandoned.save(encode(abandonedList, this.#abandoned));
   }
 
   onBeat(nowMs: number): void {
@@ -141,31 +142,7 @@ export class SplitWatch {
   }
 }
 
-/** Encodes for each member: ID u32, time u64, port u16, and the host and the name, each after its length as a u8. */
-function encoded(list: readonly Abandoned[]): Bytes {
-  const writer = new ByteWriter();
-  for (const { id, atMs, address, name } of list) {
-    writer.u32(id);
-    writer.u64(atMs);
-    writer.u16(address.port);
-    for (const text of [address.host, name]) {
-      writer.u8(text.length);
-      writer.bytes(latin1Encode(text));
-    }
-  }
-  return writer.copy();
-}
-
-function decoded(rows: Bytes): Abandoned[] {
-  const reader = new ByteReader(rows);
-  const text = (): string => latin1Decode(reader.bytes(reader.u8()));
-  const list: Abandoned[] = [];
-  while (reader.left > 0 && !reader.failed)
-    list.push({
-      id: reader.u32(),
-      atMs: reader.u64(),
-      address: { port: reader.u16(), host: text() },
-      name: text(),
-    });
-  return reader.complete ? list : [];
-}
+const abandonedList = list(
+  fields<Abandoned>({ id: u32, atMs: u64, address: storedAddress, name: shortText() }),
+  0xffff,
+);

@@ -4,10 +4,8 @@
  * come back at new addresses without a change to any other member's configuration.
  */
 import { assert } from "../../base/assert.ts";
-import { ByteReader } from "../../base/byte-reader.ts";
-import { ByteWriter } from "../../base/byte-writer.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
+import { checked, decode, encode, fields, list, shortText, u16, u32, u64 } from "../../wire/codec.ts";
 import {
   type Address,
   type MemberAddresses,
@@ -48,7 +46,7 @@ export class AddressBook {
     this.#configured = new Map(topology.members.map(({ id, peer }) => [id, peer]));
     const own = topology.members.find(({ id }) => id === self);
     assert(own !== undefined, "a member must be in its own topology");
-    for (const each of (stored === null ? null : decoded(stored)) ?? []) this.#keep(each);
+    for (const each of (stored === null ? null : decode(addressRows, stored)) ?? []) this.#keep(each);
     const before = this.#located.get(self);
     if (before !== undefined && areSame(before, own)) return;
     const { peer, resp, http } = own;
@@ -58,16 +56,19 @@ export class AddressBook {
 
   /** Encodes all known addresses, for a peer or for the disk. */
   all(): Bytes {
-    return encoded([...this.#located.values()]);
+    return encode(addressRows, [...this.#located.values()]);
   }
 
   of(members: readonly MemberId[]): Bytes {
-    return encoded(members.flatMap((member) => this.#located.get(member) ?? []));
+    return encode(
+      addressRows,
+      members.flatMap((member) => this.#located.get(member) ?? []),
+    );
   }
 
   /** Merges a peer's address rows. Returns the members whose addresses changed, to be passed on, or null if `rows` is malformed. */
   learn(rows: Bytes): MemberId[] | null {
-    const heard = decoded(rows);
+    const heard = decode(addressRows, rows);
     if (heard === null) return null;
     const changed = heard.filter((each) => this.#mergeRow(each)).map(({ member }) => member);
     this.#isDirty ||= changed.length > 0;
@@ -137,38 +138,15 @@ function areSame(a: MemberAddresses, b: MemberAddresses): boolean {
   return KINDS.every((kind) => addressText(a[kind]) === addressText(b[kind]));
 }
 
-/** Encodes for each member: ID u32, version u64, then its peer, RESP and HTTP address, each host (u8 length) and port u16. */
-function encoded(rows: readonly VersionedAddresses[]): Bytes {
-  const writer = new ByteWriter();
-  for (const row of rows) {
-    writer.u32(row.member);
-    writer.u64(row.version);
-    for (const kind of KINDS) {
-      const host = latin1Encode(row[kind].host);
-      writer.u8(host.length);
-      writer.bytes(host);
-      writer.u16(row[kind].port);
-    }
-  }
-  return writer.copy();
-}
-
-function decoded(bytes: Bytes): VersionedAddresses[] | null {
-  const reader = new ByteReader(bytes);
-  const rows: VersionedAddresses[] = [];
-  while (reader.left > 0) {
-    const member = reader.u32();
-    const version = reader.u64();
-    const peer = readAddress(reader);
-    const resp = readAddress(reader);
-    const http = readAddress(reader);
-    if (![peer, resp, http].every(isAddress)) return null;
-    rows.push({ member, version, peer, resp, http });
-  }
-  return reader.complete ? rows : null;
-}
-
-function readAddress(reader: ByteReader): Address {
-  const host = latin1Decode(reader.bytes(reader.u8()));
-  return { host, port: reader.u16() };
-}
+export const storedAddress = fields<Address>({ host: shortText(0xff), port: u16 });
+const validAddress = checked(storedAddress, isAddress);
+const addressRows = list(
+  fields<VersionedAddresses>({
+    member: u32,
+    version: u64,
+    peer: validAddress,
+    resp: validAddress,
+    http: validAddress,
+  }),
+  0xffff,
+);

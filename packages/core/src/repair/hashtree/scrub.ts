@@ -21,8 +21,7 @@ import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import type { RecordRepairer } from "../../replication/replica/record-merge.ts";
 import { type HealHandler, healRecord } from "./heal-record.ts";
 import type { BuiltPage, TreeBuilder } from "./tree-builder.ts";
-import { ByteReader } from "../../base/byte-reader.ts";
-import { ByteWriter } from "../../base/byte-writer.ts";
+import { bytes, checked, decode, encode, fields, mapped, u64 } from "../../wire/codec.ts";
 
 export interface ScrubDeps {
   readonly storage: Storage;
@@ -123,7 +122,7 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
   }
 
   #onPosition(stored: Bytes | null): void {
-    const position = stored === null ? null : decodeScrubPosition(stored);
+    const position = stored === null ? null : decode(scrubPosition, stored);
     if (position !== null) {
       this.#from = position.from;
       this.#deps.builder.seek(position.from);
@@ -189,7 +188,7 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
     }
     storage.append(
       SCRUB_KEY,
-      encodeScrubPosition({ from: this.#from, endedMs: this.#endedMs }),
+      encode(scrubPosition, { from: this.#from, endedMs: this.#endedMs }),
       "os",
       this,
       0,
@@ -235,8 +234,7 @@ class Finding extends Timer implements HealHandler {
 
 const SCRUB_KEY = metadataKey("scrub");
 
-const FORMAT = 1;
-
+/** The position of the scrub, which is stored so that a restart continues from it. */
 interface ScrubPosition {
   /** The storage key from which the scrub continues. Usually only a lower bound, such as a slot's start, not an existing key. */
   readonly from: Bytes;
@@ -244,25 +242,7 @@ interface ScrubPosition {
   readonly endedMs: number;
 }
 
-/**
- * Encodes the position of the scrub, which is stored so that a restart continues from it.
- *
- * Layout: format u8, `endedMs` u64, then `from` as the remaining bytes.
- */
-function encodeScrubPosition({ from, endedMs }: ScrubPosition): Bytes {
-  const writer = new ByteWriter(9 + from.length);
-  writer.u8(FORMAT);
-  writer.u64(endedMs);
-  writer.bytes(from);
-  return writer.copy();
-}
-
-/** Decodes a stored position; null if its format is unknown or its key is outside the record key space. */
-function decodeScrubPosition(bytes: Bytes): ScrubPosition | null {
-  const reader = new ByteReader(bytes);
-  if (reader.u8() !== FORMAT) return null;
-  const endedMs = reader.u64();
-  const from = bytes.slice(9);
-  const isThere = compareBytes(from, slotStart(0)) >= 0 && compareBytes(from, slotStart(SLOTS)) < 0;
-  return isThere ? { from, endedMs } : null;
-}
+const scrubPosition = checked(
+  fields<ScrubPosition>({ endedMs: u64, from: mapped(bytes, (key) => key, copyBytes) }),
+  ({ from }) => compareBytes(from, slotStart(0)) >= 0 && compareBytes(from, slotStart(SLOTS)) < 0,
+);

@@ -80,7 +80,7 @@ class Machine {
     return new TimestampIssuer(7, this.clock, this.storage, this.timers, DEFAULT_LIMITS, () => ({
       ...NEW_DIRECTORY_STATE,
       directoryId: 77,
-      startCount: 3,
+      starts: [{ session: 3, commit: 4 }],
       heard: this.heard,
       directoryIds: this.directoryIds,
     }));
@@ -158,7 +158,7 @@ describe("the ceiling", () => {
       ...NEW_DIRECTORY_STATE,
       ceiling: hlcOfMs(NOON + RESERVE_MS),
       directoryId: 77,
-      startCount: 3,
+      starts: [{ session: 3, commit: 4 }],
       heard: new Map([
         [2, 99],
         [3, 98],
