@@ -101,7 +101,11 @@ function moveInOldRegion(code: CoreCode): string[] {
   m.sim.pass(100);
   const alice = m.ended(m.ask(newHolder, lockBy("alice")));
   if (m.decision?.from === undefined) return ["the takeover has ended too early"];
-  return alice.code === "OK" ? [] : [`Alice's request ends in ${alice.code}`];
+  if (alice.code !== "OK") return [`Alice's request ends in ${alice.code}`];
+  m.sim.healLinks(m.sim.ids);
+  m.awaitTakeover();
+  const bob = m.ended(m.ask(newHolder, { change: "delete" }));
+  return bob.code === "OK" ? [] : [`Bob's request ends in ${bob.code}`];
 }
 
 const QUORUMS = "algorithms/quorum/regions.ts";
@@ -122,7 +126,19 @@ testPlanted([
   {
     bug: "a move in an old region does not raise the epoch of the ballots",
     problem: /Alice's request ends in/,
-    patches: [patch("algorithms/ring/regions.ts", "sharing.length === 0", "true")],
+    patches: [
+      patch(
+        "cluster/topology/key-placement.ts",
+        "...[...regions, ...from].map(",
+        "this.sinceOf(slot), ...regions.map(",
+      ),
+    ],
+    run: moveInOldRegion,
+  },
+  {
+    bug: "the epoch of the ballots decreases when a takeover ends",
+    problem: /Bob's request ends in/,
+    patches: [patch("cluster/topology/handovers.ts", "endsTakeover ?", "false ?")],
     run: moveInOldRegion,
   },
   {

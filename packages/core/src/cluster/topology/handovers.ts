@@ -7,7 +7,7 @@ import type { MemberId } from "../../model/member.ts";
 import type { DecidingRegions, NamespaceId, NamespaceInfo } from "../../model/namespace.ts";
 import type { Epoch, Region, RegionChange, RegionId, Topology } from "../../model/topology.ts";
 import { holdsForMajority } from "../../algorithms/quorum/regions.ts";
-import { involves, systemNamespaceOf } from "../../algorithms/ring/regions.ts";
+import { fencedIn, involves, listsOfAll, systemNamespaceOf } from "../../algorithms/ring/regions.ts";
 import { mapDecisions, withAutomaticDecisions } from "./decisions.ts";
 import { lostAmong } from "./lost-replicas.ts";
 import { withCleanupStarted } from "./namespace-region-change.ts";
@@ -204,8 +204,17 @@ export function withReady(topology: Topology, member: MemberId, names: readonly 
   const { namespaces, systemDecision } = mapDecisions(topology, (decision, { id }) =>
     decisionAfter(decision, progress.get(nameOf("decision", id, decision))),
   );
+  const after = { ...topology, regions: regions.map((region) => regionAfter(region, progressOf(region))) };
+  // Ballots carry the highest fencing epoch of the old and the new regions. Without a fence, it could decrease when a takeover ends.
+  const endsTakeover = decisionsOf(topology).some(
+    (each) => progress.get(nameOf("decision", each.id, each)) === null,
+  );
+  const lists = listsOfAll(after, ({ preferenceLists }) =>
+    endsTakeover ? fencedIn(preferenceLists, epoch + 1) : preferenceLists,
+  );
   return withAutomaticDecisions(
     followedBy(topology, {
+      ...lists,
       systemDecision,
       namespaces: namespaces.map((info) =>
         namespaceAfter(
@@ -214,7 +223,6 @@ export function withReady(topology: Topology, member: MemberId, names: readonly 
           epoch + 1,
         ),
       ),
-      regions: regions.map((region) => regionAfter(region, progressOf(region))),
     }),
   );
 }

@@ -208,17 +208,15 @@ export class KeyPlacement {
     return region === this.#topology.region ? [] : this.electorateIn(region, storageKey).members;
   }
 
-  /**
-   * Returns the epoch that a key's ballots carry: the last in which its acceptors have changed, in any deciding region. In a takeover,
-   * the old regions normally have the same epoch (`withSharedFences`). If a member of beta.2 has moved the partition in one of them,
-   * that region's epoch is higher, and its acceptors refuse all ballots.
-   */
+  /** Returns the epoch that a key's ballots carry: the last in which its acceptors have changed, in any region of its quorums. */
   ballotEpochOf(storageKey: Bytes): Epoch {
-    const { regions, from } = this.decisionOfRecordKey(storageKey);
+    const namespace = namespaceOfRecordKey(storageKey);
     const slot = slotOfRecordKey(storageKey);
-    if (regions.length === 1) return this.sinceOf(slot);
-    const epochs = regions.map((region) => (region === LOST_REGION ? 0 : this.sinceIn(region, slot)));
-    return Math.max(from === undefined ? 0 : this.sinceOf(slot), ...epochs);
+    if (!this.spansRegions(namespace)) return this.sinceOf(slot);
+    const { regions, from = [] } = this.decisionOf(namespace);
+    return Math.max(
+      ...[...regions, ...from].map((region) => (region === LOST_REGION ? 0 : this.sinceIn(region, slot))),
+    );
   }
 
   /** Returns the members that form a key's quorums in `region`; null means this member's region. */

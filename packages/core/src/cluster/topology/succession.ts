@@ -29,7 +29,6 @@ import {
   withLists,
   automaticDeciders,
   firstDecision,
-  withSharedFences,
 } from "../../algorithms/ring/regions.ts";
 import { topologyViolation } from "../../algorithms/ring/topology-violation.ts";
 import { policyNamed, topologyProblems } from "../../algorithms/ring/topology-problems.ts";
@@ -77,8 +76,7 @@ type Changes = Partial<Omit<Topology, "cluster" | "epoch" | "origin" | "digest">
  */
 export function followedBy(topology: Topology, changes: Changes, epoch = topology.epoch + 1): Topology {
   const merged = { ...topology, ...changes, epoch, origin: originOf(topology) };
-  const changed = { ...merged, ...withLists(merged, merged.preferenceLists) };
-  return withDigest({ ...changed, ...withSharedFences(changed) });
+  return withDigest({ ...merged, ...withLists(merged, merged.preferenceLists) });
 }
 
 /** A joining member's description of itself. */
