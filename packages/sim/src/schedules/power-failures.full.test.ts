@@ -78,7 +78,7 @@ testPlanted(
     {
       bug: "the clock ceiling is raised without fsync",
       problem: /(Hello|Ping|Pong|Probed|Prepare) promises/,
-      patches: [patch(METADATA, 'writer.copy(), "fsync"', 'writer.copy(), "os"')],
+      patches: [patch(METADATA, 'state), "fsync"', 'state), "os"')],
     },
     {
       bug: "a recovery ends before its fsync",

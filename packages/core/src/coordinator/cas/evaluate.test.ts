@@ -23,7 +23,7 @@ const BASICS = {
   actorEpoch: 0,
   actorFloor: 0,
   nowMs: 5,
-  regionOffsetMs: (_: number) => 0,
+  regionOffsetMs: (_region: number) => 0,
   ballot: NO_BALLOT,
   limits: DEFAULT_LIMITS,
   scope,
