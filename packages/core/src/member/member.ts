@@ -164,14 +164,12 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     const onAdopted = (): void => this.#onAdopted();
     this.#changes = new TopologyChanges({ ...coordination, topology, links: this.#links, onAdopted });
     const proposing = { changes: this.#changes, coordinator: this.#coordinator };
-    this.#background = backgroundOf(
-      { ...coordination, ...proposing, topology, links: this.#links, hashTrees },
-      () => {
-        deps.suspectedLoss?.resolve();
-        coordination.hints.readdress();
-        this.#serve();
-      },
-    );
+    const shared = { ...coordination, ...proposing, topology, links: this.#links, hashTrees };
+    this.#background = backgroundOf(shared, () => {
+      deps.suspectedLoss?.resolve();
+      coordination.hints.readdress();
+      this.#serve();
+    });
     this.#recovery = this.#background.recovery;
     const reading = { ...proposing, topology, journalServer: this.#background.journalServer };
     this.changes = changesOf({ ...coordination, ...reading }, () => this.#links.memory.clusterId);

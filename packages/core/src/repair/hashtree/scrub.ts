@@ -21,7 +21,7 @@ import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import type { RecordRepairer } from "../../replication/replica/record-merge.ts";
 import { type HealHandler, healRecord } from "./heal-record.ts";
 import type { BuiltPage, TreeBuilder } from "./tree-builder.ts";
-import { bytes, checked, decode, encode, fields, mapped, u64 } from "../../wire/codec.ts";
+import { checked, decode, encode, fields, mapped, shortBytes, u64 } from "../../wire/codec.ts";
 
 export interface ScrubDeps {
   readonly storage: Storage;
@@ -243,6 +243,6 @@ interface ScrubPosition {
 }
 
 const scrubPosition = checked(
-  fields<ScrubPosition>({ endedMs: u64, from: mapped(bytes, (key) => key, copyBytes) }),
+  fields<ScrubPosition>({ endedMs: u64, from: mapped(shortBytes(), (key) => key, copyBytes) }),
   ({ from }) => compareBytes(from, slotStart(0)) >= 0 && compareBytes(from, slotStart(SLOTS)) < 0,
 );
