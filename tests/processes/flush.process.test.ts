@@ -66,3 +66,21 @@ test("without a quorum nothing is deleted, and the error is definite", needs("re
   await cluster.serves();
   expect(await cli(3, "GET key:7\nFLUSHALL SYNC\nGET key:7\n")).toBe("v\nOK");
 });
+
+test("a flush finishes by itself after all members were killed, and keeps a key written since", async () => {
+  await fill(KEYS);
+  const client = await cluster.connected(1);
+  const watcher = await cluster.connected(1);
+  void client.flushdb().catch(() => undefined);
+  await until("the flush has begun", async () => (await watcher.dbsize()) < KEYS.length);
+  await cluster.do("kill", 1, 2, 3);
+  client.disconnect();
+  watcher.disconnect();
+  await cluster.do("start", 2, 3);
+  await cluster.serves([2, 3]);
+  const writer = await cluster.connected(2);
+  await despiteStalls(cluster.root, ["key:7"], (key) => writer.set(key, "new"));
+  await cluster.do("start", 1);
+  await until("only the new key is left", async () => (await writer.keys("*")).join() === "key:7");
+  expect(await writer.get("key:7")).toBe("new");
+});
