@@ -248,7 +248,7 @@ export class Flushes extends Timer {
         events.event("warn", "flush-delayed", text, { namespace: info.name });
     } else if (page.cursor === 0) {
       yield* this.#end(namespace);
-      events.event("info", "flush-finished", "a flush has finished in the background", {
+      events.event("warn", "flush-finished", "a flush has finished in the background", {
         namespace: info.name,
       });
     } else {
