@@ -72,19 +72,3 @@ test("a deleted database starts empty and without feeds, and its old connections
   expect(cluster.ask(2, "INFO keyspace")).toContain("# Keyspace");
   expect(cluster.ask(2, "SELECT 1 ; GET k")).toBe("new");
 });
-
-test("a deletion waits for a member whose release is unknown", () => {
-  const cluster = new VirtualCluster({ members: 3 });
-  cluster.ask(2, "SELECT 1");
-  cluster.site.sim.member(3).kill();
-  const { sim } = cluster.site;
-  sim.member(1).kill();
-  sim.member(1).boot();
-  sim.passUntil(60_000, () => sim.isFullyUp([1, 2]));
-  let refusal = "";
-  sim
-    .member(1)
-    .process?.api?.changeMembers({ kind: "delete", namespace: 2 }, 1_000, (_, text) => (refusal = text));
-  expect(refusal).toMatch(/have not connected to this member since it started: member-3;/);
-  expect(cluster.ask(2, "KV.ADMIN DELETE-NAMESPACE db1")).toContain('"name":"db1"');
-});

@@ -15,7 +15,7 @@ const { sandbox, base } = await sandboxForFile(launcher);
 
 test("the package installs offline, and its cluster accepts writes", needs("redis-tools"), async () => {
   const { out } = await sandbox.run("--version");
-  expect(out).toMatch(/^[1-9]?\d+\.\d+\.\d+(-rc\.\d+)?\n$/);
+  expect(out).toMatch(/^[1-9]?\d+\.\d+\.\d+(-rc\.\d+|-dev)?\n$/);
   expect(basename(tarball)).toBe(`kvorum-${out.trim()}.tgz`);
 
   const dev = await sandbox.dev("--port-base", String(base));

@@ -27,7 +27,7 @@ describe("help and version", () => {
   test("print to standard output and exit with 0", async () => {
     expect(await kvorum("--version")).toMatchObject({
       code: 0,
-      out: textLike(/^\d+\.\d+\.\d+(-rc\.\d+)?\n$/),
+      out: textLike(/^\d+\.\d+\.\d+(-rc\.\d+|-dev)?\n$/),
       err: "",
     });
     const help = await kvorum("--help");
