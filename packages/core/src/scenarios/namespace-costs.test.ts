@@ -1,10 +1,11 @@
 /** A small namespace must cost the engines about as much beside a large one as it does alone. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { ALL } from "../algorithms/quorum/needed.ts";
 import { SLOTS } from "../algorithms/ring/slot.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { latin1Encode } from "../base/utf8.ts";
 import type { VerifyPage } from "../coordinator/request/verify.ts";
+import { Exchange } from "../repair/antientropy/exchange.ts";
 import { bucketStart, isRecordKey } from "../storage/keyspace.ts";
 import { runAt } from "./change-readers.fixture.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
@@ -113,6 +114,11 @@ test("anti-entropy repairs every namespace of a large slot, also one that a repl
   cluster.isolate(3);
   for (const namespace of [1, 2, 3])
     for (const key of keysOf("new", 3)) expect(cluster.set(1, key, "v", { namespace }).code).toBe("OK");
+  // Only member 3 compares, so it has to learn from its peers that the slot has the second namespace.
+  const start = vi.spyOn(Exchange.prototype, "start").mockImplementation(function (this: Exchange) {
+    if (this.peer !== 3) this.onTimer();
+  });
+  onTestFinished(() => start.mockRestore());
   cluster.heal(10_000);
   const records = [...cluster.at(3).storage.rows.keys()].filter((key) => isRecordKey(latin1Encode(key)));
   expect(records.filter((key) => key.includes("{tag}new"))).toHaveLength(9);
