@@ -100,6 +100,7 @@ class Cluster {
     const namespaces = this.namespaces.map(({ multiKey, database, ...rest }) => ({
       ...rest,
       regions: undefined,
+      decision: { regions: [1], since: 0, actorEpoch: 0 },
       ...(multiKey === "batch" ? { multiKey } : {}),
       ...(database === null ? {} : { database }),
     }));
