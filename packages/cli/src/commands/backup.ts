@@ -152,7 +152,7 @@ function unregister(
   terminal: Terminal,
 ): Promise<void> {
   return withLink(options, terminal, async (link) => {
-    const { readers = [] } = await link.topology();
+    const { readers } = await link.topology();
     const backups = readers.flatMap(
       (reader) =>
         /^backup:([^.]*)/

@@ -45,7 +45,7 @@ export function followAdvice(sim: SimCluster, replaces: boolean): readonly strin
 }
 
 function isFinished(sim: SimCluster): boolean {
-  if (sim.latestTopology.regions.some(({ change }) => change !== undefined) === true) return false;
+  if (sim.latestTopology.regions.some(({ change }) => change !== undefined)) return false;
   const ids = sim.memberIds;
   const plan = sim.member(ids[0] ?? 1).process?.api?.planMoves(null);
   return sim.isSettled(ids) && sim.isFullyUp(ids) && typeof plan === "object" && plan.replicas === 0;

@@ -123,7 +123,7 @@ interface Need {
 }
 
 function needsOf(topology: Topology): readonly Need[] {
-  const { region: here = 0, namespaces } = topology;
+  const { region: here, namespaces } = topology;
   const others = otherRegions(topology);
   const handovers = takenOver(topology).map((each) => ({ n: each.n, sources: [each], isHandover: true }));
   // A conditional write that this region chose with a second one may be missing in a third, so no single region is enough.

@@ -85,12 +85,9 @@ export class Ranks {
     return label < this.#replicas.length ? label : -1;
   }
 
-  /**
-   * Whether the namespace has a replica at `position` of the preference list, both in this region and in `region`.
-   * Region 0 stands for the only region of a cluster that has just one.
-   */
+  /** Whether the namespace has a replica at `position` of the preference list, both in this region and in `region`. */
   isShared(namespace: NamespaceId, position: number, region: RegionId): boolean {
-    const { region: here = 0, replicas } = this.#topology;
+    const { region: here, replicas } = this.#topology;
     const { n = 0 } = this.#placement.namespace(namespace) ?? {};
     const isThere = this.#placement.isIn(region, namespace) && this.#placement.isIn(here, namespace);
     return isThere && Math.min(n, replicas) > position;
