@@ -138,7 +138,7 @@ testPlanted([
   {
     bug: "the epoch of the ballots decreases when a takeover ends",
     problem: /Bob's request ends in/,
-    patches: [patch("cluster/topology/handovers.ts", "endsTakeover ?", "false ?")],
+    patches: [patch("cluster/topology/handovers.ts", "endsJointQuorums ?", "false ?")],
     run: moveInOldRegion,
   },
   {

@@ -205,12 +205,12 @@ export function withReady(topology: Topology, member: MemberId, names: readonly 
     decisionAfter(decision, progress.get(nameOf("decision", id, decision))),
   );
   const after = { ...topology, regions: regions.map((region) => regionAfter(region, progressOf(region))) };
-  // Ballots carry the highest fencing epoch of the old and the new regions. Without a fence, it could decrease when a takeover ends.
-  const endsTakeover = decisionsOf(topology).some(
-    (each) => progress.get(nameOf("decision", each.id, each)) === null,
+  // In joint quorums, ballots carry the highest fencing epoch of the old and the new regions. It must not decrease when they end.
+  const endsJointQuorums = [...topology.namespaces, systemNamespaceOf(topology)].some(
+    ({ id, policy, decision }) => policy === "strong" && progress.get(nameOf("decision", id, decision)) === null,
   );
   const lists = listsOfAll(after, ({ preferenceLists }) =>
-    endsTakeover ? fencedIn(preferenceLists, epoch + 1) : preferenceLists,
+    endsJointQuorums ? fencedIn(preferenceLists, epoch + 1) : preferenceLists,
   );
   return withAutomaticDecisions(
     followedBy(topology, {
