@@ -24,7 +24,7 @@ function secondRegionAdded(code: CoreCode): readonly string[] {
   return restores.judge();
 }
 
-/** Keys are purged in two regions. The first region leaves, which changes the ID of the second. */
+/** Keys are purged in two regions. The first region leaves, and the second is then the only one. */
 function firstRegionRemoved(code: CoreCode): readonly string[] {
   const restores = new RestoreSteps(code, 6, { regions: 2 });
   restores.write();
@@ -143,27 +143,32 @@ const CURRENT_AFTER_LOSS = patch(
 
 const NO_OMISSION = patch("repair/tombstone-gc/gc-server.ts", "this.history.noteOmission(", "void (");
 
-const FILED_BY_ID = [
-  patch("repair/tombstone-gc/gc-server.ts", "[regionNameOf(topology, self)]", "[`${topology.region}`]"),
+/** The key under which a region's purge requests are stored changes when it becomes the only region, or stops being that. */
+const FILED_UNSTABLY = [
+  patch(
+    "repair/tombstone-gc/gc-server.ts",
+    "[regionNameOf(topology, self)]",
+    "[`${topology.regions.length > 1 && topology.region}`]",
+  ),
   patch("repair/tombstone-gc/gc-server.ts", "asked.add(name)", "asked.add(`${id}`)"),
   patch(
     "membership/recovery/restore-check.ts",
     "regionNameOf(this.#deps.topology, this.#deps.self)",
-    "`${this.#deps.topology.region}`",
+    "`${this.#deps.topology.regions.length > 1 && this.#deps.topology.region}`",
   ),
 ];
 
 testPlanted([
   {
-    bug: "purge requests are stored by region ID, and a region is added",
+    bug: "purge requests are stored under an unstable key, and a region is added",
     problem: /a restored copy resurrected/,
-    patches: FILED_BY_ID,
+    patches: FILED_UNSTABLY,
     run: secondRegionAdded,
   },
   {
-    bug: "purge requests are stored by region ID, and a region is removed",
+    bug: "purge requests are stored under an unstable key, and a region is removed",
     problem: /a restored copy resurrected/,
-    patches: FILED_BY_ID,
+    patches: FILED_UNSTABLY,
     run: firstRegionRemoved,
   },
   {
@@ -217,9 +222,9 @@ testPlanted([
     run: unawareOfRegion,
   },
   {
-    bug: "purge requests are stored by region ID (stress scenario)",
+    bug: "purge requests are stored under an unstable key (stress scenario)",
     problem: /a restored copy resurrected/,
-    patches: FILED_BY_ID,
+    patches: FILED_UNSTABLY,
     run: (code) => restoreScenario(60, code),
     isNightly: true,
   },

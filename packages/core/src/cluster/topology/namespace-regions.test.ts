@@ -98,7 +98,7 @@ test("a new region does not receive namespaces with a region list, even if it is
   const joined = joinedBy(announced, ...[4, 5, 6].map((id) => memberIn(id, "us")));
   const two = changed(joined, { kind: "add-region", region: "us" });
   expect(places(two)).toEqual({ default: "eu,us", carts: "eu" });
-  // After us is lost, eu is the only region again. It is renumbered, and must keep its namespaces.
+  // After us is lost, eu is the only region again, and must keep its namespaces.
   const first = changed(seenBy(having(two, "visits", ["eu"]), 1), { kind: "abandon", members: [4, 5, 6] });
   expect(places(first)).toEqual({ default: "eu", carts: "eu", visits: "eu" });
 });

@@ -157,10 +157,10 @@ function treeRows({ rows }: HeldStorage): { key: Uint8Array; value: Uint8Array }
   return names.map((name) => ({ key: latin1Encode(name), value: rows.get(name) ?? new Uint8Array() }));
 }
 
-/** The counts and leaf digests of a slot. Region 0 gives the digests of all namespaces, region 2 those of the namespaces that it shares. */
+/** The counts and leaf digests of a slot. Region 1 gives the digests of all namespaces, region 2 those of the namespaces that it shares. */
 function describe({ ranks }: SlotTrees, tree: SlotTree): string[] {
   const leaves = Array.from({ length: nodesAt(tree.depth) }, (_, leaf) => leaf);
-  const sums = [0, 2].flatMap((region) =>
+  const sums = [1, 2].flatMap((region) =>
     leaves.map((leaf) => tree.nodeDigest(ranks.shared(0, region), tree.depth, leaf).join()),
   );
   return [
@@ -182,7 +182,7 @@ function expectRight({ hashTrees: { trees }, storage, removing }: MemberHarness)
     expect(describe(trees, trees.of(slot))).toEqual(describe(fresh, expected));
     const partition = partitionOfSlot(slot, partitions);
     const { first, last } = slotsOfPartition(partition, partitions);
-    const ranks = trees.ranks.shared(0, 0);
+    const ranks = trees.ranks.shared(0, 1);
     const sum = newDigest();
     for (const each of SLOTS_USED)
       if (first <= each && each <= last) addTo(sum, 0, trees.of(each).nodeDigest(ranks));
