@@ -101,6 +101,18 @@ test("a witness that is left alone decides until a full region serves again", ()
   expect(rolesOf(settled(added(alone, "au")))).toEqual(["au", "au", "au"]);
 });
 
+test("a full region takes over from a witness that is all that remains of a pinned list", () => {
+  const pinned = changed(formed(["au", "eu", "us"], ["tie"]), {
+    kind: "decide",
+    namespace: 1,
+    regions: ["eu", "us", "tie"],
+  });
+  const before = settled(pinned);
+  const [info] = adopted(before, changed(before, lossOf(before, "eu", "us"))).namespaces;
+  const { regions = [], from = [] } = info?.decision ?? {};
+  expect([from, regions].map((ids) => namesOfRegions(before, ids))).toEqual([["tie"], ["au"]]);
+});
+
 test("a witness that is added later stores only the strong namespaces", () => {
   const { namespaces, regions } = added(formed(["eu", "us"], []), "tie", true);
   expect(namespaces.map((info) => info.regions)).toEqual([undefined, [1, 2], [1, 2]]);
