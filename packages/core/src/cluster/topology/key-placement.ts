@@ -174,6 +174,7 @@ export class KeyPlacement {
     return this.#decidingElectorates(namespace, slot);
   }
 
+  /** Returns the acceptors by region. In joint quorums, `only` marks a region that counts in just the old or just the new quorum. */
   #decidingElectorates(namespace: NamespaceId, slot: number): readonly Electorate[] {
     const { regions, from, damaged = [] } = this.decisionOf(namespace);
     const { n = 0 } = this.namespace(namespace) ?? {};

@@ -57,6 +57,7 @@ export interface ProposalPlan {
 /** A batch is decided without yielding to the event loop, so it ends after this much CPU time, in µs. */
 const BATCH_US_MAX = 10_000;
 
+/** Result for a request that must not run, and whose outcome is no longer recorded: its member has given it up, or the outcome was lost. */
 const OVER = unwritten("UNKNOWN", "");
 /** Result for a request whose predecessor in the pipeline is not decided yet. The asking member resends it after that one. */
 const EARLY = unwritten("QUORUM", "");

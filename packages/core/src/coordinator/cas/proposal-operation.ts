@@ -48,8 +48,8 @@ import { Promises } from "./promises.ts";
 
 /**
  * Phases of a round, including four outside Paxos. `opening`: reading this member's own record. `logging`: waiting for the conflict
- * ledger's fsync. `backoff`: backing off before a retry, usually after losing to another proposer. `lingering`: waiting briefly for
- * the last round's clients to join the next one.
+ * ledger's fsync. `backoff`: waiting before a retry, usually after losing to another proposer. `lingering`: waiting briefly for
+ * the last round's clients to join the next one. Within Paxos, `reading` is the read-only prepare.
  */
 const PHASES = [
   "opening",
@@ -287,7 +287,10 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     return isUnchanged && placement.decidesHere(namespace) && where.replicas.includes(self);
   }
 
-  /** With joint quorums, a takeover only changes the acceptors, as a move does. A batch then continues as long as the actor is the same. */
+  /**
+   * An epoch whose change ends the current batch: normally that of the last takeover. With joint quorums, a takeover only changes the
+   * acceptors, as a move does, so a batch continues as long as the actor is the same.
+   */
   get #decidingSince(): Epoch {
     const { placement } = this.deps;
     const { namespace } = this.#acceptors;
@@ -426,8 +429,9 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
   }
 
   /**
-   * Whether to delay `plan`, because it adds an actor to `base` only for acceptors that have just restarted. Another answer or their
-   * confirmation usually makes that unnecessary. Without the delay, a key that is written constantly would grow with every restart.
+   * Whether to delay `plan`, because it adds an actor to `base` only for acceptors that have just restarted and may have been rolled
+   * back (design/recovery.md#rollbacks). Another answer, or the confirmation that they were not, usually makes that unnecessary.
+   * Without the delay, a key that is written constantly would grow with every restart.
    * A batch waits for at most a quarter of its time.
    */
   #awaitsConfirmation(base: Bytes | null, { record, outcomes }: ProposalPlan, floor: number): boolean {

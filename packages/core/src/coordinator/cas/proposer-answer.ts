@@ -5,7 +5,7 @@
  * | The answer                                         | Verdict           | The requesting member then                           |
  * | -------------------------------------------------- | ----------------- | ---------------------------------------------------- |
  * | is recorded in the agreed Paxos value              | `final`           | answers its client                                   |
- * | or an earlier one says "decided, but no reply"     | `reply-elsewhere` | waits for the proposer that computed the reply       |
+ * | is `without-reply`, or an earlier answer was       | `reply-elsewhere` | waits for the proposer that computed the reply       |
  * | says that the preceding write is undecided         | `early`           | sends the request again when that write has ended    |
  * | leaves the outcome unknown                         | `in-doubt`        | asks another proposer, which finds a recorded result |
  * | is a refusal that another proposer might not give  | `refused`         | asks another proposer                                |

@@ -40,7 +40,7 @@ interface Copy {
   readonly handover: Handover;
   /**
    * When each member of the source regions was first seen to use the handover's topology. From then on it acknowledges no write
-   * that was placed earlier, so only later exchanges with it count.
+   * that was routed in an earlier epoch, so only later exchanges with it count.
    */
   readonly fencedMs: Map<MemberId, number>;
 }

@@ -6,8 +6,8 @@
  *
  * In a recovery or a move, slots of which this member has little are first streamed (`repair/streaming`), and then compared again.
  *
- * A partition is *in sync* when, for each of its keys, the two members were equal or were made equal at some moment since the
- * exchange began. Concurrent writes do not prevent that. Each partition is reported as soon as it is in sync.
+ * A partition is *in sync*, or verified, when each of its keys was equal or was made equal at some moment since the exchange
+ * began (design/repair.md#verification). Concurrent writes do not prevent that. Each partition is reported as soon as it is in sync.
  */
 import { assert } from "../../base/assert.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";

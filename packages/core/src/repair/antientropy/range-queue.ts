@@ -2,7 +2,7 @@
  * The key ranges that an exchange has found to differ. Neighbors are joined and long ranges are cut, so that each piece is worth
  * its calls and several can be worked on concurrently. A *position* is a slot times 65,536 plus a key hash.
  *
- * The hash trees ignore namespaces, but the records of a slot sort by namespace first. So whole slots are one range of storage keys,
+ * A tree node covers a range of key hashes, but the records of a slot sort by namespace first. So whole slots are one range of keys,
  * and a part of a slot is one range for each of its namespaces.
  */
 import { assert } from "../../base/assert.ts";
@@ -31,7 +31,7 @@ interface Range {
 export interface SlotRecords {
   /** The approximate number of records. */
   readonly records: number;
-  /** The namespaces of which either member has a record, ascending. */
+  /** The namespaces that both members replicate and of which either has a record, ascending. */
   readonly namespaces: readonly NamespaceId[];
 }
 

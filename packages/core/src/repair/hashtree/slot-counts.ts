@@ -54,7 +54,7 @@ export class SlotCounts {
     return keys;
   }
 
-  /** Whether the slot's counts are complete: it was counted, no record was unreadable, and no append is in flight. */
+  /** Whether the slot's counts are complete: it was counted, no record was unreadable, and no append, removal or stream is in flight. */
   #isKnown(slot: number): boolean {
     const { counted, incomplete, pending } = this.#trees;
     return counted[slot] === 1 && incomplete[slot] === 0 && pending[slot] === 0;

@@ -26,7 +26,7 @@ export class SlotTrees {
   readonly counted = new Uint8Array(SLOTS);
   /** Per slot: 1 if its tree omits a record that could not be read. A later read of that record may succeed. */
   readonly incomplete = new Uint8Array(SLOTS);
-  /** Per slot: the number of appends and range removals in flight. */
+  /** Per slot: the number of appends, range removals and streamed pieces in flight. */
   readonly pending = new Uint32Array(SLOTS);
   /** Per slot: the number of streamed pieces that are not flushed yet. The slot's tree then counts records that a crash would lose. */
   readonly loading = new Uint16Array(SLOTS);
