@@ -207,7 +207,8 @@ export function withReady(topology: Topology, member: MemberId, names: readonly 
   const after = { ...topology, regions: regions.map((region) => regionAfter(region, progressOf(region))) };
   // In joint quorums, ballots carry the highest fencing epoch of the old and the new regions. It must not decrease when they end.
   const endsJointQuorums = [...topology.namespaces, systemNamespaceOf(topology)].some(
-    ({ id, policy, decision }) => policy === "strong" && progress.get(nameOf("decision", id, decision)) === null,
+    ({ id, policy, decision }) =>
+      policy === "strong" && progress.get(nameOf("decision", id, decision)) === null,
   );
   const lists = listsOfAll(after, ({ preferenceLists }) =>
     endsJointQuorums ? fencedIn(preferenceLists, epoch + 1) : preferenceLists,

@@ -11,7 +11,7 @@ const LEAF_HASHES = 0x1_0000 / LEAVES;
 const slots = fc.array(
   fc.record({
     records: fc.constantFrom(1, 200, 1_000, 10_000),
-    namespaces: fc.subarray([1, 2, 256, SYSTEM_NAMESPACE], { minLength: 1 }),
+    namespaces: fc.subarray([1, 2, 256, SYSTEM_NAMESPACE]),
     leaves: fc.subarray([...Array.from({ length: LEAVES }).keys()]),
   }),
   { maxLength: 4 },

@@ -142,6 +142,8 @@ function keyRangesInSlot(
 ): KeySpace[] {
   const whole = { from: bucketStart(slot, 0, 0), to: bucketStart(slot + 1, 0, 0) };
   if (high - low === POSITIONS_OF_SLOT) return [whole];
+  // No namespace is listed if it has left a region during the exchange. Such a slot cannot be cut, so its last part stands for all of it.
+  if (namespaces.length === 0) return high === POSITIONS_OF_SLOT ? [whole] : [];
   return namespaces.map((namespace, at) => {
     const from = low === 0 && at === 0 ? whole.from : bucketStart(slot, namespace, low);
     if (high < POSITIONS_OF_SLOT) return { from, to: bucketStart(slot, namespace, high) };
