@@ -213,7 +213,8 @@ export class Flushes extends Timer {
   #reasonToEnd({ request, deadlineMs }: Client): Outcome | null {
     const { timers, limits } = this.#deps;
     if (this.#state === "stopping") return INTERRUPTED;
-    if (timers.nowMs() < deadlineMs && request.isAwaited()) return null;
+    if (!request.isAwaited()) return { code: "TIMEOUT", text: "the client has closed its connection" };
+    if (timers.nowMs() < deadlineMs) return null;
     return {
       code: "TIMEOUT",
       text: `the flush has taken more than ${limits.timeoutMsMax} ms (timeoutMsMax)`,

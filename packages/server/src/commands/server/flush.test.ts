@@ -1,3 +1,4 @@
+import { untilTrue } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { expectConversation, OK, repliesTo } from "../../fixtures/resp/conversation.fixture.ts";
 import {
@@ -99,7 +100,10 @@ test("passes on the member's error", async () => {
   expect(await repliesTo(frontend, "FLUSHALL")).toBe("-QUORUM too few\r\n");
 });
 
-test("tells the member when its client has disconnected", async () => {
+test.each([
+  ["reset", "resetAndDestroy"],
+  ["closed", "end"],
+] as const)("tells the member when its client has %s the connection", async (_, disconnect) => {
   const frontend = await filled(1);
   frontend.member.answering = "held";
   const client = await TestClient.connect(frontend.port);
@@ -107,8 +111,7 @@ test("tells the member when its client has disconnected", async () => {
   while (frontend.member.held === 0) await new Promise((resolve) => setImmediate(resolve));
   const [flush] = frontend.member.flushes;
   expect(flush?.isAwaited()).toBe(true);
-  client.socket.resetAndDestroy();
-  while (frontend.server.stats.connections > 0) await new Promise((resolve) => setImmediate(resolve));
-  expect(flush?.isAwaited()).toBe(false);
+  client.socket[disconnect]();
+  await untilTrue(() => flush?.isAwaited() === false);
   frontend.member.release();
 });

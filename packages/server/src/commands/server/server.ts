@@ -45,7 +45,9 @@ function flush(session: Session, slot: ReplySlot, args: readonly Bytes[], name: 
   frontend.events.event("warn", "flush", text, { command: name, namespace: what, address });
   const { w, fallbacks, durability, timeoutMs } = session.defaults;
   const deletes = { w, fallbacks, durability, timeoutMs };
-  frontend.member.flush({ namespace, deletes, isAwaited: () => !slot.isOrphan }, (code, failure) => {
+  // A client that times out or exits only closes its side, and may then write keys that the flush must keep.
+  const isAwaited = (): boolean => !slot.isOrphan && !session.hasClosedInput;
+  frontend.member.flush({ namespace, deletes, isAwaited }, (code, failure) => {
     if (!slot.wanted()) return;
     if (code === "OK") slot.ok();
     else slot.fail(code, failure);

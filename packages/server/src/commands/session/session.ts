@@ -72,6 +72,8 @@ export interface Session {
   readonly lastInputMs: number;
   /** Name of the latest command; empty before the first. */
   readonly lastCommand: string;
+  /** Whether the client has closed its side of the connection. It may have exited, or may still be reading replies. */
+  readonly hasClosedInput: boolean;
   /** Bytes of buffered input: partly received or not yet parsed. */
   readonly unfinishedBytes: number;
   /** Bytes of replies that have not been sent to the client yet. */

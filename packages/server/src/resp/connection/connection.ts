@@ -116,6 +116,10 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
     return this.#phase === "open" || this.#phase === "leaving";
   }
 
+  get hasClosedInput(): boolean {
+    return this.input.state === "ended";
+  }
+
   get unfinishedBytes(): number {
     return this.accounts.unfinished.bytes;
   }
