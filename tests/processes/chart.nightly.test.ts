@@ -50,7 +50,7 @@ test("the chart, the Compose file and their documentation refer to the current r
   const texts = ["deploy/compose/compose.yaml", "docs/guides/containers.md"]
     .map((path) => read(path))
     .join("\n");
-  expect(new Set(texts.match(/(?<=kvorum[:-])\d+\.\d+\.\d+(-\w+\.\d+)?/g))).toEqual(new Set([RELEASE]));
+  expect(new Set(texts.match(/(?<=kvorum[:-])\d+\.\d+\.\d+(-\w+\.\d+|-dev)?/g))).toEqual(new Set([RELEASE]));
 });
 
 describe("the chart", needs("helm"), () => {
