@@ -16,7 +16,7 @@ import {
   successorOf,
 } from "./keyspace.ts";
 
-/** What a member knows about its slots without reading them. */
+/** The counts that a member keeps for its slots, which it can consult without reading them. */
 export interface SlotContents {
   /** Whether the slot may have records of the namespace, including tombstones. */
   mayHoldIn(slot: number, namespace: NamespaceId): boolean;

@@ -27,7 +27,7 @@ interface Range {
   readonly namespaces: Map<number, readonly NamespaceId[]>;
 }
 
-/** What two members have in a slot. */
+/** The records that two members have in a slot. */
 export interface SlotRecords {
   /** The approximate number of records. */
   readonly records: number;
