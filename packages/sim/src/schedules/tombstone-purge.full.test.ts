@@ -58,7 +58,7 @@ if (IS_NIGHTLY)
         patch(
           "repair/tombstone-gc/gc-scope.ts",
           "isAskedIn(info, id))",
-          "isAskedIn(info, id) && id === regions[0].id)",
+          "isAskedIn(info, id) && id === topology.regions[0].id)",
         ),
       ],
     },
