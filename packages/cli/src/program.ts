@@ -59,12 +59,30 @@ Exit codes:
   6  the result is incomplete`;
 
 /**
- * Runs one command line (`argv` excludes `node` and the script) and returns the exit code. User errors are reported, not thrown.
+ * Runs one command line (`argv` excludes `node` and the script) and returns the exit code. User errors are reported, not thrown. The
+ * exit code is 0 only if all output was written.
  */
 export async function run(argv: readonly string[], terminal: Terminal): Promise<ExitCode> {
+  const ended = await execute(argv, terminal);
+  const isJson = argv.includes("--json");
+  if (ended instanceof Failure) report(ended, isJson, terminal);
+  const code = ended instanceof Failure ? ended.exitCode : ended;
+  try {
+    await terminal.sync();
+    return code;
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+    if (ended instanceof Failure && isJson) report(ended, false, terminal);
+    if (!(ended instanceof Failure) || ended.code !== error.code)
+      terminal.err(`kvorum: ${error.message}${code === EXIT.yes ? "; the command itself succeeded" : ""}\n`);
+    return code === EXIT.yes ? error.exitCode : code;
+  }
+}
+
+async function execute(argv: readonly string[], terminal: Terminal): Promise<ExitCode | Failure> {
   let code: ExitCode = EXIT.yes;
   const notice = new WaitingNotice(terminal);
-  const program = build(notice.terminal, (ended) => (code = ended));
+  const program = commandTable(notice.terminal, (ended) => (code = ended));
   program.hook("preAction", async (_, command) => {
     await withConfigErrors(() => chooseAccess(command, terminal.env));
     notice.begin(awaitedBy(command));
@@ -76,8 +94,7 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
     // Commander also throws for `--help` and `--version`. In every case it has already printed its output.
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.yes : EXIT.usage;
     if (!(error instanceof Failure)) throw error;
-    report(error, argv, notice.terminal);
-    return error.exitCode;
+    return error;
   } finally {
     notice.end();
   }
@@ -107,7 +124,8 @@ function asksCluster(command: Command): boolean {
   return command.options.some(({ long }) => long === "--server");
 }
 
-function build(terminal: Terminal, done: (code: ExitCode) => void): Command {
+/** Declares all commands. `done` receives the exit code of a command that has one other than 0. */
+export function commandTable(terminal: Terminal, done: (code: ExitCode) => void): Command {
   const program = new Command("kvorum")
     .description("A Redis-compatible key-value store that keeps accepting writes when machines fail")
     .version(RELEASE, "--version")
@@ -179,8 +197,8 @@ function awaitedBy(command: Command): string | null {
   return piped ? `the end of standard input and ${answer}` : answer;
 }
 
-function report(failure: Failure, argv: readonly string[], terminal: Terminal): void {
-  if (argv.includes("--json")) {
+function report(failure: Failure, isJson: boolean, terminal: Terminal): void {
+  if (isJson) {
     const { code, message, next, exitCode } = failure;
     printJson(terminal, { error: { code, message, next, exitCode } });
     return;

@@ -3,15 +3,11 @@ import { pipe } from "../fixtures/terminal.fixture.ts";
 import { inPlace, repeat } from "./repeat.ts";
 
 test("output is appended to a pipe until the reader closes it", async () => {
-  const reader = new AbortController();
   const texts: string[] = [];
   const out = (text: string | Uint8Array): void => void texts.push(String(text));
-  let polls = 0;
-  await repeat(pipe({ out, readerGone: reader.signal }), 1, () => {
-    polls++;
-    if (polls === 3) reader.abort();
-    return Promise.resolve(`look ${polls}\n`);
-  });
+  const sync = () => (texts.length < 3 ? Promise.resolve(false) : Promise.reject(new Error("EPIPE")));
+  const look = () => Promise.resolve(`look ${texts.length + 1}\n`);
+  await expect(repeat(pipe({ out, sync }), 1, look)).rejects.toThrow("EPIPE");
   expect(texts).toEqual(["look 1\n", "look 2\n", "look 3\n"]);
 });
 

@@ -7,20 +7,19 @@ const CLEAR_LINE = "\u001b[K";
 const CLEAR_BELOW = "\u001b[J";
 
 /**
- * Prints `textOf()` repeatedly, until Ctrl-C or until the reader closes the pipe. Redraws in place on a terminal, and
- * appends otherwise.
+ * Prints `textOf()` repeatedly, until Ctrl-C. Redraws in place on a terminal, and appends otherwise. Rejects with a `Failure` when the
+ * output fails, as it does when the reader closes the pipe.
  */
 export async function repeat(
   terminal: Terminal,
   everyMs: number,
   textOf: () => Promise<string>,
-): Promise<void> {
-  while (!terminal.readerGone.aborted) {
+): Promise<never> {
+  for (; ; await sleep(everyMs)) {
     const text = await textOf();
     const rows = terminal.rows();
     terminal.out(rows === null ? text : Buffer.from(inPlace(escapeControls(text), rows)));
-    // The sleep is aborted when the reader closes the pipe, and the loop then ends.
-    await sleep(everyMs, undefined, { signal: terminal.readerGone }).catch(() => {});
+    await terminal.sync();
   }
 }
 

@@ -1,17 +1,21 @@
-/** Output streams and environment of a command. */
-import { fstatSync, fsyncSync } from "node:fs";
+/** Output streams and environment of a command. All standard output is written and checked here (design/operations.md#output). */
+import { closeSync, fstatSync, fsyncSync, ftruncateSync, openSync, readSync, writeSync } from "node:fs";
 import { EXIT, Failure, errorMessageOf } from "./failure.ts";
 
+const STDOUT = 1;
+
 export interface Terminal {
-  /** Prints a string with its control characters escaped, or bytes as they are. */
+  /** Prints a string with its control characters escaped, or bytes as they are. A failure is reported by `sync`. */
   out(text: string | Uint8Array): void;
-  /**
-   * Writes data, which is escaped only on a terminal, and resolves once it has been flushed. Rejects with a `Failure` if it cannot be, as
-   * on a full disk.
-   */
+  /** Writes data, which is escaped only on a terminal, and resolves once it has been written. Rejects like `sync`. */
   drain(text: string | Uint8Array): Promise<void>;
-  /** Makes the output durable if it is a file. Returns false if it is neither a file nor a terminal, so that it may yet be lost. */
-  sync(): boolean;
+  /**
+   * Waits for all output so far, and makes it durable if it is a file. Resolves to false if it is neither a file nor a terminal, so that
+   * it may yet be lost. Rejects with a `Failure` if any of it could not be written, as on a full disk or a closed pipe.
+   */
+  sync(): Promise<boolean>;
+  /** Whether the output is a file whose last line has no end, because an earlier command was killed while it wrote. */
+  endsWithinLine(): boolean;
   err(text: string): void;
   /** Stream for progress bars. Null if stderr is not a terminal. */
   readonly progress: NodeJS.WritableStream | null;
@@ -20,44 +24,98 @@ export interface Terminal {
   input(): AsyncIterable<unknown> | null;
   /** Height of the terminal that `out` writes to. Null if `out` is a file or a pipe. */
   rows(): number | null;
-  /** Aborted when the reader of `out` has closed it, as `| head` does. */
-  readonly readerGone: AbortSignal;
 }
 
-/** The `Terminal` of this process. A closed pipe (`kvorum status | head`) is not treated as an error. */
+/** The `Terminal` of this process. */
 export function processTerminal(): Terminal {
-  const reader = new AbortController();
-  process.stdout.on("error", () => reader.abort());
+  const output = new StandardOutput();
   process.stderr.on("error", () => {});
   return {
-    out: (text) => void process.stdout.write(typeof text === "string" ? escapeControls(text) : text),
-    drain: (text) =>
-      new Promise((resolve, reject) =>
-        process.stdout.write(
-          process.stdout.isTTY ? escapeControls(Buffer.from(text).toString()) : text,
-          (error) => {
-            if (error)
-              reject(new Failure(EXIT.refused, "OUTPUT", `the output is incomplete: ${error.message}`));
-            else resolve();
-          },
-        ),
-      ),
-    sync() {
-      if (!fstatSync(process.stdout.fd).isFile()) return process.stdout.isTTY;
-      try {
-        fsyncSync(process.stdout.fd);
-      } catch (error) {
-        throw new Failure(EXIT.refused, "OUTPUT", `the output is incomplete: ${errorMessageOf(error)}`);
-      }
-      return true;
+    out: (text) => output.write(typeof text === "string" ? escapeControls(text) : text),
+    drain(text) {
+      output.write(process.stdout.isTTY ? escapeControls(Buffer.from(text).toString()) : text);
+      return output.written();
     },
+    sync: () => output.sync(),
+    endsWithinLine: () => output.isFile && !endsWithNewline(),
     err: (text) => void process.stderr.write(escapeControls(text)),
     progress: process.stderr.isTTY ? process.stderr : null,
     env: process.env,
     input: () => (process.stdin.isTTY ? null : process.stdin),
     rows: () => (process.stdout.isTTY ? process.stdout.rows : null),
-    readerGone: reader.signal,
   };
+}
+
+/** Remembers the first failure and writes nothing after it, so that output can be cut short, but never has a hole. */
+class StandardOutput {
+  readonly isFile = fstatSync(STDOUT).isFile();
+  #error: unknown = null;
+  #lastWrite = Promise.resolve();
+
+  constructor() {
+    process.stdout.on("error", (error) => (this.#error ??= error));
+  }
+
+  write(data: string | Uint8Array): void {
+    if (this.#error !== null || data.length === 0) return;
+    if (this.isFile) return this.#attempt(() => appendWhole(Buffer.from(data)));
+    this.#lastWrite = new Promise((resolve) =>
+      process.stdout.write(data, (error) => {
+        this.#error ??= error ?? null;
+        resolve();
+      }),
+    );
+  }
+
+  async written(): Promise<void> {
+    await this.#lastWrite;
+    if (this.#error !== null)
+      throw new Failure(EXIT.incomplete, "OUTPUT", `the output is incomplete: ${errorMessageOf(this.#error)}`);
+  }
+
+  async sync(): Promise<boolean> {
+    // Some file systems, such as NFS, report a full disk only now.
+    if (this.isFile) this.#attempt(() => fsyncSync(STDOUT));
+    await this.written();
+    return this.isFile || process.stdout.isTTY;
+  }
+
+  #attempt(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.#error ??= error;
+    }
+  }
+}
+
+/**
+ * Writes all of `bytes` to the file or none. When a disk fills up, `process.stdout` writes a part and reports success. The part is
+ * removed again, because the next command would append its first line to it.
+ */
+function appendWhole(bytes: Buffer): void {
+  const { size } = fstatSync(STDOUT);
+  let written = 0;
+  try {
+    while (written < bytes.length) written += writeSync(STDOUT, bytes, written);
+  } catch (error) {
+    // A different size means that another process has written to the file too.
+    if (written > 0 && fstatSync(STDOUT).size === size + written) ftruncateSync(STDOUT, size);
+    throw error;
+  }
+}
+
+/** A shell opens the file only for writing, so it is opened again. An empty or unreadable file counts as complete. */
+function endsWithNewline(): boolean {
+  const [{ size }, last] = [fstatSync(STDOUT), Buffer.from("\n")];
+  try {
+    const file = openSync("/dev/stdout", "r");
+    readSync(file, last, 0, 1, Math.max(0, size - 1));
+    closeSync(file);
+  } catch {
+    return true;
+  }
+  return last.toString() === "\n";
 }
 
 /**

@@ -66,7 +66,7 @@ export async function exportKeys(
       );
     }
   });
-  terminal.sync();
+  await terminal.sync();
   return conclude(terminal, options, { text: `exported ${keyCount(keys)}\n`, json: null }, omissions);
 }
 

@@ -80,6 +80,7 @@ export async function runFeed(
     await terminal.drain(lines);
     return terminal.sync();
   };
+  if (terminal.endsWithinLine()) await terminal.drain("\n");
   const state: Reading = {
     cursor: [],
     warnings: [],
