@@ -1,6 +1,7 @@
 /** Checks with real Redis commands that a change of policy is invisible to clients, and that its refusals can be followed. */
 import { expect, test } from "vitest";
 import { VirtualCluster } from "./cluster.fixture.ts";
+import { SAMPLES } from "./samples.fixture.ts";
 
 const FAR_FUTURE = 4_000_000_000;
 
@@ -46,6 +47,41 @@ test.each([
     );
   expect(use("after")).toEqual(expected);
   expect(cluster.ask(1, `KV.ADMIN SET-NAMESPACE default POLICY ${policy}`)).toContain("can be changed only");
+});
+
+const NEEDS_MAJORITY = [
+  "KV.PUT $key v W all",
+  "KV.DEL $key W 3",
+  "KV.PUT $key v W each_quorum",
+  "SET $key 1 ; KV.PUT $key 2 CONTEXT $context",
+];
+/** These members allow every flush. `flush.test.ts` checks that FLUSHDB is otherwise refused under `strong`. */
+const NOT_IN_STRONG = ["MULTI ; SET $key 1 ; SET $other 1 ; EXEC"];
+
+test.each([
+  ["merge", NEEDS_MAJORITY],
+  ["strong", [...NEEDS_MAJORITY, ...NOT_IN_STRONG]],
+])("only the documented commands stop working under %s", (policy, documented) => {
+  const cluster = new VirtualCluster({ members: 3 });
+  const samples = SAMPLES.map(({ words }) => words.join(" "));
+  const commands = [
+    ...samples,
+    "KV.GET $key R all",
+    "KV.PUT $key v W one",
+    ...NEEDS_MAJORITY,
+    ...NOT_IN_STRONG,
+  ];
+  const failing = (round: string): string[] =>
+    commands.filter((command, at) => {
+      const { context } = cluster.ask(1, `SELECT 1 ; KV.GET ${round}${at}`) as { context: string };
+      const named = command.replaceAll("$key", `${round}${at}`).replace("$context", context);
+      const reply = cluster.ask(1, named.replaceAll(/\$at-\w+/g, `${FAR_FUTURE}`).replaceAll(/\$\w+/g, "9"));
+      return typeof reply === "string" && /^-[A-Z]/.test(reply);
+    });
+  const before = failing("before");
+  cluster.ask(1, `KV.ADMIN SET-NAMESPACE db1 POLICY ${policy}`);
+  expect(failing("after").filter((command) => !before.includes(command))).toEqual(documented);
+  expect(before.length).toBeLessThan(samples.length / 5);
 });
 
 test("a namespace in two regions is restricted to one for the change, as the error advises", () => {

@@ -115,7 +115,7 @@ function countCommands(script: string): number {
 async function followSetup(words: string): Promise<void> {
   const steps =
     (await machines.output(`kvorum setup orchard ${words}`)).match(/^ {2}(kvorum|scp|ssh) .*/gm) ?? [];
-  for (const step of steps) await machines.output(step);
+  for (const step of steps) await machines.output(step.replace(/# .*then add /, ""));
 }
 
 /** Cuts off `unreachable`, and expects that only `other` can take a lock and add a user. Both must reach `unreachable` after its return. */

@@ -64,7 +64,7 @@ describe("a local cluster", () => {
     expect(other.err).toContain("created with different options: --members 3, not 5");
     expect(other.err).toMatch(/next: .*--clean/);
 
-    const clean = await sandbox.dev(...devArgs("first", "--members", "1", "--clean"));
+    const clean = await sandbox.dev(...devArgs("first", "--members", "1", "--clean", "--yes"));
     expect(clean.out).toContain("1 member of");
     expect((await sandbox.run("get", "greeting", "--dir", "first")).code).toBe(1);
     expect((await clean.stop("SIGHUP")).code).toBe(0);
@@ -225,7 +225,7 @@ describe("startup fails with a clear error for", () => {
     expect(second.code).toBe(4);
     expect(second.err).toContain(`a cluster is already running in ${sandbox.path("ways")} (pid ${dev.pid})`);
     expect(second.err).toContain("--dir DIR --port-base PORT");
-    const clean = await sandbox.run("dev", ...devArgs("ways", "--clean"));
+    const clean = await sandbox.run("dev", ...devArgs("ways", "--clean", "--yes"));
     expect(clean.code).toBe(4);
     expect((await sandbox.run("put", "still", "here", "--dir", "ways")).code).toBe(0);
     expect((await dev.stop()).code).toBe(0);
@@ -246,7 +246,7 @@ describe("startup fails with a clear error for", () => {
 
   test("a directory with unrelated files", async () => {
     mkdirSync(sandbox.path("mine", "thesis"), { recursive: true });
-    for (const more of [[], ["--clean"]]) {
+    for (const more of [[], ["--clean", "--yes"]]) {
       const refused = await sandbox.run("dev", ...devArgs("mine", ...more));
       expect(refused.code).toBe(2);
       expect(refused.err).toContain("contains files that do not belong to a kvorum cluster (such as thesis)");

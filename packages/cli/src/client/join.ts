@@ -1,7 +1,6 @@
 /** Adds a member to a running cluster before its first start. */
 import { isDenial } from "./connection.ts";
 import { clientSettings, joiningMember, type ConfigChoice } from "@kvorum/server";
-import { abandonWarning, unconfirmed } from "../shell/confirmation.ts";
 import { EXIT, Failure, withConfigErrors } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { accessOf, memberAccessOf, usesTls, useAccess } from "./access.ts";
@@ -14,10 +13,10 @@ const JOIN_MS = 60_000;
 export interface JoinOptions {
   /** Addresses of any running members. If empty, `join` from the configuration is used. */
   readonly servers: readonly string[];
-  /** Name of a lost member that the new member replaces. */
-  readonly replace?: string | undefined;
-  /** Confirms the replacement. */
-  readonly yes?: true | undefined;
+  /** A lost member that the new member replaces. `confirm` rejects unless the operator has confirmed that. */
+  readonly replace?:
+    | { readonly name: string; confirm(servers: readonly string[]): Promise<void> }
+    | undefined;
   /** Environment variables override `tls` and `passwordFile` of the configuration. */
   readonly env: Terminal["env"];
 }
@@ -28,10 +27,11 @@ export async function joinCluster(choice: ConfigChoice, options: JoinOptions): P
     const joining = await joiningMember(choice, options.servers);
     if (joining === null && options.replace !== undefined) throw notJoiningError();
     if (joining === null || joining.words === null) return;
-    if (options.replace !== undefined && options.yes !== true)
-      throw unconfirmed([abandonWarning([options.replace])]);
     const args = [...joining.words, ...replacing(options)];
-    const added = await asMember(choice, options, () => addMember(joining.servers, args));
+    const added = await asMember(choice, options, async () => {
+      await options.replace?.confirm(joining.servers);
+      return addMember(joining.servers, args);
+    });
     joining.keep(added.value);
   });
 }
@@ -76,7 +76,7 @@ function notJoiningError(): Failure {
 }
 
 function replacing({ replace }: JoinOptions): readonly string[] {
-  return replace === undefined ? [] : ["REPLACES", replace];
+  return replace === undefined ? [] : ["REPLACES", replace.name];
 }
 
 /**

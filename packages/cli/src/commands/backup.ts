@@ -4,7 +4,8 @@ import { dirname } from "node:path";
 import { syncDirectory } from "@kvorum/server/durable-files";
 import { type Command, Option } from "commander";
 import type { RunOptions } from "../archive/run-backup.ts";
-import { type ConfirmationOptions, unconfirmed, withConfirmation } from "../shell/confirmation.ts";
+import { unreadChanges } from "../client/previews.ts";
+import { type ConfirmationOptions, confirm, withConfirmation } from "../shell/confirmation.ts";
 import { EXIT, type ExitCode, Failure, usage, errorMessageOf } from "../shell/failure.ts";
 import {
   type CommonOptions,
@@ -164,10 +165,15 @@ function unregister(
     const known = [...new Set(backups.map(({ id }) => id))].join(", ") || "none";
     if (own.length === 0)
       throw new Failure(EXIT.no, "ABSENT", `there is no backup ${name}; registered backups: ${known}`);
-    if (options.yes !== true)
-      throw unconfirmed([
-        `Members would delete the changes that backup ${name} has not read yet. If you resumed the backup later, its archive would have a gap.`,
-      ]);
+    await confirm(options, async () => {
+      const unread = await unreadChanges(link.servers(), (status) =>
+        status.backups.filter((each) => own.some((reader) => reader.name === each.name)),
+      );
+      return {
+        effects: [`Members would stop keeping changes for backup ${name}, which has not read ${unread}.`],
+        backup: "The archive would remain, but would have a gap if you resumed the backup later.",
+      };
+    });
     for (const reader of own) await link.admin("REMOVE-BACKUP", reader.name, reader.region);
     terminal.out(
       options.json === true

@@ -2,6 +2,7 @@
 import { type Command, InvalidArgumentError } from "commander";
 import { DEFAULT_LIMITS } from "@kvorum/core/terms";
 import { MEMBERS_MAX, PORT_BASE_MAX, readNamespace, type DevNamespace } from "../dev/settings.ts";
+import { withConfirmation } from "../shell/confirmation.ts";
 import type { ExitCode } from "../shell/failure.ts";
 import { wholeNumber } from "../shell/options.ts";
 import type { Terminal } from "../shell/terminal.ts";
@@ -16,6 +17,7 @@ interface DevOptions {
   readonly namespace?: readonly DevNamespace[];
   readonly dir: string;
   readonly clean?: boolean;
+  readonly yes?: true;
   readonly demo?: boolean;
   readonly portBase?: number;
   readonly allowFlush?: boolean;
@@ -29,8 +31,7 @@ function partitionCount(text: string): number {
 }
 
 export function addDev(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
-  const dev = program
-    .command("dev")
+  const dev = withConfirmation(program.command("dev"))
     .summary("run a local development cluster")
     .description("Run a local development cluster until you press Ctrl-C. Data is preserved between runs.")
     .option(
@@ -52,7 +53,7 @@ export function addDev(program: Command, terminal: Terminal, done: (code: ExitCo
       (text, before: readonly DevNamespace[] | undefined) => [...(before ?? []), readNamespace(text)],
     )
     .option("--dir <dir>", "directory for the cluster's data", ".kvorum")
-    .option("--clean", "delete the existing data and start a new cluster")
+    .option("--clean", "delete the existing data and start a new cluster; requires --yes")
     .option(
       "--port-base <port>",
       "base for port numbers: member N uses base+N for Redis clients, base+100+N for HTTP, and base+200+N for peers (default: 7400)",
@@ -65,6 +66,7 @@ export function addDev(program: Command, terminal: Terminal, done: (code: ExitCo
       const code = await runDev({
         dir: options.dir,
         clean: options.clean === true,
+        yes: options.yes,
         demo: options.demo === true,
         requested: {
           members: options.members ?? null,

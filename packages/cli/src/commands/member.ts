@@ -3,12 +3,13 @@ import type { Command } from "commander";
 import { WEIGHT_MAX, membersNamed } from "@kvorum/core/terms";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS, queryEachMember } from "../client/each-member.ts";
+import { backupOutlook } from "../client/previews.ts";
 import { askPlacement } from "../client/takeovers.ts";
 import { decisionLines, lossLines, lossOf } from "../output/loss.ts";
-import { type ConfirmationOptions, unconfirmed, withConfirmation } from "../shell/confirmation.ts";
+import { type ConfirmationOptions, type Preview, confirm, withConfirmation } from "../shell/confirmation.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import type { Terminal } from "../shell/terminal.ts";
-import { serversToAsk } from "./servers.ts";
+import { serversOf } from "./servers.ts";
 import { abandonMembers, changeMembers, withChangeOptions, type ChangeOptions } from "./member-change.ts";
 
 interface RemoveOptions extends ChangeOptions, ConfirmationOptions {
@@ -29,8 +30,8 @@ export function addMember(program: Command, terminal: Terminal): void {
     .argument("<name>")
     .option("--lost", "remove a permanently lost member; data stored only on that member is lost")
     .action(async (name: string, options: RemoveOptions) => {
-      const { lost = false, yes = false, dryRun = false } = options;
-      if (lost && !yes && !dryRun) throw unconfirmed(await lossWith([name], "remove", terminal, options));
+      const { lost = false, dryRun = false } = options;
+      if (lost && !dryRun) await confirm(options, () => lossPreview(serversOf(options, terminal), [name]));
       await changeMembers(terminal, options, "REMOVE-MEMBER", [name, ...(lost ? ["LOST"] : [])]);
     });
   withChangeOptions(member.command("cancel-removal"))
@@ -46,19 +47,17 @@ export function addMember(program: Command, terminal: Terminal): void {
     )
     .argument("<names...>")
     .action(async (names: readonly string[], options: CommonOptions & ConfirmationOptions) => {
-      if (options.yes !== true) throw unconfirmed(await lossWith(names, "abandon", terminal, options));
+      await confirm(options, () => lossPreview(serversOf(options, terminal), names, "abandon"));
       await abandonMembers(terminal, options, names);
     });
 }
 
-/** Describes the data loss from abandoning the members or hosts in `names`. */
-async function lossWith(
+/** Describes the data loss from giving up the members or hosts in `names`. */
+export async function lossPreview(
+  servers: readonly string[],
   names: readonly string[],
-  command: "remove" | "abandon",
-  terminal: Terminal,
-  options: CommonOptions,
-): Promise<string[]> {
-  const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
+  command: "remove" | "abandon" = "remove",
+): Promise<Preview> {
   const known = (await askAdmin(servers, ADMIN_MS, "MEMBERS")).value;
   const lost = names.flatMap((name) => {
     const all = membersNamed(known, name);
@@ -69,11 +68,12 @@ async function lossWith(
   const near = known.filter((each) => each.region === region && each.reachable).map(({ resp }) => resp);
   const ring = await askAdmin([...near, ...servers], ADMIN_MS, "RING");
   const { value: members } = await askAdmin([ring.server], ADMIN_MS, "MEMBERS");
-  return [
+  const effects = [
     ...lossLines(lost, lossOf(ring.value, members, lost)),
     ...(command === "abandon" ? decisionLines(lost, known, await askPlacement(servers)) : []),
     ...(await recoveringLines(servers)),
   ];
+  return { effects, backup: await backupOutlook(servers) };
 }
 
 /**

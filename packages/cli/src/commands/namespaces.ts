@@ -6,8 +6,9 @@ import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { seatsText } from "@kvorum/server/findings/deciders";
 import { regionChangeText } from "@kvorum/server/findings/region-handovers";
 import { SURVIVES_TEXTS, type Survival, survivalOf } from "@kvorum/server/findings/survival";
-import { askAdmin, ask } from "../client/ask.ts";
+import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
+import { backupOutlook, keysOfNamespace } from "../client/previews.ts";
 import { handoverNotices, takenOver, askPlacement } from "../client/takeovers.ts";
 import { EXIT, Failure, usage } from "../shell/failure.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
@@ -15,7 +16,7 @@ import { serversToAsk } from "./servers.ts";
 import { limitsText } from "../output/survival.ts";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
-import { withConfirmation, unconfirmed, type ConfirmationOptions } from "../shell/confirmation.ts";
+import { type ConfirmationOptions, type Preview, confirm, withConfirmation } from "../shell/confirmation.ts";
 
 /** Timeout for changes to a namespace. The member's own timeout is shorter, so it answers first. */
 const CREATE_MS = 60_000;
@@ -45,7 +46,7 @@ Examples (docs/guides/place-namespace.md):
       Restores the default of the 'strong' policy: a majority of the regions
       that store the namespace, updated as regions are added or removed.`;
 
-interface SetOptions extends CommonOptions {
+interface SetOptions extends CommonOptions, ConfirmationOptions {
   readonly policy?: string;
   readonly multiKey?: string;
   readonly database?: string;
@@ -141,7 +142,7 @@ function settingWords({ multiKey, database }: SetOptions): string[] {
 }
 
 function addSet(namespace: Command, terminal: Terminal): void {
-  withSettingOptions(namespace.command("set"))
+  withConfirmation(withSettingOptions(namespace.command("set")))
     .summary("change a namespace's settings")
     .description(
       "Change a namespace's settings on all members. Settings that are not specified are left unchanged.",
@@ -150,7 +151,7 @@ function addSet(namespace: Command, terminal: Terminal): void {
     .addOption(
       new Option(
         "--policy <policy>",
-        "change the policy of a 'siblings' or 'lww' namespace that is stored in one region; cannot be undone",
+        "change the policy of a 'siblings' or 'lww' namespace that is stored in one region; requires --yes",
       )
         .choices(["merge", "strong"])
         .conflicts(["multiKey", "database"]),
@@ -161,6 +162,7 @@ function addSet(namespace: Command, terminal: Terminal): void {
       const words = policy === undefined ? settingWords(options) : ["POLICY", policy];
       if (words.length === 0) throw usage("specify --policy, --multi-key or --database; nothing was changed");
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
+      if (policy !== undefined) await confirm(options, () => policyPreview(servers, name, policy));
       const { value, json } = await askAdmin(servers, CREATE_MS, "SET-NAMESPACE", [name, ...words]);
       if (options.json === true) return printJson(terminal, json);
       if (policy !== undefined)
@@ -177,6 +179,33 @@ function addSet(namespace: Command, terminal: Terminal): void {
       const number = database === null ? "has no database number" : `is database ${database}`;
       terminal.out(`namespace ${name} ${keys}, and ${number}\n`);
     });
+}
+
+/** Returns null if the member would refuse the change, or if it would have no effect. */
+async function policyPreview(
+  servers: readonly string[],
+  name: string,
+  policy: string,
+): Promise<Preview | null> {
+  const found = (await askAdmin(servers, ADMIN_MS, "NAMESPACES")).value.find((each) => each.name === name);
+  if (found === undefined || found.policy === "merge" || found.policy === "strong") return null;
+  const onlyUnderStrong = [
+    ...(found.multiKey === "batch" ? [] : ["MULTI on several keys, unless you set --multi-key batch"]),
+    "FLUSHDB, unless allowFlush is set",
+  ];
+  const failing = [
+    "writes with W all, W each_quorum, or another W above a majority",
+    "writes with an outdated context, which fail with CONFLICT instead of creating a sibling",
+    "SET and DEL while most of the key's replicas are down, even with W one",
+    ...(policy === "strong" ? onlyUnderStrong : []),
+  ];
+  const effects = [
+    `Namespace ${name} would have the policy ${policy} from now on. Every key would keep its value and its TTL.`,
+    "These commands would stop working:",
+    ...failing.map((text) => `  ${text}`),
+    ...(policy === "merge" ? [MERGE_NOTE.trim()] : []),
+  ];
+  return { effects, backup: "A backup could not undo this, except by a restore into another namespace." };
 }
 
 function addChanges(namespace: Command, terminal: Terminal): void {
@@ -353,7 +382,7 @@ function addDelete(namespace: Command, terminal: Terminal): void {
         );
       const problem = deletionProblem(all, found);
       if (problem !== null) throw usage(problem);
-      if (options.yes !== true) throw unconfirmed(lossOf(found, await keysText(server, name)));
+      await confirm(options, () => deletionPreview([server], found));
       const { json } = await askAdmin([server, ...servers], DELETE_MS, "DELETE-NAMESPACE", [
         name,
         String(found.id),
@@ -363,29 +392,16 @@ function addDelete(namespace: Command, terminal: Terminal): void {
     });
 }
 
-/** The keys cannot be counted if the member's region does not serve the namespace, or the user may not read it. */
-async function keysText(server: string, namespace: string): Promise<string> {
-  try {
-    const { reply } = await ask([server], {
-      name: "DBSIZE",
-      words: [],
-      namespace,
-      timeoutMs: ADMIN_MS,
-      repeatable: true,
-    });
-    return typeof reply === "number"
-      ? `all its keys (about ${reply.toLocaleString("en-US")})`
-      : "all its keys";
-  } catch (error) {
-    if (error instanceof Failure) return "all its keys";
-    throw error;
-  }
-}
-
-function lossOf({ name, database }: AdminAnswers["DELETE-NAMESPACE"], keys: string): string[] {
-  return [
-    `Namespace ${name} would be deleted in every region, with ${keys}, its conflict ledger entries, and its feeds. Only a backup could bring the keys back.`,
+async function deletionPreview(
+  servers: readonly string[],
+  { name, database }: NamespaceRow,
+): Promise<Preview> {
+  const count = await keysOfNamespace(servers, name);
+  const keys = count === null ? "all its keys" : `all its keys (about ${count.toLocaleString("en-US")})`;
+  const effects = [
+    `Namespace ${name} would be deleted in every region, with ${keys}, its conflict ledger entries, and its feeds.`,
     `Connections that use it${database === null ? "" : ` (database ${database})`} would get errors.`,
     `ACL rules that name ${name} would remain, and apply to a new namespace with that name.`,
   ];
+  return { effects, backup: await backupOutlook(servers, name) };
 }

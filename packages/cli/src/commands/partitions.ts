@@ -7,7 +7,7 @@ import { SLOTS } from "@kvorum/core/terms";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { askAdmin, type AdminReply } from "../client/ask.ts";
 import { ADMIN_MS, noAnswer, queryEachMember, type MemberResult } from "../client/each-member.ts";
-import { type ConfirmationOptions, unconfirmed, withConfirmation } from "../shell/confirmation.ts";
+import { type ConfirmationOptions, NOT_IN_BACKUP, confirm, withConfirmation } from "../shell/confirmation.ts";
 import { EXIT, type ExitCode } from "../shell/failure.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { changeMembers, withChangeOptions, type ChangeOptions } from "./member-change.ts";
@@ -65,8 +65,8 @@ export function addPartitions(program: Command, terminal: Terminal, done: (code:
     .argument("<count>", "new number of partitions; must be a power of two", wholeNumber(1, SLOTS))
     .action(async (count: number, _: unknown, command: Command) => {
       const options = command.optsWithGlobals<ChangeOptions & ConfirmationOptions>();
-      if (options.yes !== true && options.dryRun !== true)
-        throw unconfirmed(["No data is lost, but partitions cannot be merged again."]);
+      const effects = [`No data would be lost, but the ${count} partitions cannot be merged again.`];
+      if (options.dryRun !== true) await confirm(options, () => ({ effects, backup: NOT_IN_BACKUP }));
       await changeMembers(terminal, options, "SPLIT-PARTITIONS", [String(count)]);
       if (options.dryRun !== true && options.json !== true)
         terminal.out(`The cluster now has ${count} partitions.\n`);

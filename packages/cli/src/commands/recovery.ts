@@ -2,7 +2,8 @@
 import type { Command } from "commander";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS, queryEachMember } from "../client/each-member.ts";
-import { type ConfirmationOptions, unconfirmed, withConfirmation } from "../shell/confirmation.ts";
+import { backupOutlook } from "../client/previews.ts";
+import { type ConfirmationOptions, confirm, withConfirmation } from "../shell/confirmation.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { serversToAsk } from "./servers.ts";
@@ -30,7 +31,11 @@ export function addRecovery(program: Command, terminal: Terminal): void {
           : [`${name} ${isKept ? "keeps" : "may have the last copy of"} ${partitions} partitions`];
       });
       const isNeeded = members.some(({ partitions }) => (partitions ?? 0) > 0);
-      if (isNeeded && !isKept) throw unconfirmed([...lines, RISK]);
+      if (isNeeded)
+        await confirm(options, async () => ({
+          effects: [...lines, RISK],
+          backup: await backupOutlook(servers),
+        }));
       if (options.json === true) return printJson(terminal, { isKept, members });
       const end = isNeeded
         ? `${RISK} To wait until the members have recovered, run: kvorum restart-safe --wait`

@@ -5,21 +5,17 @@ import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { SYSTEM_NAME } from "@kvorum/server/findings/region-handovers";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
+import { backupOutlook } from "../client/previews.ts";
 import { askPlacement, handoverNotices, takenOver } from "../client/takeovers.ts";
-import { decisionLines } from "../output/loss.ts";
-import {
-  type ConfirmationOptions,
-  abandonWarning,
-  unconfirmed,
-  withConfirmation,
-} from "../shell/confirmation.ts";
+import { abandonWarning, decisionLines } from "../output/loss.ts";
+import { type ConfirmationOptions, type Preview, confirm, withConfirmation } from "../shell/confirmation.ts";
 import { EXIT, Failure, usage } from "../shell/failure.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { absencesText, dependencyRefusal, limitsText } from "../output/survival.ts";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { abandonMembers } from "./member-change.ts";
-import { serversToAsk } from "./servers.ts";
+import { serversOf } from "./servers.ts";
 
 const CHANGE_MS = 60_000;
 const POLL_INTERVAL_MS = 500;
@@ -39,14 +35,15 @@ export function addRegion(program: Command, terminal: Terminal): void {
     .option("--wait", "wait until enough members have joined and the region is serving")
     .option("--yes", "add the region even if a namespace would still depend on a single region")
     .action((name: string, options: AddOptions) => add(terminal, name, options));
-  withCommonOptions(region.command("remove"))
+  withConfirmation(withCommonOptions(region.command("remove")))
     .summary("remove a region")
     .description(
-      "Remove a region. It stops serving clients immediately, hands its data over to another region, and then leaves the cluster.",
+      "Remove a region. It stops serving clients immediately, hands its data over to another region, and then leaves the cluster. Requires --yes if a backup or a feed reads from the region.",
     )
     .argument("<name>")
-    .action(async (name: string, options: CommonOptions) => {
-      const servers = serversOf(terminal, options);
+    .action(async (name: string, options: CommonOptions & ConfirmationOptions) => {
+      const servers = serversOf(options, terminal);
+      await confirm(options, () => removalPreview(servers, name));
       // Follow the progress through other regions' members, because the members of the removed region stop.
       const members = (await askAdmin(servers, ADMIN_MS, "MEMBERS")).value;
       const others = members.filter((each) => each.region !== name && each.reachable).map(({ resp }) => resp);
@@ -61,7 +58,7 @@ export function addRegion(program: Command, terminal: Terminal): void {
     )
     .argument("<name>")
     .action(async (name: string, options: CommonOptions & ConfirmationOptions) => {
-      const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
+      const servers = serversOf(options, terminal);
       const all = (await askAdmin(servers, ADMIN_MS, "MEMBERS")).value;
       const names = all.filter((member) => member.region === name).map((member) => member.name);
       if (names.length === 0) {
@@ -73,13 +70,32 @@ export function addRegion(program: Command, terminal: Terminal): void {
       }
       if (names.length === all.length)
         throw usage(`cannot remove region ${name}: it contains all of the cluster's members`);
-      if (options.yes === true) return abandonMembers(terminal, options, names);
-      throw unconfirmed([abandonWarning(names), ...decisionLines(names, all, await askPlacement(servers))]);
+      await confirm(options, async () => ({
+        effects: [abandonWarning(names), ...decisionLines(names, all, await askPlacement(servers))],
+        backup: await backupOutlook(servers),
+      }));
+      await abandonMembers(terminal, options, names);
     });
 }
 
+/** A removal hands all keys over, but not the journals from which the region's backups and feeds read. */
+async function removalPreview(servers: readonly string[], name: string): Promise<Preview | null> {
+  const { BACKUP_PREFIX, readTopology, unknownAddresses } = await import("@kvorum/core");
+  const { text } = (await askAdmin(servers, ADMIN_MS, "TOPOLOGY")).value;
+  const readers = readTopology(text, unknownAddresses)?.readers.filter(({ region }) => region === name) ?? [];
+  if (readers.length === 0) return null;
+  return {
+    effects: readers.map((reader) =>
+      reader.name.startsWith(BACKUP_PREFIX)
+        ? `The ${reader.name.replace(":", " ")} of ${name} would end. Start a backup in another region first.`
+        : `The ${reader.name.replace(":", " ")} would lose its unread changes, and receive no new ones.`,
+    ),
+    backup: "No keys would be lost, and existing archives could still be restored.",
+  };
+}
+
 async function list(terminal: Terminal, options: CommonOptions): Promise<void> {
-  const { value, json, server } = await askAdmin(serversOf(terminal, options), ADMIN_MS, "REGIONS");
+  const { value, json, server } = await askAdmin(serversOf(options, terminal), ADMIN_MS, "REGIONS");
   if (options.json === true) return printJson(terminal, json);
   const members = (await askAdmin([server], ADMIN_MS, "MEMBERS")).value;
   const unreachable = `not reachable from ${members.find(({ self }) => self)?.name ?? server}`;
@@ -102,7 +118,7 @@ interface AddOptions extends CommonOptions, ConfirmationOptions {
 }
 
 async function add(terminal: Terminal, name: string, options: AddOptions): Promise<void> {
-  const servers = serversOf(terminal, options);
+  const servers = serversOf(options, terminal);
   const refusal = options.yes === true ? null : dependencyRefusal(await askPlacement(servers), name);
   if (refusal !== null) throw refusal;
   await askAdmin(servers, CHANGE_MS, "ADD-REGION", options.witness === true ? [name, "WITNESS"] : [name]);
@@ -114,10 +130,6 @@ async function add(terminal: Terminal, name: string, options: AddOptions): Promi
 }
 
 type Regions = AdminAnswers["REGIONS"];
-
-function serversOf(terminal: Terminal, { server, dir }: CommonOptions): readonly string[] {
-  return serversToAsk({ server: server ?? null, dir, env: terminal.env });
-}
 
 /** Waits until a region has finished joining or leaving, and for the automatic takeovers that go with it. */
 async function settled(terminal: Terminal, servers: readonly string[], name: string): Promise<Regions> {

@@ -4,6 +4,8 @@ import { useDefaultFiles } from "../client/access.ts";
 import { DevDirectory } from "../dev/dev-directory.ts";
 import { readDevFile } from "../dev/dev-file.ts";
 import { usage } from "../shell/failure.ts";
+import type { CommonOptions } from "../shell/options.ts";
+import type { Terminal } from "../shell/terminal.ts";
 
 export interface ServerChoice {
   /** Value of `--server`, or null if it was not given. */
@@ -39,4 +41,9 @@ export function serversToAsk(choice: ServerChoice): string[] {
   }
   const local = file?.resp ?? [];
   return [...new Set([...local, ...usual])];
+}
+
+/** `serversToAsk` for the options of a command. */
+export function serversOf({ server, dir }: CommonOptions, { env }: Terminal): string[] {
+  return serversToAsk({ server: server ?? null, dir, env });
 }

@@ -1,11 +1,12 @@
 /** `kvorum start`: runs one member in this process, or supervises its several processes. */
 import type { Command } from "commander";
-import { joinCluster, joinDryRun } from "../client/join.ts";
+import { type JoinOptions, joinCluster, joinDryRun } from "../client/join.ts";
 import { runHost } from "../host/run-host.ts";
 import { movesText } from "../output/moves.ts";
-import { withConfirmation } from "../shell/confirmation.ts";
+import { confirm, withConfirmation } from "../shell/confirmation.ts";
 import { EXIT, Failure, type ExitCode, withConfigErrors } from "../shell/failure.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
+import { lossPreview } from "./member.ts";
 import { choiceOf, withMemberOptions, type MemberOptions } from "./member-choice.ts";
 
 interface StartOptions extends MemberOptions {
@@ -49,7 +50,17 @@ export function addStart(program: Command, terminal: Terminal, done: (code: Exit
     )
     .action(async ({ config, join, replace, yes, dryRun, json, ...options }: StartOptions) => {
       const choice = choiceOf(config, options, terminal.env);
-      const joinOptions = { servers: join === undefined ? [] : [join], replace, yes, env: terminal.env };
+      const joinOptions: JoinOptions = {
+        servers: join === undefined ? [] : [join],
+        replace:
+          replace === undefined
+            ? undefined
+            : {
+                name: replace,
+                confirm: (servers) => confirm({ yes }, () => lossPreview(servers, [replace])),
+              },
+        env: terminal.env,
+      };
       if (dryRun === true) {
         const preview = await joinDryRun(choice, joinOptions);
         if (preview === null)

@@ -8,11 +8,12 @@ import { currentAccess, memberAccessOf, useAccess } from "../client/access.ts";
 import { ask, askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
 import { writeAtomically } from "../dev/dev-directory.ts";
+import { type ConfirmationOptions, NOT_IN_BACKUP, confirm, withConfirmation } from "../shell/confirmation.ts";
 import { EXIT, Failure, errorMessageOf, systemCodeOf, usage, withConfigErrors } from "../shell/failure.ts";
 import { type CommonOptions, withCommonOptions } from "../shell/options.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { CERTIFICATE_DAYS } from "./certs.ts";
-import { serversToAsk } from "./servers.ts";
+import { serversOf } from "./servers.ts";
 
 const ROLES = {
   application: ["~*", "+@application"],
@@ -21,7 +22,7 @@ const ROLES = {
   administrator: ["~*", "allnamespaces", "+@all"],
 };
 
-interface SetOptions extends CommonOptions {
+interface SetOptions extends CommonOptions, ConfirmationOptions {
   readonly role: keyof typeof ROLES;
   readonly newPasswordFile: string;
   readonly namespaces?: string;
@@ -33,10 +34,10 @@ interface ChangeOptions extends CommonOptions {
 
 export function addUser(program: Command, terminal: Terminal): void {
   const user = program.command("user").description("create users and change passwords");
-  withCommonOptions(user.command("set"))
+  withConfirmation(withCommonOptions(user.command("set")))
     .summary("create a user with a predefined role")
     .description(
-      "Create a user with a predefined role. If the user exists, its permissions and passwords are replaced. For other permissions, use ACL SETUSER.",
+      "Create a user with a predefined role. If the user exists, its permissions and passwords are replaced, which requires --yes. For other permissions, use ACL SETUSER.",
     )
     .argument("<name>")
     .addOption(
@@ -73,6 +74,15 @@ async function setUser(name: string, options: SetOptions, terminal: Terminal): P
       : ["resetnamespaces", ...namespaces.split(",").map((each) => `namespace:${each}`)];
   const rules = [...ROLES[role], ...limited];
   if (namespaces !== undefined) await warnOfMissing(servers, namespaces.split(","), terminal);
+  await confirm(options, async () => {
+    const request = { name: "ACL", words: ["GETUSER", name], timeoutMs: ADMIN_MS, repeatable: true };
+    if ((await ask(servers, request)).reply === null) return null;
+    const effects = [
+      `User ${name} exists. All its permissions would be replaced with: ${rules.join(" ")}`,
+      `Its clients would be disconnected, and could log in only with the password in ${passwordFile}.`,
+    ];
+    return { effects, backup: NOT_IN_BACKUP };
+  });
   await applyRules(servers, name, ["reset", "on", `>${passwordIn(passwordFile)}`, ...rules]);
   if (options.json === true) printJson(terminal, { user: name, rules, passwordFile });
   else
@@ -227,10 +237,6 @@ async function applyRules(servers: readonly string[], name: string, rules: reado
     if (!(error instanceof Failure) || error.exitCode !== EXIT.unknown) throw error;
     throw new Failure(error.exitCode, error.code, error.message, "run the same command again");
   }
-}
-
-function serversOf({ server, dir }: CommonOptions, { env }: Terminal): string[] {
-  return serversToAsk({ server: server ?? null, dir, env });
 }
 
 async function withFileErrors(work: Promise<void>): Promise<void> {

@@ -87,6 +87,13 @@ export class DevDirectory {
     this.create();
   }
 
+  /** The disk space that the members' data directories take. */
+  dataBytes(): number {
+    const data = join(this.root, "data");
+    const names = readdirSync(data, { recursive: true, encoding: "utf8" });
+    return names.reduce((sum, name) => sum + lstatSync(join(data, name)).blocks * 512, 0);
+  }
+
   /** Whether the directory contains a cluster's settings file. */
   holdsCluster(): boolean {
     return this.#names().includes(SETTINGS);

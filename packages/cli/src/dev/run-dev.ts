@@ -1,5 +1,7 @@
 /** `kvorum dev`: runs a cluster on this machine until it is stopped. */
 import { resolve as resolvePath } from "node:path";
+import { bytesText } from "@kvorum/server/findings/units";
+import { type ConfirmationOptions, confirm } from "../shell/confirmation.ts";
 import { EXIT, Failure, type ExitCode } from "../shell/failure.ts";
 import { ConsoleServer } from "./console-server.ts";
 import { DemoLoad } from "./demo-load.ts";
@@ -16,7 +18,7 @@ import { closeControl, COMMAND, Supervisor } from "./supervisor.ts";
 import { indent, table } from "../output/table.ts";
 import { databaseLines } from "./databases.ts";
 
-export interface DevOptions {
+export interface DevOptions extends ConfirmationOptions {
   readonly dir: string;
   readonly clean: boolean;
   /** Whether to run a small load, for the console to show. */
@@ -63,6 +65,13 @@ async function prepare(
   // A leftover `dev.json` means that the previous supervisor was killed. Its members may still be exiting.
   const previous = readDevFile(directory);
   if (previous !== null) await untilEnded(previous, stopSignal);
+  if (options.clean && directory.holdsCluster())
+    await confirm(options, () => ({
+      effects: [
+        `The cluster in ${directory.root} would be deleted, with ${bytesText(directory.dataBytes())} of files.`,
+      ],
+      backup: "Only a backup that you have made with kvorum backup run could restore its keys.",
+    }));
   if (options.clean) directory.clean();
   const settings = resolveSettings(directory, options.requested);
   const specs = memberSpecs(settings);

@@ -2,7 +2,6 @@
 import { MAJORITY_REGIONS_MIN } from "@kvorum/core/terms";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { type Decision, type Placement, canVote, hasMajority } from "@kvorum/server/findings/deciders";
-import { abandonWarning } from "../shell/confirmation.ts";
 import { usage } from "../shell/failure.ts";
 
 export interface Loss {
@@ -46,12 +45,16 @@ export function lossOf(
   };
 }
 
+/** The consequence of abandoning members, regardless of what they store. */
+export function abandonWarning(names: readonly string[]): string {
+  return `${names.join(", ")} would be permanently barred from rejoining, even with intact disks. Acknowledged writes that no other member has would be lost, including changes of users and passwords. The remaining members cannot count those writes.`;
+}
+
 export function lossLines(
   names: readonly string[],
   { partitions, gone, withoutQuorum, hostsMissing }: Loss,
 ): string[] {
   const lines = [
-    [gone, `${gone} of ${partitions} partitions have no other replica: their keys would be lost.`],
     [
       withoutQuorum,
       `${withoutQuorum} of ${partitions} partitions would have no quorum: reads would fail until those partitions are re-replicated.`,
@@ -61,7 +64,11 @@ export function lossLines(
       `Too few hosts would remain: keys would be under-replicated until you add members on ${hostsMissing} more ${hostsMissing === 1 ? "host" : "hosts"}.`,
     ],
   ] as const;
-  return [abandonWarning(names), ...lines.filter(([count]) => count > 0).map(([, line]) => line)];
+  const lastCopies =
+    gone === 0
+      ? `All ${partitions} partitions have another replica.`
+      : `${gone} of ${partitions} partitions have no other replica: their keys would be lost.`;
+  return [abandonWarning(names), lastCopies, ...lines.filter(([count]) => count > 0).map(([, line]) => line)];
 }
 
 /** Describes what happens to the namespaces of regions that have no members besides `names`, and warns if no vote is possible. */

@@ -95,7 +95,8 @@ function policySteps(options: ClusterFilesOptions, result: SetUpCluster, addsReg
     const before = result.namespaces.find((each) => each.name === name);
     if (before === undefined)
       return addsRegions ? [`  kvorum namespace create ${name} --policy ${policy} --database 1`] : [];
-    return before.policy === policy ? [] : [`  kvorum namespace set ${name} --policy ${policy}`];
+    const change = `  kvorum namespace set ${name} --policy ${policy}   # read the preview, then add --yes`;
+    return before.policy === policy ? [] : [change];
   });
 }
 

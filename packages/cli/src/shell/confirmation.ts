@@ -1,10 +1,20 @@
-/** The confirmation that every irreversible command requires. */
+/** The confirmation that every command requires before it destroys or overwrites data (design/operations.md#confirmations). */
 import type { Command } from "commander";
 import { EXIT, Failure } from "./failure.ts";
 
 export interface ConfirmationOptions {
-  readonly yes?: true;
+  readonly yes?: boolean | undefined;
 }
+
+/** The effects of an irreversible operation, in complete sentences. */
+export interface Preview {
+  /** What would be lost or overwritten, and how much of it. */
+  readonly effects: readonly string[];
+  /** Whether a backup could undo the operation. */
+  readonly backup: string;
+}
+
+export const NOT_IN_BACKUP = "A backup could not undo this.";
 
 export function withConfirmation(command: Command): Command {
   return command.option(
@@ -13,15 +23,17 @@ export function withConfirmation(command: Command): Command {
   );
 }
 
-/** The error of an irreversible command without `--yes`. `loss` says what would be lost, one sentence for each line. */
-export function unconfirmed(loss: readonly string[]): Failure {
-  const text = ["this cannot be undone and requires confirmation; nothing was changed.", ...loss].join(
-    "\n  ",
-  );
-  return new Failure(EXIT.refused, "UNCONFIRMED", text, "to proceed, run the command again with --yes");
-}
-
-/** The consequence of abandoning members, regardless of what they store. */
-export function abandonWarning(names: readonly string[]): string {
-  return `${names.join(", ")} would be permanently barred from rejoining, even with intact disks. Acknowledged writes that no other member has would be lost, including changes of users and passwords.`;
+/**
+ * Resolves if the operation may proceed: with `--yes`, or if `previewOf` returns null because nothing would be lost. Otherwise rejects
+ * with a `Failure` that has the code `UNCONFIRMED` and contains the preview.
+ */
+export async function confirm(
+  { yes }: ConfirmationOptions,
+  previewOf: () => Preview | null | Promise<Preview | null>,
+): Promise<void> {
+  const preview = yes === true ? null : await previewOf();
+  if (preview === null) return;
+  const lines = ["this requires confirmation; nothing was changed.", ...preview.effects, preview.backup];
+  const next = "to proceed, run the command again with --yes";
+  throw new Failure(EXIT.refused, "UNCONFIRMED", lines.join("\n  "), next);
 }

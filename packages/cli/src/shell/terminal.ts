@@ -70,7 +70,11 @@ class StandardOutput {
   async written(): Promise<void> {
     await this.#lastWrite;
     if (this.#error !== null)
-      throw new Failure(EXIT.incomplete, "OUTPUT", `the output is incomplete: ${errorMessageOf(this.#error)}`);
+      throw new Failure(
+        EXIT.incomplete,
+        "OUTPUT",
+        `the output is incomplete: ${errorMessageOf(this.#error)}`,
+      );
   }
 
   async sync(): Promise<boolean> {

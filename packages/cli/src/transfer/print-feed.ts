@@ -6,9 +6,10 @@ import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { FailureReasons } from "@kvorum/core";
 import type { Connection, Words } from "../client/connection.ts";
+import { unreadChanges } from "../client/previews.ts";
 import { CALL_MS, type RegionLink, isTransient } from "../client/region-link.ts";
 import { ReplyMap } from "../client/reply-map.ts";
-import { unconfirmed } from "../shell/confirmation.ts";
+import { NOT_IN_BACKUP, confirm } from "../shell/confirmation.ts";
 import { EXIT, Failure, errorMessageOf } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { lineOf } from "./formats.ts";
@@ -49,10 +50,15 @@ export async function runFeed(
 ): Promise<void> {
   const { namespace = "default", match, slots } = options;
   if (options.drop === true) {
-    if (options.yes !== true)
-      throw unconfirmed([
-        `If you dropped feed ${name}, its consumer would never receive the pending changes.`,
-      ]);
+    await confirm(options, async () => {
+      const unread = await unreadChanges(link.servers(), ({ feeds }) =>
+        feeds.filter((each) => each.name === name),
+      );
+      return {
+        effects: [`The consumer of feed ${name} would never receive ${unread}.`],
+        backup: NOT_IN_BACKUP,
+      };
+    });
     const existed = await callIn(link, namespace, ["KV.FEED", "DROP", name]);
     if (existed === 0) throw new Failure(EXIT.no, "ABSENT", `there is no feed ${name}`);
     return terminal.out(`dropped feed ${name}\n`);

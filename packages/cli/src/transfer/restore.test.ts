@@ -360,7 +360,13 @@ test.each([
 });
 
 test.each<[number, number, object, RegExp, string]>([
-  [2_000, 8_000, {}, /^4 .*1 key would be reverted.*would be deleted \(.*\)\nthis cannot be undone/s, "b"],
+  [
+    2_000,
+    8_000,
+    {},
+    /^4 .*1 key would be reverted.*would be deleted \(.*\)\nthis requires confirmation/s,
+    "b",
+  ],
   [2_000, 8_000, { json: true }, /^4 .*"isWritten": false.*\}\n$/s, "b"],
   [2_000, 3_000, { yes: true }, /^2 --undo ends at/, "b"],
   [

@@ -35,7 +35,7 @@ import { ReplyMap } from "../client/reply-map.ts";
 import { awaited, bufferOf, promised } from "../client/tasks.ts";
 import { keyCount } from "../output/key-count.ts";
 import { exactText } from "../output/printable.ts";
-import { unconfirmed } from "../shell/confirmation.ts";
+import { confirm } from "../shell/confirmation.ts";
 import { EXIT, type ExitCode, Failure, usage } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { conclude, partialFailure } from "./conclude.ts";
@@ -118,12 +118,15 @@ export async function undo(
   ];
   const json = { isWritten: options.yes === true, ...counts };
   const code = conclude(terminal, options, { text: `${lines.join("\n")}\n`, json }, omissions);
-  if (options.yes === true) return code;
   // The JSON document above already says that nothing was written, and a second one would break its readers.
-  if (options.json === true) return EXIT.refused;
-  throw unconfirmed([
-    `The current values of ${keyCount(counts.restored + counts.deleted)} would be replaced or deleted.`,
-  ]);
+  if (options.json === true && options.yes !== true) return EXIT.refused;
+  await confirm(options, () => ({
+    effects: [
+      `The current values of ${keyCount(counts.restored + counts.deleted)} would be replaced or deleted.`,
+    ],
+    backup: "The backup has these values, so another --undo could bring them back.",
+  }));
+  return code;
 }
 
 /** A namespace, and a link to a region that serves it. */

@@ -1,0 +1,69 @@
+/** Asks the cluster for the facts that previews of irreversible commands share. A fact that is unavailable never prevents a preview. */
+import type { AdminAnswers } from "@kvorum/server/admin-answers";
+import { backupWarnings, readersOf } from "@kvorum/server/findings/readers";
+import { durationText } from "@kvorum/server/findings/units";
+import { Failure } from "../shell/failure.ts";
+import { ask, askAdmin } from "./ask.ts";
+import { ADMIN_MS, queryEachMember } from "./each-member.ts";
+import { askPlacement } from "./takeovers.ts";
+
+type Status = AdminAnswers["STATUS"];
+
+/** Says whether a backup could restore the keys of a namespace, or of all namespaces, in the words of `kvorum status`. */
+export function backupOutlook(servers: readonly string[], namespace?: string): Promise<string> {
+  return orElse("Whether a backup could undo this is unknown; check with: kvorum status", async () => {
+    const placement = await askPlacement(servers);
+    const namespaces = placement.namespaces.filter(({ name }) => name === (namespace ?? name));
+    const regions = placement.regions.filter(
+      ({ name, hasBackup }) => hasBackup && namespaces.some((each) => each.regions?.includes(name) !== false),
+    );
+    if (regions.length === 0)
+      return `No backup is configured${namespace === undefined ? "" : ` for namespace ${namespace}`}, so this could not be undone.`;
+    const statuses = await statusesOf(servers);
+    const { ok, warnings } = readersOf(
+      statuses.map(({ region, status }) => ({ region, status: { ...status, feeds: [] } })),
+      regions.map(({ name }) => name),
+    );
+    const responding = statuses.map(({ region }) => region);
+    const facts = [...ok, ...warnings, ...backupWarnings({ ...placement, namespaces, regions }, responding)];
+    return ok.length > 0
+      ? `A backup could restore the keys: ${facts.join("; ")}.`
+      : `A backup may not be able to restore the keys: ${facts.join("; ") || "it has no restore point yet"}.`;
+  });
+}
+
+/** Describes the changes that a backup or a feed has yet to read. `reportsOf` selects its reports from a member's status. */
+export function unreadChanges(
+  servers: readonly string[],
+  reportsOf: (status: Status) => readonly { readonly completeMs: number }[],
+): Promise<string> {
+  const unknown = "all changes since it last ran";
+  return orElse(unknown, async () => {
+    const ages = (await statusesOf(servers)).flatMap(({ status }) =>
+      reportsOf(status).flatMap(({ completeMs }) => (completeMs > 0 ? status.clock.nowMs - completeMs : [])),
+    );
+    return ages.length === 0
+      ? unknown
+      : `the changes of the last ${durationText(Math.max(0, Math.min(...ages)))}`;
+  });
+}
+
+/** The approximate number of keys. Null if the member's region does not serve the namespace, or the user may not read it. */
+export function keysOfNamespace(servers: readonly string[], namespace: string): Promise<number | null> {
+  return orElse(null, async () => {
+    const request = { name: "DBSIZE", words: [], namespace, timeoutMs: ADMIN_MS, repeatable: true };
+    const { reply } = await ask(servers, request);
+    return typeof reply === "number" ? reply : null;
+  });
+}
+
+async function statusesOf(servers: readonly string[]): Promise<{ region: string; status: Status }[]> {
+  const results = await queryEachMember(servers, (server) => askAdmin([server], ADMIN_MS, "STATUS"));
+  return results.flatMap(({ member: { region }, answer }) =>
+    answer === null ? [] : { region, status: answer.value },
+  );
+}
+
+function orElse<Fact>(fallback: Fact, query: () => Promise<Fact>): Promise<Fact> {
+  return query().catch((error: unknown) => (error instanceof Failure ? fallback : Promise.reject(error)));
+}
