@@ -21,7 +21,7 @@ import { type ExitCode, usage, errorMessageOf, Failure } from "../shell/failure.
 import type { Terminal } from "../shell/terminal.ts";
 import { keyCount } from "../output/key-count.ts";
 import { conclude, partialFailure } from "./conclude.ts";
-import { lineOf, readStates, respOf } from "./formats.ts";
+import { lineOf, markerOf, readStates, respOf } from "./formats.ts";
 import { KeyWriter, valueOf } from "./key-writer.ts";
 import type { RestoreOptions } from "./restore.ts";
 import { namespaceNamed } from "./target.ts";
@@ -38,6 +38,7 @@ export async function exportKeys(
   const omissions = new Omissions();
   for (const text of await missingRegions(link, id)) omissions.addWarning(text);
   let keys = 0;
+  await terminal.drain(markerOf(options.format));
   await withProgress(terminal, async (show) => {
     for (let from = bucketStart(first, 0, 0); from.length > 0;) {
       const request = { from, lastSlot: last, namespace: id };
@@ -66,8 +67,19 @@ export async function exportKeys(
       );
     }
   });
+  await terminal.drain(markerOf(options.format, keys));
   await terminal.sync();
-  return conclude(terminal, options, { text: `exported ${keyCount(keys)}\n`, json: null }, omissions);
+  const text = `exported ${keyCount(keys)} of namespace ${name}\n${options.namespace === undefined ? await othersText(link) : ""}`;
+  return conclude(terminal, options, { text, json: null }, omissions);
+}
+
+/** Without `--namespace`, a user may expect the whole cluster. */
+async function othersText(link: RegionLink): Promise<string> {
+  const others = (await link.admin("NAMESPACES"))
+    .filter(({ name }) => name !== "default")
+    .map(({ name, database }) => (database === null ? name : `${name} (database ${database})`));
+  if (others.length === 0) return "";
+  return `warning: these namespaces were not exported: ${others.join(", ")}; export each with --namespace NAME\n`;
 }
 
 /** Returns a warning for each region whose writes an export may lack. A `strong` namespace is read from its deciding regions. */
@@ -109,7 +121,7 @@ export async function importFile(
   let expired = 0;
   await withProgress(terminal, async (show) => {
     try {
-      for await (const states of readStates(input)) {
+      for await (const states of readStates(input, "all preceding entries were imported")) {
         const nowMs = link.nowMs();
         // A key whose values have all expired is deleted, as it would be in Redis.
         const live = states.map(({ key, values }) => ({

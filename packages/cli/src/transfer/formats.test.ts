@@ -1,7 +1,7 @@
 import { Readable } from "node:stream";
 import { encodeItems } from "@kvorum/core";
 import { expect, test } from "vitest";
-import { lineOf, readStates, respOf } from "./formats.ts";
+import { lineOf, markerOf, readStates, respOf } from "./formats.ts";
 import type { KeyState, Value } from "./key-writer.ts";
 
 const EVERY_BYTE = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
@@ -31,7 +31,7 @@ async function parsed(bytes: Buffer, size = bytes.length, states: KeyState[] = [
   const chunks = Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) =>
     bytes.subarray(i * size, (i + 1) * size),
   );
-  for await (const some of readStates(Readable.from(chunks))) states.push(...some);
+  for await (const some of readStates(Readable.from(chunks), "that is all")) states.push(...some);
   return states;
 }
 
@@ -48,6 +48,27 @@ test.each([1, 7, 10_000])("exported data is imported unchanged, in chunks of %i 
   expect(await parsed(Buffer.concat(PAIRS.flatMap(([key, value]) => respOf(key, value))), size)).toEqual(
     PLAIN,
   );
+});
+
+test.each([
+  ["ndjson", PLAIN.map((state) => Buffer.from(lineOf(state)))],
+  ["resp", PAIRS.map(([key, value]) => Buffer.concat(respOf(key, value)))],
+])("an export as %s is rejected if any part of it is missing", async (format, entries) => {
+  const [begin, end] = [markerOf(format), markerOf(format, entries.length)];
+  const whole = Buffer.concat([begin, ...entries, end]);
+  expect(await parsed(Buffer.concat([whole, whole]), 100)).toEqual([...PLAIN, ...PLAIN]);
+  expect(await parsed(Buffer.concat([begin, markerOf(format, 0)]))).toEqual([]);
+  // Only the last newline of NDJSON is optional.
+  for (let length = 0; length < whole.length - (format === "ndjson" ? 1 : 0); length++)
+    await expect(parsed(whole.subarray(0, length), 500)).rejects.toMatchObject({
+      exitCode: length > 0 && length < begin.length - (format === "ndjson" ? 1 : 0) ? 2 : 6,
+    });
+  for (const parts of [
+    [begin, ...entries.slice(1), end],
+    [...entries.slice(1), end],
+    [begin, ...entries, whole],
+  ])
+    await expect(parsed(Buffer.concat(parts))).rejects.toMatchObject({ code: "TRUNCATED" });
 });
 
 test("a line has the newest value, and older ones as siblings", () => {

@@ -1,14 +1,16 @@
 /**
  * The two formats of `kvorum export` and `import`. NDJSON has a key in each line, with its newest value, and older ones under
  * `siblings`. RESP is a series of commands, as `redis-cli --pipe` takes them, and has only the newest values: `SET` for a string, and
- * `RESTORE` for a collection, which replaces a key and its expiry in one step.
+ * `RESTORE` for a collection, which replaces a key and its expiry in one step. An export begins and ends with a marker, so that an import
+ * can tell whether it is complete. Other input, such as the output of a feed, has no markers.
  */
 import { VALUE_TYPES, encodeItems } from "@kvorum/core";
 import { VALUE_BYTES_CEILING } from "@kvorum/core/terms";
 import { decodePayload, encodePayload } from "@kvorum/server/dump-payload";
 import * as z from "zod";
+import { keyCount } from "../output/key-count.ts";
 import { jsonKey, jsonValue } from "../output/printable.ts";
-import { usage, errorMessageOf } from "../shell/failure.ts";
+import { EXIT, Failure, usage, errorMessageOf } from "../shell/failure.ts";
 import { type KeyState, type Value, setCommand } from "./key-writer.ts";
 
 function shown({ type, value, expiryMs }: Value): object {
@@ -22,6 +24,18 @@ export function lineOf({ key, values }: KeyState): string {
       ? { deleted: true }
       : { ...shown(newest), ...(older.length === 0 ? {} : { siblings: older.map(shown) }) };
   return `${JSON.stringify({ ...jsonKey(key), ...rest })}\n`;
+}
+
+const marker = z.union([
+  z.strictObject({ export: z.literal("begin") }),
+  z.strictObject({ export: z.literal("end"), keys: z.int().min(0) }),
+]);
+type Marker = z.infer<typeof marker>;
+
+/** The first entry of an export or, with its number of `keys`, the last. In RESP it is an `ECHO` command, which Redis accepts too. */
+export function markerOf(format: string, keys?: number): Buffer {
+  const text = JSON.stringify(keys === undefined ? { export: "begin" } : { export: "end", keys });
+  return format === "resp" ? Buffer.concat(respCommand(["ECHO", text])) : Buffer.from(`${text}\n`);
 }
 
 export function respOf(key: Buffer, value: Value): Buffer[] {
@@ -64,20 +78,28 @@ const line = z.strictObject({
 type Parser = (
   bytes: Buffer,
   at: number,
-) => { readonly end: number; readonly state: KeyState | null } | string | null;
+) => { readonly end: number; readonly entry: KeyState | Marker | null } | string | null;
 
-/** Parses either format, detected from the first byte. Throws at the first malformed item, after yielding those before it. */
-export async function* readStates(chunks: AsyncIterable<unknown>): AsyncGenerator<KeyState[]> {
+/**
+ * Parses either format, detected from the first byte. Throws a `Failure` at the first malformed item or at the end of a truncated export,
+ * after yielding the items before it. `outcome` tells the user what has become of those.
+ */
+export async function* readStates(
+  chunks: AsyncIterable<unknown>,
+  outcome: string,
+): AsyncGenerator<KeyState[]> {
   let [held, count]: [Buffer, number] = [Buffer.alloc(0), 0];
   let parse: Parser | null = null;
+  const markers = new ExportMarkers(outcome);
   const refusal = (text: string) =>
     usage(
-      `${parse === parseCommand ? "command" : "line"} ${count + 1} ${text}; all preceding entries were imported`,
+      `${parse === parseCommand ? "command" : "line"} ${count + 1} ${text}; ${outcome}`,
       "fix the entry and import the file again",
     );
+  const lastNewline = Buffer.from("\n");
   async function* ended(): AsyncGenerator<Buffer> {
     for await (const chunk of chunks) yield chunk as Buffer;
-    if (parse === parseLine) yield Buffer.from("\n");
+    if (parse === parseLine) yield lastNewline;
   }
   for await (const chunk of ended()) {
     held = Buffer.concat([held, chunk]);
@@ -87,47 +109,104 @@ export async function* readStates(chunks: AsyncIterable<unknown>): AsyncGenerato
     let item = parse(held, 0);
     let at = 0;
     for (; item !== null && typeof item !== "string"; item = parse(held, at)) {
-      if (item.state !== null) states.push(item.state);
+      const { entry } = item;
+      if (entry !== null && "export" in entry) {
+        yield states.splice(0);
+        markers.pass(entry);
+      } else if (entry !== null) {
+        states.push(entry);
+        markers.keys++;
+      }
       at = item.end;
       count = count + 1;
     }
     yield states;
     held = held.subarray(at);
+    if (chunk === lastNewline) markers.mustHaveEnded();
     if (item !== null) throw refusal(item);
     if (held.length > ITEM_BYTES_MAX) throw refusal(`is longer than ${ITEM_BYTES_MAX} bytes`);
   }
+  markers.mustHaveEnded();
   if (held.length > 0) throw refusal("is truncated");
+  if (parse === null)
+    throw new Failure(
+      EXIT.incomplete,
+      "TRUNCATED",
+      "the input is empty, which even an export of no keys is not",
+      AGAIN,
+    );
+}
+
+const AGAIN = "export the keys again, and check that kvorum export exits with 0";
+
+/** Checks that each export in the input is complete. There are several if the parts of `--slots` were concatenated. */
+class ExportMarkers {
+  /** The number of keys since the last marker. */
+  keys = 0;
+  #isOpen = false;
+  readonly #outcome: string;
+
+  constructor(outcome: string) {
+    this.#outcome = outcome;
+  }
+
+  pass(next: Marker): void {
+    if (next.export === "begin") this.mustHaveEnded();
+    else if (next.keys !== this.keys)
+      throw this.#failure(
+        `the export had ${next.keys} keys, but the input has ${this.keys}`,
+        `if you have edited the export, remove its first and last lines; otherwise, ${AGAIN}`,
+      );
+    this.#isOpen = next.export === "begin";
+    this.keys = 0;
+  }
+
+  mustHaveEnded(): void {
+    if (this.#isOpen) throw this.#failure(`the export is truncated after ${keyCount(this.keys)}`, AGAIN);
+  }
+
+  #failure(text: string, next: string): Failure {
+    return new Failure(EXIT.incomplete, "TRUNCATED", `${text}; ${this.#outcome}`, next);
+  }
+}
+
+/** Returns undefined if `text` is not JSON. */
+function jsonOf(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
 }
 
 const parseLine: Parser = (bytes, at) => {
   const end = bytes.indexOf(0x0a, at) + 1;
   if (end === 0) return null;
   const text = bytes.toString("utf8", at, end);
-  if (text.trim() === "") return { end, state: null };
+  if (text.trim() === "") return { end, entry: null };
   if (text.startsWith("REDIS"))
     return "looks like an RDB file; load it into redis-server and import from redis://";
   if (text.includes("\ufffd") && !Buffer.from(text).equals(bytes.subarray(at, end)))
     return "is not valid UTF-8; use valueBase64 for binary data";
-  let json: unknown;
-  try {
-    json = JSON.parse(text);
-  } catch {
-    return "is not valid JSON";
-  }
+  const json = jsonOf(text);
+  if (json === undefined) return "is not valid JSON";
   const { data, error } = line.safeParse(json);
-  if (data === undefined)
+  if (data === undefined) {
+    const entry = marker.safeParse(json).data;
+    if (entry !== undefined) return { end, entry };
     return `is invalid: ${error.issues.map(({ path, message }) => [...path, message].join(": ")).join("; ")}`;
+  }
   const key = bytesOf(data.key, data.keyBase64);
   if (key === null) return "needs either a 'key' or a 'keyBase64' field";
   const values = [data, ...(data.siblings ?? [])].toReversed().map(valueOf);
   if (data.deleted === true)
     return (data.value ?? data.valueBase64 ?? data.siblings) === undefined
-      ? { end, state: { key, values: [] } }
+      ? { end, entry: { key, values: [] } }
       : "is marked as deleted but has a value";
   return (
     values.find((each) => typeof each === "string") ?? {
       end,
-      state: { key, values: values.filter((each) => typeof each !== "string") },
+      entry: { key, values: values.filter((each) => typeof each !== "string") },
     }
   );
 };
@@ -178,8 +257,10 @@ const parseCommand: Parser = (bytes, from) => {
   }
   const [name, key, ...rest] = words;
   if (key === undefined) return OTHER_COMMAND;
+  const entry = String(name) === "ECHO" ? marker.safeParse(jsonOf(String(key))).data : undefined;
+  if (entry !== undefined) return { end: at, entry };
   const value = VALUE_READERS.get(String(name).toUpperCase())?.(rest) ?? OTHER_COMMAND;
-  return typeof value === "string" ? value : { end: at, state: { key, values: [value] } };
+  return typeof value === "string" ? value : { end: at, entry: { key, values: [value] } };
 };
 
 const OTHER_COMMAND =

@@ -9,7 +9,7 @@ import { keyCount } from "../output/key-count.ts";
 import type { ExitCode } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { conclude } from "./conclude.ts";
-import { lineOf } from "./formats.ts";
+import { lineOf, markerOf } from "./formats.ts";
 import { valueOf } from "./key-writer.ts";
 
 export async function printLostWrites(
@@ -22,7 +22,9 @@ export async function printLostWrites(
   const { namespace: name = "default" } = options;
   const omissions = new Omissions();
   let count = 0;
-  for (const namespace of chosenNamespaces(catalog, name))
+  const namespaces = chosenNamespaces(catalog, name);
+  await terminal.drain(markerOf("ndjson"));
+  for (const namespace of namespaces)
     await withSpill((spill) =>
       promised(
         discardedKeys({ archive, catalog, spill, omissions }, region, namespace, (keys) => {
@@ -34,6 +36,7 @@ export async function printLostWrites(
         }),
       ),
     );
+  await terminal.drain(markerOf("ndjson", count));
   const text = `found ${keyCount(count)} in namespace ${name} with writes that only the backup of ${region} has\n`;
   return conclude(terminal, {}, { text, json: null }, omissions);
 }
