@@ -64,7 +64,8 @@ test("backup, restore, undo, import, export and feed", needs("redis-server", "re
   expect(await contentsOf(store)).toEqual({ ...before, "user:43": "since until -1" });
 
   await old.set("from-redis", "1");
-  expect(errorOutputOf(await reader.begin("import redis").ended, 6)).toContain("exist only in kvorum");
+  expect(errorOutputOf(await reader.begin("import redis").ended, 4)).toContain("default is not empty");
+  expect(errorOutputOf(await reader.begin("6379 --yes").ended, 6)).toContain("exist only in kvorum");
   expect(await store.get("from-redis")).toBe("1");
   await reader.run("create sessions");
   const following = reader.begin("--follow");

@@ -191,8 +191,8 @@ describe("on a small disk", needs("mounts"), () => {
       await fill(clientAt(redisPort), keys.length);
       const commands = Object.entries({
         archive: "restore --from archive --at latest --into",
-        file: "import keys.ndjson --namespace",
-        redis: `import redis://127.0.0.1:${redisPort} --namespace`,
+        file: "import keys.ndjson --yes --namespace",
+        redis: `import redis://127.0.0.1:${redisPort} --yes --namespace`,
       });
       const runAll = () =>
         Promise.all(commands.map(([name, words]) => machine.begin(`${words} ${name}`).ended));

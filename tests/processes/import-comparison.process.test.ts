@@ -41,7 +41,7 @@ test.each(IS_NIGHTLY ? ["siblings", "lww", "strong", "merge"] : ["siblings"])(
     expect(code).toBe(6);
     expect(await site.contents(1, "copy")).toEqual(before);
 
-    expect(errorOutputOf(await site.begin(command).ended, 6)).toMatch(
+    expect(errorOutputOf(await site.begin(`${command} --yes`).ended, 6)).toMatch(
       /only in kvorum, and were kept.*\n +copy: gone\n$/,
     );
     expect(await site.contents(1, "copy")).toEqual({ ...(await contentsOf(redis)), gone: before["gone"] });

@@ -135,7 +135,9 @@ describe.each([
 
     proxy.stall();
     await fill(master, 200, "new");
-    expect(errorOutputOf(await site.begin(`import ${urlOf(port)}`).ended, 6)).toContain("behind its master");
+    expect(errorOutputOf(await site.begin(`import ${urlOf(port)} --yes`).ended, 6)).toContain(
+      "behind its master",
+    );
     await replica.replicaof("127.0.0.1", 1);
     expect(
       errorOutputOf(await site.begin(`import ${urlOf(port)} --follow --namespace second`).ended, 4),

@@ -96,11 +96,11 @@ test("every way to read or copy keys shows the join of their siblings", async ()
     child.stdout?.setEncoding("latin1").on("data", (chunk: string) => chunks.push(chunk));
     expect(errorOutputOf(await ended, 6)).toContain("writes made in region region-1 may be missing");
     writeFileSync(site.sandbox.path("keys"), chunks.join(""), "latin1");
-    await site.run(`import keys --namespace ${namespace} ${at(3)}`);
+    await site.run(`import keys --yes --namespace ${namespace} ${at(3)}`);
     expect(await site.contents(3, namespace)).toEqual(joined);
   }
   writeFileSync(site.sandbox.path("keys"), '{"key":"bad","type":"hash","value":[]}\n');
-  expect((await site.begin(`import keys --namespace copy ${at(3)}`).ended).code).toBe(6);
+  expect((await site.begin(`import keys --yes --namespace copy ${at(3)}`).ended).code).toBe(6);
   const plain = await target.begin(`${restore} --into default`).ended;
   expect([plain.code, plain.out + plain.err]).toEqual([
     6,

@@ -170,7 +170,7 @@ test(
     );
     expect(errorOutput).toMatch("database 3 has 1 key,");
     await redis.del("a-stream", ...(await redis.keys("ancient:*")));
-    expect(await site.run(`${command}/0 --skip-unsupported`)).toMatch("imported 100 keys\n");
+    expect(await site.run(`${command}/0 --skip-unsupported --yes`)).toMatch("imported 100 keys\n");
   },
 );
 

@@ -66,6 +66,8 @@ test("a restore leaves out the writes that were discarded with a lost region, an
     "kvorum backup lost region-1",
   );
   expect((await site.run("backup lost region-1 --from archive")).trim().split("\n").toSorted()).toEqual([
+    '{"export":"begin"}',
+    '{"export":"end","keys":2}',
     '{"key":"balance","value":"70"}',
     '{"key":"payment:1","value":"30"}',
   ]);

@@ -105,7 +105,7 @@ test(
       '{"key":"cart","type":"set","value":["tea"],"siblings":[{"value":"eggs"},{"value":"milk"}]}',
     );
     writeFileSync(site.sandbox.path("keys"), `${lines}{"key":"no value"}\n`);
-    expect(errorOutputOf(await site.begin("import keys --namespace copy").ended, 2)).toMatch("line 6");
+    expect(errorOutputOf(await site.begin("import keys --namespace copy").ended, 2)).toMatch("line 8");
     expect(await site.run("export --namespace copy")).toBe(lines);
     expect(await site.contents(1, "copy")).toEqual(await contentsOf(store));
 

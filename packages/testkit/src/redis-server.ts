@@ -22,7 +22,8 @@ const keeper = '"$@" & server=$!; cat >/dev/null; kill "$server"; wait "$server"
 export class RedisServer {
   readonly port: number;
   readonly #dir: string;
-  readonly #keeper: ChildProcess;
+  readonly #command: readonly string[];
+  #keeper: ChildProcess;
 
   /** `options` are further arguments of the program. */
   static start(...options: string[]): Promise<RedisServer> {
@@ -40,16 +41,32 @@ export class RedisServer {
     this.port = port;
     this.#dir = mkdtempSync(join(tmpdir(), "kvorum-redis-"));
     const words = ["--port", String(port), "--bind", "127.0.0.1", "--dir", this.#dir, "--save", ""];
-    this.#keeper = spawn("/bin/sh", ["-c", keeper, "keeper", program, ...words, ...options], {
+    this.#command = [program, ...words, ...options];
+    this.#keeper = this.#spawn();
+  }
+
+  /** Stops the server without saving, and starts it with its last snapshot, if it has one. */
+  async restart(): Promise<void> {
+    await this.#stop();
+    this.#keeper = this.#spawn();
+    await until("the server answers again", () => this.#answers());
+  }
+
+  async dispose(): Promise<void> {
+    await this.#stop();
+    rmSync(this.#dir, { recursive: true, force: true });
+  }
+
+  #spawn(): ChildProcess {
+    return spawn("/bin/sh", ["-c", keeper, "keeper", ...this.#command], {
       stdio: ["pipe", "ignore", "ignore"],
     });
   }
 
-  async dispose(): Promise<void> {
+  async #stop(): Promise<void> {
     const ended = once(this.#keeper, "exit");
     this.#keeper.stdin?.end();
     await ended;
-    rmSync(this.#dir, { recursive: true, force: true });
   }
 
   async #answers(): Promise<boolean> {

@@ -33,10 +33,10 @@ export function addTransfers(program: Command, terminal: Terminal, done: (code: 
 }
 
 function addImport(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
-  withKeyOptions(program.command("import"))
+  withConfirmation(withKeyOptions(program.command("import")))
     .summary("import keys from Redis or an export file")
     .description(
-      "Import keys from a Redis server or cluster, or from a file written by kvorum export. Existing keys are overwritten. An import from Redis ends by comparing both sides, and exits with 6 unless they are equal.",
+      "Import keys from a Redis server or cluster, or from a file written by kvorum export. A namespace that is not empty requires --yes. An import from Redis ends by comparing both sides, and exits with 6 unless they are equal.",
     )
     .argument(
       "<source>",

@@ -2,35 +2,32 @@
  * Compares keys in Redis with those in a namespace, and repairs the differences. An import copies, follows and verifies with this one
  * operation (design/backup.md#imports).
  */
-import { ITEMS_PER_FIELD, Omissions, decodeItems, encodeItems } from "@kvorum/core";
+import { Omissions } from "@kvorum/core";
 import type { RegionLink } from "../client/region-link.ts";
-import { ReplyMap } from "../client/reply-map.ts";
-import { bufferOf } from "../client/tasks.ts";
 import type { Progress } from "../output/progress.ts";
-import { Failure } from "../shell/failure.ts";
-import { type KeyState, KeyWriter, type Value, inNamespace } from "./key-writer.ts";
+import type { ChangedKeys } from "./changed-keys.ts";
+import { type Summary, identityOf, readHeld, summaryOf } from "./held-values.ts";
+import { type KeyState, KeyWriter } from "./key-writer.ts";
 import { type RedisNode, sizeOf } from "./redis-source.ts";
-import { type SourceKey, readKeys, withShortScores } from "./source-keys.ts";
-import { type Namespace, keysIn } from "./target.ts";
-import { type WrittenValues, fingerprint } from "./written-values.ts";
+import { type SourceKey, readKeys } from "./source-keys.ts";
+import { type ImportEffects, type Namespace, keysIn } from "./target.ts";
+import type { WrittenValues } from "./written-values.ts";
 
 /** The clocks of Redis and the cluster may differ by this much, so a key that is about to expire may be gone on one side only. */
 export const CLOCK_TOLERANCE_MS = 5_000;
 const PAGE_KEYS = 1_000;
-const READ_KEYS = 64;
-const READS_AT_ONCE = 4;
 
 export interface ImportTarget {
   readonly link: RegionLink;
   readonly namespace: Namespace;
-  /** The values that may be replaced or deleted. If null, differences are only reported. */
+  /** The values that the import has written. Null for `--compare`. */
   readonly written: WrittenValues | null;
+  /** Null unless the import follows Redis. */
+  readonly changes: ChangedKeys | null;
 }
 
-/** A value whose content is reduced to a fingerprint. */
-interface Summary extends Omit<Value, "value"> {
-  readonly content: bigint;
-}
+/** `report` writes nothing, `repair` replaces only values that the import has written, and `overwrite` replaces any value. */
+export type Mode = "report" | "repair" | "overwrite";
 
 export class Comparison {
   readonly counts = {
@@ -43,13 +40,19 @@ export class Comparison {
     different: 0,
   };
   readonly omissions = new Omissions();
+  /** The keys that were added or replaced, or would be in a `report`; and the import's own keys that are still to be `deleted`. */
+  readonly effects: ImportEffects = { added: 0, replaced: 0, deleted: 0 };
+  readonly #mode: Mode;
+  /** The number of keys that may still be deleted. */
+  #deletesLeft = 0;
   readonly #nodes: readonly RedisNode[];
   readonly #target: ImportTarget;
   readonly #writer: KeyWriter;
   /** The keys of the current batch that count as repaired unless the cluster rejects them. */
   readonly #repairs = new Set<Uint8Array>();
 
-  constructor(nodes: readonly RedisNode[], target: ImportTarget) {
+  constructor(nodes: readonly RedisNode[], target: ImportTarget, mode: Mode) {
+    this.#mode = mode;
     this.#nodes = nodes;
     this.#target = target;
     this.#writer = new KeyWriter(target.link, target.namespace, {
@@ -64,22 +67,23 @@ export class Comparison {
     return this.#writer.written;
   }
 
-  /** Compares every key that Redis has. With `overwrites`, each is written regardless of what the namespace holds. */
-  async scanSource(show: Progress["show"], overwrites = false): Promise<void> {
+  /** Compares every key that Redis has. */
+  async scanSource(show: Progress["show"]): Promise<void> {
     const { counts } = this;
     const total = await sizeOf(this.#nodes);
     for (const node of this.#nodes)
       for await (const keys of node.keys()) {
-        await this.#compareAt(node, keys, overwrites);
+        await this.#compareAt(node, keys);
         counts.sourceKeys += keys.length;
         show(Math.min(1, counts.sourceKeys / total), `${counts.sourceKeys} keys read from Redis`);
       }
   }
 
-  /** Compares every key that only the namespace has. */
-  async scanTarget(show: Progress["show"]): Promise<void> {
+  /** Compares every key that only the namespace has, and deletes at most `deletesMax` of them. */
+  async scanTarget(show: Progress["show"], deletesMax = 0): Promise<void> {
     const { counts } = this;
-    for await (const keys of keysIn(this.#target.link, this.#target.namespace.name, "")) {
+    this.#deletesLeft = deletesMax;
+    for await (const keys of keysIn(this.#target.link, this.#target.namespace.name)) {
       for (const node of this.#nodes) {
         const types = await node.types(keys.filter((key) => node.holds(key)));
         await this.#compareAt(
@@ -95,15 +99,18 @@ export class Comparison {
     }
   }
 
+  /** Compares keys that Redis has reported as changed. Any of them may be deleted, because a client of Redis has asked for that. */
   async compareKeys(keys: readonly Buffer[]): Promise<void> {
+    this.#deletesLeft = Infinity;
     for (const node of this.#nodes) {
       const own = keys.filter((key) => node.holds(key));
       while (own.length > 0) await this.#compareAt(node, own.splice(-PAGE_KEYS));
     }
   }
 
-  async #compareAt(node: RedisNode, keys: readonly Buffer[], overwrites = false): Promise<void> {
-    const { link, written } = this.#target;
+  async #compareAt(node: RedisNode, keys: readonly Buffer[]): Promise<void> {
+    const { link, namespace, changes } = this.#target;
+    const written = this.#mode === "report" ? null : this.#target.written;
     const options = { limits: link.cluster, readsStrings: true, nowMs: () => link.nowMs() };
     const toleranceMs = node.hasExpireTime ? 0 : CLOCK_TOLERANCE_MS;
     for await (const batch of readKeys(node, keys, options)) {
@@ -111,7 +118,13 @@ export class Comparison {
       const known = batch.filter(
         ({ key, obstacle }) => obstacle !== "memory" && key.length <= link.cluster.keyBytesMax,
       );
-      const held = await this.#readTarget(overwrites ? [] : known.map(({ key }) => key));
+      const held = await readHeld(
+        link,
+        namespace.name,
+        known.map(({ key }) => key),
+      );
+      // The keys may be missing because Redis was flushed just now.
+      if (known.some(({ type }) => type === "none")) await changes?.catchUp();
       const writes = known.flatMap((each) => this.#decide(each, held.get(each.key) ?? [], toleranceMs) ?? []);
       await this.#writer.add(writes, true);
       await this.#writer.flush();
@@ -139,13 +152,14 @@ export class Comparison {
     held: readonly Summary[],
     toleranceMs: number,
   ): KeyState | null {
-    const { link, written } = this.#target;
+    const { link, written, changes } = this.#target;
+    const isReport = this.#mode === "report";
     const wanted = value === undefined ? [] : [summaryOf(value)];
     const difference = differenceOf(wanted[0], held, toleranceMs);
     if (difference === null) {
       this.counts.equal += wanted.length;
       // Recording an equal value lets an import resume on a machine that lacks the earlier record.
-      written?.add(key, held.map(identityOf));
+      if (!isReport) written?.add(key, held.map(identityOf));
       return null;
     }
     const isExpiring =
@@ -153,50 +167,30 @@ export class Comparison {
       [...wanted, ...held].every(
         ({ expiryMs }) => expiryMs > 0 && expiryMs <= link.nowMs() + CLOCK_TOLERANCE_MS,
       );
-    if (written?.has(key, held.map(identityOf)) === true) {
-      written.add(key, [...wanted, ...held].map(identityOf));
+    const isOwn = written?.has(key, held.map(identityOf)) === true;
+    const mayWrite = isOwn || (this.#mode === "overwrite" && value !== undefined);
+    if (value !== undefined) {
+      if (isReport || mayWrite) this.effects[held.length === 0 ? "added" : "replaced"]++;
+    } else if (isOwn && !isExpiring && obstacle === undefined) {
+      // A tracked delete is copied with the other changes, and does not count toward the limit on repairs.
+      if (this.#deletesLeft === 0 && changes?.has(key) !== true) this.effects.deleted++;
+      if (this.#deletesLeft === 0) return null;
+      this.#deletesLeft--;
+    }
+    if (!isReport && mayWrite) {
+      written?.add(key, [...wanted, ...held].map(identityOf));
       if (!isExpiring) this.#repairs.add(key);
       return { key, values: value === undefined ? [] : [value] };
     }
     if (isExpiring || obstacle !== undefined) return null;
     this.counts.different++;
     this.#omit(
-      written === null
+      isReport
         ? difference
         : `${difference}, and were kept because this import did not write them (if an earlier import did, delete them and run the command again)`,
       key,
     );
     return null;
-  }
-
-  async #readTarget(keys: Buffer[]): Promise<Map<Buffer, Summary[]>> {
-    const { link, namespace } = this.#target;
-    const held = new Map<Buffer, Summary[]>();
-    const readMissing = async (batch: readonly Buffer[]): Promise<void> => {
-      const due = batch.filter((key) => !held.has(key));
-      const replies = await link.atAny((connection) =>
-        inNamespace(
-          connection,
-          namespace.name,
-          due.map((key) => ["KV.GET", key]),
-        ),
-      );
-      for (const [at, key] of due.entries()) {
-        const reply = replies[at];
-        if (!(reply instanceof Failure))
-          held.set(key, new ReplyMap(reply, "the key").maps("versions").map(summaryOfVersion));
-      }
-      const failure = replies.find((reply) => reply instanceof Failure);
-      if (failure !== undefined) throw failure;
-    };
-    const work = async (): Promise<void> => {
-      while (keys.length > 0) {
-        const batch = keys.splice(-READ_KEYS);
-        await link.withRetries(() => readMissing(batch));
-      }
-    };
-    await Promise.all(Array.from({ length: READS_AT_ONCE }, work));
-    return held;
   }
 
   #omit(reason: string, key: Uint8Array): void {
@@ -217,31 +211,4 @@ function differenceOf(
   if (held.some(({ expiryMs }) => Math.abs(expiryMs - wanted.expiryMs) > toleranceMs))
     return "have a different expiration time";
   return null;
-}
-
-function summaryOfVersion(version: ReplyMap): Summary {
-  return summaryOf({
-    type: version.valueType(),
-    value: version.bytes("value"),
-    expiryMs: version.optionalNumber("expires_ms"),
-  });
-}
-
-/** The fingerprint ignores the notation of scores, and the order of entries except in a list. */
-function summaryOf({ type, value, expiryMs }: Value): Summary {
-  if (type === "string" || type === "list") return { type, expiryMs, content: fingerprint(value) };
-  const stored = (decodeItems(value) ?? []).map(bufferOf);
-  const items = type === "zset" ? withShortScores(stored) : stored;
-  const width = ITEMS_PER_FIELD[type];
-  const entries = items.flatMap((name, at) => (at % width === 0 ? [{ name, at }] : []));
-  entries.sort((one, other) => one.name.compare(other.name));
-  return {
-    type,
-    expiryMs,
-    content: fingerprint(encodeItems(entries.flatMap(({ at }) => items.slice(at, at + width)))),
-  };
-}
-
-function identityOf({ type, content, expiryMs }: Summary): bigint {
-  return fingerprint(`${type} ${content} ${expiryMs}`);
 }

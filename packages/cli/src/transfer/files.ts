@@ -17,14 +17,16 @@ import type { ConflictPolicy } from "@kvorum/core/terms";
 import { ALL_SLOTS } from "../archive/periods.ts";
 import type { RegionLink } from "../client/region-link.ts";
 import { bufferOf } from "../client/tasks.ts";
+import { type ConfirmationOptions, confirm } from "../shell/confirmation.ts";
 import { type ExitCode, usage, errorMessageOf, Failure } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { keyCount } from "../output/key-count.ts";
 import { conclude, partialFailure } from "./conclude.ts";
 import { lineOf, markerOf, readStates, respOf } from "./formats.ts";
-import { KeyWriter, valueOf } from "./key-writer.ts";
+import { identityOf, readHeld, summaryOf } from "./held-values.ts";
+import { type KeyState, KeyWriter, valueOf } from "./key-writer.ts";
 import type { RestoreOptions } from "./restore.ts";
-import { namespaceNamed } from "./target.ts";
+import { type ImportEffects, effectsText, importPreview, isEmpty, namespaceNamed } from "./target.ts";
 import { withProgress } from "./with-progress.ts";
 
 export async function exportKeys(
@@ -97,15 +99,16 @@ async function missingRegions(link: RegionLink, namespace: number): Promise<stri
   }
 }
 
-/** `path` is a file, or `-` for standard input. Keys that exist are overwritten. */
+/** `path` is a file, or `-` for standard input. A namespace that is not empty requires a confirmation. */
 export async function importFile(
   link: RegionLink,
   path: string,
-  options: RestoreOptions,
+  options: RestoreOptions & ConfirmationOptions,
   terminal: Terminal,
 ): Promise<ExitCode> {
   const omissions = new Omissions();
-  const writer = new KeyWriter(link, await namespaceNamed(link, options.namespace), omissions);
+  const namespace = await namespaceNamed(link, options.namespace);
+  const writer = new KeyWriter(link, namespace, omissions);
   const file =
     path === "-"
       ? null
@@ -118,16 +121,20 @@ export async function importFile(
   const stream = file?.createReadStream({ highWaterMark: 1024 * 1024 });
   const input = stream ?? terminal.input();
   if (input === null) throw usage("standard input is a terminal; pipe the keys in, or specify a file");
+  const effects = { added: 0, replaced: 0, deleted: 0 };
+  const hasKeys = !(await isEmpty(link, namespace.name));
+  if (hasKeys)
+    await confirm(options, async () => {
+      for await (const states of readStates(input, "nothing was written"))
+        await countEffects(link, namespace.name, withoutExpired(states, link.nowMs()), effects);
+      return importPreview(link, namespace.name, effects);
+    });
   let expired = 0;
   await withProgress(terminal, async (show) => {
     try {
       for await (const states of readStates(input, "all preceding entries were imported")) {
-        const nowMs = link.nowMs();
-        // A key whose values have all expired is deleted, as it would be in Redis.
-        const live = states.map(({ key, values }) => ({
-          key,
-          values: values.filter(({ expiryMs }) => expiryMs === 0 || expiryMs > nowMs),
-        }));
+        const live = withoutExpired(states, link.nowMs());
+        if (hasKeys) await countEffects(link, namespace.name, live, effects);
         expired += live.filter(
           ({ values }, at) => values.length === 0 && states[at]?.values.length !== 0,
         ).length;
@@ -141,6 +148,37 @@ export async function importFile(
       });
     }
   });
-  const text = `imported ${keyCount(writer.written)}${expired === 0 ? "" : `, of which ${expired} had expired`}\n`;
-  return conclude(terminal, options, { text, json: { written: writer.written, expired } }, omissions);
+  const { replaced, deleted } = effects;
+  const text = `imported ${keyCount(writer.written)}${expired === 0 ? "" : `, of which ${expired} had expired`}\n${hasKeys ? effectsText(effects) : ""}`;
+  const json = { written: writer.written, expired, replaced, deleted };
+  return conclude(terminal, options, { text, json }, omissions);
+}
+
+/** A key whose values have all expired is deleted, as it would be in Redis. */
+function withoutExpired(states: readonly KeyState[], nowMs: number): KeyState[] {
+  return states.map(({ key, values }) => ({
+    key,
+    values: values.filter(({ expiryMs }) => expiryMs === 0 || expiryMs > nowMs),
+  }));
+}
+
+/** Adds to `effects` what writing `states` would change. */
+async function countEffects(
+  link: RegionLink,
+  namespace: string,
+  states: readonly KeyState[],
+  effects: ImportEffects,
+): Promise<void> {
+  const valid = states.filter(({ key }) => key.length <= link.cluster.keyBytesMax);
+  const held = await readHeld(
+    link,
+    namespace,
+    valid.map(({ key }) => key),
+  );
+  for (const { key, values } of valid) {
+    const [before, after] = [(held.get(key) ?? []).map(identityOf), values.map(summaryOf).map(identityOf)];
+    if (before.length === 0) effects.added += Math.min(1, after.length);
+    else if (after.length === 0) effects.deleted++;
+    else if (before.some((each) => !after.includes(each))) effects.replaced++;
+  }
 }

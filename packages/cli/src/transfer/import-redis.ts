@@ -9,9 +9,11 @@ import type { RegionLink } from "../client/region-link.ts";
 import { StopSignal } from "../dev/stop-signal.ts";
 import { keyCount } from "../output/key-count.ts";
 import { shownBytes } from "../output/printable.ts";
+import { type ConfirmationOptions, confirm } from "../shell/confirmation.ts";
 import { EXIT, type ExitCode, Failure } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
-import { CLOCK_TOLERANCE_MS, Comparison, type ImportTarget } from "./comparison.ts";
+import { ChangedKeys } from "./changed-keys.ts";
+import { CLOCK_TOLERANCE_MS, Comparison, type ImportTarget, type Mode } from "./comparison.ts";
 import { conclude, omissionLines, partialFailure } from "./conclude.ts";
 import {
   RedisNode,
@@ -23,11 +25,20 @@ import {
   unstable,
 } from "./redis-source.ts";
 import { readKeys } from "./source-keys.ts";
-import { anyKeyIn, namespaceNamed, notEmpty, readNote, replaceNote } from "./target.ts";
+import { type Lineage, SourceMasters } from "./source-masters.ts";
+import {
+  type ImportEffects,
+  effectsText,
+  importPreview,
+  isEmpty,
+  namespaceNamed,
+  readNote,
+  replaceNote,
+} from "./target.ts";
 import { withProgress } from "./with-progress.ts";
 import { WrittenValues } from "./written-values.ts";
 
-export interface ImportOptions {
+export interface ImportOptions extends ConfirmationOptions {
   readonly namespace?: string;
   readonly follow?: boolean;
   readonly compare?: boolean;
@@ -35,9 +46,6 @@ export interface ImportOptions {
   readonly json?: boolean;
 }
 
-/** The limits on tracked changed keys. Beyond these limits, starting over uses less memory. */
-const CHANGED_MAX = 2_000_000;
-const CHANGED_BYTES_MAX = 500 * 1024 * 1024;
 /** An import has caught up when fewer changed keys than this are waiting. */
 const CAUGHT_UP_KEYS = 1_000;
 const POLL_INTERVAL_MS = 20;
@@ -45,6 +53,8 @@ const PING_EVERY_MS = 1_000;
 /** Unless it is following, an import gives up on an unstable source after this many retries. The pause doubles each time. */
 const RETRIES_MAX = 4;
 const RETRY_PAUSE_MS = 1_000;
+const RECOVERY_ADVICE =
+  "If Redis has lost data, the namespace may have the only copy: cut over to it, or save it with kvorum export.";
 const LIMITED = { keyBytesMax: "key", maxValueBytes: "value", maxCollectionBytes: "collection" };
 
 export async function importRedis(
@@ -56,19 +66,8 @@ export async function importRedis(
   const namespace = await namespaceNamed(link, options.namespace);
   // A wrong address or a disconnected replica is reported at once. Later failures are retried.
   await withNodes(address, terminal, (nodes) => Promise.all(nodes.map((node) => node.replication())));
-  const source = `${address.host}:${address.port}/${address.db}`;
-  const note = `import ${namespace.id}`;
-  const claim = async (): Promise<WrittenValues> => {
-    if (options.follow === true) {
-      const before = await readNote(link, note);
-      const key = before === source ? null : await anyKeyIn(link, namespace.name, "");
-      if (key !== null) throw notEmpty(namespace.name, "", key, "specify an empty --namespace for --follow");
-      await replaceNote(link, note, before, source);
-    }
-    return new WrittenValues(`${link.cluster.clusterId} ${namespace.id} ${source}`);
-  };
-  const run = new RedisImport({ link, namespace, written: null }, address, options, terminal);
-  const last = await run.complete(claim);
+  const run = new RedisImport({ link, namespace, written: null, changes: null }, address, options, terminal);
+  const last = await run.complete();
   if (last instanceof Failure) {
     const omissions = new Omissions();
     omissions.addWarning(
@@ -86,16 +85,15 @@ export async function importRedis(
     omissions.addWarning(
       `Redis is still receiving writes: ${keyCount(counts.repaired)} changed during the last comparison; stop all writes to Redis, then run the same command again`,
     );
-  else {
-    // Clients write here from now on, so the same command must be refused if it is run again by mistake.
-    if (options.follow === true) await replaceNote(link, note, source, "");
-    run.target.written?.discard();
-  }
+  else await run.finish();
+  const { effects } = run;
   const imported = options.compare === true ? "" : `imported ${keyCount(counts.equal + counts.repaired)}\n`;
+  const text = `${imported}${effects === null ? "" : effectsText(effects)}${comparedText(last)}`;
+  const { replaced = 0, deleted = 0 } = effects ?? {};
   return conclude(
     terminal,
     options,
-    { text: imported + comparedText(last), json: { written: run.writes, compared: counts } },
+    { text, json: { written: run.writes, replaced, deleted, compared: counts } },
     omissions,
   );
 }
@@ -120,31 +118,43 @@ function comparedText({
 }
 
 class RedisImport {
-  target: ImportTarget;
   writes = 0;
+  /** What the import has done to the keys that existed before. Null unless the user has confirmed that. */
+  effects: ImportEffects | null = null;
+  #target: ImportTarget;
   readonly #address: RedisAddress;
   readonly #options: ImportOptions;
   readonly #terminal: Terminal;
+  readonly #masters = new SourceMasters();
   #stop: StopSignal | null = null;
-  #isCopied = false;
+  /** The address with which the import began. It names the record of written values, and is the cluster's note while the import follows. */
+  #source: string;
+  /** Whether this run has passed `#admit`. */
+  #hasBegun = false;
+  /** The mode of the pending copy; null once it is complete. */
+  #copyMode: Mode | null = "repair";
+  /** Whether the last comparison may have been made with an outdated server. */
+  #isInDoubt = false;
   /** The servers of the current attempt, and their `layoutOf` when it began. */
   #nodes: readonly RedisNode[] = [];
   #layout = "";
 
   constructor(target: ImportTarget, address: RedisAddress, options: ImportOptions, terminal: Terminal) {
-    this.target = target;
+    this.#target = target;
     this.#address = address;
     this.#options = options;
     this.#terminal = terminal;
+    this.#source = `${address.host}:${address.port}/${address.db}`;
   }
 
-  /** Resolves to the final comparison, or to the failure of the source that prevented it. Calls `claim` before the first write. */
-  async complete(claim: () => Promise<WrittenValues>): Promise<Comparison | Failure> {
+  /** Resolves to the final comparison, or to the failure of the source that prevented it. */
+  async complete(): Promise<Comparison | Failure> {
     for (let retries = 0; ;) {
       try {
-        return await withNodes(this.#address, this.#terminal, (nodes) => this.#attempt(nodes, claim));
+        return await withNodes(this.#address, this.#terminal, (nodes) => this.#attempt(nodes));
       } catch (error) {
-        if (!isUnstable(error)) throw this.target.written === null ? error : partialFailure(error);
+        if (error instanceof Failure && error.code === "UNCONFIRMED") throw error;
+        if (!isUnstable(error)) throw this.#hasBegun ? partialFailure(error) : error;
         if (retries === RETRIES_MAX) return error;
         this.#terminal.err(`starting over: ${error.message}\n`);
         await sleep(RETRY_PAUSE_MS * 2 ** retries);
@@ -153,27 +163,77 @@ class RedisImport {
     }
   }
 
-  async #attempt(nodes: readonly RedisNode[], claim: () => Promise<WrittenValues>): Promise<Comparison> {
+  /** Clients write to the namespace from now on, so the same command must not resume if it is run again by mistake. */
+  async finish(): Promise<void> {
+    if (this.#isInDoubt) return;
+    const { link, written } = this.#target;
+    if (this.#options.follow === true) await replaceNote(link, this.#note, this.#source, "");
+    written?.discard();
+  }
+
+  get #note(): string {
+    return `import ${this.#target.namespace.id}`;
+  }
+
+  async #attempt(nodes: readonly RedisNode[]): Promise<Comparison> {
     this.#nodes = nodes;
     this.#layout = await layoutOf(nodes);
-    if (this.#options.compare === true) return this.#compareAll(null);
-    if (this.target.written === null) {
-      await this.#survey();
-      this.target = { ...this.target, written: await claim() };
-    }
+    if (this.#options.compare === true) return this.#compareAll("report");
+    if (!this.#hasBegun) await this.#survey();
+    this.#target = { ...this.#target, changes: null };
+    await this.#admit();
     const changes = this.#options.follow === true ? await ChangedKeys.track(nodes) : null;
-    if (changes === null) await this.#copy(true);
+    this.#target = { ...this.#target, changes };
+    if (changes === null) await this.#copy();
     else await this.#follow(changes);
-    const first = await this.#compareAll(changes);
+    const first = await this.#compareFinally();
     if (first.counts.repaired === 0) return first;
     // Only a comparison that had nothing to repair proves that both sides are equal.
     this.#terminal.err(`${comparedText(first)}comparing again to verify the repairs\n`);
-    return this.#compareAll(changes);
+    return this.#compareFinally();
+  }
+
+  /**
+   * Asks for a confirmation, unless the namespace is empty or holds a copy of the very data that Redis has now. `--yes` applies only to
+   * the start of a run, because it cannot mean a loss that happens days later.
+   */
+  async #admit(): Promise<void> {
+    const { link, namespace } = this.#target;
+    const { follow, yes } = this.#options;
+    const lineages = await Promise.all(this.#nodes.map((node) => this.#masters.lineageOf(node)));
+    const isStart = !this.#hasBegun;
+    const note = isStart && follow === true ? await readNote(link, this.#note) : "";
+    const written = this.#target.written ?? this.#recordOf(note, lineages);
+    this.#target = { ...this.#target, written };
+    const isResumed = !isStart || note === this.#source;
+    const isConfirmed = isStart && yes === true;
+    if (!(isResumed && continues(lineages, written)) && !(await isEmpty(link, namespace.name))) {
+      await confirm({ yes: isConfirmed }, async () => {
+        const { effects } = await this.#pass("report", (comparison) => this.#scanBothSides(comparison));
+        if (!isResumed) return importPreview(link, namespace.name, effects);
+        if (effects.replaced + effects.deleted === 0) return null;
+        const reason = "Redis may have been restarted or replaced since the import began.";
+        return importPreview(link, namespace.name, effects, reason, RECOVERY_ADVICE);
+      });
+      if (isConfirmed) this.#copyMode = "overwrite";
+    }
+    if (isStart && follow === true) await replaceNote(link, this.#note, note, this.#source);
+    for (const fact of lineages.flatMap(({ facts }) => facts)) written.addFact(fact);
+    this.#hasBegun = true;
+    if (isConfirmed) this.effects = { added: 0, replaced: 0, deleted: await this.#deleteSurplus(Infinity) };
+  }
+
+  /** After a failover, the import that `note` names continues from another address, with its record. */
+  #recordOf(note: string, lineages: readonly Lineage[]): WrittenValues {
+    const { link, namespace } = this.#target;
+    const open = (source: string) => new WrittenValues(`${link.cluster.clusterId} ${namespace.id} ${source}`);
+    if (note.endsWith(`/${this.#address.db}`) && continues(lineages, open(note))) this.#source = note;
+    return open(this.#source);
   }
 
   /** Counts the keys, and throws if some cannot be imported and are not to be skipped. */
   async #survey(): Promise<void> {
-    const limits = this.target.link.cluster;
+    const limits = this.#target.link.cluster;
     const reasons = new Map<string, { count: number; readonly example: Buffer }>();
     const expected = await sizeOf(this.#nodes);
     let total = 0;
@@ -209,22 +269,27 @@ class RedisImport {
   }
 
   /** Makes the initial copy. A later attempt does not repeat it, because the comparison repairs what is missing. */
-  async #copy(overwrites: boolean): Promise<void> {
-    if (this.#isCopied) return;
-    await withProgress(this.#terminal, (show) => this.#pass((copy) => copy.scanSource(show, overwrites)));
+  async #copy(): Promise<void> {
+    const mode = this.#copyMode;
+    if (mode === null) return;
+    await this.#pass(mode, (copy) =>
+      withProgress(this.#terminal, (show) => copy.scanSource(show)).finally(() => {
+        if (this.effects !== null) this.effects.replaced += copy.effects.replaced;
+      }),
+    );
     await this.#mustBeStable();
-    this.#isCopied = true;
+    this.#copyMode = null;
   }
 
   /** Copies and compares all keys, and then copies changes until a signal comes. */
   async #follow(changes: ChangedKeys): Promise<void> {
     const stop = (this.#stop ??= new StopSignal());
     stop.onSignal((count) => count > 1 && process.exit(EXIT.unknown));
-    await this.#copy(false);
+    await this.#copy();
     await this.#copyChanges(changes);
     if (stop.isRequested) return;
     const startMs = performance.now();
-    let announcement = readinessText(await this.#compareAll(null), performance.now() - startMs);
+    let announcement = readinessText(await this.#compareAll("repair"), performance.now() - startMs);
     for (let pingedMs = 0; !stop.isRequested;) {
       if (performance.now() - pingedMs > PING_EVERY_MS) {
         await changes.catchUp();
@@ -239,7 +304,7 @@ class RedisImport {
       }
       if (count === 0) await sleep(POLL_INTERVAL_MS);
     }
-    for (const node of this.#nodes) await node.awaitMaster();
+    for (const node of this.#nodes) await this.#masters.awaitLatest(node);
     await changes.catchUp();
     await this.#copyChanges(changes);
     this.#terminal.err(
@@ -248,25 +313,55 @@ class RedisImport {
   }
 
   #copyChanges(changes: ChangedKeys): Promise<Comparison> {
-    return this.#pass((comparison) => comparison.compareKeys(changes.take()));
+    return this.#pass("repair", (comparison) => comparison.compareKeys(changes.take()));
   }
 
-  /** Compares in both directions. With `changes`, a key that is written after its turn counts as repaired too. */
-  #compareAll(changes: ChangedKeys | null): Promise<Comparison> {
-    return this.#pass(async (comparison) => {
-      for (const node of this.#nodes) await this.#inspect(node, comparison.omissions);
-      await withProgress(this.#terminal, (show) => comparison.scanSource(show));
-      await withProgress(this.#terminal, (show) => comparison.scanTarget(show));
-      if (changes !== null) {
-        await changes.catchUp();
-        comparison.counts.repaired += (await this.#copyChanges(changes)).counts.repaired;
-      }
+  /** Like `#compareAll`, but a key that is written after its turn counts as repaired too. */
+  async #compareFinally(): Promise<Comparison> {
+    const comparison = await this.#compareAll("repair");
+    const { changes } = this.#target;
+    if (changes === null) return comparison;
+    await changes.catchUp();
+    comparison.counts.repaired += (await this.#copyChanges(changes)).counts.repaired;
+    return comparison;
+  }
+
+  /** Compares in both directions. Keys that Redis lacks are counted first, and are not deleted if they are many. */
+  #compareAll(mode: Mode): Promise<Comparison> {
+    const { link, namespace } = this.#target;
+    return this.#pass(mode, async (comparison) => {
+      const { counts, effects, omissions } = comparison;
+      this.#isInDoubt = false;
+      for (const node of this.#nodes) await this.#inspect(node, omissions);
+      await this.#scanBothSides(comparison);
       await this.#mustBeStable();
+      const { added, deleted } = effects;
+      if (deleted === 0) return;
+      if (isTooMany(deleted, counts.targetKeys - added)) {
+        const reason = `The import has stopped, because ${keyCount(deleted)} that it had copied are no longer in Redis.`;
+        const left = { added: 0, replaced: 0, deleted };
+        await confirm({}, () => importPreview(link, namespace.name, left, reason, RECOVERY_ADVICE));
+      }
+      await this.#deleteSurplus(deleted);
+      counts.repaired += deleted;
     });
   }
 
-  async #pass(work: (comparison: Comparison) => Promise<void>): Promise<Comparison> {
-    const comparison = new Comparison(this.#nodes, this.target);
+  async #scanBothSides(comparison: Comparison): Promise<void> {
+    await withProgress(this.#terminal, (show) => comparison.scanSource(show));
+    await withProgress(this.#terminal, (show) => comparison.scanTarget(show));
+  }
+
+  /** Deletes at most `deletesMax` of the import's keys that Redis no longer has, and resolves to their number. */
+  async #deleteSurplus(deletesMax: number): Promise<number> {
+    const { counts } = await this.#pass("repair", (comparison) =>
+      withProgress(this.#terminal, (show) => comparison.scanTarget(show, deletesMax)),
+    );
+    return counts.repaired;
+  }
+
+  async #pass(mode: Mode, work: (comparison: Comparison) => Promise<void>): Promise<Comparison> {
+    const comparison = new Comparison(this.#nodes, this.#target, mode);
     await work(comparison).finally(() => (this.writes += comparison.writes));
     return comparison;
   }
@@ -275,17 +370,16 @@ class RedisImport {
   async #mustBeStable(): Promise<void> {
     if ((await layoutOf(this.#nodes)) !== this.#layout)
       throw unstable("Redis has moved slots or changed its replication setup");
+    for (const node of this.#nodes) await this.#masters.observe(node);
   }
 
-  /** Reports what a comparison of keys cannot show: an outdated replica, a wrong clock, and other databases. */
+  /** Reports what a comparison of keys cannot show: an outdated server, a wrong clock, and other databases. */
   async #inspect(node: RedisNode, omissions: Omissions): Promise<void> {
-    const { link } = this.target;
+    const { link } = this.#target;
     const { db, isDbNamed } = this.#address;
-    const doubt = await node.awaitMaster();
-    if (doubt !== null)
-      omissions.addWarning(
-        `${node.title} is a replica that may be out of date (${doubt}); import from its master`,
-      );
+    const warning = await this.#masters.awaitLatest(node);
+    this.#isInDoubt ||= warning !== null;
+    if (warning !== null) omissions.addWarning(warning);
     const beforeMs = link.nowMs();
     const clockMs = Number(infoField(await node.info("server"), "server_time_usec")) / 1_000;
     const skewMs = Math.max(beforeMs - clockMs, clockMs - link.nowMs());
@@ -307,6 +401,15 @@ class RedisImport {
   }
 }
 
+function continues(lineages: readonly Lineage[], record: WrittenValues): boolean {
+  return lineages.every((lineage) => lineage.continues((fact) => record.hasFact(fact)));
+}
+
+/** The limit is a tenth of the keys. A few keys that clients delete during an interruption may be up to half of a small namespace. */
+function isTooMany(deleted: number, total: number): boolean {
+  return deleted > total / (deleted < 10 ? 2 : 10);
+}
+
 /** Says whether one may cut over after `comparison`, which took `elapsedMs`. */
 function readinessText(comparison: Comparison, elapsedMs: number): string {
   const { omissions, counts } = comparison;
@@ -320,54 +423,4 @@ function readinessText(comparison: Comparison, elapsedMs: number): string {
     `To cut over, stop all writes to Redis, then press Ctrl-C here. The final comparison will take about ${Math.ceil(elapsedMs / 1_000)} s. Do not write to this namespace before the import has exited.`,
   ];
   return `${comparedText(comparison)}${lines.join("\n")}\n`;
-}
-
-/** The keys that Redis has reported as changed, and that have not been copied since. */
-class ChangedKeys {
-  readonly #nodes: readonly RedisNode[];
-  /** The keys as Latin-1. */
-  readonly #keys = new Set<string>();
-  #bytes = 0;
-  #isLost = false;
-
-  static async track(nodes: readonly RedisNode[]): Promise<ChangedKeys> {
-    const changes = new ChangedKeys(nodes);
-    for (const node of nodes) await node.watch((keys) => changes.#add(keys));
-    return changes;
-  }
-
-  private constructor(nodes: readonly RedisNode[]) {
-    this.#nodes = nodes;
-  }
-
-  get size(): number {
-    return this.#keys.size;
-  }
-
-  /** Resolves when every change before this call has been reported. */
-  async catchUp(): Promise<void> {
-    await Promise.all(this.#nodes.map((node) => node.catchUp()));
-  }
-
-  /** Removes and returns all keys. Throws if a change may have been missed. */
-  take(): Buffer[] {
-    if (this.#isLost)
-      throw unstable(
-        "change tracking was interrupted: Redis was flushed, a connection was closed, or keys changed faster than they could be copied",
-      );
-    const keys = [...this.#keys].map((key) => Buffer.from(key, "latin1"));
-    this.#keys.clear();
-    this.#bytes = 0;
-    return keys;
-  }
-
-  #add(keys: readonly Buffer[] | null): void {
-    this.#isLost ||= keys === null;
-    for (const key of keys ?? []) {
-      const { size } = this.#keys;
-      this.#isLost ||= size >= CHANGED_MAX || this.#bytes + key.length > CHANGED_BYTES_MAX;
-      if (this.#isLost) return;
-      if (this.#keys.add(key.toString("latin1")).size > size) this.#bytes += key.length;
-    }
-  }
 }

@@ -54,10 +54,6 @@ const SPARE_KEYS = 100_000;
 /** Redis may close idle connections (its setting `timeout`), for example while another master is being read. */
 const KEEP_ALIVE_MS = 2_000;
 const NOTICE_EVERY_MS = 60_000;
-/** How long a replica may take to receive what its master has, and how many replicas may lie between the two. */
-const REPLICA_WAIT_MS = 10_000;
-const REPLICA_POLL_MS = 50;
-const REPLICA_CHAIN_MAX = 8;
 const TEXT_BYTES_MAX = 1024 * 1024;
 
 /** The shapes of replies. Lists of keys or items are checked as a whole, because an error for each item would take too much memory. */
@@ -300,37 +296,20 @@ export class RedisNode {
     return { slots, text: [history, epoch, ...ranges].join(" ") };
   }
 
-  /**
-   * Waits until a replica has every write that its master has now. Resolves to null then, or if the server is a master, and otherwise to
-   * the reason for doubt. The master is asked, because a replica reports a stalled link as up for a minute.
-   */
-  async awaitMaster(): Promise<string | null> {
-    let own = await this.replication();
-    let upstream = own;
-    for (let hops = 0; infoField(upstream, "master_host") !== undefined; hops++) {
-      const host = infoField(upstream, "master_host") ?? "";
-      const port = this.parsed(COUNT.max(65_535), Number(infoField(upstream, "master_port")), "INFO");
-      if (hops === REPLICA_CHAIN_MAX) return "its chain of replicas does not end at a master";
-      const master = new RedisNode({ ...this.#address, host, port }, [], this.#notify);
-      try {
-        await master.#logIn(master.#redis);
-        upstream = await master.replication();
-      } catch (error) {
-        return errorMessageOf(error);
-      } finally {
-        master.close();
-      }
+  /** Runs `use` with a connection to another server that accepts the same login. Resolves to the reason if that fails. */
+  async visit<Result>(
+    { host, port }: Pick<RedisAddress, "host" | "port">,
+    use: (node: RedisNode) => Promise<Result>,
+  ): Promise<Result | string> {
+    const node = new RedisNode({ ...this.#address, host, port }, [], this.#notify);
+    try {
+      await node.#logIn(node.#redis);
+      return await use(node);
+    } catch (error) {
+      return errorMessageOf(error);
+    } finally {
+      node.close();
     }
-    if (infoField(upstream, "master_replid") !== infoField(own, "master_replid"))
-      return "the server at its master's address has a different replication ID";
-    const untilMs = performance.now() + REPLICA_WAIT_MS;
-    while (Number(infoField(own, "master_repl_offset")) < Number(infoField(upstream, "master_repl_offset"))) {
-      if (performance.now() > untilMs)
-        return `it is more than ${REPLICA_WAIT_MS / 1_000} s behind its master`;
-      await sleep(REPLICA_POLL_MS);
-      own = await this.replication();
-    }
-    return null;
   }
 
   /**

@@ -1,11 +1,14 @@
 /**
- * The namespace that a restore or `import --follow` fills. It has to be empty at first. A note in the cluster says what is filling
- * it, so that the same command can resume after an interruption, and several processes can share the work.
+ * The namespace that a restore or an import fills. It has to be empty at first, unless the user confirms an import. A note in the cluster
+ * says what is filling it, so that the same command can resume after an interruption, and several processes can share the work.
  */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
+import type { Words } from "../client/connection.ts";
+import { backupOutlook, keysOfNamespace } from "../client/previews.ts";
 import type { RegionLink } from "../client/region-link.ts";
-import { shownBytes } from "../output/printable.ts";
-import { EXIT, Failure, usage } from "../shell/failure.ts";
+import { keyCount } from "../output/key-count.ts";
+import type { Preview } from "../shell/confirmation.ts";
+import { Failure, usage } from "../shell/failure.ts";
 import { callIn } from "./key-writer.ts";
 
 export type Namespace = Pick<AdminAnswers["NAMESPACES"][number], "id" | "name" | "policy" | "n">;
@@ -19,36 +22,43 @@ export async function namespaceNamed(link: RegionLink, name = "default"): Promis
   return found;
 }
 
-/** Iterates over the keys of a namespace that begin with `prefix`, page by page. */
-export async function* keysIn(link: RegionLink, namespace: string, prefix: string): AsyncGenerator<Buffer[]> {
-  const pattern = `${prefix.replaceAll(/[*?[\]\\]/g, "\\$&")}*`;
+/** Iterates over the keys of a namespace, page by page. */
+export async function* keysIn(link: RegionLink, namespace: string): AsyncGenerator<Buffer[]> {
   for (let cursor: string | null = null; cursor !== "0";) {
-    const [next, keys] = (await callIn(link, namespace, [
-      "SCAN",
-      cursor ?? "0",
-      "MATCH",
-      pattern,
-      "COUNT",
-      "1000",
-    ])) as [Buffer, Buffer[]];
+    const command: Words = ["SCAN", cursor ?? "0", "COUNT", "1000"];
+    const [next, keys] = (await callIn(link, namespace, command)) as [Buffer, Buffer[]];
     cursor = next.toString();
     if (keys.length > 0) yield keys;
   }
 }
 
-export async function anyKeyIn(link: RegionLink, namespace: string, prefix: string): Promise<Buffer | null> {
-  for await (const [key] of keysIn(link, namespace, prefix)) return key ?? null;
-  return null;
+export async function isEmpty(link: RegionLink, namespace: string): Promise<boolean> {
+  return (await keysIn(link, namespace).next()).done === true;
 }
 
-export function notEmpty(namespace: string, prefix: string, key: Buffer, next: string): Failure {
-  const where = `namespace ${namespace}${prefix === "" ? "" : ` under the prefix ${prefix}`}`;
-  return new Failure(
-    EXIT.refused,
-    "NOTEMPTY",
-    `${where} is not empty: it contains the key ${shownBytes(key, 60)}; nothing was written`,
-    next,
-  );
+/** The numbers of keys that an import changes, or would change. */
+export interface ImportEffects {
+  added: number;
+  replaced: number;
+  deleted: number;
+}
+
+/** The line that a confirmed import adds to its result. */
+export function effectsText({ replaced, deleted }: ImportEffects): string {
+  return `replaced the values of ${keyCount(replaced)} that existed before, and deleted ${deleted}\n`;
+}
+
+/** The preview of an import. `reasons` say why it needs a confirmation. */
+export async function importPreview(
+  link: RegionLink,
+  namespace: string,
+  { added, replaced, deleted }: ImportEffects,
+  ...reasons: string[]
+): Promise<Preview> {
+  const count = await keysOfNamespace(link.servers(), namespace);
+  const size = `Namespace ${namespace} is not empty${count === null ? "" : `: it has about ${keyCount(count)}`}.`;
+  const effect = `The import would replace the values of ${keyCount(replaced)}, delete ${deleted}, and add ${added}.`;
+  return { effects: [...reasons, size, effect], backup: await backupOutlook(link.servers(), namespace) };
 }
 
 /** Returns a note; empty if there is none. */

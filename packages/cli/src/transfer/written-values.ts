@@ -23,6 +23,10 @@ export function fingerprint(data: string | Uint8Array): bigint {
   return createHash("sha256").update(data).digest().readBigUInt64LE();
 }
 
+function factKey(fact: string): Buffer {
+  return Buffer.from(`\0kvorum import fact: ${fact}`);
+}
+
 export class WrittenValues {
   readonly #path: string;
   readonly #file: number;
@@ -54,6 +58,15 @@ export class WrittenValues {
     const { position, known } = this.#find(id);
     if (values.some((value) => !known.includes(value)))
       this.#write(position, [id, ...[...new Set([...values, ...known])].slice(0, VALUES_KEPT)]);
+  }
+
+  /** Facts about the source are stored like keys, with a constant value. */
+  hasFact(fact: string): boolean {
+    return this.has(factKey(fact), [1n]);
+  }
+
+  addFact(fact: string): void {
+    this.add(factKey(fact), [1n]);
   }
 
   forget(key: Buffer): void {
