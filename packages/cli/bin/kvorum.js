@@ -5,6 +5,9 @@
 // CommonJS (see the package.json beside it). With eight threads, fsync, the engine and reads do not wait for each other.
 process.env["UV_THREADPOOL_SIZE"] ??= "8";
 
+// Without a listener, SIGUSR1 opens Node's debugger, which lets any local user read the process's memory and run code in it.
+process.on("SIGUSR1", () => {});
+
 /** @param {string} message */
 function refuse(message) {
   process.stderr.write(`kvorum: ${message}\n`);

@@ -2,6 +2,9 @@
 import { parseArgs } from "node:util";
 import { runMember } from "./run-member.ts";
 
+// A listener keeps SIGUSR1 from opening Node's debugger, as in the launcher of the `kvorum` command.
+process.on("SIGUSR1", () => {});
+
 const text = { type: "string" } as const;
 const { values } = parseArgs({ options: { config: text, dir: text, self: text, process: text } });
 if (values.config === undefined) {
