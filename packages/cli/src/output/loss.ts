@@ -12,6 +12,7 @@ export interface Loss {
   readonly withoutQuorum: number;
   /** Number of additional hosts needed before every key can have all its replicas again. */
   readonly hostsMissing: number;
+  readonly hasOtherRegions: boolean;
 }
 
 /** Computes the loss if the members in `names` are abandoned, within the region of the member that answered. */
@@ -40,6 +41,7 @@ export function lossOf(
   return {
     partitions,
     hostsMissing: Math.max(0, replicas - new Set(staying.map(({ host }) => host)).size),
+    hasOtherRegions: members.some((each) => each.region !== region && each.state !== "lost"),
     gone: countOf((count) => count === 0),
     withoutQuorum: countOf((count) => count > 0 && count < majority),
   };
@@ -52,7 +54,7 @@ export function abandonWarning(names: readonly string[]): string {
 
 export function lossLines(
   names: readonly string[],
-  { partitions, gone, withoutQuorum, hostsMissing }: Loss,
+  { partitions, gone, withoutQuorum, hostsMissing, hasOtherRegions }: Loss,
 ): string[] {
   const lines = [
     [
@@ -67,7 +69,7 @@ export function lossLines(
   const lastCopies =
     gone === 0
       ? `All ${partitions} partitions have another replica.`
-      : `${gone} of ${partitions} partitions have no other replica: their keys would be lost.`;
+      : `${gone} of ${partitions} partitions have no other replica${hasOtherRegions ? " in their region: their keys would be lost, unless another region stores them" : ": their keys would be lost"}.`;
   return [abandonWarning(names), lastCopies, ...lines.filter(([count]) => count > 0).map(([, line]) => line)];
 }
 
