@@ -45,9 +45,14 @@ export function storedFormNow(password: string, like: string): string {
   return `${prefix}:${scryptSync(redisHash(password), salt, BYTES, options).toString("base64url")}`;
 }
 
-/** Whether a text has the form that `hashPassword` returns. Another cost could make every login fail or take minutes. */
-export function isStoredForm(text: string): boolean {
-  return new RegExp(`^scrypt:${LOG2_COST}:${BLOCK}:[\\w-]{22}:[\\w-]{43}$`).test(text);
+/**
+ * Whether texts are valid as the passwords of one user. Another cost could make every login fail or take minutes. With different salts, a
+ * password could be stored twice, and would still be accepted after its removal.
+ */
+export function areStoredForms(texts: readonly string[]): boolean {
+  const form = new RegExp(`^scrypt:${LOG2_COST}:${BLOCK}:[\\w-]{22}:[\\w-]{43}$`);
+  const { prefix } = paramsOf(texts[0] ?? "");
+  return texts.every((text) => form.test(text) && text.startsWith(prefix));
 }
 
 export async function isPassword(password: string, stored: string): Promise<boolean> {

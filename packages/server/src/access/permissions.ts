@@ -132,7 +132,7 @@ function patternOf(pattern: string): KeyPattern {
 }
 
 export function mayAll({ commands, keys, namespaces }: Account): boolean {
-  return commands.every((rule) => rule === "+@all") && keys.includes(ALL_KEYS) && namespaces.includes("*");
+  return commands.at(-1) === "+@all" && keys.includes(ALL_KEYS) && namespaces.includes("*");
 }
 
 /**

@@ -65,6 +65,17 @@ async function storedFormOf(word: string, { passwords }: Account, scryptParams: 
   );
 }
 
+/** Returns the stored form of a password of `account` that the rule words spell out, or null. A hash or an ID does not count. */
+export async function presentedPassword(account: Account, words: readonly string[]): Promise<string | null> {
+  const [like] = account.passwords;
+  if (like === undefined) return null;
+  for (const word of words.filter((each) => each.startsWith(">"))) {
+    const stored = await storedFormOf(word, account, like);
+    if (account.passwords.includes(stored)) return stored;
+  }
+  return null;
+}
+
 function passwordChange({ passwords }: Account, word: string, stored: string): Partial<Account> {
   const isThere = passwords.includes(stored);
   if (/^[>#]/.test(word))

@@ -1,6 +1,7 @@
 /** Adds the users of a backup to a cluster. A user that exists is never changed, so a restore cannot lock its operator out. */
 import { type Account, newAccount } from "./account.ts";
-import { isStoredForm } from "./password.ts";
+import type { CommandCatalog } from "./command-catalog.ts";
+import { areStoredForms } from "./password.ts";
 import { PASSWORDS_MAX, RuleError, edit, wordsOf } from "./rules.ts";
 import type { Users, UsersEdit } from "./users.ts";
 
@@ -10,16 +11,10 @@ export interface Imported {
   readonly problems: string[];
 }
 
-/** Validates `accounts`, and returns the change that adds them. Throws `RuleError`. */
-export async function importOf(users: Users, accounts: readonly Account[]): Promise<UsersEdit<Imported>> {
-  // The document comes from a client, so it has to pass the checks of `ACL SETUSER`.
-  for (const account of accounts) {
-    await edit(newAccount(account.name), wordsOf({ ...account, passwords: [] }), users.catalog);
-    if (account.passwords.length > PASSWORDS_MAX || !account.passwords.every(isStoredForm))
-      throw new RuleError(
-        `ERR the password hashes of user '${account.name}' are invalid; nothing was written`,
-      );
-  }
+/** Validates the accounts of a document, and returns the change that adds them. Throws `RuleError`. */
+export async function importOf(users: Users, given: readonly Account[]): Promise<UsersEdit<Imported>> {
+  const accounts: Account[] = [];
+  for (const account of given) accounts.push(await rebuilt(account, users.catalog));
   return async (existing) => {
     const result: Imported = { added: [], problems: [] };
     for (const account of accounts) {
@@ -39,6 +34,18 @@ export async function importOf(users: Users, accounts: readonly Account[]): Prom
     }
     return result;
   };
+}
+
+/**
+ * Builds an account anew from its rules. The document comes from a client, and permission checks rely on the form that `ACL SETUSER`
+ * gives to an account.
+ */
+async function rebuilt(account: Account, catalog: CommandCatalog): Promise<Account> {
+  const { name, passwords } = account;
+  if (passwords.length > PASSWORDS_MAX || !areStoredForms(passwords))
+    throw new RuleError(`ERR the password hashes of user '${name}' are invalid; nothing was written`);
+  const built = await edit(newAccount(name), wordsOf({ ...account, passwords: [] }), catalog);
+  return built.needsNoPassword ? built : { ...built, passwords };
 }
 
 /** Hashes are salted, so they cannot show whether two passwords are equal. */

@@ -2,7 +2,8 @@
 import { TaskError, encode, readJournal } from "@kvorum/core";
 import { eventually } from "@kvorum/testkit";
 import { expect, test } from "vitest";
-import { OPEN_ACCOUNT, accountsText } from "../../access/account.ts";
+import { type Account, OPEN_ACCOUNT, accountsText } from "../../access/account.ts";
+import { redisHash } from "../../access/password.ts";
 import { COMMANDS } from "../../registry/table.ts";
 import { OK, repliesTo } from "../../fixtures/resp/conversation.fixture.ts";
 import { MemoryMember } from "../../fixtures/resp/memory-member.fixture.ts";
@@ -16,15 +17,50 @@ async function loggedIn({ port }: TestFrontend, login: string): Promise<TestClie
   return client;
 }
 
-test("a rotation closes only the connections that used the old password, except the one that removed it", async () => {
+test("a rotation closes only the connections that used the old password", async () => {
   const first = await startFrontend({ initialPassword: "old" });
   const second = await startFrontend({ initialPassword: "old", member: first.member });
   const [admin, outdated] = [await loggedIn(first, "old"), await loggedIn(second, "old")];
   await admin.ask("ACL SETUSER default >new\r\n", OK);
   const updated = await loggedIn(second, "new");
   expect(await outdated.ask("PING\r\n", PONG)).toBe(PONG);
-  expect(await admin.ask("ACL SETUSER default <old\r\nPING\r\n", OK + PONG)).toBe(OK + PONG);
+  expect(await admin.ask("ACL SETUSER default <old\r\n", OK)).toBe(OK);
   expect([await outdated.ask("PING\r\n", PONG), await updated.ask("PING\r\n", PONG)]).toEqual(["", PONG]);
+});
+
+test.each([
+  ["resetpass >mine", true],
+  [">mine >unwanted <unwanted <old", true],
+  ["<old", false],
+  [">mine <mine <old", false],
+  [`resetpass #${redisHash("mine")}`, false],
+])("after it removes its own password with %s, a connection is logged in: %s", async (rules, isLoggedIn) => {
+  const frontend = await startFrontend({ initialPassword: "old" });
+  const client = await loggedIn(frontend, "old");
+  await client.ask("ACL SETUSER default >other\r\n", OK);
+  const replies = await client.ask(`ACL SETUSER default ${rules}\r\nPING\r\n`, OK + PONG);
+  expect(replies).toBe(OK + (isLoggedIn ? PONG : "-NOAUTH Authentication required.\r\n"));
+});
+
+test("a connection is closed if its password is rotated while it changes its own user", async () => {
+  const frontend = await startFrontend({ initialPassword: "old" });
+  const { users } = frontend.member;
+  const thief = await loggedIn(frontend, "old");
+  await thief.ask("ACL SETUSER default >new\r\n", OK);
+  const account = frontend.server.users.find("default")?.account ?? expect.unreachable();
+  const read = users.read.bind(users);
+  // The rotation arrives after the command has read the users, while it hashes a password.
+  users.read = () => {
+    setImmediate(() => {
+      users.stored = Buffer.from(
+        accountsText([{ ...account, passwords: account.passwords.slice(1) }], 2 ** 50),
+      );
+      users.poll();
+    });
+    return read();
+  };
+  expect(await thief.ask("ACL SETUSER default >old\r\nPING\r\n", OK + PONG)).not.toContain(PONG);
+  await thief.untilEnd();
 });
 
 test("an administrator cannot undo a revocation that its member has not seen yet", async () => {
@@ -111,6 +147,47 @@ test.each(["+@monitoring", "+@backup", "+@application", "+@admin +@read"])(
       expect(await repliesTo(frontend, "auth joe pw", line)).toMatch(/^\+OK\r\n-NOPERM /);
   },
 );
+
+test.each<[Partial<Account>, string]>([
+  [{ commands: [] }, "get a"],
+  [{ commands: ["on"] }, "get a"],
+  [{ commands: ["-@all"], keys: ["~*", "+@all"] }, "set a 1"],
+  [{ commands: ["+@ALL"] }, "set a 1"],
+  [{ commands: ["-@all", "+@all"] }, "set a 1"],
+  [{ commands: ["+get"], keys: [] }, "get a"],
+  [{ commands: ["+get"], keys: ["%w~a"] }, "get a"],
+  [{ commands: ["+get"], namespaces: [] }, "get a"],
+])("a user that +@admin +@read imports with %j cannot run %s", async (rules, line) => {
+  const frontend = await startFrontend();
+  await repliesTo(frontend, "acl setuser joe on nopass ~* allnamespaces +@admin +@read");
+  const document = accountsText([{ ...OPEN_ACCOUNT, name: "new", ...rules }]);
+  await repliesTo(frontend, "auth joe any", ["acl", "import", document]);
+  expect(await repliesTo(frontend, `acl dryrun new ${line}`)).toMatch(/o permissions|'new' not found/);
+});
+
+test("a stored user without command rules may run nothing", async () => {
+  const frontend = await startFrontend();
+  frontend.member.users.stored = Buffer.from(
+    accountsText([{ ...OPEN_ACCOUNT, name: "joe", commands: [] }], 1),
+  );
+  frontend.member.users.poll();
+  expect(await repliesTo(frontend, "auth joe any", "get a")).toMatch(/^\+OK\r\n-NOPERM /);
+});
+
+test.each([
+  ["+@all", "%R~a* allnamespaces", false],
+  ["-@all +get", "%R~a* resetnamespaces", true],
+  ["+get +set", "%R~a*", false],
+  ["+get", "~a*", false],
+  ["+get", "%R~*", false],
+  ["+get", "%R~a* namespace:carts", false],
+  ["+get", "%R~a* allnamespaces", false],
+])("a user that reads a* in one namespace may grant %s on %s: %s", async (commands, scope, isAllowed) => {
+  const frontend = await startFrontend();
+  await repliesTo(frontend, "acl setuser joe on nopass %R~a* +get +acl");
+  const reply = await repliesTo(frontend, "auth joe any", `acl setuser new ${scope} ${commands}`);
+  expect(reply).toMatch(isAllowed ? OK + OK : "-NOPERM User joe cannot grant");
+});
 
 test("monitoring cannot plan changes, and a backup cannot move a feed or register in an unknown region", async () => {
   const frontend = await startFrontend();

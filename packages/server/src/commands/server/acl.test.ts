@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { eventually } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { accountsText, newAccount } from "../../access/account.ts";
+import { hashPassword } from "../../access/password.ts";
 import { wordsOf } from "../../access/rules.ts";
 import { temporaryDirectory } from "../../fixtures/storage/temporary-directory.fixture.ts";
 import { MemoryMember } from "../../fixtures/resp/memory-member.fixture.ts";
@@ -221,6 +222,10 @@ test("ACL IMPORT adds exported users with their passwords, and validates them li
     [login, OK],
     [
       imported({ passwords: costly }),
+      "-ERR the password hashes of user 'joe' are invalid; nothing was written\r\n",
+    ],
+    [
+      imported({ passwords: [...joe.passwords, await hashPassword("secret")] }),
       "-ERR the password hashes of user 'joe' are invalid; nothing was written\r\n",
     ],
     [

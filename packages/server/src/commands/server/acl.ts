@@ -8,9 +8,16 @@ import { DEFAULT_USER, OPEN_ACCOUNT, newAccount, readAccounts, type Account } fr
 import type { LogEntry } from "../../access/access-log.ts";
 import { passwordId } from "../../access/password.ts";
 import { Permissions, mayManage } from "../../access/permissions.ts";
-import { edit, maskedRule, PASSWORD_WORD, RuleError, wordsOf } from "../../access/rules.ts";
+import {
+  edit,
+  maskedRule,
+  PASSWORD_WORD,
+  presentedPassword,
+  RuleError,
+  wordsOf,
+} from "../../access/rules.ts";
 import { importOf } from "../../access/user-import.ts";
-import { NO_PASSWORD, type User, type UsersEdit } from "../../access/users.ts";
+import type { User, UsersEdit } from "../../access/users.ts";
 import { fitsArity, wrongArity } from "../../programs/commands/key-command.ts";
 import { argument, latin1, wholeNumber } from "../../protocol/arguments.ts";
 import { audit, auditExport } from "../session/audit.ts";
@@ -149,12 +156,12 @@ function setUser(session: Session, slot: ReplySlot, args: readonly Bytes[]): voi
         "UNSUPPORTED every user needs a password because passwordFile is set; use >password instead of nopass",
       );
     accounts.set(name, account);
-    return account;
+    return name === session.user.name ? presentedPassword(account, words) : null;
   });
-  answer(session, slot, change, ({ passwords }) => {
-    // A client that has replaced its own password stays logged in, as if it had used the new one.
-    if (session.user.name === name && session.user.isRevoked === true)
-      session.become(users.logIn(name, passwords.at(-1) ?? NO_PASSWORD) ?? session.user);
+  answer(session, slot, change, (presented) => {
+    // A client that has replaced its own password stays logged in, but only with a password that it has sent in this command.
+    if (presented !== null && session.user.isRevoked === true)
+      session.become(users.logIn(name, presented) ?? session.user);
     slot.ok();
   });
 }
