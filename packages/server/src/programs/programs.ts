@@ -43,13 +43,14 @@ export class RedisPrograms implements Programs {
         key.charge(args.length * ENTRY_US);
         const word = argument(args, 0);
         const command = KEY_COMMANDS.find(word);
-        let reply: Reply = {
-          error:
-            "UNSUPPORTED the member that coordinates writes to this key does not support the command; upgrade that member",
-        };
+        let reply: Reply;
         if (command !== null) reply = applyCommand(command, key, args);
         else if (caller !== null && (isWord(word, "eval") || isWord(word, "eval_ro")))
           reply = this.scripts.run(key, name, args, caller, notes);
+        else
+          throw new Abort(
+            "UNSUPPORTED the member that coordinates writes to this key does not support the command; upgrade that member",
+          );
         const encoded = this.#encoded(reply, protocol);
         if (abortsOnError === true && isError(reply)) throw new Abort(reply.error);
         bytes += encoded.length;

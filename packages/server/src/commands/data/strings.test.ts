@@ -103,7 +103,7 @@ test("a failure is reported with the operation's message, or the default message
   ]);
 });
 
-test("a partial failure of a multi-key write reports how many keys were written", async () => {
+test("a partial failure of a multi-key write reports how many keys failed", async () => {
   const frontend = await startFrontend();
   frontend.member.failures.set("quorum", { code: "QUORUM", text: "no replicas" });
   frontend.member.failures.set("timeout", { code: "TIMEOUT", text: "too late" });
@@ -111,12 +111,15 @@ test("a partial failure of a multi-key write reports how many keys were written"
     ["mset quorum 1", "-QUORUM no replicas\r\n"],
     [
       "mset a 1 quorum 2 b 3",
-      "-UNKNOWN 2 of 3 keys were written; the first failure was: QUORUM no replicas\r\n",
+      "-UNKNOWN 1 of 3 keys failed, and other keys may have been written; the first failure was: QUORUM no replicas\r\n",
     ],
     [
       "mset quorum 1 timeout 2",
-      "-UNKNOWN 0 of 2 keys were written; the first failure was: QUORUM no replicas\r\n",
+      "-UNKNOWN all 2 keys failed, but some may have been written; the first failure was: QUORUM no replicas\r\n",
     ],
-    ["del a timeout", "-UNKNOWN 1 of 2 keys were written; the first failure was: TIMEOUT too late\r\n"],
+    [
+      "del a timeout",
+      "-UNKNOWN 1 of 2 keys failed, and other keys may have been written; the first failure was: TIMEOUT too late\r\n",
+    ],
   ]);
 });

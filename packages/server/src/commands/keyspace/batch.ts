@@ -21,7 +21,7 @@ import { NO_RESULT, fillProgram, repliesOf } from "../session/conditional-call.t
 import { ConditionalCall, type ReplySlot, failureText } from "../session/reply-slot.ts";
 import { type Scope, scopeOf, timeLeftMs } from "../session/session.ts";
 import type { QueuedCommand, Watch } from "../session/transaction.ts";
-import { KeyGather } from "./key-gather.ts";
+import { KeyGather, partialFailure } from "./key-gather.ts";
 
 /** The commands on one key. Those without a key form a part too, which runs at this member. */
 interface Part extends Program {
@@ -101,18 +101,11 @@ export function runBatch(
 }
 
 function writeCombined(out: ReplyWriter, { eachKey, positions }: Source): void {
-  const replies = positions.map(([{ replies: all }, index]) =>
-    typeof all === "string" ? all : (all[index] ?? EMPTY_BYTES),
-  );
-  const encoded = replies.filter((reply) => typeof reply !== "string");
-  const failure = replies.find((reply) => typeof reply === "string");
-  const isWrite = positions.some(([part]) => part.isWrite);
-  if (failure !== undefined && encoded.length > 0 && isWrite)
-    out.error(
-      `${OUTCOMES.UNKNOWN.resp} ${encoded.length} of ${replies.length} keys succeeded; the first failure was: ${failure}`,
-    );
-  else if (failure !== undefined) out.error(failure);
-  else if (eachKey === "ok") out.ok();
+  const encoded = positions.map(([{ replies }, index]) => {
+    assert(typeof replies !== "string", "a batch with a failed key has no list of replies");
+    return replies[index] ?? EMPTY_BYTES;
+  });
+  if (eachKey === "ok") out.ok();
   else if (eachKey === "sum") out.integer(encoded.filter((reply) => latin1(reply) === ":1\r\n").length);
   else {
     // Each reply of MGET is a list of one value, of which only the header is dropped.
@@ -184,15 +177,18 @@ class Batch extends KeyGather implements ConditionalHandler {
     this.answered(index, "OK", "");
   }
 
-  /** A failure is the reply of EXEC itself if it concerns all commands, or if nothing was written. Otherwise it is in the list. */
+  /** The failure of any key is the reply of EXEC itself, because libraries do not look for errors in its list. */
   protected override reply(): void {
-    const failure = this.#parts.map(({ replies }) => replies).find((replies) => typeof replies === "string");
+    const failures = this.#parts
+      .map(({ replies }) => replies)
+      .filter((replies) => typeof replies === "string");
+    const [first] = failures;
     if (this.#isChanged) {
       this.slot.begin().nullArray();
       this.slot.end();
-    } else if (failure !== undefined && (this.#parts.length === 1 || !this.#hasEffect))
-      this.slot.error(failure);
-    else this.#reply();
+    } else if (first === undefined) this.#reply();
+    else if (this.#parts.length === 1 || !this.#hasEffect) this.slot.error(first);
+    else this.slot.error(partialFailure(failures.length, this.#parts.length, first));
   }
 
   #partAt(index: number): Part {

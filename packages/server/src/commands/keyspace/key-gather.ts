@@ -210,18 +210,22 @@ export class WriteGather extends KeyGather implements PutHandler {
     this.answered(index, "TIMEOUT", `the write did not start within ${Math.round(this.#timeoutMs)} ms`);
   }
 
-  /**
-   * Replies with `UNKNOWN` after a partial failure. One key's definite failure is not definite for the command if
-   * another key was, or may have been, written.
-   */
   protected override reply(failure: string): void {
     if (failure === "") this.#done(this.slot, this.#existed);
     else if (this.#written === 0 && !this.#indefinite) this.slot.error(failure);
-    else this.slot.error(this.#partial(failure));
+    else
+      this.slot.error(partialFailure(this.#requests.length - this.#written, this.#requests.length, failure));
   }
+}
 
-  #partial(failure: string): string {
-    const count = `${this.#written} of ${this.#requests.length} keys were written`;
-    return `${OUTCOMES.UNKNOWN.resp} ${count}; the first failure was: ${failure}`;
-  }
+/**
+ * The error of a command that failed for some of its `count` keys, and that has or may have written others. `first` is the first
+ * failure, whose own code could wrongly promise that nothing was written.
+ */
+export function partialFailure(failed: number, count: number, first: string): string {
+  const state =
+    failed < count
+      ? `${failed} of ${count} keys failed, and other keys`
+      : `all ${count} keys failed, but some`;
+  return failureText("UNKNOWN", `${state} may have been written; the first failure was: ${first}`);
 }

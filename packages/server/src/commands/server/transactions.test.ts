@@ -76,13 +76,30 @@ test("a batch runs the commands of each key together, and answers in the order o
   );
 });
 
-test("in a batch, a failed key is reported in its commands' replies; if nothing was written, EXEC itself fails", async () => {
-  const frontend = await withBatches();
-  frontend.member.failures.set("b", { code: "QUORUM", text: "no" });
-  expect(await execOf(frontend, "MULTI; SET a 1; SET b 2; MSET a 1 b 2; EXEC")).toBe(
-    array(OK, "-QUORUM no\r\n", "-UNKNOWN 1 of 2 keys succeeded; the first failure was: QUORUM no\r\n"),
-  );
-  expect(await execOf(frontend, "MULTI; GET a; SET b 2; EXEC")).toBe("-QUORUM no\r\n");
+const PARTIAL = "-UNKNOWN 1 of 2 keys failed, and other keys may have been written; the first failure was:";
+
+test.each([
+  ["SET a 1; SET refused 2", `${PARTIAL} QUORUM no`],
+  ["MSET a 1 refused 2", `${PARTIAL} QUORUM no`],
+  ["DEL a refused", `${PARTIAL} QUORUM no`],
+  ["SET a 1; GET refused", `${PARTIAL} QUORUM no`],
+  ["SET a 1; SET late 2", `${PARTIAL} TIMEOUT late`],
+  ["GET a; SET late 2", `${PARTIAL} TIMEOUT late`],
+  ["SET a 1; SETRANGE b 100000000 x", `${PARTIAL} TOOLARGE`],
+  ["SET a 1; EVAL redis.call('publish','c','m') 1 b", `${PARTIAL} UNSUPPORTED`],
+  ["SET refused 1; SET late 2", "-UNKNOWN all 2 keys failed, but some may have been written; the first"],
+  ["GET a; SET refused 2", "-QUORUM no"],
+  ["GET late; SET refused 2", "-TIMEOUT late"],
+  // Clients expect the errors that Redis gives too to be in the list.
+  ["SET a x; INCR a; SET b 1", `*3\r\n${OK}-ERR value is not an integer or out of range\r\n${OK}`],
+])("the batch %s ends with %j in RESP2 and RESP3", async (commands, reply) => {
+  for (const protocol of [2, 3]) {
+    const frontend = await withBatches();
+    frontend.member.failures.set("refused", { code: "QUORUM", text: "no" });
+    frontend.member.failures.set("late", { code: "TIMEOUT", text: "late" });
+    const found = await execOf(frontend, `HELLO ${protocol}; MULTI; ${commands}; EXEC`);
+    expect(found.slice(0, reply.length)).toBe(reply);
+  }
 });
 
 test.each([

@@ -135,7 +135,7 @@ describe("bounds", () => {
       frontend.member.release();
     }
     const text =
-      "2 of 4 keys were written; the first failure was: TIMEOUT the write did not start within 1000 ms";
+      "2 of 4 keys failed, and other keys may have been written; the first failure was: TIMEOUT the write did not start within 1000 ms";
     expect(await client.until((received) => received.endsWith("ms\r\n"))).toBe(`${OK}-UNKNOWN ${text}\r\n`);
     expect(frontend.member.puts.map(({ timeoutMs }) => timeoutMs)).toEqual([1000, 600]);
   });
