@@ -9,6 +9,7 @@ import {
   stampAt,
   users,
 } from "../fixtures/backup/objects.fixture.ts";
+import { NO_HISTORY } from "./history.ts";
 import { prune } from "./prune.ts";
 
 /** A chunk for each ms from 1 to 20. */
@@ -43,6 +44,30 @@ test.each([
   [10, []],
 ])("a lost chunk is reported as missing only if a snapshot needs it: a snapshot at %i ms", (ms, missing) => {
   expect(archiveWith([snapshot(ms), ...LOG.toSpliced(4, 1)]).catalog.missing).toEqual(missing);
+});
+
+test("a region that was lost earlier and added again does not date the loss of another region", () => {
+  /** Each layout has its time, which is also its epoch, the time until which it is confirmed, and the only member of each region. */
+  const historyOf = (...layouts: [number, number, Record<string, number>][]) => ({
+    ...NO_HISTORY,
+    layouts: layouts.map(([ms, confirmedMs, ids]) => ({
+      epoch: ms,
+      seen: momentAt(ms),
+      checkedMs: ms,
+      confirmedMs,
+      regions: Object.entries(ids).map(([name, id]) => ({ name, firstId: id, lastId: id })),
+      changed: [],
+    })),
+  });
+  const all = { a: 1, b: 2, c: 3 };
+  const { streams } = archiveWith([
+    chunk(1, 90, { history: historyOf([1, 0, all], [20, 10, { a: 1, c: 3 }]) }),
+    chunk(1, 90, { region: "b", history: historyOf([1, 0, all], [80, 10, { b: 4, c: 3 }]) }),
+  ]).catalog;
+  expect(streams.map(({ removals }) => removals)).toMatchObject([
+    [{ confirmedMs: 80, removedMs: 80 }],
+    [{ confirmedMs: 10, removedMs: 20 }],
+  ]);
 });
 
 const FORKS = [chunk(1, 90), chunk(1, 60, { id: 2, highStamp: 0 })];
