@@ -1,12 +1,12 @@
 /** `kvorum backup`: runs a backup, and inspects its archive. See docs/guides/run-backup.md. */
-import { existsSync, writeFileSync } from "node:fs";
+import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { syncDirectory } from "@kvorum/server/durable-files";
 import { type Command, Option } from "commander";
 import type { RunOptions } from "../archive/run-backup.ts";
 import { unreadChanges } from "../client/previews.ts";
 import { type ConfirmationOptions, confirm, withConfirmation } from "../shell/confirmation.ts";
-import { EXIT, type ExitCode, Failure, usage, errorMessageOf } from "../shell/failure.ts";
+import { EXIT, type ExitCode, Failure, usage, errorMessageOf, systemCodeOf } from "../shell/failure.ts";
 import {
   type CommonOptions,
   type KeyOptions,
@@ -198,6 +198,9 @@ async function makeKey(file: string, terminal: Terminal): Promise<void> {
     // An archive that is encrypted for this key cannot be read without it.
     syncDirectory(dirname(file));
   } catch (error) {
+    // A full disk leaves an empty or partial file, which could be mistaken for the key.
+    if (systemCodeOf(error) !== "EEXIST")
+      for (const path of [file, writerFile].filter(existsSync)) rmSync(path);
     throw usage(`cannot create ${file}: ${errorMessageOf(error)}`);
   }
   terminal.out(
