@@ -59,11 +59,14 @@ const TABLE: Readonly<Record<string, Row>> = {
     destructive: { "ann --role monitoring --new-password-file other": /User ann exists/ },
   },
   "user change-password": { elsewhere: "rotated-credentials.nightly.test.ts" },
-  setup: harmless("orchard 127.0.0.2"),
+  setup: harmless("orchard"),
   start: { elsewhere: "disaster-recovery.process.test.ts" },
   init: harmless(),
   "config check": harmless(".kvorum/config/member-1.yaml"),
-  "certs create": harmless("--config orchard/kvorum.yaml"),
+  "certs create": {
+    harmless: ["--config orchard/kvorum.yaml"],
+    destructive: { "--config orchard/kvorum.yaml --new-authority": /ca\.key, would be replaced/ },
+  },
   "backup run": { elsewhere: "backup.process.test.ts" },
   "backup verify": harmless(ARCHIVE),
   "backup log": harmless(ARCHIVE),
@@ -178,7 +181,11 @@ test(
       expect(errorOutputOf(await running.stop(), 6)).toContain("the output is incomplete");
     }
     const store = await site.client(1);
-    for (const line of ["namespace create plain --regions region-1", "feed unread --create"])
+    for (const line of [
+      "setup orchard 127.0.0.2",
+      "namespace create plain --regions region-1",
+      "feed unread --create",
+    ])
       await site.run(line);
     await store.call("ACL", "SETUSER", "ann", "on", ">secret", "+@read");
     for (const client of [store, await site.client(1, "plain")]) await client.set(KEY, "old");

@@ -96,7 +96,7 @@ test("a cluster gets TLS, users and other certificates, and no request fails", a
       [...running.values()].every(({ err }) => err.split('"certificates-reloaded"').length > count),
     );
   for (const [index, option] of ["--new-authority", "--renew"].entries()) {
-    expect((await sandbox.run("certs", "create", option)).code).toBe(0);
+    expect((await sandbox.run("certs", "create", option, "--yes")).code).toBe(0);
     await results(index + 1);
     await load.makesProgress();
   }

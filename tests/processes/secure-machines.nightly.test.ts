@@ -103,7 +103,7 @@ test(
       });
 
       for (const [index, option] of ["--new-authority", "--renew"].entries()) {
-        expect((await sandbox.run("certs", "create", option)).code).toBe(0);
+        expect((await sandbox.run("certs", "create", option, "--yes")).code).toBe(0);
         await until("all members use the new files", () =>
           [...members.values()].every(({ err }) => err.split('"certificates-reloaded"').length > index + 1),
         );

@@ -253,9 +253,9 @@ test("the documented rotation of the CA also covers a machine that was added lat
   await setup("orchard", "b");
   const oldCa = read("certs/ca.pem");
   const quiet = pipe({ out: () => undefined, err: () => undefined });
-  expect(await run(["certs", "create", "--new-authority", "--config", join(dir, "kvorum.yaml")], quiet)).toBe(
-    0,
-  );
+  expect(
+    await run(["certs", "create", "--new-authority", "--yes", "--config", join(dir, "kvorum.yaml")], quiet),
+  ).toBe(0);
   await setup("orchard");
   expect(read("b.sh")).toContain(read("certs/ca.pem"));
   await setup("orchard", "--renew");

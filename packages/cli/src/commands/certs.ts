@@ -4,11 +4,12 @@ import { ConfigError, certificateNeeds } from "@kvorum/server";
 import { existsSync } from "node:fs";
 import { isIP } from "node:net";
 import { join, resolve } from "node:path";
+import { type ConfirmationOptions, confirm, withConfirmation } from "../shell/confirmation.ts";
 import { EXIT, Failure, systemCodeOf, usage, errorMessageOf } from "../shell/failure.ts";
 import { wholeNumber } from "../shell/options.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 
-interface CreateOptions {
+interface CreateOptions extends ConfirmationOptions {
   readonly config: string;
   readonly dir?: string;
   readonly user: readonly string[];
@@ -42,8 +43,7 @@ export function extraNameOption(): Option {
 
 export function addCerts(program: Command, terminal: Terminal): void {
   const certs = program.command("certs").description("manage TLS certificates");
-  certs
-    .command("create")
+  withConfirmation(certs.command("create"))
     .summary("create a CA and certificates for members and users")
     .description(
       "Create a certificate for each member in a configuration file, and a certificate authority (CA) if none exists. Existing certificates are kept, unless they lack an extra name.",
@@ -62,7 +62,7 @@ export function addCerts(program: Command, terminal: Terminal): void {
       CERTIFICATE_DAYS,
     )
     .option("--renew", "reissue existing certificates")
-    .option("--new-authority", "create a new CA; the previous CA remains trusted")
+    .option("--new-authority", "create a new CA; the previous CA remains trusted; requires --yes")
     .option("--json", "print JSON")
     .addHelpText(
       "after",
@@ -96,6 +96,14 @@ async function create(options: CreateOptions): Promise<{ dir: string; made: stri
       const text = `${dir} has no ca.pem, and a running cluster accepts only certificates from its own CA; nothing was created`;
       throw new Failure(EXIT.refused, "FILES", text, WHERE_THE_KEY_IS);
     }
+    const keyFile = join(dir, "ca.key");
+    if (existsSync(keyFile) && (newAuthority || !existsSync(join(dir, "ca.pem"))))
+      await confirm(options, () => ({
+        effects: [
+          `The private key of the current CA, ${keyFile}, would be replaced. That CA could issue no more certificates.`,
+        ],
+        backup: "A backup of the cluster does not contain this key.",
+      }));
     const { makeCertificateFiles } = await import("@kvorum/server/certificate-files");
     const certificates = [
       ...members.map((member) => ({ ...member, use: "member" as const })),
