@@ -68,10 +68,12 @@ export async function importRedis(
   await withNodes(address, terminal, (nodes) => Promise.all(nodes.map((node) => node.replication())));
   const run = new RedisImport({ link, namespace, written: null, changes: null }, address, options, terminal);
   const last = await run.complete();
+  // Only an import that follows can resume. Any other finds a namespace that is no longer empty.
+  const again = `run the same command again${(options.follow ?? options.compare) === true ? "" : " with --yes"}`;
   if (last instanceof Failure) {
     const omissions = new Omissions();
     omissions.addWarning(
-      `the namespace could not be compared with Redis: ${last.message}; run the same command again when Redis is stable`,
+      `the namespace could not be compared with Redis: ${last.message}; when Redis is stable, ${again}`,
     );
     return conclude(
       terminal,
@@ -83,7 +85,7 @@ export async function importRedis(
   const { counts, omissions } = last;
   if (counts.repaired > 0)
     omissions.addWarning(
-      `Redis is still receiving writes: ${keyCount(counts.repaired)} changed during the last comparison; stop all writes to Redis, then run the same command again`,
+      `Redis is still receiving writes: ${keyCount(counts.repaired)} changed during the last comparison; stop all writes to Redis, then ${again}`,
     );
   else await run.finish();
   const { effects } = run;
@@ -335,9 +337,9 @@ class RedisImport {
       for (const node of this.#nodes) await this.#inspect(node, omissions);
       await this.#scanBothSides(comparison);
       await this.#mustBeStable();
-      const { added, deleted } = effects;
+      const { replaced, deleted } = effects;
       if (deleted === 0) return;
-      if (isTooMany(deleted, counts.targetKeys - added)) {
+      if (isTooMany(deleted, deleted + replaced + counts.equal)) {
         const reason = `The import has stopped, because ${keyCount(deleted)} that it had copied are no longer in Redis.`;
         const left = { added: 0, replaced: 0, deleted };
         await confirm({}, () => importPreview(link, namespace.name, left, reason, RECOVERY_ADVICE));
@@ -405,7 +407,10 @@ function continues(lineages: readonly Lineage[], record: WrittenValues): boolean
   return lineages.every((lineage) => lineage.continues((fact) => record.hasFact(fact)));
 }
 
-/** The limit is a tenth of the keys. A few keys that clients delete during an interruption may be up to half of a small namespace. */
+/**
+ * The limit is a tenth of the `total` keys that the import had copied. In a small namespace, a few keys that clients have deleted during
+ * an interruption may be up to half of them.
+ */
 function isTooMany(deleted: number, total: number): boolean {
   return deleted > total / (deleted < 10 ? 2 : 10);
 }
