@@ -1,5 +1,6 @@
 /** Checks that databases 1 to 15 are created when they are selected, even in races and during failures. */
 import { expect, test } from "vitest";
+import { NewDatabases } from "../../packages/server/src/commands/session/new-databases.ts";
 import { VirtualCluster } from "./cluster.fixture.ts";
 
 function namespacesAt(cluster: VirtualCluster, member: number): unknown {
@@ -58,12 +59,60 @@ test("a new database stays within the regions of the default namespace", () => {
   expect(cluster.ask(2, "SELECT 1")).toMatch(/^-UNSUPPORTED namespace db1 is stored only in region-1/);
 });
 
-test("a deleted database starts empty and without feeds, and its old connections must select it again", () => {
+const RETIRED = /^-UNSUPPORTED database 1 .* not created again automatically.* --database 1$/;
+
+test.each([
+  ["is deleted", "locks POLICY strong DATABASE 1", "DELETE-NAMESPACE locks 2"],
+  ["is deleted after it was created by SELECT", null, "DELETE-NAMESPACE db1 2"],
+  ["is deleted and had only the name", "db1 POLICY strong", "DELETE-NAMESPACE db1 2"],
+  ["loses its number", "locks POLICY strong DATABASE 1", "SET-NAMESPACE locks DATABASE none"],
+  ["gets another number", "locks POLICY strong DATABASE 1", "SET-NAMESPACE locks DATABASE 20"],
+])("a database that %s comes back only when an operator creates it", (_how, created, removal) => {
+  const cluster = new VirtualCluster({ members: 2, regions: 2, policy: "merge" });
+  cluster.ask(1, created === null ? "SELECT 1" : `KV.ADMIN CREATE-NAMESPACE ${created}`);
+  expect(cluster.ask(1, `KV.ADMIN ${removal}`)).not.toMatch(/^-/);
+  cluster.restart([1, 2]);
+  for (const member of [1, 2]) {
+    expect(cluster.ask(member, "SELECT 1")).toMatch(RETIRED);
+    expect(cluster.ask(member, "SET k v")).toMatch(/^-UNSUPPORTED this connection's last SELECT failed/);
+  }
+  expect(cluster.ask(2, "SELECT 2 ; KV.USE")).toBe("db2");
+  cluster.ask(1, "KV.ADMIN CREATE-NAMESPACE again POLICY strong DATABASE 1");
+  expect(cluster.ask(2, "SELECT 1 ; KV.USE")).toBe("again");
+});
+
+test("a member that has missed the whole life of a database does not create it again", () => {
+  const cluster = new VirtualCluster({ members: 3 });
+  const { sim } = cluster.site;
+  cluster.cutOff([3]);
+  sim.pass(10_000);
+  cluster.ask(1, "KV.ADMIN CREATE-NAMESPACE locks POLICY strong DATABASE 1");
+  cluster.ask(1, "KV.ADMIN DELETE-NAMESPACE locks 2");
+  expect(cluster.ask(3, "SELECT 1")).toMatch(/^-/);
+  expect(cluster.ask(3, "SET k v")).toMatch(/^-/);
+  cluster.heal();
+  expect([cluster.ask(3, "SELECT 1"), namespacesAt(cluster, 3)]).toEqual([
+    expect.stringMatching(RETIRED),
+    [],
+  ]);
+});
+
+test("a proposal of SELECT that a deletion has overtaken creates nothing", () => {
+  const cluster = new VirtualCluster({ members: 3 });
+  cluster.ask(1, "SELECT 1");
+  cluster.ask(1, "KV.ADMIN DELETE-NAMESPACE db1 2");
+  const api = cluster.site.sim.member(2).process?.api ?? expect.unreachable();
+  const code = cluster.site.run((done) => new NewDatabases().create(api, 1, 5_000, done));
+  expect([code, namespacesAt(cluster, 2)]).toEqual(["INVALID", []]);
+});
+
+test("a database that is created again starts empty and without feeds, and its old connections must select it again", () => {
   const cluster = new VirtualCluster({ members: 3 });
   expect(cluster.ask(2, "SELECT 1 ; SET k old ; KV.FEED CREATE mirror")).toBe("OK");
   expect(cluster.ask(1, "KV.ADMIN DELETE-NAMESPACE default")).toMatch(/cannot be deleted/);
   expect(cluster.ask(1, "KV.ADMIN DELETE-NAMESPACE db1 2")).toContain('"name":"db1"');
   expect(cluster.site.sim.latestTopology.readers).toEqual([]);
+  cluster.ask(1, "KV.ADMIN CREATE-NAMESPACE db1 DATABASE 1");
   expect(cluster.ask(3, "SELECT 1 ; SETNX k new")).toBe(1);
   expect(cluster.ask(3, "KV.FEED CREATE mirror")).toBe("OK");
   expect(cluster.ask(1, "KV.ADMIN DELETE-NAMESPACE db1 2")).toMatch(/^-ERR no such namespace/);

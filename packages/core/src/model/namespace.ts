@@ -110,6 +110,9 @@ export interface NamespaceInfo {
 
 export const DATABASE_MAX = 0xffff;
 
+/** The databases from 1 to this number are created when a client first selects them (design/requests.md#databases). */
+export const AUTOMATIC_DATABASE_MAX = 15;
+
 export const MULTI_KEY_MODES = ["refuse", "batch"] as const;
 
 /** New values for the settings of a namespace that can change at run time. An absent one stays as it is. */

@@ -116,6 +116,8 @@ export interface Topology {
   readonly namespaces: readonly NamespaceInfo[];
   /** The highest namespace ID ever issued, kept so that no ID is reused. */
   readonly lastNamespaceId: NamespaceId;
+  /** The databases that have existed and must not be created automatically again, ascending (design/requests.md#databases). */
+  readonly retiredDatabases: readonly number[];
   /** Replicas per partition and region: the largest n of any namespace, or fewer if there have never been enough hosts. */
   readonly replicas: number;
   /** The regions that have partitions, sorted by ID. There is always at least one. */

@@ -1,6 +1,6 @@
 /** Parses the canonical text of a topology. The text may come from a peer, so any text that is not canonical is rejected. */
 import type { MemberAddresses, MemberRemovalState, MemberId, MemberInfo } from "../../model/member.ts";
-import type { DecidingRegions, NamespaceInfo } from "../../model/namespace.ts";
+import { AUTOMATIC_DATABASE_MAX, type DecidingRegions, type NamespaceInfo } from "../../model/namespace.ts";
 import type {
   JournalReader,
   Move,
@@ -70,6 +70,7 @@ export function readTopology(
     origin: settings.get("origin") ?? "",
     lastMemberId: Number(settings.get("last-member-id")),
     lastNamespaceId: Number(settings.get("last-namespace-id")),
+    retiredDatabases: settings.get("retired-databases")?.split(",", AUTOMATIC_DATABASE_MAX).map(Number) ?? [],
     replicas: Number(settings.get("replicas")),
     isPaused: settings.get("moves") === "paused",
     systemDecision: readDecision(settings.get("system") ?? ""),

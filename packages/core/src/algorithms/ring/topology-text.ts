@@ -43,7 +43,7 @@ function regionSpecText({ name, isWitness }: RegionSpec): string {
 
 /** Formats the part of the text before the preference lists, which follow it region by region. */
 export function headerText(topology: Omit<Topology, "digest">): string {
-  const { origin, isPaused, announced } = topology;
+  const { origin, isPaused, announced, retiredDatabases } = topology;
   const lines = [
     `kvorum topology ${topology.protocol}`,
     `cluster ${topology.cluster}`,
@@ -51,6 +51,7 @@ export function headerText(topology: Omit<Topology, "digest">): string {
     ...(origin === "" ? [] : [`origin ${origin}`]),
     `last-member-id ${topology.lastMemberId}`,
     `last-namespace-id ${topology.lastNamespaceId}`,
+    ...(retiredDatabases.length === 0 ? [] : [`retired-databases ${retiredDatabases.join()}`]),
     `partitions ${topology.preferenceLists.length}`,
     `replicas ${topology.replicas}`,
     ...(isPaused ? ["moves paused"] : []),
@@ -186,6 +187,7 @@ const UNCOMPARED = [
   "origin",
   "last-member-id",
   "last-namespace-id",
+  "retired-databases",
   "moves",
   "system",
   "announced",

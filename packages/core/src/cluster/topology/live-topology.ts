@@ -25,6 +25,7 @@ export class LiveTopology implements Topology {
   declare readonly members: readonly MemberInfo[];
   declare readonly namespaces: readonly NamespaceInfo[];
   declare readonly lastNamespaceId: NamespaceId;
+  declare readonly retiredDatabases: readonly number[];
   declare readonly replicas: number;
   declare readonly regions: readonly Region[];
   declare readonly region: RegionId;

@@ -18,6 +18,8 @@ import { printable } from "../../algorithms/ring/topology-text.ts";
 export interface RegionalNamespaceSpec extends NamespaceSpec {
   /** Names of the regions that are to hold the namespace. Absent means all regions, including future ones. */
   readonly regions?: readonly string[];
+  /** Set if a client's `SELECT` asks for the namespace, and no operator. */
+  readonly isAutomatic?: true;
 }
 
 /**

@@ -32,6 +32,7 @@ import {
 } from "../../algorithms/ring/regions.ts";
 import { topologyViolation } from "../../algorithms/ring/topology-violation.ts";
 import { policyNamed, topologyProblems } from "../../algorithms/ring/topology-problems.ts";
+import { automaticDatabaseProblem, retiredAfter } from "./databases.ts";
 import { type RegionalNamespaceSpec, listProblem, regionIdsOf, withInfo } from "./namespace-regions.ts";
 import { printable, topologyDigest, withDigest } from "../../algorithms/ring/topology-text.ts";
 
@@ -68,14 +69,15 @@ export function isSplitFrom(topology: Topology, text: string): boolean {
   return theirs.some(({ id }) => wasRemoved(topology, id)) && !theirs.some(isShared);
 }
 
-type Changes = Partial<Omit<Topology, "cluster" | "epoch" | "origin" | "digest">>;
+type Changes = Partial<Omit<Topology, "cluster" | "epoch" | "origin" | "digest" | "retiredDatabases">>;
 
 /**
  * Returns `topology` with `changes` applied, for the next epoch or the given one. `changes.preferenceLists` replaces
  * only the lists of the region that the topology is seen from.
  */
 export function followedBy(topology: Topology, changes: Changes, epoch = topology.epoch + 1): Topology {
-  const merged = { ...topology, ...changes, epoch, origin: originOf(topology) };
+  const retiredDatabases = retiredAfter(topology, changes.namespaces ?? topology.namespaces);
+  const merged = { ...topology, ...changes, epoch, origin: originOf(topology), retiredDatabases };
   return withDigest({ ...merged, ...withLists(merged, merged.preferenceLists) });
 }
 
@@ -160,6 +162,8 @@ export function withNamespace(
   }
   const conflict = databaseConflict(namespaces, spec);
   if (conflict !== null) return conflict;
+  const refusal = spec.isAutomatic === true ? automaticDatabaseProblem(topology, spec.database ?? 0) : null;
+  if (refusal !== null) return { ok: false, text: refusal };
   const lists = {
     cluster,
     members,

@@ -1,11 +1,10 @@
 /** The CONFIG command. CONFIG GET returns the values in effect; no parameter can be set at run time. */
-import type { Bytes } from "@kvorum/core";
+import { AUTOMATIC_DATABASE_MAX, type Bytes } from "@kvorum/core";
 import { latin1 } from "../../protocol/arguments.ts";
 import type { Command } from "../session/command.ts";
 import { globMatches } from "../../access/glob.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import { type Session, redisModeOf } from "../session/session.ts";
-import { AUTOMATIC_DATABASE_MAX } from "../session/new-databases.ts";
 import { SLOW_ENTRIES_MAX } from "../session/slow-log.ts";
 import { container } from "../session/subcommands.ts";
 

@@ -1,11 +1,17 @@
 /** SELECT. A database is a namespace that has a number, and those from 1 to 15 are created on first use (design/requests.md#databases). */
-import { type Bytes, DATABASE_MAX, type NamespaceId, OUTCOMES, errorCodeOf } from "@kvorum/core";
+import {
+  type Bytes,
+  DATABASE_MAX,
+  type NamespaceId,
+  OUTCOMES,
+  automaticDatabaseProblem,
+  errorCodeOf,
+} from "@kvorum/core";
 import { USERS_UNKNOWN } from "../../access/users.ts";
 import { NOT_AN_INTEGER } from "../../programs/commands/expiry-time.ts";
 import { argument } from "../../protocol/arguments.ts";
 import { decimalOf } from "../../protocol/decimal.ts";
 import { defaultNamespace } from "../session/cluster-view.ts";
-import { AUTOMATIC_DATABASE_MAX } from "../session/new-databases.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { Session } from "../session/session.ts";
 import { changeTimeoutMs } from "../session/change-timeout.ts";
@@ -82,9 +88,8 @@ function lookUp(session: Session, database: number): NamespaceId | string | null
     return `NOPERM User ${user.name} has no permissions to access database ${database}; to grant access, run: ACL SETUSER ${user.name} ${rule}`;
   }
   if (found !== undefined) return namespaceError(session, found) || found.id;
-  const isNameTaken = topology.namespaces.some((each) => each.name === name);
-  if (database <= AUTOMATIC_DATABASE_MAX && !isNameTaken)
-    return namespaceError(session, defaultNamespace(topology)) || null;
+  const problem = automaticDatabaseProblem(topology, database);
+  if (problem === null) return namespaceError(session, defaultNamespace(topology)) || null;
   frontend.refused.add("database", String(database));
-  return `UNSUPPORTED DB index is out of range: no namespace has this database number; to assign it, run: kvorum namespace ${isNameTaken ? "set" : "create"} ${name} --database ${database}`;
+  return `UNSUPPORTED ${problem}`;
 }

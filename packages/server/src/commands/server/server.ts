@@ -1,10 +1,9 @@
 /** FLUSHALL and FLUSHDB. */
-import type { Bytes, NamespaceInfo } from "@kvorum/core";
+import { AUTOMATIC_DATABASE_MAX, type Bytes, type NamespaceInfo } from "@kvorum/core";
 import { argument } from "../../protocol/arguments.ts";
 import { audit } from "../session/audit.ts";
 import { command, type Command } from "../session/command.ts";
 import { isWord } from "../../protocol/command-table.ts";
-import { AUTOMATIC_DATABASE_MAX } from "../session/new-databases.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { Session } from "../session/session.ts";
 

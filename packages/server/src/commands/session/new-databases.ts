@@ -2,8 +2,6 @@
 import { type MemberApi, type OutcomeCode, regionsWith } from "@kvorum/core";
 import { defaultNamespace } from "./cluster-view.ts";
 
-export const AUTOMATIC_DATABASE_MAX = 15;
-
 type Ended = (code: OutcomeCode, text: string) => void;
 
 export class NewDatabases {
@@ -30,7 +28,7 @@ export class NewDatabases {
       for (const each of waiting) each(code, text);
     };
     member.createNamespace(
-      { name: `db${database}`, policy, n, multiKey, database, ...regions, timeoutMs },
+      { name: `db${database}`, policy, n, multiKey, database, ...regions, isAutomatic: true, timeoutMs },
       { onNamespaceCreated },
       0,
     );

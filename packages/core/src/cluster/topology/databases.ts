@@ -1,0 +1,30 @@
+/** Decides which of Redis's databases a client's `SELECT` may create (design/requests.md#databases). */
+import { AUTOMATIC_DATABASE_MAX, type NamespaceInfo } from "../../model/namespace.ts";
+import type { Topology } from "../../model/topology.ts";
+
+const AUTOMATIC = Array.from({ length: AUTOMATIC_DATABASE_MAX }, (_, at) => at + 1);
+
+/** Whether a namespace has the number `database`, or the name that it would get if it were created automatically. */
+function isTaken(namespaces: readonly NamespaceInfo[], database: number): boolean {
+  return namespaces.some((each) => each.database === database || each.name === `db${database}`);
+}
+
+/** Returns the retired databases of a successor of `topology` that has `namespaces`. */
+export function retiredAfter(topology: Topology, namespaces: readonly NamespaceInfo[]): readonly number[] {
+  if (namespaces === topology.namespaces) return topology.retiredDatabases;
+  return AUTOMATIC.filter(
+    (database) =>
+      (topology.retiredDatabases.includes(database) || isTaken(topology.namespaces, database)) &&
+      !isTaken(namespaces, database),
+  );
+}
+
+/** Returns why a database that no namespace has is not created automatically, and what to do instead. Null if it is created. */
+export function automaticDatabaseProblem(topology: Topology, database: number): string | null {
+  const name = `db${database}`;
+  if (topology.retiredDatabases.includes(database))
+    return `database ${database} was deleted or renumbered, and is not created again automatically, because its policy could differ; to create it, run: kvorum namespace create ${name} --policy POLICY --database ${database}`;
+  const isNameTaken = topology.namespaces.some((each) => each.name === name);
+  if (database <= AUTOMATIC_DATABASE_MAX && !isNameTaken) return null;
+  return `DB index is out of range: no namespace has this database number; to assign it, run: kvorum namespace ${isNameTaken ? "set" : "create"} ${name} --database ${database}`;
+}
