@@ -10,7 +10,7 @@ export interface ConnectOptions {
   readonly password?: string;
   /** Turns TLS on: `{ ca }`, and `cert` and `key` for a client certificate. */
   readonly tls?: ConnectionOptions;
-  /** Default: `default`, or the user's only namespace. */
+  /** Default: `default`, or else the first namespace in the user's ACL rules. */
   readonly namespace?: string;
   /** The timeout for each call. Default: 5,000. Also applies to connecting and to reading a feed page, with a minimum of 5,000. */
   readonly timeoutMs?: number;

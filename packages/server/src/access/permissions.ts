@@ -84,6 +84,14 @@ export class Permissions {
     return this.#namespaces.includes("*");
   }
 
+  /**
+   * The name of the namespace in which the user's connections start, if it may use any. The choice depends only on the rules, so that
+   * deleting, creating or restoring a namespace never sends a client's commands to another one.
+   */
+  get firstNamespace(): string | undefined {
+    return this.mayUseNamed("default") ? "default" : this.#namespaces[0];
+  }
+
   mayUseNamed(name: string): boolean {
     return this.mayUseAll || this.#namespaces.includes(name);
   }

@@ -163,7 +163,8 @@ function withNamespace(namespaces: readonly string[], word: string): string[] {
       word,
       "this user can already access all namespaces; use 'resetnamespaces' first to start with an empty list",
     );
-  return without(namespaces, name).concat(name);
+  // A repeated rule keeps its place, because connections start in the first namespace.
+  return [...new Set([...namespaces, name])];
 }
 
 function withCommand(commands: readonly string[], rule: string, catalog: CommandCatalog): string[] {

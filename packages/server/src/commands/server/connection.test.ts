@@ -100,6 +100,26 @@ test("a user without permission for a database cannot select it, and is not sile
     ["get k", NO_DATABASE],
   ]));
 
+test.each([
+  ["orders carts", "carts orders", "carts"],
+  ["carts orders", "carts orders", "carts"],
+  ["carts orders", "orders carts", "orders"],
+  ["carts orders", "orders carts orders", "orders"],
+  ["carts orders", "orders default", "default"],
+  ["orders", "carts orders", null],
+])("with the namespaces %s, a user of %s starts in %s", async (existing, granted, first) => {
+  const frontend = await startFrontend();
+  for (const name of existing.split(" ")) frontend.member.addNamespace(name);
+  const rules = granted.replaceAll(/\w+/g, "namespace:$&");
+  await expectConversation(frontend, [
+    [`acl setuser joe on nopass ~* +@all resetnamespaces ${rules}`, OK],
+    ["auth joe any", OK],
+    first === null
+      ? ["get k", "-NOPERM No permissions to access this namespace; select another with KV.USE\r\n"]
+      : ["kv.use", bulk(first)],
+  ]);
+});
+
 test("INFO and CLIENT LIST report the databases and the number of commands queued in MULTI", async () => {
   const { port } = await withDatabases();
   const [client, other] = [await TestClient.connect(port), await TestClient.connect(port)];

@@ -145,7 +145,7 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
     if (this.choice.database !== 0 || !member.topology.namespaces.some(({ id }) => id === this.namespace))
       return;
     if (permissions === null || permissions.mayUse(this.namespace, member.topology)) return;
-    const own = member.topology.namespaces.find(({ id }) => permissions.mayUse(id, member.topology));
+    const own = member.topology.namespaces.find(({ name }) => name === permissions.firstNamespace);
     if (own !== undefined) this.namespace = own.id;
   }
 
