@@ -2,10 +2,10 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { Durability } from "../../ports/storage.ts";
-import { type MergeDeps, RecordMerge } from "./record-merge.ts";
+import { type MergeDeps, RecordMerge, admitRecord } from "./record-merge.ts";
 
 export class LocalMerge extends RecordMerge {
-  readonly #storable: MergeDeps["storable"];
+  readonly #deps: MergeDeps;
   readonly #ended: (code: OutcomeCode) => void;
 
   /**
@@ -21,18 +21,15 @@ export class LocalMerge extends RecordMerge {
     ended: (code: OutcomeCode) => void,
   ) {
     super(deps, key, record, durability, deadline);
-    this.#storable = deps.storable;
+    this.#deps = deps;
     this.#ended = ended;
   }
 
-  /**
-   * Starts the merge, unless `storable` rejects it as it would a peer's record, for example because the disk is down to
-   * its reserve.
-   */
+  /** Starts the merge, unless the record is refused as a peer's would be, for example because the disk is down to its reserve. */
   override start(): void {
-    const storable = this.#storable(this.key, this.record);
-    if (storable === "OK") super.start();
-    else this.#ended(storable);
+    const code = admitRecord(this.#deps, this.key, this.record);
+    if (code === "OK") super.start();
+    else this.#ended(code);
   }
 
   protected override onMerged(code: OutcomeCode): void {

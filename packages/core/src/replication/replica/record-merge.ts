@@ -16,6 +16,7 @@ import type { RecordStore } from "../../storage/records/record-store.ts";
 import { HLC_TICKS, type HybridClock } from "../../algorithms/version/hlc.ts";
 import { displacedIn, forkedIn } from "../../algorithms/version/displaced.ts";
 import { mergeIntoMetadata, mergeRecords, supersedes } from "../../algorithms/version/reconcile.ts";
+import { latestClock } from "../../algorithms/version/record.ts";
 import { versionCount } from "../../algorithms/version/record-layout.ts";
 
 /** Replaces corrupt records from peers. */
@@ -47,6 +48,22 @@ export interface MergeDeps {
   readonly storable: Storable;
   readonly clock: HybridClock;
   readonly limits: Limits;
+}
+
+/**
+ * Returns `OK` if this member may store a valid record now, however it has arrived, and then adopts the record's clock. A record
+ * from the future is refused: storing it would raise the persisted clock ceiling, and after a restart all peers would reject this
+ * member's clock (design/clocks.md#hybrid-clock). For the arguments see `Storable`.
+ */
+export function admitRecord(
+  { storable, clock }: Pick<MergeDeps, "storable" | "clock">,
+  key: Bytes,
+  record: Bytes,
+  sender?: MemberId,
+): OutcomeCode {
+  const code = storable(key, record, sender);
+  if (code !== "OK") return code;
+  return clock.observe(latestClock(record)) ? "OK" : "CLOCK";
 }
 
 /**

@@ -7,9 +7,9 @@ import type { Epoch } from "../../model/topology.ts";
 import { isValidRecordKey, slotOfRecordKey } from "../../storage/keyspace.ts";
 import type { KeyPlacement } from "../../cluster/topology/key-placement.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
-import { latestClock, isRecord } from "../../algorithms/version/record.ts";
+import { isRecord } from "../../algorithms/version/record.ts";
 import { contextCount, versionCount } from "../../algorithms/version/record-layout.ts";
-import type { Storable } from "./record-merge.ts";
+import { type Storable, admitRecord } from "./record-merge.ts";
 
 export interface RefusalDeps {
   readonly limits: Limits;
@@ -30,7 +30,7 @@ export function refusalOfRecord(
   belongsHere: () => boolean,
   sender?: MemberId,
 ): OutcomeCode {
-  const { limits, clock, storable } = deps;
+  const { limits } = deps;
   if (!isValidRecordKey(key) || !isRecord(record)) return "INVALID";
   // Merges may exceed the limits of a write, so leave room for seven more concurrent coordinators. No member writes a
   // larger record.
@@ -38,7 +38,5 @@ export function refusalOfRecord(
     contextCount(record) > 8 * limits.contextEntriesMax || versionCount(record) > 8 * limits.siblingsMax;
   if (isTooLong) return "INVALID";
   if (!belongsHere() || epoch < deps.placement.sinceOf(slotOfRecordKey(key))) return "EPOCH";
-  const code = storable(key, record, sender);
-  if (code !== "OK") return code;
-  return clock.observe(latestClock(record)) ? "OK" : "CLOCK";
+  return admitRecord(deps, key, record, sender);
 }
