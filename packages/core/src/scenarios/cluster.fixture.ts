@@ -17,7 +17,7 @@ import type {
   ReadRepair,
 } from "../coordinator/request/request.ts";
 import type { Address, MemberId, MemberInfo } from "../model/member.ts";
-import type { ConflictPolicy } from "../model/namespace.ts";
+import type { ConflictPolicy, NamespaceId } from "../model/namespace.ts";
 import type { Topology } from "../model/topology.ts";
 import type { Events } from "../ports/events.ts";
 import type { LinkChannel, LinkId, Transport } from "../ports/transport.ts";
@@ -194,6 +194,21 @@ export class TestCluster {
     const answer: Answer<string> = { result: null };
     this.at(at).member?.changeMembers(request, 2_000, (code, text) => (answer.result = `${code} ${text}`));
     return this.wait(answer);
+  }
+
+  /** Creates a namespace at member 1, and returns its ID. By default, all regions store it. */
+  createNamespace(policy: ConflictPolicy, regions?: readonly string[]): NamespaceId {
+    const { member } = this.at(1);
+    const answer: Answer<string> = { result: null };
+    const request = { name: `at-${this.nowMs}`, policy, n: 3, timeoutMs: 2_000, ...(regions && { regions }) };
+    member?.createNamespace(
+      request,
+      { onNamespaceCreated: (_tag, code, text) => (answer.result = `${code} ${text}`) },
+      0,
+    );
+    if (!this.wait(answer).startsWith("OK") || member === null)
+      throw new Error(`no namespace was created: ${answer.result}`);
+    return member.topology.lastNamespaceId;
   }
 
   /** Adds a member and starts it with the current topology, like `kvorum start --join`. */
