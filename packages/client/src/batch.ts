@@ -1,6 +1,7 @@
 /** The operations of a batch, their results, and the order in which they run. */
 import { type Key, wordOf } from "./codecs.ts";
 import { KvorumError, refusal } from "./errors.ts";
+import { checkOptions } from "./option-checks.ts";
 import type {
   ChangeHashOptions,
   DeleteOptions,
@@ -41,6 +42,24 @@ export type Results<T, Operations extends readonly Operation<T>[]> = {
   -readonly [At in keyof Operations]: Result<Values<T>[Operations[At]["op"]]>;
 };
 
+const OPS: readonly unknown[] = ["get", "getCounter", "getHash", "put", "delete", "increment", "changeHash"];
+
+/** Returns the options of the method that an operation calls. */
+export function optionsOf<T>(operation: Operation<T>): Record<never, never> {
+  const others = operation.op === "put" ? ["op", "key", "value"] : ["op", "key"];
+  return Object.fromEntries(Object.entries(operation).filter(([name]) => !others.includes(name)));
+}
+
+/** Throws `ERR` for a malformed operation, whose error could be overlooked among the results. */
+function check<T>(operation: Operation<T>): void {
+  if (!OPS.includes(Object(operation).op))
+    throw refusal("ERR", `the 'op' of a batch operation must be one of ${OPS.join(", ")}; nothing was done`);
+  if ((operation.timeoutMs ?? operation.signal) !== undefined)
+    throw refusal("ERR", "timeoutMs and signal are options of the whole batch; nothing was done");
+  wordOf(operation.key);
+  checkOptions(operation.op, optionsOf(operation));
+}
+
 /** Runs the operations of each key in order, and different keys concurrently. Rejects only before any has begun. */
 export async function runBatch<T>(
   operations: readonly Operation<T>[],
@@ -51,7 +70,7 @@ export async function runBatch<T>(
       "TOOLARGE",
       `a batch can contain at most ${OPERATIONS_MAX} operations; nothing was written`,
     );
-  for (const { key } of operations) wordOf(key);
+  for (const operation of operations) check(operation);
   const latest = new Map<string, Promise<unknown>>();
   const uncertain = new Set<string>();
   const resultOf = async (operation: Operation<T>, name: string): Promise<Result<unknown>> => {

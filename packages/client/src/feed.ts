@@ -2,6 +2,7 @@
 import { type Codec, type Key, keyOf, optionWords } from "./codecs.ts";
 import type { Connection } from "./connection.ts";
 import { type KvorumError, isTransient, refusal } from "./errors.ts";
+import { checkOptions } from "./option-checks.ts";
 import { type State, type VersionReply, stateOf } from "./replies.ts";
 import { type Requests, backoffMs, sleep } from "./requests.ts";
 
@@ -45,6 +46,7 @@ export class FeedReader {
   }
 
   async *events<T>(codec: Codec<T>): AsyncGenerator<FeedEvent<T>, void> {
+    checkOptions("feed", this.#options);
     const { signal, onRetry } = this.#options;
     const hangUp = (): void => this.#connection?.close();
     signal?.addEventListener("abort", hangUp);

@@ -84,7 +84,6 @@ export class Requests {
   }
 
   deadline({ timeoutMs = this.members.settings.timeoutMs, signal }: CallOptions): Deadline {
-    if (!(timeoutMs > 0)) throw refusal("ERR", "timeoutMs must be a number greater than 0");
     const untilMs = performance.now() + timeoutMs;
     return { timeoutMs, untilMs, lastStartMs: untilMs - Math.min(timeoutMs / 4, 1_000), signal };
   }

@@ -1,8 +1,9 @@
-import { type Operation, type Results, runBatch } from "./batch.ts";
+import { type Operation, type Results, optionsOf, runBatch } from "./batch.ts";
 import { type Codec, type Key, type Word, keyOf, optionWords, text, wordOf } from "./codecs.ts";
 import { refusal, unless } from "./errors.ts";
 import { type FeedEvent, type FeedOptions, FeedReader } from "./feed.ts";
 import { Members } from "./members.ts";
+import { type Method, checkOptions } from "./option-checks.ts";
 import type {
   CallOptions,
   ChangeHashOptions,
@@ -61,6 +62,7 @@ export interface Updated<T> {
  * or with a member's refusal: `NOAUTH`, `WRONGPASS`, `NOPERM`, or `ERR` for an unknown namespace.
  */
 export async function connect(options: ConnectOptions): Promise<Store<string>> {
+  checkOptions("connect", options);
   const members = new Members({ ...options, timeoutMs: options.timeoutMs ?? TIMEOUT_MS_DEFAULT });
   await members.start();
   return new Store(new Requests(members), text);
@@ -73,11 +75,11 @@ export async function connect(options: ConnectOptions): Promise<Store<string>> {
 export class Store<T> {
   readonly #requests: Requests;
   readonly #codec: Codec<T>;
-  readonly #deadline: (options: CallOptions) => Deadline;
+  readonly #shared: Deadline | undefined;
 
   /** With `shared`, all calls have that deadline, as in a batch. */
   constructor(requests: Requests, codec: Codec<T>, shared?: Deadline) {
-    this.#deadline = (options) => shared ?? requests.deadline(options);
+    this.#shared = shared;
     this.#requests = requests;
     this.#codec = codec;
   }
@@ -97,7 +99,7 @@ export class Store<T> {
     key: Key,
     options: GetOptions & { readonly resolve?: Resolver<T> } = {},
   ): Promise<Read<T> | Resolved<T>> {
-    const read = await this.#read(wordOf(key), options, this.#deadline(options));
+    const read = await this.#read(wordOf(key), options, this.#begin("get", options));
     if (options.resolve === undefined) return read;
     const { context, tombstones, receipt } = read;
     return { value: valueOf(read, options.resolve), context, tombstones, receipt };
@@ -105,14 +107,16 @@ export class Store<T> {
 
   /** Writes a value. Pass the `context` of a read, so that versions which it did not see stay as siblings. */
   async put(key: Key, value: T, options: PutOptions = {}): Promise<Receipt> {
+    const deadline = this.#begin("put", options);
     const words = ["KV.PUT", wordOf(key), this.#encode(value), ...writeWords(options)];
-    return receiptOf(await this.#write([...words, ...expiryWords(options)], this.#deadline(options)));
+    return receiptOf(await this.#write([...words, ...expiryWords(options)], deadline));
   }
 
   /** Deletes a key. A concurrent write survives. */
   async delete(key: Key, options: DeleteOptions = {}): Promise<Deleted> {
+    const deadline = this.#begin("delete", options);
     const words = ["KV.DEL", wordOf(key), ...writeWords(options)];
-    return deletedOf(await this.#write(words, this.#deadline(options)));
+    return deletedOf(await this.#write(words, deadline));
   }
 
   /** Writes a value if the condition holds; linearizable. `{ value }` rejects with `CONFLICT` if there are siblings. */
@@ -122,8 +126,9 @@ export class Store<T> {
     condition: Condition<T>,
     options: CallOptions & Expiry = {},
   ): Promise<Conditional<{ readonly receipt: Receipt }>> {
+    const deadline = this.#begin("putIf", options);
     const words = ["KV.PUT", wordOf(key), this.#encode(value), ...expiryWords(options)];
-    const writing = this.#write([...words, ...this.#conditionWords(condition)], this.#deadline(options));
+    const writing = this.#write([...words, ...this.#conditionWords(condition)], deadline);
     const reply = await unless("CONDITION", null, writing);
     return reply === null ? { applied: false } : { applied: true, receipt: receiptOf(reply) };
   }
@@ -135,7 +140,7 @@ export class Store<T> {
     options: CallOptions = {},
   ): Promise<Conditional<Deleted>> {
     const words = ["KV.DEL", wordOf(key), ...this.#conditionWords(condition)];
-    const reply = await unless("CONDITION", null, this.#write(words, this.#deadline(options)));
+    const reply = await unless("CONDITION", null, this.#write(words, this.#begin("deleteIf", options)));
     return reply === null ? { applied: false } : { applied: true, ...deletedOf(reply) };
   }
 
@@ -151,7 +156,7 @@ export class Store<T> {
     options: UpdateOptions & { readonly resolve?: Resolver<T> } = {},
   ): Promise<Updated<T>> {
     const name = wordOf(key);
-    const deadline = this.#deadline(options);
+    const deadline = this.#begin("update", options);
     return this.#requests.update(name, deadline, () => this.#update(name, change, options, deadline));
   }
 
@@ -198,7 +203,7 @@ export class Store<T> {
     options: UpdateOptions & ReadQuorum & WriteQuorum & { readonly resolve: Resolver<T> },
   ): Promise<Updated<T>> {
     const name = wordOf(key);
-    const deadline = this.#deadline(options);
+    const deadline = this.#begin("updateMerging", options);
     return this.#requests.update(name, deadline, async () => {
       const read = await this.#read(name, options, deadline);
       const current = valueOf(read, options.resolve);
@@ -217,35 +222,35 @@ export class Store<T> {
 
   /** Reads a counter; undefined if the key is absent. If there are siblings, it reads the newest. */
   async getCounter(key: Key, options: GetOptions = {}): Promise<bigint | undefined> {
-    return typed.counterOf(await this.#fetch(wordOf(key), options, this.#deadline(options)));
+    return typed.counterOf(await this.#fetch(wordOf(key), options, this.#begin("getCounter", options)));
   }
 
   /** Adds to a 64-bit counter atomically, and returns the sum. After an `unknown` outcome, the increment was applied once or not at all. */
   async increment(key: Key, options: IncrementOptions = {}): Promise<bigint> {
+    const deadline = this.#begin("increment", options);
     const { by = 1, field, ttlMs } = options;
-    const words = [
-      "KV.INCR",
-      wordOf(key),
-      typed.amountWord(by),
-      ...optionWords({ FIELD: field, TTL: ttlMs }),
-    ];
-    return BigInt(String(await this.#write(words, this.#deadline(options))));
+    const words = ["KV.INCR", wordOf(key), String(by), ...optionWords({ FIELD: field, TTL: ttlMs })];
+    return BigInt(String(await this.#write(words, deadline)));
   }
 
   /** Reads all fields of a hash; none if the key is absent. If there are siblings, it reads the newest. */
   async getHash(key: Key, options: GetOptions = {}): Promise<typed.Hash<T>> {
-    return typed.hashOf(await this.#fetch(wordOf(key), options, this.#deadline(options)), this.#codec);
+    return typed.hashOf(
+      await this.#fetch(wordOf(key), options, this.#begin("getHash", options)),
+      this.#codec,
+    );
   }
 
   /** Sets and deletes fields of a hash atomically. Other fields are unchanged. */
   async changeHash(key: Key, change: typed.HashChange<T> & ChangeHashOptions): Promise<typed.HashChanged> {
+    const deadline = this.#begin("changeHash", change);
     const words = [
       "KV.FIELDS",
       wordOf(key),
       ...typed.changeWords(change, this.#codec),
       ...optionWords({ TTL: change.ttlMs }),
     ];
-    return { ...((await this.#write(words, this.#deadline(change))) as typed.HashChanged) };
+    return { ...((await this.#write(words, deadline)) as typed.HashChanged) };
   }
 
   /** Runs up to 256 operations, those of one key in order. It is not atomic, and resolves even if some fail: check each `ok`. */
@@ -253,7 +258,7 @@ export class Store<T> {
     operations: All,
     options: CallOptions = {},
   ): Promise<Results<T, All>> {
-    const deadline = this.#deadline(options);
+    const deadline = this.#begin("batch", options);
     const store = new Store(this.#requests, this.#codec, deadline);
     return (await this.#requests.batch(deadline, () =>
       runBatch<T>(operations, (each) => call(store, each)),
@@ -262,11 +267,12 @@ export class Store<T> {
 
   /** Yields each key that exists during the whole scan exactly once, even if members fail meanwhile. */
   async *scan(options: ScanOptions = {}): AsyncGenerator<Key, void> {
+    checkOptions("scan", options);
     const filter = optionWords({ MATCH: options.match, TYPE: options.type, COUNT: options.count });
     let cursor = "0";
     do {
       const request = { words: ["SCAN", cursor, ...filter], effect: "read", isTimed: false } as const;
-      const reply = await this.#requests.run(request, this.#deadline(options));
+      const reply = await this.#requests.run(request, this.#requests.deadline(options));
       const [next, keys] = reply as [Buffer, Buffer[]];
       yield* keys.map(keyOf);
       cursor = next.toString();
@@ -275,16 +281,17 @@ export class Store<T> {
 
   /** Creates a feed of the changes from now on. Resolves to false, and changes nothing, if the name is taken. */
   async createFeed(name: string, options: CreateFeedOptions = {}): Promise<boolean> {
+    const deadline = this.#begin("createFeed", options);
     const words = ["KV.FEED", "CREATE", name, ...optionWords({ MATCH: options.match })];
     if (options.slots !== undefined) words.push("SLOTS", ...options.slots);
     if (options.snapshot === true) words.push("SNAPSHOT");
-    const creating = this.#write(words, this.#deadline(options), false);
+    const creating = this.#write(words, deadline, false);
     return (await unless("CONFLICT", null, creating)) !== null;
   }
 
   /** Removes a feed, so that members keep no journals for it. Resolves to false if there was none. */
   async dropFeed(name: string, options: CallOptions = {}): Promise<boolean> {
-    return (await this.#write(["KV.FEED", "DROP", name], this.#deadline(options), false)) === 1;
+    return (await this.#write(["KV.FEED", "DROP", name], this.#begin("dropFeed", options), false)) === 1;
   }
 
   /**
@@ -299,6 +306,12 @@ export class Store<T> {
   /** Rejects new requests, waits for those in flight, ends feeds, and closes the connections of all stores from `as`. */
   close(): Promise<void> {
     return this.#requests.close();
+  }
+
+  /** Checks the options of a call, and returns its deadline. */
+  #begin(method: Method, options: CallOptions): Deadline {
+    checkOptions(method, options);
+    return this.#shared ?? this.#requests.deadline(options);
   }
 
   async #read(key: Word, how: ReadQuorum & { serial?: boolean }, deadline: Deadline): Promise<Read<T>> {
@@ -342,22 +355,23 @@ export class Store<T> {
   }
 
   #conditionWords(condition: Condition<T>): Word[] {
-    if (typeof condition === "string") return [`IF${condition.toUpperCase()}`];
+    if (condition === "absent" || condition === "present") return [`IF${condition.toUpperCase()}`];
+    const given: { readonly context?: unknown; readonly value?: T } = Object(condition);
     // A read has both a context and a value. Its context is the stricter condition.
-    if ("context" in condition) return ["IFCONTEXT", condition.context];
-    return ["IFVALUE", this.#encode(condition.value)];
+    if (typeof given.context === "string") return ["IFCONTEXT", given.context];
+    if (!("context" in given) && given.value !== undefined) return ["IFVALUE", this.#encode(given.value)];
+    throw refusal(
+      "ERR",
+      'a condition must be "absent", "present", { value } or { context }; nothing was written',
+    );
   }
 }
 
 function call<T>(store: Store<T>, operation: Operation<T>): Promise<unknown> {
   const { op, key } = operation;
-  if (op === "get") return store.get(key, operation);
-  if (op === "getCounter" || op === "getHash") return store[op](key, operation);
-  if (op === "put") return store.put(key, operation.value, operation);
-  if (op === "delete") return store.delete(key, operation);
-  if (op === "increment") return store.increment(key, operation);
-  if (op === "changeHash") return store.changeHash(key, operation);
-  throw refusal("ERR", `unknown batch operation ${String(op)}`);
+  const options = optionsOf(operation);
+  if (op === "put") return store.put(key, operation.value, options);
+  return op === "get" ? store.get(key, options) : store[op](key, options);
 }
 
 function writeWords({ context, w, durability, fallbacks }: DeleteOptions): Word[] {

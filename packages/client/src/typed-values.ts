@@ -19,16 +19,10 @@ export interface HashChanged {
   readonly deleted: number;
 }
 
-export function amountWord(by: number | bigint): Word {
-  if (typeof by === "bigint" || Number.isSafeInteger(by)) return String(by);
-  throw refusal(
-    "ERR",
-    "the 'by' option must be an integer (a bigint for 2^53 and above); nothing was written",
-  );
-}
-
 export function changeWords<T>({ set = [], delete: deleted = [] }: HashChange<T>, codec: Codec<T>): Word[] {
   const pairs = Symbol.iterator in set ? [...set] : Object.entries(set);
+  if (!pairs.every((pair) => Array.isArray(pair) && pair.length === 2))
+    throw refusal("ERR", "the option 'set' of changeHash must be an object, or pairs of a field and a value");
   if (pairs.length + deleted.length === 0)
     throw refusal("ERR", "changeHash requires at least one field in 'set' or 'delete'");
   return [
