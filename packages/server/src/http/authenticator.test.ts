@@ -148,6 +148,21 @@ test.each<[string, RequestInit, RegExp]>([
     /^400 .*w cannot be combined with a precondition/,
   ],
   [KEY, { method: "PUT", headers: { "if-match": "bare" } }, /^400 .*if-match: must be \*, or entity tags/],
+  [
+    KEY,
+    { method: "PUT", headers: { "kvorum-expires-ms": "5" } },
+    /^400 .*kvorum-expires-ms is not supported/,
+  ],
+  [KEY, { method: "DELETE", headers: { "kvorum-contxt": "a" } }, /^400 .*kvorum-contxt is not supported/],
+  [
+    "/v1/kv/default",
+    {
+      method: "POST",
+      body: '{"operations":[{"op":"delete","key":"a"}]}',
+      headers: { "content-type": "application/json", "if-match": '"a"' },
+    },
+    /^400 .*if-match is not supported/,
+  ],
   [KEY, { method: "PUT", body: "v", headers: { "content-encoding": "gzip" } }, /^415 /],
   [KEY, { method: "PUT", body: "v", headers: { "content-range": "bytes 0-0/2" } }, /^400 .*partial writes/],
   [
@@ -188,6 +203,10 @@ test.each<[unknown, RegExp]>([
     /^400 .*precondition with any of w/,
   ],
   [[{ op: "delete", key: "a", ttlMs: 1 }], /^400 .*ttlMs/],
+  [[{ op: "put", key: "a", value: "v", ttlMs: true }], /^400 .*ttlMs: must be a number/],
+  [[{ op: "increment", key: "a", ttlMs: [5] }], /^400 .*ttlMs: must be a number/],
+  [[{ op: "changeHash", key: "a", delete: [{ field: "f" }], ttlMs: "5" }], /^400 .*ttlMs: must be a number/],
+  [[{ op: "get", key: "a", timeoutMs: true }], /^400 .*timeoutMs: must be a number/],
 ])("a bad batch runs none of its operations (%#)", async (body, wanted) => {
   const { port, member } = await startHttp();
   expect(await problemOf(batch(port, body))).toMatch(wanted);

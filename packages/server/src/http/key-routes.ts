@@ -101,6 +101,7 @@ function addSingles(scope: FastifyInstance, auth: HttpAuthenticator): void {
     { schema: { ...DOCUMENTED.PUT, ...writing, querystring: schemas.PUT_QUERY } },
     async (request, reply) => {
       const value = request.body instanceof Uint8Array ? request.body : new Uint8Array();
+      refuseHeaders(request, schemas.WRITE_HEADERS.shape);
       const options = { ...request.query, ...conditionsOf(request.headers) };
       return sendWritten(reply, await write(targetOf(auth, request, request.params), value, options), true);
     },
@@ -109,6 +110,7 @@ function addSingles(scope: FastifyInstance, auth: HttpAuthenticator): void {
     KEY,
     { schema: { ...DOCUMENTED.DELETE, ...writing, querystring: schemas.DELETE_QUERY } },
     async (request, reply) => {
+      refuseHeaders(request, schemas.WRITE_HEADERS.shape);
       const options = { ...request.query, ...conditionsOf(request.headers) };
       return sendWritten(reply, await write(targetOf(auth, request, request.params), null, options), false);
     },
@@ -120,10 +122,7 @@ function addTyped(scope: FastifyInstance, auth: HttpAuthenticator): void {
   const reading = { params: schemas.KEY_PATH, querystring: schemas.READ_QUERY };
   const writing = { params: schemas.KEY_PATH, querystring: z.strictObject({}) };
   const unconditional = (request: FastifyRequest, params: z.output<typeof schemas.KEY_PATH>): KeyTarget => {
-    // Ignoring one of these headers would turn a conditional write into one that always succeeds.
-    const header = Object.keys(schemas.WRITE_HEADERS.shape).find((name) => name in request.headers);
-    if (header !== undefined)
-      throw new HttpProblem(400, `the header ${header} is only supported under /v1/kv`);
+    refuseHeaders(request);
     return targetOf(auth, request, params);
   };
   app.get(
@@ -144,6 +143,15 @@ function addTyped(scope: FastifyInstance, auth: HttpAuthenticator): void {
     { schema: { ...DOCUMENTED.FIELDS, ...writing, body: schemas.HASH_CHANGE } },
     async (request) => changeHash(unconditional(request, request.params), request.body),
   );
+}
+
+/** Throws `HttpProblem` for a header that the route would ignore, although it asks for a condition or an option. */
+function refuseHeaders({ headers }: FastifyRequest, supported: object = {}): void {
+  const isOption = (name: string): boolean =>
+    name in schemas.WRITE_HEADERS.shape || name.startsWith("kvorum-");
+  const header = Object.keys(headers).find((name) => isOption(name) && !(name in supported));
+  if (header !== undefined)
+    throw new HttpProblem(400, `the header ${header} is not supported in this request`);
 }
 
 function targetOf(
@@ -251,6 +259,7 @@ function addSeveral(scope: FastifyInstance, auth: HttpAuthenticator, bytesMax: n
     NAMESPACE,
     { schema: { ...DOCUMENTED.BATCH, params, querystring, body: schemas.BATCH } },
     async (request) => {
+      refuseHeaders(request);
       const client = auth.clientOf(request.raw);
       // Refuse an unknown or forbidden namespace once, for the whole batch.
       await client.call(request.params.namespace, ["KV.USE"]);

@@ -14,8 +14,11 @@ const replicas = z
   .string()
   .regex(REPLICAS, "must be 'one', 'quorum', 'each_quorum', 'all' or a number of replicas");
 
+const POSITIVE = "must be a number greater than 0";
 /** An integer in a query string. */
-const digits = z.coerce.number<number>({ error: "must be a number greater than 0" }).int().min(1);
+const digits = z.coerce.number<number>({ error: POSITIVE }).int().min(1);
+/** An integer in JSON. It is not coerced, because `true` would become 1. */
+const positive = z.int(POSITIVE).min(1);
 
 const namespace = z.string().max(256).describe("The namespace. Every cluster has one named `default`.");
 const context = z
@@ -28,7 +31,10 @@ const precondition = z
   .string()
   .regex(/^(\*|[ \t,]*((W\/)?"[^"]*"[ \t,]*)+)$/, "must be *, or entity tags in double quotes");
 
-const timeoutMs = digits.describe("Request timeout in milliseconds; 5,000 unless configured otherwise.");
+const TIMEOUT = "Request timeout in milliseconds; 5,000 unless configured otherwise.";
+const TTL = "Time to live in milliseconds.";
+const timeoutMs = positive.describe(TIMEOUT);
+const timeoutInQuery = { timeoutMs: digits.describe(TIMEOUT) };
 const reading = {
   r: replicas.describe("Number of replicas that must respond; `quorum` by default."),
   repair: z
@@ -50,7 +56,7 @@ const deleting = {
 };
 const putting = {
   ...deleting,
-  ttlMs: digits.describe("Time to live in milliseconds."),
+  ttlMs: positive.describe(TTL),
   type: z
     .enum(VALUE_TYPES)
     .describe("The data type. For a collection, the value is in its binary storage format."),
@@ -73,14 +79,15 @@ export const KEY_PATH = z.object({
 export const READ_QUERY = z
   .strictObject({
     ...reading,
+    ...timeoutInQuery,
     serial: z
       .enum(["true", "false"])
       .describe(SERIAL)
       .transform((text) => text === "true"),
   })
   .partial();
-export const PUT_QUERY = optional(putting);
-export const DELETE_QUERY = optional(deleting);
+export const PUT_QUERY = optional({ ...putting, ...timeoutInQuery, ttlMs: digits.describe(TTL) });
+export const DELETE_QUERY = optional({ ...deleting, ...timeoutInQuery });
 export const LIST_QUERY = z
   .strictObject({
     cursor: z
@@ -142,7 +149,7 @@ export const INCREMENT = optional({
     .union([z.int(AMOUNT), decimal], AMOUNT)
     .describe("The amount to add; 1 by default. May be negative. Send values of 2^53 or more as a string."),
   ...field,
-  ttlMs: digits.describe("Time to live in milliseconds, set only if the key has no expiry."),
+  ttlMs: positive.describe("Time to live in milliseconds, set only if the key has no expiry."),
   timeoutMs,
 })
   .refine((each) => !("field" in each && "fieldBase64" in each), "cannot have both field and fieldBase64")
@@ -154,7 +161,9 @@ export const HASH_CHANGE = optional({
     .array(optional(field).refine(...either("field")))
     .max(FIELDS_MAX)
     .describe("Fields to delete. Applied after `set`."),
-  ttlMs: digits.describe("The key's new time to live in milliseconds. By default, the expiry is unchanged."),
+  ttlMs: positive.describe(
+    "The key's new time to live in milliseconds. By default, the expiry is unchanged.",
+  ),
   timeoutMs,
 }).refine(
   ({ set = [], delete: deleted = [] }) => set.length + deleted.length > 0,
