@@ -1,8 +1,11 @@
 /** Prepares commands for a program: the script of each EVAL or EVALSHA among them is found, and put into the command as text. */
 import type { Bytes } from "@kvorum/core";
 import { NOT_AN_INTEGER } from "../../programs/commands/expiry-time.ts";
+import type { ProgramCaller } from "../../programs/program.ts";
 import { argument } from "../../protocol/arguments.ts";
 import { decimalOf } from "../../protocol/decimal.ts";
+import { callerOf } from "../session/conditional-call.ts";
+import { recheckOf } from "../session/dispatch.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import { type Scope, type Session, scopeOf } from "../session/session.ts";
 import type { QueuedCommand } from "../session/transaction.ts";
@@ -12,18 +15,25 @@ const EVAL_RO = Buffer.from("eval_ro");
 
 /**
  * Calls `then` with each command's arguments, or with the error reply that takes its place. If this member has all scripts, that
- * happens immediately. Otherwise later commands on the same keys wait, and the timeout in the scope is the remaining time.
+ * happens immediately. Otherwise later commands on the same keys wait, and the timeout in the scope is the remaining time. `caller` is
+ * null if there is no script.
  */
 export function withScripts(
   session: Session,
   slot: ReplySlot,
   commands: readonly QueuedCommand[],
-  then: (scope: Scope, resolved: readonly (readonly Bytes[] | string)[]) => void,
+  then: (
+    scope: Scope,
+    resolved: readonly (readonly Bytes[] | string)[],
+    caller: ProgramCaller | null,
+  ) => void,
 ): void {
   const { frontend, user } = session;
   const resolved: (readonly Bytes[] | string)[] = [];
   let open = 1;
-  let resume = (): void => then(session, resolved);
+  const hasScript = commands.some(({ command }) => command.group === "scripting");
+  const run = (scope: Scope): void => then(scope, resolved, hasScript ? callerOf({ frontend, user }) : null);
+  let resume = (): void => run(session);
   for (const [index, { command, args }] of commands.entries()) {
     const error = command.group === "scripting" ? keyCountError(args) : "";
     resolved.push(error === "" ? args : error);
@@ -43,8 +53,15 @@ export function withScripts(
   slot.delay();
   const scope = scopeOf(session);
   const beganMs = frontend.nowMs();
+  // The parser reuses its list of arguments.
+  slot.recheck = recheckOf(
+    session,
+    commands.map(({ command, args }) => ({ command, args: [...args] })),
+  );
   resume = () => {
-    if (slot.wanted()) then({ ...scope, ageMs: scope.ageMs + frontend.nowMs() - beganMs }, resolved);
+    if (!slot.wanted()) return;
+    slot.recheck = null;
+    run({ ...scope, ageMs: scope.ageMs + frontend.nowMs() - beganMs });
   };
 }
 

@@ -6,7 +6,7 @@ import { withScripts } from "../keyspace/with-scripts.ts";
 import { argument, latin1 } from "../../protocol/arguments.ts";
 import { isWord } from "../../protocol/command-table.ts";
 import { type Command, command } from "../session/command.ts";
-import { callerOf, runProgram } from "../session/conditional-call.ts";
+import { runProgram } from "../session/conditional-call.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { Session } from "../session/session.ts";
 import { audit } from "../session/audit.ts";
@@ -89,8 +89,7 @@ function running(name: string, summary: string): Command {
       : ({ frontend }, args) => void frontend.scripts.remember(argument(args, 1)),
     run(session, slot, args) {
       const [key = null] = keysAmong(found, args);
-      const caller = callerOf(session);
-      withScripts(session, slot, [{ command: found, args }], (scope, [resolved = ""]) => {
+      withScripts(session, slot, [{ command: found, args }], (scope, [resolved = ""], caller) => {
         if (typeof resolved === "string") slot.error(resolved);
         else runProgram(scope, slot, key, { protocol: slot.protocol, caller, commands: [resolved] }, isWrite);
       });

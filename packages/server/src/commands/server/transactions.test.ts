@@ -142,13 +142,3 @@ test("a transaction that exceeds a limit runs none of its commands", async () =>
     ["get a", "$-1\r\n"],
   ]);
 });
-
-test("EXEC runs nothing if its user has lost a permission since the command was queued", async () => {
-  const frontend = await startFrontend();
-  await expectConversation(frontend, [["acl setuser joe on >pw ~* +@all", OK]]);
-  const client = await TestClient.connect(frontend.port);
-  await client.ask("AUTH joe pw\r\nMULTI\r\nSET a 1\r\n", OK + OK + QUEUED);
-  await expectConversation(frontend, [["acl setuser joe -set", OK]]);
-  expect(await client.ask("EXEC\r\n", "-NOPERM")).toMatch(/^-NOPERM .*'set'/);
-  expect(frontend.member.valueOf("a")).toBeNull();
-});

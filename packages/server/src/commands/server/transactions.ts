@@ -8,8 +8,8 @@ import { runBatch } from "../keyspace/batch.ts";
 import { withScripts } from "../keyspace/with-scripts.ts";
 import { type Command, command } from "../session/command.ts";
 import type { KeyAccess } from "../session/command-info.ts";
-import { callerOf, fillConditional } from "../session/conditional-call.ts";
-import { ORDERED_KEYS_MAX, batchRefusal, denial } from "../session/dispatch.ts";
+import { fillConditional } from "../session/conditional-call.ts";
+import { ORDERED_KEYS_MAX, batchRefusal, recheckOf } from "../session/dispatch.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { Session } from "../session/session.ts";
 import { DISCARDED, ONE_WATCH } from "../session/transaction.ts";
@@ -145,8 +145,7 @@ function exec(session: Session, slot: ReplySlot): void {
     slot.begin().nullArray();
     slot.end();
   } else {
-    const caller = commands.some((each) => each.command.group === "scripting") ? callerOf(session) : null;
-    withScripts(session, slot, commands, (scope, resolved) => {
+    withScripts(session, slot, commands, (scope, resolved, caller) => {
       const refusal = resolved.filter((each) => typeof each === "string").find(isOwnRefusal);
       if (refusal === undefined) runBatch(scope, slot, { commands, resolved, caller, watch: watched });
       else slot.error(refusal);
@@ -158,13 +157,9 @@ function exec(session: Session, slot: ReplySlot): void {
 function abortText(session: Session): string {
   const { failure, commands, watched } = session.transaction;
   if (failure !== "") return failure;
-  // The user's permissions may have changed since the commands were queued.
-  const { permissions } = session.user;
-  for (const each of commands) {
-    const denied = permissions === null ? null : denial(session, permissions, each.command, each.args);
-    if (denied !== null) return denied.text;
-  }
-  // The namespace's policy and settings may have changed too.
+  const denied = recheckOf(session, commands)();
+  if (denied !== "") return denied;
+  // The namespace's policy and settings may have changed since the commands were queued.
   const refusal = batchRefusal(session);
   if (refusal !== "") return `${DISCARDED}: ${refusal}`;
   if (watched === null || (!watched.hasOthers && watched.namespace === session.namespace)) return "";

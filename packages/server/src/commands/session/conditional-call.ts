@@ -112,7 +112,10 @@ export function runProgram(
 
 const DENIED = new WeakMap<Permissions, readonly string[]>();
 
-export function callerOf({ frontend, user: { name, permissions } }: Session): ProgramCaller {
+export function callerOf({
+  frontend,
+  user: { name, permissions },
+}: Pick<Session, "frontend" | "user">): ProgramCaller {
   if (permissions === null) return { user: name, denied: [] };
   const isDenied = (command: string): boolean =>
     !permissions.mayRun(frontend.users.catalog.rowsOf(command)?.[0] ?? 0);

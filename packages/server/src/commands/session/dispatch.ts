@@ -19,7 +19,7 @@ import type { CommandTable } from "../../protocol/command-table.ts";
 import type { RespLimits } from "../../config/limits.ts";
 import type { RequestParser } from "../../protocol/parser.ts";
 import { type ServerContext, type Session, redisModeOf } from "./session.ts";
-import { ONE_WATCH, DISCARDED, type Refusal } from "./transaction.ts";
+import { ONE_WATCH, DISCARDED, type QueuedCommand, type Refusal } from "./transaction.ts";
 
 /** Maximum length of a client's input that an error reply echoes. */
 const ECHO_CHARS_MAX = 128;
@@ -120,6 +120,24 @@ export function denial(
   const context = transaction.isOpen ? "multi" : "toplevel";
   frontend.accessLog.add({ reason, context, object, username: user.name, address }, what);
   return { text: `NOPERM ${denialText(reason, user.name, found.name)}`, isAsInRedis: reason !== "namespace" };
+}
+
+/**
+ * Returns a function that checks the permissions for `commands` again, because they may be revoked while a command waits
+ * (design/access.md#commands-that-wait). It gives an error reply, or "". It keeps the user and the namespace that the connection has now.
+ */
+export function recheckOf(session: RequestOrigin, commands: readonly QueuedCommand[]): () => string {
+  const { frontend, user, namespace, address, choice, transaction } = session;
+  const origin = { frontend, user, namespace, address, choice, transaction };
+  return () => {
+    const { permissions } = user;
+    if (permissions === null) return "";
+    for (const { command, args } of commands) {
+      const denied = denial(origin, permissions, command, args);
+      if (denied !== null) return denied.text;
+    }
+    return "";
+  };
 }
 
 /**

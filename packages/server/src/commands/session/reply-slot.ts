@@ -158,6 +158,8 @@ export class ReplySlot
   to = 0;
   /** The callback that audits a command's outcome. Called once, with the error reply or with "" on success. */
   onOutcome: ((error: string) => void) | null = null;
+  /** Set while the command would have to stop if it lost its permission (`recheckOf`). It must not have written anything. */
+  recheck: (() => string) | null = null;
   #owner: SlotOwner | null = null;
   #tag = 0;
   #onGet: GetReply = ignore;
@@ -188,6 +190,7 @@ export class ReplySlot
   clear(): void {
     this.#owner = null;
     this.keys = null;
+    this.recheck = null;
     this.getCall.key = EMPTY_BYTES;
     this.putCall.key = EMPTY_BYTES;
     this.putCall.value = EMPTY_BYTES;
@@ -388,15 +391,20 @@ export class ReplySlot
   }
 
   /**
-   * Whether the client still waits for the reply. Call when a result arrives: on false, the slot has been released and
-   * must not be used again.
+   * Whether the client still waits for the reply, and may still get it. Call when a result arrives: on false, the slot has been
+   * released and must not be used again.
    */
   wanted(): boolean {
     const owner = this.#ownerNow();
-    if (!owner.closed) return true;
-    this.report("UNKNOWN the client disconnected before the command had finished");
-    owner.abandoned(this);
-    return false;
+    if (owner.closed) {
+      this.report("UNKNOWN the client disconnected before the command had finished");
+      owner.abandoned(this);
+      return false;
+    }
+    if (this.recheck === null) return true;
+    const denied = this.recheck();
+    if (denied !== "") this.error(denied);
+    return denied === "";
   }
 
   /** Reports that the command cannot send all its writes now, so that later commands on its keys wait until it ends. */

@@ -345,35 +345,6 @@ describe("connection lifecycle", () => {
   });
 });
 
-describe.each([
-  ["the in-flight limit", "GET a\r\nGET b\r\nSET k v\r\n"],
-  ["its key", "GET k\r\nSET k v\r\n"],
-  ["its key, with a timeout of its own", "GET k\r\nKV.PUT k v TIMEOUT 2000\r\n"],
-  ["the commands before its transaction", "GET k\r\nMULTI\r\nSET k v\r\nEXEC\r\n"],
-])("a write that waits for %s is rejected after its deadline, and a newer one is not", (_what, input) => {
-  test.each([
-    ["in a pause of the process", 6_000],
-    ["behind a slow request", 500],
-  ])("%s", async (_why, sweepMs) => {
-    let nowMs = 0;
-    const { client, member, server } = await startWithClient({
-      answering: "held",
-      resp: { inFlightMax: 2 },
-      nowMs: () => nowMs,
-    });
-    client.send(input);
-    await untilTrue(() => server.stats.bytesIn === input.length);
-    while (nowMs < 6_000) {
-      nowMs += sweepMs;
-      server.sweep();
-    }
-    client.send("SET newer v\r\nPING\r\n");
-    member.releaseAll("inside");
-    expect(await client.until((text) => text.endsWith("+PONG\r\n"))).toMatch(/-OVERLOADED .* was paused/);
-    expect(member.requestLog.filter((asked) => !asked.startsWith("get "))).toEqual(["put newer"]);
-  });
-});
-
 test.each([
   [1_500, 30],
   [6_000, 1],

@@ -18,6 +18,7 @@ import {
   keysIn,
   overload,
   queue,
+  recheckOf,
   refusal,
   valuesOf,
 } from "../../commands/session/dispatch.ts";
@@ -55,6 +56,11 @@ type Taken = "started" | "queued" | "kept" | "refused";
 
 function isTaken(result: Taken | Blocker): result is Taken {
   return result === "started" || result === "queued" || result === "kept" || result === "refused";
+}
+
+/** Whether a command without keys returns keys or values. It may wait in the scan queue, read many pages, or block. */
+function listsData({ effect, carriesValues, flags }: Command): boolean {
+  return effect === "read" && (carriesValues || flags.includes("readonly"));
 }
 
 /** An `idle` pipeline waits for input. It is `starting` only within `#advance`. */
@@ -348,7 +354,8 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
       const readBytes = this.#chargeRead(values);
       if (readBytes === null) return "readBudget";
       slot.startedMs = meter.clock.nowMs();
-      this.#order.beginNext(() => this.#start(command, slot, args, values, readBytes, stamp));
+      const denied = recheckOf(this.#session, [next])();
+      this.#order.beginNext(() => this.#start(command, slot, args, values, readBytes, stamp, denied));
     }
     return null;
   }
@@ -439,7 +446,7 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     const readBytes = this.#chargeRead(values);
     if (readBytes === null) return "readBudget";
     const slot = this.#takeIn(found, keyAccess, heldBytes);
-    this.#start(found, slot, this.#parser.args, values, readBytes, this.#stamp);
+    this.#start(found, slot, this.#parser.args, values, readBytes, this.#stamp, "");
     return "started";
   }
 
@@ -489,6 +496,7 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     return slot;
   }
 
+  /** Runs a command, unless it is too late, or `denied` is an error reply. */
   #start(
     found: Command,
     slot: ReplySlot,
@@ -496,6 +504,7 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     values: number,
     readBytes: number,
     stamp: number,
+    denied: string,
   ): void {
     const session = this.#session;
     slot.values = values;
@@ -507,11 +516,14 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     // A late read does no harm, and its client may still want the reply.
     const ageMs = slot.access === "none" || slot.access === "read" ? 0 : this.#ageMs(stamp);
     // kvorum's own commands can carry a longer timeout. Core refuses them if that has run out too.
-    if (ageMs >= session.defaults.timeoutMs && found.group !== "kvorum") {
-      session.transaction.onRefused(found.name, session.namespace, args, { text: TOO_LATE });
-      slot.error(TOO_LATE);
+    const error = ageMs >= session.defaults.timeoutMs && found.group !== "kvorum" ? TOO_LATE : denied;
+    if (error !== "") {
+      session.transaction.onRefused(found.name, session.namespace, args, { text: error });
+      slot.error(error);
       return;
     }
+    if (found.firstKey === 0 && listsData(found))
+      slot.recheck = recheckOf(session, [{ command: found, args: [] }]);
     session.ageMs = ageMs;
     found.run(session, slot, args);
     session.ageMs = 0;
