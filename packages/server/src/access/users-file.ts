@@ -1,0 +1,73 @@
+/** The copy of the users on this member's disk, by which it authenticates clients if it restarts while it is cut off. */
+import { existsSync, readFileSync } from "node:fs";
+import { open, rename, rm, writeFile } from "node:fs/promises";
+import { dirname } from "node:path";
+import { readAccounts } from "./account.ts";
+
+const RETRY_MS = 10_000;
+
+export class UsersFile {
+  /** The file's content at startup. Null if it was missing or unreadable. */
+  readonly saved: Buffer | null = null;
+  readonly isDamaged: boolean = false;
+  readonly #path: string;
+  readonly #report: (text: string) => void;
+  #wanted: string;
+  #written = Promise.resolve();
+
+  constructor(path: string, report: (text: string) => void) {
+    this.#path = path;
+    this.#report = report;
+    if (existsSync(path)) {
+      this.saved = readValid(path);
+      this.isDamaged = this.saved === null;
+    }
+    if (this.isDamaged)
+      report(
+        `${path} cannot be read; clients are refused until this member has fetched the users from other members`,
+      );
+    this.#wanted = this.saved?.toString() ?? "";
+  }
+
+  /** Replaces the file in the background, because revocations must take effect even if the disk hangs. Never rejects. */
+  save(text: string): Promise<void> {
+    if (text !== this.#wanted) {
+      this.#wanted = text;
+      this.#enqueue(text);
+    }
+    return this.#written;
+  }
+
+  #enqueue(text: string): void {
+    this.#written = this.#written.then(() => this.#write(text));
+  }
+
+  async #write(text: string): Promise<void> {
+    const path = this.#path;
+    if (text !== this.#wanted) return;
+    try {
+      await writeFile(`${path}.tmp`, text, { mode: 0o600, flush: true });
+      await rename(`${path}.tmp`, path);
+      const directory = await open(dirname(path), "r");
+      try {
+        await directory.sync();
+      } finally {
+        await directory.close();
+      }
+    } catch (error) {
+      // An outdated copy would revive revoked passwords after a restart. Deleting it works even on a full disk.
+      await rm(path, { force: true }).catch(() => undefined);
+      this.#report(`cannot write the local copy of the user list: ${String(error)}`);
+      setTimeout(() => this.#enqueue(text), RETRY_MS).unref();
+    }
+  }
+}
+
+function readValid(path: string): Buffer | null {
+  try {
+    const bytes = readFileSync(path);
+    return readAccounts(bytes.toString()) === null ? null : bytes;
+  } catch {
+    return null;
+  }
+}
