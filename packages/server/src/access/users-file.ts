@@ -48,18 +48,28 @@ export class UsersFile {
     try {
       await writeFile(`${path}.tmp`, text, { mode: 0o600, flush: true });
       await rename(`${path}.tmp`, path);
-      const directory = await open(dirname(path), "r");
-      try {
-        await directory.sync();
-      } finally {
-        await directory.close();
-      }
+      await syncDirectoryOf(path);
     } catch (error) {
       // An outdated copy would revive revoked passwords after a restart. Deleting it works even on a full disk.
-      await rm(path, { force: true }).catch(() => undefined);
-      this.#report(`cannot write the local copy of the user list: ${String(error)}`);
+      const danger = await rm(path, { force: true })
+        .then(() => syncDirectoryOf(path))
+        .then(
+          () => "",
+          () =>
+            `; the outdated copy could not be removed either, so delete ${path} before you restart this member`,
+        );
+      this.#report(`cannot write the local copy of the user list: ${String(error)}${danger}`);
       setTimeout(() => this.#enqueue(text), RETRY_MS).unref();
     }
+  }
+}
+
+async function syncDirectoryOf(path: string): Promise<void> {
+  const directory = await open(dirname(path), "r");
+  try {
+    await directory.sync();
+  } finally {
+    await directory.close();
   }
 }
 
