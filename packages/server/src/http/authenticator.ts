@@ -2,7 +2,6 @@
 import { once } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import type { Account } from "../access/account.ts";
 import { certifiedUser } from "../access/certified-user.ts";
 import { USERS_UNKNOWN, type User } from "../access/users.ts";
 import { type Frontend, HttpSession } from "./http-session.ts";
@@ -14,8 +13,8 @@ const AT_REST_MS = 100;
 
 interface Admitted {
   readonly client: HttpSession;
-  /** The last valid `Authorization` header, and the account at that time. The password check is skipped while neither changes. */
-  login: { readonly header: string | undefined; readonly account: Account } | null;
+  /** The `Authorization` header of the session's login, or null. The password check is skipped while that login is valid. */
+  header: string | undefined | null;
 }
 
 export class HttpAuthenticator {
@@ -51,7 +50,7 @@ export class HttpAuthenticator {
     ageMs: () => number,
   ): Promise<void> {
     const admitted = this.#admitted.get(socket) ?? this.#open(socket, ageMs);
-    const { client, login } = admitted;
+    const { client } = admitted;
     const { session } = client;
     client.begin(response);
     if (session.guest.isRevoked === true) {
@@ -63,13 +62,11 @@ export class HttpAuthenticator {
       );
     }
     const header = headers.authorization;
-    if (login === null || header !== login.header || session.user.account !== login.account) {
-      admitted.login = null;
+    if (header !== admitted.header || session.user.isRevoked === true) {
       client.become(header === undefined ? session.guest : await this.#logIn(header, session.address));
-      admitted.login = { header, account: session.user.account };
+      admitted.header = header;
     }
-    const { permissions, account } = session.user;
-    if (permissions?.isKnown !== false && account.isOn) return;
+    if (session.user.permissions?.isKnown !== false) return;
     if (!this.#frontend.users.areKnown) throw HttpProblem.of(USERS_UNKNOWN);
     throw this.#denial(
       "(unauthenticated)",
@@ -99,7 +96,7 @@ export class HttpAuthenticator {
    * count against the client limit, so that monitoring works while the member is full, starting or leaving.
    */
   async admitMonitor({ socket, headers: { authorization } }: IncomingMessage): Promise<void> {
-    if (!this.isClosed) return;
+    if (this.#mayRunInfo(this.#frontend.users.guest)) return;
     const address = socketAddress(socket.remoteAddress, socket.remotePort);
     const error =
       "NOAUTH this endpoint requires the username and password of a user with permission to run INFO";
@@ -109,13 +106,17 @@ export class HttpAuthenticator {
         ? certified
         : await this.#logIn(authorization, address);
     if (user.permissions?.isKnown === false) throw this.#denial("(unauthenticated)", address, error);
+    if (!this.#mayRunInfo(user)) throw this.#denial(user.name, address, error);
+  }
+
+  #mayRunInfo({ permissions }: User): boolean {
     const [row = 0] = this.#frontend.users.catalog.rowsOf("info") ?? [];
-    if (user.permissions?.mayRun(row) === false) throw this.#denial(user.name, address, error);
+    return permissions?.mayRun(row) !== false;
   }
 
   /** Like `admitMonitor`, for an endpoint that also answers probes without credentials. Those are not logged as denials. */
   async mayMonitor(request: IncomingMessage): Promise<boolean> {
-    if (request.headers.authorization === undefined) return !this.isClosed;
+    if (request.headers.authorization === undefined) return this.#mayRunInfo(this.#frontend.users.guest);
     return this.admitMonitor(request).then(
       () => true,
       () => false,
@@ -139,7 +140,7 @@ export class HttpAuthenticator {
   #open(socket: Socket, ageMs: () => number): Admitted {
     if (this.#isLeaving || socket.destroyed)
       throw HttpProblem.of("LOADING this member is stopping; try another member");
-    const admitted = { client: new HttpSession(this.#frontend, socket, ageMs), login: null };
+    const admitted = { client: new HttpSession(this.#frontend, socket, ageMs), header: null };
     this.#admitted.set(socket, admitted);
     socket.once("close", () => this.#admitted.delete(socket));
     return admitted;

@@ -6,7 +6,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
-import type { Bytes, MemberApi } from "@kvorum/core";
+import { type Bytes, type MemberApi, type NamespaceId, isDeletedNamespace } from "@kvorum/core";
 import type { AuditLog } from "../access/audit-log.ts";
 import type { PasswordAuthenticator } from "../access/password-authenticator.ts";
 import type { User, Users } from "../access/users.ts";
@@ -35,6 +35,7 @@ interface LocalSession {
   readonly address: string;
   readonly user: User;
   readonly guest: User;
+  readonly namespace: NamespaceId;
   protocol: 2 | 3;
   libraryName: string;
   become(user: User): void;
@@ -128,7 +129,9 @@ export class HttpSession implements BudgetHolder {
    * `HttpProblem` if the reply is an error.
    */
   async call(namespace: string | null, words: Words): Promise<ReadReply> {
-    if (namespace !== null && namespace !== this.#namespace?.name)
+    // A request names its namespace, so it means the one that has this name now.
+    const isStale = isDeletedNamespace(this.#frontend.member.topology, this.session.namespace);
+    if (namespace !== null && (namespace !== this.#namespace?.name || isStale))
       this.#namespace = { name: namespace, reply: this.#send(["KV.USE", namespace]) };
     // There is no need to wait for KV.USE: after a refused one, the connection refuses all commands on keys.
     const used = namespace === null ? null : this.#namespace?.reply;

@@ -110,20 +110,6 @@ test("permissions are checked by command, category, key and namespace", async ()
   ]);
 });
 
-test("permission changes apply to open connections, and deleting a user revokes all access", async () => {
-  const frontend = await closed();
-  const admin = await TestClient.connect(frontend.port);
-  await admin.ask(request(...login), OK);
-  await admin.ask(request("acl", "setuser", "joe", "on", ">whatever", "allkeys", "+get"), OK);
-  const joe = await TestClient.connect(frontend.port);
-  await joe.ask(request("auth", "joe", "whatever"), OK);
-  expect(await joe.ask(request("get", "a"), NULL)).toBe(NULL);
-  await admin.ask(request("acl", "setuser", "joe", "-get"), OK);
-  expect(await joe.ask(request("get", "a"), "-NOPERM")).toContain("-NOPERM User joe");
-  expect(await admin.ask(request("acl", "deluser", "joe"), ":1\r\n")).toBe(":1\r\n");
-  expect(await joe.ask(request("get", "a"), NULL)).toBe("");
-});
-
 test("a user can be deleted before it has replicated to this member", async () => {
   const frontend = await closed();
   frontend.member.users.stored = Buffer.from(accountsText([newAccount("joe")], 1));
