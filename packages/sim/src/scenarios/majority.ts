@@ -1,11 +1,12 @@
 /**
  * The stress scenario for decisions by a majority of regions (design/regions.md#majority-of-regions, design/topology.md#voting). In
  * each round, one region loses data amid crashes, cuts, wrong clocks, takeovers and moves, often while a region is added or removed.
- * The operator then follows the advice, and the cluster must continue without any one region, or any two members of a large one. No
- * loss of an acknowledged write is ever excused.
+ * The operator then follows the advice, and the cluster must continue without any one region, or any two members of a large one. Some
+ * seeds end with the loss of a region amid a takeover. No loss of an acknowledged write is ever excused.
  */
 import { type MemberId, Prng, type TopologyRequest, fromAll, regionNames } from "@kvorum/core";
 import { watchEpochs } from "../checkers/epochs.ts";
+import { delayNews } from "../faults/late-news.ts";
 import { seconds } from "../history/history.ts";
 import { NAMESPACE } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../environment/core-code.ts";
@@ -62,7 +63,8 @@ class Scenario {
         this.#round();
       }
       if (this.#regions.length < 3) this.#demand(this.#keys.readAll(sim.memberIds));
-      this.#withoutRegion(oneIn(this.#random, 2));
+      else if (!this.#isAutomatic && oneIn(this.#random, 2)) this.#loseRegionInTakeover();
+      else this.#withoutRegion(oneIn(this.#random, 2));
     } catch (error) {
       problems.push(error instanceof Error ? (error.stack ?? error.message) : String(error));
     }
@@ -184,6 +186,7 @@ class Scenario {
       "cut one way from the region of": () => {
         for (const a of here) for (const b of there) if (!here.includes(b)) sim.network.cut(a, b);
       },
+      "delay new topologies to the region of": () => delayNews(sim, here, between(random, 100, RESUMES_MS)),
       "set the clock wrong at": () => this.#stepClocks([member.id]),
       "set all clocks wrong in the region of": () => this.#stepClocks(here),
     };
@@ -330,6 +333,35 @@ class Scenario {
       this.#demand(this.#keys.create(shuffled(this.#random, others).slice(0, 3), isSystem));
     this.#demand(this.#keys.readAll(others));
     for (const isPaused of [true, false]) this.#change({ kind: "pause", isPaused }, others);
+  }
+
+  /**
+   * Destroys a region while a majority takes over from it, and declares it lost. The writes that joint quorums have acknowledged
+   * meanwhile must survive, although one of the remaining regions has missed them.
+   */
+  #loseRegionInTakeover(): void {
+    const sim = this.#sim;
+    const random = this.#random;
+    const [lost = "", behind = "", informed = ""] = shuffled(random, this.#regions);
+    const absent = this.#membersOf(lost);
+    const others = sim.memberIds.filter((id) => !absent.includes(id));
+    this.#decideByAll([lost]);
+    this.#cutOff(behind);
+    this.#beginEpoch(absent, {
+      kind: "decide",
+      namespace: NAMESPACE,
+      regions: shuffled(random, this.#regions),
+    });
+    this.#keys.create([...absent, ...this.#membersOf(informed)], false);
+    this.#note(`destroy ${lost}`);
+    for (const id of absent) sim.member(id).loseDisk();
+    sim.pass(RESUMES_MS);
+    sim.heal(others);
+    this.#await("the other regions are connected", () => sim.isFullyUp(others));
+    this.#change({ kind: "abandon", members: absent }, others);
+    this.#keys.readAll(others);
+    this.#await("the takeover ends", () => sim.isSettled(others));
+    this.#demand(this.#keys.readAll(others));
   }
 
   /**

@@ -2,12 +2,14 @@
  * The stress scenario for a change of policy (design/versions.md#changing-a-policy). Keys with siblings, TTLs and tombstones are
  * written amid crashes, cuts, a lost disk and moves, while the change is requested again and again. Every key must keep its exact
  * value: afterward, after a purge, and in a restore to before and after the change. In a third of the seeds, two regions are then added
- * and the first one is destroyed.
+ * and the first one is destroyed. In a fifth, the first region has nine members, and writes race while only some of them know of
+ * the change.
  */
 import { type MemberId, Prng, type TopologyRequest } from "@kvorum/core";
 import type { CoreCode } from "../environment/core-code.ts";
 import type { DiskCopy } from "../environment/disk.ts";
 import { pick, pickFrom, oneIn, between } from "../environment/draws.ts";
+import { delayNews } from "../faults/late-news.ts";
 import { change, addRegion } from "./topology-steps.ts";
 import { NAMESPACE } from "../workloads/key-bytes.ts";
 import { BackupCluster } from "./backups.ts";
@@ -17,10 +19,10 @@ import { TrackedKeys, mismatchOf } from "./tracked-keys.ts";
 
 const KEYS = 30;
 const STEPS = 24;
-const REGION_NUMBERS = [1, 1, 1, 1, 2, 2, 2, 3, 3, 3];
-const FIRST = [1, 2, 3, 4];
-const SECOND = 5;
-const THIRD = 8;
+const SMALL = 4;
+const LARGE = 9;
+/** The regions of the machines that join later. */
+const SPARES = [2, 2, 2, 3, 3, 3];
 
 class Scenario {
   readonly #random: Prng;
@@ -28,6 +30,8 @@ class Scenario {
   readonly #keys: TrackedKeys;
   readonly #policy: "merge" | "strong";
   readonly #addsRegions: boolean;
+  /** The members of the first region. */
+  readonly #first: readonly MemberId[];
   readonly #problems: string[] = [];
   #hasLostDisk = false;
 
@@ -35,12 +39,14 @@ class Scenario {
     const random = (this.#random = new Prng(seed).fork("storm"));
     this.#policy = seed % 2 === 0 ? "merge" : "strong";
     this.#addsRegions = seed % 3 === 0;
+    this.#first = Array.from({ length: seed % 5 === 2 ? LARGE : SMALL }, (_, at) => at + 1);
+    const regionNumbers = [...this.#first.map(() => 1), ...SPARES];
     const options = {
       ...batchesOf(seed),
       policy: seed % 4 < 2 ? "siblings" : "lww",
       regions: 3,
-      regionNumbers: REGION_NUMBERS,
-      spares: REGION_NUMBERS.length - FIRST.length,
+      regionNumbers,
+      spares: SPARES.length,
       limits: { ...LIMITS, redialMsMax: 200, hintsMax: pick(random, [0, LIMITS.hintsMax]) },
       network: {
         ...CALM_NETWORK,
@@ -49,7 +55,7 @@ class Scenario {
         dialTimeoutUs: 300_000,
       },
     } as const;
-    this.#cluster = new BackupCluster(code, REGION_NUMBERS.length, options, seed);
+    this.#cluster = new BackupCluster(code, regionNumbers.length, options, seed);
     this.#keys = new TrackedKeys(this.#cluster.script);
   }
 
@@ -66,6 +72,7 @@ class Scenario {
     if (oneIn(random, 2)) sim.pass(between(random, 1, 2 * LIMITS.recordAgeMsMax));
     const firstRequest = between(random, 2, STEPS / 2);
     for (let step = 0; step < STEPS; step++) {
+      if (step === firstRequest && this.#first.length === LARGE) this.#raceWithNews();
       if (step >= firstRequest && oneIn(random, 2)) this.#requestChange();
       this.#write(3, between(random, 1, pick(random, [3, 100, 600])));
       this.#injectFault(copy);
@@ -85,12 +92,39 @@ class Scenario {
     this.#cluster.sim.pass(thenMs);
   }
 
-  #requestChange(): void {
-    this.#request({ kind: "policy", namespace: NAMESPACE, policy: this.#policy });
+  /** Requests the change, and lets increments race with plain writes at the members that have heard neither of it nor of its pause. */
+  #raceWithNews(): void {
+    const { sim } = this.#cluster;
+    const random = this.#random;
+    this.#settle();
+    const keys = Array.from({ length: 2 * KEYS }, () => this.#keys.create());
+    // A proposer that has written a key before takes a shorter path than one that has not.
+    for (const key of keys) if (!oneIn(random, 4)) this.#keys.start(this.#anyone(), key, "add");
+    sim.pass(300);
+    const { replicas } = pickFrom(random, sim.latestTopology.preferenceLists);
+    const late = [...new Set([...replicas.slice(1), this.#anyone()])];
+    const informed = this.#first.filter((id) => !late.includes(id));
+    const requester = pickFrom(random, informed);
+    delayNews(sim, late, between(random, 450, 900), [requester]);
+    this.#requestChange(requester);
+    const hasChanged = (id: MemberId): boolean =>
+      sim.member(id).process?.api?.topology.namespaces[0]?.policy === this.#policy;
+    for (let ms = 0; ms < 1_000 && !informed.every(hasChanged); ms++) sim.pass(1);
+    for (const key of keys.filter(({ states }) => states.length === 1)) {
+      this.#keys.race(key, [
+        { member: this.#anyone(), command: "add" },
+        { member: pickFrom(random, late), command: oneIn(random, 4) ? "delete" : "set" },
+      ]);
+      sim.pass(0.2);
+    }
   }
 
-  #request(request: TopologyRequest): void {
-    const { process } = this.#cluster.sim.member(this.#anyone());
+  #requestChange(at = this.#anyone()): void {
+    this.#request({ kind: "policy", namespace: NAMESPACE, policy: this.#policy }, at);
+  }
+
+  #request(request: TopologyRequest, at = this.#anyone()): void {
+    const { process } = this.#cluster.sim.member(at);
     if (process?.admits({ onDue: () => undefined }, 0) === true)
       process.api?.changeMembers(request, 2_000, () => undefined);
   }
@@ -110,7 +144,9 @@ class Scenario {
       this.#hasLostDisk = true;
       sim.member(4).restore(oneIn(random, 2) ? copy : null);
       sim.member(4).boot();
-    } else if (what > 8) sim.healAll();
+    } else if (what === 7 && this.#first.length === LARGE)
+      delayNews(sim, [member.id, this.#anyone(), this.#anyone()], between(random, 100, 1_000));
+    else if (what > 8) sim.healAll();
   }
 
   #settle(): void {
@@ -144,21 +180,23 @@ class Scenario {
   #outliveFirstRegion(): void {
     const { sim, script } = this.#cluster;
     const keys = this.#keys;
-    for (const id of [SECOND, THIRD]) {
+    const second = this.#first.length + 1;
+    const third = second + 3;
+    for (const id of [second, third]) {
       addRegion(script, this.#cluster.regionOf(id), [id, id + 1, id + 2]);
       this.#settle();
     }
-    for (const id of FIRST) sim.member(id).loseDisk();
-    if (this.#policy === "merge") sim.isolate(sim.regionOf(SECOND));
+    for (const id of this.#first) sim.member(id).loseDisk();
+    if (this.#policy === "merge") sim.isolate(sim.regionOf(second));
     sim.pass(2_000);
-    for (const key of keys.certain) for (const member of [SECOND, THIRD]) keys.run(member, key, "add");
+    for (const key of keys.certain) for (const member of [second, third]) keys.run(member, key, "add");
     sim.healLinks(sim.ids);
     if (this.#policy === "merge") sim.pass(3 * LIMITS.regionRepairIntervalMs);
-    this.#problems.push(...keys.check(SECOND), ...keys.check(THIRD));
+    this.#problems.push(...keys.check(second), ...keys.check(third));
   }
 
   #anyone(): MemberId {
-    return pickFrom(this.#random, FIRST);
+    return pickFrom(this.#random, this.#first);
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Keys whose exact values are known, under any policy. Each key has one request at a time, and is written no more once a write of it
- * has had an unknown outcome. A read must then return the value from before or after that write.
+ * Keys whose exact values are known, under any policy. A key is written no more once its writes have raced, or one has had an unknown
+ * outcome. A read must then return a value to which some order of those writes leads.
  */
 import {
   type GetResult,
@@ -37,9 +37,21 @@ type State = { readonly number: number; readonly expiryMs: number } | null;
 
 export interface TrackedKey {
   readonly name: string;
-  /** The possible states: one, unless a write is running or has had an unknown outcome. */
+  /** The possible states: one, unless a write is running, has raced with another, or has had an unknown outcome. */
   states: readonly State[];
   /** The outcome of the last request; empty while it is running. */
+  code: OutcomeCode | "";
+}
+
+export interface TrackedWrite {
+  readonly member: MemberId;
+  readonly command: TrackedCommand;
+  readonly options?: Partial<PutRequest>;
+}
+
+interface RunningWrite extends TrackedWrite {
+  readonly api: MemberApi;
+  readonly given: NonNullable<State>;
   code: OutcomeCode | "";
 }
 
@@ -74,19 +86,39 @@ export class TrackedKeys {
   }
 
   start(member: MemberId, key: TrackedKey, command: TrackedCommand, options: Partial<PutRequest> = {}): void {
-    const api = this.#api(member);
+    this.race(key, [{ member, command, options }]);
+  }
+
+  /** Starts all `writes` at the same moment. They may take effect in any order. */
+  race(key: TrackedKey, writes: readonly TrackedWrite[]): void {
     const [before = null] = key.states;
-    if (api === null) return;
-    const number = 1_000 * ++this.#numbers;
-    const hasTtl = command === "expire" || command === "set with a TTL";
-    const expiryMs = hasTtl ? Math.floor(api.nowMs()) + LONG_TTL_MS : Number(command === "set expired");
-    const after = stateAfter(before, command, { number, expiryMs });
-    const onEnded = ({ code }: { readonly code: OutcomeCode }): void => {
-      key.code = code;
-      if (code === "OK" || OUTCOMES[code].definite) key.states = [code === "OK" ? after : before];
-    };
+    const running = writes.flatMap((write): RunningWrite[] => {
+      const api = this.#api(write.member);
+      if (api === null) return [];
+      const hasTtl = write.command === "expire" || write.command === "set with a TTL";
+      const expiryMs = hasTtl
+        ? Math.floor(api.nowMs()) + LONG_TTL_MS
+        : Number(write.command === "set expired");
+      return [{ ...write, api, given: { number: 1_000 * ++this.#numbers, expiryMs }, code: "" }];
+    });
+    if (running.length === 0) return;
     key.code = "";
-    key.states = [before, after];
+    key.states = statesAfter(before, running);
+    for (const write of running)
+      this.#send(key, write, ({ code }) => {
+        write.code = code;
+        key.states = statesAfter(before, running);
+        if (running.every((each) => each.code !== "")) key.code = code;
+      });
+  }
+
+  #send(
+    key: TrackedKey,
+    write: RunningWrite,
+    onEnded: (result: { readonly code: OutcomeCode }) => void,
+  ): void {
+    const { member, api, command, options } = write;
+    const { number, expiryMs } = write.given;
     if (command === "add") return this.#script.conditional(member, key.name, toyChange("add"), onEnded);
     const kind = command === "delete" || command === "expire" ? command : "put";
     const request: PutRequest = {
@@ -148,6 +180,18 @@ export class TrackedKeys {
     const { process } = this.#script.sim.member(member);
     return process?.admits({ onDue: () => undefined }, 0) === true ? process.api : null;
   }
+}
+
+/** The states to which `writes` can lead in any order. A write may be missing until it has succeeded, and must be once it has failed. */
+function statesAfter(before: State, writes: readonly RunningWrite[]): State[] {
+  const possible = writes.filter(({ code }) => code === "" || code === "OK" || !OUTCOMES[code].definite);
+  const states = possible.flatMap((first) =>
+    statesAfter(
+      stateAfter(before, first.command, first.given),
+      possible.filter((write) => write !== first),
+    ),
+  );
+  return possible.some(({ code }) => code === "OK") ? states : [before, ...states];
 }
 
 function stateAfter(before: State, command: TrackedCommand, given: NonNullable<State>): State {
