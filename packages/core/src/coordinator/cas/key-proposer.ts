@@ -11,7 +11,7 @@ export class KeyProposer implements ByteKeyed, LruNode<KeyProposer> {
   readonly queue: ConditionalJob[] = [];
   /** The operation that runs this key's rounds, or null while the key is idle. */
   operation: { onQueued(): void } | null = null;
-  /** Ballot that a majority promised along with the last chosen value. `NO_BALLOT` if the next write must run the prepare phase. */
+  /** Ballot that a majority promised along with the last chosen value. `NO_BALLOT` if there is none. A fence makes it void. */
   ballot: Ballot = NO_BALLOT;
   /** Encoded `Outcomes` of the last chosen value. */
   outcomes: Bytes = EMPTY_BYTES;

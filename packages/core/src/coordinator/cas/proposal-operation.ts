@@ -159,7 +159,7 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     } else if (this.#hasProposed || (entry.corrupt && !isRead)) this.#prepare();
     // If nothing will be written, use a read-only prepare. A promise is stored on disk, and for a key without a
     // record it would never be removed.
-    else if (isRead || isBallot(this.#proposer.ballot) || !this.#planOnOwnRecord().needsRound)
+    else if (isRead || this.#holdsPromise || !this.#planOnOwnRecord().needsRound)
       this.#readAcceptors();
     else this.#prepare();
   }
@@ -205,8 +205,6 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
   override onTopology(): void {
     const before = this.#phase;
     if (!this.#acceptors.follow()) return;
-    this.#proposer.dropBallot();
-    this.#next = NO_BALLOT;
     if (!this.#isStillDecider) {
       this.#refuse("QUORUM", DECIDED_ELSEWHERE);
       return;
@@ -277,6 +275,11 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
    */
   get #hasProposed(): boolean {
     return this.#jobs.some(({ isProposed }) => isProposed);
+  }
+
+  /** True if the promise from the last round still counts. The key may have been fenced since, even while no operation was running. */
+  get #holdsPromise(): boolean {
+    return this.#acceptors.isCurrent(this.#proposer.ballot);
   }
 
   /** True if no other region has begun to take over decisions during this batch, and this member is still a replica of the key. */
@@ -400,7 +403,7 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     const { promised, isClean } = this.#promises;
     if (this.#phase === "accepting") this.#commit();
     else if (this.#phase === "preparing") this.#decide(this.#ballot, this.#promises.outcomes);
-    else if (isBallot(ballot) && compareBallots(promised, ballot) === 0) this.#decide(ballot, outcomes);
+    else if (this.#holdsPromise && compareBallots(promised, ballot) === 0) this.#decide(ballot, outcomes);
     else if (isClean) this.#decide(NO_BALLOT, EMPTY_BYTES);
     else this.#prepare();
   }
@@ -536,8 +539,8 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
   /** Sends ACCEPT to all replicas. `corrupt` is an acceptor that may replace its corrupt state with this proposal, or 0. */
   #sendAccept(plan: ProposalPlan, record: Bytes, ballot: Ballot, corrupt: MemberId): void {
     assert(
-      isBallot(ballot) && ballot.member === this.deps.self,
-      "a value is proposed only at a ballot of this member",
+      this.#acceptors.isCurrent(ballot) && ballot.member === this.deps.self,
+      "a value is proposed only at a ballot that this member has issued since the key was last fenced",
     );
     assert(plan.evaluations.length === plan.jobs.length, "a proposal decides all jobs of its batch");
     const outcomes = plan.outcomes.encode();
