@@ -49,7 +49,10 @@ export interface DecidingRegions {
   readonly since: number;
   /** The epoch in which the current actor of conditional dots began (`algorithms/version/cas-actor.ts`); 0 for the first actor. */
   readonly actorEpoch: number;
-  /** Set during a takeover: the regions that decided before. Under `strong`, quorums of both lists decide meanwhile; otherwise no region does. */
+  /**
+   * Set during a takeover: the regions that decided before or, if those are lost, all that may have their writes. Under `strong`,
+   * quorums of both lists decide meanwhile; otherwise no region does.
+   */
   readonly from?: readonly number[];
   /** During a takeover: regions that have lost most replicas of some partition, and with them perhaps their votes. */
   readonly damaged?: readonly number[];

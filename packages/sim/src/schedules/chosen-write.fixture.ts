@@ -25,6 +25,9 @@ import { change, keyIn } from "./regions.fixture.ts";
 /** A planted bug: a takeover copies only records, without the acceptor rows. */
 export const NO_ROWS = patch("repair/antientropy/sync-scheduler.ts", "decisions.length === 0 ||", "true ||");
 
+/** A planted bug: after the loss of the deciding regions, their successor decides at once, without copying from the other regions. */
+export const NO_HEIR_TAKEOVER = patch("cluster/topology/decisions.ts", "sources.length <= 1", "true");
+
 export type ConditionalSpec = Partial<ConditionalRequest>;
 
 /** The reply to a request. `code` is "" until it arrives, and `value` is the value that the request has found. */

@@ -6,7 +6,7 @@ import { type MemberId, isRecordKey, preferenceListOf, slotOf } from "@kvorum/co
 import { patch } from "../mutants/mutant.ts";
 import { keyBytes } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../environment/core-code.ts";
-import { lockBy } from "./chosen-write.fixture.ts";
+import { NO_HEIR_TAKEOVER, lockBy } from "./chosen-write.fixture.ts";
 import { LIMITS, MajorityFixture, singles } from "./majority.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { addMember } from "./regions.fixture.ts";
@@ -385,7 +385,7 @@ testPlanted([
   {
     bug: "the oldest surviving region starts deciding immediately",
     problem: GIVEN_AGAIN,
-    patches: [patch(DECISIONS, "holdsForMajority(from, isLeft)", "false")],
+    patches: [NO_HEIR_TAKEOVER, patch(DECISIONS, "holdsForMajority(from, isLeft)", "false")],
     run: loseRegion,
   },
   {

@@ -92,15 +92,11 @@ function namespaceViolation({ epoch, regions: all }: Topology, info: NamespaceIn
   const hasMajority = (list: readonly number[]): boolean => {
     const seated = list.filter((region) => region !== LOST_REGION);
     const known = all.filter(({ id }) => seated.includes(id));
-    return (
-      known.length === seated.length &&
-      known.length > list.length / 2 &&
-      (list.length === 1 || info.policy === "strong")
-    );
+    return known.length === seated.length && known.length > list.length / 2;
   };
   const needsDeciders = info.policy !== "merge" && info.regions?.length !== 0;
   const isDecided = needsDeciders
-    ? hasMajority(deciding) && hasMajority(from)
+    ? hasMajority(deciding) && hasMajority(from) && (deciding.length === 1 || info.policy === "strong")
     : deciding.length + from.length === 0;
   const isValid =
     named.every((region = 0) => isIntegerInRange(region, 0, REGION_ID_MAX)) &&

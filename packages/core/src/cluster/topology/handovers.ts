@@ -115,9 +115,21 @@ function copyOf(
   };
 }
 
+/**
+ * The regions of which a quorum has the latest votes of `region` under this decision. In a takeover those are the old regions. If
+ * `region` is the only old one, only the new regions can have its votes, which they have cast too in joint quorums.
+ */
+export function fellowVoters(
+  { regions, from = regions }: DecidingRegions,
+  region: RegionId,
+): readonly RegionId[] {
+  return from.length === 1 && from[0] === region ? regions : from;
+}
+
 /** Whether `region` is one of several whose acceptors have the latest votes under this decision. */
-export function votesWithOthers({ regions, from = regions }: DecidingRegions, region: RegionId): boolean {
-  return from.length > 1 && from.includes(region);
+export function votesWithOthers(decision: DecidingRegions, region: RegionId): boolean {
+  const voters = fellowVoters(decision, region);
+  return voters.length > 1 && voters.includes(region);
 }
 
 /**
@@ -131,7 +143,7 @@ export function copiesRows(
   isRecovering: boolean,
 ): boolean {
   if (decision.from?.includes(from) === true && decision.regions.includes(to)) return true;
-  return isRecovering && votesWithOthers(decision, from) && votesWithOthers(decision, to);
+  return isRecovering && votesWithOthers(decision, to) && fellowVoters(decision, to).includes(from);
 }
 
 /** Returns the decisions for which `copiesRows` holds, each by its `since`. */

@@ -110,7 +110,7 @@ test("a full region takes over from a witness that is all that remains of a pinn
   const before = settled(pinned);
   const [info] = adopted(before, changed(before, lossOf(before, "eu", "us"))).namespaces;
   const { regions = [], from = [] } = info?.decision ?? {};
-  expect([from, regions].map((ids) => namesOfRegions(before, ids))).toEqual([["tie"], ["au"]]);
+  expect([from, regions].map((ids) => namesOfRegions(before, ids))).toEqual([["tie", "au"], ["au"]]);
 });
 
 test("a witness that is added later stores only the strong namespaces", () => {

@@ -15,6 +15,7 @@ import {
   decisionsOf,
   replicasIn,
   takenOver,
+  fellowVoters,
   votesWithOthers,
 } from "../../cluster/topology/handovers.ts";
 import { isGone } from "../../cluster/topology/succession.ts";
@@ -129,11 +130,11 @@ function needsOf(topology: Topology): readonly Need[] {
   // A conditional write that this region chose with a second one may be missing in a third, so no single region is enough.
   const votes = decisionsOf(topology)
     .filter((decision) => votesWithOthers(decision, here))
-    .map(({ regions, from = regions, damaged = [], n }) => ({
-      n,
-      sources: [{ from, damaged, n, isLast: false }],
-      isHandover: false,
-    }));
+    .map((decision) => {
+      const { damaged = [], n } = decision;
+      const sources = [{ from: fellowVoters(decision, here), damaged, n, isLast: false }];
+      return { n, sources, isHandover: false };
+    });
   const copies = namespaces
     .filter((info) => isServedIn(info, here))
     .map((info) => {
