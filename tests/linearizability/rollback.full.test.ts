@@ -257,29 +257,72 @@ test.each([0, 20_000])("a plain write survives a command that runs %i ms after a
   expect(cluster.ask(1, "GET untouched")).toBe("1");
 });
 
-test("a rolled-back region changes neither users nor namespaces until it has reconnected", () => {
-  const cluster = new Rollback(core, {});
-  const { sim, site } = cluster;
-  const changes = (): string[] => {
-    const api = sim.member(1).process?.api ?? null;
-    if (api === null) throw new Error("member 1 is not running");
-    const codeOf = (start: (done: (code: string) => void) => void): string =>
-      site.run((done) => site.inProcess(1, () => start(done)));
-    const namespace = { name: "new", policy: "siblings", n: 3, timeoutMs: 5_000 };
-    const users = Buffer.from(JSON.stringify({ format: 1, changedMs: 1, users: [] }));
-    return [
-      codeOf((done) => api.createNamespace(namespace, { onNamespaceCreated: (_tag, code) => done(code) }, 0)),
-      codeOf((done) =>
-        core.runTask(api.users.replace(null, users), (end) =>
-          done(end instanceof core.TaskError ? end.code : "OK"),
-        ),
-      ),
-    ];
-  };
-  startIsolated(cluster);
-  expect(changes()).toEqual(["QUORUM", "QUORUM"]);
+type Change = (api: core.MemberApi, done: (code: string) => void, code: CoreCode) => void;
+
+function requesting(request: core.TopologyRequest): Change {
+  return (api, done) => api.changeMembers(request, 5_000, done);
+}
+
+function codeOf({ sim, site }: Rollback, member: number, change: Change, code: CoreCode = core): string {
+  const api = sim.member(member).process?.api ?? expect.unreachable(`member ${member} is not running`);
+  return site.run((done) => site.inProcess(member, () => change(api, done, code)));
+}
+
+/** Changes that cannot be merged with those that a rollback has undone. */
+const CHANGES: Readonly<Record<string, Change>> = {
+  users: (api, done, code) =>
+    code.runTask(
+      api.users.replace(null, Buffer.from(JSON.stringify({ format: 1, changedMs: 1, users: [] }))),
+      (end) => done(end instanceof code.TaskError ? end.code : "OK"),
+    ),
+  namespaces: (api, done) =>
+    api.createNamespace(
+      { name: "new", policy: "siblings", n: 3, timeoutMs: 5_000 },
+      { onNamespaceCreated: (_tag, code) => done(code) },
+      0,
+    ),
+  members: requesting({ kind: "weigh", member: 2, weight: 3 }),
+  regions: requesting({ kind: "add-region", region: "new" }),
+  feeds: requesting({ kind: "reader", name: "feed:new", region: "region-1", isListed: true }),
+};
+
+/** The first region forgets a topology that the second one uses. Member 3 then also loses its disk, and recovers from the other two. */
+function changeInIsolation(code: CoreCode): string[] {
+  const cluster = new Rollback(code, {});
+  const { sim } = cluster;
+  const unexpected = (members: readonly number[], expected: string): string[] =>
+    members.flatMap((member) =>
+      Object.entries(CHANGES).flatMap(([what, change]) => {
+        const ended = codeOf(cluster, member, change, code);
+        return ended === expected ? [] : `a change of ${what} at member ${member} ends in ${ended}`;
+      }),
+    );
+  const rollBack = cluster.snapshot(HOME);
+  expect(codeOf(cluster, 1, requesting({ kind: "pause", isPaused: true }))).toBe("OK");
+  rollBack();
+  cluster.cutOff(HOME);
+  sim.member(3).disk.lose();
+  cluster.start(HOME);
+  const problems = unexpected([3, 1], "QUORUM");
+  if (problems.length > 0) return problems;
   cluster.heal();
-  expect(changes()).toEqual(["OK", "OK"]);
+  expect(sim.members.map(({ process }) => process?.api?.topology.isPaused)).not.toContain(false);
+  return unexpected([1], "OK");
+}
+
+test("a region that has restarted in isolation can give up the other region, but none of its own members", () => {
+  const cluster = new Rollback(core, {});
+  startIsolated(cluster);
+  cluster.kill([3]);
+  cluster.sim.pass(2_000);
+  const requests: core.TopologyRequest[] = [
+    { kind: "remove", member: 3, state: "lost" },
+    { kind: "abandon", members: [3] },
+    { kind: "abandon", members: [4, 5, 6] },
+    { kind: "remove", member: 3, state: "lost" },
+  ];
+  const codes = requests.map((request) => codeOf(cluster, 1, requesting(request)));
+  expect(codes).toEqual(["QUORUM", "INVALID", "OK", "OK"]);
 });
 
 test("writes after a rollback are logged if their partitions are discarded as outdated", () => {
@@ -320,6 +363,18 @@ const CHECK = "cluster/peers/rollback-check.ts";
 const NEVER_WAITS = patch("coordinator/cas/proposal-operation.ts", "isRecent && hasTime", "false");
 
 testPlanted([
+  {
+    bug: "a rolled-back region forks the topology",
+    run: changeInIsolation,
+    patches: [patch("membership/moves/proposal.ts", "links.rollbacks.hasRestartedInIsolation", "false")],
+    problem: /^a change of members at member 3 ends in OK/,
+  },
+  {
+    bug: "a member that has recovered from a rolled-back region trusts its data",
+    run: changeInIsolation,
+    patches: [patch(CHECK, "this.#startedEmpty &&", "false &&")],
+    problem: /^a change of users at member 3 ends in OK/,
+  },
   {
     bug: "a restarted region continues its actors",
     run: schedule(isolated, { policy: "merge" }),

@@ -27,10 +27,11 @@ interface RollbackCheckDeps {
 
 /** The text of a `QUORUM` error while `RollbackCheck.hasRestartedInIsolation` holds. */
 export const RESTARTED_IN_ISOLATION =
-  "this region has restarted and has not reached another region since, so its users and namespaces may be outdated; nothing was changed; retry when the regions are connected, or run 'kvorum status' for the next step";
+  "this region has restarted and has not reached another region since, so its users, members and namespaces may be outdated; nothing was changed; retry when the regions are connected";
 
 export class RollbackCheck {
   readonly #deps: RollbackCheckDeps;
+  readonly #startedEmpty: boolean;
   #state: StartState;
   #floor: number;
   #hasPeerClock = false;
@@ -38,6 +39,7 @@ export class RollbackCheck {
   /** An empty directory needs no confirmation, because it serves nothing until it is known to be new or has recovered. */
   constructor(deps: RollbackCheckDeps, isEmpty: boolean) {
     this.#deps = deps;
+    this.#startedEmpty = isEmpty;
     this.#state = isEmpty ? "confirmed" : "meeting";
     this.#floor = this.#newFloor();
     this.update();
@@ -50,15 +52,18 @@ export class RollbackCheck {
 
   /**
    * Whether only another region could reveal a rollback, and none has been met. The first of two regions is a quorum by itself. Its changes
-   * to the users or namespaces could then undo a revocation or reuse an ID, and unlike writes to keys, they cannot be merged later.
+   * could then undo a revocation or give an epoch two topologies, and unlike writes to keys, they cannot be merged later.
    */
   get hasRestartedInIsolation(): boolean {
-    if (this.#state === "confirmed") return false;
     const { topology, peers } = this.#deps;
+    const all = [...peers.values()].filter(({ id }) => !isGone(topology, id));
+    // A directory that was empty is only as current as the members from which it was filled.
+    const hasUnconfirmedSource =
+      this.#startedEmpty &&
+      all.some(({ session, startState }) => session !== 0 && startState !== "confirmed");
+    if (this.#state === "confirmed" && !hasUnconfirmedSource) return false;
     const others = otherRegions(topology).flatMap(({ id, change }) => (change === undefined ? id : []));
-    const remote = [...peers.values()].filter(
-      ({ id }) => others.includes(regionOf(topology, id)) && !isGone(topology, id),
-    );
+    const remote = all.filter(({ id }) => others.includes(regionOf(topology, id)));
     return remote.length > 0 && remote.every(({ session }) => session === 0);
   }
 

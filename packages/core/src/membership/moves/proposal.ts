@@ -7,6 +7,7 @@ import type { Timers } from "../../control/timers.ts";
 import { type MemberId, isActive } from "../../model/member.ts";
 import type { Epoch, Topology } from "../../model/topology.ts";
 import type { PeerLinks } from "../../cluster/peers/links.ts";
+import { RESTARTED_IN_ISOLATION } from "../../cluster/peers/rollback-check.ts";
 import type { Random } from "../../ports/random.ts";
 import { topologyText } from "../../algorithms/ring/topology-text.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
@@ -66,8 +67,14 @@ export class TopologyProposal extends Timer {
 
   propose(): void {
     const { self, topology, timers, links, calls, voter } = this.#deps;
-    const text = this.#nextText();
-    if (text === null) return;
+    const next = this.#next();
+    if (next === null) return;
+    // Another region may use an epoch that a rollback has undone here. That no longer matters if the change gives up all other regions.
+    if (links.rollbacks.hasRestartedInIsolation && next.regions.length > 1) {
+      this.#refuse("QUORUM", RESTARTED_IN_ISOLATION);
+      return;
+    }
+    const text = topologyText(next);
     const proposer = voter.voters
       .flatMap(({ members }) => members)
       .find((member) => !this.#spent.has(member) && (member === self || links.reachable(member)));
@@ -87,8 +94,8 @@ export class TopologyProposal extends Timer {
 
   /** Adopts the change without a vote, for when no quorum is left. */
   force(): void {
-    const text = this.#nextText();
-    if (text !== null) this.#onDecided(text);
+    const next = this.#next();
+    if (next !== null) this.#onDecided(topologyText(next));
   }
 
   override onTimer(nowMs: number): void {
@@ -100,8 +107,8 @@ export class TopologyProposal extends Timer {
     else timers.after(this, CHECK_EVERY_MS);
   }
 
-  /** Returns the text of the topology to propose. Ends the change and returns null if it is refused, or in effect already. */
-  #nextText(): string | null {
+  /** Returns the topology to propose. Ends the change and returns null if it is refused, or in effect already. */
+  #next(): Topology | null {
     const { topology, clock } = this.#deps;
     const changed = this.#change(topology.current);
     const next = changed?.ok === true ? this.#checked(changed.topology) : changed;
@@ -112,7 +119,7 @@ export class TopologyProposal extends Timer {
       this.#epoch = next.topology.epoch;
       // The expiry clock is the median of the region's clocks, so one wrong clock cannot misdate a revocation.
       const revocations = revocationsAfter(topology, next.topology, clock.expiry.nowMs());
-      return topologyText({ ...next.topology, revocations });
+      return { ...next.topology, revocations };
     }
     return null;
   }
