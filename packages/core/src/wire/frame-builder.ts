@@ -34,7 +34,15 @@ export class FrameBuilder {
   }
 
   /** Fills in the header of the open frame, or removes the frame if it has no messages. Does nothing if no frame is open. */
-  finish(writer: LinkWriter, epoch: number, clock: number, round = 0, wallMs = 0, judgedMs = 0): void {
+  finish(
+    writer: LinkWriter,
+    epoch: number,
+    clock: number,
+    round = 0,
+    wallMs = 0,
+    judgedMs = 0,
+    clocks = 0,
+  ): void {
     const start = this.#start;
     if (start === NONE) return;
     this.#start = NONE;
@@ -48,7 +56,7 @@ export class FrameBuilder {
     view.setUint32(start, FRAME_MAGIC);
     view.setUint8(start + 4, FRAME_VERSION);
     view.setUint8(start + 5, 0);
-    view.setUint16(start + 6, 0);
+    view.setUint16(start + 6, clocks);
     view.setUint32(start + 8, epoch);
     setUint64(view, start + 12, clock);
     setUint64(view, start + 20, round);

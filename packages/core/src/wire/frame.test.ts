@@ -72,7 +72,6 @@ test("each kind of invalid header has its own error message", () => {
   expect(failureOf(change(4, 2))).toBe("frame version 2 is not supported");
   expect(failureOf(change(23, 9))).toBe("frame header checksum mismatch");
   expect(failureOf(reseal(change(5, 1)))).toBe("a frame header has reserved bits set");
-  expect(failureOf(reseal(change(7, 1)))).toBe("a frame header has reserved bits set");
   expect(failureOf(reseal(change(13, 0x20)))).toBe("a frame's clock is out of range");
   expect(failureOf(reseal(change(47, 0)))).toBe("a frame is empty");
   expect(failureOf(change(FRAME_HEADER_BYTES, 2))).toBe("frame payload checksum mismatch");

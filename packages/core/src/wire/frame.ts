@@ -5,7 +5,7 @@
  *      0 u32  magic "KVF1"            20 u64  the last commit group that the sender has synced
  *      4 u8   frame version, 3        28 u64  the sender's wall clock, ms since 1970
  *      5 u8   flags, 0                36 u64  the sender's expiry clock, ms since 1970
- *      6 u16  reserved, 0             44 u32  payload length, at least 1
+ *      6 u16  known wall clocks       44 u32  payload length, at least 1
  *      8 u32  the sender's epoch      48 u32  CRC-32C of the payload
  *     12 u64  clock: the sender's HLC 52 u32  CRC-32C of the 52 bytes before
  *                                     56      payload: messages
@@ -32,6 +32,8 @@ export class FrameHeader {
   wallMs = 0;
   /** The sender's expiry clock. */
   judgedMs = 0;
+  /** The number of wall clocks on which the sender's expiry clock is based. */
+  clocks = 0;
   length = 0;
   payloadCrc = 0;
   readonly #reader = new ByteReader();
@@ -44,7 +46,7 @@ export class FrameHeader {
     const version = reader.u8();
     if (version !== FRAME_VERSION) return `frame version ${version} is not supported`;
     const flags = reader.u8();
-    const reserved = reader.u16();
+    this.clocks = reader.u16();
     this.epoch = reader.u32();
     const clockHigh = reader.u32();
     const clockLow = reader.u32();
@@ -56,7 +58,7 @@ export class FrameHeader {
     this.payloadCrc = reader.u32();
     if (reader.u32() !== crc32c(bytes, at, at + FRAME_HEADER_CHECKSUMMED))
       return "frame header checksum mismatch";
-    if (flags !== 0 || reserved !== 0) return "a frame header has reserved bits set";
+    if (flags !== 0) return "a frame header has reserved bits set";
     if (reader.failed) return "a frame's commit sequence or time is out of range";
     if (!Number.isSafeInteger(this.clock)) return "a frame's clock is out of range";
     if (this.length === 0) return "a frame is empty";

@@ -23,9 +23,9 @@ function decodeOne(bytes: Uint8Array): PlainMessage[] | null {
 function parse(bytes: Uint8Array): { frames: GoldenFrame[]; failure: string } {
   const frames: GoldenFrame[] = [];
   const onFrame = (chunk: Uint8Array, from: number, to: number, header: FrameHeader): boolean => {
-    const { epoch, clock, round, wallMs, judgedMs } = header;
+    const { epoch, clock, round, wallMs, judgedMs, clocks } = header;
     const payload = hex(chunk.subarray(from, to));
-    frames.push({ epoch, clock, round, wallMs, judgedMs, payload, hex: hex(bytes) });
+    frames.push({ epoch, clock, round, wallMs, judgedMs, clocks, payload, hex: hex(bytes) });
     return true;
   };
   const parser = new FrameParser({ onFrame }, 1 << 20);
@@ -33,8 +33,13 @@ function parse(bytes: Uint8Array): { frames: GoldenFrame[]; failure: string } {
   return { frames, failure: parser.failure };
 }
 
+function encodedFrame({ payload, epoch, clock, round, wallMs, judgedMs, clocks }: GoldenFrame): string {
+  return hex(frameOf(unhex(payload), epoch, clock, round, wallMs, judgedMs, clocks));
+}
+
 if (process.env["KVORUM_RECORD_PROTOCOL"] === "1") {
   for (const message of golden.messages) message.hex = encoded(message);
+  for (const frame of golden.frames) frame.hex = encodedFrame(frame);
   writeFileSync(new URL("golden-vectors.json", import.meta.url), `${JSON.stringify(golden, null, 2)}\n`);
 }
 
@@ -66,8 +71,7 @@ test("a message with any byte changed is rejected or decodes differently", () =>
 });
 
 test.each(golden.frames)("the frame of epoch $epoch encodes to and parses from its golden bytes", (frame) => {
-  const { epoch, clock, round, wallMs, judgedMs } = frame;
-  expect(hex(frameOf(unhex(frame.payload), epoch, clock, round, wallMs, judgedMs))).toBe(frame.hex);
+  expect(encodedFrame(frame)).toBe(frame.hex);
   expect(parse(unhex(frame.hex))).toEqual({ frames: [frame], failure: "" });
 });
 

@@ -1,18 +1,19 @@
 /** Tests that one wrong clock does not change a TTL, and that a value seen as expired by one reader is not live for a later one. */
-import { DEFAULT_LIMITS } from "@kvorum/core";
+import { DEFAULT_LIMITS, type ConflictPolicy } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import type { CoreCode } from "../environment/core-code.ts";
 import { type PlantedSchedule, testPlanted } from "./planted.fixture.ts";
 import { Script, formed } from "../scenarios/script.ts";
 
 const TTL_MS = 12_000;
+const SHORT_TTL_MS = 7_000;
 /** Tolerance for the measured lifetime of a lock: small clock differences, and the duration of a request. */
 const SLACK_MS = 100;
 
 /** Sends `SET key value NX PX ttl` through `member`, and returns whether the lock was granted. */
-function lock(script: Script, member: number, key: string): boolean {
+function lock(script: Script, member: number, key: string, ttlMs = TTL_MS): boolean {
   const { process } = script.sim.member(member);
-  const expiryMs = (process?.api?.nowMs() ?? 0) + TTL_MS;
+  const expiryMs = (process?.api?.nowMs() ?? 0) + ttlMs;
   const value = new Uint8Array(1);
   const spec = { condition: "absent", change: "put", value, expiryMs } as const;
   let ended = "";
@@ -74,6 +75,54 @@ function revived(code: CoreCode, earlyMs: number): string[] {
   return after.expired.length > 0 ? [] : ["the value expired on member 1 but is live on member 3"];
 }
 
+/** The ways to give a key a TTL of `SHORT_TTL_MS`. Each computes the expiry by the clock of the member that receives the command. */
+const TTL_WRITES: Readonly<Record<string, (script: Script, member: number, key: string) => void>> = {
+  "SET EX": (script, member, key) => void script.ok(script.put(member, key, { ttlMs: SHORT_TTL_MS })),
+  "SET NX PX": (script, member, key) => void lock(script, member, key, SHORT_TTL_MS),
+  EXPIRE(script, member, key) {
+    script.ok(script.put(member, key));
+    const expiryMs = (script.sim.member(member).process?.api?.nowMs() ?? 0) + SHORT_TTL_MS;
+    script.conditional(member, key, { condition: "present", change: "touch", expiryMs }, () => undefined);
+  },
+};
+
+/**
+ * Member 3 is down, and the clock of member 2 is wrong. The `restarted` members have never seen the clock of member 3, which is the
+ * one that breaks the tie. A TTL that is set at either member must last equally long at both.
+ */
+function withTwoClocks(
+  code: CoreCode,
+  offsetMs: number,
+  restarted: number[],
+  policy: ConflictPolicy,
+): string[] {
+  const { script, sim } = formed(code, { policy });
+  for (const id of [3, ...restarted]) sim.member(id).kill();
+  sim.member(2).stepClock(offsetMs);
+  for (const id of restarted) sim.member(id).boot();
+  sim.passUntil(5_000, () => sim.isFullyUp([1, 2]));
+  const keys = [2, 1].flatMap((writer) =>
+    Object.entries(TTL_WRITES).map(([command, write]) => {
+      const key = `${command} at member ${writer}`;
+      write(script, writer, key);
+      return key;
+    }),
+  );
+  const isLiveAt = (reader: number, key: string): boolean => {
+    const { values, expired } = script.ok(script.get(reader, key));
+    return values.length > expired.length;
+  };
+  const wrongAfter = (ms: number, isLive: boolean): string[] => {
+    sim.pass(ms);
+    return keys.flatMap((key) =>
+      [1, 2]
+        .filter((reader) => isLiveAt(reader, key) !== isLive)
+        .map((reader) => `${key} expires too ${isLive ? "early" : "late"} at member ${reader}`),
+    );
+  };
+  return [...wrongAfter(SHORT_TTL_MS - 1_000, true), ...wrongAfter(1_000, false)];
+}
+
 const schedules: readonly PlantedSchedule[] = [
   {
     bug: "expiry uses the hybrid clock, which follows the member that is furthest ahead",
@@ -87,6 +136,21 @@ const schedules: readonly PlantedSchedule[] = [
         [1, 2, 3],
         [3, 1, 2],
       ].flatMap((replicas) => [-8_000, 8_000].flatMap((aheadMs) => heldTooShort(code, aheadMs, replicas))),
+  },
+  {
+    bug: "a member ignores the time of a neighbor that knows more clocks",
+    problem: /SET EX at member 2 expires too early at member 1/,
+    patches: [patch("cluster/peers/wall-clocks.ts", "peer.clocks > clocks", "false")],
+    run: (code) =>
+      (
+        [
+          [-8_000, [2], "siblings"],
+          [-8_000, [1], "strong"],
+          [-8_000, [1, 2], "lww"],
+          [8_000, [2], "merge"],
+          [8_000, [1, 2], "siblings"],
+        ] as const
+      ).flatMap(([offsetMs, restarted, policy]) => withTwoClocks(code, offsetMs, [...restarted], policy)),
   },
   {
     bug: "expiry uses only the member's own clock",

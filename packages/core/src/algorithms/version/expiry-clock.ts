@@ -36,7 +36,7 @@ export class ExpiryClock {
   #acceptedMs: number;
   #ignoredMs = Infinity;
   #others: OtherClocks = { contradict: () => false, regionOffsetMs: () => 0, slowestOffsetMs: () => 0 };
-  /** Number of wall clocks that the bounds are based on, including this member's. */
+  /** Number of wall clocks in this region that this member has read, including its own. */
   clocks = 1;
 
   constructor(clock: Clock) {

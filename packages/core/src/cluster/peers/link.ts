@@ -118,6 +118,8 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   frameWallMs = 0;
   /** The sender's expiry clock in that frame, in ms since 1970. */
   frameExpiryMs = 0;
+  /** The number of wall clocks on which that expiry clock is based. */
+  frameClocks = 0;
   /** Serial number of this link's latest outgoing frame, counted across all links of this member. */
   openFrame = 0;
   readonly #deps: LinkDeps;
@@ -197,6 +199,7 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
       syncedCommit(),
       expiry.wallMs(),
       expiry.nowMs(),
+      expiry.clocks,
     );
   }
 

@@ -78,7 +78,7 @@ export class PeerClocks {
 
   /** Samples the peer's clocks from the current frame, which was sent after the monotonic time `sinceMs`. */
   onFrame(link: PeerLink, sinceMs = link.openedMs): void {
-    this.#wallClocks.note(link.peer, link.frameWallMs, link.frameExpiryMs, sinceMs);
+    this.#wallClocks.note(link.peer, link.frameWallMs, link.frameExpiryMs, link.frameClocks, sinceMs);
   }
 
   /** Samples the peer's clocks from the first frame of a link. */

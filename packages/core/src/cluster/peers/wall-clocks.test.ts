@@ -35,7 +35,7 @@ class Clocks {
   answers(peer: number, aheadMs: number, roundTripMs = 0): void {
     const { wall, mono } = this.clock;
     const readingMs = Math.floor(wall + aheadMs - roundTripMs / 2);
-    this.walls.note(peer, readingMs, readingMs, mono - roundTripMs);
+    this.walls.note(peer, readingMs, readingMs, 1, mono - roundTripMs);
   }
 
   get offsetMs(): number {
@@ -59,6 +59,19 @@ test.each([
   const clocks = new Clocks();
   for (const [i, aheadMs] of offsets.entries()) clocks.answers(i + 2, aheadMs);
   expect(clocks.offsetMs).toBe(expected);
+});
+
+test("the time of a neighbor stands in for unknown clocks only while it knows more, and cannot outvote known ones", () => {
+  const clocks = new Clocks();
+  const { wall, mono } = clocks.clock;
+  const offsetIfPeerKnows = (count: number): number => {
+    clocks.walls.note(2, wall + 8_000, wall + 8_000, count, mono);
+    return clocks.offsetMs;
+  };
+  clocks.place("here", "here", "here", "here");
+  expect([2, 3, 1].map(offsetIfPeerKnows)).toEqual([0, 8_000, 0]);
+  for (const peer of [3, 4]) clocks.answers(peer, 0);
+  expect(offsetIfPeerKnows(5)).toBe(0);
 });
 
 test("a larger region has no say in this region's time", () => {
@@ -137,14 +150,14 @@ test("drift is tracked without ever falling back to the local clock alone", () =
   for (const peer of [2, 3]) clocks.answers(peer, -8_000);
   // A frame on an hour-old link gives only a vague reading: it may have been sent at any time in that hour.
   const { wall, mono } = clocks.clock;
-  clocks.walls.note(2, wall - 8_000 + 2, wall, mono - 3_600_000);
+  clocks.walls.note(2, wall - 8_000 + 2, wall, 1, mono - 3_600_000);
   expect(clocks.walls.offsetMs(2)).toBeCloseTo(-7_950, -2);
   expect(clocks.offsetMs).toBeLessThan(-7_800);
 });
 
 test("a dialer's first frame does not affect expiry, because it may be stale", () => {
   const clocks = new Clocks();
-  for (const peer of [2, 3]) clocks.walls.note(peer, clocks.clock.wall - 8_000, NOON, -Infinity);
+  for (const peer of [2, 3]) clocks.walls.note(peer, clocks.clock.wall - 8_000, NOON, 1, -Infinity);
   expect(clocks.offsetMs).toBe(0);
   expect(clocks.walls.offsetMs(2)).toBe(-8_000);
   for (const peer of [2, 3]) clocks.answers(peer, -3_000);

@@ -35,6 +35,8 @@ interface PeerClock {
   readonly region: string;
   readonly wall: ClockEstimate;
   readonly expiry: ClockEstimate;
+  /** The number of wall clocks on which its expiry clock is based. */
+  clocks: number;
   /** True while the clock of a peer in this region is reported as skewed. */
   isSkewed: boolean;
 }
@@ -76,20 +78,25 @@ export class WallClocks implements OtherClocks {
     this.#updateMedians();
   }
 
-  /** Records what a peer's two clocks showed, in whole ms since 1970, at some monotonic time between `sinceMs` and now. */
-  note(peer: MemberId, wallMs: number, expiryMs: number, sinceMs: number): void {
+  /**
+   * Records what a peer's two clocks showed, in whole ms since 1970, at some monotonic time between `sinceMs` and now. `clocks` is the
+   * number of wall clocks that the peer knew.
+   */
+  note(peer: MemberId, wallMs: number, expiryMs: number, clocks: number, sinceMs: number): void {
     let known = this.#peers.get(peer);
     if (known === undefined) {
       const region = this.#regionsOfPeers.get(peer);
       if (region === undefined) return;
-      known = { region, wall: new ClockEstimate(), expiry: new ClockEstimate(), isSkewed: false };
+      known = { region, wall: new ClockEstimate(), expiry: new ClockEstimate(), clocks, isSkewed: false };
       this.#peers.set(peer, known);
     }
     const nowMs = this.#clock.monoMs();
     const hasWallChanged = known.wall.note(wallMs, sinceMs, nowMs);
     const hasExpiryChanged = known.expiry.note(expiryMs, sinceMs, nowMs);
-    this.#isMedianStale ||= hasWallChanged || hasExpiryChanged;
-    if (hasWallChanged && this.#peers.size <= FEW_PEERS) this.#updateMedians();
+    const isUrgent = hasWallChanged || clocks !== known.clocks;
+    known.clocks = clocks;
+    this.#isMedianStale ||= isUrgent || hasExpiryChanged;
+    if (isUrgent && this.#peers.size <= FEW_PEERS) this.#updateMedians();
   }
 
   /** Best estimate of the peer's wall clock minus ours, in ms; 0 when unknown. */
@@ -203,13 +210,25 @@ export class WallClocks implements OtherClocks {
       const expiry = rankedClock(members.map((member) => member.expiry));
       this.#regions.set(region, { wall, expiry, agreedMs, skew });
     }
-    const walls = this.#neighborWalls();
+    const known = this.#neighborWalls();
+    const clocks = known.length + 1;
+    const walls = [...known, ...this.#standIns(clocks)];
     const below = Math.floor(walls.length / 2);
-    this.#expiry.keepWithin(
-      rankedClock(walls, below - 1).lowMs,
-      rankedClock(walls, below).highMs,
-      walls.length + 1,
-    );
+    this.#expiry.keepWithin(rankedClock(walls, below - 1).lowMs, rankedClock(walls, below).highMs, clocks);
+  }
+
+  /**
+   * Stands in for the wall clocks that this process has never read, such as those of members that have been down since it started.
+   * Each is replaced by the time of the neighbor that knows the most clocks, if those are more than the `clocks` known here. Otherwise the
+   * two would compute different medians, and a TTL that one of them sets could have passed at once at the other.
+   */
+  #standIns(clocks: number): ClockBounds[] {
+    const [informed] = [...this.#peers.values()]
+      .filter((peer) => peer.region === this.#region && peer.clocks > clocks)
+      .toSorted((a, b) => b.clocks - a.clocks);
+    if (informed === undefined) return [];
+    const neighbors = [...this.#regionsOfPeers.values()].filter((region) => region === this.#region);
+    return neighbors.slice(clocks - 1).map(() => informed.expiry);
   }
 
   #neighborWalls(): ClockBounds[] {
