@@ -166,11 +166,17 @@ class UserHosts {
 
   #check(id: MemberId, api: MemberApi): void {
     const { users } = api;
-    const onChanged = (): void => void (users.isKnown && this.files.set(id, users.value));
+    const check = (): void => {
+      if (users.isKnown && versionOf(users.value) < this.#required)
+        this.problems.add(`member ${id} admits clients by an outdated list`);
+    };
+    const onChanged = (): void => {
+      if (users.isKnown) this.files.set(id, users.value);
+      check();
+    };
     if (!this.#watched.has(api)) users.watch({ saved: this.files.get(id) ?? null, versionOf, onChanged });
     this.#watched.add(api);
-    if (users.isKnown && versionOf(users.value) < this.#required)
-      this.problems.add(`member ${id} admits clients by an outdated list`);
+    check();
   }
 }
 
@@ -233,6 +239,23 @@ function loseNewestList(code: CoreCode): string[] {
   for (const member of members) member.boot();
   hosts.expectKnown(1, "after a restart of all members");
   return [...hosts.problems];
+}
+
+/** No member has its file, as after all disks were full. One member starts long before the others. */
+function loseAllFiles(code: CoreCode): string[] {
+  return [1, 2].flatMap((regions) => {
+    const hosts = new UserHosts(formed(code, 2, { regions }));
+    const { members } = hosts.script.sim;
+    hosts.store(1);
+    for (const member of members) member.kill();
+    hosts.files.clear();
+    hosts.pass(100);
+    members[0]?.boot();
+    hosts.pass(10_000);
+    for (const member of members.slice(1)) member.boot();
+    hosts.expectKnown(1, "after all members have lost their files");
+    return [...hosts.problems];
+  });
 }
 
 const AUTHORIZER = "cluster/peers/peer-authorizer.ts";
@@ -298,5 +321,11 @@ testPlanted([
     problem: /outdated list/,
     patches: [patch(USERS, "if (!this.#isOlder(stored)) return;", "return;")],
     run: loseNewestList,
+  },
+  {
+    bug: "members without files agree that there are no users before they read the stored list",
+    problem: /outdated list/,
+    patches: [patch(USERS, "links.hasWaitedForPeers && isRecovering()", "links.hasWaitedForPeers")],
+    run: loseAllFiles,
   },
 ]);
