@@ -137,6 +137,17 @@ describe.each(Object.entries(REVOCATIONS))("after %s", (_what, { change, takes, 
   });
 });
 
+test("an open HTTP connection is served again when its user is enabled again", async () => {
+  const scene = await startScene(CREDENTIALS.password);
+  const { isServed } = await connectBy(scene, CREDENTIALS.password, {
+    usesKeys: true,
+    path: "/v1/kv/carts/k",
+  });
+  expect(await isServed()).toBe(true);
+  for (const rule of ["off", "on"]) await setUser(scene.other, "joe", rule);
+  expect(await isServed()).toBe(true);
+});
+
 /** Starts a member that requires a login, unless the credential is the lack of one. `other` stands for a second member. */
 async function startScene({ user, rule, isInitial, certificate }: Credential) {
   const authority = certificate === undefined ? null : await TestAuthority.make(["member-1", "member-2"]);

@@ -52,6 +52,12 @@ const WRITES: Readonly<Record<string, Wait>> = {
   "the key of its transaction": { input: "GET k; MULTI; SET k v; EXEC" },
   "the key of its WATCH": { input: "GET k; WATCH k; MULTI; SET k v; EXEC" },
   "its script": { input: SCRIPT, hold: holdScripts },
+  "its key, and then for its script": { input: `GET k; ${SCRIPT}`, hold: holdKeysAndDelayScripts },
+  "its key, and then for the earlier keys of its MSET": {
+    input: "GET k; MSET b v k v",
+    limits: { fanOutMax: 1 },
+  },
+  "its key, and then for the source of its COPY": { input: "GET k; COPY secret k" },
   "the script of its transaction": { input: `MULTI; ${SCRIPT}; EXEC`, hold: holdScripts },
   "the earlier keys of its MSET": { input: "MSET a v k v", limits: { fanOutMax: 1 }, hasBegun: true },
   "the earlier keys of its batch": {
@@ -98,7 +104,7 @@ const READS: Readonly<Record<string, Wait>> = {
 };
 
 /** ACL rules that take away the permission for every command in `WRITES`. */
-const WRITE_REVOCATIONS = ["off", "resetkeys", "resetnamespaces", "-set -mset"];
+const WRITE_REVOCATIONS = ["off", "resetkeys", "resetnamespaces", "-set -mset -copy"];
 const READ_REVOCATIONS = ["off", "resetnamespaces", "-@read"];
 
 describe.each(Object.entries(WRITES))("a write that waits for %s", (_what, how) => {
@@ -254,6 +260,15 @@ function holdScripts(scene: Scene): () => void {
       (name, [...args], user, done) => void scene.held.push(() => scripts.resolve(name, args, user, done)),
     );
   return releaser(scene, () => spy.mockRestore());
+}
+
+function holdKeysAndDelayScripts({ member, server: { scripts } }: Scene): () => void {
+  const resolve = scripts.resolve.bind(scripts);
+  vi.spyOn(scripts, "resolve").mockImplementation((name, [...args], user, done) =>
+    queueMicrotask(() => resolve(name, args, user, done)),
+  );
+  member.answering = "held";
+  return () => undefined;
 }
 
 function holdFeed(scene: Scene): () => void {
