@@ -107,7 +107,7 @@ const CHANNELS: Readonly<Record<string, Channel>> = {
 };
 
 describe.each(Object.entries(REVOCATIONS))("after %s", (_what, { change, takes, of }) => {
-  test.each(of)(`a %s loses ${takes === "nothing" ? takes : `its ${takes}`}`, async (name) => {
+  test.each(of)(`the %s loses ${takes === "nothing" ? takes : `its ${takes}`}`, async (name) => {
     const credential: Credential = CREDENTIALS[name];
     const scene = await startScene(credential);
     const channels = Object.entries(CHANNELS).filter(

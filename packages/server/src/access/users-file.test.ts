@@ -2,6 +2,7 @@
 import { existsSync, promises, readFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
+import { untilTrue } from "@kvorum/testkit";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { makeFrontend, setUser } from "../fixtures/resp/resp-server.fixture.ts";
 import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
@@ -30,8 +31,18 @@ async function deleteUser(failing: readonly ((typeof STEPS)[number] | "rm")[]) {
   });
   await setUser(frontend, "joe", null);
   expect(users.find("joe")).toBeNull();
+  // The member saves the change by itself. `save` only waits for the end of that write.
+  await untilTrue(() => frontend.events.length > 0 || !isJoeInFile(usersFile));
   await users.save();
   return { ...frontend, usersFile, repair };
+}
+
+function isJoeInFile(usersFile: string): boolean {
+  try {
+    return readFileSync(usersFile, "utf8").includes("joe");
+  } catch {
+    return false;
+  }
 }
 
 /** A member that restarts while it is cut off has only its file. */
