@@ -45,14 +45,14 @@ export type Results<T, Operations extends readonly Operation<T>[]> = {
 const OPS: readonly unknown[] = ["get", "getCounter", "getHash", "put", "delete", "increment", "changeHash"];
 
 /** Returns the options of the method that an operation calls. */
-export function optionsOf<T>(operation: Operation<T>): Record<never, never> {
+export function optionsOf<T>(operation: Operation<T>): object {
   const others = operation.op === "put" ? ["op", "key", "value"] : ["op", "key"];
   return Object.fromEntries(Object.entries(operation).filter(([name]) => !others.includes(name)));
 }
 
 /** Throws `ERR` for a malformed operation, whose error could be overlooked among the results. */
 function check<T>(operation: Operation<T>): void {
-  if (!OPS.includes(Object(operation).op))
+  if (operation === null || !OPS.includes(operation.op))
     throw refusal("ERR", `the 'op' of a batch operation must be one of ${OPS.join(", ")}; nothing was done`);
   if ((operation.timeoutMs ?? operation.signal) !== undefined)
     throw refusal("ERR", "timeoutMs and signal are options of the whole batch; nothing was done");

@@ -3,20 +3,12 @@ import { type Codec, type Key, keyOf, optionWords } from "./codecs.ts";
 import type { Connection } from "./connection.ts";
 import { type KvorumError, isTransient, refusal } from "./errors.ts";
 import { checkOptions } from "./option-checks.ts";
+import type { FeedOptions } from "./options.ts";
 import { type State, type VersionReply, stateOf } from "./replies.ts";
 import { type Requests, backoffMs, sleep } from "./requests.ts";
 
 /** How long a member waits for a change before it answers with an empty page. */
 const BLOCK_MS = 1_000;
-
-export interface FeedOptions {
-  /** The maximum number of events per page, up to 1,000. Default: 100. */
-  readonly count?: number;
-  /** Ends the iteration with `ABORTED`. */
-  readonly signal?: AbortSignal;
-  /** Called for each failure that the feed retries automatically, such as a lost member. Throw to end the feed. */
-  readonly onRetry?: (error: KvorumError) => void;
-}
 
 /** The state of a key after a change. A collection or a value that the codec rejects is `unreadable`. */
 export type FeedEvent<T> = { readonly key: Key } & (

@@ -3,7 +3,6 @@
  * environment, and an option that was ignored could leave a key without its TTL or its condition.
  */
 import { refusal } from "./errors.ts";
-import type { FeedOptions } from "./feed.ts";
 import type {
   CallOptions,
   ChangeHashOptions,
@@ -11,6 +10,7 @@ import type {
   CreateFeedOptions,
   DeleteOptions,
   Expiry,
+  FeedOptions,
   GetOptions,
   IncrementOptions,
   ReadQuorum,
@@ -127,7 +127,6 @@ export type Method = keyof typeof OPTIONS;
 /** Throws `ERR` for an option that `method` does not have, or that has a wrong value. An `undefined` value counts as absent. */
 export function checkOptions(method: Method, options: object): void {
   const checks: Readonly<Record<string, Check>> = OPTIONS[method];
-  const refuse = (text: string): Error => refusal("ERR", `${text}; nothing was done`);
   if (!OBJECT.accepts(options)) throw refuse(`the options of ${method} must be an object`);
   const unknown = Object.keys(options).find((name) => !Object.hasOwn(checks, name));
   if (unknown !== undefined)
@@ -138,4 +137,8 @@ export function checkOptions(method: Method, options: object): void {
     if (value !== undefined && !check.accepts(value))
       throw refuse(`the option '${name}' of ${method} must be ${check.wanted}`);
   }
+}
+
+function refuse(text: string): Error {
+  return refusal("ERR", `${text}; nothing was done`);
 }

@@ -1,5 +1,6 @@
 import type { ConnectionOptions } from "node:tls";
 import type { Key } from "./codecs.ts";
+import type { KvorumError } from "./errors.ts";
 
 export interface ConnectOptions {
   /** Addresses of members of one region, as `host:port` or `[IPv6]:port`. One is enough if it is up. */
@@ -99,4 +100,13 @@ export interface CreateFeedOptions extends CallOptions {
   readonly slots?: readonly [first: number, last: number];
   /** Whether the feed begins with all keys that exist. */
   readonly snapshot?: boolean;
+}
+
+export interface FeedOptions {
+  /** The maximum number of events per page, up to 1,000. Default: 100. */
+  readonly count?: number;
+  /** Ends the iteration with `ABORTED`. */
+  readonly signal?: AbortSignal;
+  /** Called for each failure that the feed retries automatically, such as a lost member. Throw to end the feed. */
+  readonly onRetry?: (error: KvorumError) => void;
 }

@@ -1,7 +1,7 @@
 import { type Operation, type Results, optionsOf, runBatch } from "./batch.ts";
 import { type Codec, type Key, type Word, keyOf, optionWords, text, wordOf } from "./codecs.ts";
 import { refusal, unless } from "./errors.ts";
-import { type FeedEvent, type FeedOptions, FeedReader } from "./feed.ts";
+import { type FeedEvent, FeedReader } from "./feed.ts";
 import { Members } from "./members.ts";
 import { type Method, checkOptions } from "./option-checks.ts";
 import type {
@@ -13,6 +13,7 @@ import type {
   CreateFeedOptions,
   DeleteOptions,
   Expiry,
+  FeedOptions,
   GetOptions,
   IncrementOptions,
   PutOptions,
@@ -356,7 +357,8 @@ export class Store<T> {
 
   #conditionWords(condition: Condition<T>): Word[] {
     if (condition === "absent" || condition === "present") return [`IF${condition.toUpperCase()}`];
-    const given: { readonly context?: unknown; readonly value?: T } = Object(condition);
+    const given: { readonly context?: unknown; readonly value?: T } =
+      typeof condition === "object" ? { ...condition } : {};
     // A read has both a context and a value. Its context is the stricter condition.
     if (typeof given.context === "string") return ["IFCONTEXT", given.context];
     if (!("context" in given) && given.value !== undefined) return ["IFVALUE", this.#encode(given.value)];
