@@ -147,9 +147,9 @@ function addTyped(scope: FastifyInstance, auth: HttpAuthenticator): void {
 
 /** Throws `HttpProblem` for a header that the route would ignore, although it asks for a condition or an option. */
 function refuseHeaders({ headers }: FastifyRequest, supported: object = {}): void {
-  const isOption = (name: string): boolean =>
-    name in schemas.WRITE_HEADERS.shape || name.startsWith("kvorum-");
-  const header = Object.keys(headers).find((name) => isOption(name) && !(name in supported));
+  const header = Object.keys(headers)
+    .filter((name) => name in schemas.WRITE_HEADERS.shape || name.startsWith("kvorum-"))
+    .find((name) => !(name in supported));
   if (header !== undefined)
     throw new HttpProblem(400, `the header ${header} is not supported in this request`);
 }

@@ -12,7 +12,6 @@ import { digestOf } from "../../programs/lua/engine.ts";
 import { array, expectConversation, NULL, OK, repliesTo } from "../../fixtures/resp/conversation.fixture.ts";
 import {
   bulk,
-  request,
   startFrontend,
   TestClient,
   type TestFrontend,
