@@ -47,12 +47,15 @@ export interface Path {
 }
 
 /** A path on which member 2 sends the record unasked. */
-function pushed(request: (arrival: Arrival, record: Bytes) => Request): Path {
-  return { isAcknowledged: true, send: (arrival, record) => arrival.push(request(arrival, record)) };
+function pushed(write: (head: Parameters<Request>, arrival: Arrival, record: Bytes) => void): Path {
+  return {
+    isAcknowledged: true,
+    send: (arrival, record) => arrival.push((...head) => write(head, arrival, record)),
+  };
 }
 
 function page<Page>(call: CallFormat<Page, unknown>, isOld = false): Path {
-  return pushed(({ storageKey: key }, value) => (writer, id, deadline) => {
+  return pushed(([writer, id, deadline], { storageKey: key }, value) => {
     const fields = { rows: [{ key, value }], deadline, isOld, isCatchingUp: false };
     // The cast is safe because these are the fields of all calls that send a page.
     encodeCall(writer, id, deadline, call.number, encode(call.request, fields as Page));
@@ -90,22 +93,14 @@ function serialRead({ cluster, namespace, key }: Arrival): void {
 }
 
 export const PATHS: Readonly<Record<string, Path>> = {
-  "a write, commit or read repair": pushed(
-    ({ storageKey }, record) =>
-      (...head) =>
-        encodeReplicate(...head, true, false, storageKey, record),
+  "a write, commit or read repair": pushed((head, { storageKey }, record) =>
+    encodeReplicate(...head, true, false, storageKey, record),
   ),
-  "an overwrite": pushed(
-    ({ storageKey }, record) =>
-      (...head) =>
-        encodeReplicate(...head, true, true, storageKey, record),
+  "an overwrite": pushed((head, { storageKey }, record) =>
+    encodeReplicate(...head, true, true, storageKey, record),
   ),
   "a write to a fallback": {
-    ...pushed(
-      ({ storageKey }, record) =>
-        (...head) =>
-          encodeHint(...head, true, false, 3, storageKey, record),
-    ),
+    ...pushed((head, { storageKey }, record) => encodeHint(...head, true, false, 3, storageKey, record)),
     row: "hint",
     limits: { hintsMax: 100 },
   },
@@ -114,7 +109,7 @@ export const PATHS: Readonly<Record<string, Path>> = {
   "a write from another region": page(deliverToRegion),
   "a repair that an exchange sends": page(storeRecords),
   "a proposal": {
-    ...pushed(({ storageKey, cluster, since }, record) => (...head) => {
+    ...pushed((head, { storageKey, cluster, since }, record) => {
       const ballot = { epoch: since, clock: hlcOfMs(cluster.at(2).wallMs()), member: 2 };
       encodeAccept(...head, false, storageKey, { ballot, outcomes: EMPTY_BYTES, next: NO_BALLOT, record });
     }),

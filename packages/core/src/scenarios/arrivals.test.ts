@@ -3,11 +3,11 @@ import { describe, expect, test } from "vitest";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { ConflictPolicy } from "../model/namespace.ts";
-import { listsOfAll, fencedIn } from "../algorithms/ring/regions.ts";
+import { fencedIn, firstDecision, listsOfAll } from "../algorithms/ring/regions.ts";
 import { topologyText } from "../algorithms/ring/topology-text.ts";
 import { casDot } from "../algorithms/version/cas-actor.ts";
 import { contextWith } from "../algorithms/version/causal-context.ts";
-import { NO_PLAIN_WRITES, NO_STAMP, type Version } from "../algorithms/version/dot.ts";
+import { type Dot, NO_PLAIN_WRITES, NO_STAMP, type Version, sharedDot } from "../algorithms/version/dot.ts";
 import { encodeRecord, versionsOf } from "../algorithms/version/record.ts";
 import { updateTtl } from "../algorithms/version/ttl.ts";
 import { followedBy } from "../cluster/topology/succession.ts";
@@ -15,37 +15,47 @@ import { running } from "../fixtures/cluster/fake-peer.fixture.ts";
 import { flipped } from "../fixtures/storage/held-storage.fixture.ts";
 import { Arrival, PATHS, type Path, SETTLE_MS, clusterFor } from "./arrivals.fixture.ts";
 import type { TestCluster } from "./cluster.fixture.ts";
-import { FUTURE, NOW, recordOf } from "./forged-messages.fixture.ts";
+import { FUTURE, NOW } from "./forged-messages.fixture.ts";
 
-const OLD = recordOf([2], NOW, "old");
-const NEW = recordOf([2], NOW + 1, "new");
-const CONCURRENT = recordOf([3], NOW + 1, "concurrent");
-const TOMBSTONE = { kind: "tombstone", expiryMs: 0, value: EMPTY_BYTES } as const;
-const DELETED = recordWith({ ...TOMBSTONE, dot: { member: 2, start: 1, clock: NOW + 1 } });
-const RENEWED = updateTtl(OLD, 0, 0, { clock: NOW + 1, member: 2 });
-const EXPIRING = recordWith({
-  ...TOMBSTONE,
-  kind: "value",
-  value: latin1Encode("old"),
-  expiryMs: 1_800_000_000_000,
-  dot: { member: 2, start: 1, clock: NOW },
-});
+const FIRST = { member: 2, start: 1, clock: NOW };
+const SECOND = { ...FIRST, clock: NOW + 1 };
+const OTHER = { ...SECOND, member: 3 };
+const FAR_MS = 1_800_000_000_000;
+
+const OLD = written("old", FIRST);
+const NEW = written("new", SECOND);
+const CONCURRENT = written("concurrent", OTHER);
+const DELETED = deleted(SECOND);
+const EXPIRING = written("old", FIRST, { expiryMs: FAR_MS });
+const RENEWED = updateTtl(OLD, 0, 0, SECOND);
+const EXPIRED = written("old", FIRST, { expiryMs: 1 });
+const FREED = deleted(FIRST, { expiryMs: 1 });
+
+/** A conditional write that has missed an earlier SET of its own region, and one of another region. */
+const CONDITIONAL = written("old", casDot(NOW + 2), { base: { clock: NOW, member: 2, region: 1 } });
+const SET_HERE = written("new", sharedDot(1, 2, NOW + 1));
+const SET_ELSEWHERE = written("new", sharedDot(2, 5, NOW + 1));
 
 /** Deletes under a new policy, whose writers have not seen `OLD`. */
-const AS_STRONG = { ...TOMBSTONE, dot: casDot(NOW + 1), base: { ...NO_STAMP, region: NO_PLAIN_WRITES } };
-const merge = {
-  seen: [],
-  reset: NO_STAMP,
-  expirySet: NO_STAMP,
-  createdMs: 0,
-  changed: NOW,
-  entryTable: EMPTY_BYTES,
-};
-const AS_MERGE = { ...TOMBSTONE, dot: { member: 3, start: 1, clock: NOW + 1 }, merge };
+const DELETED_AS_STRONG = deleted(casDot(NOW + 1), { base: { ...NO_STAMP, region: NO_PLAIN_WRITES } });
+const DELETED_AS_MERGE = deleted(OTHER, {
+  merge: {
+    seen: [],
+    reset: NO_STAMP,
+    expirySet: NO_STAMP,
+    createdMs: 0,
+    changed: NOW,
+    entryTable: EMPTY_BYTES,
+  },
+});
 
-function recordWith(version: Version): Bytes {
-  const { member, start, clock } = version.dot;
-  return encodeRecord(contextWith(EMPTY_BYTES, member, start, clock), [version]);
+function written(value: string, dot: Dot, fields: Partial<Version> = {}): Bytes {
+  const version = { dot, kind: "value", expiryMs: 0, value: latin1Encode(value), ...fields } as const;
+  return encodeRecord(contextWith(EMPTY_BYTES, dot.member, dot.start, dot.clock), [version]);
+}
+
+function deleted(dot: Dot, fields: Partial<Version> = {}): Bytes {
+  return written("", dot, { kind: "tombstone", ...fields });
 }
 
 function textOf(record: Bytes | null): string {
@@ -73,14 +83,14 @@ function merges(held: Bytes, sent: Bytes, result: string): Rule {
   return { check, except: ({ row }) => row === "acceptor" };
 }
 
-/** Like `merges`, but `OLD` loses to a write whose client has not seen it. Fallbacks keep only plain writes, and all their siblings. */
+/** Like `merges`, but the value `old` loses to a write whose client has not seen it. Fallbacks keep only plain writes, and all their siblings. */
 function displaces(held: Bytes, sent: Bytes, result: string): Rule {
   const check = (arrival: Arrival): void => {
     arrival.hold(held);
     arrival.send(sent);
     expect(textOf(arrival.stored)).toBe(result);
     // A sender that gets no acknowledgment still has the value.
-    const isLastCopy = held === OLD ? arrival.path.replaces !== true : arrival.isAcknowledged;
+    const isLastCopy = textOf(held) === "old" ? arrival.path.replaces !== true : arrival.isAcknowledged;
     if (isLastCopy) expect(ledgerOf(arrival)).toEqual(["old"]);
   };
   return { check, except: ({ row }) => row !== undefined };
@@ -134,8 +144,34 @@ function fence(arrival: Arrival): void {
   );
 }
 
+/** Stops all members for so long that tombstone GC could have purged a key. */
+function pause({ cluster }: Arrival): void {
+  cluster.nowMs += 2 * cluster.limits.recordAgeMsMax;
+}
+
 function deleteNamespace(arrival: Arrival): void {
   adopt(arrival, { namespaces: arrival.topology.namespaces.filter(({ id }) => id !== arrival.namespace) });
+}
+
+function moveNamespaceAway(arrival: Arrival): void {
+  const away = { regions: [], decision: firstDecision([]) };
+  const namespaces = arrival.topology.namespaces.map((info) =>
+    info.id === arrival.namespace ? { ...info, ...away } : info,
+  );
+  adopt(arrival, { namespaces });
+}
+
+function leavesNothingAfter(remove: (arrival: Arrival) => void): Rule {
+  const check = (arrival: Arrival): void => {
+    const deliver = arrival.intercept(NEW);
+    remove(arrival);
+    deliver();
+    arrival.cluster.run(SETTLE_MS);
+    expect(arrival.isAcknowledged).toBe(false);
+    // A request that member 1 has begun itself may still store the record. The cleanup waits for such requests.
+    arrival.runUntil(() => arrival.stored === null);
+  };
+  return { check, policy: "siblings" };
 }
 
 const isUnacknowledged = ({ isAcknowledged = false }: Path): boolean => !isAcknowledged;
@@ -148,17 +184,25 @@ const RULES: Readonly<Record<string, Rule>> = {
   "a deleted key stays deleted": merges(DELETED, OLD, "deleted"),
   "a TTL update is applied": merges(EXPIRING, RENEWED, "old"),
   "a TTL update is not undone": merges(RENEWED, EXPIRING, "old"),
-  "a key stays deleted after a change to strong": displaces(recordWith(AS_STRONG), OLD, "deleted"),
-  "a key stays deleted after a change to merge": displaces(recordWith(AS_MERGE), OLD, "deleted"),
+  "an expired value that was freed stays freed": merges(FREED, EXPIRED, "deleted"),
+  "a value is not freed if its TTL was updated in time": merges(FREED, RENEWED, "old"),
+  "a SET replaces a conditional write that has missed it": displaces(CONDITIONAL, SET_HERE, "new"),
+  "a SET from another region is kept beside a conditional write": merges(
+    CONDITIONAL,
+    SET_ELSEWHERE,
+    "new and old",
+  ),
+  "a key stays deleted after a change to strong": displaces(DELETED_AS_STRONG, OLD, "deleted"),
+  "a key stays deleted after a change to merge": displaces(DELETED_AS_MERGE, OLD, "deleted"),
   "a delete under a new policy removes the value": {
-    ...displaces(OLD, recordWith(AS_STRONG), "deleted"),
+    ...displaces(OLD, DELETED_AS_STRONG, "deleted"),
     // A plain TTL update fails when it meets a record of the new policy.
     except: (path) => path.row !== undefined || path === PATHS["a TTL update"],
   },
   "under lww, the later value stays": { ...displaces(CONCURRENT, OLD, "concurrent"), policy: "lww" },
   "under lww, the later value wins": { ...displaces(OLD, CONCURRENT, "concurrent"), policy: "lww" },
   "a corrupt record is refused": isRefusedAs(flipped(NEW)),
-  "a record from the future is refused": isRefusedAs(recordOf([2], FUTURE, "new")),
+  "a record from the future is refused": isRefusedAs(written("new", { ...FIRST, clock: FUTURE })),
   "a new value does not use the disk reserve": {
     ...isRefusedAfter(({ cluster }) => (cluster.at(1).freeBytes = cluster.limits.diskReserveBytes)),
     // A corrupt record could not even be deleted until it is repaired.
@@ -177,17 +221,20 @@ const RULES: Readonly<Record<string, Rule>> = {
     },
     except: isUnacknowledged,
   },
-  "nothing remains of a deleted namespace": {
+  "nothing remains of a deleted namespace": leavesNothingAfter(deleteNamespace),
+  "nothing remains of a namespace that the region no longer stores": {
+    ...leavesNothingAfter(moveNamespaceAway),
+    // The cleanup is the same as for a deleted namespace, and takes long.
+    except: isUnacknowledged,
+  },
+  "hints and proposals of a deleted namespace are removed": {
     check: (arrival) => {
-      const deliver = arrival.intercept(NEW);
+      arrival.send(NEW);
       deleteNamespace(arrival);
-      deliver();
-      arrival.cluster.run(SETTLE_MS);
-      expect(arrival.isAcknowledged).toBe(false);
-      // A request that member 1 has begun itself may still store the record. The cleanup waits for such requests.
       arrival.runUntil(() => arrival.stored === null);
     },
     policy: "siblings",
+    except: ({ row }) => row === undefined,
   },
   "a stored record survives a power failure": {
     check: (arrival) => {
@@ -199,9 +246,20 @@ const RULES: Readonly<Record<string, Rule>> = {
       expect([textOf(stored), isAcknowledged]).toEqual(["new", path.isAcknowledged === true]);
     },
   },
-  "a record is refused if its key may have been purged since it was read": isRefusedAfter(
-    ({ cluster }) => (cluster.nowMs += 2 * cluster.limits.recordAgeMsMax),
-  ),
+  "a record is refused if its key may have been purged while it was sent": isRefusedAfter(pause),
+  "a record is refused if its key may have been purged while it waited for the disk": {
+    check: (arrival) => {
+      const disks = arrival.cluster.members.map(({ storage }) => storage);
+      for (const disk of disks) disk.silent = true;
+      arrival.send(NEW);
+      pause(arrival);
+      for (const disk of disks) disk.silent = false;
+      arrival.cluster.pump();
+      expect([textOf(arrival.stored), arrival.isAcknowledged]).toEqual(["nothing", false]);
+    },
+    // A member reads its own record before it fetches another.
+    except: isUnacknowledged,
+  },
 };
 
 describe.each(Object.entries(PATHS))("%s", (_, path) => {
