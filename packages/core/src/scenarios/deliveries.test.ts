@@ -5,7 +5,7 @@
 import { describe, expect, test } from "vitest";
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
-import type { PutRequest } from "../coordinator/request/request.ts";
+import type { PutRequest, PutResult } from "../coordinator/request/request.ts";
 import type { MemberId } from "../model/member.ts";
 import type { ConflictPolicy } from "../model/namespace.ts";
 import { preferenceListOf } from "../algorithms/ring/placement.ts";
@@ -35,13 +35,23 @@ const KEEPINGS: readonly Keeping[] = [
   { name: "a hint for a write from another region", regions: 2, away: 1 },
 ];
 
+/** Without caches, a member reads a record from disk before it changes or removes it. */
+const LIMITS = {
+  hintsMax: 100,
+  maxFallbacks: 1,
+  redialMsMax: 50,
+  hintRetryMsMax: 200,
+  valueCacheBytesMax: 0,
+  contextCacheEntriesMax: 0,
+};
+
 /** A message with the write, on its way from the member that has kept it. */
 interface Delivery {
   readonly cluster: TestCluster;
   readonly holder: TestMember;
   readonly target: TestMember;
   readonly deliver: () => void;
-  readonly writeAgain: () => void;
+  readonly write: () => void;
 }
 
 const FAULTS: Readonly<Record<string, (delivery: Delivery) => void>> = {
@@ -58,35 +68,47 @@ const FAULTS: Readonly<Record<string, (delivery: Delivery) => void>> = {
   },
   // Hints are not synced by themselves, so a power failure may leave the latest ones to anti-entropy.
   "the holder is killed": ({ holder }) => holder.kill(),
-  "the key is written again": ({ cluster, holder, target, deliver, writeAgain }) => {
-    // The second write must not reach the target directly.
-    for (const { id } of cluster.members) if (id !== holder.id) cluster.cut(id, target.id);
-    target.freeBytes = 0;
-    writeAgain();
-    target.freeBytes = Infinity;
+  "the key is written again": (delivery) => {
+    writeAgain(delivery);
+    delivery.deliver();
+  },
+  "the key is written again, and the holder reads its disk until the answer is back": (delivery) => {
+    const { cluster, holder, deliver } = delivery;
+    holder.storage.silent = true;
+    writeAgain(delivery);
     deliver();
-    cluster.run(100);
+    cluster.run(20);
+    holder.storage.silent = false;
   },
 };
+
+/** Starts a second write, which the target misses too. */
+function writeAgain({ cluster, holder, target, write }: Delivery): void {
+  for (const { id } of cluster.members) if (id !== holder.id) cluster.cut(id, target.id);
+  target.freeBytes = 0;
+  write();
+  target.freeBytes = Infinity;
+}
 
 describe.each(KEEPINGS)("$name is delivered", ({ regions, policy, isFromOutside = false, away, options }) => {
   let shared: TestCluster | undefined;
   test.each(Object.entries(FAULTS))("although %s", (key, fault) => {
-    const limits = { hintsMax: 100, maxFallbacks: 1, redialMsMax: 50, hintRetryMsMax: 200 };
-    const cluster = (shared ??= new TestCluster(4 * regions, limits, policy, regions));
+    const cluster = (shared ??= new TestCluster(4 * regions, LIMITS, policy, regions));
     const slot = slotOf(latin1Encode(key));
     const lists = fromAll(cluster.topology).map((view) => preferenceListOf(view, slot));
     const [coordinator = 0] = (isFromOutside ? lists[0]?.fallbacks : lists[0]?.replicas) ?? [];
     const missing = lists.at(-1)?.replicas.slice(-away) ?? [];
+    const writes: Answer<PutResult>[] = [];
     let value = "";
     const write = (): void => {
       value = `written at ${cluster.nowMs}`;
-      expect(cluster.set(coordinator, key, value, options).code).toBe("OK");
+      writes.push(cluster.put(coordinator, key, value, options));
       cluster.run(100);
     };
     cluster.isolate(...missing);
     write();
-    fault({ ...intercept(cluster, missing, value), writeAgain: write });
+    fault({ ...intercept(cluster, missing, value), write });
+    cluster.run(100);
     for (const member of cluster.members) {
       member.freeBytes = Infinity;
       if (member.member === null) member.boot();
@@ -96,6 +118,7 @@ describe.each(KEEPINGS)("$name is delivered", ({ regions, policy, isFromOutside 
       !latin1Decode(cluster.at(id).storage.rows.get(row) ?? EMPTY_BYTES).includes(value);
     cluster.heal(200);
     for (let ms = 0; ms < 15_000 && missing.some(lacks); ms += 100) cluster.run(100);
+    expect(writes.filter(({ result }) => result?.code !== "OK")).toEqual([]);
     expect(missing.filter(lacks)).toEqual([]);
   });
 });
@@ -105,9 +128,9 @@ function intercept(
   cluster: TestCluster,
   missing: readonly MemberId[],
   value: string,
-): Omit<Delivery, "writeAgain"> {
+): Omit<Delivery, "write"> {
   const { carry } = cluster;
-  const stopped: Answer<Omit<Delivery, "writeAgain">> = { result: null };
+  const stopped: Answer<Omit<Delivery, "write">> = { result: null };
   cluster.carry = (from, to, bytes, deliver) => {
     if (!missing.includes(to) || !latin1Decode(bytes).includes(value)) return deliver(bytes);
     stopped.result = {
