@@ -4,11 +4,13 @@ import { latin1Encode } from "../base/utf8.ts";
 import type { GetRequest, PutRequest, PutResult } from "../coordinator/request/request.ts";
 import type { MemberId } from "../model/member.ts";
 import type { ConflictPolicy, NamespaceId } from "../model/namespace.ts";
-import type { PreferenceList, Topology } from "../model/topology.ts";
+import type { PreferenceList } from "../model/topology.ts";
 import { EACH_QUORUM, QUORUM } from "../algorithms/quorum/needed.ts";
 import { slotOf } from "../algorithms/ring/slot.ts";
 import { topologyText } from "../algorithms/ring/topology-text.ts";
+import { hasLive } from "../algorithms/version/record.ts";
 import { followedBy } from "../cluster/topology/succession.ts";
+import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
 import { slotCursor } from "../coordinator/scan/scan-cursor.ts";
 import { running } from "../fixtures/cluster/fake-peer.fixture.ts";
 import { fetchAcceptors } from "../repair/antientropy/acceptor-fetch.ts";
@@ -20,7 +22,7 @@ import { keyText } from "./message-text.fixture.ts";
 import { askFlush, askPage } from "./scan.fixture.ts";
 
 /** `missed`: the request has succeeded without seeing the write. */
-export type Outcome = "found" | "missed" | "refused";
+type Outcome = "found" | "missed" | "refused";
 
 interface Asking {
   readonly cluster: TestCluster;
@@ -34,6 +36,7 @@ interface Asking {
 /** Starts a request for a key whose value is 5. The result gives its outcome, or null while there is none. */
 type Reader = (asking: Asking) => () => Outcome | null;
 
+const NO_SUCH_CALL = 0;
 const SLOT = slotOf(latin1Encode("slot"));
 
 function outcomeOf(code: string, isFound: boolean): Outcome {
@@ -97,7 +100,7 @@ function exportOf(isBackup: boolean): Reader {
       else
         outcome = outcomeOf(
           "OK",
-          page.rows.some((row) => keyText(row.key) === key),
+          page.rows.some((row) => keyText(row.key) === key && hasLive(row.value, 0)),
         );
     });
     return () => outcome;
@@ -148,11 +151,12 @@ export type ReaderName = keyof typeof READERS;
 // The cast is safe because `READERS` is a literal.
 export const ALL_READERS = Object.keys(READERS) as readonly ReaderName[];
 
-/** A cluster in which nothing repairs a replica, so that moves, takeovers and recoveries stay in their current stage. */
+/** A cluster in which nothing repairs a replica until a test says so, so that moves, takeovers and recoveries stay in their current stage. */
 export class QuorumTrial {
   readonly cluster: TestCluster;
   namespace: NamespaceId = 1;
-  readonly #tokens = new Map<ReaderName, string>();
+  #sources: readonly MemberId[] = [];
+  readonly #tokens = new Map<string, string>();
 
   constructor(members: number, policy: ConflictPolicy, regions = 1) {
     const limits = {
@@ -165,20 +169,35 @@ export class QuorumTrial {
     this.cluster = new TestCluster(members, limits, policy, regions);
     // A majority of regions takes a `strong` namespace over shortly after the cluster has formed.
     if (regions > 2) this.cluster.run(3_000);
-    for (const { id } of this.cluster.members) this.stopExchangesAt(id);
+    for (const { id } of this.cluster.members) this.#stopExchangesAt(id);
   }
 
-  stopExchangesAt(id: MemberId): void {
+  /** Makes a member refuse the requests of exchanges, unless `copyFrom` has named it. */
+  #stopExchangesAt(id: MemberId): void {
     const { messages } = running(this.cluster.at(id));
     const onCall = messages.onCall.bind(messages);
     messages.onCall = (peer, request, deadline, number, body) => {
-      if (number !== partitionDigests.number && number !== fetchAcceptors.number)
-        onCall(peer, request, deadline, number, body);
+      const isExchange = number === partitionDigests.number || number === fetchAcceptors.number;
+      const isRefused = isExchange && !this.#sources.includes(id);
+      onCall(peer, request, deadline, isRefused ? NO_SUCH_CALL : number, body);
     };
   }
 
+  /** Gives moves, handovers and recoveries time to copy from these members, and to advance if that is enough for them. */
+  copyFrom(...sources: readonly MemberId[]): this {
+    this.#sources = sources;
+    this.without();
+    this.cluster.run(3_000);
+    return this;
+  }
+
+  /** Makes a member unable to save a newer topology, so that it goes on using its current one. */
+  keepTopologyAt(id: MemberId): void {
+    this.cluster.at(id).storage.requireFormat = () => undefined;
+  }
+
   /** Gives all partitions this list in a new epoch, which fences earlier requests. Returns when the members have the topology. */
-  place(list: Omit<PreferenceList, "fallbacks" | "since">, more: Partial<Topology> = {}): void {
+  place(list: Omit<PreferenceList, "fallbacks" | "since">): void {
     const { members } = this.cluster;
     const { current } = running(this.cluster.at(1)).topology;
     const spares = members
@@ -186,11 +205,19 @@ export class QuorumTrial {
       .filter((id) => !list.replicas.includes(id) && id !== list.move?.member);
     const next = { ...list, fallbacks: spares.slice(0, 1), since: current.epoch + 1 };
     const preferenceLists = current.preferenceLists.map(() => next);
-    const text = topologyText(followedBy(current, { ...more, preferenceLists, isPaused: true }));
+    const text = topologyText(followedBy(current, { preferenceLists, isPaused: true }));
     for (const member of members) running(member).onTopology(text);
     this.cluster.pump();
     if (running(this.cluster.at(1)).topology.epoch === current.epoch)
       throw new Error("the topology is invalid");
+  }
+
+  /** Reconnects all members, and changes the topology. */
+  change(request: TopologyRequest): this {
+    this.without();
+    const answer = this.cluster.change(1, request);
+    if (!answer.startsWith("OK")) throw new Error(answer);
+    return this;
   }
 
   /** Cuts off exactly these members. */
@@ -200,28 +227,32 @@ export class QuorumTrial {
     this.cluster.run(200);
   }
 
-  /** Writes each reader's key at member `at`, while the members `away` are cut off. */
-  write(at: MemberId, ...away: readonly MemberId[]): void {
+  /** Writes the keys of all readers at member `at`, while the members `away` are cut off. */
+  write(at: MemberId, ...away: readonly MemberId[]): this {
     const { cluster, namespace } = this;
     this.without(...away);
-    for (const name of ALL_READERS) {
-      const { code, text, receipt } = cluster.set(at, keyOf(name), "5", { namespace });
+    for (const key of KEYS) {
+      const { code, text, receipt } = cluster.set(at, key, "5", { namespace });
       if (receipt === null) throw new Error(`the write has failed: ${code} ${text}`);
-      this.#tokens.set(name, receipt.token);
+      this.#tokens.set(key, receipt.token);
     }
+    return this;
   }
 
   /** Lets member `at` decide a write, so that it may skip the prepare phase of the next one. */
   givePromise(at: MemberId): void {
     const { cluster, namespace } = this;
-    cluster.wait(propose(cluster, at, keyOf("INCR with a promise"), { namespace, ...ADD }));
+    for (const key of KEYS.filter((each) => each.includes("INCR with a promise")))
+      cluster.wait(propose(cluster, at, key, { namespace, ...ADD }));
   }
 
-  /** Starts the readers at member `at`. The result runs the cluster until all have ended, and returns their outcomes. */
-  ask(at: MemberId, names: readonly ReaderName[]): () => Record<string, Outcome> {
+  /** Starts the readers at member `at`. The result runs the cluster until all have ended, and lists those with another `outcome`. */
+  ask(at: MemberId, names: readonly ReaderName[], outcome: Outcome): () => string[] {
     const { cluster, namespace } = this;
-    const start = (name: ReaderName) =>
-      READERS[name]({ cluster, at, namespace, key: keyOf(name), token: this.#tokens.get(name) ?? "" });
+    const start = (name: ReaderName) => {
+      const key = keyOf(name, outcome === "refused");
+      return READERS[name]({ cluster, at, namespace, key, token: this.#tokens.get(key) ?? "" });
+    };
     const wait = (poll: () => Outcome | null): Outcome =>
       cluster.wait({
         get result() {
@@ -230,10 +261,16 @@ export class QuorumTrial {
       });
     // A flush would delete the keys of the other readers, so it starts when they have ended.
     const started = names.map((name) => ({ name, poll: name === "FLUSHDB" ? null : start(name) }));
-    return () => Object.fromEntries(started.map(({ name, poll }) => [name, wait(poll ?? start(name))]));
+    return () => {
+      const outcomes = started.map(({ name, poll }) => `${name}: ${wait(poll ?? start(name))}`);
+      return outcomes.filter((each) => !each.endsWith(outcome));
+    };
   }
 }
 
-export function keyOf(name: ReaderName): string {
-  return `{slot}${name}`;
+/** A refused write may still take effect, so readers that are expected to fail have keys of their own. */
+function keyOf(name: ReaderName, isRefused: boolean): string {
+  return `{slot}${name}${isRefused ? "?" : "!"}`;
 }
+
+export const KEYS = ALL_READERS.flatMap((name) => [keyOf(name, false), keyOf(name, true)]);

@@ -2,14 +2,13 @@
  * Crosses each reader of a quorum with each situation that changes who counts in it (docs/contributing/safety-rules.md). A write is
  * acknowledged by as few members as possible. Each reader must find it if it can reach a quorum, and must fail otherwise.
  */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { MemberId } from "../model/member.ts";
-import type { ConflictPolicy } from "../model/namespace.ts";
-import type { Move } from "../model/topology.ts";
-import { running } from "../fixtures/cluster/fake-peer.fixture.ts";
-import { ALL_READERS, type Outcome, QuorumTrial, type ReaderName, keyOf } from "./quorum-readers.fixture.ts";
+import { CONFLICT_POLICIES, type ConflictPolicy } from "../model/namespace.ts";
+import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
+import { ALL_READERS, KEYS, QuorumTrial, type ReaderName } from "./quorum-readers.fixture.ts";
 
-const READ_ONLY: readonly ReaderName[] = [
+const READ_ONLY: ReaderName[] = [
   "GET",
   "EXISTS",
   "GET of each region",
@@ -18,9 +17,28 @@ const READ_ONLY: readonly ReaderName[] = [
   "export",
   "snapshot",
 ];
-const BY_PAXOS: readonly ReaderName[] = ["serial read", "INCR", "INCR with a promise", "SET NX"];
-/** A backup reads only its own region, so that it continues while the region is cut off. */
-const ACROSS_REGIONS = ALL_READERS.filter((name) => name !== "snapshot");
+const BY_PAXOS: ReaderName[] = ["serial read", "INCR", "INCR with a promise", "SET NX"];
+/** The readers that ask other regions under every policy but `merge`. */
+const REMOTE: ReaderName[] = [...BY_PAXOS, "GET of each region"];
+const LOCAL = ALL_READERS.filter((name) => !REMOTE.includes(name));
+/** A backup reads only its own region even under `strong`, so that it continues while the region is cut off. */
+const STRONG = ALL_READERS.filter((name) => name !== "snapshot");
+
+/** The readers run at member `at`, while the members `away` are cut off. */
+interface Where {
+  readonly at: MemberId;
+  readonly away?: readonly MemberId[];
+}
+
+function expectFound(trial: QuorumTrial, { at, away = [] }: Where, readers = ALL_READERS): void {
+  trial.without(...away);
+  expect(trial.ask(at, readers, "found")()).toEqual([]);
+}
+
+function expectRefused(trial: QuorumTrial, { at, away = [] }: Where, readers = ALL_READERS): void {
+  trial.without(...away);
+  expect(trial.ask(at, readers, "refused")()).toEqual([]);
+}
 
 /** Members 1, 2 and 3 are the replicas, and 1 and 2 have the write. Member 4 is their fallback. */
 function missedBy3(policy: ConflictPolicy = "siblings"): QuorumTrial {
@@ -28,188 +46,182 @@ function missedBy3(policy: ConflictPolicy = "siblings"): QuorumTrial {
   trial.place({ replicas: [1, 2, 3] });
   trial.without(1);
   trial.givePromise(3);
-  trial.write(1, 3);
-  return trial;
+  return trial.write(1, 3);
 }
 
-function changedTo(policy: ConflictPolicy): QuorumTrial {
-  const trial = missedBy3();
-  trial.without();
-  expect(trial.cluster.change(1, { kind: "policy", namespace: 1, policy })).toBe("OK ");
-  return trial;
-}
+describe("a replica has missed the write", () => {
+  test.each(CONFLICT_POLICIES)(
+    "under %s, it counts only with another, and a fallback does not count",
+    (policy) => {
+      const trial = missedBy3(policy);
+      expectRefused(trial, { at: 3, away: [1, 2] });
+      expectFound(trial, { at: 3, away: [1] });
+    },
+  );
 
-/** Member 4 is to replace member 1. */
-function moving(stage: Move["stage"]): QuorumTrial {
-  const trial = missedBy3();
-  trial.place({ replicas: [1, 2, 3], move: { member: 4, position: 0, stage } });
-  return trial;
-}
+  test.each(["strong", "merge"] as const)("the policy has changed to %s since", (policy) => {
+    expectFound(missedBy3().change({ kind: "policy", namespace: 1, policy }), { at: 3, away: [1] });
+  });
 
-/** Member 4 has replaced member 1, and only 4 and 2 have the write. `stale` never learns of the move. */
-function moved(stale: MemberId = 0): QuorumTrial {
-  const trial = new QuorumTrial(5, "siblings");
-  trial.place({ replicas: [1, 2, 3] });
-  if (stale !== 0) trial.cluster.at(stale).storage.requireFormat = () => undefined;
-  trial.place({ replicas: [4, 2, 3], move: { member: 1, position: 0, stage: "draining" } });
-  trial.write(4, 1, 3);
-  return trial;
-}
+  test("a corrupt record does not count as absent", () => {
+    const trial = missedBy3();
+    for (const key of KEYS) trial.cluster.at(2).corrupt(key);
+    expectRefused(trial, { at: 3, away: [1] });
+    expectRefused(trial, { at: 2, away: [1] });
+    expectFound(trial, { at: 4 });
+  });
 
-function wiped2(): QuorumTrial {
-  const trial = missedBy3();
-  const member = trial.cluster.at(2);
-  member.crash();
-  member.storage.rows.clear();
-  member.boot();
-  trial.cluster.pump();
-  trial.stopExchangesAt(2);
-  return trial;
-}
+  test("a replica that has lost its disk counts only when it has copied from all others", () => {
+    const trial = missedBy3();
+    trial.cluster.at(2).storage.rows.clear();
+    trial.cluster.restart(2);
+    trial.copyFrom(3, 4);
+    expectRefused(trial, { at: 3, away: [1] });
+    expectRefused(trial, { at: 2, away: [1] });
+    expectFound(trial.copyFrom(1, 3, 4), { at: 3, away: [1] });
+  });
 
-function corrupt2(): QuorumTrial {
-  const trial = missedBy3();
-  for (const name of ALL_READERS) trial.cluster.at(2).corrupt(keyOf(name));
-  return trial;
-}
+  test("the write was a delete", () => {
+    const trial = new QuorumTrial(3, "siblings").write(1);
+    trial.without(3);
+    for (const key of KEYS) trial.cluster.remove(1, key);
+    trial.without(1);
+    expect(trial.ask(3, READ_ONLY, "missed")()).toEqual([]);
+  });
 
-/** Members 1 to 3 are the deciding region, and 1 and 2 have the write. Members 4 to 6 are another region. */
-function twoRegions(policy: ConflictPolicy): QuorumTrial {
-  const trial = new QuorumTrial(6, policy, 2);
-  trial.write(1, 3);
-  return trial;
-}
+  test("a reader does not share the replies to a request that began before the write", () => {
+    const trial = new QuorumTrial(3, "siblings");
+    const { cluster } = trial;
+    const { carry } = cluster;
+    const delayed: (() => void)[] = [];
+    cluster.carry = (_from, to, bytes, deliver) =>
+      to === 3 ? delayed.push(() => deliver(bytes)) : deliver(bytes);
+    trial.ask(3, READ_ONLY, "missed");
+    const unexpected = trial.write(1).ask(3, READ_ONLY, "found");
+    cluster.carry = carry;
+    for (const deliver of delayed) deliver();
+    expect(unexpected()).toEqual([]);
+  });
 
-function takeover(policy: ConflictPolicy): QuorumTrial {
-  const trial = twoRegions(policy);
-  trial.without();
-  expect(trial.cluster.change(1, { kind: "decide", namespace: 1, regions: ["region-2"] })).toBe("OK ");
-  return trial;
-}
+  test("a write that is not on any disk yet is not shown", () => {
+    const trial = new QuorumTrial(3, "siblings").write(1);
+    const { cluster } = trial;
+    for (const key of KEYS) cluster.remove(1, key);
+    for (const { storage } of cluster.members) storage.held = true;
+    for (const key of KEYS) cluster.put(1, key, "5");
+    cluster.pump();
+    for (const { storage } of cluster.members) storage.showAppends();
+    expect(trial.ask(3, ["GET", "EXISTS", "serial read", "SCAN"], "missed")()).toEqual([]);
+    // An export waits for the appends that it may have read.
+    expect(trial.ask(3, ["export"], "refused")()).toEqual([]);
+  });
+});
 
-/** Three regions of one member decide together, and 1 and 2 have the write. */
-function threeRegions(): QuorumTrial {
+describe("member 4 replaces member 1", () => {
+  const move = { member: 4, position: 0 };
+
+  test("it does not count while it copies, and is needed in a joint quorum", () => {
+    const trial = missedBy3();
+    trial.place({ replicas: [1, 2, 3], move: { ...move, stage: "copying" } });
+    expectRefused(trial, { at: 4, away: [1, 2] });
+    trial.place({ replicas: [1, 2, 3], move: { ...move, stage: "joint" } });
+    expectRefused(trial, { at: 3, away: [1, 4] });
+    expectFound(trial, { at: 4, away: [1] });
+  });
+
+  test("it takes the place only when it has copied from all replicas", () => {
+    const trial = missedBy3();
+    trial.place({ replicas: [1, 2, 3], move: { ...move, stage: "joint" } });
+    expectRefused(trial.copyFrom(3), { at: 3, away: [1, 2] });
+    expectFound(trial.copyFrom(1, 2, 3, 4), { at: 3, away: [1, 2] });
+  });
+
+  test("member 1 does not count afterward, not even for a reader that has missed the move", () => {
+    const trial = new QuorumTrial(5, "siblings");
+    trial.place({ replicas: [1, 2, 3] });
+    trial.keepTopologyAt(5);
+    trial.place({ replicas: [4, 2, 3], move: { member: 1, position: 0, stage: "draining" } });
+    // Members 1 and 3 must stay connected, because member 5 could connect again only with the new topology.
+    for (const id of [1, 3]) trial.cluster.at(id).freeBytes = 0;
+    trial.write(4);
+    for (const id of [1, 3]) trial.cluster.at(id).freeBytes = Infinity;
+    expectRefused(trial, { at: 5, away: [2, 4] });
+    expectRefused(trial, { at: 1, away: [2, 4] });
+    expectFound(trial, { at: 1, away: [4] });
+  });
+});
+
+describe("members 1 to 3 are the deciding region, and 4 to 6 are another", () => {
+  const writtenBy1And2 = (policy: ConflictPolicy) => new QuorumTrial(6, policy, 2).write(1, 3);
+  const writtenBy4And5 = () => new QuorumTrial(6, "siblings", 2).write(4, 6);
+  const takeover: TopologyRequest = { kind: "decide", namespace: 1, regions: ["region-2"] };
+
+  test.each([
+    ["strong", STRONG],
+    ["siblings", REMOTE],
+  ] as const)("under %s, a reader needs a majority of the deciding region", (policy, readers) => {
+    const trial = writtenBy1And2(policy);
+    expectRefused(trial, { at: 4, away: [1, 2] }, readers);
+    expectFound(trial, { at: 4, away: [1] }, readers);
+  });
+
+  test("a reader finds a write of its own region that has not reached the deciding one", () => {
+    expectFound(writtenBy4And5(), { at: 6, away: [4] });
+  });
+
+  test("during a takeover of a strong namespace, a reader needs both regions", () => {
+    const trial = writtenBy1And2("strong").change(takeover).copyFrom(3);
+    expectRefused(trial, { at: 4, away: [1, 2] }, STRONG);
+    expectRefused(trial, { at: 3, away: [4, 5] }, STRONG);
+    expectFound(trial, { at: 4, away: [1] }, STRONG);
+  });
+
+  test("after a takeover, the old region refuses a reader that has missed it", () => {
+    const trial = new QuorumTrial(6, "strong", 2);
+    trial.keepTopologyAt(3);
+    trial.change(takeover).copyFrom(1, 2).write(4);
+    expectRefused(trial, { at: 3, away: [4, 5, 6] }, STRONG);
+  });
+
+  test("a takeover of another namespace suspends Paxos until the new region has the write", () => {
+    const trial = writtenBy1And2("siblings").change(takeover).copyFrom(3);
+    for (const at of [3, 4]) expectRefused(trial, { at }, BY_PAXOS);
+    expectFound(trial.copyFrom(2, 3), { at: 4, away: [1, 2, 3] }, [...BY_PAXOS, ...LOCAL]);
+  });
+
+  test("a region serves a namespace only when it has copied from a majority", () => {
+    const trial = new QuorumTrial(6, "siblings", 2);
+    trial.namespace = trial.cluster.createNamespace("siblings", ["region-1"]);
+    trial
+      .write(1, 3)
+      .change({ kind: "place", namespace: trial.namespace, regions: ["region-1", "region-2"] });
+    expectRefused(trial.copyFrom(3), { at: 4 });
+    expectFound(trial.copyFrom(2, 3), { at: 4, away: [1, 2, 3] }, LOCAL);
+  });
+
+  test("a new region serves only when it has copied from a majority", () => {
+    const addition = { kind: "add-region", region: "far" } as const;
+    const trial = new QuorumTrial(3, "siblings").write(1, 3).change(addition);
+    for (let i = 0; i < 3; i++) trial.cluster.join("far");
+    trial.cluster.run(2_000);
+    expectRefused(trial.change(addition).copyFrom(3), { at: 4 });
+    expectFound(trial.copyFrom(2, 3), { at: 4, away: [1, 2, 3] }, LOCAL);
+  });
+
+  test.each<[string, TopologyRequest]>([
+    ["is removed", { kind: "remove-region", region: "region-2" }],
+    ["gives up the namespace", { kind: "place", namespace: 1, regions: ["region-1"] }],
+  ])("a region that %s stops serving, and hands its writes over", (_, request) => {
+    const trial = writtenBy4And5().change(request);
+    expectRefused(trial, { at: 6 });
+    expectFound(trial.copyFrom(1, 2, 3, 4, 5, 6), { at: 3, away: [4, 5, 6] });
+  });
+});
+
+test("three regions decide a strong namespace, and a reader needs two", () => {
   const trial = new QuorumTrial(3, "strong", 3);
   trial.givePromise(3);
   trial.write(1, 3);
-  return trial;
-}
-
-/** The write is made in the region that does not decide, where members 4 and 5 have it. */
-function writtenElsewhere(): QuorumTrial {
-  const trial = new QuorumTrial(6, "siblings", 2);
-  trial.write(4, 6);
-  return trial;
-}
-
-/** A namespace of the first region is being copied to the second. */
-function spreading(): QuorumTrial {
-  const trial = new QuorumTrial(6, "siblings", 2);
-  trial.namespace = trial.cluster.createNamespace("siblings", ["region-1"]);
-  trial.write(1);
-  expect(trial.cluster.change(1, { kind: "place", namespace: 2, regions: ["region-1", "region-2"] })).toBe(
-    "OK ",
-  );
-  return trial;
-}
-
-/** Members 4 to 6 are a new region, which is copying the data. */
-function newRegion(): QuorumTrial {
-  const trial = new QuorumTrial(3, "siblings");
-  trial.write(1);
-  expect(trial.cluster.change(1, { kind: "add-region", region: "far" })).toBe("OK ");
-  for (let i = 0; i < 3; i++) trial.cluster.join("far");
-  trial.cluster.run(2_000);
-  expect(trial.cluster.change(1, { kind: "add-region", region: "far" })).toBe("OK ");
-  trial.cluster.run(1_000);
-  expect(running(trial.cluster.at(4)).topology.regions[1]?.change?.kind).toBe("syncing");
-  return trial;
-}
-
-type Situation = [
-  name: string,
-  arrange: () => QuorumTrial,
-  at: MemberId,
-  away: MemberId[],
-  outcome: Outcome,
-  readers?: readonly ReaderName[],
-];
-
-test.each<Situation>([
-  ["the reader's replica has missed the write", missedBy3, 3, [1], "found"],
-  ["the same under lww", () => missedBy3("lww"), 3, [1], "found"],
-  ["the same under strong", () => missedBy3("strong"), 3, [1], "found"],
-  ["the same under merge", () => missedBy3("merge"), 3, [1], "found"],
-  ["the same after a change to strong", () => changedTo("strong"), 3, [1], "found"],
-  ["the same after a change to merge", () => changedTo("merge"), 3, [1], "found"],
-  ["the reader is no replica", missedBy3, 4, [1], "found"],
-  ["a fallback does not count", missedBy3, 3, [1, 2], "refused"],
-  ["a copying member does not count", () => moving("copying"), 4, [1, 2], "refused"],
-  ["a joint quorum of a move has three members", () => moving("joint"), 4, [1], "found"],
-  ["two members are no joint quorum", () => moving("joint"), 3, [1, 2], "refused"],
-  ["a draining member asks the new replicas", moved, 1, [4], "found"],
-  ["a draining member does not count", moved, 1, [2, 4], "refused"],
-  ["the former replicas refuse a reader that has missed a move", () => moved(5), 5, [2, 4], "refused"],
-  ["a recovering replica does not count", wiped2, 3, [1], "refused"],
-  ["a recovering replica does not count itself", wiped2, 2, [1], "refused"],
-  ["a corrupt record is read from another replica", corrupt2, 3, [], "found"],
-  ["a corrupt record does not count as absent", corrupt2, 3, [1], "refused"],
-  ["the reader's own corrupt record does not count as absent", corrupt2, 2, [1], "refused"],
-  ["strong reads the deciding region", () => twoRegions("strong"), 4, [1], "found", ACROSS_REGIONS],
-  [
-    "strong needs a majority in the deciding region",
-    () => twoRegions("strong"),
-    4,
-    [1, 2],
-    "refused",
-    ACROSS_REGIONS,
-  ],
-  ["strong reads a majority of regions", threeRegions, 3, [1], "found", ACROSS_REGIONS],
-  ["one of three regions is no majority", threeRegions, 3, [1, 2], "refused", ACROSS_REGIONS],
-  ["a takeover reads the old region", () => takeover("strong"), 4, [1], "found", ACROSS_REGIONS],
-  ["a takeover needs the old region", () => takeover("strong"), 4, [1, 2], "refused", ACROSS_REGIONS],
-  ["a takeover needs the new region", () => takeover("strong"), 3, [4, 5], "refused", ACROSS_REGIONS],
-  ["other policies suspend Paxos in the new region", () => takeover("siblings"), 4, [], "refused", BY_PAXOS],
-  ["other policies suspend Paxos in the old region", () => takeover("siblings"), 3, [], "refused", BY_PAXOS],
-  [
-    "the write has not left the deciding region",
-    () => twoRegions("siblings"),
-    4,
-    [1],
-    "found",
-    [...BY_PAXOS, "GET of each region"],
-  ],
-  [
-    "a minority of the deciding region does not count",
-    () => twoRegions("siblings"),
-    4,
-    [1, 2],
-    "refused",
-    [...BY_PAXOS, "GET of each region"],
-  ],
-  ["the write has not reached the deciding region", writtenElsewhere, 6, [4], "found"],
-  ["a region that is copying a namespace does not serve it", spreading, 4, [], "refused"],
-  ["a new region that is copying the data serves nothing", newRegion, 4, [], "refused"],
-])("%s", (_, arrange, at, away, outcome, readers = ALL_READERS) => {
-  const trial = arrange();
-  trial.without(...away);
-  expect(trial.ask(at, readers)()).toEqual(each(readers, outcome));
+  expectRefused(trial, { at: 3, away: [1, 2] }, STRONG);
+  expectFound(trial, { at: 3, away: [1] }, STRONG);
 });
-
-test("a reader does not share the replies to a request that began before the write", () => {
-  const trial = new QuorumTrial(3, "siblings");
-  const { cluster } = trial;
-  const delayed: (() => void)[] = [];
-  cluster.carry = (_from, to, bytes, deliver) =>
-    to === 3 ? delayed.push(() => deliver(bytes)) : deliver(bytes);
-  trial.ask(3, READ_ONLY);
-  trial.write(1);
-  const outcomes = trial.ask(3, READ_ONLY);
-  cluster.carry = (_from, _to, bytes, deliver) => deliver(bytes);
-  for (const deliver of delayed) deliver();
-  expect(outcomes()).toEqual(each(READ_ONLY, "found"));
-});
-
-function each(readers: readonly ReaderName[], outcome: Outcome): Record<string, Outcome> {
-  return Object.fromEntries(readers.map((name) => [name, outcome]));
-}
