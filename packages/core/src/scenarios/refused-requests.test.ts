@@ -6,7 +6,15 @@ import { CAS_MEMBER } from "../model/member.ts";
 import { SLOTS, slotOf } from "../algorithms/ring/slot.ts";
 import { recordKey } from "../storage/keyspace.ts";
 import type { ConditionalEnvelope } from "../wire/conditional.ts";
-import { encodeConditional, encodePrepare, encodeReplicate, encodeScan } from "../wire/data-messages.ts";
+import {
+  encodeAccept,
+  encodeConditional,
+  encodePrepare,
+  encodeReplicate,
+  encodeScan,
+} from "../wire/data-messages.ts";
+import { NO_BALLOT } from "../algorithms/paxos/ballot.ts";
+import { hlcOfMs } from "../algorithms/version/hlc.ts";
 import { TestCluster } from "./cluster.fixture.ts";
 import { decide, isAccepted } from "./conditional.fixture.ts";
 import { FUTURE, NOW, type Request, askFrom2, recordOf } from "./forged-messages.fixture.ts";
@@ -22,6 +30,16 @@ function replicate(record: Bytes): Request {
 
 function prepare(clock: number): Request {
   return (...head) => encodePrepare(...head, { epoch: 1, clock, member: 2 }, KEY, EMPTY_BYTES);
+}
+
+function accept(clock: number): Request {
+  const proposal = {
+    ballot: { epoch: 1, clock, member: 2 },
+    outcomes: EMPTY_BYTES,
+    next: NO_BALLOT,
+    record: recordOf([2], NOW),
+  };
+  return (...head) => encodeAccept(...head, false, KEY, proposal);
 }
 
 function conditional(asking: Partial<ConditionalEnvelope>): Request {
@@ -74,6 +92,18 @@ test.each([
   cluster.at(1).freeBytes = cluster.limits.diskReserveBytes;
   const codes = [recordOf([2], NOW), record].map((each) => askFrom2(cluster, replicate(each))["code"]);
   expect(codes).toEqual(["OK", "DISKFULL"]);
+});
+
+test("a member that has lost its disk refuses earlier ballots, because it may have promised a higher one", () => {
+  const cluster = new TestCluster(3);
+  const before = hlcOfMs(cluster.at(2).wallMs());
+  cluster.at(1).storage.rows.clear();
+  cluster.restart(1);
+  cluster.run(10_000);
+  const codes = [before, hlcOfMs(cluster.at(2).wallMs())].map(
+    (clock) => askFrom2(cluster, accept(clock))["code"],
+  );
+  expect(codes).toEqual(["CONFLICT", "OK"]);
 });
 
 test("no write makes a record larger than recordBytesMax", () => {

@@ -185,6 +185,17 @@ test.each([
   },
 );
 
+test.each(["joint", "draining"] as const)(
+  "a verification from before the fence does not count in the %s stage",
+  (stage) => {
+    const preferenceLists = placedOn([2], stage).preferenceLists.map((list) => ({ ...list, since: 2 }));
+    const harness = new Harness({ preferenceLists }, {}).runWith({ behind: [2] }, 2_000);
+    harness.runWith({ behind: [], verifiedMs: 1_000 });
+    expect(harness.moves.isDue(2, 0)).toBe(true);
+    expect(harness.runWith({ verifiedMs: Infinity }).moves.isDue(2, 0)).toBe(false);
+  },
+);
+
 test("a new replica verifies its data again when it is to replace a different replica", () => {
   const harness = new Harness(placedOn([2], "copying"));
   harness.run(300);
