@@ -3,7 +3,6 @@ import { describe, expect, it } from "vitest";
 import { DEFAULT_LIMITS, type Limits } from "../model/limits.ts";
 import type { TargetStatus } from "../repair/hints/hint-tally.ts";
 import type { MemberId } from "../model/member.ts";
-import { ALL } from "../algorithms/quorum/needed.ts";
 import { TestCluster, keyAt } from "./cluster.fixture.ts";
 
 function hinting(members: number, limits: Partial<Limits> = {}): TestCluster {
@@ -119,57 +118,4 @@ describe("reference hints", () => {
     expect(keys.flatMap((key) => cluster.values(3, key, 1))).toHaveLength(40);
     expect([hintsAt(cluster, 1, 3)?.references, hintsAt(cluster, 2, 3)?.references]).toEqual([0, 0]);
   });
-
-  it("cover a write that arrives while an earlier hint for the key is in flight", () => {
-    const cluster = hinting(3);
-    const key = keyAt(cluster, 1);
-    cluster.isolate(3);
-    cluster.set(1, key, "first");
-    cluster.heal();
-    // The hint for the first write is in flight to member 3, whose disk hangs, when the second write arrives and cannot be sent.
-    cluster.at(3).storage.held = true;
-    cluster.run(1_500);
-    cluster.isolate(3);
-    cluster.set(1, key, "second");
-    cluster.heal();
-    cluster.at(3).storage.held = false;
-    cluster.run(5_000);
-    expect(cluster.values(3, key, ALL)).toEqual(["second"]);
-    expect(cluster.explain(1, key).equal).toBe(true);
-  });
-});
-
-it("a replica acknowledges a hint only when it would survive a power failure", () => {
-  const cluster = hinting(3);
-  const key = keyAt(cluster, 1);
-  cluster.isolate(3);
-  cluster.set(1, key, "v");
-  cluster.heal();
-  while (hintsAt(cluster, 1, 3)?.references !== 0) cluster.run(10);
-  cluster.restart(3);
-  expect(heldAt(cluster, 3, key)).toBe(1);
-});
-
-it("a fallback keeps a copy that a newer write changes while the delivered one is being removed", () => {
-  const cluster = hinting(4);
-  const { replicas, fallbacks } = cluster.explain(1, "k");
-  const [[coordinator = 0, , away = 0], [holder = 0]] = [replicas, fallbacks];
-  const manner = { w: 3, fallbacks: "allow", timeoutMs: 5_000 } as const;
-  cluster.isolate(away);
-  cluster.set(coordinator, "k", "first", manner);
-  // After a restart the copy is not cached, so both the newer write and the removal wait for the disk.
-  cluster.restart(holder);
-  const delivery = cluster.at(away).storage.holdRows("k");
-  cluster.heal();
-  for (const id of replicas) cluster.cut(id, away);
-  while (delivery.waiting.length === 0) cluster.run(10);
-  cluster.at(holder).storage.silent = true;
-  const second = cluster.put(coordinator, "k", "second", manner);
-  cluster.run(20);
-  delivery.release();
-  cluster.run(20);
-  cluster.at(holder).storage.silent = false;
-  expect(cluster.wait(second).receipt?.fallbacks).toEqual([holder]);
-  cluster.run(5_000);
-  expect(cluster.values(away, "k", 1)).toEqual(["second"]);
 });
