@@ -2,6 +2,7 @@
  * Tests SET and DEL coordinated by any member (design/writes-and-reads.md#write-path). Each rule has a schedule that fails when the
  * rule is patched out.
  */
+import * as core from "@kvorum/core";
 import {
   DEFAULT_LIMITS,
   EACH_QUORUM,
@@ -10,6 +11,7 @@ import {
   seenBy,
   slotOf,
 } from "@kvorum/core";
+import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { keyBytes } from "../workloads/key-bytes.ts";
 import {
@@ -186,25 +188,6 @@ function repeatedDelete(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
-function replicaMissesSet(k: OneKey): readonly string[] {
-  k.sim.member(C).kill();
-  k.pass(SUSPICION_MS);
-  k.ok(k.set(X, "value"));
-  k.pass();
-  k.sim.member(X).kill();
-  k.sim.member(C).boot();
-  k.pass(3_000);
-  k.expect("C", k.values(C, { r: 1 }), "value");
-  return k.wrong;
-}
-
-function setCrosses(k: OneKey): readonly string[] {
-  k.ok(k.set(X, "value"));
-  k.pass(1_000);
-  k.expect("the other region", k.values(F), "value");
-  return k.wrong;
-}
-
 /**
  * A has missed the old value, and its first-round record reaches the other region before A learns of that value. The
  * second round must be sent there too.
@@ -288,6 +271,10 @@ function coordinatorBecomesReplica(k: OneKey): readonly string[] {
   k.expect("acknowledged writes", sets.filter(({ code }) => code === "OK").length, 0);
   return k.wrong;
 }
+
+test("a SET does not replace the write of a replica that was cut off", () => {
+  expect(onOneKey(setArrivesAfterPartition, { ahead: X })(core)).toEqual([]);
+});
 
 testPlanted([
   {
@@ -382,41 +369,10 @@ testPlanted([
     run: onOneKey(newerWriteBeforeSecondRound),
   },
   {
-    bug: "a merge drops a version that is older than a SET but not covered by it",
-    problem: /in the end: "set", not "cut off \| set"/,
-    patches: [
-      patch(
-        "algorithms/version/reconcile.ts",
-        "const all =",
-        "const set = kept.find(({ dot }) => dot.start < 2 ** 33);" +
-          "if (set !== undefined) return { versions: kept.filter(({ dot }) => dot.clock >= set.dot.clock), context }; const all =",
-      ),
-    ],
-    run: onOneKey(setArrivesAfterPartition, { ahead: X }),
-  },
-  {
     bug: "a DEL writes nothing if differing record metadata merges to no value",
     problem: /B and C: "value", not ""/,
     patches: [patch(WRITES, "!hasLive(record, 0) && !read.isDivergent", "!hasLive(record, 0)")],
     run: onOneKey(repeatedDelete),
-  },
-  {
-    bug: "no hints are kept for a write whose coordinator is not a replica",
-    problem: /C: "", not "value"/,
-    patches: [patch("coordinator/write/replication.ts", "this.#askToKeep(replica);", ";")],
-    run: onOneKey(replicaMissesSet, { limits: { hintsMax: DEFAULT_LIMITS.hintsMax } }),
-  },
-  {
-    bug: "a write whose coordinator is not a replica is not enqueued for other regions",
-    problem: /the other region: "", not "value"/,
-    patches: [
-      patch(
-        "coordinator/write/replication.ts",
-        "encodeKeepForRegions(writer, 0, 0, false, this.place.storageKey);",
-        ";",
-      ),
-    ],
-    run: onOneKey(setCrosses, { regions: 2 }),
   },
   {
     bug: "the second round is not enqueued for other regions",

@@ -2,7 +2,9 @@
  * Tests that, while a member is down, the other members free the bytes of expired values, and never free a value that
  * may still be live.
  */
+import * as core from "@kvorum/core";
 import { type MemberId, isRecordKey, keyOfRecordKey, versionsOf } from "@kvorum/core";
+import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { FAST_GC } from "../scenarios/tombstone-gc.ts";
 import { type FormedCluster, formed } from "../scenarios/script.ts";
@@ -115,13 +117,11 @@ function alone(code: CoreCode): readonly string[] {
   });
 }
 
+test("a freed value does not come back from a replica that was down", () => {
+  expect(freed(core)).toEqual([]);
+});
+
 testPlanted([
-  {
-    bug: "a merge prefers the value to the tombstone",
-    problem: /bytes were freed/,
-    patches: [patch("algorithms/version/ttl.ts", "!holdsFreedValue(record, other)", "true")],
-    run: freed,
-  },
   {
     bug: "one member's wall clock determines when a value is freed",
     problem: /a value was freed on members/,

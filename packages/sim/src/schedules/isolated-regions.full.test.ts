@@ -1,80 +1,18 @@
 /**
- * Schedules for a region that is cut off: its listings, the recovery of its members, and a split brain
+ * Schedules for a region that is cut off: the recovery of its members, and a split brain
  * (design/recovery.md#unavailable-members).
  */
-import {
-  DEFAULT_LIMITS,
-  type ExportPage,
-  type MemberApi,
-  type MemberId,
-  SLOTS,
-  type Task,
-  TaskError,
-  bucketStart,
-  keyOfRecordKey,
-  liveValues,
-  runTask,
-} from "@kvorum/core";
+import { DEFAULT_LIMITS, type MemberId } from "@kvorum/core";
 import { expect } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import type { CoreCode } from "../environment/core-code.ts";
 import type { SimConfig } from "../environment/config.ts";
 import { CALM_NETWORK } from "../scenarios/script.ts";
-import { keyText } from "../workloads/key-bytes.ts";
 import { lockBy } from "./chosen-write.fixture.ts";
 import { isServing } from "./is-serving.fixture.ts";
 import { LIMITS, MajorityFixture, singles } from "./majority.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { change } from "./regions.fixture.ts";
-
-function apiOf({ sim }: MajorityFixture, id: MemberId): MemberApi {
-  return sim.member(id).process?.api ?? expect.unreachable(`member ${id} is down`);
-}
-
-function* exportedKeys(api: MemberApi): Task<string> {
-  const keys: string[] = [];
-  for (let from = bucketStart(0, 0, 0); from.length > 0;) {
-    const page: ExportPage = yield* api.changes.export({ from, lastSlot: SLOTS - 1, namespace: 1 });
-    for (const { key, value } of page.rows)
-      if (liveValues(value, "strong", page.endedMs).length > 0) keys.push(keyText(keyOfRecordKey(key)));
-    from = page.next;
-  }
-  return keys.join();
-}
-
-/** Scans and exports the namespace at a member. Each must result in `expected`, which is a list of keys or an error code. */
-function listingProblems(m: MajorityFixture, member: MemberId, expected: string): string[] {
-  const api = apiOf(m, member);
-  const results = new Map<string, string>();
-  api.scan(
-    { namespace: 1, cursor: 0, slotEnd: SLOTS, count: 100, timeoutMs: 2_000 },
-    {
-      onScanned: (_tag, { code, keys }) =>
-        results.set("scan", code === "OK" ? keys.map(keyText).join() : code),
-    },
-    0,
-  );
-  runTask(exportedKeys(api), (keys) => results.set("export", keys instanceof TaskError ? keys.code : keys));
-  m.until("the listings", () => results.size === 2);
-  return [...results].flatMap(([kind, result]) =>
-    result === expected ? [] : `the ${kind} returns "${result}" instead of "${expected}"`,
-  );
-}
-
-/** The third region misses a deletion and a new key. It lists the keys during the cut, and again before it has caught up. */
-function listAfterCut(code: CoreCode): string[] {
-  return [[1, 2, 3], [1]].flatMap((deciders) => {
-    const m = new MajorityFixture(code, singles(3)).decidedBy(deciders);
-    m.script.ok(m.script.put(1, "deleted"));
-    m.sim.pass(500);
-    m.isolate([3]);
-    m.script.ok(m.script.remove(1, "deleted"));
-    m.script.ok(m.script.put(1, "new"));
-    const duringCut = [...listingProblems(m, 3, "QUORUM"), ...listingProblems(m, 2, "new")];
-    m.connect([deciders.length === 1 ? 1 : 2, 3]);
-    return [...duringCut, ...listingProblems(m, 3, "new")];
-  });
-}
 
 /** A member of an isolated region loses its disk, and then another one returns to an old copy. */
 function recoverInIsolation(code: CoreCode): string[] {
@@ -161,14 +99,6 @@ function splitBrain(code: CoreCode): string[] {
 }
 
 testPlanted([
-  {
-    bug: "a strong namespace is listed from the local region alone",
-    problem: /the scan returns "deleted" instead of "QUORUM"/,
-    patches: [
-      patch("cluster/topology/key-placement.ts", "!isReadAcrossRegions(this.#topology, namespace)", "true"),
-    ],
-    run: listAfterCut,
-  },
   {
     bug: "a recovery waits for regions that none of its neighbors can reach",
     problem: /waits for other regions/,

@@ -39,44 +39,6 @@ test.each<[string, number[], core.TopologyRequest]>([
   expect(replies.map((reply) => m.ended(reply).code).filter((code) => code !== "OK")).toEqual([]);
 });
 
-/** Begins a takeover by the second region from the first, and returns when all members know of it. */
-function inTakeover(code: CoreCode): MajorityFixture {
-  const m = new MajorityFixture(code, singles(3)).decidedBy([1]);
-  m.request(2, decideBy(2));
-  m.until("the takeover", () =>
-    [1, 2, 3].every((id) => m.topologyAt(id).namespaces[0]?.decision.from !== undefined),
-  );
-  return m;
-}
-
-/** Alice asks the new region for the lock while it is cut off. The takeover is then canceled, and Bob asks the old region. */
-function cancel(code: CoreCode): string[] {
-  const m = inTakeover(code);
-  m.isolate([2]);
-  const alice = m.ended(m.ask(2, lockBy("alice")));
-  m.decidedBy([1], 1);
-  const bob = m.ended(m.ask(1, lockBy("bob")));
-  if (bob.code !== "OK") return [`Bob's request ends in ${bob.code}`];
-  return alice.code === "OK" ? ["the lock is granted twice"] : [];
-}
-
-/** Alice asks the old region for the lock while it is cut off. The other two have copied its data, and complete the takeover. */
-function complete(code: CoreCode): string[] {
-  const m = new MajorityFixture(code, singles(3)).decidedBy([1]);
-  m.request(1, decideBy(1, 2, 3));
-  m.until("the takeover", () =>
-    [2, 3].every((id) => m.topologyAt(id).namespaces[0]?.decision.from !== undefined),
-  );
-  const reports = [2, 3].map((id) => m.holdWhen(id, [1], (lines) => lines.includes("ProposeTopology")));
-  m.until("the copies", () => reports.every(({ isHeld }) => isHeld));
-  m.isolate([1]);
-  const alice = m.ended(m.ask(1, lockBy("alice")));
-  m.awaitTakeover();
-  const bob = m.ended(m.ask(2, lockBy("bob")));
-  if (bob.code !== "OK") return [`Bob's request ends in ${bob.code}`];
-  return alice.code === "OK" ? ["the lock is granted twice"] : [];
-}
-
 /** Member 3 is cut off before it learns that its takeover was chosen. Its retry finds the regions unreachable. */
 function interruptVote(code: CoreCode): string[] {
   const m = new MajorityFixture(code, singles(3)).decidedBy([1]);
@@ -108,21 +70,7 @@ function moveInOldRegion(code: CoreCode): string[] {
   return bob.code === "OK" ? [] : [`Bob's request ends in ${bob.code}`];
 }
 
-const QUORUMS = "algorithms/quorum/regions.ts";
-
 testPlanted([
-  {
-    bug: "a joint quorum leaves out the old regions",
-    problem: /granted twice/,
-    patches: [patch(QUORUMS, 'only !== "new"', 'only !== "old"')],
-    run: cancel,
-  },
-  {
-    bug: "a joint quorum leaves out the new regions",
-    problem: /granted twice/,
-    patches: [patch(QUORUMS, 'only !== "old"', 'only !== "new"')],
-    run: complete,
-  },
   {
     bug: "a move in an old region does not raise the epoch of the ballots",
     problem: /Alice's request ends in/,

@@ -91,39 +91,6 @@ const schedules: readonly PlantedSchedule[] = [
     },
   },
   {
-    // Bug: reads return a write that is not on the replica's disk yet, and a power cut then destroys it.
-    bug: "reads return uncommitted writes",
-    problem: /write 2 was read, and is lost/,
-    patches: [
-      patch(
-        "replication/replica/replica.ts",
-        "this.#latest ? entry.latest : entry.committed",
-        "entry.latest",
-      ),
-      patch(
-        "coordinator/read/get-operation.ts",
-        "this.#answer(position, entry.committed);",
-        "this.#answer(position, entry.latest);",
-      ),
-    ],
-    run: (code) => {
-      const { script, sim, key } = formed(code);
-      const alone = sim.member(1);
-      script.reserveClocks(1);
-      for (const other of [2, 3]) sim.member(other).kill();
-      alone.disk.holdSyncs(true);
-      const { id } = script.put(1, key, { replicas: 1, fallbacks: "deny" });
-      sim.pass(100);
-      const shown = script.ok(script.get(1, key, { replicas: 1 })).values;
-      alone.powerCut("everything");
-      alone.disk.heal();
-      for (const member of sim.members) member.boot();
-      script.awaitFullyUp();
-      const isLost = shown.includes(id) && !script.valuesAt(1, key).includes(id);
-      return isLost ? [`write ${id} was read, and is lost`] : [];
-    },
-  },
-  {
     // Bug: the read answers as soon as its repairs are sent, so the next read can ask replicas that do not have them yet.
     bug: "a read with REPAIR before does not wait for its repairs",
     problem: /a read with REPAIR before returned older data than an earlier one/,

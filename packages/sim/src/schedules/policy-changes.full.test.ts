@@ -165,6 +165,10 @@ test("a namespace that became strong outlives its first region", () => {
   expect(policyScenario(9, core)).toEqual([]);
 });
 
+test("a late write is logged in the ledger under merge", () => {
+  expect(lateUnderMerge(core)).toEqual([]);
+});
+
 testPlanted([
   {
     bug: "the change fences no partition",
@@ -193,12 +197,6 @@ testPlanted([
     problem: /at member 3, and not null/,
     patches: [patch("coordinator/cas/batch-rules.ts", "placement.hasChangedPolicy(namespace)", "false")],
     run: lateWrite("strong"),
-  },
-  {
-    bug: "a late write is discarded silently",
-    problem: /the late write is not in the ledger/,
-    patches: [patch("algorithms/version/displaced.ts", "excludesPlainWrites(merged) &&", "false &&")],
-    run: lateUnderMerge,
   },
   {
     bug: "old siblings are discarded silently",

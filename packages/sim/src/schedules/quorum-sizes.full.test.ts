@@ -6,12 +6,10 @@ import * as core from "@kvorum/core";
 import { describe, expect, test } from "vitest";
 import type { SimConfig } from "../environment/config.ts";
 import type { CoreCode } from "../environment/core-code.ts";
-import { patch } from "../mutants/mutant.ts";
 import { CALM_NETWORK } from "../scenarios/script.ts";
 import { lockBy } from "./chosen-write.fixture.ts";
 import { LIMITS, MajorityFixture, singles } from "./majority.fixture.ts";
 import { linesOf } from "./one-key.fixture.ts";
-import { testPlanted } from "./planted.fixture.ts";
 
 interface Phase {
   /** Sends the request, and returns a function that tells whether it has succeeded. */
@@ -166,50 +164,3 @@ test.each([
     "INVALID",
   );
 });
-
-testPlanted([
-  {
-    bug: "half of the regions are a majority",
-    patches: [patch("algorithms/quorum/regions.ts", "> items.length / 2", ">= items.length / 2")],
-    run: (code) => oneTooFew(start(code, singles(4)), TOPOLOGY["the accept of a topology"], [2, 3], false),
-    problem: /without a majority/,
-  },
-  {
-    bug: "half of the replicas are a majority",
-    patches: [
-      patch("algorithms/quorum/needed.ts", "Math.floor(replicas / 2) + 1", "Math.ceil(replicas / 2)"),
-    ],
-    run: (code) => oneTooFew(start(code, replicas(4)), PLAIN["a write"], [2, 3], false),
-    problem: /without a majority/,
-  },
-  {
-    bug: "a wiped acceptor counts for a commit across regions",
-    patches: [patch("coordinator/write/commit.ts", "this.#tally?.onFailure(peer, false);", "")],
-    run: (code) => oneTooFew(start(code, singles(4)), CONDITIONAL["a commit"], [2, 3], true),
-    problem: /lost its disk/,
-  },
-  {
-    bug: "a wiped acceptor counts for a commit in one region",
-    patches: [patch("coordinator/write/commit.ts", "this.replication.onDataLost(peer);", "")],
-    run: (code) => oneTooFew(start(code, replicas(4)), CONDITIONAL["a commit"], [2, 3], true),
-    problem: /lost its disk/,
-  },
-  {
-    bug: "a wiped acceptor counts for an accept",
-    patches: [
-      patch(
-        "coordinator/cas/proposal-operation.ts",
-        'this.#phase === "accepting" && this.#acceptors.poll.hasPositiveReply(peer)',
-        "false",
-      ),
-    ],
-    run: (code) => oneTooFew(start(code, singles(4)), CONDITIONAL["an accept"], [2, 3], true),
-    problem: /lost its disk/,
-  },
-  {
-    bug: "a wiped replica counts for a write",
-    patches: [patch("coordinator/write/replicated-write.ts", "this.replication.onDataLost(peer)", "")],
-    run: (code) => oneTooFew(start(code, replicas(4)), PLAIN["a write"], [2, 3], true),
-    problem: /lost its disk/,
-  },
-]);

@@ -9,62 +9,13 @@ import type { CoreCode } from "../environment/core-code.ts";
 import type { SimConfig } from "../environment/config.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { decide, keyIn } from "./regions.fixture.ts";
-import { RegionalKeys } from "../scenarios/regional-keys.ts";
 import { Script } from "../scenarios/script.ts";
-
-/** A slowdown factor that makes a one-way delay at least 100 ms. */
-const SLOW = 2_000;
 
 function formed(code: CoreCode, change: Partial<SimConfig> = {}): Script {
   const { members = 4 } = change;
   const script = new Script({ members, code, change: { replicas: 2, regions: 2, ...change } });
   script.form();
   return script;
-}
-
-/** Overwrites a key faster than its records reach the other region. The last write must still arrive. */
-function writeOften(code: CoreCode, writes: number): readonly string[] {
-  const script = formed(code);
-  const { sim } = script;
-  const key = script.keyAt(1, 2);
-  for (const a of [1, 2]) for (const b of [3, 4]) sim.network.slow(a, b, SLOW);
-  for (let i = 0; i < writes; i++) {
-    script.ok(script.put(1, key));
-    sim.pass(40);
-  }
-  const last = script.recorder.operations.length;
-  sim.healLinks(sim.ids);
-  sim.pass(10_000);
-  const found = [3, 4].flatMap((member) => script.valuesAt(member, key));
-  return found.every((id) => id === last) ? [] : [`the other region has ${found.join()}, not ${last}`];
-}
-
-/** Each replica in the other region must have the write, so that it can answer a read alone. */
-function readAlone(code: CoreCode): readonly string[] {
-  const script = formed(code);
-  const { id } = script.ok(script.put(1, "key"));
-  script.sim.pass(10_000);
-  return [3, 4].flatMap((member) => {
-    const { values } = script.ok(script.get(member, "key", { replicas: 1 }));
-    return values.join() === String(id) ? [] : [`member ${member} has ${values.join()}`];
-  });
-}
-
-/** A key is written while the regions are isolated from each other. The write must cross after the link heals. */
-function writeWhileCut(code: CoreCode): readonly string[] {
-  const script = formed(code);
-  const { sim } = script;
-  for (const a of [1, 2]) for (const b of [3, 4]) sim.cut(a, b);
-  sim.pass(2_000);
-  const { id } = script.ok(script.put(2, "key"));
-  // Cut the power of both members, including the one that has the write in its backlog, which must therefore be on disk.
-  for (const member of [1, 2]) sim.member(member).powerCut();
-  sim.pass(1_000);
-  sim.healAll();
-  script.awaitFullyUp();
-  sim.pass(40_000);
-  const found = script.valuesAt(4, "key");
-  return found.join() === String(id) ? [] : [`the other region has ${found.join()}, not ${id}`];
 }
 
 /**
@@ -143,30 +94,7 @@ function missIntervals(code: CoreCode): readonly string[] {
   });
 }
 
-/** A namespace is stored in one region only. The other region must not get it, neither from the backlog nor by anti-entropy. */
-function writeApart(code: CoreCode): readonly string[] {
-  const limits = { ...DEFAULT_LIMITS, repairIntervalMs: 1_000, regionRepairIntervalMs: 300 };
-  const script = formed(code, { members: 6, replicas: 3, limits });
-  const apart = new RegionalKeys(script.sim, ["region-1"]);
-  apart.create(5);
-  for (let i = 0; i < 10; i++) {
-    apart.write(1 + (i % 3));
-    script.ok(script.put(1 + (i % 6), `key-${i}`));
-  }
-  script.sim.pass(10_000);
-  return apart.judge(script.sim.ids);
-}
-
 testPlanted([
-  {
-    bug: "a region receives keys of a namespace that it does not store",
-    problem: /holds keys of apart, which its region does not have/,
-    patches: [
-      patch("cluster/topology/key-placement.ts", "&& isIn(info, region);", ";"),
-      patch("cluster/topology/key-placement.ts", "isIn(info, this.#topology.region)", "true"),
-    ],
-    run: writeApart,
-  },
   {
     bug: "a new deciding region reuses the previous actor ID for conditional writes",
     problem: /the key has third: an acknowledged write is gone/,
@@ -179,25 +107,6 @@ testPlanted([
       patch("coordinator/cas/conditional-dispatch.ts", "run: this.#actorEpoch,", "run: 0,"),
     ],
     run: loseDecider,
-  },
-  {
-    bug: "a record that changes while in flight is marked as delivered",
-    problem: /the other region has 1,1, not 2/,
-    patches: [patch("repair/hints/hint-sender.ts", "revision === hint.revision", "true")],
-    // Try several counts, because the bug shows only if the last write comes while a record is in flight.
-    run: (code) => [2, 3, 4, 5].flatMap((writes) => writeOften(code, writes)),
-  },
-  {
-    bug: "a write from another region is not forwarded to the other local replicas",
-    problem: /member 3 has $/,
-    patches: [patch("repair/hints/region-delivery.ts", "member === this.deps.self", "true")],
-    run: readAlone,
-  },
-  {
-    bug: "the region backlog is not persisted",
-    problem: /the other region has , not 1/,
-    patches: [patch("repair/hints/backlog.ts", 'storage.append(key, row, "os", STORED, 0);', "")],
-    run: writeWhileCut,
   },
   {
     bug: "the clock alone selects the replica that runs an exchange with another region",

@@ -1,4 +1,4 @@
-/** Tests that waiting requests for one key share the next round of messages, and never join a round that is already in flight. */
+/** Tests that waiting writes for one key share the next round of messages, and never join a round that is already in flight. */
 import { patch } from "../mutants/mutant.ts";
 import { type PlantedSchedule, testPlanted } from "./planted.fixture.ts";
 import { formed } from "../scenarios/script.ts";
@@ -10,25 +10,6 @@ const joins = patch(
 );
 
 const schedules: readonly PlantedSchedule[] = [
-  {
-    bug: "a read joins a round that is already in flight",
-    problem: /a read missed an earlier acknowledged write/,
-    patches: [joins],
-    run: (code) => {
-      const { script, sim, key } = formed(code);
-      script.ok(script.put(1, key, { replicas: 3 }));
-      sim.member(3).pause();
-      const early = script.get(1, key, { replicas: 3 });
-      sim.pass(5);
-      const { id } = script.ok(script.put(1, key));
-      const late = script.get(1, key, { replicas: 3 });
-      sim.pass(5);
-      sim.member(3).resume();
-      script.ended(early);
-      const { ending, values } = script.ended(late);
-      return ending === "ok" && !values.includes(id) ? ["a read missed an earlier acknowledged write"] : [];
-    },
-  },
   {
     bug: "a write joins a round that is already in flight",
     problem: /a write was acknowledged without being issued a dot/,

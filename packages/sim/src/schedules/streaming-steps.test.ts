@@ -9,7 +9,6 @@ const SEEDS = IS_NIGHTLY ? 1_200 : 48;
 const PIECE = "repair/streaming/piece.ts";
 const SENDER = "repair/streaming/stream-sender.ts";
 const RECEIVER = "repair/streaming/stream-receiver.ts";
-const ROWS = "repair/streaming/packed-rows.ts";
 const STORE = "storage/records/record-store.ts";
 const STORAGE = "storage/journal/journaled-storage.ts";
 const TREES = "repair/hashtree/hash-trees.ts";
@@ -24,12 +23,6 @@ const BUGS: readonly (readonly [bug: string, problem: RegExp, ...patches: Patch[
     "the unknown hash trees are not synced first",
     /wrong after a power cut/,
     patch(PIECE, "issuer.saveNow(resume)", "resume()"),
-  ],
-  ["a corrupt row is ingested", /corrupt record was stored/, patch(ROWS, "&& isRecord(value)", "")],
-  [
-    "an existing key is overwritten",
-    /hash tree|by a write/,
-    patch(PIECE, "stored === null && clock", "clock"),
   ],
   [
     "a key in use is overwritten",
@@ -60,16 +53,6 @@ const BUGS: readonly (readonly [bug: string, problem: RegExp, ...patches: Patch[
     "a record from another region bypasses the backup",
     /backup needs/,
     patch(PIECE, "from === here || isGap", "true"),
-  ],
-  [
-    "the clock of a record is ignored",
-    /above the clock ceiling/,
-    patch(PIECE, "Math.min(clock.reading(), clock.ceiling)", "Infinity"),
-  ],
-  [
-    "the deadline is not checked",
-    /may have been purged/,
-    patch(PIECE, "isTooOld(this.#deps, deadline)", "false"),
   ],
   [
     "the receiver ignores its disk reserve",

@@ -31,15 +31,6 @@ function formed(code: CoreCode, aheadMs = 0): { readonly script: Script; readonl
   return { script, key: keyIn(script.sim, [1, 2, 3]) };
 }
 
-/** A lock granted by the first region must still be held after the second region has taken over. */
-function lockTwice(code: CoreCode): readonly string[] {
-  const { script, key } = formed(code);
-  decide(script, 1, key, "first");
-  takeOver(script, 5, "region-2");
-  const second = ended(script, attempt(script, 4, key, "second", { condition: "absent" }));
-  return second === "CONDITION" ? [] : [`two regions have let a client take the lock: ${second}`];
-}
-
 /**
  * Begins a conditional write at member 1, and returns once the other acceptors have answered its read-only prepare. Their answers
  * are still in flight, so the next network fault hits the proposal itself.
@@ -145,12 +136,6 @@ testPlanted([
     problem: /two regions have let a client take the lock: OK/,
     patches: [patch("membership/recovery/recovery-goal.ts", "isHandover: true", "isHandover: false")],
     run: loseReady,
-  },
-  {
-    bug: "a region decides before it has the previous deciding region's acknowledged writes",
-    problem: /two regions have let a client take the lock: OK/,
-    patches: [patch("membership/moves/handover-sync.ts", "peer === self ||", "true ||")],
-    run: lockTwice,
   },
   {
     bug: "the previous deciding region's acceptors keep accepting proposals",

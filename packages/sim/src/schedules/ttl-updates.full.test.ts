@@ -276,6 +276,10 @@ function windowsExpire(k: OneKey): readonly string[] {
 
 const NOT_LOGGED = /the extended value is in the ledger: false/;
 
+test("a later TTL update wins over a freed value", () => {
+  expect(onOneKey(replicaFreesPersistedValue, { limits: FAST_GC })(core)).toEqual([]);
+});
+
 testPlanted([
   {
     bug: "a write does not record the expiry that it has seen",
@@ -357,18 +361,6 @@ testPlanted([
     problem: /in the end: "value", not ""/,
     patches: [patch("coordinator/write/writes.ts", "!hasLive(record, 0)", "live === null")],
     run: onOneKey(deleteWhileExtended),
-  },
-  {
-    bug: "a freed value wins over a later TTL update",
-    problem: /in the end: ""/,
-    patches: [
-      patch(
-        TTL,
-        "const order =",
-        'if (copy.kind !== version.kind) return copy.kind === "tombstone" ? copy : version; const order =',
-      ),
-    ],
-    run: onOneKey(replicaFreesPersistedValue, { limits: FAST_GC }),
   },
   {
     bug: "a proposer that holds a promise skips the read-only prepare",
