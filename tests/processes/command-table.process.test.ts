@@ -5,13 +5,14 @@
 import { execFileSync } from "node:child_process";
 import { appendFileSync, readFileSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { eventually, needs, until } from "@kvorum/testkit";
-import type { Command } from "commander";
 import { expect, test } from "vitest";
 import type { Running } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { pipe } from "../../packages/cli/src/fixtures/terminal.fixture.ts";
 import { commandTable } from "../../packages/cli/src/program.ts";
 import { startRedis } from "./check.fixture.ts";
 import { RUN, Site, errorOutputOf, quietInstant } from "./site.fixture.ts";
+
+type Command = ReturnType<typeof commandTable>;
 
 interface Row {
   /** Arguments with which the command succeeds, destroys nothing, and prints something. */
