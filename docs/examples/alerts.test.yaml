@@ -78,6 +78,18 @@ tests:
         eval_time: 70m
         exp_samples:
           - { labels: '{alertname="KvorumDiskSpaceLow"}', value: 1 }
+  - name: "a disk is down to its headroom"
+    interval: 1m
+    input_series:
+      - { series: kvorum_copying_paused, values: "0x60 1x60" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 60m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 70m
+        exp_samples:
+          - { labels: '{alertname="KvorumCopyingPaused"}', value: 1 }
   - name: "a disk returns corrupt data"
     interval: 1m
     input_series:

@@ -57,6 +57,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has less than 10% free disk space and will reject writes at diskReserveBytes. Add space."
           runbook: docs/runbooks/disk.md#recover-from-a-full-disk
+      - alert: KvorumCopyingPaused
+        expr: kvorum_copying_paused == 1
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} has paused moves, recovery, and repairs to leave its last disk space to clients. Add space."
+          runbook: docs/runbooks/disk.md#continue-a-paused-copy
       - alert: KvorumCertificateUnusable
         expr: kvorum_certificate_unusable == 1
         for: 5m

@@ -108,7 +108,14 @@ test.each([
         reachable: (id: number) => state(id) === "up",
         downMs: () => Infinity,
       };
-      const healthy = { isRecovering: false, held: 0, otherSide: "", isDiskFull: false, refusal: null };
+      const healthy = {
+        isRecovering: false,
+        held: 0,
+        otherSide: "",
+        isDiskLow: false,
+        isDiskFull: false,
+        refusal: null,
+      };
       for (const advice of adviceOf({ ...DEFAULT_LIMITS, ...healthy, self: 1, topology, links })) {
         if (!("members" in advice) || !DISCARDS.test(adviceText(advice))) continue;
         advised++;

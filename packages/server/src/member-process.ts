@@ -197,7 +197,7 @@ async function assemble(deps: StartDeps): Promise<RunningMember> {
     bulkWorker: opened.bulkWorker,
     transport,
     events: log,
-    freeDiskBytes: () => reserve.freeBytes,
+    freeDiskBytes: (growthBytes) => reserve.freeBytes(growthBytes),
     suspectedLoss: opened.suspectedLoss,
   });
   member = booted;

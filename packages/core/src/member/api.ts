@@ -7,6 +7,7 @@ import type { Changes } from "../backup/changes/changes.ts";
 import type { ReadersStatus } from "../backup/changes/journal-server.ts";
 import type { Limits } from "../model/limits.ts";
 import type { BudgetStatus } from "../control/budget.ts";
+import type { DiskHeadroom } from "../control/disk-headroom.ts";
 import type { DiskStatus } from "../control/disk-watch.ts";
 import type { HintTotals } from "../repair/hints/hint-tally.ts";
 import type { PartitionStatus, MaintenanceStatus } from "./background-status.ts";
@@ -142,7 +143,7 @@ export interface MemberStatus extends ReadersStatus {
   readonly topologyDigest: string;
   readonly peers: readonly PeerStatus[];
   readonly storage: StorageSizes;
-  readonly disk: DiskStatus;
+  readonly disk: DiskStatus & Pick<DiskHeadroom, "isLow">;
   readonly clock: ClockStatus;
   readonly counters: MemberCounters;
   readonly hotKey: HotKeyRates;

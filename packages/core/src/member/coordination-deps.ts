@@ -6,6 +6,7 @@ import type { SlotTable } from "../base/slot-table.ts";
 import { latin1Encode } from "../base/utf8.ts";
 import { Calls } from "../replication/calls/calls.ts";
 import type { Budget } from "../control/budget.ts";
+import type { DiskHeadroom } from "../control/disk-headroom.ts";
 import type { DiskWatch } from "../control/disk-watch.ts";
 import type { Timers } from "../control/timers.ts";
 import type { CoordinatorDeps, Counters, KeyCounts } from "../coordinator/operation/coordination.ts";
@@ -25,7 +26,7 @@ import type { AnyOperation } from "../replication/replica/operation.ts";
 import { Probes } from "../replication/replica/probes.ts";
 import { ScanServer } from "../replication/replica/scan-server.ts";
 import { AcceptorStore } from "../storage/acceptor-store.ts";
-import type { Storable } from "../replication/replica/record-merge.ts";
+import type { Copyable } from "../replication/replica/record-merge.ts";
 import { namespaceOfRecordKey } from "../storage/keyspace.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
 import type { HybridClock } from "../algorithms/version/hlc.ts";
@@ -47,6 +48,7 @@ export interface SharedDeps {
   readonly keyCounts: KeyCounts;
   readonly admission: Admission;
   readonly disk: DiskWatch;
+  readonly headroom: DiskHeadroom;
   readonly lateMs: () => number;
   readonly isRecovering: () => boolean;
   /** See `Recovery.mayStore`. */
@@ -64,6 +66,8 @@ export interface Coordination extends CoordinatorDeps {
   readonly isNewDirectory: boolean;
   readonly bulkWorker: MemberDeps["bulkWorker"];
   readonly freeDiskBytes: () => number;
+  readonly headroom: DiskHeadroom;
+  readonly copyable: Copyable;
 }
 
 export function hashTreesOf(
@@ -99,17 +103,26 @@ function acceptorStoreOf({ deps: { storage, limits, memory }, placement }: Share
   return acceptors;
 }
 
+/** The checks of everything that this member stores: clients' writes, and background copies. */
+function admissionOf({ admission, disk, mayStore }: SharedDeps): Pick<Coordination, "storable" | "copyable"> {
+  return {
+    storable: (key, record, sender) =>
+      disk.isStalled || !mayStore() ? "LOADING" : admission.storable(key, record, sender),
+    copyable: (bytes, key, record, sender) =>
+      disk.isStalled || !mayStore() ? "LOADING" : admission.copyable(bytes, key, record, sender),
+  };
+}
+
 export function coordinationOf(shared: SharedDeps): Coordination {
   const { self, topology, limits, storage, random, programs, events, memory, freeDiskBytes } = shared.deps;
   const { timers, clock, links, operations, placement, budget, store, issuer, ledger, counters } = shared;
-  const { admission, disk, keyCounts, lateMs, isRecovering, mayStore, mayKeep, lastPurgeClock } = shared;
+  const { admission, disk, headroom, keyCounts, lateMs, isRecovering, mayKeep, lastPurgeClock } = shared;
   const repairer = new CorruptRecordRepair(() => deps);
-  const storable: Storable = (key, record, sender) =>
-    disk.isStalled || !mayStore() ? "LOADING" : admission.storable(key, record, sender);
+  const { storable, copyable } = admissionOf(shared);
   const calls = new Calls({ self, topology, limits, timers, clock, operations, peers: links });
   const shipping = { limits, random, timers, clock, storage, peers: links, calls, placement, budget };
   const records = { store, repairer };
-  const hints = new Hints({ ...shipping, self, events, storable, records, isRecovering, mayKeep });
+  const hints = new Hints({ ...shipping, self, events, copyable, records, isRecovering, mayKeep });
   const regions = new RegionBacklog({ ...shipping, events, topology, records, isRecovering });
   const acceptors = acceptorStoreOf(shared);
   const deps: CoordinatorDeps = {
@@ -159,12 +172,13 @@ export function coordinationOf(shared: SharedDeps): Coordination {
     isRecovering,
     disk,
     isDiskFull: (member) => (member === self ? admission.isDiskFull : links.isDiskFull(member)),
+    isDiskLow: (member) => (member === self ? headroom.isLow : links.isDiskLow(member)),
     lastPurgeClock,
     writable: (mayUseReserve) => admission.writable(mayUseReserve),
     storable,
   };
-  const { bulkWorker } = shared.deps;
-  return { ...deps, bulkWorker, hints, regions, acceptors, isNewDirectory: memory.isEmpty, freeDiskBytes };
+  const copying = { bulkWorker: shared.deps.bulkWorker, freeDiskBytes, headroom, copyable };
+  return { ...deps, ...copying, hints, regions, acceptors, isNewDirectory: memory.isEmpty };
 }
 
 /** Hash of the cluster's name. It identifies the cluster in context tokens and seeds the record digests. */

@@ -1,5 +1,6 @@
 /** The dependencies that an environment (a real process or the simulator) provides to a member. */
 import type { Bytes } from "../base/bytes.ts";
+import type { FreeDiskBytes } from "../control/disk-headroom.ts";
 import type { Limits } from "../model/limits.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Alarm, Clock } from "../ports/clock.ts";
@@ -36,8 +37,7 @@ export interface MemberDeps {
   readonly session: number;
   /** A reason to suspect that the directory lacks acknowledged data, or null if the environment sees none. */
   readonly suspectedLoss: SuspectedDataLoss | null;
-  /** Free bytes on the disk that holds the data, as last measured. */
-  readonly freeDiskBytes: () => number;
+  readonly freeDiskBytes: FreeDiskBytes;
 }
 
 /** A reason to believe that a directory lacks data that its member has acknowledged, for example that it is a copy. */

@@ -6,6 +6,7 @@ import type { Reports } from "../replication/calls/reports.ts";
 import { type Changes, changesOf } from "../backup/changes/changes.ts";
 import type { Limits } from "../model/limits.ts";
 import { Budget } from "../control/budget.ts";
+import { DiskHeadroom } from "../control/disk-headroom.ts";
 import { DiskWatch } from "../control/disk-watch.ts";
 import { StallWatch } from "../control/stall-watch.ts";
 import { Timers } from "../control/timers.ts";
@@ -94,6 +95,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly #operations = new SlotTable<AnyOperation>();
   readonly #stalls: StallWatch;
   readonly #disk: DiskWatch;
+  readonly #headroom: DiskHeadroom;
   readonly #coordinator: Coordinator;
   readonly #background: Background;
   readonly #recovery: Recovery;
@@ -114,6 +116,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#timers = new Timers(deps.clock, deps.alarm);
     this.#stalls = new StallWatch(deps.clock.monoMs(), deps.limits.pingEveryMs);
     this.#disk = new DiskWatch({ ...deps, onChange: (isStalled) => this.#onDisk(isStalled) });
+    this.#headroom = new DiskHeadroom({ ...deps, timers: this.#timers });
     this.#budget = this.#newBudget();
     this.messages = routeMessages(this.#operations, () => ({
       replica: this.#replica,
@@ -135,12 +138,14 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.slotCounts = hashTrees.counts;
     const cover = (record: Bytes) => this.#issuer.cover(record);
     this.#store = new RecordStore(storage, limits, this.#ledger, hashTrees, cover);
-    this.#admission = new Admission(deps, this.#store, this.#links);
+    const shortage = { headroom: this.#headroom, isRecovering: () => this.#recovery.isActive };
+    this.#admission = new Admission({ ...deps, ...shortage }, this.#store, this.#links);
     const persisted = () => this.#persistedState();
     this.#issuer = new TimestampIssuer(self, this.#clock, storage, this.#timers, limits, persisted);
     const coordination = coordinationOf({
       deps,
       ...pacing,
+      ...shortage,
       links: this.#links,
       operations: this.#operations,
       placement: this.#placement,
@@ -152,7 +157,6 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       admission: this.#admission,
       disk: this.#disk,
       lateMs: () => this.lateMs(),
-      isRecovering: () => this.#recovery.isActive,
       mayStore: () => this.#recovery.mayStore,
       mayKeep: (storageKey) => this.#background.holdings.mayKeep(storageKey),
       lastPurgeClock: () => this.#background.gcServer.lastPurgeClock,
@@ -203,6 +207,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       abandoned: abandonedRow(storage),
       syncedCommit: () => this.#deps.storage.syncedCommit,
       disk: this.#disk,
+      isDiskLow: () => this.#headroom.isLow,
       isDiskFull: () => this.#admission.isDiskFull,
       handler: this.messages,
       peerEvents: this,
@@ -348,6 +353,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       isRecovering: this.#recovery.isActive,
       otherSide: this.#links.split.otherSide,
       held: this.#recovery.held,
+      isDiskLow: this.#headroom.isLow,
       isDiskFull: this.#admission.isDiskFull,
       refusal: this.#changes.refusal,
     });
@@ -382,7 +388,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     return memberStatus({
       id: this.id,
       state: this.#state === "serving" && this.#disk.isStalled ? "stalled" : this.#state,
-      disk: this.#disk.status(),
+      disk: { ...this.#disk.status(), isLow: this.#headroom.isLow },
       recovery: this.#recovery.text,
       topology: this.topology,
       links: this.#links,

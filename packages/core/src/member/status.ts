@@ -1,7 +1,6 @@
 /** Builds the status of a member as plain data. */
 import { hex } from "../base/utf8.ts";
 import type { BudgetStatus } from "../control/budget.ts";
-import type { DiskStatus } from "../control/disk-watch.ts";
 import type { Counters } from "../coordinator/operation/coordination.ts";
 import type { HotRequests } from "../coordinator/operation/hot-requests.ts";
 import { hintTotals } from "../repair/hints/hint-tally.ts";
@@ -22,7 +21,7 @@ export interface StatusSources {
   readonly topology: Topology;
   readonly links: PeerLinks;
   readonly storage: StorageSizes;
-  readonly disk: DiskStatus;
+  readonly disk: MemberStatus["disk"];
   readonly clock: HybridClock;
   readonly counters: Counters;
   readonly hotRequests: HotRequests;

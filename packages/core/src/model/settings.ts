@@ -53,7 +53,8 @@ export const LIMIT_SETTINGS = {
     default: 256 * MIB,
     min: 0,
     max: 2 ** 50,
-    description: "The member rejects writes when its free disk space falls below this amount.",
+    description:
+      "The member rejects writes when its free disk space falls below this amount, and pauses background copies below twice this amount.",
   },
   journalRetentionBytes: {
     default: 8 * GIB,

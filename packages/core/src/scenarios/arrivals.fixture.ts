@@ -56,7 +56,7 @@ function pushed(write: (head: Parameters<Request>, arrival: Arrival, record: Byt
 
 function page<Page>(call: CallFormat<Page, unknown>, isOld = false): Path {
   return pushed(([writer, id, deadline], { storageKey: key }, value) => {
-    const fields = { rows: [{ key, value }], deadline, isOld, isCatchingUp: false };
+    const fields = { rows: [{ key, value }], deadline, isOld, isCatchingUp: false, isCopy: true };
     // The cast is safe because these are the fields of all calls that send a page.
     encodeCall(writer, id, deadline, call.number, encode(call.request, fields as Page));
   });

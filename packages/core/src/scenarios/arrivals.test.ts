@@ -176,6 +176,16 @@ function leavesNothingAfter(remove: (arrival: Arrival) => void): Rule {
 
 const isUnacknowledged = ({ isAcknowledged = false }: Path): boolean => !isAcknowledged;
 
+/** The paths of background work. On all others, a client may be waiting for the record. */
+const COPIES: readonly (Path | undefined)[] = [
+  PATHS["a hint"],
+  PATHS["a hint that waits for the budget"],
+  PATHS["a repair that an exchange sends"],
+  PATHS["a repair that an exchange fetches"],
+  PATHS["a stream"],
+  PATHS["a read's repair of its own replica"],
+];
+
 const RULES: Readonly<Record<string, Rule>> = {
   "a newer value replaces an older one": merges(OLD, NEW, "new"),
   "an older value does not replace a newer one": merges(NEW, OLD, "new"),
@@ -207,6 +217,19 @@ const RULES: Readonly<Record<string, Rule>> = {
     ...isRefusedAfter(({ cluster }) => (cluster.at(1).freeBytes = cluster.limits.diskReserveBytes)),
     // A corrupt record could not even be deleted until it is repaired.
     except: ({ replaces = false }) => replaces,
+  },
+  "a copy does not use the headroom": {
+    // A recovery may use half of the headroom, so only a few bytes of it are left here.
+    ...isRefusedAfter(({ cluster }) => (cluster.at(1).freeBytes = cluster.limits.diskReserveBytes + 10)),
+    except: (path) => !COPIES.includes(path),
+  },
+  "a client's write may use the headroom": {
+    check: (arrival) => {
+      arrival.cluster.at(1).freeBytes = arrival.cluster.limits.diskReserveBytes + 10;
+      arrival.send(NEW);
+      expect(textOf(arrival.stored)).toBe("new");
+    },
+    except: (path) => COPIES.includes(path),
   },
   "a record that was routed before a move is refused": { ...isRefusedAfter(fence), except: isUnacknowledged },
   "a record is not acknowledged if its partition moves while it is written": {

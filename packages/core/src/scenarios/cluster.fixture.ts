@@ -99,7 +99,7 @@ export class TestMember {
       bulkWorker: this.storage.newBulkWorker(),
       transport: cluster.transportOf(this),
       events,
-      freeDiskBytes: () => this.freeBytes,
+      freeDiskBytes: (growthBytes = 0) => this.freeBytes - growthBytes,
       suspectedLoss:
         this.suspectedLoss === ""
           ? null

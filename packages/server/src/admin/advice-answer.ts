@@ -33,6 +33,6 @@ export const ADVICE = z.discriminatedUnion("kind", [
   }),
   z.object({ kind: z.literal("add-members"), region: text, count: number, replicas: number, left: number }),
   z.object({ kind: z.literal("keep-copy"), member: text, partitions: number }),
-  z.object({ kind: z.literal("free-disk"), member: text }),
+  z.object({ kind: z.enum(["low-disk", "free-disk"]), member: text }),
   z.object({ kind: z.literal("step-refused"), member: text, code: text, text }),
 ]);

@@ -56,6 +56,8 @@ export function adviceText(advice: AdviceRow): string {
       return `Partition moves are paused, so the data from ${advice.members.join(", ")} is not being re-replicated. To resume: kvorum moves resume`;
     case "keep-copy":
       return `${advice.member} may have the last copy of ${advice.partitions} ${advice.partitions === 1 ? "partition" : "partitions"}, but its copy may be out of date. If a stopped member has newer data, start that member. Otherwise, you can keep the copy on ${advice.member} as a last resort. To review the risks, run: kvorum recovery keep`;
+    case "low-disk":
+      return `${advice.member} is nearly out of disk space. It still accepts writes, but moves, recovery, and repairs that need space there are paused, and so are restores and imports. They continue when there is space. Free up space or enlarge the disk. For other ways, see "Continue a paused copy" in docs/runbooks/disk.md`;
     case "free-disk":
       return `${advice.member} is out of disk space and is rejecting new values. Only the emergency reserve (diskReserveBytes) is left. Free up space, delete keys, or add a member: kvorum start --config FILE --join HOST:PORT`;
     case "step-refused":

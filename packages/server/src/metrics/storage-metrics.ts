@@ -52,6 +52,11 @@ export const STORAGE_METRICS: readonly Metric<MemberStatus>[] = [
     "Duration of the current disk stall once it exceeds limits.diskTimeoutMs, otherwise 0.",
     ({ disk }) => disk.stalledMs / 1000,
   ),
+  gauge(
+    "kvorum_copying_paused",
+    "1 while moves, recovery, and repairs cannot store data on this member, because its remaining disk space is left to clients.",
+    ({ disk }) => Number(disk.isLow),
+  ),
   counter(
     "kvorum_disk_stalls_total",
     "Disk stalls that caused this member to reject requests.",

@@ -21,7 +21,7 @@ const EVERY_MS = 1_000;
 
 interface ReserveDeps {
   readonly dir: string;
-  readonly engine: Pick<RocksEngine, "fileBytes">;
+  readonly engine: Pick<RocksEngine, "fileBytes" | "bufferBytes">;
   readonly disk: { readonly bytes: number };
   readonly limits: Pick<Limits, "diskReserveBytes">;
   readonly events: Events;
@@ -30,12 +30,11 @@ interface ReserveDeps {
 export class DiskReserve {
   readonly #deps: ReserveDeps;
   readonly #timer: NodeJS.Timeout;
-  #compactionBytes = compactionSpaceNeeded(0);
-  #hasBallast: boolean;
+  readonly #usage = { engineBytes: 0, bufferBytes: 0, hasBallast: false };
 
   constructor(deps: ReserveDeps) {
     this.#deps = deps;
-    this.#hasBallast =
+    this.#usage.hasBallast =
       statSync(join(deps.dir, BALLAST_FILE), { throwIfNoEntry: false })?.size === BALLAST_BYTES;
     // Ignore a failure here: the same fault fails the next write, which reports it.
     this.#timer = setInterval(() => void this.#check().catch(() => undefined), EVERY_MS).unref();
@@ -44,10 +43,19 @@ export class DiskReserve {
   /**
    * The free space as core sees it: without the space for a compaction, so that new values are refused while that space is left.
    * The writes that may use the reserve are limited only by the space that is really free.
+   *
+   * With `growthBytes`, even 0, this is a forecast (`freeBytesAfter`). It includes the engine's write buffers: the journal reuses its
+   * files, so a copy may take no space at all until they are flushed.
    */
-  get freeBytes(): number {
+  freeBytes(growthBytes?: number): number {
     const { disk, limits } = this.#deps;
-    return Math.max(disk.bytes - this.#compactionBytes, Math.min(disk.bytes, limits.diskReserveBytes));
+    const usage = this.#usage;
+    if (growthBytes !== undefined)
+      return freeBytesAfter(usage.bufferBytes + growthBytes, disk.bytes, usage, limits);
+    return Math.max(
+      disk.bytes - compactionSpaceNeeded(usage.engineBytes),
+      Math.min(disk.bytes, limits.diskReserveBytes),
+    );
   }
 
   stop(): void {
@@ -56,12 +64,13 @@ export class DiskReserve {
 
   async #check(): Promise<void> {
     const { dir, engine, limits, events } = this.#deps;
-    this.#compactionBytes = compactionSpaceNeeded(
-      await engine.fileBytes(Uint8Array.of(0), Uint8Array.of(0xff)),
-    );
-    const leftBytes = this.freeBytes - limits.diskReserveBytes;
-    if (this.#hasBallast || leftBytes < BALLAST_BYTES || leftBytes > SCARCE_BYTES) return;
-    this.#hasBallast = true;
+    // The buffers are measured first, so that a flush in between is counted twice instead of not at all.
+    const bufferBytes = await engine.bufferBytes();
+    this.#usage.engineBytes = await engine.fileBytes(Uint8Array.of(0), Uint8Array.of(0xff));
+    this.#usage.bufferBytes = bufferBytes;
+    const leftBytes = this.freeBytes() - limits.diskReserveBytes;
+    if (this.#usage.hasBallast || !isBallastDue(leftBytes, leftBytes, limits)) return;
+    this.#usage.hasBallast = true;
     const path = join(dir, BALLAST_FILE);
     // Random bytes occupy their full size even on a compressing file system.
     const chunk = randomBytes(MIB);
@@ -75,9 +84,46 @@ export class DiskReserve {
       events.event("warn", "ballast-created", text, {});
     } catch {
       await rm(path, { force: true });
-      this.#hasBallast = false;
+      this.#usage.hasBallast = false;
     }
   }
+}
+
+interface DiskUsage {
+  readonly engineBytes: number;
+  readonly hasBallast: boolean;
+}
+
+/**
+ * Forecasts the free space, as core sees it, after the member has stored `growthBytes` more bytes of records. The records also raise
+ * the space for a compaction, and may cause the ballast to be written. `diskBytes` is the free space of the file system now. The result is negative if they do not fit at all.
+ */
+export function freeBytesAfter(
+  growthBytes: number,
+  diskBytes: number,
+  { engineBytes, hasBallast }: DiskUsage,
+  limits: ReserveDeps["limits"],
+): number {
+  const { diskReserveBytes } = limits;
+  const before = diskBytes - compactionSpaceNeeded(engineBytes);
+  const after = diskBytes - growthBytes - compactionSpaceNeeded(engineBytes + growthBytes);
+  // If the records do not fit, the operator adds the missing space first, and that may be enough for the ballast.
+  const mostBytes = Math.max(before - diskReserveBytes, before - after + diskReserveBytes);
+  return hasBallast || !isBallastDue(mostBytes, after - diskReserveBytes, limits)
+    ? after
+    : after - BALLAST_BYTES;
+}
+
+/**
+ * Whether the ballast is written while the space left to clients falls from `mostBytes` to `leastBytes`. It must leave them the
+ * headroom, or at least as much as it takes.
+ */
+function isBallastDue(
+  mostBytes: number,
+  leastBytes: number,
+  { diskReserveBytes }: ReserveDeps["limits"],
+): boolean {
+  return mostBytes >= BALLAST_BYTES + Math.min(diskReserveBytes, BALLAST_BYTES) && leastBytes <= SCARCE_BYTES;
 }
 
 /** Removes the ballast of the data directory `dir` if a start may not find enough space otherwise. */

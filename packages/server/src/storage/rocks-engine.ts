@@ -169,6 +169,11 @@ export class RocksEngine implements Engine {
     return this.#db.approximateSize(from, to);
   }
 
+  /** The bytes in the write buffers, which a flush will add to the files. */
+  async bufferBytes(): Promise<number> {
+    return Number(await this.#db.getProperty("rocksdb.cur-size-all-mem-tables"));
+  }
+
   /** The memory that the indexes and filters of the open files take. */
   async indexBytes(): Promise<number> {
     return Number(await this.#db.getProperty("rocksdb.estimate-table-readers-mem"));

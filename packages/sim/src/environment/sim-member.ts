@@ -53,7 +53,7 @@ export interface ProcessPorts {
   readonly files: Files;
   readonly engine: Engine;
   readonly events: Events;
-  readonly freeDiskBytes: () => number;
+  readonly freeDiskBytes: (growthBytes?: number) => number;
   readonly suspectedLoss: SuspectedDataLoss | null;
   /** Lets the process tell the simulated disk about lost data, and about commit groups not yet written to the engine. */
   readonly disk: Pick<SimDisk, "noteLoss" | "buffersCommitGroups" | "durableRows" | "defer">;
@@ -75,6 +75,10 @@ export interface SharedEnvironment {
   current: MemberId;
 }
 
+const FREE_DISK_BYTES = 2 ** 40;
+const RESERVE_BYTES = DEFAULT_LIMITS.diskReserveBytes;
+const MEASURE_EVERY_US = 1_000_000;
+
 export type MachineState = "running" | "paused" | "dead" | "unpowered";
 
 export class SimMember {
@@ -89,6 +93,9 @@ export class SimMember {
   isSpare = false;
   /** When set, the reported free space equals the disk reserve. With `disk.isFull` it is zero. */
   isAtReserve = false;
+  /** The size of the disk. If it is finite, the free space follows the rows, and is measured once a second as on a real machine. */
+  capacityBytes = Infinity;
+  #measured = { atUs: -Infinity, usedBytes: 0 };
   joined: Topology | null = null;
   /** Called when a process of this machine begins to use a new topology. */
   onAdopted: ((topology: Topology) => void) | null = null;
@@ -117,6 +124,21 @@ export class SimMember {
     this.clock = clock;
     this.#random = random;
     this.#surroundings = surroundings;
+  }
+
+  /** The bytes of all rows on the disk. */
+  get usedBytes(): number {
+    return this.disk.rows().reduce((sum, [key, value]) => sum + key.length + value.length, 0);
+  }
+
+  get measuredFreeBytes(): number {
+    if (this.disk.isFull) return 0;
+    if (this.isAtReserve) return RESERVE_BYTES;
+    if (this.capacityBytes === Infinity) return FREE_DISK_BYTES;
+    const { nowUs } = this.#surroundings.scheduler;
+    if (nowUs >= this.#measured.atUs + MEASURE_EVERY_US)
+      this.#measured = { atUs: nowUs, usedBytes: this.usedBytes };
+    return Math.max(0, this.capacityBytes - this.#measured.usedBytes);
   }
 
   get state(): MachineState {
@@ -276,9 +298,6 @@ export class SimMember {
 
 const ITERATION_END = 0;
 
-const FREE_DISK_BYTES = 2 ** 40;
-const RESERVE_BYTES = DEFAULT_LIMITS.diskReserveBytes;
-
 export class SimProcess implements ProcessHost, ScheduledTarget, Events {
   readonly member: MemberId;
   readonly #machine: SimMember;
@@ -308,8 +327,7 @@ export class SimProcess implements ProcessHost, ScheduledTarget, Events {
     const { files, engine } = machine.disk.mount(this);
     const alarm = new SimAlarm(this, clock, scheduler, { onAlarm: () => this.#core.onAlarm() });
     surroundings.current = machine.id;
-    const freeDiskBytes = () =>
-      machine.disk.isFull ? 0 : machine.isAtReserve ? RESERVE_BYTES : FREE_DISK_BYTES;
+    const freeDiskBytes = (growthBytes = 0) => machine.measuredFreeBytes - growthBytes;
     const ports = {
       clock,
       alarm,

@@ -21,7 +21,12 @@ export const SETTLING_MS_MAX = 600_000;
 const POLL_EVERY_MS = 5_000;
 const COMMAND_MS = 3_000;
 
-const WAITS: readonly Advice["kind"][] = ["repair-blocked", "handover-blocked", "step-refused"];
+const WAITS: readonly Advice["kind"][] = [
+  "await-repair",
+  "repair-blocked",
+  "handover-blocked",
+  "step-refused",
+];
 
 /**
  * Follows the advice until the cluster has settled. Returns an empty list then, or a description of the problem on
@@ -75,6 +80,9 @@ function follow(sim: SimCluster, api: MemberApi, advice: Advice, replaces: boole
     case "keep-copy":
       for (const { process } of sim.members)
         if (process?.admits({ onDue: () => undefined }, 0) === true) process.api?.keepCopy();
+      return;
+    case "low-disk":
+      machineOf(sim, advice.member).capacityBytes = Infinity;
       return;
     case "free-disk":
       machineOf(sim, advice.member).isAtReserve = false;

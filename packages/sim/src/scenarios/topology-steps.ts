@@ -15,8 +15,12 @@ export function change({ sim }: Script, member: number, spec: TopologyRequest): 
   if (!sim.passUntil(60_000, () => isDone)) throw new Error(`${spec.kind} did not complete`);
 }
 
-/** Adds the spare machine `id` to the cluster through member 1, in `place.region` if given, and waits until it serves. */
-export function addMember({ sim, codeOf }: Script, id: number, place: { region?: string } = {}): void {
+/** Adds the spare machine `id` to the cluster through member 1, in `place` if given, and waits until it serves. */
+export function addMember(
+  { sim, codeOf }: Script,
+  id: number,
+  place: { region?: string; zone?: string } = {},
+): void {
   const { id: _, ...spec } = { ...infoOf(sim.options, id), ...place };
   const api = sim.member(1).process?.api;
   const machine = sim.member(id);

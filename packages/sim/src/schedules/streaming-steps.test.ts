@@ -57,7 +57,7 @@ const BUGS: readonly (readonly [bug: string, problem: RegExp, ...patches: Patch[
   [
     "the receiver ignores its disk reserve",
     /into the disk reserve/,
-    patch(PIECE, "admitted = storable()", 'admitted = "OK"'),
+    patch(PIECE, "admitted = copyable(rows.length)", 'admitted = "OK"'),
   ],
   [
     "a partition is loaded after it has left",
@@ -158,7 +158,7 @@ const BUGS: readonly (readonly [bug: string, problem: RegExp, ...patches: Patch[
   [
     "a checkpoint pins files on a full disk",
     /on a full disk/,
-    patch(SENDER, 'this.#deps.storable() !== "DISKFULL"', "true"),
+    patch(SENDER, 'this.#deps.copyable(0) !== "DISKFULL"', "true"),
   ],
   ["all namespaces are sent", /not shared/, patch(SENDER, "share.has(id)", "true")],
 ];

@@ -10,6 +10,7 @@ import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { Timer } from "../../base/timer-wheel.ts";
 import type { Caller } from "../../replication/calls/call.ts";
 import { type Limits, marginMsOf } from "../../model/limits.ts";
+import { spareBytesOf } from "../../control/disk-headroom.ts";
 import type { Timers } from "../../control/timers.ts";
 import { type MemberId, memberOf, isActive } from "../../model/member.ts";
 import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
@@ -88,8 +89,8 @@ export class JournalServer extends Timer {
   override onTimer(): void {
     const { storage, limits, freeDiskBytes, timers } = this.#deps;
     const round = Math.min(...[...this.#readers.values()].map((reader) => reader.round));
-    // Retained segments are deleted well before the disk reserve is reached, at which writes would be refused.
-    const availableBytes = storage.sizes().journalBytes + freeDiskBytes() - 2 * limits.diskReserveBytes;
+    // Retained segments are deleted before they take the headroom, which is for clients' writes.
+    const availableBytes = storage.sizes().journalBytes + spareBytesOf(freeDiskBytes(), limits);
     storage.tail?.keep(round, Math.min(limits.journalRetentionBytes, availableBytes));
     if (this.#readers.size > 0) timers.after(this, POLL_EVERY_MS);
   }

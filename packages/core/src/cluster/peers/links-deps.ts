@@ -57,6 +57,7 @@ export interface PeerLinksDeps {
   readonly syncedCommit: () => number;
   /** Checks this member's disk for a stall at every heartbeat. Pings report the result to peers. */
   readonly disk: Pick<DiskWatch, "isStalled" | "onBeat">;
+  readonly isDiskLow: () => boolean;
   readonly isDiskFull: () => boolean;
   readonly handler: MessageHandler;
   readonly peerEvents: PeerEvents;

@@ -20,6 +20,10 @@ export class PeerTable {
     return this.peers.get(peer)?.isDiskFull === true && this.linked(peer);
   }
 
+  isDiskLow(peer: MemberId): boolean {
+    return this.peers.get(peer)?.isDiskLow === true && this.linked(peer);
+  }
+
   /** Whether a peer can serve requests: it is `linked`, and is not lost, recovering or shutting down. */
   reachable(peer: MemberId): boolean {
     const known = this.peers.get(peer);

@@ -44,6 +44,8 @@ export class Peer {
   isStalled = false;
   /** True if the peer's last ping reported that its disk is down to its reserve. */
   isDiskFull = false;
+  /** See `DiskHeadroom.isLow`. */
+  isDiskLow = false;
   /** True until a ping on the current link says that the peer has warmed up, or does not need to. */
   isWarmingUp = false;
   /** When the peer announced its shutdown, in monotonic ms; Infinity if it has not. */

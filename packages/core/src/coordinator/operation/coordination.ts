@@ -88,6 +88,8 @@ export interface CoordinatorDeps extends OperationDeps {
   readonly disk: { readonly isStalled: boolean };
   /** Whether the disk of this member, or of a connected peer, is down to its reserve. Such a replica misses new writes. */
   readonly isDiskFull: (member: MemberId) => boolean;
+  /** Like `isDiskFull`, for `DiskHeadroom.isLow`. */
+  readonly isDiskLow: (member: MemberId) => boolean;
   /** Hybrid clock value of the last purge request (design/tombstone-gc.md#protocol) that this member received. */
   readonly lastPurgeClock: () => number;
   /** Returns `OK`, or the reason why this member cannot store a record now. */

@@ -21,9 +21,11 @@ export class ReadRepairs implements ReadRepairer {
     this.#deps = deps;
   }
 
-  repair(key: Bytes, record: Bytes, behind: readonly MemberId[], asked: number): void {
+  repair(key: Bytes, record: Bytes, stale: readonly MemberId[], asked: number): void {
     const deps = this.#deps();
     const { counters, limits, budget } = deps;
+    // A replica cannot tell a read repair from a write, so the sender has to respect its headroom.
+    const behind = stale.filter((replica) => !deps.isDiskLow(replica));
     const hash = keyHash(key);
     if (behind.length === 0 || this.#running.get(key, hash) !== null) return;
     const isFull = this.#running.size >= limits.readRepairsMax;

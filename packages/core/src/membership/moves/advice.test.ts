@@ -63,6 +63,7 @@ test.each<[string, string[], Partial<Topology>, silent?: number[], recovering?: 
     isRecovering: false,
     held: 0,
     otherSide: "",
+    isDiskLow: false,
     isDiskFull: false,
     refusal: null,
   };

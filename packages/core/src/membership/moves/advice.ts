@@ -73,6 +73,8 @@ export type Advice =
   | { readonly kind: "resume-moves"; readonly members: readonly string[] }
   /** The member was restored from an outdated copy, which may be the last copy of `partitions` partitions. */
   | { readonly kind: "keep-copy"; readonly member: string; readonly partitions: number }
+  /** The member's free disk space is down to the headroom. It accepts clients' writes, but no background copies. */
+  | { readonly kind: "low-disk"; readonly member: string }
   /** The member's free disk space is down to the reserve. */
   | { readonly kind: "free-disk"; readonly member: string }
   /** The member has been proposing the next step of a topology change for some time, and keeps being refused. */
@@ -111,6 +113,7 @@ export interface AdviceSources {
   readonly held: number;
   /** See `SplitWatch.otherSide`. */
   readonly otherSide: string;
+  readonly isDiskLow: boolean;
   readonly isDiskFull: boolean;
   readonly refusal: StepRefusal | null;
 }
@@ -120,7 +123,17 @@ type Counts = (member: MemberId) => boolean;
 
 /** Returns the advice in the order in which to follow it. Empty when nothing needs an operator. */
 export function adviceOf(sources: AdviceSources): Advice[] {
-  const { self, topology, links, isRecovering, held, isDiskFull, refusal, otherSide: other } = sources;
+  const {
+    self,
+    topology,
+    links,
+    isRecovering,
+    held,
+    isDiskLow,
+    isDiskFull,
+    refusal,
+    otherSide: other,
+  } = sources;
   const counts: Counts = (id) => (id === self ? !isRecovering : links.reachable(id));
   const member = topology.members.find(({ id }) => id === self)?.name ?? "";
   return [
@@ -129,6 +142,7 @@ export function adviceOf(sources: AdviceSources): Advice[] {
     ...(held > 0 ? [{ kind: "keep-copy", member, partitions: held } as const] : []),
     ...fromAll(topology).flatMap((seen) => aboutMissingReplicas(seen, counts)),
     ...handoversOf(topology).flatMap((handover) => aboutHandover(topology, handover, counts)),
+    ...(isDiskLow && !isDiskFull ? [{ kind: "low-disk", member } as const] : []),
     ...(isDiskFull ? [{ kind: "free-disk", member } as const] : []),
     ...(refusal === null ? [] : [{ kind: "step-refused", member, ...refusal } as const]),
   ];

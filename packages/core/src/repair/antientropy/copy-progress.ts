@@ -3,6 +3,7 @@
  * know its size, so it asks a source for the number of records. Only status reports use the result.
  */
 import { Timer } from "../../base/timer-wheel.ts";
+import type { DiskHeadroom } from "../../control/disk-headroom.ts";
 import type { Timers } from "../../control/timers.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Topology } from "../../model/topology.ts";
@@ -22,6 +23,7 @@ export interface CopyProgressDeps {
   readonly timers: Timers;
   readonly calls: Calls;
   readonly peers: Pick<Peers, "linked" | "reachable">;
+  readonly headroom: Pick<DiskHeadroom, "isLow">;
   readonly hashTrees: Pick<HashTrees, "sizeOf">;
 }
 
@@ -106,6 +108,8 @@ export class CopyProgress extends Timer {
     this.#wasIdle = isIdle;
     this.#deps.timers.after(this, SAMPLE_MS);
     const sample = this.#sample();
+    // A paused copy transfers pages that it then rejects, which would distort every later estimate.
+    if (this.#deps.headroom.isLow) [this.#first, this.#samples] = [sample, []];
     const half = (sample.atMs - this.#first.atMs) / SAMPLE_MS / 2;
     if (this.#samples.push(sample) > Math.min(SAMPLES_MAX, Math.max(SAMPLES_MIN, half)))
       this.#samples.shift();

@@ -242,8 +242,20 @@ export class SyncScheduler extends Timer {
       ([a, ofA], [b, ofB]) => lastBeganMs(a) - lastBeganMs(b) || ofB.size - ofA.size,
     );
     if (next === undefined) return null;
-    const partitions = [...next[1]].toSorted((a, b) => a - b);
+    const all = [...next[1]].toSorted((a, b) => a - b);
+    const freeing = all.filter((partition) => this.#endsShortage(partition));
+    const partitions = freeing.length > 0 ? freeing : all;
     return { peer: next[0], partitions, purpose: this.#isRestoring(partitions) ? "recovery" : "goal" };
+  }
+
+  /**
+   * Whether this member is short of disk space, and is about to delete the partition. Such partitions get an exchange of their own,
+   * because the first record that does not fit ends an exchange. Handing a partition over needs none of the peer's metadata.
+   */
+  #endsShortage(partition: number): boolean {
+    const { self, topology, headroom } = this.#deps;
+    const move = topology.preferenceLists[partition]?.move;
+    return move?.member === self && move.stage === "draining" && headroom.isLow;
   }
 
   /** Whether one of these partitions lacks a replica until this member has it. */
@@ -278,6 +290,8 @@ export class SyncScheduler extends Timer {
     totals.exchanges++;
     this.#lastBeganMs.set(peer, start.beganMs);
     const handler = this.#handlerOf(peer, start, onEnded);
+    if (planned.partitions.every((partition) => this.#endsShortage(partition)))
+      return exchange(planned, totals, handler);
     const copyRecords: CopyRecords = (ended) =>
       exchange(planned, totals, { onInSync: () => undefined, onEnded: ended });
     this.#copyMetadata(worker, peer, copyRecords, (code) => {

@@ -147,7 +147,7 @@ test("a copy that is corrupt at the start is not passed to a new replica", () =>
 
 test("a copy is kept until it is stored for all new replicas, and a failed attempt is retried", () => {
   let refusals = 1;
-  const { harness, hints } = fallback({}, RECORD, { storable: () => (refusals-- > 0 ? "DISKFULL" : "OK") });
+  const { harness, hints } = fallback({}, RECORD, { copyable: () => (refusals-- > 0 ? "DISKFULL" : "OK") });
   harness.run(1_000);
   harness.change({ preferenceLists: lists(1, 3) });
   hints.readdress();

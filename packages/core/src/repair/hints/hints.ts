@@ -11,7 +11,13 @@ import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { HintKeeper } from "../../replication/replica/hint-keeper.ts";
-import type { RecordRepairer, Resumable, MergeDeps } from "../../replication/replica/record-merge.ts";
+import {
+  type Copyable,
+  type MergeDeps,
+  type RecordRepairer,
+  type Resumable,
+  asCopy,
+} from "../../replication/replica/record-merge.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
 import {
   hintKey,
@@ -28,6 +34,7 @@ import { Backlog, type BacklogDeps, UNREADABLE } from "./backlog.ts";
 import { deliverHints } from "./hint-delivery.ts";
 import { findTargets } from "./spilled-references.ts";
 import type { Calls } from "../../replication/calls/calls.ts";
+import type { CallResult } from "../../replication/calls/calls.ts";
 import { storeRecords } from "../pages/merge-page.ts";
 import { type RecordPage, outcomesOf } from "../pages/record-page.ts";
 import type { Peers } from "../../replication/replica/peers.ts";
@@ -310,14 +317,13 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, RowScanHa
       isNeeded: () => true,
       isAwaited: () => false,
       receiversOf: () => [target],
-      send: (receiver, page, ended) =>
-        calls.call(
-          receiver,
-          this.#isForLearner(target, page) ? storeRecords : deliverHints,
-          page,
-          ({ code, reply }) =>
-            ended({ codes: outcomesOf(page.rows.length, code, reply ?? undefined), atMajority: [] }),
-        ),
+      send: (receiver, page, ended) => {
+        const onReply = ({ code, reply }: CallResult<readonly OutcomeCode[]>): void =>
+          ended({ codes: outcomesOf(page.rows.length, code, reply ?? undefined), atMajority: [] });
+        if (this.#isForLearner(target, page))
+          calls.call(receiver, storeRecords, { ...page, isCopy: true }, onReply);
+        else calls.call(receiver, deliverHints, page, onReply);
+      },
       onArrived: () => undefined,
       onDelivered: (hint) => {
         this.#tally.of(target).delivered++;
@@ -407,7 +413,7 @@ const NO_HANDLER: RecordHandler = { onEntry: () => undefined, onCommitted: () =>
 interface ReaddressDeps {
   readonly self: MemberId;
   readonly placement: KeyPlacement;
-  readonly storable: MergeDeps["storable"];
+  readonly copyable: Copyable;
   readonly clock: MergeDeps["clock"];
   readonly limits: MergeDeps["limits"];
   /** The store of this member's own records, and its repairer. */
@@ -426,7 +432,7 @@ function moveHint(
   row: Bytes,
   ended: (isMoved: boolean) => void,
 ): void {
-  const { self, placement, storable, records, clock, limits } = deps;
+  const { self, placement, copyable, records, clock, limits } = deps;
   const targets = placement.replicasOfRecordKey(storageKey);
   if (placement.isElsewhere(namespaceOfRecordKey(storageKey))) {
     ended(true);
@@ -449,7 +455,7 @@ function moveHint(
     else if (--left === 0) ended(true);
   };
   for (const replica of targets) {
-    const own = { ...records, storable, clock, limits };
+    const own = { ...records, storable: asCopy(copyable), clock, limits };
     const kept = { ...own, store: hints.copies, repairer: hints.repairer };
     if (replica === self) new LocalMerge(own, key, copyBytes(row), "fsync", readNow, onKept).start();
     else

@@ -2,13 +2,19 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { type Caller, defineCall } from "../../replication/calls/call.ts";
+import { bool, fields, u64 } from "../../wire/codec.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Row } from "../../ports/storage.ts";
-import { type MergeDeps, RecordMerge } from "../../replication/replica/record-merge.ts";
+import {
+  type Copyable,
+  type MergeDeps,
+  RecordMerge,
+  asCopy,
+} from "../../replication/replica/record-merge.ts";
 import { type RefusalDeps, refusalOfRecord } from "../../replication/replica/record-refusal.ts";
 import { slotOfRecordKey } from "../../storage/keyspace.ts";
 import type { MergeQueue } from "./merge-queue.ts";
-import { type RecordPage, outcomes, recordPage } from "./record-page.ts";
+import { type RecordPage, outcomes, rows as pageRows } from "./record-page.ts";
 
 /**
  * `begin` either starts the merge of a row and returns `OK`, or returns why the row is refused. `ended` runs once, possibly before
@@ -58,6 +64,13 @@ class RowMerge extends RecordMerge {
 export interface StorePageDeps extends MergeDeps, RefusalDeps {
   readonly self: MemberId;
   readonly merges: MergeQueue;
+  readonly copyable: Copyable;
+}
+
+/** Returns the checks for the records of a page: those of a client's write, or the stricter ones of a background copy. */
+export function checksOf(deps: StorePageDeps, isCopy: boolean): RefusalDeps {
+  const { limits, clock, placement, copyable } = deps;
+  return isCopy ? { limits, clock, placement, storable: asCopy(copyable) } : deps;
 }
 
 /**
@@ -66,13 +79,14 @@ export interface StorePageDeps extends MergeDeps, RefusalDeps {
  */
 export function storePage(
   deps: StorePageDeps,
-  page: RecordPage & { readonly isOld?: boolean },
+  page: RecordPage & { readonly isOld?: boolean; readonly isCopy: boolean },
   { epoch, sender }: Pick<Caller<unknown>, "epoch"> & { readonly sender?: MemberId },
   belongsHere: (storageKey: Bytes) => boolean,
   ended: (codes: readonly OutcomeCode[]) => void,
 ): void {
+  const checks = checksOf(deps, page.isCopy);
   const begin = (merge: RecordMerge, { key, value }: Row): OutcomeCode => {
-    const code = refusalOfRecord(deps, key, value, epoch, () => belongsHere(key), sender);
+    const code = refusalOfRecord(checks, key, value, epoch, () => belongsHere(key), sender);
     if (code !== "OK") return code;
     if (page.isOld === true) merge.startInBackground();
     else merge.start();
@@ -94,12 +108,15 @@ export function storePage(
   );
 }
 
-/** Merges records immediately: repairs for which the caller has waited for its budget, and records that came from another region. */
+/**
+ * Merges records immediately: repairs for which the caller has waited for its budget, and records that came from another region.
+ * `isCopy` is false only for writes that clients have just made there.
+ */
 export const storeRecords = defineCall({
   number: 12,
   name: "StoreRecords",
   isForClient: true,
-  request: recordPage,
+  request: fields({ rows: pageRows, deadline: u64, isCopy: bool }),
   reply: outcomes,
   serve(deps: StorePageDeps, page, caller) {
     const holds = (key: Bytes): boolean => deps.placement.holds(deps.self, key);

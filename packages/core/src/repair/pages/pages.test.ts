@@ -29,7 +29,7 @@ test.each([
   };
   const codes: string[] = [];
   const onEnded = (ended: readonly string[]) => codes.push(...ended);
-  storePage(parts as StorePageDeps, page, { epoch: 1 }, () => true, onEnded);
+  storePage(parts as StorePageDeps, { ...page, isCopy: false }, { epoch: 1 }, () => true, onEnded);
   expect(codes).toEqual([]);
   placement.sinceOf = () => laterSince;
   for (const commit of commits) commit();

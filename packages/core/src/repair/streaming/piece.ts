@@ -197,11 +197,11 @@ export class Piece {
 
   /** Checks the conditions of a merge once for the whole page, in the event-loop iteration that ingests it. */
   *#store({ rows, deadline }: StreamedPage, summary: Bytes, own: OwnRecords): Task<OutcomeCode> {
-    const { store, storable } = this.#deps;
+    const { store, copyable } = this.#deps;
     const { exchange, share } = this.#plan;
     if (!exchange.isWanted(share)) return "EPOCH";
     if (isTooOld(this.#deps, deadline)) return "TIMEOUT";
-    const admitted = storable();
+    const admitted = copyable(rows.length);
     if (admitted !== "OK") return admitted;
     const { keys, records, merged } = this.#sort(new ByteReader(rows), new ByteReader(summary), own);
     yield* wait<void>((resume) => store.ingest(keys, records, own.watch, resume));

@@ -6,7 +6,9 @@ import type { Limits } from "../../model/limits.ts";
 import { needsJoin } from "../../algorithms/merge/join.ts";
 import { CAS_MEMBER, type MemberId } from "../../model/member.ts";
 import { type NamespaceId, SCRIPTS_PREFIX, SYSTEM_NAMESPACE, WARM_UP_PREFIX } from "../../model/namespace.ts";
-import type { Topology } from "../../model/topology.ts";
+import type { Move, Topology } from "../../model/topology.ts";
+import type { DiskHeadroom } from "../../control/disk-headroom.ts";
+import { decisionsOf } from "../../cluster/topology/handovers.ts";
 import type { PeerLinks } from "../../cluster/peers/links.ts";
 import { preferenceListOf } from "../../algorithms/ring/placement.ts";
 import {
@@ -25,6 +27,8 @@ export interface AdmissionDeps {
   readonly topology: Topology;
   readonly limits: Limits;
   readonly freeDiskBytes: () => number;
+  readonly headroom: DiskHeadroom;
+  readonly isRecovering: () => boolean;
 }
 
 /** The last quarter of the disk reserve, up to this many bytes, is kept free for the journal and the engine's compactions. */
@@ -62,7 +66,8 @@ export function isWarmUpKey(bytes: Bytes, from = 0): boolean {
 /**
  * Admission control for writes. The disk reserve exists for the writes that end a shortage of space: deletes, changes of expiries,
  * conditional writes that shrink a value, topology changes, and the repairs that a partition needs to move to another member.
- * Other writes are rejected once free space is down to the reserve.
+ * Other writes are rejected once free space is down to the reserve. Background copies are rejected earlier, at the headroom
+ * (design/storage.md#headroom).
  */
 export class Admission {
   readonly #deps: AdmissionDeps;
@@ -81,9 +86,22 @@ export class Admission {
 
   /** Returns `OK` if this member may store a row now, else the reason why not. `Storable` describes the arguments. */
   storable(key?: Bytes, record?: Bytes, sender = this.#deps.self): OutcomeCode {
+    if (!this.#deps.headroom.isLow) return this.#load();
+    // No client waits for a member that is still copying the partition, so the writes that it gets are part of that copy.
+    if (key !== undefined && record !== undefined && this.#isCopying(key))
+      return this.copyable(record.length, key, record, sender);
     const isRefused =
       this.isDiskFull && !(key !== undefined && this.#hasReserve && this.#mayUseReserve(key, record, sender));
     return isRefused ? "DISKFULL" : this.#load();
+  }
+
+  /** Like `storable`, for background work. `Copyable` describes the arguments. */
+  copyable(bytes: number, key?: Bytes, record?: Bytes, sender = this.#deps.self): OutcomeCode {
+    const { headroom } = this.#deps;
+    if (headroom.take(bytes + (key?.length ?? 0)) || this.#mayUseHeadroom(bytes, key, record, sender))
+      return this.#load();
+    headroom.reportRefusal();
+    return "DISKFULL";
   }
 
   /**
@@ -101,7 +119,36 @@ export class Admission {
   }
 
   #mayUseReserve(key: Bytes, record: Bytes | undefined, sender: MemberId): boolean {
-    if (record === undefined || !hasLive(record, 0)) return true;
+    if (record === undefined || this.#needsNoSpace(key, record)) return true;
+    // Repairs sent by the member of a move may use the reserve: the move advances only when every replica equals that member,
+    // and replicas whose disks filled up at different writes differ. A newcomer must not copy whole partitions into its
+    // own reserve, though.
+    const move = this.#moveOf(key);
+    return move?.member === sender && (sender !== this.#deps.self || move.stage === "draining");
+  }
+
+  #mayUseHeadroom(
+    bytes: number,
+    key: Bytes | undefined,
+    record: Bytes | undefined,
+    sender: MemberId,
+  ): boolean {
+    const { headroom, isRecovering } = this.#deps;
+    if (key === undefined) return isRecovering() && headroom.borrow(bytes);
+    if (this.isDiskFull)
+      return (
+        this.#hasReserve &&
+        (this.#isInTakeover(key) || (record !== undefined && this.#mayUseReserve(key, record, sender)))
+      );
+    if (record !== undefined && this.#needsNoSpace(key, record)) return true;
+    // These copies are usually small, and pausing them would keep a member, a move or conditional writes waiting.
+    const isForMove = this.#moveOf(key)?.member === sender && !this.#isCopying(key);
+    return (isRecovering() || isForMove || this.#isInTakeover(key)) && headroom.borrow(key.length + bytes);
+  }
+
+  /** Whether the record is a tombstone, a part of the cluster's own state, or no larger than the one that it replaces. */
+  #needsNoSpace(key: Bytes, record: Bytes): boolean {
+    if (!hasLive(record, 0)) return true;
     if (!isRecordKey(key)) return false;
     // Stored scripts are the only system keys that clients can add freely. The few warm-up keys are accepted, because a rejected
     // write leaves a hint, and an undeliverable hint blocks a rolling restart.
@@ -111,13 +158,23 @@ export class Admission {
     )
       return true;
     // A conditional write or a change of expiry has just read the key, so the record that it replaces is in memory.
-    if (addsNothing(record, this.#store.peek(key)?.latest ?? null)) return true;
-    // Repairs sent by the member of a move may use the reserve: the move advances only when every replica equals that member,
-    // and replicas whose disks filled up at different writes differ. A newcomer must not copy whole partitions into its
-    // own reserve, though.
-    const { self, topology } = this.#deps;
-    const { move } = preferenceListOf(topology, slotOfRecordKey(key));
-    return move?.member === sender && (sender !== self || move.stage === "draining");
+    return addsNothing(record, this.#store.peek(key)?.latest ?? null);
+  }
+
+  #moveOf(key: Bytes): Move | undefined {
+    return isRecordKey(key) ? preferenceListOf(this.#deps.topology, slotOfRecordKey(key)).move : undefined;
+  }
+
+  #isCopying(key: Bytes): boolean {
+    const move = this.#moveOf(key);
+    return move?.member === this.#deps.self && move.stage === "copying";
+  }
+
+  /** Whether the key's conditional writes are waiting for other regions to take them over. */
+  #isInTakeover(key: Bytes): boolean {
+    if (!isRecordKey(key)) return false;
+    const namespace = namespaceOfRecordKey(key);
+    return decisionsOf(this.#deps.topology).some(({ id, from }) => id === namespace && from !== undefined);
   }
 
   #load(): OutcomeCode {

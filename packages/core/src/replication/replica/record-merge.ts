@@ -42,6 +42,17 @@ export interface Resumable {
  */
 export type Storable = (key?: Bytes, record?: Bytes, sender?: MemberId) => OutcomeCode;
 
+/**
+ * Like `Storable`, for everything that background work stores. `bytes` is the size of a value, or of a streamed page, which has no
+ * single `key`. `record` is omitted for a page and for Paxos state. Admitted bytes count against the free space immediately.
+ */
+export type Copyable = (bytes: number, key?: Bytes, record?: Bytes, sender?: MemberId) => OutcomeCode;
+
+/** Adapts `copyable` for code that stores both clients' writes and copies. */
+export function asCopy(copyable: Copyable): Storable {
+  return (key, record, sender) => copyable(record?.length ?? 0, key, record, sender);
+}
+
 export interface MergeDeps {
   readonly store: RecordStore;
   readonly repairer: RecordRepairer;

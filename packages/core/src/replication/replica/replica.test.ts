@@ -20,7 +20,8 @@ import { mergeRecords } from "../../algorithms/version/reconcile.ts";
 import { encodeRecord, metadataOf } from "../../algorithms/version/record.ts";
 import { MessageDecoder } from "../../wire/message-decoder.ts";
 import { TestWriter, newRecorder } from "../../fixtures/wire/wire.fixture.ts";
-import { Admission } from "./admission.ts";
+import { DiskHeadroom } from "../../control/disk-headroom.ts";
+import { Admission, type AdmissionDeps } from "./admission.ts";
 import { CasAcceptor } from "./cas-acceptor.ts";
 import { encodeCorruption, decodeCorruption } from "./corrupt-bytes.ts";
 import { Replica } from "./replica.ts";
@@ -179,7 +180,7 @@ test.each([
   const key = hintKey("record", 2, KEY);
   const limits = { ...DEFAULT_LIMITS, diskReserveBytes: 1_000 };
   const links = { clocks: { isSuspended: true } } as PeerLinks;
-  const admission = new Admission({ ...deps, limits, freeDiskBytes: () => free }, store, links);
+  const admission = admissionOf({ ...deps, limits, freeDiskBytes: () => free }, store, links);
   expect([admission.storable(key, record), admission.writable(true)]).toEqual([code, "CLOCK"]);
 });
 
@@ -190,6 +191,16 @@ test.each([
 ])("%s use the disk reserve", (_, namespace, name, code) => {
   const { deps, store } = new OneReplica(null);
   const limits = { ...DEFAULT_LIMITS, diskReserveBytes: 1_000 };
-  const admission = new Admission({ ...deps, limits, freeDiskBytes: () => 500 }, store, {} as PeerLinks);
+  const admission = admissionOf({ ...deps, limits, freeDiskBytes: () => 500 }, store, {} as PeerLinks);
   expect(admission.storable(recordKey(0, namespace, utf8Encode(name)), RECORD)).toBe(code);
 });
+
+function admissionOf(
+  deps: Omit<AdmissionDeps, "headroom" | "isRecovering">,
+  store: RecordStore,
+  links: PeerLinks,
+): Admission {
+  const events = { event: () => undefined, fatal: () => expect.unreachable() };
+  const headroom = new DiskHeadroom({ ...deps, events, timers: { nowMs: () => 0 } });
+  return new Admission({ ...deps, headroom, isRecovering: () => false }, store, links);
+}

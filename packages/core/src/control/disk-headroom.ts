@@ -1,0 +1,96 @@
+/**
+ * Keeps background copies out of the *headroom*: the free disk space just above the reserve, which is left for clients' writes
+ * (design/storage.md#headroom). The headroom is as large as the reserve.
+ */
+import type { Limits } from "../model/limits.ts";
+import type { Events } from "../ports/events.ts";
+import type { Timers } from "./timers.ts";
+
+/**
+ * Returns the free bytes on the data disk as last measured, or a forecast for when the member has stored `growthBytes` more bytes of
+ * records. A forecast also counts records that are stored but take no disk space yet, and may be negative.
+ */
+export type FreeDiskBytes = (growthBytes?: number) => number;
+
+export interface DiskHeadroomDeps {
+  readonly limits: Pick<Limits, "diskReserveBytes">;
+  readonly timers: Pick<Timers, "nowMs">;
+  readonly events: Events;
+  readonly freeDiskBytes: FreeDiskBytes;
+}
+
+/** Free space is measured only once a second. So copied bytes count as not yet measured for one to two of these periods. */
+const PERIOD_MS = 2_000;
+const LOG_EVERY_MS = 60_000;
+
+/** The part of `freeBytes` that background work may use. Negative if the headroom is incomplete. */
+export function spareBytesOf(freeBytes: number, { diskReserveBytes }: DiskHeadroomDeps["limits"]): number {
+  return freeBytes - 2 * diskReserveBytes;
+}
+
+export class DiskHeadroom {
+  readonly #deps: DiskHeadroomDeps;
+  /** The bytes that were copied in the period that began at `#periodMs`, and in the period before it. */
+  #copiedBytes = 0;
+  #copiedBeforeBytes = 0;
+  #periodMs = -Infinity;
+  /** The bytes that `borrow` has granted since the headroom was last complete. */
+  #borrowedBytes = 0;
+  #loggedMs = -Infinity;
+
+  constructor(deps: DiskHeadroomDeps) {
+    this.#deps = deps;
+  }
+
+  /** Whether only the headroom is left, or less. */
+  get isLow(): boolean {
+    return spareBytesOf(this.#deps.freeDiskBytes(0), this.#deps.limits) <= 0;
+  }
+
+  /** The free space that this member lacks to store `growthBytes` more bytes of records and keep its headroom; 0 if they fit. */
+  missingBytes(growthBytes: number): number {
+    return Math.ceil(Math.max(0, -spareBytesOf(this.#deps.freeDiskBytes(growthBytes), this.#deps.limits)));
+  }
+
+  /** Counts `bytes` as copied, and returns true, unless earlier copies have used all space above the headroom. */
+  take(bytes: number): boolean {
+    const { freeDiskBytes, limits } = this.#deps;
+    if (spareBytesOf(freeDiskBytes(this.#unmeasuredBytes()), limits) <= 0) return false;
+    this.#borrowedBytes = 0;
+    this.#copiedBytes += bytes;
+    return true;
+  }
+
+  /**
+   * Like `take`, but may use half of what is left of the headroom. Borrowed bytes count twice for that: once on the disk, and once
+   * here.
+   */
+  borrow(bytes: number): boolean {
+    const { freeDiskBytes, limits } = this.#deps;
+    if (freeDiskBytes(this.#unmeasuredBytes() + this.#borrowedBytes + 2 * bytes) <= limits.diskReserveBytes)
+      return false;
+    this.#borrowedBytes += bytes;
+    this.#copiedBytes += bytes;
+    return true;
+  }
+
+  /** Logs that a copy was refused, at most once a minute. A copy that only waits for the next measurement is not reported. */
+  reportRefusal(): void {
+    const { timers, events } = this.#deps;
+    if (!this.isLow || timers.nowMs() < this.#loggedMs + LOG_EVERY_MS) return;
+    this.#loggedMs = timers.nowMs();
+    const text =
+      "copying data to or from this member is paused, to leave its remaining disk space to clients; free up space, or run 'kvorum status' for advice";
+    events.event("warn", "copying-paused", text, {});
+  }
+
+  #unmeasuredBytes(): number {
+    const elapsedMs = this.#deps.timers.nowMs() - this.#periodMs;
+    if (elapsedMs >= PERIOD_MS) {
+      this.#copiedBeforeBytes = elapsedMs < 2 * PERIOD_MS ? this.#copiedBytes : 0;
+      this.#copiedBytes = 0;
+      this.#periodMs = this.#deps.timers.nowMs();
+    }
+    return this.#copiedBytes + this.#copiedBeforeBytes;
+  }
+}
