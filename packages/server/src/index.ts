@@ -6,6 +6,7 @@ import type { MemberConfig } from "./config/member-config.ts";
 import type { CertificateNeeds, ConfigText } from "./config/parse-config.ts";
 
 export type { ClientSettings } from "./client-settings.ts";
+export type { Joining } from "./joined.ts";
 export { parseAddress } from "./config/address.ts";
 export { ConfigError } from "./config/member-config.ts";
 export { memberEntry } from "./member-entry.ts";

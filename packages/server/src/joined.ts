@@ -2,7 +2,7 @@
  * Joining a running cluster. The cluster's reply (the new member's ID, the agreed topology and the other members'
  * addresses) is saved in the data directory, because no configuration file can contain it.
  */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, statfsSync } from "node:fs";
 import { join } from "node:path";
 import {
   DEFAULT_LIMITS,
@@ -16,6 +16,7 @@ import {
   freshStartAdvice,
   PROTOCOL_MAX,
   localRegion,
+  spareBytesOf,
 } from "@kvorum/core";
 import { ADMIN_ANSWERS, type AdminAnswers } from "./admin/answers.ts";
 import { parseAddress } from "./config/address.ts";
@@ -26,6 +27,7 @@ import { credentialsOf } from "./credentials.ts";
 import { StartRefusal } from "./start-refusal.ts";
 import { makeDirectoryDurably, writeDurably } from "./files/durable.ts";
 import { JOINED_FILE } from "./storage/copy-marker.ts";
+import { freeBytesAfter } from "./storage/disk-reserve.ts";
 import { checkDirectoryFormat } from "./storage/directory-format.ts";
 
 type Joined = AdminAnswers["ADD-MEMBER"];
@@ -36,6 +38,8 @@ export interface Joining {
   readonly servers: readonly string[];
   /** Arguments for `KV.ADMIN ADD-MEMBER`. Null if this member has joined already. */
   readonly words: readonly string[] | null;
+  /** Returns the disk space that this member lacks for a share of `bytes`; 0 if they fit. */
+  readonly missingBytes: (bytes: number) => number;
   /** Validates the reply to `ADD-MEMBER` and saves it durably. Call before the member starts. Throws `ConfigError`. */
   readonly keep: (joined: Joined) => void;
 }
@@ -79,7 +83,8 @@ export async function joiningMember(
       throw problem(choice.config, `the cluster's reply is invalid and was not saved: ${decoded}`);
     writeDurably(join(dir, JOINED_FILE), () => JSON.stringify(joined));
   };
-  if (read(choice.config, dir) !== null) return { servers: asked, words: null, keep };
+  const joining = { servers: asked, keep, missingBytes: (bytes: number) => missingBytesFor(bytes, config) };
+  if (read(choice.config, dir) !== null) return { ...joining, words: null };
   // Check the credentials and the directory first, so that the cluster does not add a member that cannot start.
   await credentialsOf(config).catch((error: unknown) => {
     throw error instanceof StartRefusal ? problem(choice.config, error.message) : error;
@@ -89,7 +94,14 @@ export async function joiningMember(
   } catch (error) {
     throw problem(choice.config, `the data directory ${dir} cannot be created (${String(error)})`);
   }
-  return { servers: asked, words, keep };
+  return { ...joining, words };
+}
+
+function missingBytesFor(bytes: number, { dir, limits }: MemberConfig): number {
+  if (bytes === 0) return 0;
+  const { bavail, bsize } = statfsSync(dir);
+  const freeBytes = freeBytesAfter(bytes, bavail * bsize, { engineBytes: 0, hasBallast: false }, limits);
+  return Math.max(0, -spareBytesOf(freeBytes, limits));
 }
 
 /**

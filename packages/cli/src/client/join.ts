@@ -1,6 +1,8 @@
 /** Adds a member to a running cluster before its first start. */
-import { isDenial } from "./connection.ts";
-import { clientSettings, joiningMember, type ConfigChoice } from "@kvorum/server";
+import { isDenial, isLoginFailure } from "./connection.ts";
+import { clientSettings, joiningMember, type ConfigChoice, type Joining } from "@kvorum/server";
+import { missingText } from "@kvorum/server/shortages";
+import { bytesText } from "@kvorum/server/findings/units";
 import { EXIT, Failure, withConfigErrors } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { accessOf, memberAccessOf, usesTls, useAccess } from "./access.ts";
@@ -30,10 +32,38 @@ export async function joinCluster(choice: ConfigChoice, options: JoinOptions): P
     const args = [...joining.words, ...replacing(options)];
     const added = await asMember(choice, options, async () => {
       await options.replace?.confirm(joining.servers);
+      // A replacement is never refused: even a part of the data restores some of the lost replicas.
+      if (options.replace === undefined) await mustHaveSpace(joining, args);
       return addMember(joining.servers, args);
     });
     joining.keep(added.value);
   });
+}
+
+/** Rejects if this machine's disk is too small for its share. Any other obstacle is left to `ADD-MEMBER`, which reports it. */
+async function mustHaveSpace(joining: Joining, args: readonly string[]): Promise<void> {
+  const preview = await askAdmin(joining.servers, JOIN_MS, "MOVES", ["ADD-MEMBER", ...args]).catch(
+    (error: unknown) => {
+      const wouldRecur =
+        error instanceof Unreachable
+          ? error.cause !== "loading"
+          : !(error instanceof Failure) || isLoginFailure(error);
+      if (wouldRecur) throw error;
+      return null;
+    },
+  );
+  if (preview !== null) refuseUnlessItFits(joining, preview);
+}
+
+function refuseUnlessItFits(joining: Joining, { value: { newcomerBytes = 0 } }: AdminReply<"MOVES">): void {
+  const missingBytes = joining.missingBytes(newcomerBytes);
+  if (missingBytes === 0) return;
+  throw new Failure(
+    EXIT.refused,
+    "DISKFULL",
+    `this member lacks ${missingText(missingBytes)} of disk space for its share of about ${bytesText(newcomerBytes)}; nothing was changed`,
+    "free up at least that much space, or lower this member's weight in its configuration; then start it again",
+  );
 }
 
 /**
@@ -66,7 +96,9 @@ export function joinDryRun(choice: ConfigChoice, options: JoinOptions): Promise<
     if (joining === null) throw notJoiningError();
     if (joining.words === null) return null;
     const args = ["ADD-MEMBER", ...joining.words, ...replacing(options)];
-    return await asMember(choice, options, () => askAdmin(joining.servers, ADMIN_MS, "MOVES", args));
+    const preview = await asMember(choice, options, () => askAdmin(joining.servers, ADMIN_MS, "MOVES", args));
+    if (options.replace === undefined) refuseUnlessItFits(joining, preview);
+    return preview;
   });
 }
 

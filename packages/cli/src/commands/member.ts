@@ -6,6 +6,7 @@ import { ADMIN_MS, queryEachMember } from "../client/each-member.ts";
 import { backupOutlook } from "../client/previews.ts";
 import { askPlacement } from "../client/takeovers.ts";
 import { decisionLines, lossLines, lossOf } from "../output/loss.ts";
+import { spaceWarnings } from "../output/moves.ts";
 import { type ConfirmationOptions, type Preview, confirm, withConfirmation } from "../shell/confirmation.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import type { Terminal } from "../shell/terminal.ts";
@@ -72,8 +73,15 @@ export async function lossPreview(
     ...lossLines(lost, lossOf(ring.value, members, lost)),
     ...(command === "abandon" ? decisionLines(lost, known, await askPlacement(servers)) : []),
     ...(await recoveringLines(servers)),
+    ...(await spaceLines(servers, names)),
   ];
   return { effects, backup: await backupOutlook(servers) };
+}
+
+/** Warns if the remaining members lack the disk space for new replicas. A dry run that fails must not hide the rest of the preview. */
+async function spaceLines(servers: readonly string[], names: readonly string[]): Promise<string[]> {
+  const dryRun = await askAdmin(servers, ADMIN_MS, "MOVES", ["ABANDON-MEMBERS", ...names]).catch(() => null);
+  return dryRun === null ? [] : spaceWarnings(dryRun.value);
 }
 
 /**

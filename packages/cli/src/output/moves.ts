@@ -2,6 +2,7 @@
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { type AdviceRow, adviceText } from "@kvorum/server/findings/advice";
 import { type Copy, copyText, speedText } from "@kvorum/server/findings/copies";
+import { shortagesText } from "@kvorum/server/shortages";
 import { table } from "./table.ts";
 import { bytesText, durationText } from "@kvorum/server/findings/units";
 
@@ -46,9 +47,18 @@ export function movesText(moves: Moves, advice: readonly AdviceRow[] = []): stri
     replicas === 0
       ? "All replicas are copied; the previous owners are handing over the remaining writes."
       : `${replicas} partition replicas remain to be copied (about ${bytesText(bytes)})${time}.`,
+    ...spaceWarnings(moves),
     ...obstacles(moves, advice),
   ];
   return `${table(["member", "partitions", "target"], rows)}${sentences.join("\n")}\n`;
+}
+
+/** Warns if a change that cannot be refused, such as the loss of a member, gives members more data than they have space for. */
+export function spaceWarnings({ shortages = [] }: Moves): string[] {
+  if (shortages.length === 0) return [];
+  return [
+    `Not all data will fit: ${shortagesText(shortages)}. Moves pause before they fill a disk, and continue once you free up space or add a member.`,
+  ];
 }
 
 /** One line for each copy in progress, and their total if there are several. */

@@ -39,6 +39,7 @@ import type { AcceptorTrimmer } from "../repair/trimming/acceptor-trimmer.ts";
 import type { ScrubStatus } from "../repair/hashtree/scrub.ts";
 import type { MovePlan } from "../cluster/topology/balance.ts";
 import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
+import type { SpaceForecaster } from "../membership/moves/space-forecast.ts";
 import type { Advice } from "../membership/moves/advice.ts";
 
 export interface MemberApi {
@@ -112,6 +113,8 @@ export interface MemberApi {
    * Returns the outstanding partition moves, or those that `change` would cause. Returns an error text if `change` is not possible.
    */
   planMoves(change: TopologyRequest | null): MovePlan | string;
+  /** Forecasts of disk space. `changeMembers` does not consult them, so a caller that acts for an operator has to. */
+  readonly space: Pick<SpaceForecaster, "ofChange" | "ofWrites">;
   /** The actions that an operator has to take, as far as this member can tell. Empty if there are none. */
   advice(): readonly Advice[];
   /** Sets the maximum operations and bytes per second for background work, until the next restart. Both are integers from 1. */

@@ -14,6 +14,7 @@ import { hasNoOrphanedData } from "../repair/tombstone-gc/holdings.ts";
 import { deliverHints } from "../repair/hints/hint-delivery.ts";
 import { deliverToRegion } from "../repair/hints/region-delivery.ts";
 import { reportReady } from "../membership/moves/planner.ts";
+import { askForSpace, measurePartitions } from "../membership/moves/space-forecast.ts";
 import { fencePeers } from "../membership/recovery/region-fence.ts";
 import { storeRecords } from "../repair/pages/merge-page.ts";
 import { proposeTopology } from "../membership/voting/topology-proposer.ts";
@@ -39,6 +40,8 @@ export const CALLS = [
   deliverHints,
   deliverToRegion,
   reportReady,
+  measurePartitions,
+  askForSpace,
   hasNoOrphanedData,
   readJournal,
   readRecords,

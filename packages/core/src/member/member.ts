@@ -238,6 +238,10 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     return this.#background.trimmer;
   }
 
+  get space(): MemberApi["space"] {
+    return this.#background.space;
+  }
+
   get users(): MemberApi["users"] {
     return this.#background.users;
   }

@@ -115,7 +115,7 @@ test("members can be reweighted, removed or kept, and moves can be paused", asyn
     [["RESUME-MOVES"], { kind: "pause", isPaused: false }],
   ] as const;
   for (const [words, change] of changes) {
-    expect(await json(frontend, ...words)).toEqual({ ...nothing, members });
+    expect(await json(frontend, ...words)).toEqual({ ...nothing, members, shortages: [], newcomerBytes: 0 });
     expect(JSON.parse(frontend.member.requestLog.at(-1) ?? "")).toEqual(change);
   }
   const asked = frontend.member.requestLog.length;
@@ -136,6 +136,22 @@ test("members can be reweighted, removed or kept, and moves can be paused", asyn
     ],
   ]);
   expect(frontend.member.requestLog).toHaveLength(asked);
+});
+
+test.each([
+  "REMOVE-MEMBER member-2",
+  "MOVES REMOVE-MEMBER member-2",
+  "SET-WEIGHT member-2 5",
+  "ADD-REGION far",
+  "PLACE-NAMESPACE default ALL",
+])("%s is refused with the missing bytes if the data would not fit", async (words) => {
+  const frontend = await startFrontend();
+  const shortages = [{ member: "member-1", missingBytes: 300 * 1024 * 1024 }];
+  frontend.member.forecast = { newcomerBytes: 0, shortages, isRefused: true };
+  const refusal =
+    "-ERR the data would not fit: member-1 lacks 300 MiB of disk space; nothing was changed; free up at least that much space or enlarge the disk, and run the command again\r\n";
+  await expectConversation(frontend, [[`KV.ADMIN ${words}`, refusal]]);
+  expect(frontend.member.requestLog).toEqual([]);
 });
 
 test("a dry run reports the effect of adding a member, including replacing another", async () => {

@@ -32,6 +32,7 @@ import type { FrontendStats } from "../commands/session/frontend-stats.ts";
 import { adminBudget } from "./admin-budget.ts";
 import type { AdminAnswers, AdminVerb } from "./answers.ts";
 import { auditRestore, changeReader, replyNote, topologyOf } from "./backup.ts";
+import { replySpace } from "./disk-space.ts";
 import { addMember, changeMembers, moves } from "./change-members.ts";
 import { createNamespace } from "./create-namespace.ts";
 import { membersOf } from "./members-of.ts";
@@ -119,6 +120,13 @@ const REPORTS: readonly Subcommand[] = [
   subcommand("MOVES", "Report pending moves, or those that a change would cause", moves),
   subcommand("RESTART-SAFE", "Report whether a member can be restarted", ({ frontend }, slot, words) =>
     restartSafe(frontend, slot, words),
+  ),
+  subcommand(
+    "SPACE",
+    "Report the members that lack the disk space for a bulk write",
+    ({ frontend }, slot, words) => replySpace(frontend.member, slot, words),
+    1,
+    2,
   ),
   subcommand("PLACE", "Report the replicas of a key", place, 1, 1),
   subcommand("EXPLAIN", "Report each replica's versions of a key", explain, 1, 1),

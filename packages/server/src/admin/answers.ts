@@ -42,6 +42,9 @@ const member = z.object({
   leaving: number,
 });
 
+/** The machines that lack disk space, and how much each lacks. */
+const shortages = list(z.object({ member: text, missingBytes: number }));
+
 /** The partition moves that remain until every member has its share. */
 const moves = z.object({
   /** Whether moves are paused, so that no further partition starts moving. */
@@ -57,6 +60,9 @@ const moves = z.object({
   awaited: list(text),
   /** For each member, the number of partitions that it replicates now, and after the moves (`goal`). */
   members: list(z.object({ name: text, partitions: number, goal: number })),
+  /** Only for a change or its dry run: the members whose moves will pause for lack of space, and the bytes for a member that it adds. */
+  shortages: shortages.optional(),
+  newcomerBytes: number.optional(),
 });
 
 /**
@@ -505,6 +511,7 @@ export const ADMIN_ANSWERS = {
   "REMOVE-BACKUP": readers,
   /** A note as it was before the call; empty if there was none. The note was replaced if this equals the expected text. */
   NOTE: z.object({ text }),
+  SPACE: shortages,
   /** Result of one step of comparing all replicas of all keys in the connection's namespace. */
   VERIFY: z.object({
     keys: number,

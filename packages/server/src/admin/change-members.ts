@@ -5,6 +5,7 @@
 import {
   type Bytes,
   type MemberApi,
+  type SpaceForecast,
   type TopologyRequest,
   type MemberId,
   type MemberInfo,
@@ -27,6 +28,7 @@ import { denial, findCommand } from "../commands/session/dispatch.ts";
 import type { ReplySlot } from "../commands/session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";
 import type { AdminAnswers } from "./answers.ts";
+import { changeIfItFits, forecastOf } from "./disk-space.ts";
 import { membersOf } from "./members-of.ts";
 import { changeTimeoutMs } from "../commands/session/change-timeout.ts";
 
@@ -205,10 +207,7 @@ export function changeMembers(
 ): void {
   const change = changeOf(member, slot, verb, words);
   if (change === null) return;
-  slot.change(
-    (ended) => member.changeMembers(change, changeTimeoutMs(member), ended),
-    () => replyMoves(member, slot, null),
-  );
+  changeIfItFits(member, slot, change, (forecast) => replyMoves(member, slot, null, forecast));
 }
 
 /**
@@ -226,13 +225,25 @@ export function moves(session: Session, slot: ReplySlot, words: readonly Bytes[]
     previewed === null || permissions === null ? null : denial(session, permissions, previewed, []);
   if (denied !== null) return slot.error(denied.text);
   const change = changeOf(member, slot, CHANGES[verb] === undefined ? "MOVES" : verb, words.slice(1));
-  if (change !== null) replyMoves(member, slot, change);
+  if (change !== null)
+    slot.task(forecastOf(member, change), (forecast) => replyMoves(member, slot, change, forecast));
 }
 
-function replyMoves(member: MemberApi, slot: ReplySlot, change: TopologyRequest | null): void {
+function replyMoves(
+  member: MemberApi,
+  slot: ReplySlot,
+  change: TopologyRequest | null,
+  forecast?: SpaceForecast,
+): void {
   const answer = movesOf(member, change);
   if (typeof answer === "string") slot.error(`ERR ${answer}; nothing was changed`);
-  else replyAnswer(slot, "MOVES", answer);
+  else if (forecast === undefined) replyAnswer(slot, "MOVES", answer);
+  else
+    replyAnswer(slot, "MOVES", {
+      ...answer,
+      shortages: forecast.shortages,
+      newcomerBytes: forecast.newcomerBytes,
+    });
 }
 
 /** The pending moves, or those that `change` would cause. Returns the reason if `change` is not possible. */

@@ -12,7 +12,7 @@ import { isWord } from "../protocol/command-table.ts";
 import type { ReplySlot } from "../commands/session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";
 import type { AdminAnswers } from "./answers.ts";
-import { changeTimeoutMs } from "../commands/session/change-timeout.ts";
+import { changeIfItFits } from "./disk-space.ts";
 
 export function regionsOf({ topology }: MemberApi): AdminAnswers["REGIONS"] {
   const { regions, members, replicas, announced, readers } = topology;
@@ -79,8 +79,5 @@ export function changeRegions(
   const change: TopologyRequest = isAdding
     ? { kind: "add-region", region, isWitness }
     : { kind: "remove-region", region };
-  slot.change(
-    (ended) => member.changeMembers(change, changeTimeoutMs(member), ended),
-    () => replyAnswer(slot, verb, regionsOf(member)),
-  );
+  changeIfItFits(member, slot, change, () => replyAnswer(slot, verb, regionsOf(member)));
 }

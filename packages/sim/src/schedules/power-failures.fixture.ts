@@ -12,6 +12,7 @@ import {
   bucketStart,
   recordKey,
   slotOf,
+  runTask,
 } from "@kvorum/core";
 import { MemoryEngine, MemoryFiles } from "@kvorum/core/memory";
 import { type DiskCheck, DurableState, MessagePromises } from "@kvorum/core/testing";
@@ -118,6 +119,7 @@ class Run {
     this.#repeat(["FreeExpired reply"], () => this.#expireDuringOutage());
     this.#repeat(["Purge reply"], () => this.#purge());
     this.#repeat(["PauseWrites reply"], () => this.#changePolicy());
+    this.#repeat(["MeasurePartitions reply", "AskForSpace reply"], () => this.#forecastSpace());
     if (this.problems.size > 0) return;
     this.#removeMember();
     this.#repeat(["Refuse"], () => this.#restart(4, 5));
@@ -305,6 +307,14 @@ class Run {
     script.ended(script.remove(1, "deleted"));
     for (let seconds = 0; seconds < 120 && keysOnDisks(this.#sim).has("deleted"); seconds++)
       this.#sim.pass(1_000);
+  }
+
+  #forecastSpace(): void {
+    const space = this.#api(1)?.space;
+    if (space === undefined) return;
+    runTask(space.ofChange({ kind: "weigh", member: 2, weight: 2 }), ignore);
+    runTask(space.ofWrites(null, 1_000), ignore);
+    this.#sim.pass(500);
   }
 
   #changePolicy(): void {

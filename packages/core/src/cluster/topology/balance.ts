@@ -7,6 +7,7 @@ import { succeeding, withArrived, withFormers } from "../../algorithms/ring/plac
 import { rebalancing } from "../../algorithms/ring/rebalance.ts";
 import {
   fromAll,
+  listsOfAll,
   localMembers,
   namesOfRegions,
   otherRegions,
@@ -252,9 +253,7 @@ export function movePlan(
   isReachable: BalanceOptions["isReachable"],
   partitionBytes: number,
 ): MovePlan {
-  const replicas = replicasPossible(topology);
-  const whole = replicas > topology.replicas ? followedBy(topology, { replicas }) : topology;
-  const plans = fromAll(whole).map((seen) => {
+  const plans = fromAll(withAllReplicas(topology)).map((seen) => {
     return planOf(seen, { goals: goalsOf(seen.region), isReachable }, partitionBytes);
   });
   const awaited = new Set(plans.flatMap((plan) => plan.awaited));
@@ -267,6 +266,23 @@ export function movePlan(
     goals: new Map(plans.flatMap((plan) => [...plan.goals])),
     partitionBytes,
   };
+}
+
+/** Returns the topology with the preference lists that all regions will have after their moves. It is only for calculations. */
+export function targetTopology(
+  topology: Topology,
+  goalsOf: (region: RegionId) => PlacementTargets,
+): Topology {
+  const whole = withAllReplicas(topology);
+  return {
+    ...whole,
+    ...listsOfAll(whole, (seen) => finished(goalsOf(seen.region).of(seen, settledLists(seen)))),
+  };
+}
+
+function withAllReplicas(topology: Topology): Topology {
+  const replicas = replicasPossible(topology);
+  return replicas > topology.replicas ? followedBy(topology, { replicas }) : topology;
 }
 
 function planOf(

@@ -54,6 +54,17 @@ export class SlotCounts {
     return keys;
   }
 
+  /** Bytes of the live records of these namespaces in a partition. Slots that are not counted yet are left out. */
+  liveBytes(partition: number, namespaces: ReadonlySet<NamespaceId>): number {
+    const nowMs = this.#nowMs();
+    const { first, last } = slotsOfPartition(partition, this.#topology.preferenceLists.length);
+    let bytes = 0;
+    for (let slot = first; slot <= last; slot++)
+      for (const [namespace, keys] of this.#trees.of(slot).live)
+        if (namespaces.has(namespace)) bytes += keys.bytesAt(nowMs);
+    return Math.max(0, bytes);
+  }
+
   /** Whether the slot's counts are complete: it was counted, no record was unreadable, and no append, removal or stream is in flight. */
   #isKnown(slot: number): boolean {
     const { counted, incomplete, pending } = this.#trees;
