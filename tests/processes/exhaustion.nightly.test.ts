@@ -177,7 +177,7 @@ describe("on a small disk", needs("mounts"), () => {
   });
 
   test(
-    "a restore and imports fail on a full disk, and complete when it has space again",
+    "a restore and imports leave the last disk space to clients, and complete when there is more",
     needs("redis-server"),
     async () => {
       const machine = new Machine({ diskBytes: 810 * MB });
@@ -194,20 +194,25 @@ describe("on a small disk", needs("mounts"), () => {
         file: "import keys.ndjson --yes --namespace",
         redis: `import redis://127.0.0.1:${redisPort} --yes --namespace`,
       });
-      const runAll = () =>
-        Promise.all(commands.map(([name, words]) => machine.begin(`${words} ${name}`).ended));
       for (const [name] of commands) await machine.begin(`namespace create ${name}`).ended;
+      await machine.compact();
 
-      machine.fillUpTo(60 * MB);
-      await eventually(() => expect(client.set("more", VALUE)).rejects.toThrow("DISKFULL"));
-      for (const ended of await runAll())
-        expect(errorOutputOf(ended, 4)).toMatch(
-          /kvorum: DISKFULL: [^;]*; free up space.*\n.*run the same command again/,
-        );
+      // The data takes 30 MB, and as much again for a compaction. The disk has 20 MB above the headroom.
+      machine.fillUpTo((30 + 149 + 2 * 64 + 20) * MB);
+      const [restore, importFile, importRedis] = commands.map(([name, words]) => `${words} ${name}`);
+      await eventually(async () =>
+        expect(String(await client.call("KV.ADMIN", "SPACE", 20 * MB))).toContain("missingBytes"),
+      );
+      expect(errorOutputOf(await machine.begin(importFile ?? "").ended, 4)).toMatch(
+        /DISKFULL: the data would not fit: m1 lacks [\d.]+ MiB of disk space; nothing was written/,
+      );
+      const paused = [restore, importRedis].map((line) => machine.begin(line ?? ""));
+      for (const running of paused) await running.says("paused, to leave the remaining disk space of m1");
+      await client.set("more", VALUE);
 
       machine.fillUpTo(2_000 * MB);
-      await eventually(() => client.set("more", VALUE));
-      expect(await runAll()).toMatchObject(commands.map(() => ({ code: 0 })));
+      expect(await Promise.all(paused.map(({ ended }) => ended))).toMatchObject([{ code: 0 }, { code: 0 }]);
+      expect((await machine.begin(importFile ?? "").ended).code).toBe(0);
       for (const [name] of commands) {
         await client.call("KV.USE", name);
         for (const key of keys)
@@ -215,6 +220,24 @@ describe("on a small disk", needs("mounts"), () => {
       }
     },
   );
+
+  test("a restore of a whole archive that does not fit is refused", async () => {
+    const machine = new Machine({ diskBytes: 810 * MB });
+    const client = await machine.start();
+    const { keys } = await fill(client, 300);
+    const backup = machine.begin(RUN);
+    await backup.says(COMPLETE);
+    await backup.stop();
+    await remove(client, keys);
+    await machine.compact();
+    machine.fillUpTo((149 + 2 * 64 + 20) * MB);
+    await eventually(async () =>
+      expect(String(await client.call("KV.ADMIN", "SPACE", 20 * MB))).toContain("missingBytes"),
+    );
+    const ended = await machine.begin("restore --from archive --at latest").ended;
+    expect(errorOutputOf(ended, 4)).toMatch(/DISKFULL: the data would not fit: m1 lacks/);
+    expect(await client.dbsize()).toBe(0);
+  });
 
   test("a member starts on a disk without a free byte, and serves reads and deletes", async () => {
     const machine = new Machine({ diskBytes: 810 * MB });

@@ -27,6 +27,7 @@ import { identityOf, readHeld, summaryOf } from "./held-values.ts";
 import { type KeyState, KeyWriter, valueOf } from "./key-writer.ts";
 import type { RestoreOptions } from "./restore.ts";
 import { type ImportEffects, effectsText, importPreview, isEmpty, namespaceNamed } from "./target.ts";
+import { mustFit } from "./space-gate.ts";
 import { withProgress } from "./with-progress.ts";
 
 export async function exportKeys(
@@ -129,6 +130,8 @@ export async function importFile(
         await countEffects(link, namespace.name, withoutExpired(states, link.nowMs()), effects);
       return importPreview(link, namespace.name, effects);
     });
+  // The size is known only for a file and an empty namespace. Values take at least 3/4 of their size in Base64.
+  if (!hasKeys) await mustFit(link, 0.75 * (stats?.size ?? 0), namespace.name);
   let expired = 0;
   await withProgress(terminal, async (show) => {
     try {

@@ -5,6 +5,7 @@ import { CALL_MS, type RegionLink, isTransient } from "../client/region-link.ts"
 import { ReplyMap } from "../client/reply-map.ts";
 import { bufferOf } from "../client/tasks.ts";
 import { Failure } from "../shell/failure.ts";
+import { SpaceGate, diskBytesOf } from "./space-gate.ts";
 
 export interface Value {
   readonly type: ValueType;
@@ -44,6 +45,7 @@ export class KeyWriter {
   hasSent = false;
   readonly #link: RegionLink;
   readonly #namespace: string;
+  readonly #space: SpaceGate;
   readonly #keepsSiblings: boolean;
   readonly #isMerge: boolean;
   readonly #omissions: Pick<Omissions, "addKey">;
@@ -63,6 +65,7 @@ export class KeyWriter {
     this.#omissions = omissions;
     this.#link = link;
     this.#namespace = name;
+    this.#space = new SpaceGate(link, name);
     this.#keepsSiblings = policy === "siblings";
     this.#isMerge = policy === "merge";
   }
@@ -101,8 +104,11 @@ export class KeyWriter {
     const batch = new Set(queue.waiting.values());
     queue.waiting = new Map();
     queue.bytes = 0;
-    queue.writing = this.#link
-      .withRetries(() => this.#link.atAny((connection) => this.#write(connection, batch)))
+    queue.writing = this.#space
+      .admit([...batch].reduce((sum, { key, values }) => sum + diskBytesOf(key, values), 0))
+      .then(() =>
+        this.#link.withRetries(() => this.#link.atAny((connection) => this.#write(connection, batch))),
+      )
       .catch((error: unknown) => void (this.#error ??= error as Error))
       .then(() => {
         queue.writing = null;

@@ -25,6 +25,7 @@ import { keyCount } from "../output/key-count.ts";
 import { readUsers, restoreUsers } from "./restore-users.ts";
 import { conclude, partialFailure } from "./conclude.ts";
 import { KeyWriter, valueOf } from "./key-writer.ts";
+import { mustFit } from "./space-gate.ts";
 import { readNote, replaceNote } from "./target.ts";
 import { withProgress } from "./with-progress.ts";
 
@@ -75,6 +76,8 @@ export async function restore(
   const writers = new Map<number, KeyWriter>();
   const written = (): number => [...writers.values()].reduce((sum, writer) => sum + writer.written, 0);
   const target = targetOf(link, rebuild, writers, omissions);
+  if (isFullRestore && slots.last === ALL_SLOTS.last)
+    target.mustFit = (bytes) => awaited(mustFit(link, bytes));
   const { present, expired } = await withProgress(terminal, (show) =>
     withSpill(async (spill) => {
       const job = new Restore({

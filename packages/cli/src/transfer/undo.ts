@@ -41,6 +41,7 @@ import type { Terminal } from "../shell/terminal.ts";
 import { conclude, partialFailure } from "./conclude.ts";
 import { inNamespace, putCommand, valueOf } from "./key-writer.ts";
 import { type RestoreOptions, noMatchText } from "./restore.ts";
+import { SpaceGate, diskBytesOf } from "./space-gate.ts";
 import { withProgress } from "./with-progress.ts";
 
 /** A running backup catches up to the current time within this time. */
@@ -210,6 +211,7 @@ class Undoer {
   readonly #writes: boolean;
   readonly counts = { restored: 0, deleted: 0, already: 0, left: 0 };
   readonly #omissions: Omissions;
+  readonly #gates = new Map<string, SpaceGate>();
 
   constructor(sources: readonly LinkedNamespace[], writes: boolean, omissions: Omissions) {
     this.#omissions = omissions;
@@ -269,6 +271,9 @@ class Undoer {
       else if (this.#writes) due.push({ change, commands });
       else end(change, doneAs(change));
     }
+    const space = this.#gates.get(namespace) ?? new SpaceGate(link, namespace);
+    this.#gates.set(namespace, space);
+    await space.admit(due.reduce((sum, { change }) => sum + diskBytesOf(change.key, change.before), 0));
     this.hasSent ||= due.length > 0;
     const replies = await call(due.flatMap(({ commands }) => commands.slice(0, 1)));
     for (const [at, { change, commands }] of due.entries()) {

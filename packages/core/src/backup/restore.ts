@@ -20,7 +20,7 @@ import type { Archive } from "./archive.ts";
 import { type BackupCatalog, endMsOf } from "./catalog.ts";
 import type { RestoreSelection } from "./restore-selection.ts";
 import type { Omissions } from "./omissions.ts";
-import { LATEST, groupsOf } from "./plan.ts";
+import { LATEST, groupsOf, planShard } from "./plan.ts";
 import { type KeyRecords, type Replayed, type Spill, replay } from "./replay.ts";
 import { TargetReader } from "./target-reader.ts";
 import { combinationsOf, includes, liveValues } from "./values.ts";
@@ -52,6 +52,8 @@ export interface RestoreTarget {
   flush(): Task<number>;
   /** An empty text stands for no note. */
   note(name: string): Task<string>;
+  /** Fails unless the cluster has space for `bytes`, the size of the whole archived state. Omitted if only a part is restored. */
+  mustFit?(bytes: number): Task;
   /** Replaces a note if it is `before`, and returns what it is afterward. */
   replaceNote(name: string, before: string, after: string): Task<string>;
 }
@@ -139,6 +141,7 @@ export class Restore {
     if (first !== null && (earlier?.instant !== instant || this.#targets.size < choice.namespaces.length))
       throw this.#notEmpty(first, "it contains the key");
     if (earlier !== null) yield* this.#compare(earlier);
+    else if (target.mustFit !== undefined) yield* target.mustFit(this.#snapshotBytes());
     for (const source of choice.namespaces)
       this.#targets.set(source.id, yield* target.prepare(source, into ?? source.name));
     const note = earlier ?? {
@@ -152,6 +155,22 @@ export class Restore {
     while (text !== noteText(note) && earlier === null)
       text = yield* target.replaceNote(this.#noteName, text, noteText(note));
     yield* this.#write(note, earlier !== null);
+  }
+
+  /** The size of the snapshots from which the restore begins. Regions hold copies of the same keys, so only the largest counts. */
+  #snapshotBytes(): number {
+    const { catalog, choice, instant } = this.#deps;
+    let bytes = 0;
+    for (let shard = 0; shard < catalog.shards; shard++) {
+      const plans = choice.namespaces.map(({ id }) =>
+        planShard(catalog, shard, id, { fromMs: instant, toMs: instant }),
+      );
+      bytes += Math.max(
+        0,
+        ...plans.flatMap(({ sources }) => sources.map(({ snapshot }) => snapshot?.bytes ?? 0)),
+      );
+    }
+    return bytes;
   }
 
   *#firstKey(): Task<Pick<Pair, "namespace" | "key"> | null> {
