@@ -79,10 +79,10 @@ if (IS_NIGHTLY)
     );
     const target = await Site.start("--members", "1");
     const restore = `restore --from ${site.sandbox.path("archive")} --at`;
-    expect(errorOutputOf(await target.begin(`${restore} ${instant}`).ended, 4)).toMatch("not complete at");
-    expect(errorOutputOf(await target.begin(`${restore} latest`).ended, INCOMPLETE)).toMatch(
-      "the backup of region-2 is complete only until",
-    );
+    for (const at of ["latest", `${instant} --into earlier`])
+      expect(errorOutputOf(await target.begin(`${restore} ${at}`).ended, INCOMPLETE)).toMatch(
+        "writes made in region region-2 after",
+      );
     expect(Object.keys(await target.contents(1))).toHaveLength(100);
   });
 

@@ -3,7 +3,13 @@ import {
   type BackupCatalog,
   LATEST,
   type Period,
-  assess,
+  Omissions,
+  type RestoreGap,
+  choose,
+  gapText,
+  gapsOf,
+  outside,
+  TaskError,
   changesBetween,
   checkObjects,
   dotText,
@@ -17,8 +23,6 @@ import {
   readCatalog,
   recordKey,
   slotOf,
-  uncertainPeriods,
-  warningsOf,
 } from "@kvorum/core";
 import type { RegionLink } from "../client/region-link.ts";
 import { bufferOf, promised } from "../client/tasks.ts";
@@ -28,7 +32,7 @@ import { table } from "../output/table.ts";
 import { EXIT, type ExitCode, Failure } from "../shell/failure.ts";
 import { type Terminal, printJson } from "../shell/terminal.ts";
 import { type OpenArchive, mustBeReadable } from "./open-archive.ts";
-import { ALL_SLOTS, advised, chosenNamespaces, completePeriods, periodText } from "./periods.ts";
+import { ALL_SLOTS, advised, chosenNamespaces, periodText } from "./periods.ts";
 import { testRestoreOnce, restoreTestText } from "./run-backup.ts";
 
 interface InspectOptions {
@@ -54,25 +58,32 @@ export async function verifyArchive(
   const objectErrors = await promised(
     checkObjects(archive, catalog, archive.isReadable ? "body" : "header", onProgress),
   ).finally(() => progress.end());
-  const periods = completePeriods(catalog, namespaces);
-  const ids = namespaces.map(({ id }) => id);
-  const stepped = uncertainPeriods(catalog);
-  const errors = [
+  const scope = { namespace: options.namespace ?? null, slots: ALL_SLOTS };
+  const allGaps = gapsOf(catalog, scope);
+  const periods = outside(allGaps);
+  const gaps = listedGaps(catalog, allGaps);
+  const warnings = latestWarnings(catalog, scope.namespace);
+  // A stream that lacks snapshots may be taking its first ones, which is no error if the archive is complete without it.
+  const lacking = warnings.length === 0 ? [] : missingSnapshots(catalog);
+  const damage = [
     ...objectErrors.map(({ message }) => message),
-    ...[...catalog.missing, ...missingSnapshots(catalog)].map((name) => `${archive.url}/${name} is missing`),
+    ...[...catalog.missing, ...lacking].map((name) => `${archive.url}/${name} is missing`),
     ...catalog.foreign.map((name) => `${archive.url}/${name} is not a backup object`),
-    ...(periods.length === 0
-      ? ["the archive contains no restorable period"]
-      : warningsOf(assess(catalog, ids, ALL_SLOTS, [LATEST]), exactText)),
+  ];
+  const errors = [
+    ...damage,
+    ...(periods.length === 0 ? ["the archive contains no restorable period"] : []),
+    ...warnings,
   ];
   const restoreTest =
-    link === null || errors.length > 0 ? null : await testRestoreOnce(link, archive, ALL_SLOTS);
+    link === null || damage.length > 0 ? null : await testRestoreOnce(link, archive, ALL_SLOTS);
   if (restoreTest !== null && restoreTest.different.length > 0) errors.push(restoreTestText(restoreTest));
-  const restoreTestedMs =
-    restoreTest?.different.length === 0 && restoreTest.compared > 0
-      ? restoreTest.atMs
-      : catalog.restoreTestedMs;
-  const streams = catalog.streams.map(streamName);
+  const tested = restoreTest === null ? catalog : await promised(readCatalog(archive));
+  const streams = tested.streams.map((stream) => ({
+    name: streamName(stream),
+    hasAllSnapshots: missingSnapshots({ ...tested, streams: [stream] }).length === 0,
+    restoreTestedMs: stream.restoreTestedMs,
+  }));
   const names = namespaces.map(({ name }) => name);
   if (options.json === true)
     printJson(terminal, {
@@ -82,8 +93,7 @@ export async function verifyArchive(
       namespaces: names,
       objects,
       periods,
-      clockSteps: stepped,
-      restoreTestedMs,
+      gaps,
       errors,
     });
   else {
@@ -94,10 +104,12 @@ export async function verifyArchive(
         (period) =>
           `  complete ${periodText(period)}${objectErrors.length === 0 ? "" : ", once the errors above are fixed"}`,
       ),
-      ...stepped.map((period) => `  inexact ${periodText(period)}, because the cluster's clock jumped`),
-      restoreTest?.different.length === 0
-        ? `  ${restoreTestText(restoreTest)}`
-        : `  last restore test: ${restoreTestedMs === 0 ? "never" : instantText(restoreTestedMs)}`,
+      ...gaps.map((gap) => `  incomplete ${periodText(gap)}: ${gap.reason}`),
+      ...streams.map(
+        ({ name, hasAllSnapshots, restoreTestedMs: ms }) =>
+          `  ${name}: ${hasAllSnapshots ? "" : "snapshot incomplete; "}last restore test: ${ms === 0 ? "never" : instantText(ms)}`,
+      ),
+      ...(restoreTest?.different.length === 0 ? [`  ${restoreTestText(restoreTest)}`] : []),
       ...(link !== null && restoreTest === null
         ? ["  the restore test was skipped because of the errors above"]
         : []),
@@ -105,6 +117,47 @@ export async function verifyArchive(
     terminal.out(`${lines.join("\n")}\n`);
   }
   return errors.length === 0 ? EXIT.yes : EXIT.no;
+}
+
+/** The gaps between the archive's first snapshot and its end. The confirmations that are still outstanding at its end are no gap yet. */
+function listedGaps(catalog: BackupCatalog, gaps: readonly RestoreGap[]): (Period & { reason: string })[] {
+  const covered = outside(
+    gaps.filter(({ kind, namespace }) => kind === "missing" && namespace === undefined),
+  );
+  const [firstMs = Infinity, lastMs = 0] = [covered[0]?.fromMs, covered.at(-1)?.toMs];
+  const restorableMs = outside(gaps).at(-1)?.toMs ?? 0;
+  const listed = gaps
+    .filter(({ kind, fromMs }) => kind !== "unconfirmed" || fromMs < restorableMs)
+    .map((gap) => ({
+      fromMs: Math.max(gap.fromMs, firstMs),
+      toMs: Math.min(gap.toMs, lastMs),
+      reason: gapText(catalog, gap, exactText),
+    }))
+    .filter(({ fromMs, toMs }) => fromMs <= toMs);
+  // A gap that affects several namespaces is listed once.
+  return [...new Map(listed.map((gap) => [JSON.stringify(gap), gap])).values()].sort(
+    (a, b) => a.fromMs - b.fromMs,
+  );
+}
+
+/** The reasons for which `kvorum restore --at latest` would not exit with 0. */
+function latestWarnings(catalog: BackupCatalog, namespace: string | null): string[] {
+  const omissions = new Omissions();
+  const request = {
+    namespace,
+    slots: ALL_SLOTS,
+    instants: [LATEST],
+    allowsIncomplete: true,
+    timeText: exactText,
+  };
+  try {
+    choose({ ...catalog, foreign: [] }, request, omissions);
+  } catch (error) {
+    if (!(error instanceof TaskError)) throw error;
+    // A namespace that was deleted has no latest state, but its earlier periods can be verified.
+    if (error.code !== "NAMESPACE") omissions.addWarning(error.message);
+  }
+  return omissions.warnings;
 }
 
 export function mustMatchCluster({ manifest, url }: OpenArchive, link: RegionLink): void {

@@ -3,7 +3,6 @@ import {
   type BackupCatalog,
   type RestoreSelection,
   type FollowedNamespace,
-  NEVER,
   type Omissions,
   type Period,
   SLOTS,
@@ -11,7 +10,6 @@ import {
   TaskError,
   choose,
   namespacesNamed,
-  confirmedPeriods,
 } from "@kvorum/core";
 import { exactText } from "../output/printable.ts";
 import { EXIT, Failure, usage } from "../shell/failure.ts";
@@ -47,18 +45,9 @@ export function choiceOf(
   return advised(() => choose(catalog, request, omissions));
 }
 
-/** The named namespace or, if no name is given, all namespaces that a backed-up region serves. */
+/** The named namespace or, if no name is given, all namespaces that have not been deleted. */
 export function chosenNamespaces(catalog: BackupCatalog, name: string | undefined): FollowedNamespace[] {
-  const named = advised(() => namespacesNamed(catalog, name ?? null));
-  return named.filter(({ absentMs }) => name !== undefined || absentMs === NEVER);
-}
-
-export function completePeriods(catalog: BackupCatalog, namespaces: readonly FollowedNamespace[]): Period[] {
-  return confirmedPeriods(
-    catalog,
-    namespaces.map(({ id }) => id),
-    ALL_SLOTS,
-  );
+  return advised(() => namespacesNamed(catalog, name ?? null));
 }
 
 export function periodText({ fromMs, toMs }: Period): string {

@@ -10,7 +10,8 @@ import {
   type Period,
   type Replayed,
   type Version,
-  assess,
+  contains,
+  gapsOf,
   dotText,
   groupsOf,
   hasPrefix,
@@ -20,7 +21,6 @@ import {
   namespaceOfRecordKey,
   readCatalog,
   regionsWith,
-  periodsOf,
   replay,
   servingRegion,
   undoOf,
@@ -28,7 +28,7 @@ import {
 import { withSpill } from "../archive/host.ts";
 import { mustMatchCluster } from "../archive/inspect-archive.ts";
 import { type OpenArchive, mustBeReadable } from "../archive/open-archive.ts";
-import { ALL_SLOTS, chosenNamespaces, completePeriods, periodText, choiceOf } from "../archive/periods.ts";
+import { ALL_SLOTS, periodText, choiceOf } from "../archive/periods.ts";
 import type { Words } from "../client/connection.ts";
 import type { RegionLink } from "../client/region-link.ts";
 import { ReplyMap } from "../client/reply-map.ts";
@@ -46,8 +46,8 @@ import { withProgress } from "./with-progress.ts";
 
 /** A running backup catches up to the current time within this time. */
 const WAIT_MS_MAX = 30_000;
-/** A region without a backup confirms its writes within this time, unless it is cut off. The undo then proceeds with a warning. */
-const CONFIRMING_MS_MAX = 5_000;
+/** Another region's confirmation is in the next chunk, unless the region is cut off. The undo then proceeds with a warning. */
+const CONFIRMING_MS_MAX = 12_000;
 const BATCH_KEYS = 128;
 const BATCHES_AT_ONCE = 4;
 
@@ -175,31 +175,29 @@ async function caughtUp(
   options: RestoreOptions,
   terminal: Terminal,
 ): Promise<BackupCatalog> {
-  const untilMs = performance.now() + WAIT_MS_MAX;
+  let untilMs = performance.now() + WAIT_MS_MAX;
   for (let isFirst = true; ; isFirst = false) {
     const catalog = await promised(readCatalog(archive));
-    const sources = chosenNamespaces(catalog, options.namespace);
-    const ids = sources.map(({ id }) => id);
-    const latest = periodsOf(catalog, ids, ALL_SLOTS).at(-1);
-    const confirmedMs = completePeriods(catalog, sources).at(-1)?.toMs ?? 0;
-    const isConfirming =
-      confirmedMs < period.toMs &&
-      (latest?.toMs ?? 0) >= period.toMs &&
-      (latest?.toMs ?? 0) - confirmedMs < CONFIRMING_MS_MAX;
-    const isBehind = latest !== undefined && latest.fromMs <= period.fromMs && latest.toMs < period.toMs;
+    const { namespace = null, slots = ALL_SLOTS } = options;
+    const gaps = gapsOf(catalog, { namespace, slots, snapshotsByMs: period.fromMs });
+    const [end] = gaps
+      .filter((gap) => gap.kind === "missing" && contains(gap, period.toMs))
+      .sort((a, b) => a.fromMs - b.fromMs);
+    const isBehind = end !== undefined && end.fromMs > period.fromMs;
+    const isConfirming = gaps.some((gap) => gap.kind === "unconfirmed" && contains(gap, period.toMs));
+    if (isConfirming) untilMs = Math.min(untilMs, performance.now() + CONFIRMING_MS_MAX);
     if ((isBehind || isConfirming) && performance.now() < untilMs) {
       if (isFirst) terminal.err(`waiting for the backup to catch up (at most ${WAIT_MS_MAX / 1000} s)\n`);
       await sleep(500);
       continue;
     }
     if (!isBehind || options.incomplete === true) return catalog;
-    const { incomplete } = assess(catalog, ids, ALL_SLOTS, [period.toMs]);
-    const regions = [...new Set(incomplete.map(({ region }) => region))].filter(Boolean).join(" and ");
+    const regions = end.regions?.join(" or ") ?? "each region";
     throw new Failure(
       EXIT.refused,
       "INCOMPLETE",
-      `the archive is complete only until ${exactText(latest.toMs)}, so later changes cannot be detected; nothing was written`,
-      `make sure that 'kvorum backup run' is running for ${regions || "each region"} and has caught up, then try again. If a region is down, add --incomplete to undo the changes that the archive does contain`,
+      `the archive is complete only until ${exactText(end.fromMs - 1)}, so later changes cannot be detected; nothing was written`,
+      `make sure that 'kvorum backup run' is running for ${regions} and has caught up, then try again. If a region is down, add --incomplete to undo the changes that the archive does contain`,
     );
   }
 }

@@ -121,7 +121,7 @@ test("a damaged object is reported once, and each object lengthens the pause bet
   const { events, calls } = started({ objects }).pass(20_100);
   expect(namesOf(events)).toBe("bad-object complete");
   expect(events[0]).toContain(`${snapshot(50_000)[0]} is damaged`);
-  expect(calls("list a.")).toHaveLength(3);
+  expect(calls("list").filter((call) => call === "list ")).toHaveLength(2);
 });
 
 test.each([

@@ -20,7 +20,8 @@ test("restore-test and damage markers are not foreign objects, and are found whe
   const names = [
     name,
     `damaged/${name}`,
-    "restore-tests/7",
+    "restore-tests/a.0-16383-7",
+    "restore-tests/b.0-16383-9",
     "photos/2026",
     backwards,
     snapshot(10, { region: "b" })[0],
@@ -28,9 +29,8 @@ test("restore-test and damage markers are not foreign objects, and are found whe
   const { archive, catalog } = archiveWith(names.map((each) => [each]));
   expect(catalog.foreign).toEqual(["photos/2026", backwards]);
   expect(finish(readCatalog(archive, STREAM))).toMatchObject({
-    streams: [STREAM],
+    streams: [{ ...STREAM, restoreTestedMs: 7 }],
     damaged: [name],
-    restoreTestedMs: 7,
   });
 });
 

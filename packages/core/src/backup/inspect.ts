@@ -16,10 +16,12 @@ import {
   partNames,
   usersName,
 } from "./archive.ts";
-import { type BackupCatalog, type Period, timeOfSnapshot, catalogOfRegion, periodsOf } from "./catalog.ts";
+import { type BackupCatalog, timeOfSnapshot, catalogOfRegion } from "./catalog.ts";
+import { type Period, contains } from "./periods.ts";
+import { coveredPeriods } from "./restorable.ts";
 import { mergeArchived, sameJoin, liveValues, sameValues } from "./values.ts";
 import type { FollowedNamespace } from "./changes/coverage.ts";
-import { LATEST, type RestoreSource, planShard, assess } from "./plan.ts";
+import { LATEST, type RestoreSource, isIntact, planShard } from "./plan.ts";
 import { replay } from "./replay.ts";
 import type { RestoreDeps, RestoredKey } from "./restore.ts";
 
@@ -108,15 +110,11 @@ export function* discardedKeys(
     .find(({ seen }) => seen.stamp === resumedStamp);
   const instants = [removedMs, Math.max(removedMs, resumed?.checkedMs ?? LATEST)];
   const slots = { first: 0, last: SLOTS - 1 };
-  if (
-    !periodsOf({ ...catalog, streams: others }, [id], slots).some(
-      ({ fromMs, toMs }) => fromMs <= removedMs && removedMs <= toMs,
-    )
-  )
+  if (!coveredPeriods({ ...catalog, streams: others }, [id], slots).some((each) => contains(each, removedMs)))
     omissions.addWarning(
       `no other region has a complete backup from when ${region} was removed, so some of these writes may not have been lost`,
     );
-  if (!assess({ ...catalog, streams: removed }, [id], slots, [LATEST]).isIntact)
+  if (!isIntact({ ...catalog, streams: removed }, [id], slots))
     omissions.addWarning(`the backup of ${region} is missing objects, so more writes may have been lost`);
   const sourcesOf = (shard: number): RestoreSource[] =>
     [others, removed].flatMap((streams, only) => {

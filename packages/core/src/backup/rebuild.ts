@@ -19,7 +19,7 @@ import { type ConflictPolicy, type NamespaceInfo, allowsPlainWrites } from "../m
 import type { Topology } from "../model/topology.ts";
 import { settingsOf, type ArchivedSettings } from "./history.ts";
 import type { Omissions } from "./omissions.ts";
-import type { ArchivedNamespace } from "./regions.ts";
+import type { ArchivedNamespace } from "./namespaces.ts";
 import type { RestoreTarget, TargetNamespace } from "./restore.ts";
 
 export type NamespaceChange = Extract<TopologyRequest, { kind: "place" | "decide" | "policy" | "set" }>;

@@ -19,7 +19,6 @@ const b = (untilMs: number, more: ChunkFields = {}) => [
   snapshot(10, { region: "b" }),
   chunk(1, untilMs, { region: "b", ...more }),
 ];
-const both = (ofB: ChunkFields) => [...a(), ...b(90, ofB)];
 const gap = (id: number) => ({ gaps: [{ namespace: id, fromMs: 30, toStamp: stampAt(55) }] });
 const absent = (absentMs: number) => ({ namespaces: [namespace({ absentMs })] });
 const BROKEN_LOG = [...a(), chunk(3, 95, { priorStamp: stampAt(92) })];
@@ -61,22 +60,16 @@ test.each<[string, Stored[], number[], string, string?]>([
     "any other time; it is missing a.0-16383/snapshots/000-*; nothing",
   ],
   ["an archive whose namespaces have all moved", a(absent(40)), [50], "nothing to restore"],
-  ["a region that lags", [...a(), ...b(40)], [50], "it covers the time from 10 to 40;"],
-  ["a region that a later epoch lists", [...a({ regions: ["a"] }), ...b(40, { epoch: 2 })], [50], "to 40;"],
-  ["a gap in one of two regions", both(gap(0)), [50], "it covers the time from 10 to 30;"],
 ])("a restore is refused for %s", (_, objects, instants, text, name) => {
   expect(() => warnings(objects, instants, { namespace: name ?? null })).toThrow(text);
 });
 
 test.each<[string, Stored[], number]>([
-  ["a region was removed", [...b(40), ...a({ regions: ["a"] })], 50],
-  ["a region no longer serves the namespace", [...a(), ...b(40, absent(30))], 50],
-  ["a region did not serve the namespace at that time", both(gap(1)), 50],
   ["a namespace moved away later", MOVED, 30],
   ["a later chunk is lost", BROKEN_LOG, 50],
   [
     "a wrong clock dated a restore test after the end of the log",
-    [...a({ steps: [STEP_BACK] }), ["restore-tests/99000"]],
+    [...a({ steps: [STEP_BACK] }), ["restore-tests/a.0-16383-99000"]],
     LATEST,
   ],
 ])("a restore is complete although %s", (_, objects, ms) => {
@@ -90,51 +83,23 @@ test.each<[string, Stored[], number, string, string?]>([
     50,
     "not covered by any backup",
   ],
-  ["no snapshot", [chunk(1, 90)], LATEST, "the backup of a is missing objects"],
-  ["a lost chunk in one region", [...BROKEN_LOG, ...b(40)], LATEST, "the backup of a is missing objects"],
-  ["a gap before a namespace moved", both({ ...gap(0), ...absent(70) }), 50, "b is complete only until 30"],
+  ["a lost chunk", BROKEN_LOG, LATEST, "the archive is missing objects"],
   [
     "a namespace that has moved",
     MOVED,
     50,
-    "was skipped: it has not been available in any backed-up region since 40",
+    "namespace moved was skipped: no region with a backup served it after 40",
   ],
   [
     "a moved namespace that is requested explicitly",
     MOVED,
     LATEST,
-    "are missing because this archive has no backup of any region",
+    "writes to namespace moved are missing: no region with a backup served it after 40",
     "moved",
   ],
 ])("a restore that may be incomplete warns of %s", (_, objects, ms, text, name) => {
   const request = { allowsIncomplete: true, namespace: name ?? null };
   expect(warnings(objects, [ms], request)).toEqual([expect.stringContaining(text)]);
-});
-
-test("a gap in a region's only replica is reported, unless its writes had reached another region", () => {
-  const settings = {
-    ...namespace(),
-    regions: null,
-    deciders: [],
-    isAutomatic: false,
-    writers: ["a", "b"],
-    quorum: 1,
-  };
-  const layout = {
-    epoch: 1,
-    seen: momentAt(1),
-    checkedMs: 0,
-    confirmedMs: 0,
-    regions: [],
-    changed: [settings],
-  };
-  const confirmedUntil = (ms: number): Stored[] => {
-    const confirmations = [{ region: "b", through: momentAt(ms), delays: [] }];
-    const ofB = b(90, { ...gap(1), namespaces: [namespace({ n: 1 })] });
-    return [...a({ history: { layouts: [layout], confirmations, silentMs: 0 } }), ...ofB];
-  };
-  expect(warnings(confirmedUntil(30), [50])).toEqual([expect.stringContaining("region b")]);
-  expect(warnings(confirmedUntil(90), [50])).toEqual([]);
 });
 
 test("an archive that needs a newer release is not reported as damaged", () => {

@@ -1,28 +1,28 @@
 /** Selects the archive data for a restore or an undo. Either rejects the request, or proceeds and records which data may be missing. */
-import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { type Task, TaskError } from "../base/task.ts";
 import { type FollowedNamespace, NEVER } from "./changes/coverage.ts";
-import type { SlotRange } from "../algorithms/ring/placement.ts";
 import { type Archive, streamName, usersName } from "./archive.ts";
 import {
   type BackupCatalog,
-  type Period,
   absentUserLists,
-  missingSnapshots,
-  namespacesOf,
-  periodsOf,
-  deletedMsOf,
   discardedBefore,
+  endMsOf,
+  missingSnapshots,
 } from "./catalog.ts";
+import { type ArchivedNamespace, lifetimeOf, namespacesOf, withSettingsAt } from "./namespaces.ts";
 import type { Omissions } from "./omissions.ts";
-import { type RestoreAssessment, LATEST, assess } from "./plan.ts";
-import { type ArchivedNamespace, isCreatedAfter, hasUndatedSettings, withSettingsAt } from "./regions.ts";
+import { type Period, contains, outside } from "./periods.ts";
+import { LATEST, isIntact } from "./plan.ts";
+import {
+  type RestoreGap,
+  type RestoreScope,
+  STREAM_LAG_MS,
+  gapsOf,
+  restorablePeriods,
+} from "./restorable.ts";
 
-export interface ChoiceRequest {
-  /** The name of one namespace, or null for all. */
-  readonly namespace: string | null;
-  readonly slots: SlotRange;
+export interface ChoiceRequest extends Pick<RestoreScope, "namespace" | "slots"> {
   /** Ascending, or `LATEST` alone. */
   readonly instants: readonly number[];
   /** Whether to go ahead although the archive is not complete for the instants. */
@@ -31,8 +31,12 @@ export interface ChoiceRequest {
   readonly timeText: (ms: number) => string;
 }
 
-export interface RestoreSelection extends Pick<RestoreAssessment, "atMs" | "completeMs"> {
+export interface RestoreSelection {
   readonly namespaces: readonly ArchivedNamespace[];
+  /** The instant that is restored. For `LATEST`, this is where the archive ends. */
+  readonly atMs: number;
+  /** The result has all writes of all regions until this time; 0 if there is no such time. */
+  readonly completeMs: number;
 }
 
 const NAMED_MAX = 3;
@@ -43,56 +47,86 @@ export function choose(
   request: ChoiceRequest,
   omissions: Omissions,
 ): RestoreSelection {
-  const { slots, instants, allowsIncomplete, timeText } = request;
+  const { namespace: name, slots, instants, allowsIncomplete, timeText } = request;
   mustHaveNoForeignObjects(catalog);
-  const atMs = instants.at(-1) ?? LATEST;
-  const named = namespacesNamed(catalog, request.namespace, atMs).filter(
-    ({ id }) => request.namespace !== null || !isCreatedAfter(catalog, id, atMs),
-  );
-  for (const namespace of named) mustNotBeDeleted(catalog, namespace, request);
-  // A namespace that has moved to a region without a backup must not keep the others from being restored.
-  const namespaces = named.filter(({ id, name, absentMs }) => {
-    if (request.namespace !== null || atMs < absentMs || absentMs === NEVER) return true;
-    const since = absentMs === 0 ? "" : ` since ${timeText(absentMs)}`;
-    const isLost = namespacesOf(catalog).some((each) => each.id === id && each.absentMs === NEVER);
-    omissions.addWarning(
-      isLost
-        ? `namespace ${name} was skipped: the archive has it only from a region that was removed; to restore its last state there, create another namespace in the regions that may store it, and use: --namespace ${name} --into OTHER --at latest`
-        : `namespace ${name} was skipped: it has not been available in any backed-up region${since}`,
-    );
-    return false;
+  const [firstMs = LATEST, lastMs = LATEST] = [instants[0], instants.at(-1)];
+  const named = namespacesNamed(catalog, name, lastMs);
+  for (const namespace of named) mustExist(catalog, namespace, request);
+  const all = gapsOf(catalog, {
+    namespace: name,
+    slots,
+    snapshotsByMs: instants.length > 1 ? firstMs : NEVER,
   });
+  const isHit = (gap: RestoreGap): boolean => instants.some((ms) => contains(gap, ms));
+  // A namespace that has no backup must not keep the others from being restored.
+  const skipped = all.filter((gap) => name === null && gap.kind === "absent" && isHit(gap));
+  const namespaces = named.filter(({ id }) => !skipped.some(({ namespace }) => namespace?.id === id));
   const ids = namespaces.map(({ id }) => id);
-  const assessment = assess(catalog, ids, slots, instants);
   if (ids.length === 0)
     throw incomplete(
       catalog,
       "there is nothing to restore: this archive has no backup of any region that serves these namespaces",
     );
-  const isLatest = atMs === LATEST;
-  if (!allowsIncomplete && !isLatest) mustBeComplete(catalog, ids, request);
-  if (!allowsIncomplete && !assessment.isIntact)
-    throw incomplete(catalog, "the latest state cannot be restored because the archive is not complete");
-  for (const text of warningsOf(assessment, timeText)) omissions.addWarning(text);
-  for (const { name, absentMs } of namespaces)
-    if (isLatest && absentMs !== NEVER)
-      omissions.addWarning(
-        `recent writes to namespace ${name} are missing because this archive has no backup of any region that serves the namespace`,
-      );
-  for (const { id, name } of namespaces)
-    if (request.namespace === null && hasUndatedSettings(catalog, id, atMs))
-      omissions.addWarning(
-        `the settings of namespace ${name} changed around that time, while no backup was running; the earlier ones apply; check them with: kvorum namespace list`,
-      );
-  assert(
-    assessment.isIntact || !omissions.isEmpty,
-    "a restore from an archive with missing objects reports a warning",
+  const gaps = all.filter(({ namespace }) => namespace === undefined || ids.includes(namespace.id));
+  const { hits, ...times } = lastMs === LATEST ? latestOf(catalog, gaps) : instantOf(gaps, instants);
+  if (lastMs === LATEST && !isIntact(catalog, ids, slots)) {
+    const text = "the latest state cannot be restored because the archive is not complete";
+    if (!allowsIncomplete) throw incomplete(catalog, text);
+    omissions.addWarning("the archive is missing objects, so some writes and deletes may be missing");
+  }
+  if (
+    lastMs !== LATEST &&
+    !allowsIncomplete &&
+    hits.some(({ kind }) => kind === "missing" || kind === "absent")
+  )
+    throw incomplete(catalog, nearestPeriodsText(catalog, request, outside(gaps)));
+  for (const gap of hits) omissions.addWarning(gapText(catalog, gap, timeText));
+  for (const gap of skipped) omissions.addWarning(skippedText(catalog, gap, timeText));
+  return { namespaces: withSettingsAt(catalog, namespaces, lastMs), ...times };
+}
+
+/** The gaps that affect a restore, and its times. */
+interface Assessment extends Omit<RestoreSelection, "namespaces"> {
+  readonly hits: readonly RestoreGap[];
+}
+
+function lacksWrites({ kind }: RestoreGap): boolean {
+  return kind === "missing" || kind === "absent" || kind === "unconfirmed";
+}
+
+function completeMsBy(gaps: readonly RestoreGap[], atMs: number): number {
+  return Math.min(
+    atMs,
+    outside(gaps.filter(lacksWrites)).findLast(({ fromMs }) => fromMs <= atMs)?.toMs ?? 0,
   );
-  return {
-    namespaces: withSettingsAt(catalog, namespaces, atMs),
-    atMs: assessment.atMs,
-    completeMs: assessment.completeMs,
-  };
+}
+
+function instantOf(gaps: readonly RestoreGap[], instants: readonly number[]): Assessment {
+  const atMs = instants.at(-1) ?? 0;
+  const hits = gaps.filter((gap) => instants.some((ms) => contains(gap, ms)));
+  return { hits, atMs, completeMs: completeMsBy(gaps, atMs) };
+}
+
+/** The latest state may lack the writes of the last moments before the backup stopped, but no others. */
+function latestOf({ streams }: BackupCatalog, gaps: readonly RestoreGap[]): Assessment {
+  // A restore test proves that the log once reached that far, unless the clock was wrong. A partial copy of the archive may end earlier.
+  const tested = gaps.some(({ kind }) => kind === "clock") ? [] : streams.map((each) => each.restoreTestedMs);
+  const atMs = Math.max(...tested, ...streams.map(endMsOf));
+  // A backup that could not read any member does not know whether the cluster kept accepting writes.
+  const stoppedMs = Math.max(
+    atMs,
+    ...streams
+      .filter((stream) => discardedBefore(stream, LATEST) !== NEVER)
+      .map((stream) => endMsOf(stream) + stream.history.silentMs),
+  );
+  const neededMs = Math.max(1, stoppedMs - STREAM_LAG_MS);
+  const completeMs = completeMsBy(gaps, atMs);
+  const hits = gaps.filter((gap) =>
+    lacksWrites(gap) && gap.kind !== "absent"
+      ? completeMs < neededMs && contains(gap, neededMs)
+      : contains(gap, LATEST),
+  );
+  return { hits, atMs, completeMs };
 }
 
 /** Throws `TaskError` with the code `FOREIGN`. A foreign object may be a renamed one, without which the archive's data is wrong. */
@@ -104,73 +138,96 @@ export function mustHaveNoForeignObjects({ foreign }: BackupCatalog): void {
     );
 }
 
-/** Returns a warning for each kind of data that may be missing according to an assessment. */
-export function warningsOf(
-  { incomplete: regions, unconfirmed, discarded, split, uncertain }: RestoreAssessment,
-  timeText: ChoiceRequest["timeText"],
-): string[] {
-  return [
-    ...regions.map(({ region, completeMs }) => {
-      if (region === "") return "some hash slots are not covered by any backup, so their keys are missing";
-      const backup = `the backup of ${region}`;
-      return completeMs === 0
-        ? `${backup} is missing objects, or is too old to be merged with the other regions' backups, so some of its writes and deletes may be missing`
-        : `${backup} is complete only until ${timeText(completeMs)}, so later writes and deletes may be missing`;
-    }),
-    ...unconfirmed.map(
-      ({ region, completeMs }) =>
-        `writes made in region ${region}${completeMs === 0 ? "" : ` after ${timeText(completeMs)}`} may be missing: it had no backup of its own, and was unreachable or its replication was behind`,
-    ),
-    ...discarded.map(
-      (region) =>
-        `the result may include writes that the cluster discarded when region ${region} was removed; list them with: kvorum backup lost ${region}`,
-    ),
-    ...(split.length === 0
-      ? []
-      : [
-          `the regions ${split.join(" and ")} had declared each other lost, and only one side is restored; to choose the side, move the other side's folders out of the archive`,
-        ]),
-    ...uncertain.map(
-      ({ fromMs, toMs }) =>
-        `the cluster's clock jumped, so restore points between ${timeText(fromMs)} and ${timeText(toMs)} are imprecise and may include too many or too few writes`,
-    ),
-  ];
-}
-
-function isDeletedAt(catalog: BackupCatalog, { id }: FollowedNamespace, atMs: number): boolean {
-  const deletedMs = deletedMsOf(catalog, id);
-  return deletedMs !== NEVER && deletedMs <= atMs;
-}
-
-function mustNotBeDeleted(
+/** Says what a restore to an instant in the gap may lack. */
+export function gapText(
   catalog: BackupCatalog,
-  namespace: FollowedNamespace,
-  request: ChoiceRequest,
-): void {
-  if (!isDeletedAt(catalog, namespace, request.instants.at(-1) ?? LATEST)) return;
-  const last = periodsOf(catalog, [namespace.id], request.slots).at(-1);
+  gap: RestoreGap,
+  timeText: ChoiceRequest["timeText"],
+): string {
+  const { kind, fromMs, toMs, namespace, regions = [] } = gap;
+  const region = regions.join(" and ");
+  const after = fromMs <= 1 ? "" : ` after ${timeText(fromMs - 1)}`;
+  switch (kind) {
+    case "missing": {
+      if (gap.regions?.length === 0)
+        return "some hash slots are not covered by any backup, so their keys are missing";
+      const backup = `the backup of ${namespace === undefined ? region : `namespace ${namespace.name}`}`;
+      return after === ""
+        ? `${backup} has no complete snapshot for that time, so writes and deletes may be missing`
+        : `${backup} is complete only until ${timeText(fromMs - 1)}, so later writes and deletes may be missing`;
+    }
+    case "absent":
+      return isLost(catalog, gap)
+        ? `the archive has namespace ${namespace?.name} only from a region that was removed, and may have writes that the cluster discarded with that region`
+        : `writes to namespace ${namespace?.name} are missing: ${absenceText(gap, timeText)}`;
+    case "unconfirmed":
+      return `writes made in region ${region}${after} may be missing: it had no complete backup of its own, and was unreachable or its replication was behind`;
+    case "discarded":
+      return `the result may include writes that the cluster discarded when region ${region} was removed; list them with: kvorum backup lost ${region}`;
+    case "split":
+      return `the regions ${region} had declared each other lost, and only one side is restored; to choose the side, move the other side's folders out of the archive`;
+    case "clock":
+      return `the cluster's clock jumped, so restore points between ${timeText(fromMs)} and ${timeText(toMs)} are imprecise and may include too many or too few writes`;
+    case "undated":
+      return `the settings of namespace ${namespace?.name} changed around that time, while no backup was running; the earlier ones apply; check them with: kvorum namespace list`;
+  }
+}
+
+/** Whether an `absent` gap began because the only region with a backup of its namespace was removed. */
+function isLost({ streams }: BackupCatalog, gap: RestoreGap): boolean {
+  return streams.some(
+    ({ removals, chains }) =>
+      removals.some(({ removedMs }) => contains(gap, removedMs)) &&
+      chains[0]?.header.coverage.namespaces.some(
+        ({ id, absentMs }) => id === gap.namespace?.id && absentMs === NEVER,
+      ),
+  );
+}
+
+function absenceText({ fromMs }: RestoreGap, timeText: ChoiceRequest["timeText"]): string {
+  return `no region with a backup served it after ${timeText(fromMs - 1)}`;
+}
+
+function skippedText(catalog: BackupCatalog, gap: RestoreGap, timeText: ChoiceRequest["timeText"]): string {
+  const name = gap.namespace?.name;
+  return isLost(catalog, gap)
+    ? `namespace ${name} was skipped: the archive has it only from a region that was removed; to restore its last state there, create another namespace in the regions that may store it, and use: --namespace ${name} --into OTHER --at latest`
+    : `namespace ${name} was skipped: ${absenceText(gap, timeText)}; to restore what the archive has of it, use: --namespace ${name} --into OTHER --incomplete`;
+}
+
+function mustExist(catalog: BackupCatalog, { id, name }: FollowedNamespace, request: ChoiceRequest): void {
+  const { instants, slots, timeText } = request;
+  const atMs = instants.at(-1) ?? LATEST;
+  const { fromMs, toMs } = lifetimeOf(catalog, id);
+  if (atMs < fromMs)
+    throw new TaskError(
+      "NAMESPACE",
+      `namespace ${name} did not exist before ${timeText(fromMs)}; nothing was written; choose a later time`,
+    );
+  if (atMs <= toMs) return;
+  const last = restorablePeriods(catalog, { namespace: name, slots }).findLast((each) => each.fromMs <= toMs);
   const advice =
     last === undefined
       ? "the archive has no complete copy of it"
-      : `to restore its last state, use --at ${request.timeText(last.toMs)}`;
-  throw new TaskError("NAMESPACE", `namespace ${namespace.name} was deleted; nothing was written; ${advice}`);
+      : `to restore its last state, use --at ${timeText(Math.min(toMs, last.toMs))}`;
+  throw new TaskError("NAMESPACE", `namespace ${name} was deleted; nothing was written; ${advice}`);
 }
 
 /**
- * The namespace with this name, or all that were not deleted by `atMs` if the name is null. A name that was reused means the namespace
- * that had it at that time, or else the last one that had it. Throws `TaskError`.
+ * The namespace with this name, or all that existed at `atMs` if the name is null. A name that was reused means the namespace that had it
+ * at that time, or else the last one that had it before. Throws `TaskError`.
  */
 export function namespacesNamed(
   catalog: BackupCatalog,
   name: string | null,
   atMs = LATEST,
 ): FollowedNamespace[] {
-  const streams = catalog.streams.filter((stream) => discardedBefore(stream, atMs) !== NEVER);
-  const known = namespacesOf({ ...catalog, streams });
-  const left = known.filter((namespace) => !isDeletedAt(catalog, namespace, atMs));
+  const known = namespacesOf(catalog);
+  const begun = known.filter(({ id }) => lifetimeOf(catalog, id).fromMs <= atMs);
+  const existing = begun.filter(({ id }) => atMs <= lifetimeOf(catalog, id).toMs);
   const holderOf = (wanted: string): FollowedNamespace | undefined =>
-    left.find((each) => each.name === wanted) ?? known.findLast((each) => each.name === wanted);
-  const named = (name === null ? left : known).filter((each) => each === holderOf(name ?? each.name));
+    [...existing, ...begun.toReversed(), ...known].find((each) => each.name === wanted);
+  const named = (name === null ? existing : known).filter((each) => each === holderOf(name ?? each.name));
   if (known.length === 0) throw incomplete(catalog, "the archive has no backup yet");
   if (named.length === 0)
     throw new TaskError(
@@ -203,26 +260,21 @@ export function* usersAt(archive: Archive, { streams }: BackupCatalog, atMs: num
   return yield* archive.body(usersName(found.stream, found.at));
 }
 
-/** The error names the nearest periods for which the archive is complete. */
-function mustBeComplete(
+/** Names the nearest periods for which the archive is complete. Those in `usable` need no snapshot from after the first instant. */
+function nearestPeriodsText(
   catalog: BackupCatalog,
-  ids: readonly number[],
-  { slots, instants, timeText }: ChoiceRequest,
-): void {
+  { namespace, slots, instants, timeText }: ChoiceRequest,
+  usable: readonly Period[],
+): string {
   const [fromMs = 0, toMs = 0] = [instants[0], instants.at(-1)];
-  const periods = periodsOf(catalog, ids, slots);
-  if (periods.some((period) => period.fromMs <= fromMs && toMs <= period.toMs)) return;
   const periodText = (period: Period): string =>
     `from ${timeText(period.fromMs)} to ${timeText(period.toMs)}`;
   const texts = [
-    periods.findLast((period) => period.fromMs <= fromMs),
-    periods.find((period) => period.fromMs > fromMs),
+    usable.findLast((period) => period.fromMs <= fromMs),
+    restorablePeriods(catalog, { namespace, slots }).find((period) => period.fromMs > fromMs),
   ].flatMap((period) => (period === undefined ? [] : [periodText(period)]));
   const when = fromMs === toMs ? `at ${timeText(fromMs)}` : periodText({ fromMs, toMs });
-  throw incomplete(
-    catalog,
-    `the archive is not complete ${when}${texts.length === 0 ? " or at any other time" : `; it covers the time ${texts.join(", and ")}`}`,
-  );
+  return `the archive is not complete ${when}${texts.length === 0 ? " or at any other time" : `; it covers the time ${texts.join(", and ")}`}`;
 }
 
 function incomplete(catalog: BackupCatalog, text: string): TaskError {

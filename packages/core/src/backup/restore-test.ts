@@ -11,8 +11,10 @@ import { bytesOfRows } from "../repair/pages/record-page.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
 import { bucketStart, namespaceOfRecordKey, slotOfRecordKey, slotStart } from "../storage/keyspace.ts";
 import { mergeRecords, sameRecord } from "../algorithms/version/reconcile.ts";
-import { type Archive, RESTORE_TESTS } from "./archive.ts";
-import { type BackupCatalog, namespacesOf, periodsOf, readCatalog, catalogOfRegion } from "./catalog.ts";
+import { type Archive, RESTORE_TESTS, restoreTestPrefix } from "./archive.ts";
+import { type BackupCatalog, endMsOf, readCatalog, catalogOfRegion } from "./catalog.ts";
+import { namespacesOf } from "./namespaces.ts";
+import { coveredPeriods } from "./restorable.ts";
 import { markingDamage } from "./inspect.ts";
 import type { BackedUpRegion, BackupHost } from "./ports.ts";
 import { type Replayed, type Spill, replay } from "./replay.ts";
@@ -100,10 +102,25 @@ export function* runRestoreTest(deps: RestoreTestDeps, wanted: SlotRange): Task<
   }
   // A test that compared no key has proved nothing.
   if (result.different.length > 0 || result.compared === 0) return result;
-  const older = yield* archive.list(RESTORE_TESTS);
-  yield* archive.put(`${RESTORE_TESTS}${result.atMs}`, EMPTY_BYTES, EMPTY_BYTES);
-  for (const name of older) if (name !== `${RESTORE_TESTS}${result.atMs}`) yield* archive.remove(name);
+  yield* recordSuccess(archive, catalog, result);
   return result;
+}
+
+/** A test counts only for the streams that it has restored. */
+function* recordSuccess(
+  archive: Archive,
+  { streams }: BackupCatalog,
+  { atMs, slots }: RestoreTestResult,
+): Task {
+  const older = yield* archive.list(RESTORE_TESTS);
+  for (const stream of streams) {
+    if (stream.slots.last < slots.first || slots.last < stream.slots.first || endMsOf(stream) < atMs)
+      continue;
+    const prefix = restoreTestPrefix(stream);
+    yield* archive.put(`${prefix}${atMs}`, EMPTY_BYTES, EMPTY_BYTES);
+    for (const name of older)
+      if (name.startsWith(prefix) && name !== `${prefix}${atMs}`) yield* archive.remove(name);
+  }
 }
 
 function* readSample({ region }: RestoreTestDeps, slots: SlotRange): Task<Sample> {
@@ -137,7 +154,7 @@ function* completeFor(
     const whole = yield* readCatalog(archive);
     const own = catalogOfRegion(whole, regionName);
     const catalog = own.streams.length === 0 ? whole : own;
-    const periods = periodsOf(catalog, sample.served, slots);
+    const periods = coveredPeriods(catalog, sample.served, slots);
     const period = periods.find(({ toMs }) => toMs >= sample.toMs);
     if (period !== undefined && period.fromMs <= sample.fromMs)
       return [catalog, namespacesOf(catalog).filter(({ id }) => sample.served.includes(id))];

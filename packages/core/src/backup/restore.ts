@@ -24,7 +24,7 @@ import { LATEST, groupsOf, planShard } from "./plan.ts";
 import { type KeyRecords, type Replayed, type Spill, replay } from "./replay.ts";
 import { TargetReader } from "./target-reader.ts";
 import { combinationsOf, includes, liveValues } from "./values.ts";
-import type { ArchivedNamespace } from "./regions.ts";
+import type { ArchivedNamespace } from "./namespaces.ts";
 
 export interface TargetNamespace extends Pick<NamespaceInfo, "id" | "name" | "policy"> {
   /** The region in which its keys are read and written. */

@@ -56,7 +56,7 @@ export class RestoreChecker {
     this.#terms = terms;
     const catalog = this.#run(code.readCatalog(this.#port));
     this.#catalog = terms.region === null ? catalog : code.catalogOfRegion(catalog, terms.region);
-    this.periods = code.periodsOf(this.#catalog, [NAMESPACE], ALL_SLOTS);
+    this.periods = code.coveredPeriods(this.#catalog, [NAMESPACE], ALL_SLOTS);
   }
 
   /** The command's choice for an instant; null if it refuses. */

@@ -339,11 +339,8 @@ class Scenario {
           report(`the restore has "${found}" for ${key} in ${name}, but the cluster served "${served}"`);
       }
     }
-    const periods = code.confirmedPeriods(
-      restored.deps().catalog,
-      choice.namespaces.map(({ id }) => id),
-      { first: 0, last: SLOTS - 1 },
-    );
+    const scope = { namespace: null, slots: { first: 0, last: SLOTS - 1 } };
+    const periods = code.restorablePeriods(restored.deps().catalog, scope);
     if (instant !== LATEST && !periods.some(({ fromMs, toMs }) => fromMs <= instant && instant <= toMs))
       report("a verification does not list a restorable instant");
     return true;

@@ -151,7 +151,7 @@ testPlanted([
   {
     bug: "one side of a split brain is restored silently",
     problem: /would exit with 0/,
-    patches: [patch("backup/plan.ts", "splitRegions(catalog, period.toMs)", "[]")],
+    patches: [patch("backup/restorable.ts", "splitPeriods(catalog)", "[]")],
     run: splitBrain,
   },
   {
@@ -187,7 +187,7 @@ testPlanted([
   {
     bug: "the reported time ignores the other regions",
     problem: /the backups report an instant/,
-    patches: [patch("backup/backup.ts", "this.completeMs, this.#confirmedMs", "this.completeMs")],
+    patches: [patch("backup/backup.ts", "intersected(periods, covered)", "covered")],
     run: SOME_BACKUPS,
   },
   {
@@ -205,7 +205,7 @@ testPlanted([
   {
     bug: "a backup that reaches no member counts as stopped",
     problem: /would exit with 0/,
-    patches: [patch("backup/plan.ts", " + stream.history.silentMs", "")],
+    patches: [patch("backup/restore-selection.ts", " + stream.history.silentMs", "")],
     run: noMemberAnswers,
   },
   {

@@ -88,12 +88,7 @@ function streamsEndApart(code: CoreCode): readonly string[] {
 
 function oneStreamEndsEarly(code: CoreCode): readonly string[] {
   const scene = cutRegions(code, 20_000);
-  const isRefused = scene.restored().choose(scene.nowMs - 5_000, new code.Omissions()) === null;
-  return [
-    ...scene.mustNotVouch(LATEST),
-    ...scene.mustHaveAll(),
-    ...(isRefused ? [] : ["an incomplete restore point was not rejected"]),
-  ];
+  return [...scene.mustNotVouch(LATEST), ...scene.mustHaveAll(), ...scene.mustNotVouch(scene.nowMs - 5_000)];
 }
 
 /** The backup of the second region ends. A key is then deleted and purged, and the first backup stream drops its older snapshots. */
@@ -105,7 +100,7 @@ function staleStream(code: CoreCode): readonly string[] {
   scene.script.ok(scene.script.remove(west, "key"));
   scene.sim.passUntil(120_000, () => !keysOnDisks(scene.sim).has("key"));
   scene.sim.pass(40_000);
-  return [...scene.mustHaveAll(), ...scene.mustNotVouch(LATEST)];
+  return [...scene.mustHaveAll(), ...scene.mustRestoreLatest()];
 }
 
 /** Two of five members die, and the others keep serving the keys that still have a majority. */
@@ -254,10 +249,13 @@ function partialCopy(code: CoreCode): readonly string[] {
   scene.put(1, "key");
   const copied = new Set(scene.archive.objects.keys());
   scene.sim.pass(30_000);
-  scene.archive.objects.set(`restore-tests/${Math.floor(scene.nowMs) - 3_000}`, {
-    header: new Uint8Array(0),
-    body: new Uint8Array(0),
-  });
+  scene.archive.objects.set(
+    `restore-tests/${scene.backup.region}.0-16383-${Math.floor(scene.nowMs) - 3_000}`,
+    {
+      header: new Uint8Array(0),
+      body: new Uint8Array(0),
+    },
+  );
   const problems = scene.mustRestoreLatest();
   scene.removeObjects((name) => name.includes("/log/") && !copied.has(name));
   return [...problems, ...scene.mustNotVouch(LATEST)];
@@ -312,6 +310,8 @@ function killedOften(code: CoreCode): readonly string[] {
 }
 
 const PLAN = "backup/plan.ts";
+const RESTORABLE = "backup/restorable.ts";
+const SELECTION = "backup/restore-selection.ts";
 const RESTORE = "backup/restore.ts";
 const STEPS = "backup/clock-steps.ts";
 const BACKUP = "backup/backup.ts";
@@ -325,8 +325,8 @@ testPlanted([
   },
   {
     bug: "a restore point counts as complete if any one region is complete",
-    problem: /an incomplete restore point was not rejected/,
-    patches: [patch("backup/catalog.ts", "new Set(covered.map((each) => each.region))", "[]")],
+    problem: /the restore would exit with 0/,
+    patches: [patch(RESTORABLE, "[...lacking([stream]).values()].flat()", "[]")],
     run: oneStreamEndsEarly,
   },
   {
@@ -338,7 +338,7 @@ testPlanted([
   {
     bug: "a gap before the end of the archive is not reported",
     problem: /the restore would exit with 0/,
-    patches: [patch(PLAN, "stoppedMs - STREAM_LAG_MS", "0")],
+    patches: [patch(SELECTION, "stoppedMs - STREAM_LAG_MS", "0")],
     run: twoOfFiveDead,
   },
   {
@@ -404,13 +404,13 @@ testPlanted([
   {
     bug: "an older user list is used in place of a lost one",
     problem: /without list/,
-    patches: [patch("backup/restore-selection.ts", " || missing.length > 0", "")],
+    patches: [patch(SELECTION, " || missing.length > 0", "")],
     run: lostUsers,
   },
   {
     bug: "a log that ends before the last restore test counts as complete",
     problem: /the restore would exit with 0/,
-    patches: [patch(PLAN, "Math.max(restoreTestedMs, ", "Math.max(0, ")],
+    patches: [patch(SELECTION, "Math.max(...tested, ", "Math.max(0, ")],
     run: partialCopy,
   },
   {

@@ -1,0 +1,128 @@
+/** Tests which periods an archive of two regions can restore. Times are in seconds. */
+import { expect, test } from "vitest";
+import { STREAM, momentAt } from "../fixtures/backup/archive.fixture.ts";
+import {
+  type ChunkFields,
+  type Stored,
+  archiveWith,
+  chunk,
+  namespace,
+  snapshot,
+  stampAt,
+} from "../fixtures/backup/objects.fixture.ts";
+import { TaskError } from "../base/task.ts";
+import type { BackupCatalog } from "./catalog.ts";
+import type { StreamHistory } from "./history.ts";
+import { Omissions } from "./omissions.ts";
+import { contains } from "./periods.ts";
+import { LATEST } from "./plan.ts";
+import { restorablePeriods } from "./restorable.ts";
+import { choose } from "./restore-selection.ts";
+
+const SCOPE = { namespace: null, slots: STREAM.slots };
+const at = (seconds: number) => momentAt(1_000 * seconds);
+
+/** From each of the given seconds on, these regions accept writes. Each has confirmed all of them, except during `cut`. */
+function historyOf(writers: Record<number, string[]>, cut: readonly [number, number] | null): StreamHistory {
+  const settings = { ...namespace(), regions: null, deciders: [], isAutomatic: false, quorum: 1 };
+  const delays = cut === null ? [] : [{ from: at(cut[0]), to: at(cut[1]) }];
+  return {
+    layouts: Object.entries(writers).map(([second, names], index) => ({
+      epoch: index + 1,
+      seen: at(Number(second)),
+      checkedMs: Math.max(0, at(Number(second)).ms - 400),
+      confirmedMs: 0,
+      regions: [],
+      changed: [{ ...settings, writers: names }],
+    })),
+    confirmations: ["a", "b"].map((region) => ({ region, through: at(1_000), delays })),
+    silentMs: 0,
+  };
+}
+
+/** A stream with snapshots at the given seconds. */
+function stream(region: string, snapshots: number[], end: number, more: ChunkFields): Stored[] {
+  const own = { region, slots: more.slots ?? STREAM.slots };
+  return [
+    ...snapshots.map((second) => snapshot(1_000 * second, own)),
+    chunk(1, 1_000 * end, { ...own, ...more }),
+  ];
+}
+
+/** Also checks that a restore exits with 0 in these periods, and at no other second. */
+function periodsOf(objects: Stored[]): string {
+  const { catalog } = archiveWith(objects);
+  const periods = restorablePeriods(catalog, SCOPE);
+  for (let ms = 0; ms < 110_000; ms += 1_000)
+    expect([ms, isRestored(catalog, ms)]).toEqual([ms, periods.some((period) => contains(period, ms))]);
+  return periods
+    .map(({ fromMs, toMs }) => `${Math.round(fromMs / 1_000)}-${Math.round(toMs / 1_000)}`)
+    .join(" ");
+}
+
+function isRestored(catalog: BackupCatalog, ms: number): boolean {
+  const omissions = new Omissions();
+  const request = { ...SCOPE, instants: [ms], allowsIncomplete: false, timeText: String };
+  try {
+    choose(catalog, request, omissions);
+  } catch (error) {
+    if (error instanceof TaskError) return false;
+    throw error;
+  }
+  return omissions.isEmpty;
+}
+
+const hole = (id: number) => ({ gaps: [{ namespace: id, fromMs: 30_000, toStamp: stampAt(55_000) }] });
+
+/** Region a has a backup from 10 to 100. The last column has the periods if the regions are cut apart from 40 to 70. */
+test.each<[string, number[], number, ChunkFields, string]>([
+  ["is taking its first snapshot", [], 100, {}, "10-40 70-100"],
+  ["has finished its first snapshot late", [60], 100, {}, "10-40 60-100"],
+  ["has stopped", [10], 50, {}, "10-50 70-100"],
+  ["has a gap", [60, 10], 100, hole(0), "10-40 60-100"],
+  ["has a gap in one namespace", [60, 10], 100, hole(1), "10-40 60-100"],
+  [
+    "no longer follows the namespace",
+    [10],
+    100,
+    { namespaces: [namespace({ absentMs: 45_000 })] },
+    "10-45 70-100",
+  ],
+  ["is complete", [10], 100, {}, "10-100"],
+])("a second region's backup that %s removes no restorable time", (_, snapshots, end, more, ifCut) => {
+  const archiveOf = (cut: readonly [number, number] | null): Stored[] => {
+    const history = historyOf({ 0: ["a", "b"] }, cut);
+    return [...stream("a", [10], 100, { history }), ...stream("b", snapshots, end, { history, ...more })];
+  };
+  expect([periodsOf(archiveOf(null)), periodsOf(archiveOf([40, 70]))]).toEqual(["10-100", ifCut]);
+  expect(isRestored(archiveWith(archiveOf(null)).catalog, LATEST)).toBe(true);
+});
+
+test("one region's backup can take over from another's", () => {
+  const history = historyOf({ 0: ["a", "b"] }, null);
+  expect(periodsOf([...stream("a", [10], 60, { history }), ...stream("b", [50], 100, { history })])).toBe(
+    "10-100",
+  );
+});
+
+test.each<[string, Record<number, string[]>, readonly [number, number], string]>([
+  ["before it was added", { 0: ["a"], 50: ["a", "b"] }, [0, 50], "10-100"],
+  ["after it was removed", { 0: ["a", "b"], 50: ["a"] }, [49, 999], "10-100"],
+  ["long after it was added", { 0: ["a"], 50: ["a", "b"] }, [0, 60], "10-50 60-100"],
+])("a region has not confirmed its writes %s", (_, writers, cut, periods) => {
+  expect(periodsOf(stream("a", [10], 100, { history: historyOf(writers, cut) }))).toBe(periods);
+});
+
+test("a namespace that only a second region serves is skipped until that region's first snapshot is complete", () => {
+  const listing = (absentMs: number) => ({
+    namespaces: [namespace(), namespace({ id: 2, name: "far", absentMs })],
+  });
+  const objects = [...stream("a", [10], 100, listing(0)), ...stream("b", [60], 100, listing(LATEST))];
+  expect(periodsOf(objects)).toBe("60-100");
+  const omissions = new Omissions();
+  const request = { ...SCOPE, instants: [30_000], allowsIncomplete: false, timeText: String };
+  expect(choose(archiveWith(objects).catalog, request, omissions).namespaces).toMatchObject([
+    { name: "default" },
+  ]);
+  expect(omissions.warnings).toEqual([expect.stringContaining("namespace far was skipped")]);
+});
