@@ -205,6 +205,7 @@ test.each<[string, number | [number, number], number]>([
   ["an undo whose last", [1_500, 5_000], 4],
 ])("%s write is rejected says that other keys may have been written", async (_, at, rejected) => {
   const cluster = new Cluster();
+  cluster.namespaces.push({ ...PLAIN, id: 2, name: "second" });
   const names = ["{k}a", "{k}b"];
   const writes = names.map((name) => written(2_000, name, "x"));
   if (Array.isArray(at))
@@ -298,6 +299,7 @@ test("a restore is not complete if a client's SELECT has taken the database numb
 /** A key that had the first of `states` before the period from 2,000 to 4,000 ms, the second in it, and the third after it. */
 function changed(states: string, current?: Version[]): [Cluster, Archive] {
   const cluster = new Cluster();
+  cluster.namespaces.push({ ...PLAIN, id: 2, name: "second" });
   const changes = states.split(",").map((values, at) => written(1_500 + 2_000 * at, "k2", values));
   cluster.keys.set("second:k2", current ?? versionsOf(changes.at(-1)?.record ?? null));
   return [cluster, archiveOf([...changes, written(1_500, "{k2}untouched", "v")])];
@@ -343,6 +345,23 @@ test.each<[number, string, string, string, string?]>([
     return number !== faulty || fault === "runs" ? run() : TIMEOUT;
   };
   return expectUndo([cluster, archive], outcome, values);
+});
+
+test.each<[string, number | [number, number], number]>([
+  ["before an undo", [2_000, 4_000], 0],
+  ["during an undo", [2_000, 4_000], 1],
+  ["during a restore", 5_000, 1],
+])("a namespace that is deleted and created again %s is named", async (_, at, command) => {
+  const [cluster, archive] = changed("a,b", Array.isArray(at) ? undefined : []);
+  const recreate = () => cluster.namespaces.splice(1, 1, { ...PLAIN, id: 3, name: "second" });
+  if (command === 0) recreate();
+  cluster.intercept = (number, run) => {
+    if (number === command) recreate();
+    return run();
+  };
+  expect(await cluster.run(archive, at, { yes: true })).toMatch(
+    /^6 .*namespace second (was|has been) deleted/s,
+  );
 });
 
 test.each([

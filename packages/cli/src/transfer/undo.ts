@@ -77,9 +77,10 @@ export async function undo(
   const instants = [period.fromMs, period.toMs, nowMs];
   const omissions = new Omissions();
   const catalog = await caughtUp(archive, { fromMs: period.fromMs, toMs: nowMs }, options, terminal);
-  const { namespaces: sources } = choiceOf(catalog, instants, options, omissions);
+  const { namespaces: chosen } = choiceOf(catalog, instants, options, omissions);
+  const sources = await withLinks(link, chosen, omissions);
   await warnOfCuts(link, sources, omissions);
-  const undoer = new Undoer(await withLinks(link, sources), options.yes === true, omissions);
+  const undoer = new Undoer(sources, options.yes === true, omissions);
   const prefix = Buffer.from(options.prefix ?? "");
   const { slots = ALL_SLOTS } = options;
   const groups = groupsOf(
@@ -107,6 +108,8 @@ export async function undo(
   }).catch((error: unknown) => {
     throw undoer.hasSent ? partialFailure(error) : error;
   });
+  // Keys are written by name, so the writes continue if a namespace is deleted and created again.
+  await withLinks(link, sources, omissions);
   const { counts } = undoer;
   const lines = [
     `changes ${periodText(period)}:`,
@@ -135,18 +138,25 @@ interface LinkedNamespace extends FollowedNamespace {
   readonly link: RegionLink;
 }
 
+/** Leaves out, and reports, the namespaces that the cluster no longer has. */
 async function withLinks(
   link: RegionLink,
   sources: readonly FollowedNamespace[],
+  omissions: Omissions,
 ): Promise<LinkedNamespace[]> {
-  const topology = await link.topology();
+  const topology = await link.withRetries(() => link.topology());
   const linked: LinkedNamespace[] = [];
   for (const source of sources) {
     const info = topology.namespaces.find(({ id }) => id === source.id);
-    linked.push({
-      ...source,
-      link: await link.inRegion(info && servingRegion(topology, info, link.cluster.region)),
-    });
+    if (info === undefined)
+      omissions.addWarning(
+        `namespace ${source.name} has been deleted, which an undo cannot revert; to bring its keys back, use kvorum restore --at`,
+      );
+    else
+      linked.push({
+        ...source,
+        link: await link.inRegion(servingRegion(topology, info, link.cluster.region)),
+      });
   }
   return linked;
 }

@@ -2,7 +2,7 @@
 import type { NamespaceId } from "../model/namespace.ts";
 import type { ChunkHeader } from "./archive.ts";
 import { type BackupCatalog, type StreamContents, endMsOf } from "./catalog.ts";
-import { type FollowedNamespace, NEVER, deletionsIn } from "./changes/coverage.ts";
+import { type FollowedNamespace, NEVER, UNNAMED_PREFIX, deletionsIn } from "./changes/coverage.ts";
 import { type ArchivedSettings, type Layout, settingsAfter } from "./history.ts";
 import { type Period, without } from "./periods.ts";
 
@@ -34,9 +34,27 @@ export function namespacesOf({ streams }: BackupCatalog): FollowedNamespace[] {
   const known = new Map<NamespaceId, FollowedNamespace>();
   for (const namespace of headersOf(streams).flatMap(({ coverage }) => coverage.namespaces)) {
     const newest = known.get(namespace.id) ?? namespace;
-    known.set(namespace.id, { ...newest, absentMs: Math.max(newest.absentMs, namespace.absentMs) });
+    const absentMs = Math.max(newest.absentMs, namespace.absentMs);
+    known.set(namespace.id, { ...(newest.name.startsWith(UNNAMED_PREFIX) ? namespace : newest), absentMs });
   }
   return [...known.values()].sort((a, b) => a.id - b.id);
+}
+
+/** The time before which a namespace is known not to have existed. */
+function createdMsOf({ streams }: BackupCatalog, namespace: NamespaceId): number {
+  const created = streams.flatMap(({ history: { layouts }, timeline }) =>
+    changesOf(layouts, namespace)
+      .slice(0, 1)
+      .map(({ layout }) =>
+        layout === layouts[0] ? 0 : Math.min(layout.confirmedMs, timeline.timeOf(layout.seen)),
+      ),
+  );
+  if (created.length > 0) return Math.max(...created);
+  // No stream has seen the namespace, so it was created after each of them had last checked.
+  const unseen = headersOf(streams)
+    .filter(({ history }) => history.layouts.length > 0)
+    .flatMap(({ coverage }) => coverage.namespaces.filter(({ id }) => id === namespace));
+  return unseen.length === 0 ? 0 : Math.min(...unseen.map(({ absentMs }) => absentMs));
 }
 
 /** The time at which a backup first noticed that a namespace was deleted; `NEVER` if the namespace still exists. */
@@ -51,18 +69,12 @@ function deletedMsOf({ streams }: BackupCatalog, namespace: NamespaceId): number
 
 /** The time in which a namespace may have existed. Its creation and its deletion are known only as exactly as a backup observed them. */
 export function lifetimeOf(catalog: BackupCatalog, namespace: NamespaceId): Period {
-  const created = catalog.streams.map(({ history: { layouts }, timeline }) => {
-    const [first] = changesOf(layouts, namespace);
-    return first === undefined || first.layout === layouts[0]
-      ? 0
-      : Math.min(first.layout.confirmedMs, timeline.timeOf(first.layout.seen));
-  });
   // A namespace that only removed regions know was never part of the cluster that remained.
   const knownUntil = catalog.streams
     .filter(({ chains }) => chains[0]?.header.coverage.namespaces.some(({ id }) => id === namespace))
     .map(({ removals }) => removals.find(({ resumedStamp }) => resumedStamp === NEVER)?.removedMs ?? NEVER);
   const endMs = Math.min(deletedMsOf(catalog, namespace), Math.max(...knownUntil));
-  return { fromMs: Math.max(0, ...created), toMs: endMs === NEVER ? NEVER : endMs - 1 };
+  return { fromMs: createdMsOf(catalog, namespace), toMs: endMs === NEVER ? NEVER : endMs - 1 };
 }
 
 /** The layouts that create or change a namespace, each with the new settings. */

@@ -25,6 +25,7 @@ import { discardedPeriods, splitPeriods, unconfirmedPeriods } from "./regions.ts
  *
  * - `missing`: no stream has a snapshot and all of its region's writes since.
  * - `absent`: no region that had a backup served the namespace.
+ * - `deleted`: likewise, and the namespace was deleted before that ended. The log may have all of its writes.
  * - `unconfirmed`: the region had no complete stream, and had not delivered its writes to a region with one.
  * - `discarded`: the archive has writes that the cluster discarded when it removed the region.
  * - `split`: the regions had declared each other lost.
@@ -32,7 +33,15 @@ import { discardedPeriods, splitPeriods, unconfirmedPeriods } from "./regions.ts
  * - `undated`: the namespace's settings changed at an unknown time.
  */
 export interface RestoreGap extends Period {
-  readonly kind: "missing" | "absent" | "unconfirmed" | "discarded" | "split" | "clock" | "undated";
+  readonly kind:
+    | "missing"
+    | "absent"
+    | "deleted"
+    | "unconfirmed"
+    | "discarded"
+    | "split"
+    | "clock"
+    | "undated";
   /** Absent if the gap affects all namespaces. */
   readonly namespace?: FollowedNamespace;
   readonly regions?: readonly string[];
@@ -53,17 +62,18 @@ export const STREAM_LAG_MS = 15_000;
 /** Returns all gaps, in no particular order. They may overlap, and the last one never ends. */
 export function gapsOf(catalog: BackupCatalog, scope: RestoreScope): RestoreGap[] {
   const namespaces = namespacesOf(catalog).filter(({ name }) => name === (scope.namespace ?? name));
-  const lives = namespaces.map((namespace) => ({ namespace, lifetime: [lifetimeOf(catalog, namespace.id)] }));
+  const lives = namespaces.map((namespace) => ({ namespace, lifetime: lifetimeOf(catalog, namespace.id) }));
   const groups = shardGroupsOf(catalog, scope);
   const stepped = united(catalog.streams.flatMap(({ timeline }) => timeline.uncertain));
   return [
-    ...labeled(scope.namespace === null ? [] : outside(lives.flatMap(({ lifetime }) => lifetime)), "missing"),
+    ...labeled(scope.namespace === null ? [] : outside(lives.map(({ lifetime }) => lifetime)), "missing"),
     ...groups.flatMap((group) => group.commonGaps()),
     ...lives.flatMap(({ namespace, lifetime }) => {
       const undated = scope.namespace === null ? undatedPeriods(catalog, namespace.id) : [];
-      return [...groups.flatMap((group) => group.gapsOf(namespace)), ...labeled(undated, "undated")].flatMap(
-        (gap) => intersected([gap], lifetime).map((period) => ({ ...gap, ...period, namespace })),
-      );
+      return [
+        ...groups.flatMap((group) => group.gapsOf(namespace, lifetime)),
+        ...labeled(undated, "undated"),
+      ].flatMap((gap) => intersected([gap], [lifetime]).map((period) => ({ ...gap, ...period, namespace })));
     }),
     ...catalog.streams.flatMap((stream) => labeled(discardedPeriods(stream), "discarded", [stream.region])),
     ...splitPeriods(catalog).flatMap(({ regions, periods }) => labeled(periods, "split", regions)),
@@ -145,11 +155,17 @@ class ShardGroup {
     ];
   }
 
-  gapsOf({ id, n }: FollowedNamespace): RestoreGap[] {
+  gapsOf({ id, n }: FollowedNamespace, lifetime: Period): RestoreGap[] {
     const complete = this.#completeFor(id);
     const absent = without(this.#followed(0), this.#followed(id, n));
     const missing = without(this.covered(0), [...absent, ...[...complete.values()].flat()]);
-    return [...labeled(absent, "absent"), ...labeled(missing, "missing"), ...this.#unconfirmed(id, complete)];
+    const deleted = absent.filter((period) => lifetime.toMs !== NEVER && contains(period, lifetime.toMs));
+    return [
+      ...labeled(without(absent, deleted), "absent"),
+      ...labeled(deleted, "deleted"),
+      ...labeled(missing, "missing"),
+      ...this.#unconfirmed(id, complete),
+    ];
   }
 
   /** A region whose stream is incomplete counts as one without a backup, so a further stream never causes a gap. */

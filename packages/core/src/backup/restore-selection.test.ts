@@ -94,7 +94,7 @@ test.each<[string, Stored[], number, string, string?]>([
     "a moved namespace that is requested explicitly",
     MOVED,
     LATEST,
-    "writes to namespace moved are missing: no region with a backup served it after 40",
+    "writes to namespace moved may be missing: no region with a backup served it after 40",
     "moved",
   ],
 ])("a restore that may be incomplete warns of %s", (_, objects, ms, text, name) => {
@@ -157,4 +157,29 @@ test("a reused name means the namespace that had it at the restore point", () =>
   const objects = a({ namespaces: deleted, gaps });
   expect([30, 41, LATEST].map((atMs) => warnings(objects, [atMs]).length)).toEqual([0, 1, 0]);
   expect(() => warnings(objects, [LATEST], { namespace: "carts" })).toThrow(/was deleted.* --at 4/);
+});
+
+/** The namespace `carts` was deleted between 40 and 60 ms. If `isReused`, another one has its name. */
+function withDeletedCarts(isReused: boolean): Stored[] {
+  const namespaces = [namespace(), namespace({ id: 2, name: "carts", absentMs: 40 })];
+  const again = isReused ? [namespace({ id: 3, name: "carts" })] : [];
+  return a({ namespaces: [...namespaces, ...again], gaps: [{ namespace: 2, fromMs: 60, toStamp: LATEST }] });
+}
+
+test.each([
+  [null, false],
+  [null, true],
+  ["carts", false],
+  ["carts", true],
+])("a deleted namespace is named, with the selection %s and a reused name: %s", (name, isReused) => {
+  const [objects, request] = [withDeletedCarts(isReused), { namespace: name }];
+  const advice = `kvorum restore --at 20 --namespace carts${isReused ? " --into OTHER" : ""}`;
+  for (const toMs of [30, 70])
+    expect(warnings(objects, [20, toMs, 80], request)).toEqual([
+      `namespace carts was deleted, which an undo cannot revert; to bring its keys back, use: ${advice}`,
+    ]);
+  expect(warnings(objects, [50], request)).toEqual([
+    expect.stringMatching(/namespace carts .*no backup followed it after 40, and it was deleted by 60/),
+  ]);
+  expect(warnings(objects, [65, 70, 80], { namespace: isReused ? name : null })).toEqual([]);
 });

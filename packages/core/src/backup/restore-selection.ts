@@ -50,8 +50,7 @@ export function choose(
   const { namespace: name, slots, instants, allowsIncomplete, timeText } = request;
   mustHaveNoForeignObjects(catalog);
   const [firstMs = LATEST, lastMs = LATEST] = [instants[0], instants.at(-1)];
-  const named = namespacesNamed(catalog, name, lastMs);
-  for (const namespace of named) mustExist(catalog, namespace, request);
+  const named = existingNamespaces(catalog, request, omissions);
   const all = gapsOf(catalog, {
     namespace: name,
     slots,
@@ -59,10 +58,13 @@ export function choose(
   });
   const isHit = (gap: RestoreGap): boolean => instants.some((ms) => contains(gap, ms));
   // A namespace that has no backup must not keep the others from being restored.
-  const skipped = all.filter((gap) => name === null && gap.kind === "absent" && isHit(gap));
+  const skipped = all.filter(
+    (gap) =>
+      name === null && isUnserved(gap) && isHit(gap) && named.some(({ id }) => id === gap.namespace?.id),
+  );
   const namespaces = named.filter(({ id }) => !skipped.some(({ namespace }) => namespace?.id === id));
   const ids = namespaces.map(({ id }) => id);
-  if (ids.length === 0)
+  if (ids.length === 0 && named.length > 0)
     throw incomplete(
       catalog,
       "there is nothing to restore: this archive has no backup of any region that serves these namespaces",
@@ -90,14 +92,19 @@ interface Assessment extends Omit<RestoreSelection, "namespaces"> {
   readonly hits: readonly RestoreGap[];
 }
 
-function lacksWrites({ kind }: RestoreGap): boolean {
-  return kind === "missing" || kind === "absent" || kind === "unconfirmed";
+function isUnserved({ kind }: RestoreGap): boolean {
+  return kind === "absent" || kind === "deleted";
+}
+
+function isBehind({ kind }: RestoreGap): boolean {
+  return kind === "missing" || kind === "unconfirmed";
 }
 
 function completeMsBy(gaps: readonly RestoreGap[], atMs: number): number {
   return Math.min(
     atMs,
-    outside(gaps.filter(lacksWrites)).findLast(({ fromMs }) => fromMs <= atMs)?.toMs ?? 0,
+    outside(gaps.filter((gap) => isUnserved(gap) || isBehind(gap))).findLast(({ fromMs }) => fromMs <= atMs)
+      ?.toMs ?? 0,
   );
 }
 
@@ -122,9 +129,7 @@ function latestOf({ streams }: BackupCatalog, gaps: readonly RestoreGap[]): Asse
   const neededMs = Math.max(1, stoppedMs - STREAM_LAG_MS);
   const completeMs = completeMsBy(gaps, atMs);
   const hits = gaps.filter((gap) =>
-    lacksWrites(gap) && gap.kind !== "absent"
-      ? completeMs < neededMs && contains(gap, neededMs)
-      : contains(gap, LATEST),
+    isBehind(gap) ? completeMs < neededMs && contains(gap, neededMs) : contains(gap, LATEST),
   );
   return { hits, atMs, completeMs };
 }
@@ -157,9 +162,10 @@ export function gapText(
         : `${backup} is complete only until ${timeText(fromMs - 1)}, so later writes and deletes may be missing`;
     }
     case "absent":
+    case "deleted":
       return isLost(catalog, gap)
         ? `the archive has namespace ${namespace?.name} only from a region that was removed, and may have writes that the cluster discarded with that region`
-        : `writes to namespace ${namespace?.name} are missing: ${absenceText(gap, timeText)}`;
+        : `writes to namespace ${namespace?.name} may be missing: ${absenceText(gap, timeText)}`;
     case "unconfirmed":
       return `writes made in region ${region}${after} may be missing: it had no complete backup of its own, and was unreachable or its replication was behind`;
     case "discarded":
@@ -184,8 +190,10 @@ function isLost({ streams }: BackupCatalog, gap: RestoreGap): boolean {
   );
 }
 
-function absenceText({ fromMs }: RestoreGap, timeText: ChoiceRequest["timeText"]): string {
-  return `no region with a backup served it after ${timeText(fromMs - 1)}`;
+function absenceText({ kind, fromMs, toMs }: RestoreGap, timeText: ChoiceRequest["timeText"]): string {
+  return kind === "deleted"
+    ? `no backup followed it after ${timeText(fromMs - 1)}, and it was deleted by ${timeText(toMs + 1)}`
+    : `no region with a backup served it after ${timeText(fromMs - 1)}`;
 }
 
 function skippedText(catalog: BackupCatalog, gap: RestoreGap, timeText: ChoiceRequest["timeText"]): string {
@@ -193,6 +201,30 @@ function skippedText(catalog: BackupCatalog, gap: RestoreGap, timeText: ChoiceRe
   return isLost(catalog, gap)
     ? `namespace ${name} was skipped: the archive has it only from a region that was removed; to restore its last state there, create another namespace in the regions that may store it, and use: --namespace ${name} --into OTHER --at latest`
     : `namespace ${name} was skipped: ${absenceText(gap, timeText)}; to restore what the archive has of it, use: --namespace ${name} --into OTHER --incomplete`;
+}
+
+/** The requested namespaces that existed at the last instant. An undo also reports those that have been deleted since its first. */
+function existingNamespaces(
+  catalog: BackupCatalog,
+  request: ChoiceRequest,
+  omissions: Omissions,
+): FollowedNamespace[] {
+  const { namespace: wanted, instants, timeText } = request;
+  const [firstMs = LATEST, lastMs = LATEST] = [instants[0], instants.at(-1)];
+  const named = namespacesNamed(catalog, wanted, lastMs);
+  const deleted = namespacesOf(catalog).filter(({ id, name }) => {
+    const lifetime = lifetimeOf(catalog, id);
+    return name === (wanted ?? name) && contains(lifetime, firstMs) && lifetime.toMs < lastMs;
+  });
+  const existing = named.filter(({ id }) => !deleted.some((each) => each.id === id));
+  for (const namespace of existing) mustExist(catalog, namespace, request);
+  for (const { name } of deleted) {
+    const into = existing.some((each) => each.name === name) ? " --into OTHER" : "";
+    omissions.addWarning(
+      `namespace ${name} was deleted, which an undo cannot revert; to bring its keys back, use: kvorum restore --at ${timeText(firstMs)} --namespace ${name}${into}`,
+    );
+  }
+  return existing;
 }
 
 function mustExist(catalog: BackupCatalog, { id, name }: FollowedNamespace, request: ChoiceRequest): void {
@@ -206,10 +238,7 @@ function mustExist(catalog: BackupCatalog, { id, name }: FollowedNamespace, requ
     );
   if (atMs <= toMs) return;
   const last = restorablePeriods(catalog, { namespace: name, slots }).findLast((each) => each.fromMs <= toMs);
-  const advice =
-    last === undefined
-      ? "the archive has no complete copy of it"
-      : `to restore its last state, use --at ${timeText(Math.min(toMs, last.toMs))}`;
+  const advice = `to restore its last ${last === undefined ? "archived" : "complete"} state, use --at ${timeText(Math.min(toMs, last?.toMs ?? toMs))}`;
   throw new TaskError("NAMESPACE", `namespace ${name} was deleted; nothing was written; ${advice}`);
 }
 

@@ -128,7 +128,7 @@ export class Restore {
 
   /** Throws `TaskError`, with the code `NOTEMPTY` if the target contains keys that this restore did not write. */
   *run(): Task {
-    const { target, choice, instant, into } = this.#deps;
+    const { target, choice, instant, into, omissions } = this.#deps;
     const existing = yield* target.namespaces();
     for (const { id, name } of choice.namespaces) {
       const found = existing.find((namespace) => namespace.name === (into ?? name));
@@ -155,6 +155,13 @@ export class Restore {
     while (text !== noteText(note) && earlier === null)
       text = yield* target.replaceNote(this.#noteName, text, noteText(note));
     yield* this.#write(note, earlier !== null);
+    // Keys are written by name, so the writes continue if a namespace is deleted and created again.
+    const remaining = yield* target.namespaces();
+    for (const { id, name } of this.#targets.values())
+      if (!remaining.some((each) => each.id === id))
+        omissions.addWarning(
+          `namespace ${name} was deleted during the restore, with the keys that had been restored by then`,
+        );
   }
 
   /** The size of the snapshots from which the restore begins. Regions hold copies of the same keys, so only the largest counts. */
