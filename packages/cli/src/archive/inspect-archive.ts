@@ -186,7 +186,7 @@ export async function printLog(
 ): Promise<void> {
   const catalog = await readableCatalog(archive);
   const policies = new Map(
-    chosenNamespaces(catalog, options.namespace).map(({ id, policy }) => [id, policy]),
+    chosenNamespaces(catalog, options.namespace).map(({ id, firstPolicy }) => [id, firstPolicy]),
   );
   const lastMs = Math.max(...catalog.streams.map(endMsOf));
   const { since, until: toMs = since === undefined ? lastMs : Math.min(lastMs, since + LOG_MS) } = options;
@@ -221,7 +221,7 @@ export async function printHistory(
   const catalog = await readableCatalog(archive);
   const [chosen] = chosenNamespaces(catalog, options.namespace ?? "default");
   const id = chosen?.id ?? 0;
-  const policy = chosen?.policy ?? "siblings";
+  const policy = chosen?.firstPolicy ?? "siblings";
   const states = (await promised(historyOf(archive, catalog, recordKey(slotOf(key), id, key)))).map(
     ({ ms, record }) => ({
       atMs: ms,

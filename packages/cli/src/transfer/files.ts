@@ -36,6 +36,7 @@ export async function exportKeys(
   terminal: Terminal,
 ): Promise<ExitCode> {
   const { id, name, policy } = await namespaceNamed(link, options.namespace);
+  const { formerPolicy } = (await link.topology()).namespaces.find((each) => each.id === id) ?? {};
   const { first, last } = options.slots ?? ALL_SLOTS;
   const prefix = Buffer.from(options.prefix ?? "");
   const omissions = new Omissions();
@@ -50,7 +51,7 @@ export async function exportKeys(
         .filter(({ key }) => hasPrefix(key, prefix))
         .map(({ key, value }) => ({
           key: bufferOf(keyOfRecordKey(key)),
-          values: liveValues(value, policy as ConflictPolicy, page.endedMs).map(valueOf),
+          values: liveValues(value, formerPolicy ?? (policy as ConflictPolicy), page.endedMs).map(valueOf),
         }))
         .filter(({ values }) => values.length > 0);
       if (options.format === "ndjson") await terminal.drain(states.map(lineOf).join(""));

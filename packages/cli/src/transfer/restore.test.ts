@@ -347,6 +347,28 @@ test.each<[number, string, string, string, string?]>([
   return expectUndo([cluster, archive], outcome, values);
 });
 
+test.each([
+  ["siblings", "strong", "a|b", "b", 6],
+  ["siblings", "merge", "a|b", "b", 6],
+  ["siblings", "strong", "a|", "a", 0],
+  ["lww", "strong", "a|b", "b", 0],
+  ["lww", "merge", "a|b", "b", 0],
+  ["lww", "strong", "a|", "", 0],
+] as const)(
+  "after a change from %s to %s, an undo and a restore turn the concurrent writes %j into %j",
+  async (firstPolicy, policy, earlier, value, exitCode) => {
+    const changes = [written(1_500, "k2", earlier), written(3_500, "k2", "c")];
+    const archive = archiveOf(changes, { firstPolicy, policy });
+    const [live, empty] = [new Cluster(), new Cluster()];
+    live.namespaces.push({ ...PLAIN, id: 2, name: "second", policy });
+    empty.namespaces = live.namespaces;
+    live.keys.set("second:k2", held("c", 3_500));
+    const outputs = [await live.run(archive, [2_000, 4_000], { yes: true }), await empty.run(archive, 2_000)];
+    expect(outputs.map((output) => Number(output[0]))).toEqual([exitCode, exitCode]);
+    expect([live.values, empty.values]).toEqual([`second:k2=${value}`, value && `second:k2=${value}`]);
+  },
+);
+
 test.each<[string, number | [number, number], number]>([
   ["before an undo", [2_000, 4_000], 0],
   ["during an undo", [2_000, 4_000], 1],

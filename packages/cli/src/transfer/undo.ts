@@ -6,6 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import {
   type BackupCatalog,
   type FollowedNamespace,
+  LOST_SIBLINGS,
   Omissions,
   type Period,
   type Replayed,
@@ -56,6 +57,8 @@ interface Change {
   readonly before: readonly Version[];
   readonly after: readonly Version[];
   readonly isChangedSince: boolean;
+  /** True if `before` is only the newest of the key's earlier values. */
+  readonly losesSiblings: boolean;
   /** Set once a write has been sent: the context of `after`, with which siblings are written. */
   context?: string;
 }
@@ -133,7 +136,7 @@ export async function undo(
   return code;
 }
 
-/** A namespace, and a link to a region that serves it. */
+/** A namespace with its current policy, and a link to a region that serves it. */
 interface LinkedNamespace extends FollowedNamespace {
   readonly link: RegionLink;
 }
@@ -155,6 +158,7 @@ async function withLinks(
     else
       linked.push({
         ...source,
+        policy: info.policy,
         link: await link.inRegion(servingRegion(topology, info, link.cluster.region)),
       });
   }
@@ -228,11 +232,15 @@ class Undoer {
   }
 
   async take(keys: Replayed["keys"]): Promise<void> {
-    for (const { id, name, policy, link } of this.#sources) {
+    for (const { id, name, policy, firstPolicy, link } of this.#sources) {
       const nowMs = link.nowMs();
       const changes = keys.flatMap(({ key, records }): Change[] => {
-        const change = namespaceOfRecordKey(key) === id ? undoOf(records, policy, nowMs) : null;
-        return change === null ? [] : [{ key: Buffer.from(keyOfRecordKey(key)), ...change }];
+        const change = namespaceOfRecordKey(key) === id ? undoOf(records, firstPolicy, nowMs) : null;
+        if (change === null) return [];
+        // The policy may have been changed since to one that has no siblings.
+        const before = policy === "siblings" ? change.before : change.before.slice(-1);
+        const losesSiblings = before.length < change.before.length;
+        return [{ key: Buffer.from(keyOfRecordKey(key)), ...change, before, losesSiblings }];
       });
       const work = async (): Promise<void> => {
         while (changes.length > 0) {
@@ -260,6 +268,8 @@ class Undoer {
         return;
       }
       this.counts[outcome]++;
+      if (outcome === "restored" && change.losesSiblings)
+        this.#omissions.addKey(LOST_SIBLINGS, namespace, change.key);
       if (outcome === "left")
         this.#omissions.addKey(
           "were skipped because they changed again after this period",

@@ -88,7 +88,7 @@ export function* historyOf(
 export function* discardedKeys(
   { archive, catalog, spill, omissions }: Pick<RestoreDeps, "archive" | "catalog" | "spill" | "omissions">,
   region: string,
-  { id, policy }: FollowedNamespace,
+  { id, firstPolicy: policy }: FollowedNamespace,
   visit: (keys: readonly RestoredKey[]) => Task,
 ): Task {
   const removal = catalog.streams

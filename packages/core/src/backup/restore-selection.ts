@@ -237,7 +237,9 @@ function mustExist(catalog: BackupCatalog, { id, name }: FollowedNamespace, requ
       `namespace ${name} did not exist before ${timeText(fromMs)}; nothing was written; choose a later time`,
     );
   if (atMs <= toMs) return;
-  const last = restorablePeriods(catalog, { namespace: name, slots }).findLast((each) => each.fromMs <= toMs);
+  const last = restorablePeriods(catalog, { namespace: name, slots }).findLast(
+    (each) => each.fromMs <= toMs && fromMs <= each.toMs,
+  );
   const advice = `to restore its last ${last === undefined ? "archived" : "complete"} state, use --at ${timeText(Math.min(toMs, last?.toMs ?? toMs))}`;
   throw new TaskError("NAMESPACE", `namespace ${name} was deleted; nothing was written; ${advice}`);
 }

@@ -66,7 +66,7 @@ export function* runRestoreTest(deps: RestoreTestDeps, wanted: SlotRange): Task<
   const slots = { first: wanted.first, last: Math.min(wanted.last, slotOfRecordKey(sample.end)) };
   const [catalog, namespaces] = yield* completeFor(deps, slots, sample);
   const result = { atMs: sample.toMs, slots, compared: 0, changed: 0, different: new Array<Bytes>() };
-  for (const { id: namespace, policy } of namespaces) {
+  for (const { id: namespace, firstPolicy: policy } of namespaces) {
     const compare = (key: Bytes, before: Bytes | null, after: Bytes | null): void => {
       const actual = sample.records.get(latin1Decode(key))?.value ?? null;
       sample.records.delete(latin1Decode(key));

@@ -302,13 +302,14 @@ export class Restore {
         records.set(`${id} ${latin1Decode(keyOfRecordKey(key))}`, { id, key: keyOfRecordKey(key), value });
       }
     const nowMs = target.nowMs();
-    const policies = new Map(choice.namespaces.map(({ id, policy }) => [id, policy]));
+    const sources = new Map(choice.namespaces.map((source) => [source.id, source]));
     const pairOf = ({ key: storageKey, records: states, later }: KeyRecords): Pair => {
       const id = namespaceOfRecordKey(storageKey);
       const key = keyOfRecordKey(storageKey);
       const namespace = this.#targets.get(id);
-      const policy = policies.get(id);
-      assert(namespace !== undefined && policy !== undefined, "only chosen namespaces are replayed");
+      const source = sources.get(id);
+      assert(namespace !== undefined && source !== undefined, "only chosen namespaces are replayed");
+      const policy = source.firstPolicy;
       const name = records.size === 0 ? "" : `${namespace.id} ${latin1Decode(key)}`;
       const found = liveValues(records.get(name)?.value ?? null, namespace.policy, nowMs);
       records.delete(name);
@@ -322,7 +323,7 @@ export class Restore {
       // An earlier run may have written a join of several regions' records that no member has ever stored.
       const isFound = (values: readonly Version[]): boolean =>
         values.length === found.length && found.every((version) => includes(values, version));
-      if (policy === "merge" && !isFound(archived) && !past.some(isFound))
+      if (source.policy === "merge" && !isFound(archived) && !past.some(isFound))
         for (const record of combinationsOf(states[0] ?? null, later)) {
           if (!isFound(liveValues(record, policy, nowMs))) continue;
           past.push(found);

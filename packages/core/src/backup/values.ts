@@ -52,7 +52,10 @@ export function* combinationsOf(first: Bytes | null, later: readonly Bytes[]): G
     }
 }
 
-/** The values that a read of the record would return at `nowMs`, oldest first. */
+/**
+ * The values that a read of the record would return at `nowMs`, oldest first. `policy` is the namespace's first one, because a record
+ * from after a change of policy shows by itself how it is read.
+ */
 export function liveValues(record: Bytes | null, policy: ConflictPolicy, nowMs: number): Version[] {
   if (record !== null && needsJoin(record))
     return [joinedVersion(record, nowMs)].filter((version) => isLiveVersion(version, nowMs));
