@@ -141,12 +141,22 @@ test("write access to an archive is not enough to bring back a deleted user", as
   await site.begin(`${RUN} ${FEW_SLOTS} --identity key.writer`).says("(authentication failed)");
 });
 
-test("a restore into a new cluster restores the namespace settings, and a backup is unregistered only with --yes", async () => {
+test("a restore into a new cluster restores the namespace settings, and only --yes shortens retention or unregisters a backup", async () => {
   const source = await Site.start("--members", "1");
   await source.run("namespace set default --multi-key batch");
   await source.run("namespace create cache --database 1");
-  const backup = source.begin(`${RUN} ${FEW_SLOTS}`);
+  const backup = source.begin(`${RUN} ${FEW_SLOTS} --keep 90d`);
   await backup.says(COMPLETE);
+  const shorter = `${RUN} ${FEW_SLOTS} --keep 30d`;
+  expect(errorOutputOf(await source.begin(shorter).ended, 4)).toContain("shortened from 90d to 30d");
+  const plain = source.begin(`${RUN} ${FEW_SLOTS}`);
+  await plain.says("keeps 90d of history");
+  await plain.stop();
+  const confirmed = source.begin(`${shorter} --yes`);
+  await source.sandbox.clock.fastForwardUntil("the first process follows", () =>
+    backup.out.includes("retention period from"),
+  );
+  await confirmed.stop();
   await source.backedUp(1);
   await backup.stop();
   const target = await Site.start("--members", "1");

@@ -68,7 +68,7 @@ const TABLE: Readonly<Record<string, Row>> = {
     harmless: ["--config orchard/kvorum.yaml"],
     destructive: { "--config orchard/kvorum.yaml --new-authority": /ca\.key, would be replaced/ },
   },
-  "backup run": { elsewhere: "backup.process.test.ts" },
+  "backup run": { elsewhere: "archives.process.test.ts" },
   "backup verify": harmless(ARCHIVE),
   "backup log": harmless(ARCHIVE),
   "backup lost": harmless(`region-1 ${ARCHIVE}`),

@@ -4,6 +4,7 @@ import { encode, readJournal } from "@kvorum/core";
 import { describe, expect, test } from "vitest";
 import { chunkHeader } from "../../../packages/core/src/backup/archive.ts";
 import { NO_HISTORY } from "../../../packages/core/src/backup/history.ts";
+import { DEFAULT_RETENTION } from "../../../packages/core/src/backup/retention.ts";
 import { NOTHING_COVERED } from "../../../packages/core/src/backup/changes/coverage.ts";
 import { FrameBuilder } from "../../../packages/core/src/wire/frame-builder.ts";
 import * as messages from "../../../packages/core/src/wire/data-messages.ts";
@@ -45,6 +46,7 @@ const head = {
   usersStamp: 0,
   protocol: 1,
   history: NO_HISTORY,
+  retention: DEFAULT_RETENTION,
 };
 const chunk = `kvorumbk${["label", "manifest", latin1(deflateRawSync(encode(chunkHeader, head)))].map(withLength).join("")}`;
 const request = { reader: "b", from: position, saved: position, slots: { first: 0, last: 1 }, keysOf: 0 };

@@ -22,8 +22,10 @@ import {
   namespaceOfRecordKey,
   readCatalog,
   recordKey,
+  retentionOf,
   slotOf,
 } from "@kvorum/core";
+import { durationText } from "@kvorum/server/findings/units";
 import type { RegionLink } from "../client/region-link.ts";
 import { bufferOf, promised } from "../client/tasks.ts";
 import { exactText, instantText, jsonValue, shownValue } from "../output/printable.ts";
@@ -92,13 +94,14 @@ export async function verifyArchive(
       streams,
       namespaces: names,
       objects,
+      keepMs: retentionOf(catalog).keepMs,
       periods,
       gaps,
       errors,
     });
   else {
     const lines = [
-      `backup ${archive.manifest.id} of ${archive.manifest.cluster}: ${objects} objects read; namespaces: ${names.join(", ")}`,
+      `backup ${archive.manifest.id} of ${archive.manifest.cluster}: ${objects} objects read; retention: ${durationText(retentionOf(catalog).keepMs)}; namespaces: ${names.join(", ")}`,
       ...errors.map((text) => `  error: ${text}`),
       ...periods.map(
         (period) =>

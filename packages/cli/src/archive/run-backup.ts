@@ -7,28 +7,35 @@ import {
   type RestoreTestResult,
   SLOTS,
   type SlotRange,
+  type RetentionSetting,
   bucketStart,
+  changedRetention,
+  readCatalog,
+  retentionOf,
+  timeOfSnapshot,
   runRestoreTest,
   keyOfRecordKey,
   slotsOfShard,
   shardsIn,
 } from "@kvorum/core";
+import { durationText } from "@kvorum/server/findings/units";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
 import type { RegionLink } from "../client/region-link.ts";
 import { awaited, promised } from "../client/tasks.ts";
 import { exactText, shownBytes } from "../output/printable.ts";
+import { type ConfirmationOptions, confirm } from "../shell/confirmation.ts";
 import { Failure, usage } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { blobsAt } from "./blobs.ts";
 import { hostOf, regionOf, withSpill } from "./host.ts";
 import { readKeyFile } from "./keys.ts";
 import { type OpenArchive, prepareArchive } from "./open-archive.ts";
-import { ALL_SLOTS } from "./periods.ts";
+import { ALL_SLOTS, periodText } from "./periods.ts";
 
-export interface RunOptions {
+export interface RunOptions extends ConfirmationOptions {
   readonly to: string;
-  readonly keep: number;
+  readonly keep?: number;
   readonly every: number;
   readonly slots?: SlotRange;
   readonly identity?: string;
@@ -56,7 +63,7 @@ export async function serversInFirstRegion(servers: readonly string[]): Promise<
 
 /** Ends only by rejecting. */
 export async function runBackup(link: RegionLink, options: RunOptions, terminal: Terminal): Promise<void> {
-  const { slots = ALL_SLOTS, keep: keepMs, every: everyMs } = options;
+  const { slots = ALL_SLOTS, every: everyMs } = options;
   if (slots.first % SLOTS_PER_SHARD !== 0 || (slots.last + 1) % SLOTS_PER_SHARD !== 0)
     throw usage(`--slots must cover whole blocks of ${SLOTS_PER_SHARD} slots, such as 0-8191 or 8192-16383`);
   const blobs = await blobsAt(options.to, terminal.env);
@@ -64,6 +71,7 @@ export async function runBackup(link: RegionLink, options: RunOptions, terminal:
   const keys = await readKeyFile(options.identity);
   const { clusterId } = link.cluster;
   const archive = await prepareArchive(blobs, { cluster, clusterId }, keys);
+  const retention = await chooseRetention(archive, options, link.nowMs());
   const stream = { region: link.cluster.region, slots };
   const coversAllSlots = slots.last - slots.first + 1 === SLOTS;
   const reader = `${BACKUP_PREFIX}${archive.manifest.id}${coversAllSlots ? "" : `.${slots.first}-${slots.last}`}`;
@@ -84,7 +92,7 @@ export async function runBackup(link: RegionLink, options: RunOptions, terminal:
   event(
     "info",
     "backup-started",
-    `backup ${archive.manifest.id} is archiving region ${stream.region} of ${cluster} to ${archive.url}${how}`,
+    `backup ${archive.manifest.id} is archiving region ${stream.region} of ${cluster} to ${archive.url}${how}, and keeps ${durationText(retention.keepMs)} of history`,
     {},
   );
   if (archive.warning !== null) event("warn", "backup-unauthenticated", archive.warning, {});
@@ -96,7 +104,7 @@ export async function runBackup(link: RegionLink, options: RunOptions, terminal:
     host,
     stream,
     reader,
-    keepMs,
+    retention,
     everyMs,
     onAudited: () => archive.repair(),
   });
@@ -108,6 +116,35 @@ export async function runBackup(link: RegionLink, options: RunOptions, terminal:
   } finally {
     ended.abort();
   }
+}
+
+/** The archive's retention period, or the one that replaces it. */
+async function chooseRetention(
+  archive: OpenArchive,
+  options: RunOptions,
+  nowMs: number,
+): Promise<RetentionSetting> {
+  const catalog = await promised(readCatalog(archive));
+  const current = retentionOf(catalog);
+  const { keep: keepMs } = options;
+  if (keepMs === undefined) return current;
+  await confirm(options, () => {
+    if (keepMs >= current.keepMs || catalog.streams.every(({ chains }) => chains.length === 0)) return null;
+    const times = catalog.streams.flatMap((stream) =>
+      stream.snapshots.map((each) => timeOfSnapshot(stream, each)),
+    );
+    const lost = { fromMs: Math.min(...times), toMs: nowMs - keepMs };
+    return {
+      effects: [
+        `The retention period of ${archive.url} would be shortened from ${durationText(current.keepMs)} to ${durationText(keepMs)}, for all of its backup processes. To leave it as it is, omit --keep.`,
+        lost.fromMs < lost.toMs
+          ? `Up to ${durationText(lost.toMs - lost.fromMs)} of history would be deleted, ${periodText(lost)}.`
+          : "None of its history is that old yet.",
+      ],
+      backup: "Only a copy of the archive could bring deleted history back.",
+    };
+  });
+  return changedRetention(current, keepMs);
 }
 
 async function testRestoreDaily(

@@ -25,20 +25,18 @@ import {
 } from "./archive-options.ts";
 import { serversToAsk } from "./servers.ts";
 
-const DAY_MS = 86_400_000;
-
 export function addBackup(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
   const backup = program.command("backup").description("run continuous backups and inspect archives");
-  withCommonOptions(backup.command("run"))
+  withConfirmation(withCommonOptions(backup.command("run")))
     .summary("continuously back up a region to an archive")
     .description(
       "Continuously back up one region to an archive until stopped. The first server in the list determines the region. Run the same command again to resume.",
     )
     .requiredOption("--to <archive>", "archive location: a directory or s3://BUCKET/PREFIX")
-    .addOption(
-      new Option("--keep <duration>", "retention period for point-in-time recovery")
-        .argParser(duration("10s", "36500d"))
-        .default(14 * DAY_MS, "14d"),
+    .option(
+      "--keep <duration>",
+      "change the archive's retention period (14d for a new archive); shortening it requires --yes",
+      duration("10s", "36500d"),
     )
     .addOption(
       new Option("--every <duration>", "interval between writes to the archive")

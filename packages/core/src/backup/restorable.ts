@@ -31,6 +31,7 @@ import { discardedPeriods, splitPeriods, unconfirmedPeriods } from "./regions.ts
  * - `split`: the regions had declared each other lost.
  * - `clock`: the cluster's clock was stepped.
  * - `undated`: the namespace's settings changed at an unknown time.
+ * - `nonexistent`: no namespace had the requested name.
  */
 export interface RestoreGap extends Period {
   readonly kind:
@@ -41,7 +42,8 @@ export interface RestoreGap extends Period {
     | "discarded"
     | "split"
     | "clock"
-    | "undated";
+    | "undated"
+    | "nonexistent";
   /** Absent if the gap affects all namespaces. */
   readonly namespace?: FollowedNamespace;
   readonly regions?: readonly string[];
@@ -66,7 +68,7 @@ export function gapsOf(catalog: BackupCatalog, scope: RestoreScope): RestoreGap[
   const groups = shardGroupsOf(catalog, scope);
   const stepped = united(catalog.streams.flatMap(({ timeline }) => timeline.uncertain));
   return [
-    ...labeled(scope.namespace === null ? [] : outside(lives.map(({ lifetime }) => lifetime)), "missing"),
+    ...labeled(scope.namespace === null ? [] : outside(lives.map(({ lifetime }) => lifetime)), "nonexistent"),
     ...groups.flatMap((group) => group.commonGaps()),
     ...lives.flatMap(({ namespace, lifetime }) => {
       const undated = scope.namespace === null ? undatedPeriods(catalog, namespace.id) : [];

@@ -69,7 +69,9 @@ export function choose(
       catalog,
       "there is nothing to restore: this archive has no backup of any region that serves these namespaces",
     );
-  const gaps = all.filter(({ namespace }) => namespace === undefined || ids.includes(namespace.id));
+  const gaps = all.filter(({ kind, namespace }) =>
+    namespace === undefined ? kind !== "nonexistent" : ids.includes(namespace.id),
+  );
   const { hits, ...times } = lastMs === LATEST ? latestOf(catalog, gaps) : instantOf(gaps, instants);
   if (lastMs === LATEST && !isIntact(catalog, ids, slots)) {
     const text = "the latest state cannot be restored because the archive is not complete";
@@ -174,6 +176,8 @@ export function gapText(
       return `the regions ${region} had declared each other lost, and only one side is restored; to choose the side, move the other side's folders out of the archive`;
     case "clock":
       return `the cluster's clock jumped, so restore points between ${timeText(fromMs)} and ${timeText(toMs)} are imprecise and may include too many or too few writes`;
+    case "nonexistent":
+      return "the namespace did not exist";
     case "undated":
       return `the settings of namespace ${namespace?.name} changed around that time, while no backup was running; the earlier ones apply; check them with: kvorum namespace list`;
   }

@@ -169,6 +169,37 @@ function pruningUnderWrongClocks(code: CoreCode): readonly string[] {
   return scene.mustRestore(atMs + 8_000);
 }
 
+/** The members restart while their clocks are far ahead, so that their hybrid clocks jump too. */
+function pruningAfterWrongRestart(code: CoreCode): readonly string[] {
+  const scene = new BackupFixture(code, 3, 1, 60_000);
+  const atMs = scene.nowMs - 3_000;
+  scene.sim.pass(55_000);
+  const lateMs = scene.nowMs - 20_000;
+  expect(scene.mustRestore(atMs)).toEqual([]);
+  for (const member of scene.sim.members) {
+    member.kill();
+    member.clock.offsetMs += HOUR_MS;
+    member.boot();
+  }
+  scene.sim.pass(16_000);
+  return scene.mustRestore(lateMs);
+}
+
+/** The retention period is lengthened at the second region's process, while the first region's process keeps running. */
+function lengthenedElsewhere(code: CoreCode): readonly string[] {
+  const scene = new BackupFixture(code, 6, 2, 10_000);
+  const second = scene.processes[1] ?? expect.unreachable();
+  second.kill();
+  second.keepMs = HOUR_MS;
+  second.start();
+  scene.sim.pass(4_000);
+  second.kill();
+  scene.sim.pass(1_000);
+  const atMs = scene.nowMs;
+  scene.sim.pass(25_000);
+  return scene.mustRestore(atMs);
+}
+
 /** An expiry rule removes objects. The backup must stop reporting that it is complete, and then become complete again. */
 function expired(isLost: (name: string) => boolean): (code: CoreCode) => readonly string[] {
   return (code) => {
@@ -266,9 +297,8 @@ function fullArchive(code: CoreCode): readonly string[] {
   const scene = new BackupFixture(code, 3, 1, 20_000);
   const bases = (): number =>
     [...scene.archive.objects.keys()].filter((name) => name.includes("/snapshots/")).length;
-  scene.sim.pass(10_000);
+  scene.sim.pass(21_000);
   scene.backup.kill();
-  scene.sim.pass(12_000);
   const before = bases();
   [scene.archive.isFull, scene.backup.keepMs] = [true, 10_000];
   scene.backup.start();
@@ -376,6 +406,19 @@ testPlanted([
     problem: /is not restored/,
     patches: [patch("backup/prune.ts", "at.stamp <= since.stamp && ", "")],
     run: pruningUnderWrongClocks,
+  },
+  {
+    bug: "pruning trusts the clocks if both of them jump",
+    problem: /is not restored/,
+    patches: [patch(BACKUP, "Math.min(log.now.ms, clockMs)", "log.now.ms")],
+    run: pruningAfterWrongRestart,
+  },
+  {
+    bug: "each backup process has its own retention period",
+    problem: /is not restored/,
+    patches: [patch(BACKUP, "this.#adoptRetention(log);", "")],
+    run: lengthenedElsewhere,
+    isNightly: true,
   },
   {
     bug: "a backup trusts its cached list of snapshots",

@@ -3,6 +3,7 @@ import {
   type Archive,
   type BackedUpRegion,
   type Backup,
+  type BackupCatalog,
   type BackupHost,
   type Bytes,
   type JournalPage,
@@ -79,8 +80,10 @@ export class BackupProcess {
   readonly region: string;
   #remote: ExternalProgram | null = null;
   #backup: Backup | null = null;
-  keepMs = 3_600_000;
+  /** Like `--keep` with `--yes`. If null, the process uses the archive's retention period. */
+  keepMs: number | null = 3_600_000;
   everyMs = 1_000;
+  slots = { first: 0, last: SLOTS - 1 };
   /** Stands for the cluster's users, which the simulated members do not have. */
   users = new Uint8Array(0);
   /** Members whose journals the backup cannot reach. */
@@ -104,16 +107,24 @@ export class BackupProcess {
     return this.#backup?.report().completeMs ?? 0;
   }
 
-  /** Starts a process, unless one runs. It ends by itself if it finds the archive down at first. */
+  /** Starts a process, unless one runs or the archive is down. */
   start(): void {
     if (this.#remote?.isAlive === true) return;
+    const listings: BackupCatalog[] = [];
+    const archive = this.#archive.port(() => this.#code.wait((resume) => resume()));
+    this.#code.runTask(
+      this.#code.readCatalog(archive),
+      (outcome) => outcome instanceof Error || listings.push(outcome),
+    );
+    const [current] = listings.map((catalog) => this.#code.retentionOf(catalog));
+    if (current === undefined) return;
     const remote = (this.#remote = new ExternalProgram(this.#sim, this.#code));
-    const stream = { region: this.region, slots: { first: 0, last: SLOTS - 1 } };
+    const { region, slots } = this;
     const backup = new this.#code.Backup({
       ...this.depsOf(remote),
-      stream,
-      reader: "backup:simulated",
-      keepMs: this.keepMs,
+      stream: { region, slots },
+      reader: `backup:simulated${slots.last - slots.first === SLOTS - 1 ? "" : `.${slots.first}-${slots.last}`}`,
+      retention: this.keepMs === null ? current : this.#code.changedRetention(current, this.keepMs),
       everyMs: this.everyMs,
     });
     this.#backup = backup;
