@@ -31,7 +31,7 @@ export function outside(periods: readonly Period[]): Period[] {
 }
 
 export function without(periods: readonly Period[], others: readonly Period[]): Period[] {
-  return outside([...outside(periods), ...others]);
+  return periods.length === 0 ? [] : outside([...outside(periods), ...others]);
 }
 
 export function intersected(periods: readonly Period[], others: readonly Period[]): Period[] {

@@ -176,6 +176,7 @@ class ShardGroup {
     const sufficient = [...complete].flatMap(([stream, periods]) =>
       without(periods, [...lacking([stream]).values()].flat()),
     );
+    if (without([...complete.values()].flat(), sufficient).length === 0) return [];
     const starts = [...complete.values()].flat().flatMap(({ fromMs, toMs }) => [fromMs, toMs + 1]);
     const byRegion = new Map<string, Period[]>();
     for (const piece of dividedAt(starts)) {

@@ -4,11 +4,12 @@
  * processes and the feed's reader are killed, miss members, and find their archive down. Tombstones are purged, and snapshots are
  * renewed and pruned.
  *
+ * Namespaces are created and deleted, regions are cut off, and the backups of further regions and of half of the slots begin and end.
  * Some seeds run a second backup process in a backup stream, and some step all clocks by an hour and back.
  *
  * At random instants for which the archive claims to be complete, a restore must be what a quorum read would have returned. A restore
- * of the latest state must have all that the backups have reported, and is killed and repeated (`RestoreRuns`). In the end
- * the backup must be complete again and pass a restore test, and the feed's copy must equal the cluster.
+ * of the latest state must have all that the backups have reported, and is killed and repeated (`RestoreRuns`). Status,
+ * verification and restore must agree throughout (`RestorableChecker`). In the end the backup must be complete again and pass a restore test, and the feed's copy must equal the cluster.
  */
 import {
   LATEST,
@@ -21,6 +22,7 @@ import {
   seenFrom,
 } from "@kvorum/core";
 import { checkFeed } from "../checkers/feed.ts";
+import { RestorableChecker } from "../checkers/restorable.ts";
 import { RestoreRuns } from "../checkers/restore-runs.ts";
 import { RestoreChecker } from "../checkers/restored.ts";
 import type { Operation } from "../history/history.ts";
@@ -146,13 +148,18 @@ const STEPS = 90;
 const INSTANTS = 12;
 const RESTORE_RUNS = 25;
 
-/** The cluster shapes, as machine count and options. In the last, members 7 to 9 may become a third region. */
+/** The cluster shapes, as machine count and options. In the one with three regions, members 7 to 9 may become the third. */
 const SHAPES: readonly (readonly [number, Partial<SimConfig>])[] = [
   [7, { spares: 4 }],
   [9, { spares: 4, policy: "lww" }],
   [6, { spares: 5 }],
   [8, { spares: 4 }],
   [9, { spares: 3, regions: 3 }],
+  [6, { regions: 2 }],
+  [5, { spares: 2 }],
+  [4, { spares: 1, policy: "lww" }],
+  [6, { regions: 2, policy: "lww" }],
+  [6, { spares: 5 }],
 ];
 
 class Scenario {
@@ -166,6 +173,12 @@ class Scenario {
   readonly #runs: RestoreRuns;
   /** A second process for the first region, which forks its log. */
   readonly #rival: BackupProcess;
+  /** A process for half of the first region's slots. */
+  readonly #half: BackupProcess;
+  /** The processes that are not restarted. The first region's is never among them. */
+  readonly #stopped: Set<BackupProcess>;
+  readonly #restorable: RestorableChecker;
+  readonly #keepMs: number;
   readonly #seed: number;
   #judged = 0;
 
@@ -187,17 +200,22 @@ class Scenario {
       { ...batchesOf(seed), ...shape, limits, machines },
       seed,
     );
-    if (!this.#isGentle && seed % 7 < 4)
-      for (const process of this.#backups.processes) process.keepMs = 15_000;
-    const { sim, archive } = this.#backups;
+    const { sim, archive, processes } = this.#backups;
+    this.#keepMs = !this.#isGentle && seed % 7 < 4 ? 15_000 : HOUR_MS;
     this.#seed = seed;
     this.#runs = new RestoreRuns(code, new Prng(seed), sim.options.policy);
     this.#rival = new BackupProcess(sim, code, archive, this.#backups.regionOf(1), 10 * seed + 9);
     this.#rival.everyMs = 100;
+    this.#half = new BackupProcess(sim, code, archive, this.#backups.regionOf(1), 10 * seed + 8);
+    this.#half.slots = { first: 0, last: SLOTS / 2 - 1 };
+    for (const process of [...processes, this.#rival, this.#half])
+      process.keepMs = process === processes[0] ? this.#keepMs : null;
+    this.#stopped = new Set([...processes.slice(1), this.#half]);
+    this.#restorable = new RestorableChecker(sim, code, new Prng(seed).fork("restorable"));
   }
 
   run(): readonly string[] {
-    const { sim, processes, feed } = this.#backups;
+    const { sim } = this.#backups;
     for (let step = 0; step < STEPS; step++) {
       if (step === 5) this.#endFaults();
       for (let i = this.#random.below(5); i > 0; i--) this.#ask();
@@ -206,21 +224,33 @@ class Scenario {
       if (step === 20 && this.#seed % 4 === 2 && !this.#isGentle) this.#rival.start();
       if (step === 27) this.#rival.kill();
       if (step === 55 && this.#seed % 4 === 3) this.#stepClocks();
+      if (step > 5 && step % 10 === 0) this.#reconfigure();
+      if (step % 4 === 1) this.#checkRestorable();
       if (step % 30 === 29) this.#judge();
       // A quiet time, in which tombstones are purged.
       if (step === STEPS / 2) this.#endFaults();
       if (step === STEPS / 2) sim.pass(32_000);
     }
+    return this.#finish();
+  }
+
+  #finish(): readonly string[] {
+    const { sim, processes, feed } = this.#backups;
+    for (const process of processes) this.#stopped.delete(process);
     this.#endFaults();
     const stuck = followAdvice(sim, true);
     if (stuck.length > 0) return stuck;
     const isSettled = (): boolean => sim.latestTopology.regions.every(({ change }) => change === undefined);
     if (!sim.passUntil(120_000, isSettled)) return ["regions do not settle"];
     this.#endFaults();
+    for (const { id, regions } of sim.latestTopology.namespaces)
+      if (regions !== undefined) this.#request({ kind: "delete", namespace: id });
     sim.pass(10_000);
     const serving = processes.filter(({ region }) => regionNames(sim.latestTopology).includes(region));
     for (const { region } of serving)
       if (!this.#backups.catchUp(region)) return [`the backup of ${region} did not complete`];
+    this.#checkRestorable();
+    this.#problems.push(...this.#awaitCalmStatus());
     this.#judge();
     const [first] = serving;
     if (this.#judged === 0 || first === undefined) return ["nothing was restored"];
@@ -228,6 +258,82 @@ class Scenario {
       this.#problems.push("there is a gap, though no journal was lost");
     const [here] = localMembers(seenFrom(sim.latestTopology, first.region));
     return [...this.#problems, ...this.#backups.verifyFeed(here?.id ?? 1), ...this.#testRestore(first)];
+  }
+
+  /** Begins or ends a backup, cuts a region off for a while, or changes the namespaces. */
+  #reconfigure(): void {
+    const { sim, processes } = this.#backups;
+    const optional = [...processes.slice(1), this.#half];
+    const process = optional[this.#random.below(optional.length)] ?? this.#half;
+    const what = this.#random.below(6);
+    if (what < 3 && this.#stopped.delete(process)) {
+      this.#endFaults();
+      // The log begins before the first snapshot is complete.
+      process.exporter = 0;
+      sim.pass(this.#random.below(4_000));
+      this.#checkRestorable();
+      process.exporter = null;
+    } else if (what < 2) {
+      this.#stopped.add(process);
+      process.kill();
+    } else if (what === 3 && processes.length > 1) {
+      const isInside = (id: MemberId): boolean => this.#backups.regionOf(id) === process.region;
+      for (const one of sim.ids.filter(isInside))
+        for (const other of sim.ids.filter((id) => !isInside(id))) sim.cut(one, other);
+      this.#ask();
+      sim.pass(4_000);
+    } else this.#changeNamespaces();
+  }
+
+  /** Deletes a namespace, or creates one, perhaps under a name that was used before, and perhaps while no backup is running. */
+  #changeNamespaces(): void {
+    const { sim, processes } = this.#backups;
+    const name = `extra-${this.#random.below(2)}`;
+    const find = () => sim.latestTopology.namespaces.find((each) => each.name === name)?.id;
+    this.#endFaults();
+    if (this.#random.below(3) === 0) for (const process of [...processes, this.#half]) process.kill();
+    if (find() === undefined) {
+      const regions =
+        this.#random.below(3) === 0 ? { regions: [this.#backups.regionOf(this.#anyone())] } : {};
+      const request = { name, policy: "lww", n: 3, timeoutMs: 2_000, ...regions } as const;
+      sim
+        .member(this.#anyone())
+        .process?.api?.createNamespace(request, { onNamespaceCreated: () => undefined }, 0);
+      sim.pass(500);
+    }
+    const namespace = find();
+    if (namespace === undefined) return;
+    sim.pass(2_500);
+    const { nowMs } = this.#backups;
+    sim.pass(500);
+    if (find() === namespace) this.#restorable.sawNamespace(namespace, nowMs);
+    if (this.#random.below(3) > 0) this.#request({ kind: "delete", namespace });
+  }
+
+  #request(request: TopologyRequest): void {
+    const { sim } = this.#backups;
+    sim.member(this.#anyone()).process?.api?.changeMembers(request, 3_000, () => undefined);
+    sim.pass(300);
+  }
+
+  /** A process sees the other streams only when it lists the archive, which it does less often as the archive grows. */
+  #awaitCalmStatus(): string[] {
+    for (let second = 0; ; second++) {
+      const { sim, nowMs } = this.#backups;
+      const problems = this.#restorable.checkCalm(this.#backups.restored(), nowMs - this.#keepMs);
+      if (problems.length === 0 || second === 40) return problems;
+      sim.pass(1_000);
+    }
+  }
+
+  #checkRestorable(): void {
+    const { archive, nowMs } = this.#backups;
+    const wasDown = archive.isDown;
+    archive.isDown = false;
+    this.#problems.push(
+      ...this.#restorable.check(this.#backups.restored(), nowMs - this.#keepMs + 1_000, nowMs),
+    );
+    archive.isDown = wasDown;
   }
 
   #stepClocks(): void {
@@ -327,9 +433,9 @@ class Scenario {
     archive.isDown = false;
     sim.healAll();
     for (const { id } of topology.members) start(sim, sim.member(id), topology);
-    for (const process of processes) {
+    for (const process of [...processes, this.#half]) {
       process.blind.clear();
-      if (regionNames(topology).includes(process.region)) process.start();
+      if (regionNames(topology).includes(process.region) && !this.#stopped.has(process)) process.start();
     }
     feed.start();
   }
@@ -339,7 +445,7 @@ class Scenario {
     const wasDown = archive.isDown;
     archive.isDown = false;
     const streams = processes.map(({ region }) => this.#backups.restored(region));
-    for (const restored of streams)
+    for (const [at, restored] of streams.entries())
       for (const { fromMs, toMs: claimedMs } of restored.periods) {
         // A backup that was killed while the clocks were ahead ends in the future.
         const toMs = Math.min(claimedMs, nowMs);
@@ -354,6 +460,11 @@ class Scenario {
           ...(undo.every((ms) => restored.vouchesFor(ms)) ? restored.checkUndo(...undo) : []),
         );
         this.#judged++;
+        // The streams of other regions are merged in even while they are incomplete, which must do no harm.
+        if (streams.length > 1)
+          this.#problems.push(
+            ...this.#backups.restored(processes[at]?.region, null).check(drawn.slice(4, 8)),
+          );
         const ofAll = drawn.filter(
           (ms) =>
             streams.length > 1 && restored === streams[0] && streams.every((each) => isComplete(each, ms)),
@@ -398,7 +509,7 @@ class Scenario {
 
 /** Runs the scenario for one seed and returns a description of each problem found. */
 export function backupScenario(seed: number, code: CoreCode): readonly string[] {
-  return new Scenario(seed, code).run();
+  return [...new Set(new Scenario(seed, code).run())];
 }
 
 function isComplete(restored: RestoreChecker, ms: number): boolean {

@@ -17,6 +17,19 @@ test.each(IS_NIGHTLY ? [11, 12, 14, 23] : [12])(
 
 testPlanted([
   {
+    bug: "every stream must be complete, so that a new one removes restorable time",
+    problem: /is no longer restorable/,
+    patches: [
+      patch(
+        "backup/restorable.ts",
+        "outside(this.covered(0))",
+        "[...this.#complete.values()].flatMap(outside)",
+      ),
+    ],
+    run: (code) => backupScenario(6, code),
+    isNightly: true,
+  },
+  {
     bug: "a second step of a clock that is already wrong counts as a correction",
     problem: /a read returned an impossible value/,
     patches: [patch("backup/clock-steps.ts", "isWithinError && !reversing.has(step)", "false")],

@@ -1,0 +1,99 @@
+/**
+ * Checks what is said to be restorable (design/backup.md#restorable-periods). The periods that a verification lists, the reports in the
+ * members' status, and the exit code of a restore must agree, and a time that was restorable must stay so until retention ends it.
+ */
+import { type Period, type Prng, SLOTS } from "@kvorum/core";
+import type { CoreCode } from "../environment/core-code.ts";
+import type { SimCluster } from "../environment/sim-cluster.ts";
+import type { RestoreChecker } from "./restored.ts";
+
+const EVERYTHING = { namespace: null, slots: { first: 0, last: SLOTS - 1 } };
+/** The data that every backup process reports on, including one that follows half of the slots. */
+const COMMON = { namespace: "default", slots: { first: 0, last: SLOTS / 2 - 1 } };
+const INSTANTS = 4;
+/** In a calm cluster, a report is at most this far behind the archive. */
+const REPORT_LAG_MS = 4_000;
+
+export class RestorableChecker {
+  readonly #sim: SimCluster;
+  readonly #code: CoreCode;
+  readonly #random: Prng;
+  /** The periods that the previous check found. */
+  #promised: readonly Period[] = [];
+  readonly #sightings: { readonly atMs: number; readonly id: number }[] = [];
+
+  constructor(sim: SimCluster, code: CoreCode, random: Prng) {
+    this.#sim = sim;
+    this.#code = code;
+    this.#random = random;
+  }
+
+  /** Notes that a namespace has existed for some seconds at `atMs`, and goes on to exist. */
+  sawNamespace(id: number, atMs: number): void {
+    this.#sightings.push({ atMs, id });
+  }
+
+  /** Times from `sinceMs` on are within the retention period. Returns a description of each problem. */
+  check(restored: RestoreChecker, sinceMs: number, nowMs: number): string[] {
+    const code = this.#code;
+    const { catalog } = restored.deps();
+    const gaps = code.gapsOf(catalog, EVERYTHING);
+    const periods = code.outside(gaps);
+    const isListed = (ms: number): boolean => periods.some((period) => code.contains(period, ms));
+    const firstMs = periods[0]?.fromMs ?? nowMs;
+    const instants = [
+      ...periods.flatMap(({ fromMs, toMs }) => [fromMs - 1, fromMs, toMs, toMs + 1]),
+      ...Array.from({ length: INSTANTS }, () => firstMs + this.#random.below(Math.max(1, nowMs - firstMs))),
+    ];
+    // Only later events show that a region was about to be lost, or that the clock was wrong.
+    const excused = [
+      ...gaps.filter(({ kind }) => kind === "discarded" || kind === "clock"),
+      ...code.outside([{ fromMs: sinceMs, toMs: nowMs }]),
+    ];
+    const lost = code.without(this.#promised, [...periods, ...excused]);
+    this.#promised = code.without(periods, excused);
+    const reportable = [...code.restorablePeriods(catalog, COMMON), ...excused];
+    return [
+      ...instants
+        .filter((ms) => restored.vouchesFor(ms) !== isListed(ms))
+        .map((ms) => `a verification and a restore disagree about ${ms}`),
+      ...lost.map(({ fromMs, toMs }) => `the time from ${fromMs} to ${toMs} is no longer restorable`),
+      ...this.#reports()
+        .filter(({ completeMs }) => !reportable.some((period) => code.contains(period, completeMs)))
+        .map(({ completeMs }) => `the status reports ${completeMs}, which is not restorable`),
+      ...this.#sightings
+        .filter(({ atMs }) => isListed(atMs))
+        .filter(
+          ({ atMs, id }) =>
+            !restored.choose(atMs, new code.Omissions())?.namespaces.some((each) => each.id === id),
+        )
+        .map(({ atMs, id }) => `a restore to ${atMs} leaves out namespace ${id} without a warning`),
+    ];
+  }
+
+  /** Once all is well, and all regions serve all namespaces, the status must show the archive's end and its latest gap. */
+  checkCalm(restored: RestoreChecker, sinceMs: number): string[] {
+    const periods = this.#code.restorablePeriods(restored.deps().catalog, EVERYTHING);
+    const [previous, last = { fromMs: 0, toMs: 0 }] = [periods.at(-2), periods.at(-1)];
+    // A gap that retention is about to end may or may not be shown.
+    const isAmbiguous = Math.abs(last.fromMs - sinceMs) < REPORT_LAG_MS;
+    const expected =
+      previous === undefined || last.fromMs < sinceMs ? "0 to 0" : `${previous.toMs} to ${last.fromMs}`;
+    return this.#reports()
+      .filter(({ name }) => !name.includes("."))
+      .flatMap(({ completeMs, gapFromMs, gapToMs }) => [
+        ...(completeMs < last.toMs - REPORT_LAG_MS
+          ? [`the status ends at ${completeMs}, the archive at ${last.toMs}`]
+          : []),
+        ...(isAmbiguous || `${gapFromMs} to ${gapToMs}` === expected
+          ? []
+          : [`the status shows a gap from ${gapFromMs} to ${gapToMs}, the archive from ${expected}`]),
+      ]);
+  }
+
+  #reports() {
+    return this.#sim.memberIds
+      .flatMap((id) => this.#sim.member(id).process?.api?.status().backups ?? [])
+      .filter(({ removedRegion }) => removedRegion === undefined);
+  }
+}
