@@ -118,6 +118,8 @@ export interface Topology {
   readonly lastNamespaceId: NamespaceId;
   /** The databases that have existed and must not be created automatically again, ascending (design/requests.md#databases). */
   readonly retiredDatabases: readonly number[];
+  /** The last namespaces that were deleted while a backup was listed, so that one that was down can name them. Oldest first. */
+  readonly deletedNamespaces: readonly Pick<NamespaceInfo, "id" | "name" | "policy">[];
   /** Replicas per partition and region: the largest n of any namespace, or fewer if there have never been enough hosts. */
   readonly replicas: number;
   /** The regions that have partitions, sorted by ID. There is always at least one. */
@@ -149,3 +151,5 @@ export function isDeletedNamespace(
   if (namespaces.length === lastNamespaceId) return false;
   return namespace > 0 && namespace <= lastNamespaceId && !namespaces.some(({ id }) => id === namespace);
 }
+
+export const DELETED_NAMESPACES_MAX = 32;

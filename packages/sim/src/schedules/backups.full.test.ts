@@ -318,7 +318,35 @@ function deleteNamespace(code: CoreCode): readonly string[] {
   return [...scene.checkWithoutGap(), ...scene.backup.events.filter((name) => name === "backup-gap")];
 }
 
+/** A namespace is created and deleted while the backup is down. */
+function unseenNamespace(code: CoreCode): readonly string[] {
+  const scene = new BackupFixture(code).backUp();
+  const api = scene.sim.member(1).process?.api;
+  scene.backup.kill();
+  api?.createNamespace(
+    { name: "carts", policy: "lww", n: 3, timeoutMs: 1_000 },
+    { onNamespaceCreated: () => undefined },
+    0,
+  );
+  scene.put();
+  const { nowMs } = scene;
+  scene.put();
+  api?.changeMembers({ kind: "delete", namespace: 2 }, 1_000, () => undefined);
+  scene.put();
+  const omissions = new code.Omissions();
+  scene.backUp().restored().choose(nowMs, omissions);
+  return omissions.warnings.join().includes("namespace carts was skipped")
+    ? []
+    : ["the namespace is not named"];
+}
+
 testPlanted([
+  {
+    bug: "a backup knows only the namespaces that it has seen",
+    problem: /the namespace is not named/,
+    patches: [patch("backup/changes/coverage.ts", ", ...this.#unseenNamespaces(topology)", "")],
+    run: unseenNamespace,
+  },
   {
     bug: "a deleted namespace counts as a gap",
     problem: /backup-gap/,

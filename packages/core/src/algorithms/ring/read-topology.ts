@@ -1,15 +1,16 @@
 /** Parses the canonical text of a topology. The text may come from a peer, so any text that is not canonical is rejected. */
 import type { MemberAddresses, MemberRemovalState, MemberId, MemberInfo } from "../../model/member.ts";
 import { AUTOMATIC_DATABASE_MAX, type DecidingRegions, type NamespaceInfo } from "../../model/namespace.ts";
-import type {
-  JournalReader,
-  Move,
-  MoveStage,
-  PreferenceList,
-  Region,
-  RegionSpec,
-  Revocation,
-  Topology,
+import {
+  DELETED_NAMESPACES_MAX,
+  type JournalReader,
+  type Move,
+  type MoveStage,
+  type PreferenceList,
+  type Region,
+  type RegionSpec,
+  type Revocation,
+  type Topology,
 } from "../../model/topology.ts";
 import type { Lists } from "./regions.ts";
 import { policyNamed } from "./topology-problems.ts";
@@ -71,6 +72,8 @@ export function readTopology(
     lastMemberId: Number(settings.get("last-member-id")),
     lastNamespaceId: Number(settings.get("last-namespace-id")),
     retiredDatabases: settings.get("retired-databases")?.split(",", AUTOMATIC_DATABASE_MAX).map(Number) ?? [],
+    deletedNamespaces:
+      settings.get("deleted-namespaces")?.split(",", DELETED_NAMESPACES_MAX).map(readDeleted) ?? [],
     replicas: Number(settings.get("replicas")),
     isPaused: settings.get("moves") === "paused",
     systemDecision: readDecision(settings.get("system") ?? ""),
@@ -118,6 +121,11 @@ function readLists(lines: readonly string[], from: number, before: readonly Pref
   const isEven = regions.every((each) => each.preferenceLists.length === first.preferenceLists.length);
   if (first.preferenceLists.length === 0 || !isEven) return null;
   return { preferenceLists: first.preferenceLists, regions, region: first.id };
+}
+
+function readDeleted(text: string): Topology["deletedNamespaces"][number] {
+  const [id, name = "", policy = ""] = text.split(":", 3);
+  return { id: Number(id), name, policy: policyNamed(policy) ?? "siblings" };
 }
 
 function readChange(text: string): Pick<Region, "change"> {

@@ -44,6 +44,7 @@ function regionSpecText({ name, isWitness }: RegionSpec): string {
 /** Formats the part of the text before the preference lists, which follow it region by region. */
 export function headerText(topology: Omit<Topology, "digest">): string {
   const { origin, isPaused, announced, retiredDatabases } = topology;
+  const deleted = topology.deletedNamespaces.map(({ id, name, policy }) => `${id}:${name}:${policy}`);
   const lines = [
     `kvorum topology ${topology.protocol}`,
     `cluster ${topology.cluster}`,
@@ -52,6 +53,7 @@ export function headerText(topology: Omit<Topology, "digest">): string {
     `last-member-id ${topology.lastMemberId}`,
     `last-namespace-id ${topology.lastNamespaceId}`,
     ...(retiredDatabases.length === 0 ? [] : [`retired-databases ${retiredDatabases.join()}`]),
+    ...(deleted.length === 0 ? [] : [`deleted-namespaces ${deleted.join()}`]),
     `partitions ${topology.preferenceLists.length}`,
     `replicas ${topology.replicas}`,
     ...(isPaused ? ["moves paused"] : []),
@@ -188,6 +190,7 @@ const UNCOMPARED = [
   "last-member-id",
   "last-namespace-id",
   "retired-databases",
+  "deleted-namespaces",
   "moves",
   "system",
   "announced",

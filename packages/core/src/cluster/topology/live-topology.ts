@@ -26,6 +26,7 @@ export class LiveTopology implements Topology {
   declare readonly namespaces: readonly NamespaceInfo[];
   declare readonly lastNamespaceId: NamespaceId;
   declare readonly retiredDatabases: readonly number[];
+  declare readonly deletedNamespaces: Topology["deletedNamespaces"];
   declare readonly replicas: number;
   declare readonly regions: readonly Region[];
   declare readonly region: RegionId;

@@ -19,7 +19,12 @@ import {
   withSettings,
   SYSTEM_NAMESPACE,
 } from "../../model/namespace.ts";
-import { type PreferenceList, type Topology } from "../../model/topology.ts";
+import {
+  BACKUP_PREFIX,
+  DELETED_NAMESPACES_MAX,
+  type PreferenceList,
+  type Topology,
+} from "../../model/topology.ts";
 import { readTopology } from "../../algorithms/ring/read-topology.ts";
 import {
   fromAll,
@@ -69,7 +74,9 @@ export function isSplitFrom(topology: Topology, text: string): boolean {
   return theirs.some(({ id }) => wasRemoved(topology, id)) && !theirs.some(isShared);
 }
 
-type Changes = Partial<Omit<Topology, "cluster" | "epoch" | "origin" | "digest" | "retiredDatabases">>;
+type Changes = Partial<
+  Omit<Topology, "cluster" | "epoch" | "origin" | "digest" | "retiredDatabases" | "deletedNamespaces">
+>;
 
 /**
  * Returns `topology` with `changes` applied, for the next epoch or the given one. `changes.preferenceLists` replaces
@@ -77,8 +84,29 @@ type Changes = Partial<Omit<Topology, "cluster" | "epoch" | "origin" | "digest" 
  */
 export function followedBy(topology: Topology, changes: Changes, epoch = topology.epoch + 1): Topology {
   const retiredDatabases = retiredAfter(topology, changes.namespaces ?? topology.namespaces);
-  const merged = { ...topology, ...changes, epoch, origin: originOf(topology), retiredDatabases };
+  const deletedNamespaces = deletedAfter(topology, changes.namespaces ?? topology.namespaces);
+  const merged = {
+    ...topology,
+    ...changes,
+    epoch,
+    origin: originOf(topology),
+    retiredDatabases,
+    deletedNamespaces,
+  };
   return withDigest({ ...merged, ...withLists(merged, merged.preferenceLists) });
+}
+
+function deletedAfter(
+  topology: Topology,
+  namespaces: readonly NamespaceInfo[],
+): Topology["deletedNamespaces"] {
+  const hasBackup = topology.readers.some(({ name }) => name.startsWith(BACKUP_PREFIX));
+  if (!hasBackup || namespaces === topology.namespaces) return topology.deletedNamespaces;
+  const kept = new Set(namespaces.map(({ id }) => id));
+  const deleted = topology.namespaces.flatMap(({ id, name, policy }) =>
+    kept.has(id) ? [] : { id, name, policy },
+  );
+  return [...topology.deletedNamespaces, ...deleted].slice(-DELETED_NAMESPACES_MAX);
 }
 
 /** A joining member's description of itself. */
