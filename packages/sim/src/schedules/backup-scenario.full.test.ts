@@ -23,16 +23,10 @@ testPlanted([
       patch(
         "backup/restorable.ts",
         "outside(this.covered(0))",
-        "[...this.#complete.values()].flatMap(outside)",
+        "[this.covered(0), ...this.#complete.values()].flatMap(outside)",
       ),
     ],
     run: (code) => backupScenario(6, code),
     isNightly: true,
-  },
-  {
-    bug: "a second step of a clock that is already wrong counts as a correction",
-    problem: /a read returned an impossible value/,
-    patches: [patch("backup/clock-steps.ts", "isWithinError && !reversing.has(step)", "false")],
-    run: (code) => backupScenario(6_500_011, code),
   },
 ]);

@@ -158,6 +158,19 @@ function wrongClocks(ms: number, isBackupDown: boolean): (code: CoreCode) => rea
   };
 }
 
+/** The clocks reach a wrong time in two steps back, and are corrected in one. */
+function twoStepsBack(code: CoreCode): readonly string[] {
+  const scene = new BackupFixture(code);
+  scene.put(1, "key");
+  const atMs = scene.nowMs - 1_000;
+  scene.put(1, "key");
+  for (const ms of [-HOUR_MS, -300_000, HOUR_MS + 300_000]) {
+    for (const { clock } of scene.sim.members) clock.offsetMs += ms;
+    scene.sim.pass(3_000);
+  }
+  return scene.mustRestore(atMs);
+}
+
 /** The clocks are further ahead than the retention period, while the backup renews its snapshots and prunes. */
 function pruningUnderWrongClocks(code: CoreCode): readonly string[] {
   const scene = new BackupFixture(code, 3, 1, 40_000);
@@ -165,7 +178,8 @@ function pruningUnderWrongClocks(code: CoreCode): readonly string[] {
   const atMs = scene.nowMs - 1_000;
   scene.put(1, "key");
   scene.sim.pass(25_000);
-  scene.withWrongClocks(HOUR_MS, () => scene.sim.pass(11_000));
+  // The retention clock gains a second in each second, so it takes this long to pass the second snapshot.
+  scene.withWrongClocks(HOUR_MS, () => scene.sim.pass(26_000));
   return scene.mustRestore(atMs + 8_000);
 }
 
@@ -394,6 +408,12 @@ testPlanted([
     problem: /restored: a read returned an impossible value/,
     patches: [patch(STEPS, "Math.max(timeMs, from.ms)", "timeMs")],
     run: wrongClocks(-HOUR_MS, false),
+  },
+  {
+    bug: "a second step of a clock that is already wrong counts as a correction",
+    problem: /a read returned an impossible value/,
+    patches: [patch(STEPS, "isWithinError && !reversing.has(step)", "false")],
+    run: twoStepsBack,
   },
   {
     bug: "clock steps are detected only while the backup is running",
