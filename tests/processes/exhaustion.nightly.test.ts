@@ -204,7 +204,7 @@ describe("on a small disk", needs("mounts"), () => {
         expect(String(await client.call("KV.ADMIN", "SPACE", 20 * MB))).toContain("missingBytes"),
       );
       expect(errorOutputOf(await machine.begin(importFile ?? "").ended, 4)).toMatch(
-        /DISKFULL: the data would not fit: m1 lacks [\d.]+ MiB of disk space; nothing was written/,
+        /kvorum: the data would not fit: m1 lacks [\d.]+ MiB of disk space; nothing was written/,
       );
       const paused = [restore, importRedis].map((line) => machine.begin(line ?? ""));
       for (const running of paused) await running.says("paused, to leave the remaining disk space of m1");
@@ -235,7 +235,7 @@ describe("on a small disk", needs("mounts"), () => {
       expect(String(await client.call("KV.ADMIN", "SPACE", 20 * MB))).toContain("missingBytes"),
     );
     const ended = await machine.begin("restore --from archive --at latest").ended;
-    expect(errorOutputOf(ended, 4)).toMatch(/DISKFULL: the data would not fit: m1 lacks/);
+    expect(errorOutputOf(ended, 4)).toMatch(/kvorum: the data would not fit: m1 lacks/);
     expect(await client.dbsize()).toBe(0);
   });
 
