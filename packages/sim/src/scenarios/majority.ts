@@ -215,6 +215,8 @@ class Scenario {
         .peers.some((peer) => !region.includes(peer.id) && peer.roundTripMs > 0) !== true;
     // A region that has not met another since its start trusts its clocks, and would be rejected for two hours (docs/runbooks/clock-skew.md).
     if (offsetMs > LIMITS.maxClockDriftMs && ids.length === region.length && ids.some(isUnaware)) return;
+    // The only region has nothing to compare its clocks with, so its locks would expire early by design.
+    if (offsetMs > 0 && ids.length === sim.memberIds.length) return;
     for (const id of ids) sim.member(id).stepClock(offsetMs);
   }
 
