@@ -75,9 +75,7 @@ export async function restore(
   );
   const writers = new Map<number, KeyWriter>();
   const written = (): number => [...writers.values()].reduce((sum, writer) => sum + writer.written, 0);
-  const target = targetOf(link, rebuild, writers, omissions);
-  if (isFullRestore && slots.last === ALL_SLOTS.last)
-    target.mustFit = (bytes) => awaited(mustFit(link, bytes));
+  const target = targetOf(link, rebuild, writers, omissions, isFullRestore && slots.last === ALL_SLOTS.last);
   const { present, expired } = await withProgress(terminal, (show) =>
     withSpill(async (spill) => {
       const job = new Restore({
@@ -161,6 +159,7 @@ function targetOf(
   rebuild: Rebuild,
   writers: Map<number, KeyWriter>,
   omissions: Omissions,
+  isWholeArchive: boolean,
 ): RestoreTarget {
   const flush = async (): Promise<number> => {
     for (const writer of writers.values()) await writer.flush();
@@ -186,6 +185,7 @@ function targetOf(
       return awaited((writers.get(id) as KeyWriter).add(states, true));
     },
     flush: () => awaited(flush()),
+    ...(isWholeArchive ? { mustFit: (bytes: number) => awaited(mustFit(link, bytes)) } : {}),
     note: (name) => awaited(readNote(link, name)),
     replaceNote: (name, before, after) => awaited(replaceNote(link, name, before, after)),
   };

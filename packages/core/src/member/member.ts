@@ -129,10 +129,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#links = this.#newLinks();
     this.#placement = new KeyPlacement(topology);
     this.#ledger = this.#newLedger();
-    const onCommitted = (key: Bytes, record: Bytes): void => {
-      this.#background.tombstoneGc.onCommitted(key, record);
-      this.#background.joins.onCommitted(key, record);
-    };
+    const onCommitted = (key: Bytes, record: Bytes): void => this.#onCommitted(key, record);
     const pacing = { timers: this.#timers, clock: this.#clock, budget: this.#budget };
     const hashTrees = hashTreesOf(deps, pacing, () => coordination, onCommitted);
     this.slotCounts = hashTrees.counts;
@@ -268,6 +265,11 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
 
   onRemoved(): void {
     this.#changes.onRemoved();
+  }
+
+  #onCommitted(key: Bytes, record: Bytes): void {
+    this.#background.tombstoneGc.onCommitted(key, record);
+    this.#background.joins.onCommitted(key, record);
   }
 
   #onAdopted(): void {

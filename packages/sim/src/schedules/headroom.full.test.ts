@@ -14,7 +14,7 @@ import { patch } from "../mutants/mutant.ts";
 import { followAdvice } from "../scenarios/operator.ts";
 import { Script } from "../scenarios/script.ts";
 import { testPlanted } from "./planted.fixture.ts";
-import { addMember, addRegion, attempt, change, ended, takeOver } from "./regions.fixture.ts";
+import { addMember, addRegion, change, decide, takeOver } from "./regions.fixture.ts";
 
 const VALUE_BYTES = 10_000;
 const KEYS = Array.from({ length: 96 }, (_, i) => `key-${i}`);
@@ -64,8 +64,7 @@ class Site {
   }
 
   writeConditionally(): this {
-    for (const key of KEYS)
-      expect(ended(this.script, attempt(this.script, 1, key, "v".repeat(VALUE_BYTES)))).toBe("OK");
+    for (const key of KEYS) decide(this.script, 1, key, "v".repeat(VALUE_BYTES));
     return this;
   }
 
