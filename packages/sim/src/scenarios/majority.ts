@@ -354,6 +354,11 @@ class Scenario {
       namespace: NAMESPACE,
       regions: shuffled(random, this.#regions),
     });
+    // Until it hears of the takeover, the region decides alone, and its latest writes are lost with it by design.
+    const { since } = sim.latestTopology.namespaces[0]?.decision ?? { since: 0 };
+    sim.passUntil(RESUMES_MS, () =>
+      absent.every((id) => (sim.member(id).process?.api?.topology.epoch ?? 0) >= since),
+    );
     this.#keys.create([...absent, ...this.#membersOf(informed)], false);
     this.#note(`destroy ${lost}`);
     for (const id of absent) sim.member(id).loseDisk();
