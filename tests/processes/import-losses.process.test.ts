@@ -94,10 +94,11 @@ test("an import continues after a restart that has lost nothing, and copies dele
 
 /** Resolves to the ports of a master with 200 keys, and of its replica. */
 async function startPair(): Promise<[number, number]> {
-  const master = await startRedis("--repl-diskless-sync-delay", "0");
+  const master = await startRedis("--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", "3600");
   const replica = await startRedis("--replicaof", "127.0.0.1", String(master));
   await fill(clientAt(master), 200, "old");
   await until("the replica is online", async () => (await clientAt(master).info()).includes("state=online"));
+  await until("the replica has the keys", async () => (await clientAt(replica).dbsize()) === 200);
   return [master, replica];
 }
 
@@ -108,7 +109,6 @@ test(
     const [site, [master, replica]] = [await Site.start("--members", "1"), await startPair()];
     const following = await caughtUp(site.begin(`import ${urlOf(master)} --follow`));
     const promoted = clientAt(replica);
-    await until("the replica has the keys", async () => (await promoted.dbsize()) === 200);
     await promoted.replicaof("NO", "ONE");
     await fill(promoted, 150, "new");
     await until("the master has noticed", async () =>
@@ -124,6 +124,25 @@ test(
     );
   },
 );
+
+test("an import asks before it follows a promoted replica that lacks copied writes", REDIS, async () => {
+  const [site, [master, replica]] = [await Site.start("--members", "1"), await startPair()];
+  const following = await caughtUp(site.begin(`import ${urlOf(master)} --follow`));
+  await clientAt(replica).replicaof("NO", "ONE");
+  await fill(clientAt(master), 3, "only at the old master");
+  errorOutputOf(await following.stop(), 6);
+  expect(errorOutputOf(await site.begin(`import ${urlOf(replica)} --follow`).ended, 4)).toMatch(
+    /may have lost writes[^]*replace the values of 3 keys/,
+  );
+});
+
+test("an import from a replica that has left its master is incomplete", REDIS, async () => {
+  const [site, [master, replica]] = [await Site.start("--members", "1"), await startPair()];
+  const following = await caughtUp(site.begin(`import ${urlOf(replica)} --follow`));
+  await clientAt(replica).replicaof("NO", "ONE");
+  await clientAt(master).set("missed", "1");
+  expect(errorOutputOf(await following.stop(), 6)).toContain(`stopped replicating from 127.0.0.1:${master}`);
+});
 
 if (IS_NIGHTLY)
   test("an import that begins just after a failover by Sentinel is incomplete", REDIS, async () => {

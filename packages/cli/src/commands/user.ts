@@ -244,7 +244,8 @@ async function withFileErrors(work: Promise<void>): Promise<void> {
     await work;
   } catch (error) {
     if (error instanceof Failure || systemCodeOf(error) === "") throw error;
-    const next = "make the file and its directory writable, and run the same command again";
+    const next =
+      "make sure that the file and its directory are writable and have free space, and run the same command again";
     throw new Failure(EXIT.refused, "FILES", errorMessageOf(error), next);
   }
 }

@@ -10,6 +10,7 @@ import { type Summary, identityOf, readHeld, summaryOf } from "./held-values.ts"
 import { type KeyState, KeyWriter } from "./key-writer.ts";
 import { type RedisNode, sizeOf } from "./redis-source.ts";
 import { type SourceKey, readKeys } from "./source-keys.ts";
+import { recordOffset } from "./source-masters.ts";
 import { type ImportEffects, type Namespace, keysIn } from "./target.ts";
 import type { WrittenValues } from "./written-values.ts";
 
@@ -126,6 +127,7 @@ export class Comparison {
       // The keys may be missing because Redis was flushed just now.
       if (known.some(({ type }) => type === "none")) await changes?.catchUp();
       const writes = known.flatMap((each) => this.#decide(each, held.get(each.key) ?? [], toleranceMs) ?? []);
+      if (written !== null && writes.length > 0) await recordOffset(node, written);
       await this.#writer.add(writes, true);
       await this.#writer.flush();
       for (const { key, values } of writes) if (values.length === 0) written?.forget(key);

@@ -54,7 +54,7 @@ const PING_EVERY_MS = 1_000;
 const RETRIES_MAX = 4;
 const RETRY_PAUSE_MS = 1_000;
 const RECOVERY_ADVICE =
-  "If Redis has lost data, the namespace may have the only copy: cut over to it, or save it with kvorum export.";
+  "The namespace keeps the keys that were copied so far, and may have their only copy: cut over to it, or save it with kvorum export.";
 const LIMITED = { keyBytesMax: "key", maxValueBytes: "value", maxCollectionBytes: "collection" };
 
 export async function importRedis(
@@ -209,27 +209,31 @@ class RedisImport {
     this.#target = { ...this.#target, written };
     const isResumed = !isStart || note === this.#source;
     const isConfirmed = isStart && yes === true;
-    if (!(isResumed && continues(lineages, written)) && !(await isEmpty(link, namespace.name))) {
+    const hasKeys = !(await isEmpty(link, namespace.name));
+    if (hasKeys && !(isResumed && continues(lineages, written))) {
       await confirm({ yes: isConfirmed }, async () => {
         const { effects } = await this.#pass("report", (comparison) => this.#scanBothSides(comparison));
         if (!isResumed) return importPreview(link, namespace.name, effects);
-        if (effects.replaced + effects.deleted === 0) return null;
-        const reason = "Redis may have been restarted or replaced since the import began.";
+        // A key that would be added may be one that was deleted after a snapshot.
+        if (Object.values(effects).every((count) => count === 0)) return null;
+        const reason =
+          "Redis has restarted or failed over, and may have lost writes that the import had copied.";
         return importPreview(link, namespace.name, effects, reason, RECOVERY_ADVICE);
       });
       if (isConfirmed) this.#copyMode = "overwrite";
     }
     if (isStart && follow === true) await replaceNote(link, this.#note, note, this.#source);
-    for (const fact of lineages.flatMap(({ facts }) => facts)) written.addFact(fact);
+    for (const lineage of lineages) lineage.addTo(written);
     this.#hasBegun = true;
-    if (isConfirmed) this.effects = { added: 0, replaced: 0, deleted: await this.#deleteSurplus(Infinity) };
+    if (isConfirmed && hasKeys)
+      this.effects = { added: 0, replaced: 0, deleted: await this.#deleteSurplus(Infinity) };
   }
 
   /** After a failover, the import that `note` names continues from another address, with its record. */
   #recordOf(note: string, lineages: readonly Lineage[]): WrittenValues {
     const { link, namespace } = this.#target;
     const open = (source: string) => new WrittenValues(`${link.cluster.clusterId} ${namespace.id} ${source}`);
-    if (note.endsWith(`/${this.#address.db}`) && continues(lineages, open(note))) this.#source = note;
+    if (note.endsWith(`/${this.#address.db}`) && descendFrom(lineages, open(note))) this.#source = note;
     return open(this.#source);
   }
 
@@ -403,8 +407,12 @@ class RedisImport {
   }
 }
 
+function descendFrom(lineages: readonly Lineage[], record: WrittenValues): boolean {
+  return lineages.every((lineage) => lineage.relationTo(record) !== "unrelated");
+}
+
 function continues(lineages: readonly Lineage[], record: WrittenValues): boolean {
-  return lineages.every((lineage) => lineage.continues((fact) => record.hasFact(fact)));
+  return lineages.every((lineage) => lineage.relationTo(record) === "complete");
 }
 
 /**

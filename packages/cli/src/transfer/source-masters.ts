@@ -6,6 +6,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import * as z from "zod";
 import { COUNT, type RedisNode, infoField } from "./redis-source.ts";
+import type { WrittenValues } from "./written-values.ts";
 
 /** How long a replica may take to receive what its master has, and how many replicas may lie between the two. */
 const REPLICA_WAIT_MS = 10_000;
@@ -15,16 +16,24 @@ const REPLICAS_MAX = 4_096;
 const REPLICA_LINE = /^slave\d+:ip=([\w.:%-]{1,255}),port=([1-9]\d{0,4}),state=online/gm;
 const SUBSCRIBERS = z.tuple([z.unknown(), COUNT]);
 
-/** Identifies the data of a server by facts that an import records, and compares with those that it has recorded before. */
+/** The identity of a server's data, which an import compares with its record. */
 export interface Lineage {
-  readonly facts: readonly string[];
-  /** Whether the data descends from data that was seen before, as after a failover, but not after a restart. */
-  continues(isKnown: (fact: string) => boolean): boolean;
+  /** Whether the server has everything that the import has copied, an earlier state of it, or data that the import has never seen. */
+  relationTo(record: WrittenValues): "complete" | "behind" | "unrelated";
+  addTo(record: WrittenValues): void;
+}
+
+/** Records how far the replication history of `node` had come when the import read the values that it is about to write. */
+export async function recordOffset(node: RedisNode, record: WrittenValues): Promise<void> {
+  const info = await node.info("replication");
+  record.setFact(historyOf(info), offsetOf(info));
 }
 
 export class SourceMasters {
   /** Each replica that a master has listed, with the master's replication ID at that time. */
   readonly #replicas = new Map<string, { host: string; port: number; id: string | undefined }>();
+  /** The address of each master that a source has replicated from, by replication history. */
+  readonly #upstream = new Map<string, { host: string; port: number }>();
 
   /** Notes the replicas of a master, any of which may be promoted later. */
   async observe(node: RedisNode): Promise<string> {
@@ -38,21 +47,29 @@ export class SourceMasters {
   }
 
   async lineageOf(node: RedisNode): Promise<Lineage> {
-    const found = await this.#atMaster(node, async (master, info) => {
-      const process = `process ${infoField(await master.info("server"), "run_id")}`;
-      const [server, history] = [`server ${master.title}`, historyOf(info)];
-      return {
-        facts: [process, server, history],
-        // A server that restarts from an old snapshot also names its former replication ID, but a promoted replica has another address.
-        continues: (isKnown: (fact: string) => boolean) =>
-          isKnown(process) ||
-          isKnown(history) ||
-          (isKnown(historyOf(info, "master_replid2")) && !isKnown(server)),
-      };
-    });
-    if (typeof found !== "string") return found;
-    const history = historyOf(await node.replication());
-    return { facts: [history], continues: (isKnown) => isKnown(history) };
+    const found = await this.#atMaster(node, async (master, info) => ({
+      info,
+      process: [`process ${infoField(await master.info("server"), "run_id")}`],
+    }));
+    const { info, process } =
+      typeof found === "string" ? { info: await node.replication(), process: [] } : found;
+    const history = historyOf(info);
+    return {
+      relationTo(record) {
+        const isKnown = (fact: string): boolean => record.fact(fact) !== null;
+        if (isKnown(history)) return "complete";
+        // A master begins a new history when its first replica connects, and then names no former one.
+        if (/^0*$/.test(infoField(info, "master_replid2") ?? ""))
+          return process.some(isKnown) ? "complete" : "unrelated";
+        // A promoted replica, or a server that has loaded a snapshot, names its former history and how much of that it has.
+        const copied = record.fact(historyOf(info, "master_replid2"));
+        if (copied === null) return "unrelated";
+        return copied < offsetOf(info, "second_repl_offset") ? "complete" : "behind";
+      },
+      addTo(record) {
+        for (const fact of [history, ...process]) record.setFact(fact, record.fact(fact) ?? 0n);
+      },
+    };
   }
 
   /** Waits until `node` has every write that its master has now. Resolves to null then, and otherwise to a warning for the user. */
@@ -65,12 +82,11 @@ export class SourceMasters {
     }));
     if (typeof master === "string") return outdated(master);
     if (master.warning !== null) return master.warning;
-    const offsetOf = (info: string): number => Number(infoField(info, "master_repl_offset"));
     for (const untilMs = performance.now() + REPLICA_WAIT_MS; ; await sleep(REPLICA_POLL_MS)) {
       const own = await node.replication();
       if (historyOf(own) !== historyOf(master.info))
         return outdated("the server at its master's address has a different replication ID");
-      if (!(offsetOf(own) < offsetOf(master.info))) return null;
+      if (offsetOf(own) >= offsetOf(master.info)) return null;
       if (performance.now() > untilMs)
         return outdated(`it is more than ${REPLICA_WAIT_MS / 1_000} s behind its master`);
     }
@@ -88,12 +104,18 @@ export class SourceMasters {
       if (infoField(found.info, "role") === "master")
         return `${master.title} has been replaced in a failover, and lacks the writes of the new master, ${title}; ${next}`;
     }
-    // The failover may have happened just before the import began. Only a server that has had a replica has a backlog.
-    if (connected.length > 0 || infoField(info, "repl_backlog_active") !== "1") return null;
+    const former = this.#upstream.get(historyOf(info, "master_replid2"));
+    const found =
+      former && (await master.visit(former, async (node) => ({ info: await node.info("replication") })));
+    if (typeof found === "object" && historyOf(found.info) === historyOf(info, "master_replid2"))
+      return `${master.title} has stopped replicating from ${former?.host}:${former?.port}, which is still a master and may have newer writes; ${next}`;
+    // The failover may have happened just before the import began. Only a master that has had a replica can have lost it.
+    if (connected.length > 0 || !/^sync_(full|partial_ok):[1-9]/m.test(await master.info("stats")))
+      return null;
     const [, sentinels = 0] = (await master.ask(SUBSCRIBERS, "PUBSUB", "NUMSUB", "__sentinel__:hello")) ?? [];
     return sentinels === 0
       ? null
-      : `${master.title} may have been replaced in a failover, because Sentinel watches it and it has lost its replicas; ${next}`;
+      : `${master.title} may have been replaced in a failover, because Sentinel watches it and it has lost its replicas; if Sentinel still names it as the master, ignore this; otherwise, ${next}`;
   }
 
   /** Runs `use` with the master of `node`, which may be `node` itself, and its `INFO replication`. Resolves to the reason if that fails. */
@@ -107,10 +129,16 @@ export class SourceMasters {
     if (host === undefined) return use(node, info);
     if (hops === REPLICA_CHAIN_MAX) return "its chain of replicas does not end at a master";
     const port = node.parsed(COUNT.max(65_535), Number(infoField(info, "master_port")), "INFO");
+    this.#upstream.set(historyOf(info), { host, port });
     return node.visit({ host, port }, (next) => this.#atMaster(next, use, hops + 1));
   }
 }
 
 function historyOf(info: string, field = "master_replid"): string {
   return `history ${infoField(info, field)}`;
+}
+
+/** A position in the replication history, in bytes. 0 if the server reports none. */
+function offsetOf(info: string, field = "master_repl_offset"): bigint {
+  return BigInt(/^\d{1,18}$/.exec(infoField(info, field) ?? "")?.[0] ?? 0);
 }

@@ -23,8 +23,8 @@ export function fingerprint(data: string | Uint8Array): bigint {
   return createHash("sha256").update(data).digest().readBigUInt64LE();
 }
 
-function factKey(fact: string): Buffer {
-  return Buffer.from(`\0kvorum import fact: ${fact}`);
+function factId(name: string): bigint {
+  return fingerprint(`\0kvorum import fact: ${name}`);
 }
 
 export class WrittenValues {
@@ -60,13 +60,13 @@ export class WrittenValues {
       this.#write(position, [id, ...[...new Set([...values, ...known])].slice(0, VALUES_KEPT)]);
   }
 
-  /** Facts about the source are stored like keys, with a constant value. */
-  hasFact(fact: string): boolean {
-    return this.has(factKey(fact), [1n]);
+  /** Returns a number that was recorded about the source, or null. It is stored like the fingerprint of a key's value. */
+  fact(name: string): bigint | null {
+    return this.#find(factId(name)).known[0] ?? null;
   }
 
-  addFact(fact: string): void {
-    this.add(factKey(fact), [1n]);
+  setFact(name: string, value: bigint): void {
+    this.#write(this.#find(factId(name)).position, [factId(name), value]);
   }
 
   forget(key: Buffer): void {
