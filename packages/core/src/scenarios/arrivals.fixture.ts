@@ -42,6 +42,8 @@ export interface Path {
   readonly isAcknowledged?: boolean;
   /** Whether the record replaces a corrupt one, so that it is merged with that of member 3 instead. */
   readonly replaces?: boolean;
+  /** Whether the record is stored only when it arrives for the second time, which `intercept` prevents. */
+  readonly arrivesTwice?: boolean;
   readonly limits?: Partial<Limits>;
   readonly regions?: number;
 }
@@ -138,7 +140,7 @@ export const PATHS: Readonly<Record<string, Path>> = {
   "a TTL update": fetched(({ cluster, namespace, key }) =>
     cluster.put(1, key, "", { namespace, kind: "expire", w: ALL }),
   ),
-  "a proposer's commit": fetched(serialRead),
+  "a proposer's commit": { ...fetched(serialRead), arrivesTwice: true },
   "the answer of the deciding region": {
     ...fetched(serialRead),
     regions: 2,

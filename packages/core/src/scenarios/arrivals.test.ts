@@ -71,6 +71,8 @@ interface Rule {
   readonly policy?: ConflictPolicy;
   /** The paths on which the rule need not hold. */
   readonly except?: (path: Path) => boolean;
+  /** Whether the check holds the record back on its way. */
+  readonly intercepts?: true;
 }
 
 /** `sent` meets `held`. An acceptor replaces its value instead of merging it. */
@@ -115,7 +117,7 @@ function isRefusedAfter(disturb: (arrival: Arrival) => unknown): Rule {
     // This ends the calls whose replies were lost, which would otherwise have to time out.
     arrival.cluster.isolate(1);
   };
-  return { check };
+  return { check, intercepts: true };
 }
 
 function isRefusedAs(received: Bytes): Rule {
@@ -213,6 +215,16 @@ const RULES: Readonly<Record<string, Rule>> = {
   "under lww, the later value wins": { ...displaces(OLD, CONCURRENT, "concurrent"), policy: "lww" },
   "a corrupt record is refused": isRefusedAs(flipped(NEW)),
   "a record from the future is refused": isRefusedAs(written("new", { ...FIRST, clock: FUTURE })),
+  // Without this control, the rules below could pass on a path that never stores an intercepted record.
+  "a record that was only delayed is stored": {
+    check: (arrival) => {
+      arrival.intercept(NEW)();
+      arrival.cluster.run(SETTLE_MS);
+      expect(textOf(arrival.stored)).toBe("new");
+      arrival.cluster.isolate(1);
+    },
+    intercepts: true,
+  },
   "a new value does not use the disk reserve": {
     ...isRefusedAfter(({ cluster }) => (cluster.at(1).freeBytes = cluster.limits.diskReserveBytes)),
     // A corrupt record could not even be deleted until it is repaired.
@@ -287,7 +299,10 @@ const RULES: Readonly<Record<string, Rule>> = {
 
 describe.each(Object.entries(PATHS))("%s", (_, path) => {
   let cluster: TestCluster | undefined;
-  const rules = Object.entries(RULES).filter(([, { except }]) => except?.(path) !== true);
+  const rules = Object.entries(RULES).filter(
+    ([, { except, intercepts }]) =>
+      except?.(path) !== true && !(intercepts === true && path.arrivesTwice === true),
+  );
   test.each(rules)("%s", (__, { check, policy }) => {
     cluster ??= clusterFor(path);
     check(new Arrival(cluster, path, policy));
