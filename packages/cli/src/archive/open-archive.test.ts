@@ -95,11 +95,11 @@ test("objects and names from another archive are rejected, even if it has the sa
     cpSync(other.path, path);
     await expect(promised(archive.body(NAME))).rejects.toThrow(`${path} is damaged or forged`);
 
-    await promised(other.archive.put("restore-tests/5", BODY, BODY));
+    await promised(other.archive.put("restore-tests/a.0-16383-5", BODY, BODY));
     cpSync(join(other.blobs.url, "restore-tests"), join(archive.url, "restore-tests"), { recursive: true });
-    const { foreign, restoreTestedMs } = await promised(readCatalog(archive));
-    expect(restoreTestedMs).toBe(0);
-    expect(foreign.join()).toMatch(/restore-tests\/5\S* \(authentication failed\)/);
+    const { foreign, streams } = await promised(readCatalog(archive));
+    expect(streams.filter(({ restoreTestedMs }) => restoreTestedMs > 0)).toEqual([]);
+    expect(foreign.join()).toMatch(/restore-tests\/a\.0-16383-5\S* \(authentication failed\)/);
   }
 });
 
