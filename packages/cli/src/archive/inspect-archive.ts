@@ -42,6 +42,29 @@ interface InspectOptions {
   readonly namespace?: string;
 }
 
+/** Resolves to the number of objects, and a message for each one that is damaged. */
+async function readAllObjects(
+  archive: OpenArchive,
+  catalog: BackupCatalog,
+  terminal: Terminal,
+): Promise<{ objects: number; objectErrors: string[] }> {
+  const progress = await progressOf(terminal, 100);
+  let objects = 0;
+  const onProgress = (done: number, count: number): void =>
+    progress.show((100 * done) / count, `${(objects = done)} objects`);
+  const errors = await promised(
+    checkObjects(archive, catalog, archive.isReadable ? "body" : "header", onProgress),
+  ).finally(() => progress.end());
+  return { objects, objectErrors: errors.map(({ message }) => message) };
+}
+
+function absentOrForeign({ url }: OpenArchive, catalog: BackupCatalog, lacking: readonly string[]): string[] {
+  return [
+    ...[...catalog.missing, ...lacking].map((name) => `${url}/${name} is missing`),
+    ...catalog.foreign.map((name) => `${url}/${name} is not a backup object`),
+  ];
+}
+
 /** Reads every object, and lists the periods that can be restored. With `link`, also runs a restore test. */
 export async function verifyArchive(
   archive: OpenArchive,
@@ -53,13 +76,7 @@ export async function verifyArchive(
   if (link !== null) mustMatchCluster(archive, link);
   const catalog = await promised(readCatalog(archive));
   const namespaces = chosenNamespaces(catalog, options.namespace);
-  const progress = await progressOf(terminal, 100);
-  let objects = 0;
-  const onProgress = (done: number, count: number): void =>
-    progress.show((100 * done) / count, `${(objects = done)} objects`);
-  const objectErrors = await promised(
-    checkObjects(archive, catalog, archive.isReadable ? "body" : "header", onProgress),
-  ).finally(() => progress.end());
+  const { objects, objectErrors } = await readAllObjects(archive, catalog, terminal);
   const scope = { namespace: options.namespace ?? null, slots: ALL_SLOTS };
   const allGaps = gapsOf(catalog, scope);
   const periods = outside(allGaps);
@@ -67,11 +84,7 @@ export async function verifyArchive(
   const warnings = latestWarnings(catalog, scope.namespace);
   // A stream that lacks snapshots may be taking its first ones, which is no error if the archive is complete without it.
   const lacking = warnings.length === 0 ? [] : missingSnapshots(catalog);
-  const damage = [
-    ...objectErrors.map(({ message }) => message),
-    ...[...catalog.missing, ...lacking].map((name) => `${archive.url}/${name} is missing`),
-    ...catalog.foreign.map((name) => `${archive.url}/${name} is not a backup object`),
-  ];
+  const damage = [...objectErrors, ...absentOrForeign(archive, catalog, lacking)];
   const errors = [
     ...damage,
     ...(periods.length === 0 ? ["the archive contains no restorable period"] : []),

@@ -53,7 +53,7 @@ class StandardOutput {
   #lastWrite = Promise.resolve();
 
   constructor() {
-    process.stdout.on("error", (error) => (this.#error ??= error));
+    process.stdout.on("error", (error: Error) => (this.#error ??= error));
   }
 
   write(data: string | Uint8Array): void {

@@ -36,7 +36,7 @@ import { ReplyMap } from "../client/reply-map.ts";
 import { awaited, bufferOf, promised } from "../client/tasks.ts";
 import { keyCount } from "../output/key-count.ts";
 import { exactText } from "../output/printable.ts";
-import { confirm } from "../shell/confirmation.ts";
+import { type ConfirmationOptions, confirm } from "../shell/confirmation.ts";
 import { EXIT, type ExitCode, Failure, usage } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { conclude, partialFailure } from "./conclude.ts";
@@ -67,7 +67,7 @@ export async function undo(
   link: RegionLink,
   archive: OpenArchive,
   period: Period,
-  options: RestoreOptions & { readonly yes?: boolean },
+  options: RestoreOptions & ConfirmationOptions,
   terminal: Terminal,
 ): Promise<ExitCode> {
   mustBeReadable(archive);
@@ -113,14 +113,25 @@ export async function undo(
   });
   // Keys are written by name, so the writes continue if a namespace is deleted and created again.
   await withLinks(link, sources, omissions);
-  const { counts } = undoer;
+  return concludeUndo(undoer.counts, period, omissions, options, terminal);
+}
+
+/** Prints the result, which is a preview unless the undo was confirmed. */
+async function concludeUndo(
+  counts: Undoer["counts"],
+  period: Period,
+  omissions: Omissions,
+  options: RestoreOptions & ConfirmationOptions,
+  terminal: Terminal,
+): Promise<ExitCode> {
+  const { prefix = "" } = options;
   const lines = [
     `changes ${periodText(period)}:`,
     `  ${keyCount(counts.restored)} ${options.yes === true ? "" : "would be "}reverted`,
     `  ${keyCount(counts.deleted)} ${options.yes === true ? "" : "would be "}deleted (created in this period)`,
     ...(counts.already === 0 ? [] : [`  ${keyCount(counts.already)} already reverted`]),
-    ...(prefix.length > 0 && Object.values(counts).every((count) => count === 0) && omissions.isEmpty
-      ? [`  ${noMatchText(prefix.toString())}`]
+    ...(prefix !== "" && Object.values(counts).every((count) => count === 0) && omissions.isEmpty
+      ? [`  ${noMatchText(prefix)}`]
       : []),
   ];
   const json = { isWritten: options.yes === true, ...counts };

@@ -95,9 +95,11 @@ export function planShard(
     streams.every((stream) => sources.some((source) => source.stream === stream)),
     "every stream of a shard contributes to its restore",
   );
-  const isWhole = ({ stream, snapshots }: StreamCandidate): boolean =>
-    snapshots.some((snapshot) => reaches(stream.chains[0]?.chunks ?? [], snapshot));
-  return { sources, isIntact: merged.some(isWhole) };
+  return { sources, isIntact: merged.some(hasLogAfterSnapshot) };
+}
+
+function hasLogAfterSnapshot({ stream, snapshots }: StreamCandidate): boolean {
+  return snapshots.some((snapshot) => reaches(stream.chains[0]?.chunks ?? [], snapshot));
 }
 
 /** Whether a stream can replace those of removed regions: its region is in the cluster and serves the namespace, and it has a snapshot. */

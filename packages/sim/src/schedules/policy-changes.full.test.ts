@@ -97,7 +97,10 @@ function promiseFromBefore(code: CoreCode): string[] {
     delayNews(c.sim, late, 550, [requester]);
     const request = { kind: "policy", namespace: 1, policy } as const;
     c.sim.member(requester).process?.api?.changeMembers(request, 5_000, () => undefined);
-    c.until("the change", () => c.sim.member(proposer).process?.api?.topology.namespaces[0]?.policy === policy);
+    c.until(
+      "the change",
+      () => c.sim.member(proposer).process?.api?.topology.namespaces[0]?.policy === policy,
+    );
     keys.race(key, [
       { member: proposer, command: "add" },
       { member: late[0] ?? 0, command },

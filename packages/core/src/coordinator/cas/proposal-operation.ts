@@ -159,8 +159,7 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     } else if (this.#hasProposed || (entry.corrupt && !isRead)) this.#prepare();
     // If nothing will be written, use a read-only prepare. A promise is stored on disk, and for a key without a
     // record it would never be removed.
-    else if (isRead || this.#holdsPromise || !this.#planOnOwnRecord().needsRound)
-      this.#readAcceptors();
+    else if (isRead || this.#holdsPromise || !this.#planOnOwnRecord().needsRound) this.#readAcceptors();
     else this.#prepare();
   }
 
