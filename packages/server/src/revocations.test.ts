@@ -42,7 +42,7 @@ type Scene = Awaited<ReturnType<typeof startScene>>;
 interface Revocation {
   /** ACL rules for the credential's user, null to delete it, or a change of the topology. */
   readonly change: string | null | ((topology: Topology) => Partial<Topology>);
-  /** What it takes away: the login, all commands, or only the access to keys. */
+  /** The effect: it takes away the login, all commands, or only the access to keys. */
   readonly takes: "login" | "commands" | "keys" | "nothing";
   readonly of: readonly (keyof typeof CREDENTIALS)[];
 }
@@ -164,7 +164,7 @@ async function startScene({ user, rule, isInitial, certificate }: Credential) {
   member.addNamespace("carts");
   member.overwriteConcurrently("2/k", "secret");
   if (isInitial === undefined) {
-    // These parameters make scrypt fast.
+    // The lowest cost parameters keep scrypt fast.
     const account = {
       ...OPEN_ACCOUNT,
       needsNoPassword: false,

@@ -15,9 +15,9 @@ import { TestClient, setUser, startFrontend } from "./fixtures/resp/resp-server.
 type Scene = Awaited<ReturnType<typeof startScene>>;
 
 interface Wait {
-  /** What the client sends before the event. In RESP, semicolons separate the commands. */
+  /** The input that the client sends before the event. In RESP, semicolons separate the commands. */
   readonly input: string;
-  /** What the client sends after the event. */
+  /** The input that the client sends after the event. */
   readonly rest?: string;
   readonly limits?: Partial<RespLimits>;
   /** Makes the command wait for something other than the member's answers. Returns the function that ends the wait. */

@@ -8,7 +8,7 @@ export interface ConfirmationOptions {
 
 /** The effects of an irreversible operation, in complete sentences. */
 export interface Preview {
-  /** What would be lost or overwritten, and how much of it. */
+  /** The data that would be lost or overwritten, and its amount. */
   readonly effects: readonly string[];
   /** Whether a backup could undo the operation. */
   readonly backup: string;

@@ -121,7 +121,7 @@ function comparedText({
 
 class RedisImport {
   writes = 0;
-  /** What the import has done to the keys that existed before. Null unless the user has confirmed that. */
+  /** The changes to keys that existed before the import. Null unless the user has confirmed them. */
   effects: ImportEffects | null = null;
   #target: ImportTarget;
   readonly #address: RedisAddress;

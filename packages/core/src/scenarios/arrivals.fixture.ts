@@ -181,7 +181,7 @@ export function clusterFor({ regions = 1, limits }: Path): TestCluster {
   return new TestCluster(4 * regions, { ...usual, ...limits }, "siblings", regions);
 }
 
-/** One record of a new key on one path. The key's replicas are members 1, 2 and 3, or 2, 3 and 4 if member 1 is a fallback. */
+/** The arrival of a new key's record on one path. The key's replicas are members 1, 2 and 3, or 2, 3 and 4 if member 1 is a fallback. */
 export class Arrival {
   readonly cluster: TestCluster;
   readonly path: Path;

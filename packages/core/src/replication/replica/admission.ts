@@ -141,7 +141,7 @@ export class Admission {
         (this.#isInTakeover(key) || (record !== undefined && this.#mayUseReserve(key, record, sender)))
       );
     if (record !== undefined && this.#needsNoSpace(key, record)) return true;
-    // These copies are usually small, and pausing them would keep a member, a move or conditional writes waiting.
+    // The copies that end a recovery, a move or a takeover are usually small. Pausing them would keep clients waiting.
     const isForMove = this.#moveOf(key)?.member === sender && !this.#isCopying(key);
     return (isRecovering() || isForMove || this.#isInTakeover(key)) && headroom.borrow(key.length + bytes);
   }
