@@ -65,9 +65,9 @@ test.each([0, 9, 15, 26, 255])("type %i is unknown", (type) => {
 });
 
 test("an empty message, or one longer than its frame, is rejected", () => {
-  for (const length of [0, 22, 2 ** 32 - 1]) {
-    const writer = new TestWriter();
-    encodePing(writer, 1, 0, HEALTHY);
+  const writer = new TestWriter();
+  encodePing(writer, 1, 0, HEALTHY);
+  for (const length of [0, writer.view.getUint32(0) + 1, 2 ** 32 - 1]) {
     writer.view.setUint32(0, length);
     expect(decode(writer)).toBe("a message extends past the end of its frame");
   }
