@@ -142,7 +142,7 @@ class Cluster {
 
   #admin([verb, name = "", ...words]: string[]): unknown {
     const [text, found] = [this.#notes.get(name) ?? "", this.namespaces.find((each) => each.name === name)];
-    if (verb === "MEMBERS") return [];
+    if (verb === "MEMBERS" || verb === "SPACE") return [];
     if (verb === "NOTE" && words[0] === text) this.#notes.set(name, words[1] ?? "");
     const settings = { multiKey: words[1], database: words[3] === "none" ? null : Number(words[3]) };
     if (verb === "SET-NAMESPACE") Object.assign(found ?? {}, settings);
