@@ -232,7 +232,7 @@ test(
           expect.soft(`${code} ${err}`, `${name} ${words}`).toMatch(OUTPUT_LOST);
         }
     expect(await stateOf(site)).toEqual({ ...(before as object), text: expect.any(String) as string });
-    expect((await backup.stop()).code).not.toBe(0);
+    expect((await backup.stop()).err).toMatch(/the output is incomplete: .* is archiving region/);
   },
 );
 

@@ -25,7 +25,7 @@ import type { RegionLink } from "../client/region-link.ts";
 import { awaited, promised } from "../client/tasks.ts";
 import { exactText, shownBytes } from "../output/printable.ts";
 import { type ConfirmationOptions, confirm } from "../shell/confirmation.ts";
-import { Failure, usage } from "../shell/failure.ts";
+import { Failure, usage, errorMessageOf } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { blobsAt } from "./blobs.ts";
 import { hostOf, regionOf, withSpill } from "./host.ts";
@@ -82,11 +82,13 @@ export async function runBackup(link: RegionLink, options: RunOptions, terminal:
   await link.withRetries(() => link.admin("ADD-BACKUP", reader, stream.region));
   const event: BackupHost["events"]["event"] = (level, name, text, fields) => {
     const time = exactText(Date.now());
-    terminal.out(
+    const line =
       options.json === true
         ? `${JSON.stringify({ time, level, event: name, text, ...fields })}\n`
-        : `${time} ${level} ${text}\n`,
-    );
+        : `${time} ${level} ${text}\n`;
+    terminal.out(line);
+    // A backup must outlive its log, but its events must not be lost in silence.
+    terminal.sync().catch((error: unknown) => terminal.err(`kvorum: ${errorMessageOf(error)}; ${line}`));
   };
   const how = archive.isEncrypted ? ", encrypted" : "";
   event(
