@@ -70,6 +70,7 @@ export async function importRedis(
   const last = await run.complete();
   // Only an import that follows can resume. Any other finds a namespace that is no longer empty.
   const again = `run the same command again${(options.follow ?? options.compare) === true ? "" : " with --yes"}`;
+  await run.finish(!(last instanceof Failure) && last.counts.repaired === 0);
   if (last instanceof Failure) {
     const omissions = new Omissions();
     omissions.addWarning(
@@ -87,7 +88,6 @@ export async function importRedis(
     omissions.addWarning(
       `Redis is still receiving writes: ${keyCount(counts.repaired)} changed during the last comparison; stop all writes to Redis, then ${again}`,
     );
-  else await run.finish();
   const { effects } = run;
   const imported = options.compare === true ? "" : `imported ${keyCount(counts.equal + counts.repaired)}\n`;
   const text = `${imported}${effects === null ? "" : effectsText(effects)}${comparedText(last)}`;
@@ -165,12 +165,16 @@ class RedisImport {
     }
   }
 
-  /** Clients write to the namespace from now on, so the same command must not resume if it is run again by mistake. */
-  async finish(): Promise<void> {
-    if (this.#isInDoubt) return;
-    const { link, written } = this.#target;
-    if (this.#options.follow === true) await replaceNote(link, this.#note, this.#source, "");
-    written?.discard();
+  /** Only an import that has told the user not to cut over can be resumed. */
+  async finish(isEqual: boolean): Promise<void> {
+    if (isEqual && !this.#isInDoubt) this.#target.written?.discard();
+    else if (this.#hasBegun) await this.#allowResuming(true);
+  }
+
+  /** After a cutover, a repeated import must ask first, because it would bring back the keys that clients have deleted since. */
+  async #allowResuming(isAllowed: boolean): Promise<void> {
+    const [before, after] = isAllowed ? ["", this.#source] : [this.#source, ""];
+    if (this.#options.follow === true) await replaceNote(this.#target.link, this.#note, before, after);
   }
 
   get #note(): string {
@@ -293,7 +297,7 @@ class RedisImport {
     stop.onSignal((count) => count > 1 && process.exit(EXIT.unknown));
     await this.#copy();
     await this.#copyChanges(changes);
-    if (stop.isRequested) return;
+    if (stop.isRequested) return this.#allowResuming(false);
     const startMs = performance.now();
     let announcement = readinessText(await this.#compareAll("repair"), performance.now() - startMs);
     for (let pingedMs = 0; !stop.isRequested;) {
@@ -313,6 +317,7 @@ class RedisImport {
     for (const node of this.#nodes) await this.#masters.awaitLatest(node);
     await changes.catchUp();
     await this.#copyChanges(changes);
+    await this.#allowResuming(false);
     this.#terminal.err(
       "copied the last changes; running the final comparison. To exit without verifying the copy, press Ctrl-C again.\n",
     );
