@@ -146,8 +146,8 @@ backup:
   claim: ""
   # A Secret that contains environment variables, such as AWS_ACCESS_KEY_ID.
   envSecret: ""
-  # Additional arguments for `kvorum backup run`, such as [--keep, 30d]. Without --keep, the archive keeps its
-  # retention period. A shorter one also needs --yes, or the pod refuses to start.
+  # Additional arguments for `kvorum backup run`, such as [--keep, 30d] for one upgrade. The archive then keeps
+  # that retention period. A shorter one also needs --yes, or the pod refuses to start.
   args: []
   resources:
     requests: { cpu: 250m, memory: 512Mi }
