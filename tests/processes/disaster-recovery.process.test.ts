@@ -147,7 +147,7 @@ test("the cluster recovers from losing two of three members", async () => {
   const early = await site.begin(4).ended;
   expect(early.err).toMatch(/QUORUM[^]*run 'kvorum status' for the next step/);
   const loss = new RegExp(
-    `cannot be undone[^]*${PARTITIONS} of ${PARTITIONS} partitions would have no quorum[^]*add members on 2 more[^]*--yes`,
+    `requires confirmation[^]*${PARTITIONS} of ${PARTITIONS} partitions would have no quorum[^]*add members on 2 more[^]*--yes`,
   );
   expect(await site.kvorum(...abandon)).toMatchObject({ code: 4, err: textLike(loss) });
   const lack = /1 of their 3 replicas, so requests that need a quorum fail. Add members on 2 other hosts/;
