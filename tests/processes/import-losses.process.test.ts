@@ -168,13 +168,13 @@ if (IS_NIGHTLY)
       await claimPorts(),
     ];
     const config = site.sandbox.path("sentinel.conf");
-    writeFileSync(config, `port ${ports.base}\nsentinel monitor main 127.0.0.1 ${master} 1\n`);
+    writeFileSync(config, `port ${ports.base + 1}\nsentinel monitor main 127.0.0.1 ${master} 1\n`);
     const server = spawn("redis-server", [config, "--sentinel"], { stdio: "ignore" });
     onTestFinished(() => {
       server.kill("SIGKILL");
       ports.release();
     });
-    await eventually(() => clientAt(ports.base).call("SENTINEL", "FAILOVER", "main"));
+    await eventually(() => clientAt(ports.base + 1).call("SENTINEL", "FAILOVER", "main"));
     await until("the replica is promoted", async () =>
       (await clientAt(replica).info()).includes("role:master"),
     );
