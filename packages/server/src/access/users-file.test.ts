@@ -17,7 +17,7 @@ async function deleteUser(failing: readonly ((typeof STEPS)[number] | "rm")[]) {
   const { users } = frontend.server;
   await setUser(frontend, "joe", "on nopass");
   await users.save();
-  expect(isJoeKnownAfterRestart(usersFile)).toBe(true);
+  expect(await isJoeKnownAfterRestart(usersFile)).toBe(true);
   const spies = failing.map((step) => vi.spyOn(promises, step).mockRejectedValue(new Error("ENOSPC")));
   const repair = (): void => {
     for (const spy of spies) spy.mockRestore();
@@ -46,19 +46,23 @@ function isJoeInFile(usersFile: string): boolean {
 }
 
 /** A member that restarts while it is cut off has only its file. */
-function isJoeKnownAfterRestart(usersFile: string): boolean {
-  return makeFrontend({ usersFile }).server.users.find("joe") !== null;
+async function isJoeKnownAfterRestart(usersFile: string): Promise<boolean> {
+  const { users } = makeFrontend({ usersFile }).server;
+  const isKnown = users.find("joe") !== null;
+  // A member without a file writes one in the background, which must end before the directory is removed.
+  await users.save();
+  return isKnown;
 }
 
 test("a deleted user stays deleted after a restart", async () => {
   const { usersFile, events } = await deleteUser([]);
-  expect([existsSync(usersFile), isJoeKnownAfterRestart(usersFile), events]).toEqual([true, false, []]);
+  expect([existsSync(usersFile), await isJoeKnownAfterRestart(usersFile), events]).toEqual([true, false, []]);
 });
 
 test.each(STEPS)("a deleted user stays deleted after a restart if %s has failed", async (step) => {
   const { usersFile, events, repair } = await deleteUser([step]);
   repair();
-  expect(isJoeKnownAfterRestart(usersFile)).toBe(false);
+  expect(await isJoeKnownAfterRestart(usersFile)).toBe(false);
   expect(events).toEqual([expect.stringContaining("cannot write the local copy")]);
 });
 
