@@ -53,9 +53,9 @@ test("a region that was lost earlier and added again does not date the loss of a
     layouts: layouts.map(([ms, confirmedMs, ids]) => ({
       epoch: ms,
       seen: momentAt(ms),
-      checkedMs: ms,
+      checked: momentAt(ms),
       confirmedMs,
-      regions: Object.entries(ids).map(([name, id]) => ({ name, firstId: id, lastId: id })),
+      regions: Object.entries(ids).map(([name, id]) => ({ name, firstId: id, lastId: id, isAdded: true })),
       changed: [],
     })),
   });

@@ -4,7 +4,7 @@
  * corrects the times accordingly.
  */
 import { fields, list } from "../wire/codec.ts";
-import { CLOCK_STEP_MS, STAMP_JUMP_MS } from "./changes/coverage.ts";
+import { CLOCK_STEP_MS } from "./changes/coverage.ts";
 import { moment } from "./changes/journal-call.ts";
 import type { JournalTime } from "../ports/journal-tail.ts";
 import { HLC_TICKS, msOfHlc } from "../algorithms/version/hlc.ts";
@@ -15,6 +15,8 @@ export interface ClockStep {
   readonly to: JournalTime;
 }
 
+/** Stamps jump too, when a member restarts or adopts another's clock, but by less than this. */
+const STAMP_JUMP_MS = 60_000;
 const STEPS_MAX = 0xffff;
 export const clockSteps = list(fields<ClockStep>({ from: moment, to: moment }), STEPS_MAX);
 

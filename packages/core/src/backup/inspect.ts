@@ -108,7 +108,7 @@ export function* discardedKeys(
   const resumed = catalog.streams
     .flatMap(({ history }) => history.layouts)
     .find(({ seen }) => seen.stamp === resumedStamp);
-  const instants = [removedMs, Math.max(removedMs, resumed?.checkedMs ?? LATEST)];
+  const instants = [removedMs, Math.max(removedMs, resumed?.checked.ms ?? LATEST)];
   const slots = { first: 0, last: SLOTS - 1 };
   if (!coveredPeriods({ ...catalog, streams: others }, [id], slots).some((each) => contains(each, removedMs)))
     omissions.addWarning(

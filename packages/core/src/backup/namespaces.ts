@@ -1,7 +1,7 @@
 /** Combines what the streams of an archive say about namespaces: when each existed, and which settings it had. */
 import type { NamespaceId } from "../model/namespace.ts";
 import type { ChunkHeader } from "./archive.ts";
-import { type BackupCatalog, type StreamContents, endMsOf } from "./catalog.ts";
+import { type BackupCatalog, type StreamContents, absentMsOf, endMsOf } from "./catalog.ts";
 import { type FollowedNamespace, NEVER, UNNAMED_PREFIX, deletionsIn } from "./changes/coverage.ts";
 import { type ArchivedSettings, type Layout, settingsAfter } from "./history.ts";
 import { type Period, without } from "./periods.ts";
@@ -29,13 +29,12 @@ function headersOf(streams: readonly StreamContents[]): ChunkHeader[] {
     );
 }
 
-/** The namespaces in the archive, with their latest settings, sorted by ID. Each counts as present if any region serves it. */
+/** The namespaces in the archive, with their latest settings, sorted by ID. */
 export function namespacesOf({ streams }: BackupCatalog): FollowedNamespace[] {
   const known = new Map<NamespaceId, FollowedNamespace>();
   for (const namespace of headersOf(streams).flatMap(({ coverage }) => coverage.namespaces)) {
-    const newest = known.get(namespace.id) ?? namespace;
-    const absentMs = Math.max(newest.absentMs, namespace.absentMs);
-    known.set(namespace.id, { ...(newest.name.startsWith(UNNAMED_PREFIX) ? namespace : newest), absentMs });
+    const newest = known.get(namespace.id);
+    if (newest === undefined || newest.name.startsWith(UNNAMED_PREFIX)) known.set(namespace.id, namespace);
   }
   return [...known.values()].sort((a, b) => a.id - b.id);
 }
@@ -51,18 +50,22 @@ function createdMsOf({ streams }: BackupCatalog, namespace: NamespaceId): number
   );
   if (created.length > 0) return Math.max(...created);
   // No stream has seen the namespace, so it was created after each of them had last checked.
-  const unseen = headersOf(streams)
+  const unseen = streams
     .filter(({ history }) => history.layouts.length > 0)
-    .flatMap(({ coverage }) => coverage.namespaces.filter(({ id }) => id === namespace));
-  return unseen.length === 0 ? 0 : Math.min(...unseen.map(({ absentMs }) => absentMs));
+    .flatMap((stream) => absentMsOf(stream, namespace) ?? []);
+  return unseen.length === 0 ? 0 : Math.min(...unseen);
 }
 
 /** The time at which a backup first noticed that a namespace was deleted; `NEVER` if the namespace still exists. */
 function deletedMsOf({ streams }: BackupCatalog, namespace: NamespaceId): number {
-  const all = headersOf(streams).map(({ coverage }) => coverage);
-  const noticed = all.flatMap(({ gaps }) => deletionsIn(gaps)).filter((gap) => gap.namespace === namespace);
-  if (noticed.length > 0) return Math.min(...noticed.map(({ fromMs }) => fromMs));
+  const noticed = streams.flatMap(({ chains, timeline }) =>
+    deletionsIn(chains[0]?.header.coverage.gaps ?? [])
+      .filter((gap) => gap.namespace === namespace)
+      .map(({ from }) => timeline.timeOf(from)),
+  );
+  if (noticed.length > 0) return Math.min(...noticed);
   // A stream that ended before the deletion still lists the namespace, and one that began afterward never did.
+  const all = headersOf(streams).map(({ coverage }) => coverage);
   const last = all.find(({ namespaces }) => namespaces.some(({ id }) => id === namespace));
   return last !== undefined && all.some(({ epoch }) => epoch > last.epoch) ? last.lastChecked.ms + 1 : NEVER;
 }
@@ -105,7 +108,7 @@ export function settingsOverTime(
   return changes.map(({ layout, settings }, at) => {
     const next = changes[at + 1]?.layout;
     const toMs = next === undefined ? NEVER : timeline.timeOf(next.seen) - 1;
-    return { settings, period: { fromMs: at === 0 ? 0 : layout.checkedMs + 1, toMs } };
+    return { settings, period: { fromMs: at === 0 ? 0 : timeline.timeOf(layout.checked) + 1, toMs } };
   });
 }
 
@@ -114,7 +117,10 @@ export function undatedPeriods({ streams }: BackupCatalog, namespace: NamespaceI
   const undatedIn = ({ history, timeline }: StreamContents): Period[] =>
     changesOf(history.layouts, namespace)
       .slice(1)
-      .map(({ layout }) => ({ fromMs: layout.checkedMs + 1, toMs: timeline.timeOf(layout.seen) - 1 }))
+      .map(({ layout }) => ({
+        fromMs: timeline.timeOf(layout.checked) + 1,
+        toMs: timeline.timeOf(layout.seen) - 1,
+      }))
       .filter(({ fromMs, toMs }) => toMs - fromMs > NOTICE_MS_MAX);
   const dated = streams.flatMap((stream) =>
     without(

@@ -10,6 +10,7 @@ import { type BackupSnapshot, type LogChunk, type BackupStream, shardsIn } from 
 import {
   type BackupCatalog,
   type StreamContents,
+  absentMsOf,
   completeMsOf,
   streamsOf,
   reaches,
@@ -104,10 +105,8 @@ function hasLogAfterSnapshot({ stream, snapshots }: StreamCandidate): boolean {
 
 /** Whether a stream can replace those of removed regions: its region is in the cluster and serves the namespace, and it has a snapshot. */
 function isSuccessor(stream: StreamContents, shard: number, namespace: NamespaceId, period: Period): boolean {
-  const { absentMs = NEVER } =
-    stream.chains[0]?.header.coverage.namespaces.find(({ id }) => id === namespace) ?? {};
   const { snapshots } = candidateOf(stream, shard, namespace, period, discardedBefore(stream, period.toMs));
-  return period.toMs <= absentMs && snapshots.length > 0;
+  return period.toMs <= (absentMsOf(stream, namespace) ?? NEVER) && snapshots.length > 0;
 }
 
 /** Whether each shard has a snapshot and the log that follows it, up to the end of its stream. */

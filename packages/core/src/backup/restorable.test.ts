@@ -1,5 +1,6 @@
 /** Tests which periods an archive of two regions can restore. Times are in seconds. */
 import { expect, test } from "vitest";
+import type { JournalTime } from "../ports/journal-tail.ts";
 import { STREAM, momentAt } from "../fixtures/backup/archive.fixture.ts";
 import {
   type ChunkFields,
@@ -13,6 +14,7 @@ import {
 import { TaskError } from "../base/task.ts";
 import type { BackupCatalog } from "./catalog.ts";
 import type { StreamHistory } from "./history.ts";
+import { lifetimeOf } from "./namespaces.ts";
 import { Omissions } from "./omissions.ts";
 import { contains } from "./periods.ts";
 import { LATEST } from "./plan.ts";
@@ -30,7 +32,7 @@ function historyOf(writers: Record<number, string[]>, cut: readonly [number, num
     layouts: Object.entries(writers).map(([second, names], index) => ({
       epoch: index + 1,
       seen: at(Number(second)),
-      checkedMs: Math.max(0, at(Number(second)).ms - 400),
+      checked: momentAt(Math.max(0, at(Number(second)).ms - 400)),
       confirmedMs: 0,
       regions: [],
       changed: [{ ...settings, writers: names }],
@@ -72,7 +74,9 @@ function isRestored(catalog: BackupCatalog, ms: number): boolean {
   return omissions.isEmpty;
 }
 
-const hole = (id: number) => ({ gaps: [{ namespace: id, fromMs: 30_000, toStamp: stampAt(55_000) }] });
+const hole = (id: number) => ({
+  gaps: [{ namespace: id, from: momentAt(30_000), toStamp: stampAt(55_000) }],
+});
 
 /** Region a has a backup from 10 to 100. The last column has the periods if the regions are cut apart from 40 to 70. */
 test.each<[string, number[], number, ChunkFields, string]>([
@@ -85,7 +89,7 @@ test.each<[string, number[], number, ChunkFields, string]>([
     "no longer follows the namespace",
     [10],
     100,
-    { namespaces: [namespace({ absentMs: 45_000 })] },
+    { namespaces: [namespace({ absentSince: momentAt(45_000) })] },
     "10-45 70-100",
   ],
   ["is complete", [10], 100, {}, "10-100"],
@@ -96,6 +100,42 @@ test.each<[string, number[], number, ChunkFields, string]>([
   };
   expect([periodsOf(archiveOf(null)), periodsOf(archiveOf([40, 70]))]).toEqual(["10-100", ifCut]);
   expect(isRestored(archiveWith(archiveOf(null)).catalog, LATEST)).toBe(true);
+});
+
+const STEPPED_BACK_AND_CORRECTED = [
+  { from: at(80), to: { ...at(81), ms: 1_000 } },
+  { from: { ...at(84), ms: 4_000 }, to: at(85) },
+];
+
+test.each([0, 1])(
+  "a gap (in namespace %i) keeps its date if the clock is later stepped back and corrected",
+  (id) => {
+    const more = { ...hole(id), namespaces: [namespace({ n: 1 })], steps: STEPPED_BACK_AND_CORRECTED };
+    expect(periodsOf(stream("a", [60, 10], 100, more))).toBe("10-30 60-80 85-100");
+  },
+);
+
+test.each([
+  ["before", at(30), 30_000],
+  ["while", { ...at(82), ms: 2_000 }, 80_000],
+])("a deletion %s the clock is stepped back is not dated earlier", (_, from, ms) => {
+  const { catalog } = archiveWith(
+    stream("a", [10], 100, {
+      namespaces: [namespace(), namespace({ id: 2, name: "carts", absentSince: from })],
+      gaps: [{ namespace: 2, from, toStamp: LATEST }],
+      steps: STEPPED_BACK_AND_CORRECTED,
+    }),
+  );
+  expect(lifetimeOf(catalog, 2).toMs).toBe(ms - 1);
+});
+
+test("a confirmation counts even if only the shorter fork of a log has it", () => {
+  const confirmedUntil = (second: number): StreamHistory => ({
+    ...historyOf({ 0: ["a", "b"] }, null),
+    confirmations: [{ region: "b", through: at(second), delays: [] }],
+  });
+  const fork = chunk(1, 90_000, { id: 2, history: confirmedUntil(50) });
+  expect(periodsOf([...stream("a", [10], 100, { history: confirmedUntil(40) }), fork])).toBe("10-50");
 });
 
 test("one region's backup can take over from another's", () => {
@@ -114,10 +154,10 @@ test.each<[string, Record<number, string[]>, readonly [number, number], string]>
 });
 
 test("a namespace that only a second region serves is skipped until that region's first snapshot is complete", () => {
-  const listing = (absentMs: number) => ({
-    namespaces: [namespace(), namespace({ id: 2, name: "far", absentMs })],
+  const listing = (absentSince: JournalTime | null) => ({
+    namespaces: [namespace(), namespace({ id: 2, name: "far", absentSince })],
   });
-  const objects = [...stream("a", [10], 100, listing(0)), ...stream("b", [60], 100, listing(LATEST))];
+  const objects = [...stream("a", [10], 100, listing(at(0))), ...stream("b", [60], 100, listing(null))];
   expect(periodsOf(objects)).toBe("60-100");
   const omissions = new Omissions();
   const request = { ...SCOPE, instants: [30_000], allowsIncomplete: false, timeText: String };

@@ -10,6 +10,7 @@ import { shardsIn } from "./archive.ts";
 import {
   type BackupCatalog,
   type StreamContents,
+  absentMsOf,
   completeMsOf,
   endMsOf,
   streamsOf,
@@ -226,13 +227,12 @@ class ShardGroup {
   /** The periods in which a region served the namespace, and had a stream that had been complete at some time. */
   #followed(id: NamespaceId, n = 1): Period[] {
     return [...this.#complete].flatMap(([stream, [first]]) => {
-      const { namespaces = [], gaps = [] } = stream.chains[0]?.header.coverage ?? {};
-      const toMs =
-        id === 0 ? NEVER : (namespaces.find((each) => each.id === id)?.absentMs ?? endMsOf(stream));
+      const gaps = stream.chains[0]?.header.coverage.gaps ?? [];
+      const toMs = id === 0 ? NEVER : (absentMsOf(stream, id) ?? endMsOf(stream));
       // The gaps of a replicated namespace are times at which only other regions stored it.
       const away = gaps
         .filter(({ namespace, toStamp }) => namespace === id && n > 1 && toStamp !== NEVER)
-        .map(({ fromMs, toStamp }) => ({ fromMs: fromMs + 1, toMs: msOfHlc(toStamp) }));
+        .map(({ from, toStamp }) => ({ fromMs: stream.timeline.timeOf(from) + 1, toMs: msOfHlc(toStamp) }));
       return first === undefined ? [] : without([{ ...first, toMs }], [...away, ...this.#removed(stream)]);
     });
   }

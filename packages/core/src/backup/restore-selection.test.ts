@@ -19,10 +19,12 @@ const b = (untilMs: number, more: ChunkFields = {}) => [
   snapshot(10, { region: "b" }),
   chunk(1, untilMs, { region: "b", ...more }),
 ];
-const gap = (id: number) => ({ gaps: [{ namespace: id, fromMs: 30, toStamp: stampAt(55) }] });
-const absent = (absentMs: number) => ({ namespaces: [namespace({ absentMs })] });
+const gap = (id: number) => ({ gaps: [{ namespace: id, from: momentAt(30), toStamp: stampAt(55) }] });
+const absent = (absentMs: number) => ({ namespaces: [namespace({ absentSince: momentAt(absentMs) })] });
 const BROKEN_LOG = [...a(), chunk(3, 95, { priorStamp: stampAt(92) })];
-const MOVED = a({ namespaces: [namespace(), namespace({ id: 2, name: "moved", absentMs: 40 })] });
+const MOVED = a({
+  namespaces: [namespace(), namespace({ id: 2, name: "moved", absentSince: momentAt(40) })],
+});
 const STEP_BACK = { from: { ...momentAt(1), ms: 99_000 }, to: momentAt(2) };
 
 function warnings(objects: Stored[], instants: number[], more: Partial<ChoiceRequest> = {}) {
@@ -143,8 +145,8 @@ test("all omitted keys are counted, and the first thousand are named", () => {
 });
 
 test("a reused name means the namespace that had it at the restore point", () => {
-  const deleted = [namespace(), namespace({ id: 2, name: "carts", absentMs: 40 })];
-  const gaps = [{ namespace: 2, fromMs: 42, toStamp: LATEST }];
+  const deleted = [namespace(), namespace({ id: 2, name: "carts", absentSince: momentAt(40) })];
+  const gaps = [{ namespace: 2, from: momentAt(42), toStamp: LATEST }];
   const reused = [...deleted, namespace({ id: 3, name: "carts" })];
   const idsAt = (name: string | null, atMs: number) =>
     namespacesNamed(archiveWith(a({ namespaces: reused, gaps })).catalog, name, atMs).map(({ id }) => id);
@@ -161,9 +163,12 @@ test("a reused name means the namespace that had it at the restore point", () =>
 
 /** The namespace `carts` was deleted between 40 and 60 ms. If `isReused`, another one has its name. */
 function withDeletedCarts(isReused: boolean): Stored[] {
-  const namespaces = [namespace(), namespace({ id: 2, name: "carts", absentMs: 40 })];
+  const namespaces = [namespace(), namespace({ id: 2, name: "carts", absentSince: momentAt(40) })];
   const again = isReused ? [namespace({ id: 3, name: "carts" })] : [];
-  return a({ namespaces: [...namespaces, ...again], gaps: [{ namespace: 2, fromMs: 60, toStamp: LATEST }] });
+  return a({
+    namespaces: [...namespaces, ...again],
+    gaps: [{ namespace: 2, from: momentAt(60), toStamp: LATEST }],
+  });
 }
 
 test.each([

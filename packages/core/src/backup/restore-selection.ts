@@ -9,6 +9,7 @@ import {
   discardedBefore,
   endMsOf,
   missingSnapshots,
+  absentMsOf,
 } from "./catalog.ts";
 import { type ArchivedNamespace, lifetimeOf, namespacesOf, withSettingsAt } from "./namespaces.ts";
 import type { Omissions } from "./omissions.ts";
@@ -186,11 +187,9 @@ export function gapText(
 /** Whether an `absent` gap began because the only region with a backup of its namespace was removed. */
 function isLost({ streams }: BackupCatalog, gap: RestoreGap): boolean {
   return streams.some(
-    ({ removals, chains }) =>
-      removals.some(({ removedMs }) => contains(gap, removedMs)) &&
-      chains[0]?.header.coverage.namespaces.some(
-        ({ id, absentMs }) => id === gap.namespace?.id && absentMs === NEVER,
-      ),
+    (stream) =>
+      stream.removals.some(({ removedMs }) => contains(gap, removedMs)) &&
+      absentMsOf(stream, gap.namespace?.id ?? 0) === NEVER,
   );
 }
 
