@@ -83,9 +83,12 @@ export function project(
   };
 }
 
-/** These files take over a quarter of the unit tests' time, so the quick set leaves them to the gate. */
+/** These files take over half of the unit tests' time, so the quick set leaves them to the gate. */
 const SLOW_UNIT_TESTS = [
   ...files(".prop.test.ts"),
+  "packages/core/src/scenarios/!(transcripts).test.ts",
+  "packages/server/src/{revocations,waits}.test.ts",
+  "packages/sim/src/runs/coverage.test.ts",
   "packages/sim/src/schedules/**",
   "tests/linearizability/**",
 ];
