@@ -1,7 +1,7 @@
 /** Combines what the streams of an archive say about namespaces: when each existed, and which settings it had. */
 import type { NamespaceId } from "../model/namespace.ts";
 import type { ChunkHeader } from "./archive.ts";
-import { type BackupCatalog, type StreamContents, absentMsOf, endMsOf } from "./catalog.ts";
+import { type BackupCatalog, type StreamContents, absentMsOf, endMsOf, timeOfSnapshot } from "./catalog.ts";
 import { type FollowedNamespace, NEVER, UNNAMED_PREFIX, deletionsIn } from "./changes/coverage.ts";
 import { type ArchivedSettings, type Layout, settingsAfter } from "./history.ts";
 import { type Period, without } from "./periods.ts";
@@ -56,6 +56,18 @@ function createdMsOf({ streams }: BackupCatalog, namespace: NamespaceId): number
   return unseen.length === 0 ? 0 : Math.min(...unseen);
 }
 
+/** A stream omits a namespace that was deleted before its log began, or before its oldest snapshot. `NEVER` for other namespaces. */
+function goneByMsOf(stream: StreamContents, namespace: NamespaceId): number {
+  const header = stream.chains[0]?.header;
+  if (
+    header === undefined ||
+    namespace > header.coverage.lastNamespaceId ||
+    absentMsOf(stream, namespace) !== null
+  )
+    return NEVER;
+  return Math.max(header.beganMs, Math.min(...stream.snapshots.map((each) => timeOfSnapshot(stream, each))));
+}
+
 /** The time at which a backup first noticed that a namespace was deleted; `NEVER` if the namespace still exists. */
 function deletedMsOf({ streams }: BackupCatalog, namespace: NamespaceId): number {
   const noticed = streams.flatMap(({ chains, timeline }) =>
@@ -63,7 +75,8 @@ function deletedMsOf({ streams }: BackupCatalog, namespace: NamespaceId): number
       .filter((gap) => gap.namespace === namespace)
       .map(({ from }) => timeline.timeOf(from)),
   );
-  if (noticed.length > 0) return Math.min(...noticed);
+  if (noticed.length > 0)
+    return Math.min(...noticed, ...streams.map((stream) => goneByMsOf(stream, namespace)));
   // A stream that ended before the deletion still lists the namespace, and one that began afterward never did.
   const all = headersOf(streams).map(({ coverage }) => coverage);
   const last = all.find(({ namespaces }) => namespaces.some(({ id }) => id === namespace));

@@ -19,7 +19,7 @@ import { Omissions } from "./omissions.ts";
 import { contains } from "./periods.ts";
 import { LATEST } from "./plan.ts";
 import { restorablePeriods } from "./restorable.ts";
-import { choose } from "./restore-selection.ts";
+import { choose, namespacesNamed } from "./restore-selection.ts";
 
 const SCOPE = { namespace: null, slots: STREAM.slots };
 const at = (seconds: number) => momentAt(1_000 * seconds);
@@ -127,6 +127,21 @@ test.each([
     }),
   );
   expect(lifetimeOf(catalog, 2).toMs).toBe(ms - 1);
+});
+
+test("a stream that was down does not revive a namespace that another stream has already forgotten", () => {
+  const [old, reused] = [
+    namespace({ id: 2, name: "carts", absentSince: at(20) }),
+    namespace({ id: 3, name: "carts" }),
+  ];
+  const { catalog } = archiveWith([
+    ...stream("a", [60], 100, { namespaces: [namespace(), reused], lastNamespaceId: 3 }),
+    ...stream("b", [10], 100, {
+      namespaces: [namespace(), old, reused],
+      gaps: [{ namespace: 2, from: at(90), toStamp: LATEST }],
+    }),
+  ]);
+  expect(namespacesNamed(catalog, null, 70_000).map(({ id }) => id)).toEqual([1, 3]);
 });
 
 test("a confirmation counts even if only the shorter fork of a log has it", () => {
