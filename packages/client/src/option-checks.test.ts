@@ -109,6 +109,11 @@ test.each([undefined, "nx", {}, { context: undefined, value: "v" }, { context: 1
   },
 );
 
+test("options in a third argument of changeHash are rejected", async () => {
+  const options = { ttlMs: 5_000 } as never;
+  expect(await outcomeOf((store) => store.changeHash("k", { set: { a: "b" } }, options))).toBe(REFUSED);
+});
+
 test.each([{ count: "10" }, { timeoutMs: 1 }, { onRetry: true }])(
   "a feed with %j is rejected",
   async (options) => {

@@ -243,7 +243,13 @@ export class Store<T> {
   }
 
   /** Sets and deletes fields of a hash atomically. Other fields are unchanged. */
-  async changeHash(key: Key, change: typed.HashChange<T> & ChangeHashOptions): Promise<typed.HashChanged> {
+  async changeHash(
+    key: Key,
+    change: typed.HashChange<T> & ChangeHashOptions,
+    misplaced?: never,
+  ): Promise<typed.HashChanged> {
+    if (misplaced !== undefined)
+      throw refusal("ERR", "the options of changeHash belong in its second argument; nothing was done");
     const deadline = this.#begin("changeHash", change);
     const words = [
       "KV.FIELDS",
