@@ -53,7 +53,7 @@ function createdMsOf({ streams }: BackupCatalog, namespace: NamespaceId): number
   const unseen = streams
     .filter(({ history }) => history.layouts.length > 0)
     .flatMap((stream) => absentMsOf(stream, namespace) ?? []);
-  return unseen.length === 0 ? 0 : Math.min(...unseen);
+  return unseen.length === 0 ? 0 : Math.min(...unseen) + 1;
 }
 
 /** A stream omits a namespace that was deleted before its log began, or before its oldest snapshot. `NEVER` for other namespaces. */

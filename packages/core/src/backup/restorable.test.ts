@@ -144,6 +144,17 @@ test("a stream that was down does not revive a namespace that another stream has
   expect(namespacesNamed(catalog, null, 70_000).map(({ id }) => id)).toEqual([1, 3]);
 });
 
+test("a namespace that the backup never saw has no complete state", () => {
+  const { catalog } = archiveWith(
+    stream("a", [10], 100, {
+      history: historyOf({ 0: ["a"] }, null),
+      namespaces: [namespace(), namespace({ id: 2, name: "carts", absentSince: at(20) })],
+      gaps: [{ namespace: 2, from: at(90), toStamp: LATEST }],
+    }),
+  );
+  expect(restorablePeriods(catalog, { ...SCOPE, namespace: "carts" })).toEqual([]);
+});
+
 test("a confirmation counts even if only the shorter fork of a log has it", () => {
   const confirmedUntil = (second: number): StreamHistory => ({
     ...historyOf({ 0: ["a", "b"] }, null),

@@ -186,5 +186,7 @@ test.each([
   expect(warnings(objects, [50], request)).toEqual([
     expect.stringMatching(/namespace carts .*no backup followed it after 40, and it was deleted by 60/),
   ]);
+  if (name !== null)
+    expect(warnings(objects, [50], request).join().includes("name was reused")).toBe(isReused);
   expect(warnings(objects, [65, 70, 80], { namespace: isReused ? name : null })).toEqual([]);
 });

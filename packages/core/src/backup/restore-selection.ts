@@ -168,7 +168,7 @@ export function gapText(
     case "deleted":
       return isLost(catalog, gap)
         ? `the archive has namespace ${namespace?.name} only from a region that was removed, and may have writes that the cluster discarded with that region`
-        : `writes to namespace ${namespace?.name} may be missing: ${absenceText(gap, timeText)}`;
+        : `writes to namespace ${namespace?.name} may be missing: ${absenceText(gap, timeText)}${reuseText(catalog, gap)}`;
     case "unconfirmed":
       return `writes made in region ${region}${after} may be missing: it had no complete backup of its own, and was unreachable or its replication was behind`;
     case "discarded":
@@ -197,6 +197,13 @@ function absenceText({ kind, fromMs, toMs }: RestoreGap, timeText: ChoiceRequest
   return kind === "deleted"
     ? `no backup followed it after ${timeText(fromMs - 1)}, and it was deleted by ${timeText(toMs + 1)}`
     : `no region with a backup served it after ${timeText(fromMs - 1)}`;
+}
+
+function reuseText(catalog: BackupCatalog, { namespace, toMs }: RestoreGap): string {
+  const isReused = namespacesOf(catalog).some(
+    ({ id, name }) => name === namespace?.name && id > namespace.id && lifetimeOf(catalog, id).fromMs <= toMs,
+  );
+  return isReused ? "; its name was reused in that time, and selects this earlier namespace" : "";
 }
 
 function skippedText(catalog: BackupCatalog, gap: RestoreGap, timeText: ChoiceRequest["timeText"]): string {
@@ -266,7 +273,7 @@ export function namespacesNamed(
   if (named.length === 0)
     throw new TaskError(
       "NAMESPACE",
-      `the archive has no namespace ${name}; it has ${known.map((each) => each.name).join(", ")}`,
+      `the archive has no namespace ${name}; it has ${[...new Set(known.map((each) => each.name))].join(", ")}`,
     );
   return named;
 }
