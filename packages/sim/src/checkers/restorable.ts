@@ -13,6 +13,8 @@ const COMMON = { namespace: "default", slots: { first: 0, last: SLOTS / 2 - 1 } 
 const INSTANTS = 4;
 /** In a calm cluster, a report is at most this far behind the archive. */
 const REPORT_LAG_MS = 4_000;
+/** A new namespace is dated by the confirmations of one stream, which lag behind those of all streams together by up to this. */
+const CREATION_ERROR_MS = 2_000;
 
 export class RestorableChecker {
   readonly #sim: SimCluster;
@@ -20,6 +22,7 @@ export class RestorableChecker {
   readonly #random: Prng;
   /** The periods that the previous check found. */
   #promised: readonly Period[] = [];
+  #lastNamespaceId = 0;
   readonly #sightings: { readonly atMs: number; readonly id: number }[] = [];
 
   constructor(sim: SimCluster, code: CoreCode, random: Prng) {
@@ -50,7 +53,18 @@ export class RestorableChecker {
       ...gaps.filter(({ kind }) => kind === "discarded" || kind === "clock"),
       ...code.outside([{ fromMs: sinceMs, toMs: nowMs }]),
     ];
-    const lost = code.without(this.#promised, [...periods, ...excused]);
+    const promisedMs = this.#promised.at(-1)?.toMs ?? 0;
+    const created = gaps.filter(
+      ({ namespace, fromMs }) =>
+        namespace !== undefined &&
+        namespace.id > this.#lastNamespaceId &&
+        fromMs > promisedMs - CREATION_ERROR_MS,
+    );
+    const lost = code.without(this.#promised, [...periods, ...excused, ...created]);
+    this.#lastNamespaceId = Math.max(
+      0,
+      ...catalog.streams.map(({ chains }) => chains[0]?.header.coverage.lastNamespaceId ?? 0),
+    );
     this.#promised = code.without(periods, excused);
     const reportable = [...code.restorablePeriods(catalog, COMMON), ...excused];
     return [
