@@ -5,6 +5,7 @@ import { rolesOf } from "./roles.ts";
 export interface ListedCommand extends Categorized {
   /** The command's unique index in per-command tables, counted from 1. */
   readonly row: number;
+  readonly arity: number;
   readonly subcommands: { readonly commands: readonly ListedCommand[] } | null;
 }
 
@@ -28,8 +29,8 @@ export class CommandCatalog {
         each.name,
         [each, ...own].map(({ row }) => row),
       );
-      // A container command such as `CONFIG` does nothing itself, so only its subcommands get categories.
-      if (own.length > 0) continue;
+      // A container command such as `CONFIG` does nothing itself, so only its subcommands get categories. `COMMAND` also runs alone.
+      if (own.length > 0 && each.arity !== -1) continue;
       for (const category of [...categoriesOf(each), ...rolesOf(each)]) {
         const names = this.#byCategory.get(category);
         if (names === undefined) this.#byCategory.set(category, [each.name]);

@@ -124,6 +124,18 @@ test.each([
   expect(await repliesTo(await startFrontend(), `acl dryrun default ${line}`)).toBe(`-${error}\r\n`);
 });
 
+test.each(["+@application", "+@connection"])(
+  "%s allows COMMAND, without which redis-py's cluster client cannot start",
+  async (rules) => {
+    const replies = await repliesTo(
+      await startFrontend(),
+      `acl setuser joe on ${rules}`,
+      "acl dryrun joe command",
+    );
+    expect(replies).toBe("+OK\r\n+OK\r\n");
+  },
+);
+
 test.each(["+@monitoring", "+@backup", "+@application", "+@admin +@read"])(
   "a user with %s cannot gain permissions",
   async (rules) => {
