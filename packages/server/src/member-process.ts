@@ -20,7 +20,7 @@ import { systemClock } from "./environment/system-clock.ts";
 import { SystemRandom } from "./environment/system-random.ts";
 import { TimerAlarm } from "./environment/timer-alarm.ts";
 import { Frontends } from "./frontends.ts";
-import { readiness } from "./observability/readiness.ts";
+import { missingAtStart } from "./observability/readiness.ts";
 import { type Listen, listenWith, warnInsecure } from "./listen.ts";
 import type { Log } from "./observability/log.ts";
 import { refusals } from "./observability/refusals.ts";
@@ -208,7 +208,7 @@ async function assemble(deps: StartDeps): Promise<RunningMember> {
   const frontends = new Frontends({ ...shared, member: booted, carried: () => transport.carried() });
   const end = (): void => [alarm, disk, reserve, certificates, space].forEach((each) => each?.stop());
   const leave = (): Promise<void> => leaveCluster({ opened, iteration, transport, booted, frontends, end });
-  const missing = (): string[] => readiness(booted, "traffic").missing.map(({ text }) => text);
+  const missing = (): string[] => missingAtStart(booted).map(({ text }) => text);
   const stop = async (): Promise<void> => {
     await leave();
     await opened.close();
@@ -228,8 +228,7 @@ async function openPorts(
   listen: Listen,
 ): Promise<void> {
   const warmsUp = !awaitsInit(booted) && process.env["KVORUM_WARM_UP"] !== "off";
-  const canServe = (): boolean =>
-    readiness(booted, "traffic").missing.every(({ code }) => code === "warm-up");
+  const canServe = (): boolean => missingAtStart(booted).every(({ code }) => code === "warm-up");
   booted.setWarmingUp(warmsUp);
   await listen("peers", config.listen.peer, (address) => transport.listen(address));
   await frontends.listenHttp(listen);

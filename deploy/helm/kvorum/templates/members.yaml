@@ -80,6 +80,8 @@ spec:
             httpGet: { scheme: HTTPS, port: https, path: /readyz }
             periodSeconds: 2
             timeoutSeconds: 2
+            # The pod must have left the Service when the member closes its clients' connections (design/requests.md#sick-members).
+            failureThreshold: 2
           lifecycle:
             preStop:
               exec:

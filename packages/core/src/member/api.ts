@@ -11,6 +11,7 @@ import type { DiskHeadroom } from "../control/disk-headroom.ts";
 import type { DiskStatus } from "../control/disk-watch.ts";
 import type { HintTotals } from "../repair/hints/hint-tally.ts";
 import type { PartitionStatus, MaintenanceStatus } from "./background-status.ts";
+import type { ClientRouting } from "./client-routing.ts";
 import type { ChangeEnded } from "../membership/moves/proposal.ts";
 import type { NamespaceHandler, NamespaceRequest } from "../membership/moves/topology-changes.ts";
 import type { HotKeyRates, HotRequests } from "../coordinator/operation/hot-requests.ts";
@@ -88,6 +89,8 @@ export interface MemberApi {
   reachable(member: MemberId): boolean;
   /** Whether `member`, which may be this one, is running but not accepting clients yet (design/operations.md#warm-up). */
   isWarmingUp(member: MemberId): boolean;
+  /** Which members clients should use. */
+  readonly routing: Pick<ClientRouting, "hasQuorums" | "turnsAway" | "destinations">;
   status(): MemberStatus;
   /** Prepares a planned stop: tells other members to send no new requests, and lets running ones finish. */
   leave(): void;

@@ -60,6 +60,7 @@ import type { MessageHandler } from "../wire/messages.ts";
 import { Admission } from "../replication/replica/admission.ts";
 import { type Advice, adviceOf } from "../membership/moves/advice.ts";
 import type { MemberApi, MemberState, MemberStatus } from "./api.ts";
+import { ClientRouting } from "./client-routing.ts";
 import { coordinationOf, hashTreesOf } from "./coordination-deps.ts";
 import { routeMessages } from "./message-router.ts";
 import type { MemberDeps } from "./deps.ts";
@@ -79,6 +80,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly limits: Limits;
   readonly hotRequests: HotRequests;
   readonly changes: Changes;
+  readonly routing: ClientRouting;
   /** The handler for messages from peers. */
   readonly messages: MessageHandler;
   readonly #deps: MemberDeps;
@@ -126,8 +128,9 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       calls: coordination.calls,
       clocks: this.#links.clocks,
     }));
-    this.#links = this.#newLinks();
     this.#placement = new KeyPlacement(topology);
+    this.routing = this.#newRouting();
+    this.#links = this.#newLinks();
     this.#ledger = this.#newLedger();
     const onCommitted = (key: Bytes, record: Bytes): void => this.#onCommitted(key, record);
     const pacing = { timers: this.#timers, clock: this.#clock, budget: this.#budget };
@@ -193,6 +196,16 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     return new Budget({ timers: this.#timers, limits: this.limits, lateMs: () => this.lateMs() });
   }
 
+  #newRouting(): ClientRouting {
+    return new ClientRouting({
+      ...this.#deps,
+      placement: this.#placement,
+      peers: () => this.#links,
+      isRefusing: () => this.#disk.isStalled || this.#recovery.isActive,
+      isWarmingUp: (member) => this.isWarmingUp(member),
+    });
+  }
+
   #newLinks(): PeerLinks {
     const { self, topology, storage, addresses: stored } = this.#deps;
     return new PeerLinks({
@@ -204,6 +217,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       abandoned: abandonedRow(storage),
       syncedCommit: () => this.#deps.storage.syncedCommit,
       disk: this.#disk,
+      routing: this.routing,
       isDiskLow: () => this.#headroom.isLow,
       isDiskFull: () => this.#admission.isDiskFull,
       handler: this.messages,

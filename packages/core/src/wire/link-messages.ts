@@ -48,6 +48,7 @@ const hello = fields<Hello>({
 const status = fields({
   isStalled: bool,
   isWarmingUp: bool,
+  isImpaired: bool,
   isDiskLow: bool,
   isDiskFull: bool,
   startState: oneOf(START_STATES),

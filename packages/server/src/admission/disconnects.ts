@@ -12,6 +12,7 @@ export const CLOSE_REASONS = [
   "kill",
   "unauthenticated",
   "revoked",
+  "unavailable",
   "totalInputBuffer",
   "clientOutputBuffer",
   "totalOutputBuffer",

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import type { MemberApi, MemberStatus } from "@kvorum/core";
 import { testPeer } from "../fixtures/resp/canned-status.fixture.ts";
 import { MemoryMember, testMember } from "../fixtures/resp/memory-member.fixture.ts";
-import { readiness } from "./readiness.ts";
+import { missingAtStart, readiness } from "./readiness.ts";
 
 function member(unreachable: readonly number[], size = 3, change: Partial<MemberStatus> = {}): MemberApi {
   const made = new MemoryMember({
@@ -82,15 +82,33 @@ test("a new member without data is ready when it reaches another member", () => 
     const made = member(unreachable, 4);
     const { topology } = made;
     const preferenceLists = topology.preferenceLists.map(() => ({ replicas: [2, 3, 4], fallbacks: [] }));
-    return Object.assign(made, { topology: { ...topology, preferenceLists } });
+    return Object.assign(made, {
+      topology: { ...topology, preferenceLists },
+      isCutOff: unreachable.length === 3,
+    });
   };
   expect(readiness(newcomer([2, 3]), "traffic").ready).toBe(true);
   expect(readiness(newcomer([2, 3, 4]), "traffic").missing).toEqual([
     {
       code: "quorum",
-      text: "the member holds no data yet, and cannot reach any other member (connection refused)",
+      text: "this member cannot reach enough of the other members",
     },
   ]);
+});
+
+test("under merge, a member without its peers is ready while other regions serve its keys, but waits for the peers at its start", () => {
+  const made = member([2, 3]);
+  const { regions, namespaces } = made.topology;
+  const topology = {
+    ...made.topology,
+    regions: [...regions, ...regions.map((region) => ({ ...region, id: region.id + 1, name: "far" }))],
+    namespaces: namespaces.map((info) => ({ ...info, policy: "merge" as const })),
+  };
+  const survivor = Object.assign(made, { topology });
+  expect(readiness(survivor, "traffic").ready).toBe(true);
+  expect(readiness(survivor, "restart").ready).toBe(false);
+  expect(missingAtStart(survivor)).toMatchObject([{ code: "quorum" }]);
+  expect(readiness(Object.assign(survivor, { isCutOff: true }), "traffic").ready).toBe(false);
 });
 
 test("a member that is not serving yet is not ready, even if its peers are reachable", () => {

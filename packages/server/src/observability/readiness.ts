@@ -3,6 +3,7 @@
  * replicates must have a quorum: now for traffic, and without the stopping member for a restart.
  */
 import {
+  allowsPlainWrites,
   isIn,
   regionOf,
   replicasOf,
@@ -10,6 +11,7 @@ import {
   type MemberId,
   type MemberState,
   type MemberStatus,
+  type NamespaceInfo,
   localRegion,
 } from "@kvorum/core";
 import type { CertificateStatus } from "../tls/certificates.ts";
@@ -67,10 +69,6 @@ export function readiness(
       code: "state",
       text: "this region is not currently serving clients; see: kvorum region list",
     });
-  if (wanted === "traffic" && isCutOff(member)) {
-    const text = `the member holds no data yet, and cannot reach any other member (${peers[0]?.reason})`;
-    missing.push({ code: "quorum", text });
-  }
   for (const { id, name: starting } of member.topology.members)
     if ((wanted === "traffic") === (id === stopping) && member.isWarmingUp(id))
       missing.push({
@@ -79,7 +77,17 @@ export function readiness(
       });
   const gone = wanted === "restart" ? stopping : null;
   if (gone === member.id && certificate !== null) missing.push(...certificateBlockers(name, certificate));
-  missing.push(...shortNamespaces(member, gone, leaving).map((text) => ({ code: "quorum" as const, text })));
+  const { namespaces } = member.topology;
+  const local = namespaces.filter((info) => wanted === "restart" || !isServedWithOthers(member, info));
+  missing.push(
+    ...shortNamespaces(member, local, gone, leaving).map((text) => ({ code: "quorum" as const, text })),
+  );
+  if (
+    wanted === "traffic" &&
+    missing.every(({ code }) => code === "warm-up") &&
+    namespaces.some(({ id }) => member.routing.turnsAway(id))
+  )
+    missing.push({ code: "quorum", text: "this member cannot reach enough of the other members" });
   if (wanted === "traffic" && !member.users.isKnown && missing.every(({ code }) => code === "warm-up"))
     missing.push({ code: "state", text: "the member has not fetched the cluster's users yet" });
   if (gone !== null)
@@ -90,6 +98,13 @@ export function readiness(
     .filter(({ id }) => !member.reachable(id))
     .map(({ id, name: peer, state: link, reason }) => ({ id, name: peer, state: link, reason }));
   return { ready: missing.length === 0, for: wanted, member: name, state, missing, unreachable };
+}
+
+/** Like `readiness` for traffic, but without help from other regions: a starting member waits for the peers of its own. */
+export function missingAtStart(member: MemberApi): Readiness["missing"] {
+  const helped = member.topology.namespaces.filter((info) => isServedWithOthers(member, info));
+  const short = shortNamespaces(member, helped, null, []).map((text) => ({ code: "quorum" as const, text }));
+  return [...readiness(member, "traffic").missing, ...short];
 }
 
 /**
@@ -135,25 +150,22 @@ function catchUpBlockers(
   return texts;
 }
 
-/** Whether the member holds no partitions and reaches no peer. Such a member cannot serve any request. */
-function isCutOff(member: MemberApi): boolean {
-  const { id, topology } = member;
-  const others = topology.members.filter((other) => other.id !== id);
-  if (others.length === 0 || others.some((other) => member.reachable(other.id))) return false;
-  return topology.namespaces.every(({ n }) => shortPartitions(member, n, new Set()).held === 0);
-}
-
 /**
  * Describes the namespaces in which a partition lacks a quorum, counting `gone` and `leaving` as down too. One sentence per
  * replication factor `n`.
  */
-function shortNamespaces(member: MemberApi, gone: MemberId | null, leaving: readonly MemberId[]): string[] {
+function shortNamespaces(
+  member: MemberApi,
+  namespaces: readonly NamespaceInfo[],
+  gone: MemberId | null,
+  leaving: readonly MemberId[],
+): string[] {
   const { topology } = member;
   const up = new Set(topology.members.map(({ id }) => id).filter((id) => member.reachable(id)));
   if (gone !== null) for (const id of [gone, ...leaving]) up.delete(id);
   const namesByN = new Map<number, string[]>();
   const region = regionOf(topology, member.id);
-  const own = topology.namespaces.filter((info) => isIn(info, region));
+  const own = namespaces.filter((info) => isIn(info, region));
   for (const { name, n } of own) namesByN.set(n, [...(namesByN.get(n) ?? []), name]);
   return [...namesByN].flatMap(([n, names]) => {
     const { held, short, unavailable } = shortPartitions(member, n, up);
@@ -166,6 +178,12 @@ function shortNamespaces(member: MemberApi, gone: MemberId | null, leaving: read
       `${short} of ${held} partitions of ${where} have no quorum: this member cannot reach ${unavailable.join(", ")}`,
     ];
   });
+}
+
+/** Under `merge` and `strong`, other regions can stand in for the replicas of this one. */
+function isServedWithOthers({ topology, routing }: MemberApi, { id, policy }: NamespaceInfo): boolean {
+  if (topology.regions.length === 1 || allowsPlainWrites(policy)) return false;
+  return routing.hasQuorums(id) && !routing.turnsAway(id);
 }
 
 interface Short {

@@ -29,6 +29,7 @@ import { SlotMasters } from "../commands/session/slot-redirect.ts";
 import { CommandMeter } from "../commands/session/command-meter.ts";
 import { COMMANDS } from "../registry/table.ts";
 import { Connection } from "./connection/connection.ts";
+import { Dismissals } from "./dismissals.ts";
 import { FairShare } from "../admission/window.ts";
 import { RespListener } from "./listener.ts";
 import { respLimits, unauthenticatedLimits, type RespLimits } from "../config/limits.ts";
@@ -101,6 +102,7 @@ export class RespServer implements CommandContext {
   readonly accessLog: AccessLog;
   readonly acceptsUserCertificates: boolean;
   readonly cluster: ClusterView;
+  readonly clusterForOne: ClusterView;
   readonly slotMasters: SlotMasters;
   readonly events: Events;
   readonly release: string;
@@ -144,6 +146,7 @@ export class RespServer implements CommandContext {
   startedMs = Date.now();
   port = 0;
   readonly #iteration: { arm(): void };
+  readonly #dismissals: Dismissals;
   readonly #listener: RespListener;
   readonly #connections = new Set<Connection>();
   /** Connections that had not logged in when they were opened, oldest first. Those that have logged in since are removed lazily. */
@@ -192,6 +195,8 @@ export class RespServer implements CommandContext {
     };
     this.counts = new SharedCounts(this, this.scanQueues.counts);
     this.cluster = new ClusterView(options.member);
+    this.clusterForOne = new ClusterView(options.member, false);
+    this.#dismissals = new Dismissals(options.member);
     this.slotMasters = new SlotMasters(this.cluster, options.member.id);
     this.events = options.events;
     this.host = options.host;
@@ -345,6 +350,7 @@ export class RespServer implements CommandContext {
     this.fairShare.sweep();
     this.statistics.sweep(nowMs);
     this.#closeRevoked();
+    this.#dismiss();
     const lateMs = this.member.lateMs();
     for (const connection of this.#connections) {
       connection.sweep(nowMs, lateMs);
@@ -360,6 +366,13 @@ export class RespServer implements CommandContext {
         connection.closeNow(limit, `client has been idle for ${passed}`);
       }
     }
+  }
+
+  #dismiss(): void {
+    const namespaces = this.#dismissals.due(SWEEP_MS);
+    if (namespaces.length === 0) return;
+    for (const connection of this.#connections)
+      if (namespaces.includes(connection.namespace) && !this.#local.has(connection)) connection.dismiss();
   }
 
   /** Closes the connections whose password or certificate was revoked, so that their clients reconnect with a current one. */

@@ -57,6 +57,8 @@ export interface PeerLinksDeps {
   readonly syncedCommit: () => number;
   /** Checks this member's disk for a stall at every heartbeat. Pings report the result to peers. */
   readonly disk: Pick<DiskWatch, "isStalled" | "onBeat">;
+  /** Checks at every heartbeat whether this member lacks quorums. Pings report that too. */
+  readonly routing: { readonly isImpaired: boolean; onBeat(): void };
   readonly isDiskLow: () => boolean;
   readonly isDiskFull: () => boolean;
   readonly handler: MessageHandler;

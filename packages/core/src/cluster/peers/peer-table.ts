@@ -16,6 +16,18 @@ export class PeerTable {
     return this.linked(peer) && this.peers.get(peer)?.isWarmingUp === true;
   }
 
+  /** See `ClientRouting.isImpaired`. */
+  isPeerImpaired(peer: MemberId): boolean {
+    return this.linked(peer) && this.peers.get(peer)?.isImpaired === true;
+  }
+
+  /** Whether a peer does not respond, for no known reason. From here, a dead peer and a broken network look the same. */
+  isSilent(peer: MemberId): boolean {
+    const known = this.peers.get(peer);
+    if (known === undefined || this.lost.has(peer) || known.stoppingMs < Infinity) return false;
+    return known.links.foreground === null || known.suspect;
+  }
+
   isDiskFull(peer: MemberId): boolean {
     return this.peers.get(peer)?.isDiskFull === true && this.linked(peer);
   }

@@ -48,6 +48,8 @@ export class Peer {
   isDiskLow = false;
   /** True until a ping on the current link says that the peer has warmed up, or does not need to. */
   isWarmingUp = false;
+  /** See `ClientRouting.isImpaired`. */
+  isImpaired = false;
   /** When the peer announced its shutdown, in monotonic ms; Infinity if it has not. */
   stoppingMs = Infinity;
   /** The ID of our directory that the peer is known to have learned; 0 if none since this process started. */

@@ -37,6 +37,7 @@ export class Pings {
     encodePing(writer, Math.floor(this.#deps.clock.monoMs() * 1000), hlc.issued, {
       isStalled: disk.isStalled,
       isWarmingUp: this.isWarmingUp,
+      isImpaired: this.#deps.routing.isImpaired,
       isDiskLow: this.#deps.isDiskLow(),
       isDiskFull: this.#deps.isDiskFull(),
       startState: this.#deps.rollbacks.state,
@@ -53,7 +54,7 @@ export class Pings {
     link: PeerLink,
     echo: number,
     issued: number,
-    { isStalled, isWarmingUp, isDiskLow, isDiskFull, startState }: PingStatus,
+    { isStalled, isWarmingUp, isImpaired, isDiskLow, isDiskFull, startState }: PingStatus,
   ): void {
     if (!this.#noteIssued(link, issued)) return;
     const writer = link.writer();
@@ -62,6 +63,7 @@ export class Pings {
     // Take the flags only from the foreground link: a ping on the bulk link may be older than the last foreground ping.
     if (peer?.links.foreground !== link) return;
     peer.isWarmingUp = isWarmingUp;
+    peer.isImpaired = isImpaired;
     peer.isDiskLow = isDiskLow;
     peer.isDiskFull = isDiskFull;
     peer.startState = startState;

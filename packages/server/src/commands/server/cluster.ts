@@ -1,6 +1,7 @@
 /** CLUSTER: the topology in the form that Redis Cluster clients expect. */
 import { SLOTS, localMembers, slotOf, type MemberInfo } from "@kvorum/core";
 import { argument } from "../../protocol/arguments.ts";
+import type { ClusterView } from "../session/cluster-view.ts";
 import { type Command, command } from "../session/command.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { ReplyValue } from "../../protocol/reply-writer.ts";
@@ -44,7 +45,7 @@ export const CLUSTER_COMMAND: Command = container({
       arity: 2,
       since: "3.0.0",
       summary: "List the members and the slots for which each is the master",
-      run: ({ frontend }, slot) => slot.verbatim(nodesText(frontend)),
+      run: (session, slot) => slot.verbatim(nodesText(session)),
     },
     {
       name: "shards",
@@ -70,11 +71,16 @@ export const NODES_COMMAND: Command = command({
   flags: ["loading", "stale"],
   group: "kvorum",
   summary: "Return the reply of CLUSTER NODES, even in standalone mode",
-  run: ({ frontend }, slot) => slot.verbatim(nodesText(frontend)),
+  run: (session, slot) => slot.verbatim(nodesText(session)),
   acl: { deniedWith: ["cluster", "cluster|nodes"] },
 });
 
-function replySlots({ frontend: { cluster } }: Session, slot: ReplySlot): void {
+function viewOf({ frontend, defaults }: Session): ClusterView {
+  return defaults.r === 1 || defaults.w === 1 ? frontend.clusterForOne : frontend.cluster;
+}
+
+function replySlots(session: Session, slot: ReplySlot): void {
+  const cluster = viewOf(session);
   slot.value(
     cluster
       .ranges()
@@ -86,16 +92,17 @@ function replySlots({ frontend: { cluster } }: Session, slot: ReplySlot): void {
   );
 }
 
-function replyShards({ frontend }: Session, slot: ReplySlot): void {
+function replyShards(session: Session, slot: ReplySlot): void {
+  const cluster = viewOf(session);
   slot.value(
-    frontend.cluster.shards().map(({ members, ranges }) => ({
+    cluster.shards().map(({ members, ranges }) => ({
       slots: ranges.flatMap(({ first, last }) => [first, last]),
-      nodes: members.map((info, position) => nodeValue(frontend, info, position === 0)),
+      nodes: members.map((info, position) => nodeValue(cluster, info, position === 0)),
     })),
   );
 }
 
-function nodeValue({ cluster, member }: ServerContext, info: MemberInfo, isMaster: boolean): ReplyValue {
+function nodeValue(cluster: ClusterView, info: MemberInfo, isMaster: boolean): ReplyValue {
   const { host, port } = info.resp;
   return {
     id: cluster.nodeId(info.id),
@@ -104,7 +111,7 @@ function nodeValue({ cluster, member }: ServerContext, info: MemberInfo, isMaste
     endpoint: host,
     role: isMaster ? "master" : "replica",
     "replication-offset": 0,
-    health: member.reachable(info.id) ? "online" : "fail",
+    health: cluster.isOnline(info.id) ? "online" : "fail",
   };
 }
 
@@ -112,11 +119,13 @@ function nodeValue({ cluster, member }: ServerContext, info: MemberInfo, isMaste
  * Builds the reply of CLUSTER NODES. Lists only this region, so that a client that spreads its requests does not send
  * them far away. Every member is listed as a master: it is the first replica of some slots, and a replica of others.
  */
-function nodesText({ member, cluster }: ServerContext): string {
+function nodesText(session: Session): string {
+  const { member } = session.frontend;
+  const cluster = viewOf(session);
   const rangesOf = new Map(cluster.shards().map(({ members: [master], ranges }) => [master, ranges]));
   const lines = localMembers(member.topology).map((info) => {
     const address = `${info.resp.host}:${info.resp.port}@${info.peer.port}`;
-    const reachable = member.reachable(info.id);
+    const reachable = cluster.isOnline(info.id);
     const role = info.id === member.id ? "myself,master" : reachable ? "master" : "master,fail";
     const link = reachable ? "connected" : "disconnected";
     const state = `${cluster.nodeId(info.id)} ${address} ${role} - 0 0 ${member.topology.epoch} ${link}`;

@@ -1,7 +1,7 @@
 /**
  * The cluster as Redis Cluster clients see it: ranges of slots, each with a master and replicas. The master is the
- * first replica that this member can reach and that has warmed up. Any member serves any key, so an outdated view costs only extra messages
- * between members.
+ * first replica to which core sends clients (`ClientRouting`), so a sick member names its peers instead of itself. Any member serves any
+ * key, so an outdated view costs only extra messages between members.
  *
  * In Redis Cluster a master has the same replicas for all its slots, and clients rely on that: ioredis sends a pipeline
  * only if all its keys have equal lists of nodes. In kvorum the replicas vary by partition, so each master is listed
@@ -47,9 +47,12 @@ export class ClusterView {
   #reached = "";
   #ranges: readonly MasterSlotRange[] = [];
   #slotsOk = 0;
+  readonly #needsQuorums: boolean;
 
-  constructor(member: MemberApi) {
+  /** Without `needsQuorums`, the view is for clients that need only one replica, which a member that is cut off can still serve. */
+  constructor(member: MemberApi, needsQuorums = true) {
     this.#member = member;
+    this.#needsQuorums = needsQuorums;
   }
 
   /** Returns the slot ranges in ascending order. Together they cover all slots. */
@@ -93,6 +96,11 @@ export class ClusterView {
     return found;
   }
 
+  /** Whether cluster clients can use `member`: this member reaches it, or has named it as a master. */
+  isOnline(member: MemberId): boolean {
+    return this.#member.reachable(member) || this.ranges().some(({ members }) => members[0]?.id === member);
+  }
+
   /** The replicas of `partition` in the default namespace. */
   replicas(partition: number): readonly MemberId[] {
     const { topology } = this.#member;
@@ -102,27 +110,35 @@ export class ClusterView {
   /** The other members of this region that accept clients. */
   alternatives(): readonly MemberInfo[] {
     const { id: self, topology } = this.#member;
-    return localMembers(topology).filter(({ id }) => id !== self && this.#takesClients(id));
+    return localMembers(topology).filter(({ id }) => id !== self && this.#isOpen(id));
   }
 
-  #takesClients(id: MemberId): boolean {
+  #isOpen(id: MemberId): boolean {
     return this.#member.reachable(id) && !this.#member.isWarmingUp(id);
+  }
+
+  #destinations(): readonly MemberId[] {
+    const { topology, routing } = this.#member;
+    const { id: namespace } = defaultNamespace(topology);
+    if (this.#needsQuorums || routing.hasQuorums(namespace)) return routing.destinations(namespace);
+    return localMembers(topology).flatMap(({ id }) => (this.#isOpen(id) ? [id] : []));
   }
 
   #refresh(): void {
     const { topology } = this.#member;
+    const destinations = new Set(this.#destinations());
     const reached = topology.members
-      .map(({ id }) => Number(this.#member.reachable(id)) + Number(this.#takesClients(id)))
+      .map(({ id }) => Number(this.#member.reachable(id)) + 2 * Number(destinations.has(id)))
       .join("");
     const { epoch, members } = topology;
     if (epoch === this.#epoch && members === this.#members && reached === this.#reached) return;
     this.#epoch = epoch;
     this.#members = members;
     this.#reached = reached;
-    this.#build(topology);
+    this.#build(topology, destinations);
   }
 
-  #build(topology: Topology): void {
+  #build(topology: Topology, destinations: ReadonlySet<MemberId>): void {
     const partitions = topology.preferenceLists.length;
     const lists = topology.preferenceLists.map((_, partition) => this.replicas(partition));
     const shared = countShared(lists);
@@ -135,7 +151,7 @@ export class ClusterView {
     for (const [partition, replicas] of lists.entries()) {
       const reached = replicas.filter((id) => this.#member.reachable(id));
       if (reached.length > replicas.length / 2) this.#slotsOk += SLOTS / partitions;
-      const master = reached.find((id) => this.#takesClients(id)) ?? reached[0] ?? replicas[0];
+      const master = replicas.find((id) => destinations.has(id)) ?? reached[0] ?? replicas[0];
       assert(master !== undefined, "a partition has a replica");
       const members = nodes.get(master) ?? [
         ...nodesOf(master, shared.get(master) ?? new Map(), topology.members, replicas.length),

@@ -41,6 +41,7 @@ import {
   type VerifyHandler,
   type ValueType,
   type ReturnMode,
+  errorCodeOf,
 } from "@kvorum/core";
 import type { CommandAccess, KeyAccess } from "./command-info.ts";
 import { columnOfError } from "./command-meter.ts";
@@ -53,6 +54,8 @@ export interface SlotOwner {
   readonly closed: boolean;
   /** Whether the client's user is declared `workload:batch`. */
   readonly isBatch: boolean;
+  /** Whether the client should leave this member, and would not do so after `QUORUM`. */
+  readonly needsLoadingError: boolean;
   readonly writer: ReplyWriter;
   /** Counts a read of one key: a hit if `hasValue`, otherwise a miss. */
   onRead(hasValue: boolean): void;
@@ -373,7 +376,8 @@ export class ReplySlot
   error(text: string): void {
     this.report(text);
     this.column = columnOfError(text);
-    this.begin().error(text);
+    const isReplaced = errorCodeOf(text) === "QUORUM" && this.#ownerNow().needsLoadingError;
+    this.begin().error(isReplaced ? `LOADING this member is cut off; try another member: ${text}` : text);
     this.end();
   }
 

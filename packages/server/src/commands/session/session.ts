@@ -134,6 +134,8 @@ export interface ServerContext extends IterationEnd {
   readonly limits: RespLimits;
   readonly commands: CommandTable<CommandInfo>;
   readonly cluster: ClusterView;
+  /** The view for connections whose default R or W is 1. */
+  readonly clusterForOne: ClusterView;
   readonly slotMasters: SlotMasters;
   readonly events: Events;
   readonly stats: FrontendStats;

@@ -27,6 +27,9 @@ import { Replies } from "./replies.ts";
 /** A client that has sent nothing for this long counts as idle, and can be disconnected immediately before a planned stop. */
 const AT_REST_MS = 100;
 
+/** A client that has connected less than this long ago may still be logging in, so nothing is known about its commands yet. */
+const NEW_MS = 1_000;
+
 /** A client that accepts no output for this long may be blocked in a send. A slow link needs about as long for one write. */
 const BLOCKED_IN_SEND_MS = 200;
 
@@ -34,7 +37,7 @@ const BLOCKED_IN_SEND_MS = 200;
  * A connection only moves down this list.
  *
  * - `open`: commands are accepted.
- * - `leaving`: the member is about to stop, so the connection closes as soon as its client is between requests.
+ * - `leaving`: the member is about to stop or turns clients away, so the connection closes as soon as its client is between requests.
  * - `closing`: input is discarded, and the socket is ended after the last reply.
  * - `closed`: the socket is destroyed. Results that arrive later are dropped.
  */
@@ -48,6 +51,7 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
   readonly connectedMs = Date.now();
   lastInputMs = this.connectedMs;
   lastCommand = "";
+  usesKvCommands = false;
   readonly guest: User;
   namespace: NamespaceId;
   readonly choice = new KeyspaceChoice();
@@ -270,7 +274,22 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
     if (isMoving && this.protocol === 3) {
       this.replies.push(movingNotice(this.wantsMoves === "address" ? other : null));
       this.#scheduleFlush();
-    } else if (this.#isQuiet && Date.now() - this.lastInputMs > AT_REST_MS) this.closeAfterReplies();
+    } else this.#closeBetweenRequests();
+  }
+
+  /**
+   * Makes the client connect again, so that its load balancer can choose another member. A client that uses kvorum's own commands
+   * stays: it may be an operator, need only one replica, or have settings that its library would not restore.
+   */
+  dismiss(): void {
+    if (this.usesKvCommands || this.#phase !== "open" || Date.now() - this.connectedMs < NEW_MS) return;
+    const text = "this member cannot serve requests, so the client should connect to another one";
+    this.frontend.closing("unavailable", text, this.address);
+    this.#closeBetweenRequests();
+  }
+
+  #closeBetweenRequests(): void {
+    if (this.#isQuiet && Date.now() - this.lastInputMs > AT_REST_MS) this.closeAfterReplies();
     else if (this.#phase === "open") this.#phase = "leaving";
   }
 

@@ -76,6 +76,7 @@ export interface PipelineHost extends Session, Resumable {
   readonly acceptsCommands: boolean;
   ageMs: number;
   lastCommand: string;
+  usesKvCommands: boolean;
   onReply(): void;
   refuseUnfinished(reason: CloseReason, text: string): void;
 }
@@ -134,6 +135,14 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
 
   get isBatch(): boolean {
     return this.#session.user.account.workload === "batch";
+  }
+
+  /** redis-py refreshes its slot map only after an error that it takes for a failed connection, such as `LOADING`. */
+  get needsLoadingError(): boolean {
+    const { libraryName, usesKvCommands, namespace, frontend } = this.#session;
+    return (
+      libraryName.startsWith("redis-py") && !usesKvCommands && frontend.member.routing.turnsAway(namespace)
+    );
   }
 
   /** A client that has set a longer timeout than the default is assumed to prefer waiting to being refused. */
@@ -493,6 +502,7 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     this.#order.add(slot);
     this.#frontend.stats.commands++;
     this.#session.lastCommand = found.name;
+    if (found.group === "kvorum") this.#session.usesKvCommands = true;
     return slot;
   }
 

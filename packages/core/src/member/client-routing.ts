@@ -1,0 +1,146 @@
+/**
+ * Decides which members clients should use (design/requests.md#sick-members). A member that runs but cannot serve is worse than a dead
+ * one unless its clients leave, so it turns them away, but only if another member may do better.
+ */
+import { slotsOfPartition } from "../algorithms/ring/placement.ts";
+import { isServedIn, localMembers } from "../algorithms/ring/regions.ts";
+import type { PeerTable } from "../cluster/peers/peer-table.ts";
+import type { KeyPlacement } from "../cluster/topology/key-placement.ts";
+import type { Limits } from "../model/limits.ts";
+import type { MemberId } from "../model/member.ts";
+import { type NamespaceId, type NamespaceInfo, allowsPlainWrites } from "../model/namespace.ts";
+import type { RegionId, Topology } from "../model/topology.ts";
+
+interface ClientRoutingDeps {
+  readonly self: MemberId;
+  readonly topology: Topology;
+  readonly limits: Limits;
+  readonly placement: KeyPlacement;
+  /** A function, because the links are built later: they call `onBeat`. */
+  readonly peers: () => PeerTable;
+  /** Whether this member refuses every request, because it is recovering or its disk has stalled. */
+  readonly isRefusing: () => boolean;
+  readonly isWarmingUp: (member: MemberId) => boolean;
+}
+
+/** How many of a namespace's partitions have a quorum. */
+type Coverage = "all" | "some" | "none";
+
+/** The members that count: those that this member reaches, those of its region that it reaches, or the silent ones of its region. */
+type Among = "reached" | "local" | "silent";
+
+/** A member tells its peers that it is impaired once it has lacked a quorum for this long. Shorter gaps occur at every start. */
+const IMPAIRED_AFTER_MS = 1_000;
+
+export class ClientRouting {
+  readonly #deps: ClientRoutingDeps;
+  /** For how long this member has lacked a quorum. Counted in heartbeats, so that a pause of the process does not count. */
+  #shortMs = 0;
+  readonly #coverages = new Map<`${Among} ${NamespaceId}`, Coverage>();
+  /** The epoch and the members that were not reached when `#coverages` was filled. */
+  #cacheKey = "";
+  #reachesAll = false;
+
+  constructor(deps: ClientRoutingDeps) {
+    this.#deps = deps;
+  }
+
+  /** Whether some keys have lacked a quorum here for a while, even if another region serves them. Pings report this to the peers. */
+  get isImpaired(): boolean {
+    return this.#shortMs >= IMPAIRED_AFTER_MS;
+  }
+
+  /** To be called every `pingEveryMs`. */
+  onBeat(): void {
+    const { topology, limits, isRefusing } = this.#deps;
+    this.#refresh();
+    const lacksQuorum = ({ id }: NamespaceInfo): boolean =>
+      this.#coverage("local", id) !== "all" || this.#coverage("reached", id) !== "all";
+    const isShort = !this.#reachesAll && !isRefusing() && topology.namespaces.some(lacksQuorum);
+    this.#shortMs = isShort ? this.#shortMs + limits.pingEveryMs : 0;
+  }
+
+  /** Whether this member reaches a quorum for every key of the namespace, in whichever regions its policy allows. */
+  hasQuorums(namespace: NamespaceId): boolean {
+    this.#refresh();
+    return this.#coverage("reached", namespace) === "all";
+  }
+
+  /** Whether the namespace's clients should leave this member, unless they need only one replica. */
+  turnsAway(namespace: NamespaceId): boolean {
+    const { topology, isRefusing } = this.#deps;
+    this.#refresh();
+    if (this.#reachesAll) return false;
+    const peers = this.#deps.peers();
+    const reached = localMembers(topology).filter(({ id }) => peers.reachable(id));
+    if (isRefusing() && reached.length > 0) return true;
+    // If replicas had failed, the peers would lack the same quorums, and would have said so by now.
+    if (this.#shortMs >= 2 * IMPAIRED_AFTER_MS && reached.some(({ id }) => !peers.isPeerImpaired(id)))
+      return true;
+    // This member can serve nothing, and the silent members of its region may have quorums among themselves.
+    return this.#coverage("reached", namespace) === "none" && this.#coverage("silent", namespace) !== "none";
+  }
+
+  /** The members of this region to which the namespace's clients should be sent. They may include this member. */
+  destinations(namespace: NamespaceId): MemberId[] {
+    const { self, topology, isRefusing, isWarmingUp } = this.#deps;
+    const peers = this.#deps.peers();
+    const turnsAway = this.turnsAway(namespace);
+    // A member that is cut off must assume that the silent members are running.
+    const trustsSilent = turnsAway && this.#coverage("local", namespace) !== "all";
+    const acceptsImpaired = turnsAway ? isRefusing() : this.isImpaired;
+    const isUsable = (id: MemberId): boolean => {
+      if (id === self) return !turnsAway && !isRefusing();
+      if (!peers.reachable(id)) return trustsSilent && peers.isSilent(id);
+      return acceptsImpaired || !peers.isPeerImpaired(id);
+    };
+    return localMembers(topology).flatMap(({ id }) => (isUsable(id) && !isWarmingUp(id) ? [id] : []));
+  }
+
+  #isReached(member: MemberId): boolean {
+    const { self, peers, isRefusing } = this.#deps;
+    return member === self ? !isRefusing() : peers().reachable(member);
+  }
+
+  #refresh(): void {
+    const { topology, peers } = this.#deps;
+    let missing = "";
+    for (const { id } of topology.members)
+      if (!this.#isReached(id)) missing += `${peers().isSilent(id) ? "?" : "-"}${id}`;
+    this.#reachesAll = missing === "";
+    const key = `${topology.epoch}${missing}`;
+    if (key !== this.#cacheKey) this.#coverages.clear();
+    this.#cacheKey = key;
+  }
+
+  /** A namespace that this region does not serve counts as covered, because no other member of the region would do better. */
+  #coverage(among: Among, namespace: NamespaceId): Coverage {
+    const { topology, placement } = this.#deps;
+    const cached = this.#coverages.get(`${among} ${namespace}`);
+    if (cached !== undefined) return cached;
+    const info = placement.namespace(namespace);
+    if (info === null || !isServedIn(info, topology.region)) return "all";
+    const partitions = topology.preferenceLists.length;
+    const { length } = topology.preferenceLists.filter((_, partition) =>
+      this.#hasQuorum(among, info, slotsOfPartition(partition, partitions).first),
+    );
+    const coverage = length === partitions ? "all" : length > 0 ? "some" : "none";
+    this.#coverages.set(`${among} ${namespace}`, coverage);
+    return coverage;
+  }
+
+  #hasQuorum(among: Among, info: NamespaceInfo, slot: number): boolean {
+    const { topology, placement, peers } = this.#deps;
+    const counts = (id: MemberId): boolean =>
+      among === "silent" ? peers().isSilent(id) : this.#isReached(id);
+    const hasMajority = (region: RegionId): boolean => {
+      const replicas = placement.replicasIn(region, info.id, slot);
+      return replicas.filter(counts).length > replicas.length / 2;
+    };
+    if (among !== "reached" || allowsPlainWrites(info.policy)) return hasMajority(topology.region);
+    if (info.policy === "merge")
+      return topology.regions.some(({ id }) => isServedIn(info, id) && hasMajority(id));
+    const { regions } = placement.decisionOf(info.id);
+    return regions.filter(hasMajority).length > regions.length / 2;
+  }
+}
