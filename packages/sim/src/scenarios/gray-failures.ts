@@ -2,6 +2,9 @@
  * Checks that a sick member, zone or region is no worse than a dead one. The same load runs twice: once while that part of the cluster
  * has a gray failure (it runs, but not correctly), and once while it is switched off. In each namespace and for each kind of request, the
  * healthy members must not fail more requests in the first run than in the second, and no acknowledged write may be lost.
+ *
+ * Clients leave a dead member, so they must also leave a sick one: after `NOTICED_MS`, it must either turn its clients away or serve
+ * them, and the other members must keep theirs.
  */
 import { DEFAULT_LIMITS, type MemberId, Prng } from "@kvorum/core";
 import type { CoreCode } from "../environment/core-code.ts";
@@ -105,6 +108,8 @@ export interface GrayResult {
 
 /** A fault outlasts the requests that begin with it. */
 const SICK_MS = DEFAULT_LIMITS.requestTimeoutMs + 1_500;
+/** By then, a sick member must have noticed its fault. A stalled disk takes `diskTimeoutMs`, and a partial cut about as long. */
+const NOTICED_MS = 3_500;
 const RECOVERY_MS = 2_500;
 const REPLICATION_MS = 1_000;
 /** A member whose clock was fast rejoins within twice that offset after the correction. */
@@ -118,6 +123,12 @@ const LIMITS = {
   valueCacheBytesMax: 8_192,
   contextCacheEntriesMax: 32,
 };
+
+/** Whether a request needs a particular region: it is a write to each region, or a single region decides it. */
+export function needsOneRegion({ command, kind, namespace }: LoadRequest): boolean {
+  const isConditional = (kind !== "plain" || command === "DEL") && kind !== "scanning";
+  return command === "PUT to each region" || (namespace <= 2 && isConditional);
+}
 
 class GrayRun {
   readonly sim: SimCluster;
@@ -177,6 +188,27 @@ class GrayRun {
     load.run(SICK_MS);
   }
 
+  /**
+   * Describes the clients that a sick member has neither served nor turned away, and those that a healthy one has turned away. Call it
+   * at the end of the fault. The clients of a sick region have no other member to use, so it is not checked.
+   */
+  misroutedClients(): string[] {
+    const late = this.load.requests.filter(({ sentUs }) => sentUs >= this.#beganUs + 1_000 * NOTICED_MS);
+    const stranded = late.find(
+      (request) =>
+        this.#sick.includes(request.member) &&
+        request.wasWelcome &&
+        request.code !== null &&
+        request.failure !== "" &&
+        !(this.sim.topology.regions.length > 1 && needsOneRegion(request)),
+    );
+    const expelled = late.find(({ member, wasWelcome }) => this.#healthy.includes(member) && !wasWelcome);
+    return [
+      ...(stranded ? [`a sick member kept a client that it cannot serve: ${describeRequest(stranded)}`] : []),
+      ...(expelled ? [`a healthy member turned a client away: ${describeRequest(expelled)}`] : []),
+    ];
+  }
+
   /** Runs the rest of the load, and returns the requests that healthy members have received since the fault began. */
   finish(): LoadRequest[] {
     this.load.run(RECOVERY_MS);
@@ -217,6 +249,7 @@ export function runGrayFailure(
 ): GrayResult {
   const run = new GrayRun(code, setup);
   run.runWith(GRAY_FAILURES[failure]);
+  const misrouted = setup.part === "region" ? [] : run.misroutedClients();
   run.sim.healAll();
   for (const member of run.sim.members) member.isAtReserve = false;
   const requests = run.finish();
@@ -233,7 +266,7 @@ export function runGrayFailure(
   );
   // Writes can conflict only if a whole region is out of touch with the others.
   const lostWrites = run.lostWrites(setup.part === "region");
-  return { requests, lostWrites, problems: [...worse, ...lostWrites] };
+  return { requests, lostWrites, problems: [...worse, ...misrouted, ...lostWrites] };
 }
 
 /** Runs one gray failure in a random cluster, and returns a description of each problem. Consecutive seeds cover all failures. */

@@ -53,6 +53,8 @@ export interface LoadRequest {
   /** The number that the request writes or adds; 0 if it is not tracked. */
   readonly value: number;
   readonly sentUs: number;
+  /** Whether the member was running and wanted clients when the request was sent. Otherwise, a real client would have left it. */
+  readonly wasWelcome: boolean;
   endedUs: number;
   /** Null until the reply arrives. */
   code: OutcomeCode | null;
@@ -259,7 +261,8 @@ export class MixedLoad {
 
   #record(target: Target, key: string, value = 0): LoadRequest {
     const open = { sentUs: this.#sim.scheduler.nowUs, endedUs: Infinity, code: null, failure: "no reply" };
-    const request = { ...target, kind: COMMANDS[target.command], key, value, ...open };
+    const wasWelcome = this.#api(target.member)?.routing.turnsAway(target.namespace) === false;
+    const request = { ...target, kind: COMMANDS[target.command], key, value, wasWelcome, ...open };
     this.requests.push(request);
     return request;
   }

@@ -6,6 +6,7 @@ import {
   GRAY_FAILURE_NAMES,
   GRAY_SETUPS,
   type GrayFailure,
+  needsOneRegion,
   runGrayFailure,
   runSwitchedOff,
 } from "../scenarios/gray-failures.ts";
@@ -32,15 +33,9 @@ describe.each(Object.entries(GRAY_SETUPS))(
     test.each(IS_NIGHTLY ? GRAY_FAILURE_NAMES : (IN_GATE[name] ?? []))("when %s", (failure) => {
       baseline ??= runSwitchedOff(core, setup);
       // Without this check, a fault that also breaks the baseline would go unnoticed.
-      expect(baseline.filter((each) => each.failure !== "" && !mayFail(setup.part, each))).toEqual([]);
+      const mayFail = (each: LoadRequest): boolean => setup.part === "region" && needsOneRegion(each);
+      expect(baseline.filter((each) => each.failure !== "" && !mayFail(each))).toEqual([]);
       expect(runGrayFailure(core, setup, failure, baseline).problems).toEqual([]);
     });
   },
 );
-
-/** Only a request that needs a particular region may fail: a write to each region, or one that a single region decides. */
-function mayFail(part: string, { command, kind, namespace }: LoadRequest): boolean {
-  const isDecidedByOneRegion =
-    namespace <= 2 && (kind !== "plain" || command === "DEL") && kind !== "scanning";
-  return part === "region" && (command === "PUT to each region" || isDecidedByOneRegion);
-}
