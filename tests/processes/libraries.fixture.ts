@@ -9,7 +9,7 @@ import { read, root } from "../conventions/sources.ts";
 const FOLDER = "tests/processes/libraries";
 const folder = join(root, FOLDER);
 /** What other languages install is inside `node_modules` too, because git and every tool skip that name. */
-const installed = (path: string): string => join(folder, "node_modules", path);
+export const installed = (path: string): string => join(folder, "node_modules", path);
 const python = installed(".venv/bin/python");
 
 type Words = readonly [program: string, ...words: string[]];

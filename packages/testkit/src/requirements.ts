@@ -45,6 +45,7 @@ const REQUIREMENTS = {
   etcd: programs(condaForge("etcd"), "etcd", "etcdctl"),
   garage: programs(condaForge("garage"), "garage"),
   go: programs(debian("golang-go ca-certificates"), "go"),
+  haproxy: programs(debian("haproxy"), "haproxy"),
   helm: programs(condaForge("kubernetes-helm"), "helm"),
   java: programs(debian("default-jdk-headless maven"), "javac", "mvn"),
   kubelets: {
@@ -66,6 +67,7 @@ const REQUIREMENTS = {
     advice: `be root (in a container: a privileged one), and ${debian("iproute2 mount")}`,
     needsRoot: true,
   },
+  nftables: programs(debian("nftables"), "nft"),
   "open-files": { probe: '[ "$(ulimit -n)" -ge 4096 ]', advice: "raise the hard limit: ulimit -n 4096" },
   openssl: programs(debian("openssl"), "openssl"),
   php: {

@@ -19,6 +19,11 @@
       <artifactId>lettuce-core</artifactId>
       <version>6.6.0.RELEASE</version>
     </dependency>
+    <dependency>
+      <groupId>redis.clients</groupId>
+      <artifactId>jedis</artifactId>
+      <version>6.2.0</version>
+    </dependency>
   </dependencies>
   <build>
     <directory>node_modules/.java</directory>
