@@ -141,14 +141,11 @@ test("a context is accepted if its reader has seen all siblings", () => {
   expect(ask("MGET stale fresh")).toEqual(["3", "7"]);
 });
 
-test("every R shows the join, and W cannot exceed a majority of the region", () => {
+test("every R shows the join", () => {
   diverge(["q"], "INCR $key", "INCR $key");
   const using = (option: string, text: string): Reply =>
     ask(`KV.DEFAULTS RESET ; KV.DEFAULTS ${option} ; ${text}`);
   for (const r of ["1", "quorum", "all"]) expect(using(`R ${r}`, "GET q")).toBe("2");
-  for (const w of ["all", "each_quorum"])
-    expect(using(`W ${w}`, "SET w 1")).toMatch(/W cannot exceed a majority/);
-  for (const w of ["1", "quorum"]) expect(using(`W ${w}`, "SET w 1")).toBe("OK");
 });
 
 test("R each_quorum joins versions that no single replica holds together", () => {

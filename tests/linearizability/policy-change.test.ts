@@ -49,18 +49,13 @@ test.each([
   expect(cluster.ask(1, `KV.ADMIN SET-NAMESPACE default POLICY ${policy}`)).toContain("can be changed only");
 });
 
-const NEEDS_MAJORITY = [
-  "KV.PUT $key v W all",
-  "KV.DEL $key W 3",
-  "KV.PUT $key v W each_quorum",
-  "SET $key 1 ; KV.PUT $key 2 CONTEXT $context",
-];
+const OUTDATED_CONTEXT = ["SET $key 1 ; KV.PUT $key 2 CONTEXT $context"];
 /** These members allow every flush. `flush.test.ts` checks that FLUSHDB is otherwise refused under `strong`. */
 const NOT_IN_STRONG = ["MULTI ; SET $key 1 ; SET $other 1 ; EXEC"];
 
 test.each([
-  ["merge", NEEDS_MAJORITY],
-  ["strong", [...NEEDS_MAJORITY, ...NOT_IN_STRONG]],
+  ["merge", OUTDATED_CONTEXT],
+  ["strong", [...OUTDATED_CONTEXT, ...NOT_IN_STRONG]],
 ])("only the documented commands stop working under %s", (policy, documented) => {
   const cluster = new VirtualCluster({ members: 3 });
   const samples = SAMPLES.map(({ words }) => words.join(" "));
@@ -68,7 +63,10 @@ test.each([
     ...samples,
     "KV.GET $key R all",
     "KV.PUT $key v W one",
-    ...NEEDS_MAJORITY,
+    "KV.PUT $key v W all",
+    "KV.DEL $key W 3",
+    "KV.PUT $key v W each_quorum",
+    ...OUTDATED_CONTEXT,
     ...NOT_IN_STRONG,
   ];
   const failing = (round: string): string[] =>

@@ -194,7 +194,6 @@ async function policyPreview(
     "FLUSHDB, unless allowFlush is set",
   ];
   const failing = [
-    "writes with W all, W each_quorum, or another W above a majority",
     "writes with an outdated context, which fail with CONFLICT instead of creating a sibling",
     "SET and DEL while most of the key's replicas are down, even with W one",
     ...(policy === "strong" ? onlyUnderStrong : []),

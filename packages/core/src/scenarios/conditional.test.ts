@@ -146,12 +146,10 @@ describe("a conditional write", () => {
 });
 
 describe("a namespace whose policy is strong", () => {
-  it("rejects a W that exceeds a majority", () => {
+  it("waits for a majority, or for W replicas if that is more", () => {
     const cluster = new TestCluster(3, {}, "strong");
-    for (const w of [ALL, 3, EACH_QUORUM])
-      expect(cluster.set(1, "key", "1", { w })).toMatchObject({ code: "INVALID", receipt: null });
-    expect(cluster.values(3, "key")).toEqual([]);
-    for (const w of [1, 2, QUORUM]) expect(cluster.set(1, "key", "1", { w }).code).toBe("OK");
+    const needed = [1, QUORUM, EACH_QUORUM, 3, ALL].map((w) => cluster.set(1, "key", "1", { w }).receipt?.w);
+    expect(needed).toEqual([2, 2, 2, 3, 3]);
   });
 
   it("uses Paxos for every write, and serves serial reads", () => {

@@ -60,8 +60,8 @@ export interface ConditionalEnvelope {
   /** The actor of conditional writes (`DecidingRegions.actorEpoch`) that the request is meant for. Outcomes do not outlive their actor. */
   readonly run: Epoch;
   /**
-   * For a request from a region that does not decide: that region's record (empty if it has none). The reply then
-   * returns the new record. Null for a request from the deciding region.
+   * Null unless the reply is to return the new record, which the asking member then replicates. A request from a region that does
+   * not decide carries that region's record here. Empty if there is no record to carry.
    */
   readonly carried: Bytes | null;
 }

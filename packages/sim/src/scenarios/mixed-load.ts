@@ -137,12 +137,8 @@ export class MixedLoad {
       }
       case "PUT with a context":
         return this.#readModifyWrite(target, scratch);
-      case "PUT to each region": {
-        const { policy } = this.#sim.topology.namespaces.find(({ id }) => id === target.namespace) ?? {};
-        return this.#put(target, scratch, {
-          w: policy === "siblings" || policy === "lww" ? EACH_QUORUM : QUORUM,
-        });
-      }
+      case "PUT to each region":
+        return this.#put(target, scratch, { w: EACH_QUORUM });
       case "SET NX": {
         const spec = { condition: "absent", change: "put", value: keyBytes("0") } as const;
         return void this.#conditional(this.#record(target, scratch), spec);

@@ -22,7 +22,7 @@ import { seenOf, seenWith } from "../../algorithms/version/seen-context.ts";
 import type { DecisionStatus } from "../../wire/conditional.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
 import type { BuiltWrite } from "../write/build-record.ts";
-import type { Replication } from "../write/replication.ts";
+import type { Commit } from "../write/commit.ts";
 import { receiptFor } from "../write/write-outcome.ts";
 import type { ConditionalJob } from "./conditional-job.ts";
 import { actorClockIn, writeJoin } from "./merge-write.ts";
@@ -195,18 +195,23 @@ export function newWritesOf({ jobs, evaluations }: ProposalPlan): BuiltWrite[] {
   );
 }
 
-/** Ends each job with its result. `replication` is that of the commit phase, or null if the plan needed no Paxos round. */
-export function answerAll(deps: CoordinatorDeps, plan: ProposalPlan, replication: Replication | null): void {
+/** Ends each job with its result. `commit` is null if the plan needed no Paxos round. */
+export function answerAll(deps: CoordinatorDeps, plan: ProposalPlan, commit: Commit | null): void {
   for (const [i, job] of plan.jobs.entries()) {
     const evaluation = plan.evaluations[i];
     if (evaluation === undefined) continue;
     const { code, text, existed, bytes, clock } = evaluation;
-    const wantsReceipt = clock !== 0 && replication !== null && job.request.wantReceipt;
+    const wantsReceipt = clock !== 0 && commit !== null && job.request.wantReceipt;
     const receipt = wantsReceipt
-      ? receiptFor(deps, job.request, evaluation.written ?? writtenElsewhere(plan, job, clock), replication)
+      ? receiptFor(
+          deps,
+          job.request,
+          evaluation.written ?? writtenElsewhere(plan, job, clock),
+          commit.holders,
+        )
       : null;
     const record = job.envelope.carried === null ? EMPTY_BYTES : (plan.record ?? EMPTY_BYTES);
-    const decisionStatus = decisionStatusOf(evaluation, replication !== null);
+    const decisionStatus = decisionStatusOf(evaluation, commit !== null);
     const nowMs = plan.timesMs[i] ?? plan.nowMs;
     job.end({ code, text, existed, bytes, nowMs, receipt, decisionStatus, record });
   }

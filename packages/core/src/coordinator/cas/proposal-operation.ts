@@ -36,7 +36,6 @@ import { lingerMs, lingerTarget } from "../operation/linger.ts";
 import { STALLED } from "../operation/request-checks.ts";
 import { writeOver } from "../write/build-record.ts";
 import { Commit } from "../write/commit.ts";
-import type { Replication } from "../write/replication.ts";
 import { Acceptors } from "./acceptors.ts";
 import { backoffMs } from "./backoff.ts";
 import { type BatchRules, batchRules } from "./batch-rules.ts";
@@ -659,12 +658,12 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
    * Ends the commit phase, if there is one. If replicas have yet to answer, a straggler watch takes over this
    * operation's ID to receive their replies.
    */
-  #endCommit(): Replication | null {
+  #endCommit(): Commit | null {
     const commit = this.#committing;
     this.#committing = null;
     if (commit === null) return null;
     if (commit.stop(this.id)) this.id = 0;
-    return commit.replication;
+    return commit;
   }
 
   /** Starts a phase under a new operation ID, so that late replies to earlier phases are dropped. */

@@ -26,7 +26,7 @@ export function serialRead({ namespace, key, timeoutMs }: GetRequest): Condition
  * that context was read. An `expire` that names a type, as GETEX does, returns the value.
  */
 export function conditionalPut(request: PutRequest): ConditionalRequest {
-  const { namespace, key, value, type, kind, context, expiryMs, wantReceipt, timeoutMs } = request;
+  const { namespace, key, value, type, kind, context, expiryMs, w, wantReceipt, timeoutMs } = request;
   if (kind === "expire") {
     const condition = expiryMs === 0 && type === undefined ? "has-expiry" : "present";
     return {
@@ -38,6 +38,7 @@ export function conditionalPut(request: PutRequest): ConditionalRequest {
       type,
       expiryMs,
       want: type === undefined ? "nothing" : "before",
+      w,
       timeoutMs,
     };
   }
@@ -52,6 +53,7 @@ export function conditionalPut(request: PutRequest): ConditionalRequest {
     value: kind === "put" ? value : EMPTY_BYTES,
     type,
     expiryMs,
+    w,
     wantReceipt,
     timeoutMs,
   };

@@ -153,6 +153,13 @@ export function countFailure(counters: Counters, code: OutcomeCode): void {
   counters.failures.set(code, (counters.failures.get(code) ?? 0) + 1);
 }
 
+/** How many of `members` can serve requests, including this member if it is one of them. */
+export function reachableAmong({ self, peers }: CoordinatorDeps, members: readonly MemberId[]): number {
+  let count = 0;
+  for (const member of members) if (member === self || peers.reachable(member)) count++;
+  return count;
+}
+
 export abstract class CoordinatorOperation extends Operation<CoordinatorDeps> {
   /**
    * Retires the operation and reports its latency to the budget that throttles background work. Failures are not

@@ -29,6 +29,11 @@ import type { GetResult, Receipt } from "./request.ts";
 export interface ConditionalRequest extends ForwardedConditional {
   readonly timeoutMs: number;
   /**
+   * The write quorum, as in `PutRequest`. A majority decides in any case, and that is the default. With a larger quorum, the answer
+   * waits until that many replicas have the resulting record on disk, even if the request has changed nothing. Reads ignore it.
+   */
+  readonly w?: number;
+  /**
    * An earlier, still unanswered conditional write of the same key by the same client. This request takes effect after
    * it, and both can share a round. A request can have at most one follower.
    */

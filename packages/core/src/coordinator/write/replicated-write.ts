@@ -48,6 +48,8 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
   #wasSent = false;
   /** True once the write is queued for the other regions, or if it need not be sent there. */
   protected isEnqueued = false;
+  /** False for a record that Paxos has chosen, which may be replicated under every policy. */
+  protected readonly isPlain: boolean = true;
 
   /** `deadlineMs` is on the monotonic clock of `Timers`. */
   constructor(
@@ -188,7 +190,7 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     const { namespace, w: asked, durability } = this.#settings;
     const slot = slotOfRecordKey(this.where.storageKey);
     // Sending the write again could get it acknowledged although the first write under the new policy has not seen it.
-    if (placement.hasChangedPolicy(namespace)) this.refuse("EPOCH", POLICY_CHANGED);
+    if (this.isPlain && placement.hasChangedPolicy(namespace)) this.refuse("EPOCH", POLICY_CHANGED);
     if (this.isDone || placement.sinceOf(slot) <= this.#placementEpoch) return;
     const { members, extra } = placement.electorateOf(namespace, slot);
     if (placement.isHandedOver(namespace) || members.length === 0) {

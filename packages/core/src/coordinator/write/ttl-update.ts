@@ -2,7 +2,7 @@
  * EXPIRE, PERSIST and GETEX without Paxos, in a region that does not decide or with a W of the client's choice
  * (design/conditional-writes.md#ttl-updates): reads a majority, gives the live values a new expiry, and replicates the record. No dot
  * is issued, so a TTL update makes no sibling and undoes no delete. A concurrent INCR keeps the new expiry, and a concurrent SET
- * replaces it (`algorithms/version/ttl.ts`, ).
+ * replaces it (`algorithms/version/ttl.ts`).
  */
 import type { Bytes } from "../../base/bytes.ts";
 import { QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
@@ -15,7 +15,7 @@ import { GetOperation } from "../read/get-operation.ts";
 import type { GetHandler, GetResult, PutRequest } from "../request/request.ts";
 import { ReplicatedWrite, type WriteDetails, POLICY_CHANGED } from "./replicated-write.ts";
 import type { WriteHandler } from "./write-outcome.ts";
-import type { WritePlacement } from "./write-placement.ts";
+import { type WritePlacement, exceedsMajority } from "./write-placement.ts";
 import { excludesPlainWrites } from "../../algorithms/version/record-layout.ts";
 
 export class TtlUpdate extends ReplicatedWrite implements GetHandler, TimestampWaiter {
@@ -73,8 +73,9 @@ export class TtlUpdate extends ReplicatedWrite implements GetHandler, TimestampW
       isLiveVersion(version, read.nowMs) && version.expiryMs !== expiryMs;
     if (this.#before === null || !versionsOf(record).some(differs)) {
       // The expiry needs no change, but the reply depends on this record. If replicas differ, replicate it first so
-      // that the next reader sees it too.
-      if (read.isDivergent) this.send(record, false);
+      // that the next reader sees it too. A larger quorum includes members that were not read, and they may differ.
+      if (read.isDivergent || exceedsMajority(this.deps, this.where.storageKey, this.#request.w))
+        this.send(record, false);
       else this.finish("OK", "");
       return;
     }

@@ -40,11 +40,14 @@ export interface WriteHandler {
   onWriteEnd(end: WriteOutcome): void;
 }
 
+/** The members that have acknowledged a write. */
+export type Holders = Pick<Replication, "place" | "replicas" | "fallbacks" | "fsynced">;
+
 export function receiptFor(
   deps: CoordinatorDeps,
   request: Pick<PutRequest, "namespace" | "key">,
   written: Pick<BuiltWrite, "version" | "seen">,
-  replication: Pick<Replication, "place" | "replicas" | "fallbacks" | "fsynced">,
+  replication: Holders,
 ): RemoteReceipt {
   const scope = { cluster: deps.clusterHash, namespace: request.namespace };
   const seen = written.version.merge === undefined ? written.seen : seenOfJoin(written.version);

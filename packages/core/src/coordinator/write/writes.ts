@@ -27,7 +27,7 @@ import { type CheckedWrite, ClockRound } from "./clock-round.ts";
 import { ForwardWrite } from "./forward-operation.ts";
 import { PutOperation, type ReadyWrite } from "./put-operation.ts";
 import type { WriteOutcome, WriteHandler } from "./write-outcome.ts";
-import type { WritePlacement } from "./write-placement.ts";
+import { type WritePlacement, exceedsMajority } from "./write-placement.ts";
 import { SharedRound, SharedRounds } from "../operation/shared-rounds.ts";
 
 /** Queue of the writes of one key that have not yet been coordinated or forwarded, in arrival order. */
@@ -205,7 +205,9 @@ export class Writes {
     const live = read.newestLive();
     // Skip the write only if the replicas agree that there is no value. A tombstone at only some of them may come from
     // a failed delete, and others may still show the value. An expired value counts too: its extension may be in flight.
-    if (!hasLive(record, 0) && !read.isDivergent) {
+    // And a majority that agrees says nothing about the further members that a larger quorum asks for.
+    const isSettled = record === null || !exceedsMajority(this.#deps, place.storageKey, request.w);
+    if (!hasLive(record, 0) && !read.isDivergent && isSettled) {
       handler.onWriteEnd({ code: "OK", text: "", existed: false, coordinator: 0, written: null });
       return;
     }

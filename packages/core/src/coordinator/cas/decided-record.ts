@@ -1,0 +1,129 @@
+/**
+ * Replicates the record that Paxos has decided, from the member that received the request (design/conditional-writes.md#larger-write-quorums).
+ * That member stores the result of another region in its own, and collects the acknowledgments that `W all` and `W each_quorum` need
+ * beyond the proposer's majority.
+ */
+import type { Bytes } from "../../base/bytes.ts";
+import type { OutcomeCode } from "../../base/outcome.ts";
+import type { MemberId } from "../../model/member.ts";
+import { EACH_QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
+import { majorityOf } from "../../algorithms/quorum/regions.ts";
+import { isRecord, latestClock } from "../../algorithms/version/record.ts";
+import type { ConditionalOutcome } from "../../wire/conditional.ts";
+import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
+import { type CoordinatorDeps, reachableAmong } from "../operation/coordination.ts";
+import type { Refusal } from "../operation/request-checks.ts";
+import { EachRegion, awaitRegions } from "../write/each-region.ts";
+import { ReplicatedWrite, type WriteDetails, type WriteSettings } from "../write/replicated-write.ts";
+import type { WriteOutcome } from "../write/write-outcome.ts";
+import { failedOutcome } from "./conditional-job.ts";
+
+/** A record that Paxos has chosen, and the quorum `w` of this region's replicas that is to store it. */
+export interface DecidedRecord extends Omit<WriteSettings, "durability"> {
+  readonly storageKey: Bytes;
+  /** Retained, not copied. */
+  readonly record: Bytes;
+  /** Deadline, on the monotonic clock of `Timers`. */
+  readonly deadlineMs: number;
+}
+
+/** The result of replicating a decided record: the `replicas` of this region that have it on disk, of the `w` that were needed. */
+interface Stored extends Refusal {
+  readonly replicas: readonly MemberId[];
+  readonly w: number;
+}
+
+/**
+ * Returns a refusal if too few members are reachable for a `w` above a majority, otherwise null. Deciding such a write would leave
+ * its client with an unknown outcome, and an increment cannot be repeated safely then.
+ */
+export function largeQuorumRefusal(deps: CoordinatorDeps, storageKey: Bytes, w: number): Refusal | null {
+  const { topology, placement } = deps;
+  for (const { id, name } of topology.regions) {
+    const isHere = id === topology.region;
+    if (!isHere && (w !== EACH_QUORUM || !placement.isIn(id, namespaceOfRecordKey(storageKey)))) continue;
+    const electorate = placement.electorateIn(isHere ? null : id, storageKey);
+    const { members, extra } = electorate;
+    const needed = w === EACH_QUORUM ? majorityOf(electorate) : replicasNeeded(w, members.length, extra);
+    const reachable = reachableAmong(deps, members);
+    if (reachable >= needed) continue;
+    const where = topology.regions.length > 1 ? ` in ${name}` : "";
+    const text = `only ${reachable} of the ${needed} replicas required${where} can be reached; nothing was written`;
+    return { code: "QUORUM", text };
+  }
+  return null;
+}
+
+/** Stores a decided record at `w` replicas. Calls `ended` exactly once, with `OK`, `TIMEOUT` or `UNKNOWN`: the write stays decided. */
+export function storeDecided(
+  deps: CoordinatorDeps,
+  decided: DecidedRecord,
+  ended: (stored: Stored) => void,
+): void {
+  const { storageKey, record, deadlineMs } = decided;
+  const { members: replicas, extra } = deps.placement.electorateOfRecordKey(storageKey);
+  if (replicas.length === 0 || !isRecord(record) || !deps.clock.observe(latestClock(record))) {
+    const text = "the write was decided, but could not be stored in this region (outcome unknown)";
+    ended({ code: "UNKNOWN", text, replicas: [], w: 0 });
+    return;
+  }
+  const w = replicasNeeded(decided.w, replicas.length, extra);
+  const place = { storageKey, replicas, fallbacks: [], w, extra, epoch: deps.topology.epoch };
+  const onWriteEnd = (end: WriteOutcome): void => write.report(end, ended);
+  const write = new DecidedWrite(deps, { ...decided, durability: "fsync" }, place, deadlineMs, {
+    onWriteEnd,
+  });
+  write.decided = decided;
+  write.start();
+}
+
+/** The answer to a request whose write quorum is larger than a majority, given the proposer's `outcome`. */
+export function outcomeAfter(
+  deps: CoordinatorDeps,
+  outcome: ConditionalOutcome,
+  stored: Stored,
+): ConditionalOutcome {
+  if (stored.code !== "OK") return failedOutcome(deps, stored.code, stored.text);
+  if (outcome.receipt === null) return outcome;
+  const replicas = [...new Set([...outcome.receipt.replicas, ...stored.replicas])];
+  return { ...outcome, receipt: { ...outcome.receipt, w: stored.w, replicas, fsynced: replicas.length } };
+}
+
+class DecidedWrite extends ReplicatedWrite {
+  decided: DecidedRecord | null = null;
+  protected override readonly isPlain = false;
+  /** The proposer has queued the key for the other regions. */
+  protected override isEnqueued = true;
+
+  protected override prepare(): void {
+    if (this.decided !== null) this.send(this.decided.record, false);
+  }
+
+  protected override onReached(): void {
+    this.finish("OK", "");
+  }
+
+  protected override detailsOf(): WriteDetails {
+    return { existed: false, written: null };
+  }
+
+  /** Reports the `end` of the write in this region, after waiting for the other regions if the quorum includes them. */
+  report(end: WriteOutcome, ended: (stored: Stored) => void): void {
+    const { deps, replication, deadlineMs } = this;
+    const { w, storageKey } = this.where;
+    const { replicas } = replication;
+    const handler = { onWriteEnd: ({ code, text }: Refusal): void => ended({ code, text, replicas, w }) };
+    if (end.code !== "OK") {
+      const code: OutcomeCode = end.code === "TIMEOUT" ? "TIMEOUT" : "UNKNOWN";
+      const text = `the write was decided, but fewer than the ${w} replicas required have acknowledged it (outcome unknown)`;
+      handler.onWriteEnd({ code, text });
+    } else if (this.decided?.w !== EACH_QUORUM) handler.onWriteEnd(end);
+    // The backlog sends the sender's own record, so only a replica that has stored the write may send it.
+    else if (!replicas.includes(deps.self)) awaitRegions(deps, replication, deadlineMs, end, handler);
+    else {
+      const waiter = new EachRegion(deps.timers, Math.round(this.decided.timeoutMs), deadlineMs, handler);
+      deps.regions.enqueue(storageKey, waiter);
+      waiter.onWriteEnd(end);
+    }
+  }
+}
