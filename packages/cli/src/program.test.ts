@@ -75,8 +75,8 @@ describe("invalid usage exits with 2 and explains the correct usage", () => {
     [["get", "a", "b"], "too many arguments"],
     [["put", "a"], "missing required argument 'value'"],
     [
-      ["put", "a", "b", "--if-absent", "--w", "2"],
-      "'--if-absent' cannot be used with option '--w <replicas>'",
+      ["put", "a", "b", "--if-absent", "--durability", "os"],
+      "'--if-absent' cannot be used with option '--durability <kind>'",
     ],
     [["delete", "a", "--if-value", "b", "--if-present"], "cannot be used with option '--if-"],
     [["get", "a", "--serial", "--r", "2"], "cannot be used with option '--r <replicas>'"],

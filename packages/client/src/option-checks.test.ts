@@ -13,21 +13,21 @@ const METHODS: Record<Exclude<keyof Store<string>, "as" | "close" | "feed">, rea
   getHash: [(store, options) => store.getHash("k", options), "r repair serial"],
   put: [(store, options) => store.put("k", "v", options), "w durability fallbacks context ttlMs expiresMs"],
   delete: [(store, options) => store.delete("k", options), "w durability fallbacks context"],
-  putIf: [(store, options) => store.putIf("k", "v", "absent", options), "ttlMs expiresMs"],
-  deleteIf: [(store, options) => store.deleteIf("k", "present", options), ""],
-  update: [(store, options) => store.update("k", () => "v", options), "ttlMs resolve"],
+  putIf: [(store, options) => store.putIf("k", "v", "absent", options), "ttlMs expiresMs w"],
+  deleteIf: [(store, options) => store.deleteIf("k", "present", options), "w"],
+  update: [(store, options) => store.update("k", () => "v", options), "ttlMs resolve w"],
   updateMerging: [
     (store, options) => store.updateMerging("k", () => "v", options),
     "ttlMs resolve r repair w durability fallbacks",
   ],
-  increment: [(store, options) => store.increment("k", options), "by field ttlMs"],
+  increment: [(store, options) => store.increment("k", options), "by field ttlMs w"],
   changeHash: [
     (store, options: object) =>
       store.changeHash(
         "k",
         typeof options === "object" && options !== null ? { delete: ["f"], ...options } : options,
       ),
-    "set delete ttlMs",
+    "set delete ttlMs w",
   ],
   batch: [(store, options) => store.batch([{ op: "delete", key: "k" }], options), ""],
   scan: [(store, options) => store.scan(options).next(), "match type count"],

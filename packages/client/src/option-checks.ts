@@ -6,6 +6,7 @@ import { refusal } from "./errors.ts";
 import type {
   CallOptions,
   ChangeHashOptions,
+  ConditionalOptions,
   ConnectOptions,
   CreateFeedOptions,
   DeleteOptions,
@@ -85,7 +86,8 @@ const writing: Checks<WriteQuorum> = {
 const expiry: Checks<Expiry> = { ttlMs: POSITIVE, expiresMs: POSITIVE };
 const getting: Checks<GetOptions> = { ...call, ...reading, serial: BOOLEAN };
 const deleting: Checks<DeleteOptions> = { ...call, ...writing, context: STRING };
-const updating: Checks<UpdateOptions> = { ...call, ttlMs: oneOf(["keep", "none"], POSITIVE) };
+const conditional: Checks<ConditionalOptions> = { ...call, w: QUORUM };
+const updating: Checks<UpdateOptions> = { ...conditional, ttlMs: oneOf(["keep", "none"], POSITIVE) };
 
 const OPTIONS = {
   connect: {
@@ -102,12 +104,12 @@ const OPTIONS = {
   getHash: getting,
   put: { ...deleting, ...expiry },
   delete: deleting,
-  putIf: { ...call, ...expiry },
-  deleteIf: call,
+  putIf: { ...conditional, ...expiry },
+  deleteIf: conditional,
   update: { ...updating, resolve: FUNCTION },
   updateMerging: { ...updating, ...reading, ...writing, resolve: FUNCTION },
-  increment: { ...call, by: AMOUNT, field: KEY, ttlMs: POSITIVE } satisfies Checks<IncrementOptions>,
-  changeHash: { ...call, set: OBJECT, delete: arrayOf(KEY), ttlMs: POSITIVE } satisfies Checks<
+  increment: { ...conditional, by: AMOUNT, field: KEY, ttlMs: POSITIVE } satisfies Checks<IncrementOptions>,
+  changeHash: { ...conditional, set: OBJECT, delete: arrayOf(KEY), ttlMs: POSITIVE } satisfies Checks<
     HashChange<unknown> & ChangeHashOptions
   >,
   batch: call,

@@ -66,7 +66,13 @@ export type Condition<T> = "absent" | "present" | { readonly value: T } | { read
 /** `applied` is false if the condition did not hold. Nothing was written then. */
 export type Conditional<Result> = ({ readonly applied: true } & Result) | { readonly applied: false };
 
-export interface IncrementOptions extends CallOptions {
+/** The options of every conditional write. */
+export interface ConditionalOptions extends CallOptions {
+  /** A majority decides the write in any case, so only a larger quorum has an effect. */
+  readonly w?: Quorum;
+}
+
+export interface IncrementOptions extends ConditionalOptions {
   /** A whole number, which may be negative. Default: 1. */
   readonly by?: number | bigint;
   /** Increments this field of a hash. */
@@ -75,12 +81,12 @@ export interface IncrementOptions extends CallOptions {
   readonly ttlMs?: number;
 }
 
-export interface ChangeHashOptions extends CallOptions {
+export interface ChangeHashOptions extends ConditionalOptions {
   /** The key's new time to live. By default, the expiration is unchanged. */
   readonly ttlMs?: number;
 }
 
-export interface UpdateOptions extends CallOptions {
+export interface UpdateOptions extends ConditionalOptions {
   /** The new time to live. `keep`, the default, keeps the expiry that was read (the latest one, if there are siblings). */
   readonly ttlMs?: number | "keep" | "none";
 }

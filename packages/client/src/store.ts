@@ -9,6 +9,7 @@ import type {
   ChangeHashOptions,
   Condition,
   Conditional,
+  ConditionalOptions,
   ConnectOptions,
   CreateFeedOptions,
   DeleteOptions,
@@ -125,11 +126,14 @@ export class Store<T> {
     key: Key,
     value: T,
     condition: Condition<T>,
-    options: CallOptions & Expiry = {},
+    options: ConditionalOptions & Expiry = {},
   ): Promise<Conditional<{ readonly receipt: Receipt }>> {
     const deadline = this.#begin("putIf", options);
     const words = ["KV.PUT", wordOf(key), this.#encode(value), ...expiryWords(options)];
-    const writing = this.#write([...words, ...this.#conditionWords(condition)], deadline);
+    const writing = this.#write(
+      [...words, ...this.#conditionWords(condition), ...quorumWords(options)],
+      deadline,
+    );
     const reply = await unless("CONDITION", null, writing);
     return reply === null ? { applied: false } : { applied: true, receipt: receiptOf(reply) };
   }
@@ -138,10 +142,11 @@ export class Store<T> {
   async deleteIf(
     key: Key,
     condition: Exclude<Condition<T>, "absent">,
-    options: CallOptions = {},
+    options: ConditionalOptions = {},
   ): Promise<Conditional<Deleted>> {
-    const words = ["KV.DEL", wordOf(key), ...this.#conditionWords(condition)];
-    const reply = await unless("CONDITION", null, this.#write(words, this.#begin("deleteIf", options)));
+    const deadline = this.#begin("deleteIf", options);
+    const words = ["KV.DEL", wordOf(key), ...this.#conditionWords(condition), ...quorumWords(options)];
+    const reply = await unless("CONDITION", null, this.#write(words, deadline));
     return reply === null ? { applied: false } : { applied: true, ...deletedOf(reply) };
   }
 
@@ -177,7 +182,7 @@ export class Store<T> {
       const updated = await unless(
         "CONDITION",
         null,
-        this.#replace(name, read, next, how, options, deadline),
+        this.#replace(name, read, next, [...how, ...quorumWords(options)], options, deadline),
       );
       if (updated !== null) return updated;
       const waitMs = backoffMs(losses, CONTENTION_MS);
@@ -229,8 +234,8 @@ export class Store<T> {
   /** Adds to a 64-bit counter atomically, and returns the sum. After an `unknown` outcome, the increment was applied once or not at all. */
   async increment(key: Key, options: IncrementOptions = {}): Promise<bigint> {
     const deadline = this.#begin("increment", options);
-    const { by = 1, field, ttlMs } = options;
-    const words = ["KV.INCR", wordOf(key), String(by), ...optionWords({ FIELD: field, TTL: ttlMs })];
+    const { by = 1, field, w, ttlMs } = options;
+    const words = ["KV.INCR", wordOf(key), String(by), ...optionWords({ FIELD: field, W: w, TTL: ttlMs })];
     return BigInt(String(await this.#write(words, deadline)));
   }
 
@@ -255,7 +260,7 @@ export class Store<T> {
       "KV.FIELDS",
       wordOf(key),
       ...typed.changeWords(change, this.#codec),
-      ...optionWords({ TTL: change.ttlMs }),
+      ...optionWords({ W: change.w, TTL: change.ttlMs }),
     ];
     return { ...((await this.#write(words, deadline)) as typed.HashChanged) };
   }
@@ -335,7 +340,7 @@ export class Store<T> {
     return this.#requests.run({ words, effect: "write", isTimed }, deadline);
   }
 
-  /** The write of an update. `how` has its condition, or its context and quorum. */
+  /** The write of an update. `how` has its quorum, and its condition or context. */
   async #replace(
     key: Word,
     read: Read<T>,
@@ -384,6 +389,10 @@ function call<T>(store: Store<T>, operation: Operation<T>): Promise<unknown> {
 
 function writeWords({ context, w, durability, fallbacks }: DeleteOptions): Word[] {
   return optionWords({ CONTEXT: context, W: w, DURABILITY: durability, FALLBACKS: fallbacks });
+}
+
+function quorumWords({ w }: ConditionalOptions): Word[] {
+  return optionWords({ W: w });
 }
 
 function expiryWords({ ttlMs, expiresMs }: Expiry): Word[] {

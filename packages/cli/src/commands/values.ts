@@ -84,11 +84,11 @@ If the value is omitted or is '-', it is read as raw bytes from standard input:
   kvorum put lock ann --if-absent --ttl-ms 30000
   kvorum put lock ben --if-value ann
 
-Conditional writes (--if-*) always use a majority of the replicas, and cannot
-be combined with --w, --durability, or --context.`;
+Conditional writes (--if-*) need at least a majority of the replicas, and cannot
+be combined with --durability or --context.`;
 
 /** Options that cannot be combined with a condition, because a conditional write is always decided by a majority. */
-const PLAIN_WRITE_OPTIONS = ["w", "context", "durability"];
+const PLAIN_WRITE_OPTIONS = ["context", "durability"];
 const CONDITIONS = ["ifAbsent", "ifPresent", "ifValue", "ifContext"];
 
 function condition(flags: string, description: string): Option {

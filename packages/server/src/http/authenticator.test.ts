@@ -150,9 +150,9 @@ test.each<[string, RequestInit, RegExp]>([
   [`${KEY}?ttlMs=soon`, { method: "PUT" }, /^400 .*ttlMs: must be a number/],
   [`${KEY}?r=9`, {}, /^400 .*a number from 1 to 3/],
   [
-    `${KEY}?w=1`,
+    `${KEY}?durability=os`,
     { method: "PUT", headers: { "if-match": "*" } },
-    /^400 .*w cannot be combined with a precondition/,
+    /^400 .*durability cannot be combined with a precondition/,
   ],
   [KEY, { method: "PUT", headers: { "if-match": "bare" } }, /^400 .*if-match: must be \*, or entity tags/],
   [
@@ -205,9 +205,9 @@ test.each<[unknown, RegExp]>([
   [
     [
       { op: "delete", key: "a" },
-      { op: "delete", key: "b", w: 1, ifMatch: "*" },
+      { op: "delete", key: "b", durability: "os", ifMatch: "*" },
     ],
-    /^400 .*precondition with any of w/,
+    /^400 .*precondition with any of durability/,
   ],
   [[{ op: "delete", key: "a", ttlMs: 1 }], /^400 .*ttlMs/],
   [[{ op: "put", key: "a", value: "v", ttlMs: true }], /^400 .*ttlMs: must be a number/],

@@ -399,9 +399,9 @@ function change(
   { client, namespace, key }: KeyTarget,
   name: string,
   words: readonly (Bytes | string)[],
-  { ttlMs, timeoutMs }: Pick<schemas.WriteOptions, "ttlMs" | "timeoutMs">,
+  { w, ttlMs, timeoutMs }: Pick<schemas.WriteOptions, "w" | "ttlMs" | "timeoutMs">,
 ): Promise<unknown> {
-  const options = wordsOf({ ttl: ttlMs, timeout: timeoutMs });
+  const options = wordsOf({ w, ttl: ttlMs, timeout: timeoutMs });
   return client.call(namespace, [name, key, ...words, ...options]);
 }
 

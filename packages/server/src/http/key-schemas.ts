@@ -7,7 +7,7 @@ export const OPERATIONS_MAX = 256;
 export const FIELDS_MAX = 1_000;
 
 /** The options that a conditional write does not take. */
-export const PLAIN_OPTIONS = ["w", "durability", "fallbacks", "context"] as const;
+export const PLAIN_OPTIONS = ["durability", "fallbacks", "context"] as const;
 
 const REPLICAS = /^(one|quorum|each_quorum|all|[1-9]\d?)$/;
 const replicas = z
@@ -121,6 +121,9 @@ const value = { value: wellFormed, valueBase64: base64 };
 
 /** In JSON, a replica count may be a number as well as a string. */
 const someReplicas = z.union([z.enum(["one", "quorum", "each_quorum", "all"]), z.int().min(1)]);
+const changeQuorum = someReplicas.describe(
+  "Number of replicas that must acknowledge the write; `quorum` by default, and never fewer.",
+);
 const ifMatch = z
   .string()
   .regex(/^(\*|"[^"]*")$/, "must be *, or a single entity tag including its double quotes");
@@ -149,6 +152,7 @@ export const INCREMENT = optional({
     .union([z.int(AMOUNT), decimal], AMOUNT)
     .describe("The amount to add; 1 by default. May be negative. Send values of 2^53 or more as a string."),
   ...field,
+  w: changeQuorum,
   ttlMs: positive.describe("Time to live in milliseconds, set only if the key has no expiry."),
   timeoutMs,
 })
@@ -161,6 +165,7 @@ export const HASH_CHANGE = optional({
     .array(optional(field).refine(...either("field")))
     .max(FIELDS_MAX)
     .describe("Fields to delete. Applied after `set`."),
+  w: changeQuorum,
   ttlMs: positive.describe(
     "The key's new time to live in milliseconds. By default, the expiry is unchanged.",
   ),

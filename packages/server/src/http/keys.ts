@@ -92,7 +92,7 @@ export async function write(
   if (plain !== undefined)
     throw new HttpProblem(
       400,
-      `${plain} cannot be combined with a precondition, which always uses a majority of replicas and fsync`,
+      `${plain} cannot be combined with a precondition, which always needs a majority of the replicas and fsync`,
     );
   const condition = conditionOf(options, value === null);
   if (condition !== null) return (await sendIf(target, value, options, condition)) ?? failed();

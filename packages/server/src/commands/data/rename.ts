@@ -228,7 +228,7 @@ export type SendStep = (request: Step) => Task<MultiKeyStepOutcome>;
 
 /** Returns a function that sends conditional requests, which share the deadline of one command. */
 export function requesterOf(session: Session): SendStep {
-  const { frontend, namespace } = session;
+  const { frontend, namespace, defaults } = session;
   const endMs = frontend.nowMs() + timeLeftMs(session);
   return (request) =>
     wait((resume) => {
@@ -236,7 +236,7 @@ export function requesterOf(session: Session): SendStep {
       const onConditional = (_tag: number, result: ConditionalResult): void => resume(outcomeOf(result));
       if (timeoutMs > 0)
         frontend.member.conditional(
-          { ...BLANK_CONDITIONAL, namespace, timeoutMs, ...request },
+          { ...BLANK_CONDITIONAL, namespace, w: defaults.w, timeoutMs, ...request },
           { onConditional },
           0,
         );

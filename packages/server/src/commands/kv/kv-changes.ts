@@ -11,7 +11,9 @@ import { type Command, command } from "../session/command.ts";
 import { fillProgram, repliesOf } from "../session/conditional-call.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { Session } from "../session/session.ts";
-import { parseKvOptions } from "./kv-options.ts";
+import { type KvOption, parseKvOptions } from "./kv-options.ts";
+
+const OPTIONS: readonly KvOption[] = ["w", "ttl", "timeout"];
 
 const shared = {
   firstKey: 1,
@@ -95,7 +97,7 @@ function changeFields(session: Session, slot: ReplySlot, args: readonly Bytes[])
 }
 
 function run(session: Session, slot: ReplySlot, args: readonly Bytes[], change: Change): void {
-  const { error, expiryMs, timeoutMs } = parseKvOptions(session, args, change.optionsAt, ["ttl", "timeout"]);
+  const { error, w, expiryMs, timeoutMs } = parseKvOptions(session, args, change.optionsAt, OPTIONS);
   if (error !== "") return slot.error(error);
   const key = argument(args, 1);
   const all = [...change.commands];
@@ -104,7 +106,9 @@ function run(session: Session, slot: ReplySlot, args: readonly Bytes[], change: 
     [name, key, ...words].map((word) => (typeof word === "string" ? Buffer.from(word) : word)),
   );
   const program: Program = { protocol: 2, caller: null, abortsOnError: true, commands };
-  fillProgram(slot.conditionalCall, session, key, program, true).timeoutMs = timeoutMs;
+  const call = fillProgram(slot.conditionalCall, session, key, program, true);
+  call.w = w;
+  call.timeoutMs = timeoutMs;
   slot.conditional(session.frontend.member, (asked, result) => {
     const replies = repliesOf(session, key, program, result);
     if (typeof replies === "string") return asked.error(replies);

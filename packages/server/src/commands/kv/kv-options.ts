@@ -68,7 +68,7 @@ const CONDITIONS: Readonly<Partial<Record<KvOption, ConditionKind>>> = {
   ifvalue: "value",
 };
 /** Options that cannot be combined with a conditional write or a serial read. */
-const PLAIN: readonly KvOption[] = ["r", "w", "context", "durability", "fallbacks", "repair"];
+const PLAIN: readonly KvOption[] = ["r", "context", "durability", "fallbacks", "repair"];
 
 const ECHO_CHARS_MAX = 64;
 const REPAIRS: readonly ReadRepair[] = ["before", "after", "none"];
@@ -126,7 +126,7 @@ function mixed({ serial }: KvOptions, seen: ReadonlySet<KvOption>): string {
   const plain = PLAIN.find((option) => seen.has(option));
   if (plain === undefined || (conditions.length === 0 && !serial)) return "";
   const decided = conditions[0] ?? "serial";
-  return `ERR ${namesOf([plain])} cannot be combined with ${namesOf([decided])}, which always uses a majority of replicas and fsync`;
+  return `ERR ${namesOf([plain])} cannot be combined with ${namesOf([decided])}, which always needs a majority of the replicas and fsync`;
 }
 
 /** Applies one option to `options`. Returns an error reply if its value is invalid, and "" otherwise. */

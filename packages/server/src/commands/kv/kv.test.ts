@@ -143,12 +143,12 @@ test("invalid options are rejected before any request is sent", async () => {
     ["kv.put k v ifabsent ifabsent", "ERR option IFABSENT is given twice"],
     ["kv.put k v ifvalue", "ERR option IFVALUE needs a value"],
     [
-      "kv.put k v w 1 ifabsent",
-      "ERR W cannot be combined with IFABSENT, which always uses a majority of replicas and fsync",
+      "kv.put k v durability os ifabsent",
+      "ERR DURABILITY cannot be combined with IFABSENT, which always needs a majority of the replicas and fsync",
     ],
     [
       "kv.get k serial r 1",
-      "ERR R cannot be combined with SERIAL, which always uses a majority of replicas and fsync",
+      "ERR R cannot be combined with SERIAL, which always needs a majority of the replicas and fsync",
     ],
     ["kv.put k", "ERR wrong number of arguments for 'kv.put' command"],
     ["kv.get", "ERR wrong number of arguments for 'kv.get' command"],

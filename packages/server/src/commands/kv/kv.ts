@@ -190,6 +190,7 @@ function writeIf(
   call.type = slot.putCall.type;
   call.expiryMs = options.expiryMs;
   call.want = "record";
+  call.w = options.w;
   call.wantReceipt = true;
   call.timeoutMs = options.timeoutMs;
   slot.conditional(session.frontend.member, (asked, result) => {

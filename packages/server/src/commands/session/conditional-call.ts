@@ -18,6 +18,7 @@ export function fillConditional(call: ConditionalCall, session: Scope, key: Byte
   call.type = undefined;
   call.expiryMs = 0;
   call.want = "nothing";
+  call.w = session.defaults.w;
   call.wantReceipt = false;
   call.timeoutMs = timeLeftMs(session);
   return call;

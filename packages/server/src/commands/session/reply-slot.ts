@@ -102,6 +102,7 @@ export class ConditionalCall implements ConditionalRequest {
   type: ValueType | undefined = undefined;
   expiryMs = 0;
   want: ReturnMode = "nothing";
+  w = QUORUM;
   wantReceipt = false;
   timeoutMs = 0;
   follows: ConditionalRequest | null = null;
