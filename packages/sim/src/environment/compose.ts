@@ -91,6 +91,7 @@ class ComposedProcess implements CoreProcess {
     report: { readonly entries: number; readonly cutBytes: number; readonly hasLostCommits: boolean },
   ): void {
     this.#storage = storage;
+    this.#ports.disk.onOpened(storage);
     if ((this.#options.engineBatchBytes ?? 0) > 0) this.#ports.disk.buffersCommitGroups(storage);
     if (report.entries > 0) this.#ports.events.event("info", "tail-merged", "entries were replayed", {});
     if (report.cutBytes > 0) this.#ports.events.event("info", "tail-cut", "the tail was cut short", {});

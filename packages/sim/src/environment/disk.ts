@@ -16,6 +16,7 @@ import {
   type JournaledStorage,
   type MemberId,
   type Random,
+  bytesEqual,
 } from "@kvorum/core";
 import {
   type DiskContents,
@@ -87,6 +88,7 @@ export class SimDisk implements FileCalls {
   readonly #durableRows = new SurvivingRows(0);
   /** The storage of the latest process, if it batches commit groups before it writes them to the engine; otherwise null. */
   #storage: JournaledStorage | null = null;
+  #opened: JournaledStorage | null = null;
   /** Cached result of `rows()`, with its inputs: the engine's rows and the sequence number of the last unapplied commit group. */
   #merged: { readonly base: EngineRows; readonly through: number; readonly rows: EngineRows } | null = null;
   #hang: Hang | null = null;
@@ -200,6 +202,19 @@ export class SimDisk implements FileCalls {
   /** Makes the next file call of this kind fail with EIO. */
   failNext(kind: FileCall): void {
     this.#failing = kind;
+  }
+
+  /** Registers the storage of the running process, for `latestValueOf`. */
+  onOpened(storage: JournaledStorage): void {
+    this.#opened = storage;
+  }
+
+  /** The last value that the running process has written to the journal for `key`, even if the engine has yet to apply it. */
+  latestValueOf(key: Bytes): Bytes | null {
+    const known = this.#opened?.knownValueOf(key);
+    return known === undefined
+      ? (this.engineRows().find(([row]) => bytesEqual(row, key))?.[1] ?? null)
+      : known;
   }
 
   /** Registers a storage that batches commit groups before writing them to the engine, so that `rows()` can include them. */

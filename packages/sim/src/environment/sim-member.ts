@@ -56,7 +56,7 @@ export interface ProcessPorts {
   readonly freeDiskBytes: (growthBytes?: number) => number;
   readonly suspectedLoss: SuspectedDataLoss | null;
   /** Lets the process tell the simulated disk about lost data, and about commit groups not yet written to the engine. */
-  readonly disk: Pick<SimDisk, "noteLoss" | "buffersCommitGroups" | "durableRows" | "defer">;
+  readonly disk: Pick<SimDisk, "noteLoss" | "onOpened" | "buffersCommitGroups" | "durableRows" | "defer">;
 }
 
 /** Creates core for a new process. `onReady` is called once the member object exists, just before it starts. */

@@ -29,6 +29,8 @@ export interface MergeCommand {
   readonly field: string;
   /** 0 for no expiry, which turns `EXPIRE` into `PERSIST`. */
   readonly ttlMs: number;
+  /** The write quorum. A majority by default. */
+  readonly w?: number;
 }
 
 /** A decoded value. A string has one field without a name, the members of a set have the value 0, and an absent key has no fields. */

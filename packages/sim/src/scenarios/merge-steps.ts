@@ -1,6 +1,7 @@
 /** The steps shared by the `merge` stress scenario and its schedules, and the checks that need the members' disks. */
 import {
   type Bytes,
+  EACH_QUORUM,
   type MemberId,
   OUTCOMES,
   type OutcomeCode,
@@ -21,6 +22,7 @@ import {
   versionsOf,
 } from "@kvorum/core";
 import { checkMergedValues } from "../checkers/merged-values.ts";
+import { receiptChecker } from "../checkers/receipts.ts";
 import {
   type MergeCommand,
   MergeHistory,
@@ -154,7 +156,7 @@ export class MergeSteps {
     loss.endedUs = sim.scheduler.nowUs;
   }
 
-  /** Call before these members of one region lose their data. If they are a majority, writes that no other disk has may be lost. */
+  /** Call before these members of one region lose their data. If they are a majority, writes that no other disk has may be lost, unless they had `W each_quorum`. */
   noteLoss(members: readonly MemberId[]): void {
     const { history, sim } = this;
     this.#readLedgers();
@@ -165,6 +167,7 @@ export class MergeSteps {
     const left = this.records(sim.memberIds.filter((id) => !members.includes(id)));
     for (const operation of this.operations) {
       const { key, dot, beganUs } = operation;
+      if (operation.w === EACH_QUORUM) continue;
       if (operation.region !== region || dot === null || beganUs < (history.convergedUs.at(-1) ?? 0))
         continue;
       operation.isCertain &&=
@@ -263,12 +266,14 @@ export class MergeSteps {
   }
 
   #write(member: MemberId, operation: MergeOperation): void {
-    const { key, index, name } = operation;
+    const { key, index, name, w = QUORUM } = operation;
+    const checkReceipt = receiptChecker(this.sim, member, key, w);
     const siblings = name === "IDLE" ? this.#commonSiblings(member, key) : "";
     const spec = {
       change: "apply",
       value: keyBytes(String(index)),
       want: "nothing",
+      w,
       wantReceipt: true,
       timeoutMs: TIMEOUT_MS,
     } as const;
@@ -276,6 +281,7 @@ export class MergeSteps {
       const chosen = code === "OK" && bytes !== null ? Number(keyText(bytes)) : -1;
       if (isKnown(code, text)) operation.executions = operation.executions.filter((_, i) => i === chosen);
       operation.dot = receipt?.dot ?? null;
+      if (receipt !== null) this.#problems.push(...checkReceipt(receipt));
       this.#end(operation, code, text);
       if (code !== "OK" || siblings === "" || this.impaired.has(operation.region)) return;
       const onDue = (): void => {
@@ -290,7 +296,9 @@ export class MergeSteps {
   #end(operation: MergeOperation, code: OutcomeCode, text: string): void {
     operation.isCertain = code === "OK";
     if (isKnown(code, text)) operation.endedUs = this.sim.scheduler.nowUs;
-    if (code === "CONFLICT" || (code !== "OK" && !this.impaired.has(operation.region)))
+    const mayFail =
+      operation.w === EACH_QUORUM ? this.impaired.size > 0 : this.impaired.has(operation.region);
+    if (code === "CONFLICT" || (code !== "OK" && !mayFail))
       this.#problems.push(
         `refused: in ${operation.key}, ${operationText(operation)} ends in ${code} ${text}`,
       );

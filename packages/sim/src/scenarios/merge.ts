@@ -3,7 +3,7 @@
  * round, regions are isolated, and the members of one region crash, get wrong clocks and move partitions. Then that region suffers
  * one of the `EVENTS`, while the clients continue. Requests in the other regions must not fail, and after each round all must converge.
  */
-import { type MemberId, Prng, regionNames } from "@kvorum/core";
+import { ALL, EACH_QUORUM, type MemberId, Prng, QUORUM, regionNames } from "@kvorum/core";
 import type { MergeCommandName } from "../history/merge-history.ts";
 import { NAMESPACE } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../environment/core-code.ts";
@@ -88,7 +88,8 @@ export class MergeScenario {
     const field = /^(H|SADD|SREM)/.test(name) ? pickFrom(random, ["f", "g", "h"]) : "";
     const expires = name === "LIMIT" || (mix.includes("EXPIRE") && random.below(4) > 0);
     const ttlMs = expires ? between(random, 200, pickFrom(random, [3_000, 15_000])) : 0;
-    if (this.#open.length > 0) this.merges.send(pickFrom(random, this.#open), key, { name, field, ttlMs });
+    const w = random.below(5) === 0 ? pickFrom(random, [ALL, EACH_QUORUM]) : QUORUM;
+    if (this.#open.length > 0) this.merges.send(pickFrom(random, this.#open), key, { name, field, ttlMs, w });
     const { recordAgeMsMax } = MERGE_LIMITS;
     const pauseMs =
       random.below(10) === 0
