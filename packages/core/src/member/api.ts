@@ -220,6 +220,8 @@ export interface MemberCounters {
   readonly hedgedReads: number;
   /** Acknowledged writes that reached fewer than W replicas. Fallbacks made up the rest, so reads may miss them for a while. */
   readonly fallbackWrites: number;
+  /** Reads and writes of `merge` keys that were sent to another region, because this one had no majority for them. */
+  readonly failovers: number;
   readonly divergentReads: number;
   /** Read repairs that succeeded, that did not succeed at every replica, and that were skipped for lack of capacity. */
   readonly readRepairs: number;

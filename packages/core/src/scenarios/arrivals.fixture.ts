@@ -122,7 +122,15 @@ export const PATHS: Readonly<Record<string, Path>> = {
       arrival.push((writer, id, deadline) => {
         const request = { ...REFUSED, namespace: arrival.namespace, key: latin1Encode(arrival.key) };
         const asked = hlcOfMs(arrival.cluster.at(2).wallMs());
-        const envelope = { id: asked, floor: asked, after: 0, mustRecord: true, run: 0, carried };
+        const envelope = {
+          id: asked,
+          floor: asked,
+          after: 0,
+          mustRecord: true,
+          run: 0,
+          isFailover: false,
+          carried,
+        };
         encodeConditional(writer, id, deadline, request, envelope);
       }),
   },

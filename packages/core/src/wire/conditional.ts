@@ -59,9 +59,11 @@ export interface ConditionalEnvelope {
   readonly mustRecord: boolean;
   /** The actor of conditional writes (`DecidingRegions.actorEpoch`) that the request is meant for. Outcomes do not outlive their actor. */
   readonly run: Epoch;
+  /** True if the asking member has chosen the proposer's region to serve a `merge` key, and sends no copy of the request elsewhere. */
+  readonly isFailover: boolean;
   /**
-   * Null unless the reply is to return the new record, which the asking member then replicates. A request from a region that does
-   * not decide carries that region's record here. Empty if there is no record to carry.
+   * Null unless the reply is to return the new record, which the asking member then replicates. The request carries a record
+   * here that the proposer may lack, such as that of the asking region. Empty if there is no record to carry.
    */
   readonly carried: Bytes | null;
 }

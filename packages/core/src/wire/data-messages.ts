@@ -138,7 +138,15 @@ export const encodeConditional = message(
     want: oneOf(RETURN_MODES),
     wantReceipt: bool,
   }),
-  fields({ id: u64, floor: u64, after: u64, run: u32, mustRecord: bool, carried: nullable(record) }),
+  fields({
+    id: u64,
+    floor: u64,
+    after: u64,
+    run: u32,
+    mustRecord: bool,
+    isFailover: bool,
+    carried: nullable(record),
+  }),
 );
 export const encodeConditionalDone = message(
   61,

@@ -37,7 +37,15 @@ import { isBallot } from "../../algorithms/paxos/ballot.ts";
 import { KeyProposer } from "./key-proposer.ts";
 import { ProposalOperation } from "./proposal-operation.ts";
 
-const READ: ConditionalEnvelope = { id: 0, floor: 0, after: 0, mustRecord: false, run: 0, carried: null };
+const READ: ConditionalEnvelope = {
+  id: 0,
+  floor: 0,
+  after: 0,
+  mustRecord: false,
+  run: 0,
+  isFailover: false,
+  carried: null,
+};
 
 /** The average size of outcomes that the proposer cache has room for. They include replies, which can be whole values. */
 const OUTCOME_BYTES_PER_PROPOSER = 1_024;
@@ -104,8 +112,9 @@ export class Conditionals implements ConditionalDispatchHost {
     const { self, clock, timers, placement, topology } = this.#deps;
     const handler = new RemoteConditionalHandler(this.#deps, peer, id);
     // Under `merge`, outcomes never leave their region, so a request that reached two regions would take effect twice. The
-    // members of a region that is only announced still route to the first region.
+    // members of a region that is only announced still route to the first region, and take it for their own.
     if (
+      !given.isFailover &&
       placement.policyOf(borrowed.namespace) === "merge" &&
       regionOf(topology, peer) !== regionOf(topology, self)
     ) {

@@ -222,8 +222,9 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
 
   /** Fails requests immediately in an isolated region, instead of letting them wait for their deadlines. */
   override onPeerSilent(): void {
+    const { regions, failsFast } = this.#acceptors;
     const shortage =
-      this.#acceptors.regions.length > 1 && this.#jobs.length > 0 ? this.#acceptors.shortage : null;
+      (regions.length > 1 || failsFast) && this.#jobs.length > 0 ? this.#acceptors.shortage : null;
     if (shortage !== null) this.#refuse("QUORUM", shortage);
   }
 
@@ -334,7 +335,7 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
       this.#refuse(STALLED.code, STALLED.text);
       return;
     }
-    if (shortage !== null && !this.#hasProposed) {
+    if (shortage !== null && (!this.#hasProposed || this.#acceptors.failsFast)) {
       this.#refuse("QUORUM", shortage);
       return;
     }

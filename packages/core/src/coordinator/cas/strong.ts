@@ -17,8 +17,8 @@ import {
 import type { GetRequest, GetResult, GetHandler, PutRequest } from "../request/request.ts";
 import type { Refusal } from "../operation/request-checks.ts";
 
-export function serialRead({ namespace, key, timeoutMs }: GetRequest): ConditionalRequest {
-  return { ...BLANK_CONDITIONAL, namespace, key, timeoutMs, want: "record" };
+export function serialRead({ namespace, key, mayFailOver, timeoutMs }: GetRequest): ConditionalRequest {
+  return { ...BLANK_CONDITIONAL, namespace, key, mayFailOver, timeoutMs, want: "record" };
 }
 
 /**
@@ -26,7 +26,8 @@ export function serialRead({ namespace, key, timeoutMs }: GetRequest): Condition
  * that context was read. An `expire` that names a type, as GETEX does, returns the value.
  */
 export function conditionalPut(request: PutRequest): ConditionalRequest {
-  const { namespace, key, value, type, kind, context, expiryMs, w, wantReceipt, timeoutMs } = request;
+  const { namespace, key, value, type, kind, context, expiryMs, w, mayFailOver, wantReceipt, timeoutMs } =
+    request;
   if (kind === "expire") {
     const condition = expiryMs === 0 && type === undefined ? "has-expiry" : "present";
     return {
@@ -39,6 +40,7 @@ export function conditionalPut(request: PutRequest): ConditionalRequest {
       expiryMs,
       want: type === undefined ? "nothing" : "before",
       w,
+      mayFailOver,
       timeoutMs,
     };
   }
@@ -54,6 +56,7 @@ export function conditionalPut(request: PutRequest): ConditionalRequest {
     type,
     expiryMs,
     w,
+    mayFailOver,
     wantReceipt,
     timeoutMs,
   };

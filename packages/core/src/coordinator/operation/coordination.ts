@@ -8,6 +8,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { NamespaceId } from "../../model/namespace.ts";
 import type { Topology } from "../../model/topology.ts";
+import { EACH_QUORUM, QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
 import type { HotRequests } from "./hot-requests.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Storage } from "../../ports/storage.ts";
@@ -117,6 +118,8 @@ export interface Counters {
   sharedWrites: number;
   /** Acknowledged writes that fewer than W replicas held: fallbacks held the rest, so reads may miss them for a while. */
   fallbackWrites: number;
+  /** Reads and writes of `merge` keys that were sent to another region, because this one had no majority for them. */
+  failovers: number;
   /** Reads that asked further replicas because one was slow. */
   hedgedReads: number;
   divergentReads: number;
@@ -140,6 +143,7 @@ export function newCounters(): Counters {
     sharedReads: 0,
     sharedWrites: 0,
     fallbackWrites: 0,
+    failovers: 0,
     hedgedReads: 0,
     divergentReads: 0,
     readRepairs: 0,
@@ -158,6 +162,19 @@ export function reachableAmong({ self, peers }: CoordinatorDeps, members: readon
   let count = 0;
   for (const member of members) if (member === self || peers.reachable(member)) count++;
   return count;
+}
+
+/** Whether the R or W of a request asks for more than a majority of the key's replicas in this region. */
+export function exceedsMajority(
+  { topology, placement }: CoordinatorDeps,
+  storageKey: Bytes,
+  quorum: number,
+): boolean {
+  if (quorum === QUORUM || quorum === EACH_QUORUM)
+    return quorum === EACH_QUORUM && topology.regions.length > 1;
+  const { members, extra } = placement.electorateOfRecordKey(storageKey);
+  const replicas = members.length - extra;
+  return replicas > 0 && replicasNeeded(quorum, replicas) > replicasNeeded(QUORUM, replicas);
 }
 
 export abstract class CoordinatorOperation extends Operation<CoordinatorDeps> {

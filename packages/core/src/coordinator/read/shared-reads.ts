@@ -1,9 +1,13 @@
 /** Lets concurrent reads of one key with the same options share a quorum round. */
 import type { Bytes } from "../../base/bytes.ts";
+import type { MemberId } from "../../model/member.ts";
+import { slotOfRecordKey } from "../../storage/keyspace.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
+import { failoverRegion, quorumAllowsFailover, mayFailOver } from "../operation/failover.ts";
 import { SharedRound, type Shareable, SharedRounds } from "../operation/shared-rounds.ts";
 import type { GetHandler, GetRequest, GetResult } from "../request/request.ts";
 import { GetOperation } from "./get-operation.ts";
+import { FailoverGet } from "./regions-get.ts";
 
 export class SharedReads extends SharedRounds<Read> {
   readonly #deps: CoordinatorDeps;
@@ -23,7 +27,12 @@ export class SharedReads extends SharedRounds<Read> {
   }
 
   protected override areAlike({ request: a }: Read, { request: b }: Read): boolean {
-    return a.r === b.r && a.metadataOnly === b.metadataOnly && a.repair === b.repair;
+    return (
+      a.r === b.r &&
+      a.metadataOnly === b.metadataOnly &&
+      a.repair === b.repair &&
+      a.mayFailOver === b.mayFailOver
+    );
   }
 }
 
@@ -43,6 +52,7 @@ class ReadRound extends SharedRound<Read> implements GetHandler {
 
   override begin(): void {
     const [{ request, storageKey }] = this.asked;
+    if (this.#failsOver([])) return;
     new GetOperation(
       this.#deps,
       this.hasWaited ? this.#shared(request) : request,
@@ -50,6 +60,16 @@ class ReadRound extends SharedRound<Read> implements GetHandler {
       this,
       0,
     ).start();
+  }
+
+  /** Starts the read in another region if it may run there, and this one has too few replicas besides the `failed` ones. */
+  #failsOver(failed: readonly MemberId[]): boolean {
+    const deps = this.#deps;
+    const [{ request, storageKey }] = this.asked;
+    if (!mayFailOver(deps, request) || !quorumAllowsFailover(deps, storageKey, request.r)) return false;
+    const region = failoverRegion(deps, request.namespace, slotOfRecordKey(storageKey), failed, request.r);
+    if (region !== null) new FailoverGet(deps, this.#shared(request), storageKey, this, 0).start(region);
+    return region !== null;
   }
 
   /**
@@ -61,6 +81,9 @@ class ReadRound extends SharedRound<Read> implements GetHandler {
   }
 
   onGet(_tag: number, result: GetResult): void {
+    const isLocalFailure = result.code === "QUORUM" && result instanceof GetOperation;
+    if (isLocalFailure && this.#failsOver(this.#deps.placement.replicasOfRecordKey(this.asked[0].storageKey)))
+      return;
     this.end();
     this.#deps.counters.sharedReads += this.asked.length - 1;
     for (const { handler, tag } of this.asked) handler.onGet(tag, result);

@@ -12,7 +12,15 @@ import type { Durability } from "../../ports/storage.ts";
 import type { Dot, Version } from "../../algorithms/version/dot.ts";
 import type { FallbackUse } from "../../wire/messages.ts";
 
-export interface GetRequest {
+export interface FailoverOption {
+  /**
+   * Under `merge`, whether another region may serve the request if this one has no majority for it (design/regions.md#failover). Ignored
+   * if R or W exceeds a majority. Off by default, because backups, feeds and flushes must see every write of their own region.
+   */
+  readonly mayFailOver?: boolean | undefined;
+}
+
+export interface GetRequest extends FailoverOption {
   readonly namespace: NamespaceId;
   readonly key: Bytes;
   /** Replicas that must answer: 1 .. n, `QUORUM` or `ALL`. */
@@ -47,6 +55,8 @@ export interface GetResult {
   /** Number of replicas that had to answer, and the replicas that did. */
   readonly r: number;
   readonly answered: readonly MemberId[];
+  /** The name of the region that served the read, if that was another one than the client's. */
+  readonly servedBy?: string | undefined;
   readonly epoch: Epoch;
   /** The time used to judge expiry, in ms since 1970: the latest among the members that took part. */
   readonly nowMs: number;
@@ -58,7 +68,7 @@ export interface GetResult {
   token(): string;
 }
 
-export interface PutRequest {
+export interface PutRequest extends FailoverOption {
   /** `expire` changes only the expiry of the live values, and takes no context. */
   readonly kind: "put" | "delete" | "expire";
   readonly namespace: NamespaceId;
@@ -124,6 +134,8 @@ export interface Receipt {
   readonly fsynced: number;
   readonly zones: readonly string[];
   readonly regions: readonly string[];
+  /** The name of the coordinator's region, if that is another one than the client's. */
+  readonly servedBy?: string | undefined;
   readonly epoch: Epoch;
 }
 
@@ -176,7 +188,7 @@ export interface CountHandler {
   onCounted(tag: number, code: OutcomeCode, keys: number): void;
 }
 
-export interface ScanRequest {
+export interface ScanRequest extends FailoverOption {
   readonly namespace: NamespaceId;
   /** Where to start: 0, a `slotCursor`, or the cursor of an earlier result. At most `SCAN_CURSOR_MAX`. */
   readonly cursor: number;

@@ -4,13 +4,14 @@
  * soon on any data. A lost or slow replica is replaced; without a replacement, the call returns the keys found so far, or fails.
  *
  * A `strong` namespace is scanned in its deciding regions, because the local replicas may lack acknowledged writes
- * (design/writes-and-reads.md#scans).
+ * (design/writes-and-reads.md#scans). Under `merge`, so is a partition without a majority here, in the region that serves its keys.
  */
 import { assert } from "../../base/assert.ts";
 import { type Bytes, compareBytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { needsJoin } from "../../algorithms/merge/join.ts";
 import type { MemberId } from "../../model/member.ts";
+import type { Electorate } from "../../model/topology.ts";
 import { QUORUM } from "../../algorithms/quorum/needed.ts";
 import { isReadAcrossRegions, regionOf } from "../../algorithms/ring/regions.ts";
 import { WATCH_AFTER_MS } from "../../replication/replica/probes.ts";
@@ -21,6 +22,7 @@ import { hasLive, newestLive } from "../../algorithms/version/record.ts";
 import type { ScanRow } from "../../wire/scan-rows.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
+import { failoverRegion, mayFailOver } from "../operation/failover.ts";
 import type { GetRequest, GetResult, GetHandler, ScanRequest, ScanHandler } from "../request/request.ts";
 import { ScanCollector } from "./scan-collector.ts";
 import {
@@ -72,11 +74,12 @@ const READS_AT_ONCE = 32;
 /** The factor by which rounds grow, instead of doubling, if each costs a round trip to another region. */
 const REMOTE_GROWTH = 8;
 
-type SerialRead = (request: GetRequest, handler: GetHandler, tag: number) => void;
+/** Reads a key as a client would, and so in whichever regions serve it. */
+type ClientRead = (request: GetRequest, handler: GetHandler, tag: number) => void;
 
 export class ScanOperation extends PagedOperation implements GetHandler {
   readonly #request: ScanRequest;
-  readonly #serialRead: SerialRead;
+  readonly #clientRead: ClientRead;
   /** Whether the current round asks other regions, and the time that it allows for the distance. */
   #isRemote = false;
   #distanceMs = 0;
@@ -112,7 +115,7 @@ export class ScanOperation extends PagedOperation implements GetHandler {
   constructor(
     deps: CoordinatorDeps,
     request: ScanRequest,
-    serialRead: SerialRead,
+    clientRead: ClientRead,
     handler: ScanHandler,
     tag: number,
   ) {
@@ -124,8 +127,8 @@ export class ScanOperation extends PagedOperation implements GetHandler {
     );
     const { limits, timers } = deps;
     this.#request = request;
-    this.#serialRead = serialRead;
-    this.#replicas = new ScanReplicas(deps, request.namespace);
+    this.#clientRead = clientRead;
+    this.#replicas = new ScanReplicas(deps, request);
     this.#handler = handler;
     this.#tag = tag;
     this.#deadlineMs = timers.nowMs() + request.timeoutMs;
@@ -202,7 +205,7 @@ export class ScanOperation extends PagedOperation implements GetHandler {
       return;
     }
     this.#planEpoch = this.deps.topology.epoch;
-    this.#isRemote = isReadAcrossRegions(this.deps.topology, this.#request.namespace);
+    this.#isRemote = this.#replicas.isRemote(plan);
     this.#distanceMs = this.#isRemote ? 2 * this.#replicas.farthestMs(plan) : 0;
     this.#askedMs = this.deps.timers.nowMs();
     this.slotEnd = plan.slotEnd;
@@ -318,9 +321,10 @@ export class ScanOperation extends PagedOperation implements GetHandler {
       r: QUORUM,
       metadataOnly: !needsJoin(metadata),
       repair: "none",
+      mayFailOver: this.#request.mayFailOver,
       timeoutMs: Math.max(1, this.#deadlineMs - this.deps.timers.nowMs()),
     } as const;
-    if (this.#isRemote) this.#serialRead(request, this, at);
+    if (this.#isRemote) this.#clientRead(request, this, at);
     else new GetOperation(this.deps, request, storageKey, this, at).start();
   }
 
@@ -384,6 +388,7 @@ type Avoided = "all" | "slowest" | "none";
 class ScanReplicas {
   readonly #deps: CoordinatorDeps;
   readonly #namespace: NamespaceId;
+  readonly #mayFailOver: boolean;
   /** Replicas that have failed, and are not asked again in this call. */
   readonly lost = new Set<MemberId>();
   /** Replicas found slow in this call, which are asked only if there is no majority without them. */
@@ -391,9 +396,10 @@ class ScanReplicas {
   /** The replicas that were found slow last. */
   #slowest: readonly MemberId[] = [];
 
-  constructor(deps: CoordinatorDeps, namespace: NamespaceId) {
+  constructor(deps: CoordinatorDeps, request: ScanRequest) {
     this.#deps = deps;
-    this.#namespace = namespace;
+    this.#namespace = request.namespace;
+    this.#mayFailOver = mayFailOver(deps, request);
   }
 
   noteSlow(members: readonly MemberId[]): void {
@@ -403,17 +409,42 @@ class ScanReplicas {
 
   plan(slot: number, slotEnd: number, partitions: number, avoided: Avoided): ScanPlan {
     const { topology, placement, probes } = this.#deps;
-    const electoratesOf = (at: number) => placement.readElectoratesOf(this.#namespace, at);
-    return planScan(topology, electoratesOf, slot, slotEnd, partitions, (member) => {
+    const namespace = this.#namespace;
+    // The replicas that are left in this region may have keys that have yet to arrive in the other one.
+    const survivors: MemberId[] = [];
+    const electoratesOf = (at: number): readonly Electorate[] => {
+      const region = this.#mayFailOver ? failoverRegion(this.#deps, namespace, at, [...this.lost]) : null;
+      if (region === null) return placement.readElectoratesOf(namespace, at);
+      survivors.push(...placement.replicasOf(namespace, at));
+      return [{ members: placement.replicasIn(region, namespace, at), extra: 0 }];
+    };
+    const cost = (member: MemberId): number => {
       if (avoided === "slowest" && this.#slowest.includes(member)) return Infinity;
       if (avoided === "all" && (this.#slow.has(member) || probes.isSlow(member))) return Infinity;
       return this.#costOf(member);
-    });
+    };
+    const plan = planScan(topology, electoratesOf, slot, slotEnd, partitions, cost);
+    return {
+      ...plan,
+      members: new Set([...plan.members, ...survivors.filter((member) => cost(member) < Infinity)]),
+    };
+  }
+
+  /** Whether a round may need other regions. */
+  isRemote({ members }: ScanPlan): boolean {
+    const { topology } = this.#deps;
+    if (!this.#mayFailOver) return isReadAcrossRegions(topology, this.#namespace);
+    return [...members].some((member) => regionOf(topology, member) !== topology.region);
   }
 
   /** The members whose copies of a key count. */
   of(storageKey: Bytes): readonly MemberId[] {
-    const regions = this.#deps.placement.readElectoratesOf(this.#namespace, slotOfRecordKey(storageKey));
+    const { topology, placement } = this.#deps;
+    const regions = this.#mayFailOver
+      ? topology.regions.map(({ id }) =>
+          placement.electorateIn(id === topology.region ? null : id, storageKey),
+        )
+      : placement.readElectoratesOf(this.#namespace, slotOfRecordKey(storageKey));
     return regions.length > 1 ? regions.flatMap(({ members }) => members) : (regions[0]?.members ?? []);
   }
 

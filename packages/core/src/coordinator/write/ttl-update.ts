@@ -10,12 +10,12 @@ import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer
 import { type Version, typeOf } from "../../algorithms/version/dot.ts";
 import { isLiveVersion, latestClock, versionsOf } from "../../algorithms/version/record.ts";
 import { updateTtl } from "../../algorithms/version/ttl.ts";
-import type { CoordinatorDeps } from "../operation/coordination.ts";
+import { type CoordinatorDeps, exceedsMajority } from "../operation/coordination.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import type { GetHandler, GetResult, PutRequest } from "../request/request.ts";
 import { ReplicatedWrite, type WriteDetails, POLICY_CHANGED } from "./replicated-write.ts";
 import type { WriteHandler } from "./write-outcome.ts";
-import { type WritePlacement, exceedsMajority } from "./write-placement.ts";
+import type { WritePlacement } from "./write-placement.ts";
 import { excludesPlainWrites } from "../../algorithms/version/record-layout.ts";
 
 export class TtlUpdate extends ReplicatedWrite implements GetHandler, TimestampWaiter {

@@ -1,8 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Epoch } from "../../model/topology.ts";
-import { EACH_QUORUM, QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
-import type { CoordinatorDeps } from "../operation/coordination.ts";
 
 /** The members that a write is sent to, and how many must acknowledge it. */
 export interface WritePlacement {
@@ -18,16 +16,4 @@ export interface WritePlacement {
   readonly epoch: Epoch;
   /** If true, the write is acknowledged only when a majority of each other region has it too (`W each_quorum`). */
   readonly awaitsRegions?: boolean;
-}
-
-/** Whether the quorum `w` of a write asks for more than a majority of the key's replicas in this region. */
-export function exceedsMajority(
-  { topology, placement }: CoordinatorDeps,
-  storageKey: Bytes,
-  w: number,
-): boolean {
-  if (w === QUORUM || w === EACH_QUORUM) return w === EACH_QUORUM && topology.regions.length > 1;
-  const { members, extra } = placement.electorateOfRecordKey(storageKey);
-  const replicas = members.length - extra;
-  return replicas > 0 && replicasNeeded(w, replicas) > replicasNeeded(QUORUM, replicas);
 }

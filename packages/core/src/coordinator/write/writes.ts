@@ -13,7 +13,7 @@ import { EACH_QUORUM, QUORUM, replicasNeeded } from "../../algorithms/quorum/nee
 import { decodeToken } from "../../algorithms/version/context-token.ts";
 import { hasLive, contextOf } from "../../algorithms/version/record.ts";
 import { versionCount } from "../../algorithms/version/record-layout.ts";
-import type { CoordinatorDeps } from "../operation/coordination.ts";
+import { type CoordinatorDeps, exceedsMajority } from "../operation/coordination.ts";
 import {
   NO_REPLICAS,
   type RequestPlacement,
@@ -27,7 +27,7 @@ import { type CheckedWrite, ClockRound } from "./clock-round.ts";
 import { ForwardWrite } from "./forward-operation.ts";
 import { PutOperation, type ReadyWrite } from "./put-operation.ts";
 import type { WriteOutcome, WriteHandler } from "./write-outcome.ts";
-import { type WritePlacement, exceedsMajority } from "./write-placement.ts";
+import type { WritePlacement } from "./write-placement.ts";
 import { SharedRound, SharedRounds } from "../operation/shared-rounds.ts";
 
 /** Queue of the writes of one key that have not yet been coordinated or forwarded, in arrival order. */

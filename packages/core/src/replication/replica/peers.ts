@@ -20,6 +20,8 @@ export interface Peers {
   replyWriter(peer: MemberId, channel: LinkChannel): LinkWriter | null;
   /** Smoothed round-trip time to a peer, in ms; 0 when unknown. */
   roundTripMs(peer: MemberId): number;
+  /** The shortest round trip to a peer, in ms; 0 when unknown. Unlike the smoothed time, it does not vary with load. */
+  fastestMs(peer: MemberId): number;
   /**
    * Random ID of the peer's current process. Check it before replying: a reply to an earlier process must not reach a
    * restarted one.
