@@ -2,6 +2,7 @@
  * The stress scenario for the policy `merge`. Clients in three regions change counters, hashes, sets, sessions and rate limiters. In each
  * round, regions are isolated, and the members of one region crash, get wrong clocks and move partitions. Then that region suffers
  * one of the `EVENTS`, while the clients continue. Requests in the other regions must not fail, and after each round all must converge.
+ * Before the rounds comes an outage of two members, in which the other regions serve their keys.
  */
 import { ALL, EACH_QUORUM, type MemberId, Prng, QUORUM, regionNames } from "@kvorum/core";
 import type { MergeCommandName } from "../history/merge-history.ts";
@@ -26,6 +27,7 @@ const MIXES: Readonly<Record<string, readonly MergeCommandName[]>> = {
 };
 const KEYS_PER_MIX = 2;
 const FAULTS_PER_ROUND = 10;
+const DETECTION_MS = MERGE_LIMITS.suspectAfterMs + 2 * MERGE_LIMITS.pingEveryMs;
 
 /** The cluster shapes, as members and replicas in each region. Partitions can move if there are more members than replicas. */
 const SHAPES = [
@@ -74,6 +76,7 @@ export class MergeScenario {
     const random = this.#random;
     for (const [name, mix] of Object.entries(MIXES))
       for (let i = 0; i < KEYS_PER_MIX; i++) this.#runClient(`${name}-${i}`, [...mix, ...mix, "GET"]);
+    this.#outage();
     this.#round(this.#firstEvent);
     this.#victims = sim.regionOf(pickFrom(random, sim.memberIds));
     this.#round(pickFrom(random, ["restore", "rollback", "absence"] as const));
@@ -89,13 +92,46 @@ export class MergeScenario {
     const expires = name === "LIMIT" || (mix.includes("EXPIRE") && random.below(4) > 0);
     const ttlMs = expires ? between(random, 200, pickFrom(random, [3_000, 15_000])) : 0;
     const w = random.below(5) === 0 ? pickFrom(random, [ALL, EACH_QUORUM]) : QUORUM;
-    if (this.#open.length > 0) this.merges.send(pickFrom(random, this.#open), key, { name, field, ttlMs, w });
+    const isLocal = random.below(8) === 0;
+    if (this.#open.length > 0)
+      this.merges.send(pickFrom(random, this.#open), key, { name, field, ttlMs, w, isLocal });
     const { recordAgeMsMax } = MERGE_LIMITS;
     const pauseMs =
       random.below(10) === 0
         ? between(random, recordAgeMsMax, 4 * recordAgeMsMax)
         : random.below(pickFrom(random, [3, 50, 1_000, 3_000]));
     this.#sim.scheduler.after(1_000 * pauseMs, { onDue: () => this.#runClient(key, mix) }, 0);
+  }
+
+  /** Two members of one region fail. Once that is detected, no request may fail that another region can serve. */
+  #outage(): void {
+    const merges = this.merges;
+    const sim = this.#sim;
+    const random = this.#random;
+    const first = pickFrom(random, this.#victims);
+    const second = pickFrom(
+      random,
+      this.#victims.filter((id) => id !== first),
+    );
+    const down = this.#victims.length > 2 ? [first, second] : [first];
+    const survivors = this.#victims.filter((id) => !down.includes(id));
+    this.#open = [...survivors, ...survivors, ...sim.memberIds.filter((id) => !down.includes(id))];
+    merges.impaired.add(merges.regionOf(first));
+    sim.pass(random.below(2_000));
+    for (const id of down) {
+      merges.send(pickFrom(random, survivors), "counter-0", { name: "INCR", field: "", ttlMs: 0 });
+      sim.pass(random.below(12) / 4);
+      const how = pickFrom(random, ["kill", "powerCut", "pause", "isolate"] as const);
+      if (how === "isolate") sim.isolate([id]);
+      else sim.member(id)[how]();
+    }
+    merges.restarts += down.length;
+    sim.pass(DETECTION_MS);
+    merges.availableSinceUs = sim.scheduler.nowUs;
+    sim.pass(between(random, 4_000, 7_000));
+    merges.availableSinceUs = Infinity;
+    for (const id of down) sim.member(id).resume();
+    this.#endFaults();
   }
 
   #round(event: Event): void {
