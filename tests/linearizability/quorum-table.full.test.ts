@@ -11,16 +11,18 @@ const FAULTS = {
   "two local": [5, 6],
   "the first region": [1, 2, 3],
   "both other regions": [1, 2, 3, 7, 8, 9],
+  "two local, and two in each other region": [1, 2, 5, 6, 7, 8],
 } as const;
 type Fault = keyof typeof FAULTS;
 
-/** For each term of the table, the faults that make a request fail. */
-const FAILS_WITH: Readonly<Record<string, readonly Fault[]>> = {
+/** For each term of the table, the faults that make a request fail, also as part of a larger fault. */
+const FAILS_WITH: Readonly<Record<string, readonly string[]>> = {
   "one local": [],
+  "nearest majority": ["two in each other region"],
   "local majority": ["two local"],
   "all local": ["one local", "two local"],
-  "deciding majority": ["the first region", "both other regions"],
-  "majority of regions": ["both other regions"],
+  "deciding majority": ["the first region", "both other regions", "two in each other region"],
+  "majority of regions": ["both other regions", "two in each other region"],
   "majority in each region": ["two local", "the first region", "both other regions"],
 };
 
@@ -114,7 +116,7 @@ describe.each([
       return cases.flatMap(([command, column]) => {
         const reply = ask(option, command);
         const terms = (row[column] ?? "").toLowerCase().split(", and ");
-        const mustFail = terms.some((term) => FAILS_WITH[term]?.includes(fault));
+        const mustFail = terms.some((term) => FAILS_WITH[term]?.some((each) => fault.includes(each)));
         const isRefused = /^-QUORUM/.test(String(reply));
         // A plain write is stored in its own region before it waits for the others.
         const hasFailed = isRefused || (column === 1 && /^-TIMEOUT/.test(String(reply)));

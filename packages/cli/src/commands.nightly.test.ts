@@ -161,7 +161,9 @@ describe("values", () => {
     const replicas = await sandbox.run("get", "fruit", "--r", "8");
     expect(replicas).toMatchObject({
       code: 4,
-      err: textLike("R must be 'one', 'quorum', 'each_quorum', 'all' or a number from 1 to 3"),
+      err: textLike(
+        "R must be 'one', 'quorum', 'local_quorum', 'each_quorum', 'all' or a number from 1 to 3",
+      ),
     });
   });
 });

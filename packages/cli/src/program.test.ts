@@ -80,8 +80,14 @@ describe("invalid usage exits with 2 and explains the correct usage", () => {
     ],
     [["delete", "a", "--if-value", "b", "--if-present"], "cannot be used with option '--if-"],
     [["get", "a", "--serial", "--r", "2"], "cannot be used with option '--r <replicas>'"],
-    [["get", "a", "--r", "0"], "a consistency level: 'one', 'quorum', 'each_quorum', or 'all'"],
-    [["get", "a", "--r", "some"], "a consistency level: 'one', 'quorum', 'each_quorum', or 'all'"],
+    [
+      ["get", "a", "--r", "0"],
+      "a consistency level: 'one', 'quorum', 'local_quorum', 'each_quorum', or 'all'",
+    ],
+    [
+      ["get", "a", "--r", "some"],
+      "a consistency level: 'one', 'quorum', 'local_quorum', 'each_quorum', or 'all'",
+    ],
     [["put", "a", "b", "--w", "-1"], "a replica count"],
     [["put", "a", "b", "--durability", "maybe"], "Allowed choices are fsync, os"],
     [["put", "a", "b", "--ttl-ms", "1e3"], "Expected a whole number from 1 to"],

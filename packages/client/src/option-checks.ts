@@ -58,7 +58,7 @@ const SLOTS: Check = {
   wanted: "an array of two integers",
   accepts: (value) => Array.isArray(value) && value.length === 2 && value.every(Number.isSafeInteger),
 };
-const QUORUM = oneOf(["one", "quorum", "all", "each_quorum"], POSITIVE);
+const QUORUM = oneOf(["one", "quorum", "local_quorum", "all", "each_quorum"], POSITIVE);
 
 function oneOf(words: readonly string[], other?: Check): Check {
   return {

@@ -24,8 +24,11 @@ export interface CallOptions {
   readonly signal?: AbortSignal;
 }
 
-/** A number of replicas. `each_quorum` is a majority in each region. Default: `quorum`. */
-export type Quorum = "one" | "quorum" | "all" | "each_quorum" | number;
+/**
+ * A number of replicas. `each_quorum` is a majority in each region. Under `merge`, another region may serve a `quorum`, which is the
+ * default, but never a `local_quorum`.
+ */
+export type Quorum = "one" | "quorum" | "local_quorum" | "all" | "each_quorum" | number;
 
 export interface ReadQuorum {
   readonly r?: Quorum;

@@ -19,13 +19,22 @@ export type State<T> =
   | ({ readonly kind: "value" } & Version<T>)
   | { readonly kind: "siblings"; readonly siblings: Siblings<T> };
 
+interface Served {
+  /** The region that served the request. Present only if that was another one than the client's. */
+  readonly servedBy?: string;
+}
+
 interface ReadFacts {
   /** Pass it to the next write, which then replaces exactly the versions that were read. */
   readonly context: string;
   /** The number of deletes that no later write has replaced. If the key also has a value, they were concurrent with it. */
   readonly tombstones: number;
   /** The ids of the replicas that answered (none for a serial read), and the version of the topology. */
-  readonly receipt: { readonly r: number; readonly answered: readonly number[]; readonly epoch: number };
+  readonly receipt: {
+    readonly r: number;
+    readonly answered: readonly number[];
+    readonly epoch: number;
+  } & Served;
 }
 
 export type Read<T> = State<T> & ReadFacts;
@@ -39,7 +48,7 @@ export interface Resolved<T> extends ReadFacts {
 }
 
 /** Describes where a write is stored. Members are identified by ID. */
-export interface Receipt {
+export interface Receipt extends Served {
   /** Covers this write and what it replaced. */
   readonly context: string;
   /** Identifies the write. For a conditional write it is `cas.N`, where N is a fencing token. */
@@ -99,14 +108,25 @@ export function decoded<T>(value: Buffer, codec: Codec<T>): T {
 
 export function readOf<T>(reply: unknown, codec: Codec<T>): Read<T> {
   const { versions, context, tombstones, receipt } = reply as ReadFacts & { versions: VersionReply[] };
-  return { ...stateOf(versions, codec), context: textOf(context), tombstones, receipt: { ...receipt } };
+  return {
+    ...stateOf(versions, codec),
+    context: textOf(context),
+    tombstones,
+    receipt: withServedBy(receipt),
+  };
 }
 
 export function receiptOf(reply: unknown): Receipt {
   const receipt = reply as Receipt;
   const { context, dot, zones, regions } = receipt;
   const texts = { zones: zones.map(textOf), regions: regions.map(textOf) };
-  return { ...receipt, context: textOf(context), dot: textOf(dot), ...texts };
+  return { ...withServedBy(receipt), context: textOf(context), dot: textOf(dot), ...texts };
+}
+
+/** Copies a receipt, and converts its field `served_by`. */
+function withServedBy<Fields extends object>(receipt: Fields): Omit<Fields, "served_by"> & Served {
+  const { served_by: name, ...rest } = receipt as Fields & { readonly served_by?: Buffer };
+  return name === undefined ? rest : { ...rest, servedBy: String(name) };
 }
 
 export function deletedOf(reply: unknown): Deleted {

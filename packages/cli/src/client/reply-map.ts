@@ -29,6 +29,10 @@ export class ReplyMap {
     return textOf(this.#values.get(name), `${this.#what}.${name}`);
   }
 
+  optionalText(name: string): string | undefined {
+    return this.#values.has(name) ? this.text(name) : undefined;
+  }
+
   bytes(name: string): Buffer {
     const value = this.#values.get(name);
     if (!Buffer.isBuffer(value)) throw new JsonError(`${this.#what}.${name}`, "a string");

@@ -46,7 +46,7 @@ export function addValues(program: Command, terminal: Terminal, done: (code: Exi
     .description("Print the value of a key. Exits with 1 if the key does not exist.")
     .option(
       "--r <replicas>",
-      "replicas that must respond: a number, 'one', 'quorum', 'each_quorum', or 'all'",
+      "replicas that must respond: a number, 'one', 'quorum', 'local_quorum', 'each_quorum', or 'all'",
       replicasWanted,
     )
     .addOption(
@@ -106,7 +106,7 @@ function withWriteOptions(command: Command): Command {
   return withKeyOptions(command)
     .option(
       "--w <replicas>",
-      "replicas that must acknowledge: a number, 'one', 'quorum', 'each_quorum', or 'all'",
+      "replicas that must acknowledge: a number, 'one', 'quorum', 'local_quorum', 'each_quorum', or 'all'",
       replicasWanted,
     )
     .option(
@@ -164,6 +164,7 @@ async function get(key: string, options: GetOptions, terminal: Terminal): Promis
       receipt: {
         r: receipt.number("r"),
         answered: receipt.numbers("answered"),
+        servedBy: receipt.optionalText("served_by"),
         epoch: receipt.number("epoch"),
       },
     });
@@ -295,19 +296,20 @@ function receiptOf(reply: ReplyMap) {
     fsynced: reply.number("fsynced"),
     zones: reply.texts("zones"),
     regions: reply.texts("regions"),
+    servedBy: reply.optionalText("served_by"),
     epoch: reply.number("epoch"),
   };
 }
 
 function receiptText(title: string, receipt: ReceiptRow): string {
-  const { replicas, w, fsynced, zones, regions, coordinator, dot, epoch, context } = receipt;
+  const { replicas, w, fsynced, zones, regions, servedBy, coordinator, dot, epoch, context } = receipt;
   return [
     title,
     `  replicas     ${replicas.length} (members ${replicas.join(", ")}), ${w} required`,
     `  on disk      ${fsynced}`,
     `  zones        ${zones.join(", ")}`,
     ...(regions.length > 1 ? [`  regions      ${regions.join(", ")}`] : []),
-    `  coordinator  member ${coordinator}`,
+    `  coordinator  member ${coordinator}${servedBy === undefined ? "" : ` in ${servedBy}`}`,
     `  version      ${dot}, epoch ${epoch}`,
     `  context      ${context}`,
     "",

@@ -57,9 +57,13 @@ export function wholeNumber(min: number, max: number): (text: string) => number 
 /** Parses the value of `--r` or `--w`, in the forms that the RESP frontend accepts. */
 export function replicasWanted(text: string): string {
   const word = text.toLowerCase();
-  if (["one", "quorum", "each_quorum", "all"].includes(word) || /^[1-9][0-9]{0,2}$/.test(word)) return word;
+  if (
+    ["one", "quorum", "local_quorum", "each_quorum", "all"].includes(word) ||
+    /^[1-9][0-9]{0,2}$/.test(word)
+  )
+    return word;
   throw new InvalidArgumentError(
-    "Expected a replica count (such as 2) or a consistency level: 'one', 'quorum', 'each_quorum', or 'all'.",
+    "Expected a replica count (such as 2) or a consistency level: 'one', 'quorum', 'local_quorum', 'each_quorum', or 'all'.",
   );
 }
 

@@ -194,7 +194,13 @@ export async function inNamespace(
   namespace: string,
   commands: readonly Words[],
 ): Promise<(Reply | Failure)[]> {
-  const [used, ...replies] = await connection.pipeline(CALL_MS, [["KV.USE", namespace], ...commands]);
+  // A transfer checks what clients have written in this region, and another region may not have received that yet.
+  const local: Words = ["KV.DEFAULTS", "R", "local_quorum", "W", "local_quorum"];
+  const [used, , ...replies] = await connection.pipeline(CALL_MS, [
+    ["KV.USE", namespace],
+    local,
+    ...commands,
+  ]);
   if (used instanceof Failure) throw used;
   return replies;
 }

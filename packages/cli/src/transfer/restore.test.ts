@@ -66,9 +66,9 @@ class Cluster {
   async run(archive: Archive, at: number | "latest" | [number, number], options: Options = {}) {
     const one = (use: string, words: Words) =>
       this.intercept(++this.#commands, () => this.#execute(use, words.map(String)));
-    const pipeline = async (_: number, [use, ...rest]: Words[]) => {
+    const pipeline = async (_: number, [use, , ...rest]: Words[]) => {
       this.pipelines++;
-      return [null, ...rest.map((words) => one(String(use?.[1]), words))];
+      return [null, null, ...rest.map((words) => one(String(use?.[1]), words))];
     };
     const connection = { pipeline, call: this.importUsers };
     const withRetries = (attempt: () => Promise<unknown>): unknown =>

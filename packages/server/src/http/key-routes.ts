@@ -185,7 +185,7 @@ function foundAnswer(found: KeyReadResult, preconditions: Preconditions): HttpRe
   const [version] = versions;
   const headers: HttpResponse["headers"] = {
     "kvorum-context": context,
-    "kvorum-receipt": `r=${receipt.r}, answered=(${receipt.answered.join(" ")}), epoch=${receipt.epoch}`,
+    "kvorum-receipt": dictionaryOf(receipt),
   };
   if (version === undefined) return problemAnswer(NO_VALUE, headers);
   headers["etag"] = etagOf(context);
@@ -218,12 +218,13 @@ function sendWritten(
 
 /** Formats a receipt as a dictionary of structured fields (RFC 9651). */
 function dictionaryOf(
-  fields: Readonly<Record<string, number | string | readonly (number | string)[]>>,
+  fields: Readonly<Record<string, number | string | readonly (number | string)[] | undefined>>,
 ): string {
   return Object.entries(fields)
-    .map(
-      ([name, each]) =>
-        `${name}=${typeof each === "object" ? `(${each.map(itemOf).join(" ")})` : itemOf(each)}`,
+    .flatMap(([name, each]) =>
+      each === undefined
+        ? []
+        : `${name}=${typeof each === "object" ? `(${each.map(itemOf).join(" ")})` : itemOf(each)}`,
     )
     .join(", ");
 }

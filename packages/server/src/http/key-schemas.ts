@@ -9,10 +9,10 @@ export const FIELDS_MAX = 1_000;
 /** The options that a conditional write does not take. */
 export const PLAIN_OPTIONS = ["durability", "fallbacks", "context"] as const;
 
-const REPLICAS = /^(one|quorum|each_quorum|all|[1-9]\d?)$/;
+const REPLICAS = /^(one|quorum|local_quorum|each_quorum|all|[1-9]\d?)$/;
 const replicas = z
   .string()
-  .regex(REPLICAS, "must be 'one', 'quorum', 'each_quorum', 'all' or a number of replicas");
+  .regex(REPLICAS, "must be 'one', 'quorum', 'local_quorum', 'each_quorum', 'all' or a number of replicas");
 
 const POSITIVE = "must be a number greater than 0";
 /** An integer in a query string. */
@@ -120,7 +120,10 @@ const key = { key: wellFormed, keyBase64: base64 };
 const value = { value: wellFormed, valueBase64: base64 };
 
 /** In JSON, a replica count may be a number as well as a string. */
-const someReplicas = z.union([z.enum(["one", "quorum", "each_quorum", "all"]), z.int().min(1)]);
+const someReplicas = z.union([
+  z.enum(["one", "quorum", "local_quorum", "each_quorum", "all"]),
+  z.int().min(1),
+]);
 const changeQuorum = someReplicas.describe(
   "Number of replicas that must acknowledge the write; `quorum` by default, and never fewer.",
 );

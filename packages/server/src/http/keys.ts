@@ -32,6 +32,7 @@ const WRITTEN = z.object({
   fsynced: z.number(),
   zones: z.array(text),
   regions: z.array(text),
+  served_by: text.optional(),
   epoch: z.number(),
 });
 const DELETED = z.object({ existed: z.number(), receipt: WRITTEN.nullable() });
@@ -41,7 +42,12 @@ const PAGE = z.tuple([text, z.array(bytes)]);
 export interface KeyReadResult {
   readonly versions: readonly { value: Buffer; type?: Buffer; dot: Buffer; expires_ms?: number }[];
   readonly context: string;
-  readonly receipt: { readonly r: number; readonly answered: readonly number[]; readonly epoch: number };
+  readonly receipt: {
+    readonly r: number;
+    readonly answered: readonly number[];
+    readonly served_by?: string;
+    readonly epoch: number;
+  };
 }
 
 export interface KeyWriteResult {
@@ -65,7 +71,10 @@ export async function read(
   // This reply is not validated, because a schema check would add 5% to the cost of a read.
   const reply: unknown = await client.call(namespace, ["KV.GET", key, ...words]);
   const { versions, context, receipt } = reply as Omit<KeyReadResult, "context"> & { context: Buffer };
-  return { versions, context: context.toString("latin1"), receipt };
+  // Like the context, the name of a region arrives as bytes.
+  const named =
+    receipt.served_by === undefined ? receipt : { ...receipt, served_by: String(receipt.served_by) };
+  return { versions, context: context.toString("latin1"), receipt: named };
 }
 
 /** A page of keys, and the cursor of the next one; null after the last. */

@@ -234,9 +234,10 @@ export function requesterOf(session: Session): SendStep {
     wait((resume) => {
       const timeoutMs = Math.ceil(endMs - frontend.nowMs());
       const onConditional = (_tag: number, result: ConditionalResult): void => resume(outcomeOf(result));
+      const mayFailOver = !(request.change === undefined ? defaults.isLocalRead : defaults.isLocalWrite);
       if (timeoutMs > 0)
         frontend.member.conditional(
-          { ...BLANK_CONDITIONAL, namespace, w: defaults.w, timeoutMs, ...request },
+          { ...BLANK_CONDITIONAL, namespace, w: defaults.w, mayFailOver, timeoutMs, ...request },
           { onConditional },
           0,
         );

@@ -45,6 +45,9 @@ export interface KvOptions {
    */
   hasExplicitR: boolean;
   w: number;
+  /** See `RequestDefaults`. */
+  isLocalRead: boolean;
+  isLocalWrite: boolean;
   context: string | null;
   durability: Durability;
   fallbacks: FallbackUse;
@@ -85,6 +88,8 @@ export function parseKvOptions(
     r: defaults.r,
     hasExplicitR: false,
     w: defaults.w,
+    isLocalRead: defaults.isLocalRead,
+    isLocalWrite: defaults.isLocalWrite,
     context: null,
     durability: defaults.durability,
     fallbacks: defaults.fallbacks,
@@ -172,13 +177,14 @@ function readOption(
 function readReplicas(most: number, options: KvOptions, option: "r" | "w", value: Bytes): string {
   const replicas = replicasOf(value, most);
   options[option] = replicas;
+  options[option === "r" ? "isLocalRead" : "isLocalWrite"] = isWord(value, "local_quorum");
   if (!Number.isNaN(replicas)) return "";
-  return `ERR ${option.toUpperCase()} must be 'one', 'quorum', 'each_quorum', 'all' or a number from 1 to ${most} (the replication factor)`;
+  return `ERR ${option.toUpperCase()} must be 'one', 'quorum', 'local_quorum', 'each_quorum', 'all' or a number from 1 to ${most} (the replication factor)`;
 }
 
 function replicasOf(value: Bytes, most: number): number {
   if (isWord(value, "one")) return 1;
-  if (isWord(value, "quorum")) return QUORUM;
+  if (isWord(value, "quorum") || isWord(value, "local_quorum")) return QUORUM;
   if (isWord(value, "each_quorum")) return EACH_QUORUM;
   return isWord(value, "all") ? ALL : wholeNumber(value, 1, most);
 }

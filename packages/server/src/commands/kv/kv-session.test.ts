@@ -56,7 +56,7 @@ test("invalid defaults change nothing", () =>
   expectReplies([
     [
       "kv.defaults r 0",
-      "-ERR R must be 'one', 'quorum', 'each_quorum', 'all' or a number from 1 to 3 (the replication factor)\r\n",
+      "-ERR R must be 'one', 'quorum', 'local_quorum', 'each_quorum', 'all' or a number from 1 to 3 (the replication factor)\r\n",
     ],
     ["kv.defaults w 1 r", "-ERR option R needs a value\r\n"],
     [
@@ -114,7 +114,7 @@ test("a connection cannot use a namespace with fewer replicas than its defaults 
     ["kv.use single", OK],
     [
       "kv.defaults r 2",
-      "-ERR R must be 'one', 'quorum', 'each_quorum', 'all' or a number from 1 to 1 (the replication factor)\r\n",
+      "-ERR R must be 'one', 'quorum', 'local_quorum', 'each_quorum', 'all' or a number from 1 to 1 (the replication factor)\r\n",
     ],
   ]);
 });

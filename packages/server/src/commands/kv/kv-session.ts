@@ -43,7 +43,7 @@ function defaults(session: Session, slot: ReplySlot, args: readonly Bytes[]): vo
     slot.ok();
     return;
   }
-  const { error, r, w, durability, fallbacks, timeoutMs } = parseKvOptions(
+  const { error, r, w, isLocalRead, isLocalWrite, durability, fallbacks, timeoutMs } = parseKvOptions(
     session,
     args,
     1,
@@ -53,12 +53,19 @@ function defaults(session: Session, slot: ReplySlot, args: readonly Bytes[]): vo
     slot.error(error);
     return;
   }
-  session.defaults = { r, w, durability, fallbacks, timeoutMs };
+  session.defaults = { r, w, isLocalRead, isLocalWrite, durability, fallbacks, timeoutMs };
   slot.ok();
 }
 
-function show({ defaults: { r, w, durability, fallbacks, timeoutMs } }: Session, slot: ReplySlot): void {
-  slot.value({ r: replicasText(r), w: replicasText(w), durability, fallbacks, timeout_ms: timeoutMs });
+function show(session: Session, slot: ReplySlot): void {
+  const { r, w, isLocalRead, isLocalWrite, durability, fallbacks, timeoutMs } = session.defaults;
+  slot.value({
+    r: replicasText(r, isLocalRead),
+    w: replicasText(w, isLocalWrite),
+    durability,
+    fallbacks,
+    timeout_ms: timeoutMs,
+  });
 }
 
 function use(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {

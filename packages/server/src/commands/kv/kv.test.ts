@@ -113,7 +113,7 @@ test.each([
 test("invalid options are rejected before any request is sent", async () => {
   const frontend = await startFrontend();
   const replicas =
-    "must be 'one', 'quorum', 'each_quorum', 'all' or a number from 1 to 3 (the replication factor)";
+    "must be 'one', 'quorum', 'local_quorum', 'each_quorum', 'all' or a number from 1 to 3 (the replication factor)";
   const cases: readonly (readonly [string, string])[] = [
     ["kv.get k r 0", `ERR R ${replicas}`],
     ["kv.put k v w 5", `ERR W ${replicas}`],

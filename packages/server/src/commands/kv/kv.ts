@@ -103,6 +103,7 @@ function get(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   }
   const call = fillRead(slot.getCall, session, argument(args, 1), false);
   call.r = options.r;
+  call.mayFailOver = !options.isLocalRead;
   if (options.hasExplicitR) call.serial = false;
   call.repair = options.repair;
   call.timeoutMs = options.timeoutMs;
@@ -116,7 +117,7 @@ function replyVersions(slot: ReplySlot, result: GetResult): void {
     versions: live.map(versionValue),
     tombstones: all.filter(({ kind }) => kind === "tombstone").length,
     context: result.token(),
-    receipt: { r: result.r, answered: result.answered, epoch: result.epoch },
+    receipt: { r: result.r, answered: result.answered, served_by: result.servedBy, epoch: result.epoch },
   });
 }
 
@@ -167,6 +168,7 @@ function write(
   call.context = options.context;
   call.expiryMs = options.expiryMs;
   call.w = options.w;
+  call.mayFailOver = !options.isLocalWrite;
   call.durability = options.durability;
   call.fallbacks = options.fallbacks;
   call.timeoutMs = options.timeoutMs;
@@ -191,6 +193,7 @@ function writeIf(
   call.expiryMs = options.expiryMs;
   call.want = "record";
   call.w = options.w;
+  call.mayFailOver = !options.isLocalWrite;
   call.wantReceipt = true;
   call.timeoutMs = options.timeoutMs;
   slot.conditional(session.frontend.member, (asked, result) => {
@@ -217,8 +220,8 @@ function replyDeleted(slot: ReplySlot, { existed, receipt }: Written): void {
 function receiptValue(receipt: Receipt | null): ReplyValue {
   if (receipt === null) return null;
   const { token, dot, coordinator, w, replicas, fallbacks, fsynced, zones, regions, epoch } = receipt;
-  const context = token;
-  return { context, dot: dotText(dot), coordinator, w, replicas, fallbacks, fsynced, zones, regions, epoch };
+  const where = { replicas, fallbacks, fsynced, zones, regions, served_by: receipt.servedBy };
+  return { context: token, dot: dotText(dot), coordinator, w, ...where, epoch };
 }
 
 function explain(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {

@@ -7,6 +7,7 @@ export function fillRead(call: GetCall, session: Scope, key: Bytes, metadataOnly
   call.namespace = session.namespace;
   call.key = key;
   call.r = session.defaults.r;
+  call.mayFailOver = !session.defaults.isLocalRead;
   call.metadataOnly = metadataOnly;
   call.repair = "after";
   // A plain read could return a SET in flight that the proposer misses. EXEC would succeed, and the SET would then overwrite it.
@@ -25,6 +26,7 @@ export function fillPut(call: PutCall, session: Scope, key: Bytes, value: Bytes)
   call.context = null;
   call.expiryMs = 0;
   call.w = session.defaults.w;
+  call.mayFailOver = !session.defaults.isLocalWrite;
   call.durability = session.defaults.durability;
   call.fallbacks = session.defaults.fallbacks;
   call.timeoutMs = timeLeftMs(session);

@@ -7,7 +7,7 @@ import { latin1 } from "../../protocol/arguments.ts";
 import type { ConditionalCall, ReplySlot } from "./reply-slot.ts";
 import { type Scope, type Session, timeLeftMs } from "./session.ts";
 
-/** Resets `call` to a no-op on `key`. The caller then sets the condition and the change. */
+/** Resets `call` to a serial read of `key` that returns nothing. For a write, the caller then sets the change and `mayFailOver`. */
 export function fillConditional(call: ConditionalCall, session: Scope, key: Bytes): ConditionalCall {
   call.namespace = session.namespace;
   call.key = key;
@@ -19,6 +19,7 @@ export function fillConditional(call: ConditionalCall, session: Scope, key: Byte
   call.expiryMs = 0;
   call.want = "nothing";
   call.w = session.defaults.w;
+  call.mayFailOver = !session.defaults.isLocalRead;
   call.wantReceipt = false;
   call.timeoutMs = timeLeftMs(session);
   return call;
@@ -38,6 +39,7 @@ export function fillProgram(
   fillConditional(call, session, key);
   if (isWrite) {
     call.change = "apply";
+    call.mayFailOver = !session.defaults.isLocalWrite;
     call.value = encodeProgram(program);
   } else call.want = "record";
   return call;

@@ -71,6 +71,7 @@ export class GetCall implements GetRequest {
   namespace = 0;
   key: Bytes = EMPTY_BYTES;
   r = QUORUM;
+  mayFailOver = false;
   metadataOnly = false;
   repair: ReadRepair = "after";
   serial: boolean | undefined = undefined;
@@ -86,6 +87,7 @@ export class PutCall implements PutRequest {
   context: string | null = null;
   expiryMs = 0;
   w = QUORUM;
+  mayFailOver = false;
   durability: Durability = "fsync";
   fallbacks: FallbackUse = "allow";
   timeoutMs = 0;
@@ -103,6 +105,7 @@ export class ConditionalCall implements ConditionalRequest {
   expiryMs = 0;
   want: ReturnMode = "nothing";
   w = QUORUM;
+  mayFailOver = false;
   wantReceipt = false;
   timeoutMs = 0;
   follows: ConditionalRequest | null = null;
