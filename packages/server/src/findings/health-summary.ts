@@ -7,6 +7,7 @@ import {
   electorateOf,
   fromAll,
   isIn,
+  isServedIn,
   localMembers,
   replicasNeeded,
   localRegion,
@@ -81,7 +82,7 @@ export function healthSummaryOf(topology: Topology, known: ClusterObservation): 
   if (reads.spare < 0)
     return failing(
       `${reads.share === 1 ? "Keys" : shareText(reads)}${reads.of}${reads.where} have no quorum${known.isMinority === true ? `, as seen from ${name}` : ""}.`,
-      `From the perspective of ${name}, ${lossText(reads.view, regions.length > 1)}${majoritiesText(topology, intact())} Writes such as SET and DEL succeed only if other members can stand in for the missing replicas, which the 'strong' and 'merge' policies do not allow. For the next step, run: kvorum status`,
+      `From the perspective of ${name}, ${lossText(reads.view, regions.length > 1, intact())}${majoritiesText(topology, intact())} Writes such as SET and DEL succeed only if other members can stand in for the missing replicas, which the 'strong' and 'merge' policies do not allow. For the next step, run: kvorum status`,
     );
   if (writes.spare < 0)
     return failing(
@@ -111,13 +112,21 @@ export function healthSummaryOf(topology: Topology, known: ClusterObservation): 
 
 /**
  * Describes which requests fail while the region of `view` lacks a quorum. Conditional writes depend on the region that decides,
- * not on the client's.
+ * not on the client's. The `intact` regions have a quorum for every key.
  */
-function lossText(view: Topology, hasOtherRegions: boolean): string {
+function lossText(view: Topology, hasOtherRegions: boolean, intact: readonly Topology[]): string {
   if (!hasOtherRegions) return "reads and conditional writes of these keys fail.";
   const merged = view.namespaces.filter((info) => info.policy === "merge" && isIn(info, view.region));
   const decided = decidedIn(view);
-  const local = `reads of these keys fail in that region.${merged.length === 0 ? "" : ` All writes to ${namesText(merged)} also fail in that region.`}`;
+  const served = merged.filter((info) => intact.some(({ region }) => isServedIn(info, region)));
+  const unserved = merged.filter((info) => !served.includes(info));
+  const local = [
+    "reads of these keys fail in that region",
+    served.length === 0
+      ? "."
+      : `, except in ${namesText(served)}, whose reads and writes another region serves.`,
+    unserved.length === 0 ? "" : ` All writes to ${namesText(unserved)} also fail in that region.`,
+  ].join("");
   if (decided.length === 0)
     return merged.length === 0
       ? `${local} Conditional writes, such as INCR, are handled by another region.`

@@ -88,7 +88,7 @@ export function servedIn(
   hasQuorum: (region: string) => boolean,
 ): "all" | "plain" | "none" {
   const isDecided = decides.length === 0 ? hasQuorum(region) : hasMajority(decides, hasQuorum);
-  // Only the strong policy works without a quorum in the client's own region.
+  // Only the strong policy never needs a quorum in the client's own region. Under `merge`, `local_quorum` does.
   if (policy === "strong")
     return isDecided && (before.length === 0 || hasMajority(before, hasQuorum)) ? "all" : "none";
   if (!hasQuorum(region)) return "none";

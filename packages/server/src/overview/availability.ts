@@ -42,6 +42,12 @@ export function availabilityOf(
       if (state === "announced" || namespace.regions?.includes(name) === false) return "absent";
       if (!responds) return "unknown";
       if (state !== "serving" || change?.region === name) return "moving";
+      const standsIn = (other: Overview["regions"][number]): boolean =>
+        other.state === "serving" &&
+        namespace.regions?.includes(other.name) !== false &&
+        change?.region !== other.name &&
+        writes(other.name, n);
+      if (policy === "merge" && !reads(name, n) && regions.some(standsIn)) return "all";
       const served = servedIn(name, namespace, (region) => reads(region, n));
       if (served !== servedIn(name, namespace, (region) => writes(region, n)))
         return policy !== "strong" && writes(name, n) ? "plain" : "full";
