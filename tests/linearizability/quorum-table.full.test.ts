@@ -117,9 +117,9 @@ describe.each([
         const reply = ask(option, command);
         const terms = (row[column] ?? "").toLowerCase().split(", and ");
         const mustFail = terms.some((term) => FAILS_WITH[term]?.some((each) => fault.includes(each)));
-        const isRefused = /^-QUORUM/.test(String(reply));
+        const isRefused = String(reply).startsWith("-QUORUM");
         // A plain write is stored in its own region before it waits for the others.
-        const hasFailed = isRefused || (column === 1 && /^-TIMEOUT/.test(String(reply)));
+        const hasFailed = isRefused || (column === 1 && String(reply).startsWith("-TIMEOUT"));
         const isRight = mustFail ? hasFailed : !String(reply).startsWith("-");
         return isRight && terms.every((term) => term in FAILS_WITH)
           ? []

@@ -73,7 +73,7 @@ export async function read(
   const { versions, context, receipt } = reply as Omit<KeyReadResult, "context"> & { context: Buffer };
   // Like the context, the name of a region arrives as bytes.
   const named =
-    receipt.served_by === undefined ? receipt : { ...receipt, served_by: String(receipt.served_by) };
+    receipt.served_by === undefined ? receipt : { ...receipt, served_by: text.parse(receipt.served_by) };
   return { versions, context: context.toString("latin1"), receipt: named };
 }
 
