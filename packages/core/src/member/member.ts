@@ -433,9 +433,14 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#timers.onAlarm();
   }
 
-  /** Called after each batch of inputs: starts a group commit, and finishes the frames written to peers. */
+  /** Called after each batch of inputs: starts Paxos rounds and a group commit, and finishes the frames written to peers. */
   onIterationEnd(): void {
-    this.#deps.storage.onIterationEnd();
+    const { proposers } = this.#coordinator.conditionals;
+    // The storage answers some reads at once, and their handlers may begin further conditional writes.
+    do {
+      proposers.onIterationEnd();
+      this.#deps.storage.onIterationEnd();
+    } while (proposers.hasUnstarted);
     this.#links.onIterationEnd();
   }
 

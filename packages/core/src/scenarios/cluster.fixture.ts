@@ -268,6 +268,7 @@ export class TestCluster {
         busy = member.storage.pump() || busy;
         // Frames are closed at the end of an event-loop iteration, and go out before anything else happens.
         member.member?.onIterationEnd();
+        busy ||= member.storage.hasWork;
         const sent = [...member.ends.values()].map((end) => ({ end, bytes: end.writer.take() }));
         for (const { end, bytes } of sent) {
           if (bytes.length === 0) continue;

@@ -215,11 +215,11 @@ describe("the queue of conditional writes for a key", () => {
   it("is bounded", () => {
     const cluster = new TestCluster(3, { conditionalQueueMax: 4 });
     const key = keyAt(cluster, 1);
-    const asks = Array.from({ length: 7 }, () =>
+    const asks = Array.from({ length: 6 }, () =>
       propose(cluster, 1, key, { change: "apply", value: "increment 1" }),
     );
     cluster.run(100);
-    expect(asks.map(said)).toEqual(["OK 1", "OK 2", "OK 3", "OK 4", "OK 5", "OVERLOADED", "OVERLOADED"]);
+    expect(asks.map(said)).toEqual(["OK 1", "OK 2", "OK 3", "OK 4", "OVERLOADED", "OVERLOADED"]);
   });
 
   it("is also bounded across all keys, and rejected writes have no effect", () => {

@@ -8,6 +8,8 @@ import { slotOf } from "../algorithms/ring/slot.ts";
 import { recordKey } from "../storage/keyspace.ts";
 import { hlcOfMs } from "../algorithms/version/hlc.ts";
 import { decodeAcceptorRow } from "../algorithms/paxos/acceptor-row.ts";
+import { NO_BALLOT } from "../algorithms/paxos/ballot.ts";
+import { DEFAULT_LIMITS } from "../model/limits.ts";
 import { flipped } from "../fixtures/storage/held-storage.fixture.ts";
 import type { MessageHandler } from "../wire/messages.ts";
 import { TestCluster, type TestMember, keyAt } from "./cluster.fixture.ts";
@@ -119,6 +121,33 @@ function messagesOf({ member }: TestMember): MessageHandler {
   return member.messages;
 }
 
+it.each([
+  { ageMs: DEFAULT_LIMITS.recordAgeMsMax - 1_000, code: "OK" },
+  { ageMs: DEFAULT_LIMITS.recordAgeMsMax + 1_000, code: "CONFLICT" },
+])("an acceptor answers $code to a ballot that is $ageMs ms old", ({ ageMs, code }) => {
+  const cluster = new TestCluster(3);
+  expect(increment(cluster, 1, "other")).toBe("OK 1");
+  const record = [...cluster.at(1).storage.rows.values()]
+    .map((row) => decodeAcceptorRow(row)?.record)
+    .find(Boolean);
+  const nowMs = 1_700_000_000_000 + cluster.nowMs;
+  const [deadline, ballot] = [
+    hlcOfMs(nowMs + 10_000),
+    { epoch: 1, clock: hlcOfMs(nowMs - ageMs), member: 3 },
+  ];
+  const storageKey = recordKey(slotOf(latin1Encode("key")), 1, latin1Encode("key"));
+  const [acceptor, proposer] = [messagesOf(cluster.at(1)), messagesOf(cluster.at(3))];
+  const codes: string[] = [];
+  proposer.onPrepared = (_peer, _id, answer) => void codes.push(answer);
+  proposer.onAccepted = (_peer, _id, answer) => void codes.push(answer);
+  acceptor.onPrepare(3, 1, deadline, ballot, storageKey, EMPTY_BYTES);
+  cluster.pump();
+  const proposal = { ballot, next: NO_BALLOT, outcomes: EMPTY_BYTES, record: record ?? EMPTY_BYTES };
+  acceptor.onAccept(3, 2, deadline, false, storageKey, proposal);
+  cluster.pump();
+  expect(codes).toEqual([code, code]);
+});
+
 it("a proposed batch stays together when no more timestamps can be issued", () => {
   const cluster = new TestCluster(3, { clockReserveMs: 5 });
   const key = keyAt(cluster, 1);
@@ -127,6 +156,7 @@ it("a proposed batch stays together when no more timestamps can be issued", () =
   const [first, third] = [cluster.at(1), cluster.at(3)];
   const fields = { change: "apply", value: "increment 1", timeoutMs: 5_000 } as const;
   const ask = propose(cluster, 1, key, fields);
+  first.member?.onIterationEnd();
   const queued = [propose(cluster, 1, key, fields), propose(cluster, 1, key, fields)];
   for (let step = 0; step < 100 && said(ask) === "-"; step++) {
     const member = cluster.at(1 + (step % 3));

@@ -35,6 +35,7 @@ import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
 import { LruList } from "../../base/lru.ts";
 import { isBallot } from "../../algorithms/paxos/ballot.ts";
 import { KeyProposer } from "./key-proposer.ts";
+import { refuseAll } from "./plan.ts";
 import { ProposalOperation } from "./proposal-operation.ts";
 
 const READ: ConditionalEnvelope = {
@@ -68,16 +69,16 @@ function mayUseReserve(deps: CoordinatorDeps, { request, storageKey }: Proposabl
 
 export class Conditionals implements ConditionalDispatchHost {
   readonly hedges = new ProposerHedges();
+  readonly proposers: Proposers;
   readonly #pending = new ByteMap<PendingConditionals>();
   readonly #deps: CoordinatorDeps;
   readonly #checks: RequestChecks;
-  readonly #proposers: Proposers;
   readonly #reservations: Reservations;
 
   constructor(deps: CoordinatorDeps, checks: RequestChecks) {
     this.#deps = deps;
     this.#checks = checks;
-    this.#proposers = new Proposers(deps);
+    this.proposers = new Proposers(deps);
     this.#reservations = new Reservations(deps, (asked) => this.#propose(asked));
   }
 
@@ -209,7 +210,7 @@ export class Conditionals implements ConditionalDispatchHost {
     const { request, storageKey, handler } = asked;
     const isRead =
       request.change === "none" && deps.placement.decidersOfRecordKey(storageKey).includes(deps.self);
-    if (!isRead || this.#proposers.isBusy(storageKey)) otherwise();
+    if (!isRead || this.proposers.isBusy(storageKey)) otherwise();
     else if (deps.deciding.count >= deps.limits.operationsMax) this.#refuse(handler, QUEUE_FULL);
     else new FastSerialRead(deps, storageKey, new ConditionalJob(deps, asked), otherwise).start();
   }
@@ -243,8 +244,8 @@ export class Conditionals implements ConditionalDispatchHost {
     if (writable !== "OK") this.#refuse(handler, { code: writable, text: "" });
     else if (!deps.placement.decidersOfRecordKey(storageKey).includes(deps.self))
       this.#refuse(handler, { code: "EPOCH", text: "" });
-    else if (this.#proposers.isFull(storageKey)) this.#refuse(handler, QUEUE_FULL);
-    else this.#proposers.submit(storageKey, new ConditionalJob(deps, asked));
+    else if (this.proposers.isFull(storageKey)) this.#refuse(handler, QUEUE_FULL);
+    else this.proposers.submit(storageKey, new ConditionalJob(deps, asked));
   }
 
   /** Returns a refusal if the deciding regions are unreachable or a takeover suspends the namespace, otherwise null. */
@@ -265,12 +266,15 @@ export class Conditionals implements ConditionalDispatchHost {
 
 /**
  * The proposers of this member, one per key with queued jobs. Jobs that arrive during a round are decided together in
- * the next one. A proposer stays cached while it holds a promised ballot.
+ * the next one. The first round waits for the end of the event-loop iteration, so that pipelined commands share it too. A proposer
+ * stays cached while it holds a promised ballot.
  */
 class Proposers {
   readonly #deps: CoordinatorDeps;
   readonly #keys = new ByteMap<KeyProposer>();
   readonly #idle = new LruList<KeyProposer>();
+  /** The proposers that have queued jobs but no operation yet. */
+  readonly #unstarted = new Set<KeyProposer>();
   /** Sum of the proposers' `cachedBytes`. */
   #idleBytes = 0;
 
@@ -286,9 +290,14 @@ class Proposers {
     return proposer !== null && proposer.queue.length >= limits.conditionalQueueMax;
   }
 
-  /** Whether this member is currently running a Paxos round for the key. */
+  /** Whether this member is running a Paxos round for the key, or is about to. */
   isBusy(storageKey: Bytes): boolean {
-    return (this.#keys.get(storageKey, keyHash(storageKey))?.operation ?? null) !== null;
+    const proposer = this.#keys.get(storageKey, keyHash(storageKey));
+    return proposer !== null && (proposer.operation !== null || proposer.queue.length > 0);
+  }
+
+  get hasUnstarted(): boolean {
+    return this.#unstarted.size > 0;
   }
 
   submit(storageKey: Bytes, job: ConditionalJob): void {
@@ -300,9 +309,22 @@ class Proposers {
       return;
     }
     this.#removeFromIdle(proposer);
-    const operation = new ProposalOperation(this.#deps, proposer, () => this.#onIdle(proposer));
-    proposer.operation = operation;
-    operation.start();
+    this.#unstarted.add(proposer);
+  }
+
+  /** Starts the first round of each key that got jobs in this event-loop iteration. */
+  onIterationEnd(): void {
+    if (!this.hasUnstarted) return;
+    const { self, placement } = this.#deps;
+    for (const proposer of this.#unstarted) {
+      // A topology may have arrived since the jobs were queued, when no operation existed that could have been told.
+      if (!placement.decidersOfRecordKey(proposer.key).includes(self))
+        refuseAll(proposer.queue.splice(0), "EPOCH", "");
+      this.#unstarted.delete(proposer);
+      const operation = new ProposalOperation(this.#deps, proposer, () => this.#onIdle(proposer));
+      proposer.operation = operation;
+      operation.start();
+    }
   }
 
   #create(storageKey: Bytes, hash: number): KeyProposer {

@@ -23,6 +23,7 @@ import { NO_EFFECTS } from "../../algorithms/merge/effects.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Epoch } from "../../model/topology.ts";
 import { type Ballot, NO_BALLOT, compareBallots, isBallot } from "../../algorithms/paxos/ballot.ts";
+import { isOldBallot } from "../../replication/replica/cas-acceptor.ts";
 import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer.ts";
 import { VECTOR_ENTRIES_TOLERATED } from "../../repair/tombstone-gc/gc-queue.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
@@ -276,9 +277,13 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     return this.#jobs.some(({ isProposed }) => isProposed);
   }
 
-  /** True if the promise from the last round still counts. The key may have been fenced since, even while no operation was running. */
+  /**
+   * True if the promise from the last round still counts. The key may have been fenced since, even while no operation was running.
+   * Acceptors also refuse a ballot that is too old, so trying one that may be by the deadline would only waste two round trips.
+   */
   get #holdsPromise(): boolean {
-    return this.#acceptors.isCurrent(this.#proposer.ballot);
+    const { ballot } = this.#proposer;
+    return this.#acceptors.isCurrent(ballot) && !isOldBallot(this.deps.limits, ballot, this.#deadline);
   }
 
   /** True if no other region has begun to take over decisions during this batch, and this member is still a replica of the key. */
