@@ -28,6 +28,8 @@ export interface VirtualSiteOptions {
   /** Mean network delay of a message. `syncUs` is the mean duration of an fsync. */
   readonly delayUs?: number;
   readonly syncUs?: number;
+  /** Makes all delays short and almost constant, so that no replica falls behind and a request always takes the same steps. */
+  readonly isSteady?: boolean;
   /** Maximum offset of each member's clock, in either direction. */
   readonly skewMs?: number;
   /** Replicas of each key in each region. Default 3, or all members of a smaller region. */
@@ -258,15 +260,8 @@ export class VirtualSite implements Site {
 
 /** Simulator options for a cluster with production limits and no faults. */
 function optionsOf(choices: VirtualSiteOptions, random: core.Prng): SimConfig {
-  const {
-    seed,
-    members = 5,
-    regions = 1,
-    policy = "siblings",
-    delayUs = 300,
-    syncUs = 500,
-    skewMs = 0,
-  } = choices;
+  const { seed, members = 5, regions = 1, policy = "siblings", skewMs = 0, isSteady = false } = choices;
+  const { delayUs = isSteady ? 1 : 300, syncUs = isSteady ? 1 : 500 } = choices;
   core.assert(skewMs <= CLOCK_SPREAD_MS, "the clock skew must be within the drift that members tolerate");
   const drawn = drawOptions(seed, random);
   return {
@@ -288,11 +283,12 @@ function optionsOf(choices: VirtualSiteOptions, random: core.Prng): SimConfig {
       delayUsMin: 20,
       delayUsMean: delayUs,
       lingerOneIn: 0,
+      splitOneIn: isSteady ? 0 : drawn.network.splitOneIn,
       farUs: 40_000,
       sendBufferBytes: 32 * 1024 * 1024,
     },
-    disk: { writeUs: 20, syncUs, readUs: 20 },
-    iterationUsMax: 50,
+    disk: { writeUs: isSteady ? 1 : 20, syncUs, readUs: isSteady ? 1 : 20 },
+    iterationUsMax: isSteady ? 1 : 50,
     faults: [],
   };
 }

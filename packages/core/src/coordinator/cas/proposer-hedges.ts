@@ -4,15 +4,34 @@
  * rate-limited like those of reads.
  */
 import { ReadHedges } from "../../control/read-hedges.ts";
+import type { MemberId } from "../../model/member.ts";
 
 const DELAY_MS_MIN = 20;
 const USUAL_TIMES = 4;
 const TOLERATED_TIMES = 2;
+const PATIENCE_TIMES = 2;
+const PEAK_HALF_LIFE_MS = 2_000;
+
+/** The slowest recent answer of a proposer, and when it came, in monotonic ms. */
+interface Peak {
+  readonly proposer: MemberId;
+  readonly tookMs: number;
+  readonly atMs: number;
+}
+
+const NO_PEAK: Peak = { proposer: 0, tookMs: 0, atMs: 0 };
+
+function decayedMs({ tookMs, atMs }: Peak, nowMs: number): number {
+  return tookMs * 2 ** ((atMs - nowMs) / PEAK_HALF_LIFE_MS);
+}
 
 export class ProposerHedges {
   readonly #budget = new ReadHedges(DELAY_MS_MIN);
   /** Moving average of the time that a remote proposer takes to answer. */
   #usualMs = 0;
+  /** The highest peak of all proposers, including this member's own, and the highest of any other proposer. */
+  #highest = NO_PEAK;
+  #second = NO_PEAK;
 
   get delayMs(): number {
     return Math.max(DELAY_MS_MIN, USUAL_TIMES * this.#usualMs);
@@ -24,6 +43,26 @@ export class ProposerHedges {
    */
   get toleratedMs(): number {
     return TOLERATED_TIMES * this.#usualMs;
+  }
+
+  /**
+   * How long to wait for `proposer` before another one can be expected to do better. Where all members are short of CPU time, each of
+   * them pauses now and then, and running a request twice only adds to the load. A proposer's own answers do not count, so a member
+   * that is slow alone is still replaced at once.
+   */
+  patienceMs(proposer: MemberId, nowMs: number): number {
+    const peak = this.#highest.proposer === proposer ? this.#second : this.#highest;
+    return PATIENCE_TIMES * decayedMs(peak, nowMs);
+  }
+
+  /** Records the answer time of a request that only `proposer` was asked for. `tookMs` excludes the round trip to another region. */
+  onAnsweredAlone(proposer: MemberId, tookMs: number, nowMs: number): void {
+    const isHighest = this.#highest.proposer === proposer;
+    if (tookMs > decayedMs(this.#highest, nowMs)) {
+      if (!isHighest) this.#second = this.#highest;
+      this.#highest = { proposer, tookMs, atMs: nowMs };
+    } else if (!isHighest && tookMs > decayedMs(this.#second, nowMs))
+      this.#second = { proposer, tookMs, atMs: nowMs };
   }
 
   onAsked(): void {
