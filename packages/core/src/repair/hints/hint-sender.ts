@@ -66,8 +66,14 @@ interface SenderHost {
 
 /** Most pages in flight. Fresh ones are small, and each takes a round trip between regions. */
 const PAGES_MAX: Readonly<Record<QueueName, number>> = { fresh: 32, old: 8 };
-/** Fresh hints wait this long, so that they share pages. */
+/** Fresh hints wait at least this long, so that they share pages. */
 const FRESH_PAUSE_MS = 4;
+/**
+ * Fresh hints leave at most this often, unless `FRESH_ROWS` of them are waiting. A page costs the other region six messages and three
+ * fsyncs, however few records it has (design/regions.md#replication).
+ */
+const FRESH_EVERY_MS = 50;
+const FRESH_ROWS = 64;
 /** After this many failed pages in a row, the target no longer counts as catching up. */
 const FAILURES_MAX = 3;
 /** Refusals caused by the record itself, such as a clock far ahead. Other hints may still get through. */
@@ -90,6 +96,8 @@ export class HintSender extends Timer implements BudgetWaiter {
   #retryMs: number;
   /** Number of failed pages in a row since the target came back. */
   #failures = 0;
+  /** When fresh hints last left, in monotonic ms. */
+  #sentMs = -Infinity;
 
   constructor(deps: HintSenderDeps, route: HintRoute, host: SenderHost, name: QueueName) {
     super();
@@ -107,10 +115,18 @@ export class HintSender extends Timer implements BudgetWaiter {
 
   /** Schedules the next page. The delay lets the record of a new hint be stored first. */
   wake(): void {
-    if (this.scheduled || !this.#maySend) return;
-    if (this.#name === "fresh") this.#deps.timers.after(this, FRESH_PAUSE_MS);
+    if (!this.#maySend) return;
+    if (this.#name === "fresh") this.#scheduleFresh();
+    else if (this.scheduled) return;
     else if (this.#pages > 0) this.#deps.timers.after(this, 0);
     else this.#backOff();
+  }
+
+  #scheduleFresh(): void {
+    const { timers } = this.#deps;
+    const areFew = this.#host.hints.queues.fresh.size < FRESH_ROWS;
+    const dueMs = Math.max(timers.nowMs() + FRESH_PAUSE_MS, areFew ? this.#sentMs + FRESH_EVERY_MS : 0);
+    if (!this.scheduled || dueMs < this.dueMs) timers.at(this, dueMs);
   }
 
   /** Resets the backoff. */
@@ -126,15 +142,17 @@ export class HintSender extends Timer implements BudgetWaiter {
     if (this.#route.isOpen()) this.#deliver(due, true);
   }
 
-  override onTimer(): void {
+  override onTimer(nowMs: number): void {
     if (!this.#maySend) return;
     if (!this.#route.isOpen()) {
       // Writes made while the target is down are no longer fresh when it returns.
       if (this.#name === "old") this.#backOff();
       else for (const hint of this.#take(Infinity)) this.#host.hints.enqueue(hint, "old");
       this.#host.onPage(null);
-    } else if (this.#name === "fresh") while (this.#maySend) this.#deliver(this.#take(PAGE_ROWS_MAX), false);
-    else {
+    } else if (this.#name === "fresh") {
+      this.#sentMs = nowMs;
+      while (this.#maySend) this.#deliver(this.#take(PAGE_ROWS_MAX), false);
+    } else {
       this.#hasAsked = true;
       this.#deps.budget.request(this.#route.workClass, this);
     }
