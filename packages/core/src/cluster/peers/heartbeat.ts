@@ -2,9 +2,9 @@
  * Pings linked peers, and suspects a peer that goes silent or does not receive our pings (a one-way partition). Silence
  * counts only while this process runs: otherwise it would suspect every peer after a pause of its own.
  *
- * Partners, which share a partition with this member, are pinged at every beat. All other peers are *distant*: they take turns, so
- * an idle member sends as many pings in a cluster of a thousand as in one of forty. Between its turns a distant peer's link is *idle*,
- * and its silence does not count, unless a request waits for it. See design/topology.md#failure-detection.
+ * Partners, which share a partition with this member, are pinged at every beat. All other peers, such as those in other regions, are
+ * *distant*: they take turns, so an idle member sends as many pings in a cluster of a thousand as in one of eighty. Between its turns a
+ * distant peer's link is *idle*, and its silence does not count, unless a request waits for it. See design/topology.md#failure-detection.
  */
 import { Timer } from "../../base/timer-wheel.ts";
 import type { Limits } from "../../model/limits.ts";
@@ -60,22 +60,28 @@ export class Heartbeat extends Timer {
     // Short pauses of this process are discounted too: a beat runs before the waiting pongs are read, so two pauses add up.
     if (latenessMs > this.#limits.pingEveryMs / 2) this.#discountPause(latenessMs, nowMs);
     this.#timers.after(this, this.#limits.pingEveryMs);
-    const { distantPingsMax } = this.#limits;
     const distant = this.#distantCount();
+    const turns = this.#turnsPerBeat(distant);
     let position = distant - this.#turn;
     for (const peer of this.#peers) {
-      if (peer.isPartner || position++ % distant < distantPingsMax) this.#takeTurn(peer, nowMs);
+      if (peer.isPartner || position++ % distant < turns) this.#takeTurn(peer, nowMs);
       else this.#watch(peer, nowMs);
     }
-    this.#turn = distant <= distantPingsMax ? 0 : (this.#turn + distantPingsMax) % distant;
+    this.#turn = distant <= turns ? 0 : (this.#turn + turns) % distant;
     this.#handler.onBeat(nowMs);
   }
 
-  /** Pings the peers that every beat pings, without waiting for the next beat. */
+  /** Pings the partners, and the distant peers too if they are few, without waiting for the next beat. */
   pingClosest(): void {
     const areFew = this.#distantCount() <= this.#limits.distantPingsMax;
     for (const { isPartner, links } of this.#peers)
       if ((isPartner || areFew) && links.foreground !== null) this.#pings.ping(links.foreground);
+  }
+
+  /** How many of the `distant` peers a beat pings: enough for each to have a turn in half of `suspectAfterMs`, up to a limit. */
+  #turnsPerBeat(distant: number): number {
+    const { distantPingsMax, suspectAfterMs, pingEveryMs } = this.#limits;
+    return Math.min(distantPingsMax, Math.ceil(distant / Math.floor(suspectAfterMs / 2 / pingEveryMs)));
   }
 
   #distantCount(): number {
