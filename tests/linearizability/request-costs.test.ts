@@ -4,30 +4,12 @@
  */
 import { Prng } from "@kvorum/core";
 import { expect, test } from "vitest";
-import { FRAME_HEADER_BYTES, FrameHeader } from "../../packages/core/src/wire/frame.ts";
 import type { CoreCode } from "../../packages/sim/src/environment/core-code.ts";
 import { between } from "../../packages/sim/src/environment/draws.ts";
 import { patch } from "../../packages/sim/src/mutants/mutant.ts";
 import { testPlanted } from "../../packages/sim/src/schedules/planted.fixture.ts";
 import { VirtualCluster } from "./cluster.fixture.ts";
-
-function messagesIn(chunk: Buffer): number {
-  const header = new FrameHeader();
-  let messages = 0;
-  for (let at = 0; at < chunk.length;) {
-    expect(header.read(chunk, at, Infinity)).toBeNull();
-    at += FRAME_HEADER_BYTES;
-    for (const end = at + header.length; at < end; at += 4 + chunk.readUInt32BE(at)) messages++;
-  }
-  return messages;
-}
-
-function syncsOf({ site }: VirtualCluster): number {
-  return site.sim.members.reduce(
-    (sum, { process }) => sum + (process?.api?.status().storage.syncs ?? NaN),
-    0,
-  );
-}
+import { messagesIn, mostFrequent, syncsOf } from "./costs.fixture.ts";
 
 const SAMPLES = 20;
 
@@ -38,16 +20,15 @@ const SAMPLES = 20;
 function costOf(cluster: VirtualCluster, member: number, command: string): number[] {
   const { sim } = cluster.site;
   const samples = Array.from({ length: SAMPLES }, (_, round) => {
-    const [chunks, before] = [[] as Buffer[], syncsOf(cluster)];
+    const [chunks, before] = [[] as Buffer[], syncsOf(sim)];
     sim.network.onChunk = (_from, _to, chunk) => chunks.push(Buffer.from(chunk));
     expect(cluster.ask(member, command.replaceAll("VALUE", String(round)))).not.toEqual(
       expect.stringMatching(/^-/),
     );
     sim.pass(10);
-    return [syncsOf(cluster) - before, messagesIn(Buffer.concat(chunks)), chunks.length];
+    return [syncsOf(sim) - before, messagesIn(Buffer.concat(chunks)).length, chunks.length];
   });
-  const countOf = (cost: number[]): number => samples.filter((each) => each.join() === cost.join()).length;
-  return samples.toSorted((a, b) => countOf(b) - countOf(a))[0] ?? [];
+  return mostFrequent(samples);
 }
 
 /** Each cost is the number of fsyncs, of messages between members, and of the socket writes that carry them. */
@@ -142,7 +123,7 @@ test.each([
   ["merge", "APPEND k x ; EXPIRE k 60 ; STRLEN k", 200],
 ] as const)("under %s, a pipeline that repeats %s shares its fsyncs", (policy, commands, last) => {
   const cluster = new VirtualCluster({ members: 3, policy });
-  const before = syncsOf(cluster);
+  const before = syncsOf(cluster.site.sim);
   expect(cluster.ask(1, Array.from({ length: 200 }, () => commands).join(" ; "))).toBe(last);
-  expect((syncsOf(cluster) - before) / 3 / 200).toBeLessThan(0.3);
+  expect((syncsOf(cluster.site.sim) - before) / 3 / 200).toBeLessThan(0.3);
 });
