@@ -14,13 +14,13 @@ test("delays are counted, and stalls are logged at most once per second", () => 
     nowMs += ms;
     watch.check();
   };
-  after(20);
-  after(19);
-  after(20 + 299);
+  after(50);
+  after(49);
+  after(50 + 299);
   expect([watch.stalls, watch.delays.count, reported]).toEqual([0, 3, []]);
-  after(20 + 300);
-  after(20 + 400);
-  after(20 + 1_000);
+  after(50 + 300);
+  after(50 + 400);
+  after(50 + 1_000);
   expect(watch.stalls).toBe(3);
   expect(reported).toEqual([
     ["loop-stalled", { lateMs: 300, others: 0 }],
@@ -36,10 +36,10 @@ test("the timer detects a blocked event loop", async () => {
     fatal: () => undefined,
   });
   onTestFinished(() => watch.stop());
-  await new Promise((resolve) => setTimeout(resolve, 50));
+  await new Promise((resolve) => setTimeout(resolve, 60));
   const fromMs = performance.now();
   while (performance.now() - fromMs < 400);
-  await new Promise((resolve) => setTimeout(resolve, 50));
+  await new Promise((resolve) => setTimeout(resolve, 60));
   expect(watch.stalls).toBeGreaterThanOrEqual(1);
   expect(reported).toContain("loop-stalled");
 });

@@ -1,9 +1,10 @@
-/** Measures the delay of the event loop with a 20 ms timer. Long delays are counted and logged. */
+/** Measures the delay of the event loop with a timer. Long delays are counted and logged. */
 import type { Events } from "@kvorum/core";
 import { FixedHistogram, type BucketCounts } from "./fixed-histogram.ts";
 import { EventThrottle } from "./event-throttle.ts";
 
-const EVERY_MS = 20;
+/** Each wake-up costs an idle process about 0.1 ms of CPU time, so a faster timer would be a large part of what an idle member uses. */
+const EVERY_MS = 50;
 /** Event loop delay that counts as a stall: half the silence after which peers suspect this member (`suspectAfterMs`). */
 const STALL_MS = 300;
 
