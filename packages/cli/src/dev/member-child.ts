@@ -7,6 +7,7 @@ import { EXIT, systemCodeOf, errorMessageOf } from "../shell/failure.ts";
 import type { DevDirectory } from "./dev-directory.ts";
 import type { DevMemberState } from "./dev-file.ts";
 import type { DevMemberSpec } from "./member-spec.ts";
+import type { DevSettings } from "./settings.ts";
 
 export interface ChildHandler {
   /** The state or pid of a member has changed. */
@@ -24,10 +25,17 @@ export interface ControlResult {
 /** Time that a member gets to stop before it is killed. Longer than the member's own limit for a stop. */
 const STOP_MS = 10_000;
 
+/**
+ * Each member optimizes the same code for itself. With the members of several regions on one machine, that takes a third of the CPU
+ * time for minutes, mostly for inlining, which pays off only at far higher request rates than such a cluster reaches.
+ */
+const CHEAP_COMPILER = ["--no-turbo-inlining"];
+
 export class MemberChild {
   readonly spec: DevMemberSpec;
   readonly #directory: DevDirectory;
   readonly #handler: ChildHandler;
+  readonly #flags: readonly string[];
   #process: ChildProcess | null = null;
   #state: DevMemberState = "stopped";
   /** The last reason that the member sent over IPC for refusing to start or for exiting. Empty if it sent none. */
@@ -38,7 +46,8 @@ export class MemberChild {
   #exitCode: number | null = null;
   #ended: Promise<void> = Promise.resolve();
 
-  constructor(spec: DevMemberSpec, directory: DevDirectory, handler: ChildHandler) {
+  constructor(spec: DevMemberSpec, { regions }: DevSettings, directory: DevDirectory, handler: ChildHandler) {
+    this.#flags = regions > 1 ? CHEAP_COMPILER : [];
     this.spec = spec;
     this.#directory = directory;
     this.#handler = handler;
@@ -150,9 +159,8 @@ export class MemberChild {
   #spawn(): ChildProcess {
     const log = openSync(this.#directory.logFile(this.spec.name), "a", 0o600);
     try {
-      return spawnMember(["--config", this.#directory.configFile(this.spec.name)], log, {
-        KVORUM_WARM_UP: "off",
-      });
+      const words = ["--config", this.#directory.configFile(this.spec.name)];
+      return spawnMember(words, log, { KVORUM_WARM_UP: "off" }, this.#flags);
     } finally {
       closeSync(log);
     }

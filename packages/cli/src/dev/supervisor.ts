@@ -49,7 +49,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
     this.#directory = directory;
     this.#settings = settings;
     this.#notify = notify;
-    this.#children = specs.map((spec) => new MemberChild(spec, directory, this));
+    this.#children = specs.map((spec) => new MemberChild(spec, settings, directory, this));
     this.#guard = new Guard(directory.root);
     this.#specs = [...specs];
     this.#links = new MemberLinks(this.#specs, settings.wanLatencyMs, this);
@@ -173,7 +173,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
     this.#settings = settings;
     this.#specs.push(spec);
     keepSettings(this.#directory, settings);
-    const child = new MemberChild(spec, this.#directory, this);
+    const child = new MemberChild(spec, settings, this.#directory, this);
     this.#children.push(child);
     await this.#links.admit(spec);
     const { ok, text } = await child.start();

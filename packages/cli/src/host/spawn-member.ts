@@ -4,15 +4,16 @@ import { memberTuning } from "./node-tuning.ts";
 
 /**
  * Starts a member as a child process with an IPC channel. `output` is a file descriptor for its log, and `defaults` are for its
- * environment.
+ * environment. `moreFlags` are passed to Node.
  */
 export function spawnMember(
   words: readonly string[],
   output: number | "inherit",
   defaults: NodeJS.ProcessEnv = {},
+  moreFlags: readonly string[] = [],
 ): ChildProcess {
   const { flags, env } = memberTuning();
-  return spawn(process.execPath, [...flags, memberEntry, ...words], {
+  return spawn(process.execPath, [...flags, ...moreFlags, memberEntry, ...words], {
     stdio: ["ignore", output, output, "ipc"],
     env: { ...defaults, ...env },
   });
