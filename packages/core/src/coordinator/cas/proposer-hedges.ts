@@ -10,7 +10,10 @@ const DELAY_MS_MIN = 20;
 const USUAL_TIMES = 4;
 const TOLERATED_TIMES = 2;
 const PATIENCE_TIMES = 2;
-const PEAK_HALF_LIFE_MS = 2_000;
+/** Heartbeats give up on a silent member after about this long, and a proposer whose disk hangs should get no more time. */
+const PATIENCE_MS_MAX = 600;
+/** A peak counts half after this long, and a fifth after twice as long. */
+const PEAK_HALVED_MS = 2_000;
 
 /** The slowest recent answer of a proposer, and when it came, in monotonic ms. */
 interface Peak {
@@ -22,7 +25,8 @@ interface Peak {
 const NO_PEAK: Peak = { proposer: 0, tookMs: 0, atMs: 0 };
 
 function decayedMs({ tookMs, atMs }: Peak, nowMs: number): number {
-  return tookMs * 2 ** ((atMs - nowMs) / PEAK_HALF_LIFE_MS);
+  const age = (nowMs - atMs) / PEAK_HALVED_MS;
+  return tookMs / (1 + age * age);
 }
 
 export class ProposerHedges {
@@ -52,7 +56,7 @@ export class ProposerHedges {
    */
   patienceMs(proposer: MemberId, nowMs: number): number {
     const peak = this.#highest.proposer === proposer ? this.#second : this.#highest;
-    return PATIENCE_TIMES * decayedMs(peak, nowMs);
+    return Math.min(PATIENCE_MS_MAX, PATIENCE_TIMES * decayedMs(peak, nowMs));
   }
 
   /** Records the answer time of a request that only `proposer` was asked for. `tookMs` excludes the round trip to another region. */
