@@ -122,7 +122,7 @@ const BUGS: readonly (readonly [bug: string, problem: RegExp, ...patches: Patch[
   [
     "two streams ingest the same key",
     /hash tree/,
-    patch("storage/records/range-watch.ts", "watch !== own &&", "false &&"),
+    patch("storage/range-watch.ts", "watch !== own &&", "false &&"),
   ],
   [
     "the scrub replaces the tree of a loading slot",

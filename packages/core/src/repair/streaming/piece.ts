@@ -22,7 +22,7 @@ import type { CallResult } from "../../replication/calls/calls.ts";
 import { isTooOld, type RecordMerge } from "../../replication/replica/record-merge.ts";
 import type { TimestampIssuer } from "../../replication/replica/timestamp-issuer.ts";
 import { type KeySpace } from "../../storage/keyspace.ts";
-import type { RangeWatch } from "../../storage/records/range-watch.ts";
+import type { RangeWatch } from "../../storage/range-watch.ts";
 import {
   type IncomingRow,
   type RangeSyncDeps,

@@ -11,7 +11,7 @@ import type { Limits } from "../../model/limits.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Durability } from "../../ports/storage.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
-import type { RangeWatch } from "../../storage/records/range-watch.ts";
+import type { RangeWatch } from "../../storage/range-watch.ts";
 import type { RecordStore } from "../../storage/records/record-store.ts";
 import { HLC_TICKS, type HybridClock } from "../../algorithms/version/hlc.ts";
 import { displacedIn, forkedIn } from "../../algorithms/version/displaced.ts";

@@ -13,7 +13,7 @@ import { sameRecord } from "../../algorithms/version/reconcile.ts";
 import { isRecord } from "../../algorithms/version/record.ts";
 import { type KeySpace, isWithin, slotStart, slotOfRecordKey, successorOf, overlaps } from "../keyspace.ts";
 import { KeyEntry, type RecordHandler, isInUse, isReady, isWhole } from "./key-entry.ts";
-import { RangeReaders, type RangeWatch } from "./range-watch.ts";
+import { RangeReaders, type RangeWatch } from "../range-watch.ts";
 import { NO_WATCHER, type RecordWatcher } from "./record-watcher.ts";
 import { KEEPS_ALL, type Reducer } from "./reducer.ts";
 import { type RecordCacheLimits, CommittedRecordCache } from "./committed-record-cache.ts";

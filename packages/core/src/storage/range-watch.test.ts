@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { recordKey, slotStart } from "../keyspace.ts";
+import { recordKey, slotStart } from "./keyspace.ts";
 import { RangeReaders } from "./range-watch.ts";
 
 const keyAt = (slot: number, name = 0) => recordKey(slot, 1, Uint8Array.of(name >> 8, name));

@@ -1,8 +1,8 @@
 /** Tracks the keys for which the result of a range read is still current, so that merging into those keys needs no second read. */
-import { assert } from "../../base/assert.ts";
-import { type Bytes, compareBytes } from "../../base/bytes.ts";
-import { latin1Decode } from "../../base/utf8.ts";
-import { type KeySpace, slotOfRecordKey, overlaps } from "../keyspace.ts";
+import { assert } from "../base/assert.ts";
+import { type Bytes, compareBytes } from "../base/bytes.ts";
+import { latin1Decode } from "../base/utf8.ts";
+import { type KeySpace, slotOfRecordKey, overlaps } from "./keyspace.ts";
 
 /** With more changed keys than this, the read counts as outdated for all keys. That bounds the memory of a watch. */
 const CHANGED_MAX = 4_096;
