@@ -18,7 +18,8 @@ import {
   decodeAcceptorRow,
   encodeAcceptorRow,
 } from "../algorithms/paxos/acceptor-row.ts";
-import { acceptorKey, slotStart } from "./keyspace.ts";
+import { type KeySpace, acceptorKey, slotStart } from "./keyspace.ts";
+import { RangeReaders, type RangeWatch } from "./range-watch.ts";
 import { SlotSalts } from "./slot-salts.ts";
 
 export interface AcceptorHandler {
@@ -50,6 +51,7 @@ interface Append {
   readonly handler: Pick<AcceptorHandler, "onDurable">;
   readonly durability: Durability;
   readonly bytes: number;
+  readonly sequence: number;
 }
 
 const LOAD = 0;
@@ -75,6 +77,9 @@ export class AcceptorStore implements StorageHandler {
   readonly #cache: ByteCache;
   readonly #salts = new SlotSalts();
   readonly #appends = new SlotTable<Append>();
+  readonly #readers = new RangeReaders();
+  /** The number of the latest append. */
+  #sequence = 0;
   #pendingBytes = 0;
   #waiting = 0;
   /**
@@ -119,6 +124,30 @@ export class AcceptorStore implements StorageHandler {
     else this.#wait(activeKey, handler);
   }
 
+  /** Begins to watch a range that is about to be read, for `withAbsent`. Each call needs a matching `unwatch`. */
+  watch(range: KeySpace): RangeWatch {
+    return this.#readers.watch(range);
+  }
+
+  unwatch(watch: RangeWatch): void {
+    this.#readers.unwatch(watch);
+  }
+
+  /**
+   * Like `withState`, for a key of which a read under `watch` has found no row. Saves the read of the key, unless this acceptor may
+   * have promised or accepted something since.
+   */
+  withAbsent(key: Bytes, watch: RangeWatch, handler: AcceptorHandler): void {
+    const isInUse = this.#activeKeys.get(key, keyHash(key)) !== null;
+    if (isInUse || !watch.isUnchanged(key)) this.withState(key, handler);
+    else handler.onState(this.#stateOf(key, EMPTY_BYTES));
+  }
+
+  /** Calls `ended` when all appends that are in flight now have completed. Any state that was read before is on disk by then. */
+  afterAppends(ended: () => void): void {
+    this.#readers.after(this.#sequence, this.pending, ended);
+  }
+
   /**
    * Sets the key's state and appends it with fsync; `handler.onDurable` follows. Must be called from within `onState`,
    * so that `state` builds on the current state.
@@ -147,7 +176,14 @@ export class AcceptorStore implements StorageHandler {
     activeKey.pending++;
     activeKey.row = encodeAcceptorRow(state);
     this.#pendingBytes += activeKey.row.length;
-    const tag = this.#appends.insert({ activeKey, handler, durability, bytes: activeKey.row.length });
+    const sequence = ++this.#sequence;
+    const tag = this.#appends.insert({
+      activeKey,
+      handler,
+      durability,
+      bytes: activeKey.row.length,
+      sequence,
+    });
     this.#storage.append(key, activeKey.row, durability, this, tag);
   }
 
@@ -225,12 +261,14 @@ export class AcceptorStore implements StorageHandler {
     const append = this.#appends.get(tag);
     assert(append !== null, "an append must complete only once");
     this.#appends.remove(tag);
-    const { activeKey, handler, durability, bytes } = append;
+    const { activeKey, handler, durability, bytes, sequence } = append;
     this.#pendingBytes -= bytes;
     activeKey.pending--;
     if (durability === "fsync") this.onWritten(activeKey.key);
+    this.#readers.onAppended(activeKey.key, sequence);
     handler.onDurable();
     this.#settle(activeKey);
+    this.#readers.release();
   }
 
   #load(key: Bytes, hash: number, handler: AcceptorHandler): void {

@@ -60,7 +60,7 @@ export class RangeWatch {
   }
 }
 
-/** Tracks the appends of a `RecordStore` for the range reads that depend on them. */
+/** Tracks the appends of a `RecordStore` or an `AcceptorStore` for the range reads that depend on them. */
 export class RangeReaders {
   #watches: RangeWatch[] = [];
   /** Calls of `after`, oldest first. Each waits for `left` more appends of those up to `sequence`. */
