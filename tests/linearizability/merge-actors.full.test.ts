@@ -289,7 +289,7 @@ const NIGHTLY = [
     patches: [
       TRUSTS_RESTARTS,
       patch("coordinator/cas/plan.ts", "< outcomes.actorClock", "< 0"),
-      patch("repair/antientropy/acceptor-fetch.ts", "state?.record.length !== 0", "true"),
+      patch("repair/antientropy/acceptor-fetch.ts", "row.state.record.length !== 0", "true"),
       patch(
         "repair/antientropy/sync-scheduler.ts",
         "this.#needMetadata.has(peer)",

@@ -95,7 +95,7 @@ export interface Limits extends LimitSettings, DerivedLimits {
   readonly treeLogBytes: number;
   /** A batch of slots is streamed if the member lacks at least this many of its records. Fewer are not worth a checkpoint. */
   readonly streamKeysMin: number;
-  /** Size of a streamed page. Its receiver passes it to the engine in one event-loop iteration. */
+  /** Size of a streamed page, which its receiver passes to the engine in one event-loop iteration, and of a read of acceptor rows for a copy. */
   readonly streamPageBytes: number;
 
   /** Maximum number of read repairs that a member runs at a time; 0 turns read repair off. */

@@ -458,7 +458,7 @@ testPlanted([
     bug: "a cleared row arrives before its record, and without its value",
     problem: /a lock that was already chosen is granted again/,
     patches: [
-      patch("repair/antientropy/acceptor-fetch.ts", "slots.length === 0", "true"),
+      patch("repair/antientropy/acceptor-fetch.ts", "row.state.record.length !== 0", "true"),
       // This stands for a long backlog. A short one brings the record as soon as the link is back.
       patch("repair/hints/region-delivery.ts", "if (deps.isRecovering())", "if (true)"),
       patch("coordinator/cas/promises.ts", "order === 0 && unfinished.length === 0", "order === 0"),

@@ -2,9 +2,9 @@
  * Schedules for decisions by a majority of regions (design/regions.md#majority-of-regions). Most get Alice's lock chosen by a bare
  * quorum, and change the cluster. Then Bob asks the quorum that has the least in common with the first one, which must refuse him.
  */
-import { type MemberId, isRecordKey, preferenceListOf, slotOf } from "@kvorum/core";
+import { type MemberId, isRecordKey, keyOfRecordKey, preferenceListOf, slotOf } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
-import { keyBytes } from "../workloads/key-bytes.ts";
+import { keyBytes, keyText } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../environment/core-code.ts";
 import { NO_HEIR_TAKEOVER, lockBy } from "./chosen-write.fixture.ts";
 import { LIMITS, MajorityFixture, singles } from "./majority.fixture.ts";
@@ -73,7 +73,7 @@ function acceptLate(
 
 function hasRecord(m: MajorityFixture, member: MemberId): boolean {
   const rows = m.sim.member(member).disk.rows();
-  return rows.some(([key]) => isRecordKey(key));
+  return rows.some(([key]) => isRecordKey(key) && keyText(keyOfRecordKey(key)) === m.key);
 }
 
 function stageOf(m: MajorityFixture): string | undefined {
@@ -229,8 +229,12 @@ function loseRegion(code: CoreCode): Problems {
 }
 
 /** Member 3 recovers. Between its copies of member 2's records and rows, member 2 gets the record and clears its row. */
-function clearBetweenCopies(code: CoreCode): Problems {
-  const m = new MajorityFixture(code, singles(5)).decidedBy([1, 2, 3, 4, 5]);
+function clearBetweenCopies(code: CoreCode, isPaged = false): Problems {
+  const streamLimits = isPaged ? { streamPageBytes: 1 } : {};
+  const m = new MajorityFixture(code, { ...singles(5), streamLimits }).decidedBy([1, 2, 3, 4, 5]);
+  // Rows that fit into one page always come with their values.
+  if (isPaged) m.script.conditional(1, "another key", lockBy("carol"), () => undefined);
+  m.sim.pass(1_000);
   m.separate([1, 2], [4, 5]);
   if (!commitAlone(m, 1)) throw new Error("the lock is not chosen");
   const rows = m.hold(3, [2], /FetchAcceptors/);
@@ -391,20 +395,20 @@ testPlanted([
   {
     bug: "a row is copied without its value",
     problem: GIVEN_AGAIN,
-    patches: [patch("repair/antientropy/acceptor-fetch.ts", "state?.record.length !== 0", "true")],
+    patches: [patch("repair/antientropy/acceptor-fetch.ts", "row.state.record.length !== 0", "true")],
     run: clearBetweenCopies,
   },
   {
     bug: "a row is taken as stored although its slot differs",
     problem: GIVEN_AGAIN,
     patches: [patch("repair/antientropy/acceptor-fetch.ts", "sameDigest(own, theirs)", "true")],
-    run: clearBetweenCopies,
+    run: (code) => clearBetweenCopies(code, true),
   },
   {
     bug: "a joining replica's cleared row hides the value",
     problem: GIVEN_AGAIN,
     patches: [
-      patch("repair/antientropy/acceptor-fetch.ts", "state?.record.length !== 0", "true"),
+      patch("repair/antientropy/acceptor-fetch.ts", "row.state.record.length !== 0", "true"),
       patch("coordinator/cas/promises.ts", "order === 0 && unfinished.length === 0", "order === 0"),
     ],
     run: newcomerAnswersFirst,

@@ -64,11 +64,7 @@ const schedules: readonly PlantedSchedule[] = [
     bug: "a recovery skips acceptor rows whose value was cleared",
     problem: /the lock was granted twice/,
     patches: [
-      patch(
-        "repair/antientropy/acceptor-fetch.ts",
-        "isBallot(decodeAcceptorRow(row)?.accepted ?? NO_BALLOT)",
-        "(decodeAcceptorRow(row)?.record.length ?? 0) > 0",
-      ),
+      patch("repair/antientropy/acceptor-fetch.ts", "isBallot(state.accepted)", "state.record.length > 0"),
     ],
     run: (code) => {
       const all = formed(code);

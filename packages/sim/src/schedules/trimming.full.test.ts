@@ -138,34 +138,9 @@ function outbidValue(code: CoreCode): string[] {
   return value === "ac" ? [] : [`an acknowledged append is lost: ${value}`];
 }
 
-/** Member 3 recovers more trimmed rows than fit into one page. */
-function recoveryOfIdleKeys(code: CoreCode): string[] {
-  const c = clusterOf(code);
-  const { sim, script } = c;
-  const keys = 1_100;
-  for (let i = 0; i < keys; i++) {
-    c.key = `{${i % 8}}key-${i}`;
-    c.ended(c.ask(1, PUT));
-  }
-  sim.pass(REST_MS);
-  let received = 0;
-  sim.network.onChunk = (_from, to, chunk) => void (received += to === 3 ? chunk.length : 0);
-  sim.member(3).restore(null);
-  sim.member(3).boot();
-  script.awaitFullyUp();
-  const copies = received / keys / PUT.value.length;
-  return copies < 1.6 ? checkSizeAtRest(sim, 0) : [`each value is received ${copies.toFixed(1)} times`];
-}
-
 const siblings = lifeOfKey("siblings");
 
 testPlanted([
-  {
-    bug: "a recovery copies all rows before any record",
-    problem: /each value is received/,
-    patches: [patch("repair/antientropy/acceptor-fetch.ts", "page.next.length > 0", "false")],
-    run: recoveryOfIdleKeys,
-  },
   {
     bug: "a restart forgets the untrimmed rows",
     problem: /after a power failure, member 3 stores key twice/,

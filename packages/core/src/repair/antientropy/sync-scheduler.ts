@@ -18,7 +18,7 @@ import { lostAmong } from "../../cluster/topology/lost-replicas.ts";
 import { type WantedRows, rowsNeededFrom, type CopyRecords } from "./acceptor-fetch.ts";
 import { type CopyEstimate, CopyProgress, type CopyProgressDeps } from "./copy-progress.ts";
 import type { ExchangeHandler, PlannedExchange } from "./exchange.ts";
-import type { ExchangeCounts } from "./range-sync.ts";
+import { type ExchangeCounts, OF_ONE_RECORD } from "./range-sync.ts";
 import { LocalRoutine, RegionRoutine, type Routine, type RoutineDeps } from "./routine-exchanges.ts";
 import { type ExchangeStart, type PeersByPartition, peersIn } from "./sync-log.ts";
 
@@ -292,11 +292,26 @@ export class SyncScheduler extends Timer {
     const handler = this.#handlerOf(peer, start, onEnded);
     if (planned.partitions.every((partition) => this.#endsShortage(partition)))
       return exchange(planned, totals, handler);
-    const copyRecords: CopyRecords = (ended) =>
-      exchange(planned, totals, { onInSync: () => undefined, onEnded: ended });
+    const copyRecords: CopyRecords = (ended) => this.#copyRecords(planned, totals, ended);
     this.#copyMetadata(worker, peer, copyRecords, (code) => {
       if (code === "OK") exchange(planned, totals, handler);
       else onEnded(code);
+    });
+  }
+
+  /**
+   * Runs an exchange that verifies nothing, and only brings the records before their acceptor rows. The failure of single records
+   * counts as success, because it may last, and must not block the other partitions.
+   */
+  #copyRecords(planned: PlannedExchange, totals: ExchangeTotals, ended: Ended): void {
+    let left = planned.partitions.length;
+    this.#deps.exchange(planned, totals, {
+      onInSync: (partitions) => void (left -= partitions.length),
+      onEnded: (code) => {
+        // An exchange reports no failure for the partitions that it skips because their digests are not known yet.
+        if (code === "OK" && left > 0) ended("LOADING");
+        else ended(OF_ONE_RECORD.has(code) ? "OK" : code);
+      },
     });
   }
 

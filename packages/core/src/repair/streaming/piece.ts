@@ -31,7 +31,7 @@ import {
   readRecordPage,
   prepareMerge,
 } from "../antientropy/range-sync.ts";
-import { isPageOf } from "../antientropy/row-pages.ts";
+import { isPageOf, valueIn } from "../antientropy/row-pages.ts";
 import { type SharedScope, workClassOf } from "../antientropy/shared-partitions.ts";
 import { TreeChange } from "../hashtree/tree-change.ts";
 import { mergePage } from "../pages/merge-page.ts";
@@ -251,7 +251,7 @@ export class Piece {
       }
       if (!isPlanned) continue;
       this.rows++;
-      const stored = recordOf(own.rows, key);
+      const stored = valueIn(own.rows, key);
       if (stored === null && clock <= until && store.isUntouched(key, own.watch)) {
         assert(
           hashTrees.trees.loading[slot] !== 0,
@@ -266,18 +266,4 @@ export class Piece {
     assert(summary.complete, "a summary has one entry for each row of its page");
     return sorted;
   }
-}
-
-/** Returns the record of `key` in the sorted `rows`, or null, by binary search. */
-function recordOf(rows: readonly Row[], key: Bytes): Bytes | null {
-  for (let [low, high] = [0, rows.length]; low < high;) {
-    const middle = (low + high) >>> 1;
-    const row = rows[middle];
-    assert(row !== undefined, "the middle of a range of rows is a row");
-    const order = compareBytes(row.key, key);
-    if (order === 0) return row.value;
-    if (order < 0) low = middle + 1;
-    else high = middle;
-  }
-  return null;
 }
