@@ -45,7 +45,7 @@ function createdMsOf({ streams }: BackupCatalog, namespace: NamespaceId): number
     changesOf(layouts, namespace)
       .slice(0, 1)
       .map(({ layout }) =>
-        layout === layouts[0] ? 0 : Math.min(layout.confirmedMs, timeline.timeOf(layout.seen)),
+        layout === layouts[0] ? 0 : Math.min(layout.confirmedMs + 1, timeline.timeOf(layout.seen)),
       ),
   );
   if (created.length > 0) return Math.max(...created);
