@@ -50,7 +50,9 @@ const TABLE: Readonly<Record<string, Row>> = {
   "namespace create": harmless("copy-$run --regions region-1"),
   "namespace set": {
     harmless: ["plain --multi-key refuse"],
-    destructive: { "plain --policy strong": /would stop working:\n +writes with W all[^]*FLUSHDB/ },
+    destructive: {
+      "plain --policy strong": /would stop working:\n +writes with an outdated context[^]*FLUSHDB/,
+    },
   },
   "namespace deciders": harmless("plain region-1"),
   "namespace regions": harmless("plain region-1"),
