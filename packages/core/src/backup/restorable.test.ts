@@ -13,7 +13,7 @@ import {
 } from "../fixtures/backup/objects.fixture.ts";
 import { TaskError } from "../base/task.ts";
 import type { BackupCatalog } from "./catalog.ts";
-import type { StreamHistory } from "./history.ts";
+import { NO_HISTORY, type StreamHistory, confirmationOf, withConfirmation } from "./history.ts";
 import { lifetimeOf } from "./namespaces.ts";
 import { Omissions } from "./omissions.ts";
 import { contains } from "./periods.ts";
@@ -153,6 +153,18 @@ test("a namespace that the backup never saw has no complete state", () => {
     }),
   );
   expect(restorablePeriods(catalog, { ...SCOPE, namespace: "carts" })).toEqual([]);
+});
+
+test.each([
+  ["a jump of the stamps does not take a confirmation back", { ...at(70), ms: 51_000 }, 50_000],
+  ["a confirmation follows a clock that was stepped back", { ...at(70), ms: 20_000 }, 15_000],
+])("%s", (_, asked, throughMs) => {
+  const lag = { region: "b", oldestMs: 0, timelyMs: 0, repairMs: 0 };
+  const history = withConfirmation(withConfirmation(NO_HISTORY, at(50), lag), asked, {
+    ...lag,
+    oldestMs: 5_000,
+  });
+  expect(confirmationOf(history, "b").through.ms).toBe(throughMs);
 });
 
 test("a confirmation counts even if only the shorter fork of a log has it", () => {
