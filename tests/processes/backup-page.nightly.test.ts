@@ -1,5 +1,5 @@
 /** Runs the commands of the guides to backups, restores, imports and feeds as they are written, on a cluster with TLS and a password. */
-import { installedPackage, needs, RedisServer } from "@kvorum/testkit";
+import { eventually, installedPackage, needs, RedisServer } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 import { readPages } from "./manual.fixture.ts";
 import { Reader } from "./page-reader.fixture.ts";
@@ -16,6 +16,19 @@ const page = readPages(folder, [
 ]);
 const blocks = [...page.matchAll(/^```sh\n(.*?)\n```$/gms)].map(([, block = ""]) => block);
 const isOfS3 = (block: string): boolean => block.includes("s3://");
+
+async function bringBackNamespace(site: Site, reader: Reader): Promise<void> {
+  const [admin, carts] = [await site.client(1), await site.client(2)];
+  await admin.call("KV.ADMIN", "CREATE-NAMESPACE", "carts");
+  await eventually(() => carts.call("KV.USE", "carts"));
+  await carts.set("cart:1", "apples");
+  reader.substitutions.set("2026-03-01T14:00:00Z", await quietInstant());
+  await site.backedUp(1);
+  await admin.call("KV.ADMIN", "DELETE-NAMESPACE", "carts");
+  await site.backedUp(1);
+  await reader.run("--namespace carts");
+  await eventually(async () => expect(Object.keys(await site.contents(1, "carts"))).toEqual(["cart:1"]));
+}
 
 test("backup, restore, undo, import, export and feed", needs("redis-server", "redis-tools"), async () => {
   const [site, redis] = [await Site.start("--secure", "--allow-flush"), await RedisServer.start()];
@@ -62,6 +75,8 @@ test("backup, restore, undo, import, export and feed", needs("redis-server", "re
   expect(await store.get("junk")).toBe("1");
   expect(errorOutputOf(await reader.begin("--yes").ended, 6)).toContain("default: user:43");
   expect(await contentsOf(store)).toEqual({ ...before, "user:43": "since until -1" });
+
+  await bringBackNamespace(site, reader);
 
   await old.set("from-redis", "1");
   expect(errorOutputOf(await reader.begin("import redis").ended, 4)).toContain("default is not empty");

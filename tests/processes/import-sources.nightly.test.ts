@@ -103,7 +103,7 @@ describe.each([
 ] as const)("%s", (_, program) => {
   const SERVER = needs(program);
 
-  test("a master is followed, and a SWAPDB is repaired before the cutover", SERVER, async () => {
+  test("a master is followed, and a SWAPDB is copied only after a confirmation", SERVER, async () => {
     const site = await startSite();
     const port = await startProgram(program);
     const redis = clientAt(port);
@@ -111,7 +111,10 @@ describe.each([
     await fill(clientAt(port, { db: 1 }), 120, "new");
     const following = await followUnderLoad(site, port, redis, 0);
     await redis.swapdb(0, 1);
-    await expectEqual(site, await following.stop(), [redis]);
+    expect(errorOutputOf(await following.stop(), 4)).toContain("no longer in Redis");
+    const again = site.begin(`import ${urlOf(port)} --follow --yes`);
+    await again.says("caught up");
+    await expectEqual(site, await again.stop(), [redis]);
   });
 
   test("a replica is followed, but not trusted if its link stalls or is down", SERVER, async () => {

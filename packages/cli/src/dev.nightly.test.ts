@@ -214,7 +214,8 @@ describe("no process is left behind after", () => {
     const dev = await sandbox.dev(...devArgs("ends"));
     dev.child.stdout?.destroy();
     expect((await sandbox.run("dev", "kill", "1", "--dir", "ends")).code).toBe(0);
-    expect((await dev.stop()).code).toBe(0);
+    // The message about the killed member could not be written.
+    expect((await dev.stop()).code).toBe(6);
   });
 });
 
