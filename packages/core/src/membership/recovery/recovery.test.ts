@@ -135,7 +135,8 @@ test("a recovery waits for an unavailable coordinator before it compares, also d
   harness.recovery.begin("it lost data");
   harness.run(1_000);
   expect(harness.recovery.text).toContain("waiting to synchronize with member-3;");
-  expect(harness.sync.copyMetadataFrom).toHaveBeenCalledOnce();
+  // Paxos state that was copied now would have to be copied again.
+  expect(harness.sync.copyMetadataFrom).not.toHaveBeenCalled();
 });
 
 test("a directory that may be outdated stores nothing, and its recovery does not end", () => {

@@ -312,15 +312,9 @@ export class Recovery extends Timer {
     this.#why = why;
     this.#beganMs = timers.nowMs();
     this.#goal = new RecoveryGoal(this.#deps, this.#beganMs, () => this.#waitsFor());
-    this.#copyAcceptors();
     sync.require(this.#goal);
     timers.after(this, POLL_MS);
     events.event("error", "recovering", this.text, {});
-  }
-
-  #copyAcceptors(): void {
-    const { topology, sync } = this.#deps;
-    sync.copyMetadataFrom(localMembers(topology).map(({ id }) => id));
   }
 
   #advance(nowMs: number): void {
@@ -360,8 +354,8 @@ export class Recovery extends Timer {
     this.#fence = isEarly && mayUseFence && this.#deps.links.unmet().length > 0 ? "used" : "unused";
     goal.fence(nowMs);
     this.#deps.votes.restart();
-    // Paxos state is copied again, because a vote of the old directory could complete a proposal until now.
-    this.#copyAcceptors();
+    // Paxos state is copied only now, because a vote of the old directory could complete a proposal until the fence.
+    this.#deps.sync.copyMetadataFrom(localMembers(this.#deps.topology).map(({ id }) => id));
   }
 
   #finish(goal: RecoveryGoal): void {
