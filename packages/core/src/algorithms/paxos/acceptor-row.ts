@@ -34,7 +34,8 @@ export const NEW_ACCEPTOR: AcceptorState = {
 };
 
 export function encodeAcceptorRow({ promised, accepted, outcomes, record }: AcceptorState): Bytes {
-  const writer = new ByteWriter(CRC_AT + 4 + outcomes.length + record.length);
+  const row = new Uint8Array(CRC_AT + 4 + outcomes.length + record.length);
+  const writer = new ByteWriter(row);
   writer.u8(FORMAT);
   writeBallot(writer, promised);
   writeBallot(writer, accepted);
@@ -42,8 +43,8 @@ export function encodeAcceptorRow({ promised, accepted, outcomes, record }: Acce
   writer.u32(0);
   writer.bytes(outcomes);
   writer.bytes(record);
-  writer.patchU32(CRC_AT, crcOf(writer.view()));
-  return writer.copy();
+  writer.patchU32(CRC_AT, crcOf(row));
+  return row;
 }
 
 /** Decodes a row. Returns null if it is corrupt or has an unknown format. `outcomes` and `record` are views into `row`. */
