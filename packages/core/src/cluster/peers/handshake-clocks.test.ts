@@ -62,6 +62,26 @@ test("one of two peers being far behind is not a majority", () => {
 });
 
 test.each([
+  ["has kept running", false],
+  ["has restarted too", true],
+])(
+  "a corrected clock ends the rejection of a caller that %s, while a slow peer stays down",
+  (_, restarts) => {
+    const cluster = settled(3);
+    for (const id of [2, 3]) cluster.at(id).wallOffsetMs = -HOUR_MS;
+    for (const id of [2, 3]) restart(cluster.at(id), { ceiling: 0 });
+    cluster.run(2_000);
+    expect(peerAt(cluster.at(3), 1).state).toBe("refused");
+    cluster.at(2).kill();
+    if (restarts) restart(cluster.at(1));
+    cluster.at(3).wallOffsetMs = 0;
+    cluster.run(5_000);
+    expect(peerAt(cluster.at(3), 1).state).toBe("up");
+    expect(running(cluster.at(3)).status().clock.nowMs).toBeCloseTo(cluster.at(3).wallMs(), -3);
+  },
+);
+
+test.each([
   [-1, false],
   [0, false],
   [1, true],

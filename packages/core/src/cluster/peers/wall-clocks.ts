@@ -231,10 +231,19 @@ export class WallClocks implements OtherClocks {
     return neighbors.slice(clocks - 1).map(() => informed.expiry);
   }
 
+  /**
+   * The wall clocks that count toward this region's time. A reading of unknown age may be far too low, so it counts only if it is far
+   * ahead of another neighbor's clock. That neighbor may be the reason why the caller is rejected, and no better reading would follow.
+   */
   #neighborWalls(): ClockBounds[] {
-    return [...this.#peers.values()]
-      .filter(({ region, wall }) => region === this.#region && wall.highMs < Infinity)
+    const walls = [...this.#peers.values()]
+      .filter(({ region }) => region === this.#region)
       .map(({ wall }) => wall);
+    const farAheadMs = Math.min(...walls.map(({ highMs }) => highMs)) + this.#maxDriftMs;
+    return walls.flatMap((wall) => {
+      if (wall.highMs < Infinity) return wall;
+      return wall.lowMs > farAheadMs ? exactly(wall.lowMs) : [];
+    });
   }
 
   /** Small offsets count as 0, because expiry clocks that are this close advance each other with every frame. */
