@@ -26,6 +26,11 @@ const IN_GATE: Readonly<Record<string, readonly GrayFailure[]>> = {
   "the deciding region of three": ["the disk is down to its reserve"],
 };
 
+test("a member with a full disk extends a TTL outside the deciding region", () => {
+  const setup = { seed: 10430002, regions: 2, membersPerRegion: 3, part: "member", member: 4 } as const;
+  expect(runGrayFailure(core, setup, "the disk is completely full").problems).toEqual([]);
+});
+
 describe.each(Object.entries(GRAY_SETUPS))(
   "%s does no more harm than if it were switched off",
   (name, setup) => {
