@@ -65,6 +65,8 @@ export interface LoadRequest {
 type Target = Pick<LoadRequest, "command" | "member" | "namespace">;
 
 const { requestTimeoutMs: timeoutMs } = DEFAULT_LIMITS;
+/** The longest time for which a starting member keeps its client port closed (`member-process.ts` in the server). */
+const QUORUM_WAIT_MS = 5_000;
 const STEP_MS = 20;
 const PIPELINE_DEPTH = 3;
 const SESSION_TTL_MS = 30 * 60_000;
@@ -81,6 +83,8 @@ export class MixedLoad {
   readonly #sim: SimCluster;
   readonly #random: Prng;
   readonly #namespaces: readonly number[];
+  /** A time from which each process accepts clients. */
+  readonly #listensUs = new WeakMap<MemberApi, number>();
 
   constructor(sim: SimCluster, seed: number) {
     this.#sim = sim;
@@ -257,10 +261,20 @@ export class MixedLoad {
 
   #record(target: Target, key: string, value = 0): LoadRequest {
     const open = { sentUs: this.#sim.scheduler.nowUs, endedUs: Infinity, code: null, failure: "no reply" };
-    const wasWelcome = this.#api(target.member)?.routing.turnsAway(target.namespace) === false;
+    const api = this.#api(target.member);
+    const wasWelcome = api !== null && this.#isListening(api) && !api.routing.turnsAway(target.namespace);
     const request = { ...target, kind: COMMANDS[target.command], key, value, wasWelcome, ...open };
     this.requests.push(request);
     return request;
+  }
+
+  /** Whether a real member would have opened its port by now. After its start, it waits a while for a quorum of each namespace. */
+  #isListening(api: MemberApi): boolean {
+    const { nowUs } = this.#sim.scheduler;
+    const hasQuorums = this.#namespaces.every((namespace) => api.routing.hasQuorums(namespace));
+    const listensUs = hasQuorums ? nowUs : (this.#listensUs.get(api) ?? nowUs + 1_000 * QUORUM_WAIT_MS);
+    this.#listensUs.set(api, listensUs);
+    return listensUs <= nowUs;
   }
 
   #end(request: LoadRequest, { code, text }: Pick<GetResult, "code" | "text">): void {
