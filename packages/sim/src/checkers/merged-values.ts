@@ -170,13 +170,14 @@ class KeyCheck {
         this.#report("old expiry", view, `an expiry from before ${operationText(setter.operation)}`);
     }
 
-    // The creation of a key proves that its creation time has passed, even to a region whose clock is slow.
+    // The creation of a key proves that its creation time has passed, even to a region whose clock is slow. That does not apply to a
+    // write on top of the creation, for which such a region may have set a TTL by its own clock.
     const certain = shown.filter(({ operation }) => operation.isCertain);
-    const nowMs = Math.max(
-      view.nowMs,
-      ...certain.filter(({ before }) => before.type === null).map((write) => write.nowMs),
-    );
-    const expired = certain.find((write) => !this.#mayLast(write.after.expiryMs, nowMs));
+    const creations = certain.filter(({ before }) => before.type === null);
+    const expired = certain.find(({ after }) => {
+      const others = creations.filter((creation) => !this.#has(after, creation));
+      return !this.#mayLast(after.expiryMs, Math.max(view.nowMs, ...others.map(({ nowMs }) => nowMs)));
+    });
     if (expired !== undefined) this.#report("expired late", view, operationText(expired.operation));
   }
 
