@@ -110,6 +110,8 @@ describe.each([
       const cases: (readonly [string, number])[] = option.startsWith("W")
         ? [
             ["SET $key 1", plainColumn],
+            // Without a majority, a member can delete only a value that it has.
+            [option === "W one" ? "SET $key 1 ; DEL $key" : "DEL $key", plainColumn],
             ["INCR $key", conditionalColumn],
           ]
         : [["KV.GET $key", plainColumn]];

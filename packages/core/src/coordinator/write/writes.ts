@@ -206,7 +206,7 @@ export class Writes {
     // Skip the write only if the replicas agree that there is no value. A tombstone at only some of them may come from
     // a failed delete, and others may still show the value. An expired value counts too: its extension may be in flight.
     // And a majority that agrees says nothing about the further members that a larger quorum asks for.
-    const isSettled = record === null || !exceedsMajority(this.#deps, place.storageKey, request.w);
+    const isSettled = !exceedsMajority(this.#deps, place.storageKey, request.w);
     if (!hasLive(record, 0) && !read.isDivergent && isSettled) {
       handler.onWriteEnd({ code: "OK", text: "", existed: false, coordinator: 0, written: null });
       return;
