@@ -134,6 +134,16 @@ describe.each([
     expect(ROWS.length).toBeGreaterThan(8);
   });
 
+  test("a cluster client that checks the state can connect wherever a read succeeds", () => {
+    sim.isolate(FAULTS["two local"]);
+    sim.pass(3_000);
+    const state = String(ask("", "GET $key")).startsWith("-") ? "fail" : "ok";
+    const info = ask("", "CLUSTER INFO");
+    sim.healAll();
+    sim.passUntil(30_000, () => sim.isFullyUp(sim.ids));
+    expect(info).toContain(`cluster_state:${state}`);
+  });
+
   test("writes with W each_quorum survive the destruction of their region", () => {
     const key = next();
     expect(ask("W each_quorum", "INCR $key ; INCR $key", key)).toBe(2);

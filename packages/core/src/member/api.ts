@@ -90,7 +90,7 @@ export interface MemberApi {
   /** Whether `member`, which may be this one, is running but not accepting clients yet (design/operations.md#warm-up). */
   isWarmingUp(member: MemberId): boolean;
   /** Which members clients should use. */
-  readonly routing: Pick<ClientRouting, "hasQuorums" | "turnsAway" | "destinations">;
+  readonly routing: Pick<ClientRouting, "hasQuorums" | "slotsWithQuorum" | "turnsAway" | "destinations">;
   status(): MemberStatus;
   /** Prepares a planned stop: tells other members to send no new requests, and lets running ones finish. */
   leave(): void;

@@ -4,6 +4,7 @@
  */
 import { slotsOfPartition } from "../algorithms/ring/placement.ts";
 import { isServedIn, localMembers } from "../algorithms/ring/regions.ts";
+import { SLOTS } from "../algorithms/ring/slot.ts";
 import type { PeerTable } from "../cluster/peers/peer-table.ts";
 import type { KeyPlacement } from "../cluster/topology/key-placement.ts";
 import type { Limits } from "../model/limits.ts";
@@ -36,7 +37,8 @@ export class ClientRouting {
   readonly #deps: ClientRoutingDeps;
   /** For how long this member has lacked a quorum. Counted in heartbeats, so that a pause of the process does not count. */
   #shortMs = 0;
-  readonly #coverages = new Map<`${Among} ${NamespaceId}`, Coverage>();
+  /** The number of slots that have a quorum. */
+  readonly #coverages = new Map<`${Among} ${NamespaceId}`, number>();
   /** The epoch and the members that were not reached when `#coverages` was filled. */
   #cacheKey = "";
   #reachesAll = false;
@@ -60,10 +62,15 @@ export class ClientRouting {
     this.#shortMs = isShort ? this.#shortMs + limits.pingEveryMs : 0;
   }
 
-  /** Whether this member reaches a quorum for every key of the namespace, in whichever regions its policy allows. */
+  /** Whether this member reaches a quorum for every key of the namespace. */
   hasQuorums(namespace: NamespaceId): boolean {
+    return this.slotsWithQuorum(namespace) === SLOTS;
+  }
+
+  /** The number of slots for which this member reaches a quorum, in whichever regions the namespace's policy allows. */
+  slotsWithQuorum(namespace: NamespaceId): number {
     this.#refresh();
-    return this.#coverage("reached", namespace) === "all";
+    return this.#coveredSlots("reached", namespace);
   }
 
   /** Whether the namespace's clients should leave this member, unless they need only one replica. */
@@ -113,20 +120,25 @@ export class ClientRouting {
     this.#cacheKey = key;
   }
 
-  /** A namespace that this region does not serve counts as covered, because no other member of the region would do better. */
   #coverage(among: Among, namespace: NamespaceId): Coverage {
+    const slots = this.#coveredSlots(among, namespace);
+    return slots === SLOTS ? "all" : slots > 0 ? "some" : "none";
+  }
+
+  /** A namespace that this region does not serve counts as covered, because no other member of the region would do better. */
+  #coveredSlots(among: Among, namespace: NamespaceId): number {
     const { topology, placement } = this.#deps;
     const cached = this.#coverages.get(`${among} ${namespace}`);
     if (cached !== undefined) return cached;
     const info = placement.namespace(namespace);
-    if (info === null || !isServedIn(info, topology.region)) return "all";
+    if (info === null || !isServedIn(info, topology.region)) return SLOTS;
     const partitions = topology.preferenceLists.length;
     const { length } = topology.preferenceLists.filter((_, partition) =>
       this.#hasQuorum(among, info, slotsOfPartition(partition, partitions).first),
     );
-    const coverage = length === partitions ? "all" : length > 0 ? "some" : "none";
-    this.#coverages.set(`${among} ${namespace}`, coverage);
-    return coverage;
+    const slots = (length * SLOTS) / partitions;
+    this.#coverages.set(`${among} ${namespace}`, slots);
+    return slots;
   }
 
   #hasQuorum(among: Among, info: NamespaceInfo, slot: number): boolean {

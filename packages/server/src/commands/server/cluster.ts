@@ -137,10 +137,11 @@ function nodesText(session: Session): string {
   return `${lines.join("\n")}\n`;
 }
 
+/** The state is `ok` while any slot can be served, because ioredis does not connect to a cluster whose state is `fail`. */
 function infoText({ member, cluster }: ServerContext): string {
   const ok = cluster.slotsOk();
   const lines = [
-    `cluster_state:${ok === SLOTS ? "ok" : "fail"}`,
+    `cluster_state:${ok > 0 ? "ok" : "fail"}`,
     `cluster_slots_assigned:${SLOTS}`,
     `cluster_slots_ok:${ok}`,
     "cluster_slots_pfail:0",

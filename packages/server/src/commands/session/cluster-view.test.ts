@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { SLOTS } from "@kvorum/core";
 import { ClusterView } from "./cluster-view.ts";
 import { MemoryMember, testMember } from "../../fixtures/resp/memory-member.fixture.ts";
 
@@ -19,23 +18,15 @@ test("the master is the first reachable replica, followed by the other replicas"
   member.unreachable.add(2);
   expect(mastersOf(view).slice(0, 4)).toEqual([1, 3, 3, 1]);
   expect(view.ranges()[1]?.members.map(({ id }) => id)).toEqual([3, 1, 2]);
-  expect(view.slotsOk()).toBe(SLOTS);
   member.unreachable.delete(2);
   expect(mastersOf(view).slice(0, 4)).toEqual([1, 2, 3, 1]);
 });
 
-test("if no replica is reachable, the first is listed as master and the slot does not count as ok", () => {
+test("if no replica is reachable, the first is listed as master", () => {
   const member = new MemoryMember();
   for (const id of [1, 2, 3]) member.unreachable.add(id);
   const view = new ClusterView(member);
   expect(mastersOf(view).slice(0, 3)).toEqual([1, 2, 3]);
-  expect(view.slotsOk()).toBe(0);
-});
-
-test("a slot with half of its replicas does not count as ok", () => {
-  const member = new MemoryMember({ members: [testMember(1), testMember(2)] });
-  member.unreachable.add(2);
-  expect(new ClusterView(member).slotsOk()).toBe(0);
 });
 
 test("a new topology is seen immediately", () => {

@@ -12,7 +12,6 @@
  */
 import { createHash } from "node:crypto";
 import {
-  SLOTS,
   assert,
   localMembers,
   replicasOf,
@@ -46,7 +45,6 @@ export class ClusterView {
   #members: readonly MemberInfo[] = [];
   #reached = "";
   #ranges: readonly MasterSlotRange[] = [];
-  #slotsOk = 0;
   readonly #needsQuorums: boolean;
 
   /** Without `needsQuorums`, the view is for clients that need only one replica, which a member that is cut off can still serve. */
@@ -71,10 +69,10 @@ export class ClusterView {
     return [...byMaster].map(([members, ranges]) => ({ members, ranges }));
   }
 
-  /** Number of slots for which a majority of replicas is reachable. */
+  /** Number of slots for which the default namespace has a quorum, possibly with the help of other regions. */
   slotsOk(): number {
-    this.#refresh();
-    return this.#slotsOk;
+    const { topology, routing } = this.#member;
+    return routing.slotsWithQuorum(defaultNamespace(topology).id);
   }
 
   /**
@@ -147,10 +145,8 @@ export class ClusterView {
     );
     const nodes = new Map<MemberId, readonly MemberInfo[]>();
     const ranges: MasterSlotRange[] = [];
-    this.#slotsOk = 0;
     for (const [partition, replicas] of lists.entries()) {
       const reached = replicas.filter((id) => this.#member.reachable(id));
-      if (reached.length > replicas.length / 2) this.#slotsOk += SLOTS / partitions;
       const master = replicas.find((id) => destinations.has(id)) ?? reached[0] ?? replicas[0];
       assert(master !== undefined, "a partition has a replica");
       const members = nodes.get(master) ?? [
