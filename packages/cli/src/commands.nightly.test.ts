@@ -291,7 +291,7 @@ describe("the cluster", () => {
 
   test("shows where a key is stored and what each replica holds", async () => {
     const place = await sandbox.run("ring", "greeting");
-    expect(place.out).toMatch(/^greeting: slot 12714, partition 198, epoch 1, coordinator member-\d\n/);
+    expect(place.out).toMatch(/^greeting: slot 12714, partition 198, epoch 1\n/);
     expect(place.out).toMatch(/\nreplica 1 +member-\d/);
     expect(await sandbox.json("ring", "greeting")).toMatchObject({ slot: 12_714, partition: 198 });
     expect((await sandbox.run("put", "greeting", "hello", "--w", "all")).code).toBe(0);

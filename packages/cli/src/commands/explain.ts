@@ -37,10 +37,9 @@ export function addExplain(program: Command, terminal: Terminal, done: (code: Ex
 }
 
 function explanationText(key: string, explanation: AdminAnswers["EXPLAIN"]): string {
-  const { slot, partition, epoch, coordinator, views, equal, merged } = explanation;
+  const { slot, partition, epoch, views, equal, merged } = explanation;
   const rows = views.flatMap(viewRows);
-  const leader = views.find(({ member }) => member === coordinator)?.name ?? `member ${coordinator}`;
-  const title = `${key}: slot ${slot}, partition ${partition}, epoch ${epoch}, coordinator ${leader}`;
+  const title = `${key}: slot ${slot}, partition ${partition}, epoch ${epoch}`;
   const answered = views.filter(({ code }) => code === "OK").length;
   let summary = `All ${views.length} replicas are in sync.`;
   if (!equal && answered < views.length) summary = `${answered} of ${views.length} replicas responded.`;

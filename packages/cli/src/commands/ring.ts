@@ -53,8 +53,6 @@ function keyPlacementText(
   };
   const replicas = placement.replicas.map((id, index) => row(id, `replica ${index + 1}`));
   const fallbacks = placement.fallbacks.map((id, index) => row(id, `fallback ${index + 1}`));
-  const coordinator =
-    members.find(({ id }) => id === placement.coordinator)?.name ?? `member ${placement.coordinator}`;
-  const title = `${key}: slot ${placement.slot}, partition ${placement.partition}, epoch ${placement.epoch}, coordinator ${coordinator}`;
+  const title = `${key}: slot ${placement.slot}, partition ${placement.partition}, epoch ${placement.epoch}`;
   return `${title}\n\n${table(["role", "member", "zone", "host", "redis", "reachable"], [...replicas, ...fallbacks])}`;
 }

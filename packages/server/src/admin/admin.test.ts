@@ -1,4 +1,4 @@
-import { OUTCOMES, addressText } from "@kvorum/core";
+import { OUTCOMES, addressText, msOfHlc } from "@kvorum/core";
 import { expect, test } from "vitest";
 import { TEST_MAINTENANCE } from "../fixtures/resp/canned-status.fixture.ts";
 import { expectConversation, OK, repliesTo } from "../fixtures/resp/conversation.fixture.ts";
@@ -208,14 +208,12 @@ test("the ring can be shown in full or for one key", async () => {
     ],
   });
   expect((ring as { ranges: unknown[] }).ranges).toHaveLength(16);
-  frontend.member.unreachable.add(2);
   expect(await json(frontend, "PLACE", "k")).toEqual({
     key: "k",
     slot: 7629,
     partition: 7,
     replicas: [2, 3, 1],
     fallbacks: [],
-    coordinator: 3,
     epoch: 1,
   });
 });
@@ -231,7 +229,6 @@ test("explain", async () => {
   await expectConversation(frontend, [[["set", "\u00fcber", "v"], OK]]);
   expect(await json(frontend, "EXPLAIN", Buffer.from("k\u00fc", "utf8").toString("latin1"))).toMatchObject({
     key: "k\u00fc",
-    coordinator: expect.any(Number) as number,
     equal: true,
     views: [{ versions: [] }, {}, {}],
   });
@@ -240,8 +237,8 @@ test("explain", async () => {
       {
         name: expect.stringMatching(/^member-/) as string,
         code: "OK",
-        versions: [{ dot: "1.1.1", kind: "value", expiryMs: 0 }],
-        context: ["1.1.1"],
+        versions: [{ dot: "1.1.1", writer: "member-1", writtenMs: msOfHlc(1), kind: "value", expiryMs: 0 }],
+        vector: [{ actor: "member-1", writtenMs: msOfHlc(1) }],
       },
       {},
       {},

@@ -3,6 +3,7 @@ import {
   dotText,
   localMembers,
   isIn,
+  msOfHlc,
   regionOf,
   replicasOf,
   partitionOfSlot,
@@ -20,6 +21,7 @@ import {
 import type { HostStatus } from "../observability/host-status.ts";
 import type { RefusedCommand } from "../observability/refused.ts";
 import { argument, utf8 } from "../protocol/arguments.ts";
+import { actorOf, writerOf } from "../commands/kv/writers.ts";
 import { resetPassword } from "../commands/server/acl.ts";
 import { audit } from "../commands/session/audit.ts";
 import { defaultNamespace } from "../commands/session/cluster-view.ts";
@@ -273,8 +275,7 @@ function placementOf(member: MemberApi, namespace: NamespaceId, key: Bytes): Adm
   const info = topology.namespaces.find(({ id }) => id === namespace) ?? defaultNamespace(topology);
   const replicas = isIn(info, regionOf(topology, member.id)) ? replicasOf(topology, info.n, partition) : [];
   const fallbacks = topology.preferenceLists[partition]?.fallbacks ?? [];
-  const coordinator = replicas.find((id) => member.reachable(id)) ?? 0;
-  return { key: utf8(key), slot, partition, replicas, fallbacks, coordinator, epoch: topology.epoch };
+  return { key: utf8(key), slot, partition, replicas, fallbacks, epoch: topology.epoch };
 }
 
 function explain({ frontend, namespace }: Session, slot: ReplySlot, words: readonly Bytes[]): void {
@@ -287,26 +288,37 @@ function explain({ frontend, namespace }: Session, slot: ReplySlot, words: reado
     return;
   }
   slot.explain(member, namespace, key, member.limits.requestTimeoutMs, (waiting, explanation) => {
-    replyAnswer(waiting, "EXPLAIN", explanationOf(member, key, explanation));
+    replyAnswer(waiting, "EXPLAIN", explanationOf(member, namespace, key, explanation));
   });
 }
 
 function explanationOf(
   { topology }: MemberApi,
+  namespace: NamespaceId,
   key: Bytes,
   explanation: Explanation,
 ): AdminAnswers["EXPLAIN"] {
   const names = new Map(topology.members.map(({ id, name }) => [id, name]));
-  const { slot, partition, replicas, fallbacks, coordinator, epoch, equal, merged = false } = explanation;
+  const { slot, partition, replicas, fallbacks, epoch, equal, merged = false } = explanation;
   const views = explanation.views.map(({ member, code, versions, context, acceptor }) => ({
     member,
     name: names.get(member) ?? "",
     code,
-    versions: versions.map(({ dot, kind, type, expiryMs }) => ({ dot: dotText(dot), kind, type, expiryMs })),
-    context: context.map(dotText),
+    versions: versions.map(({ dot, kind, type, expiryMs }) => ({
+      dot: dotText(dot),
+      writer: writerOf(dot, topology, namespace),
+      writtenMs: msOfHlc(dot.clock),
+      kind,
+      type,
+      expiryMs,
+    })),
+    vector: context.map((entry) => ({
+      actor: actorOf(entry, topology, namespace),
+      writtenMs: msOfHlc(entry.clock),
+    })),
     acceptor,
   }));
-  return { key: utf8(key), slot, partition, replicas, fallbacks, coordinator, epoch, equal, merged, views };
+  return { key: utf8(key), slot, partition, replicas, fallbacks, epoch, equal, merged, views };
 }
 
 function sameIds(a: readonly MemberId[], b: readonly MemberId[]): boolean {

@@ -293,8 +293,6 @@ const placement = z.object({
   partition: number,
   replicas: ids,
   fallbacks: ids,
-  /** ID of the key's first reachable replica; 0 if none is reachable. */
-  coordinator: number,
   epoch: number,
 });
 
@@ -318,15 +316,25 @@ const ring = z.object({
 });
 
 /**
- * A key's record as one replica holds it. Dots (write IDs) are formatted `member.start.clock`; `expiryMs` 0 means no expiry. Only a
- * collection has a `type`.
+ * A key's record as one replica holds it. `dot` is the ID of a write, and `commands/kv/writers.ts` names writers and actors. Times are
+ * in ms since 1970, and `expiryMs` 0 means no expiry. Only a collection has a `type`.
  */
 const view = z.object({
   member: number,
   name: text,
   code: text,
-  versions: list(z.object({ dot: text, kind: text, type: text.optional(), expiryMs: number })),
-  context: list(text),
+  versions: list(
+    z.object({
+      dot: text,
+      writer: text,
+      writtenMs: number,
+      kind: text,
+      type: text.optional(),
+      expiryMs: number,
+    }),
+  ),
+  /** The version vector: for each actor, the time of its latest write that the record includes. */
+  vector: list(z.object({ actor: text, writtenMs: number })),
   /** The replica's Paxos acceptor state for the key. Null if the replica did not report it. */
   acceptor: z.object({ promised: text, accepted: text, unfinished: z.boolean() }).nullable(),
 });

@@ -10,7 +10,9 @@ export interface KeyAnswer {
     readonly views: readonly {
       readonly member: number;
       readonly code: string;
-      readonly versions: readonly { readonly dot: string; readonly kind: string }[];
+      readonly versions: readonly (Write & { readonly dot: string; readonly kind: string })[];
+      /** The version vector: for each actor, the time of its latest write that the replica includes. */
+      readonly vector: readonly { readonly actor: string; readonly writtenMs: number }[];
       readonly acceptor?: { readonly unfinished: boolean } | undefined;
     }[];
   };
@@ -24,6 +26,12 @@ export interface KeyAnswer {
         readonly unavailable: readonly number[];
         readonly hasMore: boolean;
       };
+}
+
+/** Who made a write, as `commands/kv/writers.ts` names it, and when, in ms since 1970. */
+export interface Write {
+  readonly writer: string;
+  readonly writtenMs: number;
 }
 
 /** The beginning of a value. `parts` are base64: a string, or a collection's items, which are pairs in a hash or sorted set. */
@@ -41,6 +49,8 @@ export interface LedgerEntry {
   readonly kind: string;
   readonly dot: string;
   readonly winner: string;
+  readonly discardedWrite: Write;
+  readonly winningWrite: Write;
   readonly value: ShownValue | string;
 }
 

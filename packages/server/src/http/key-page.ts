@@ -24,7 +24,16 @@ const PLACE = z.object({
     z.object({
       member: number,
       code: text,
-      versions: z.array(z.object({ dot: text, kind: text })),
+      versions: z.array(
+        z
+          .object({ dot: text, kind: text, writer: text, written_ms: number })
+          .transform(({ written_ms: writtenMs, ...version }) => ({ ...version, writtenMs })),
+      ),
+      vector: z.array(
+        z
+          .object({ actor: text, written_ms: number })
+          .transform(({ actor, written_ms: writtenMs }) => ({ actor, writtenMs })),
+      ),
       acceptor: z.object({ unfinished: z.boolean() }).optional(),
     }),
   ),
@@ -37,7 +46,11 @@ const CONFLICTS = z.object({
       member: number,
       kind: text,
       dot: text,
+      writer: text,
+      written_ms: number,
       winner: text,
+      winner_writer: text,
+      winner_written_ms: number,
       version: text,
       bytes: number,
       type: text.optional(),
@@ -89,7 +102,8 @@ function errorText(error: unknown): string {
 /** Several replicas log the same version, so their entries are merged. */
 function ledgerOf({ conflicts, unavailable, cursor }: z.output<typeof CONFLICTS>): KeyAnswer["ledger"] {
   const entries = new Map<string, LedgerEntry>();
-  for (const { at_ms: atMs, member, kind, dot, winner, version, bytes: size, type, value } of conflicts) {
+  for (const conflict of conflicts) {
+    const { at_ms: atMs, member, kind, dot, winner, version, bytes: size, type, value } = conflict;
     // Under `merge`, different parts of one version can lose in different joins.
     const id = `${dot} ${value?.toString("latin1")}`;
     const members = [...(entries.get(id)?.members ?? []), member].toSorted((a, b) => a - b);
@@ -100,6 +114,8 @@ function ledgerOf({ conflicts, unavailable, cursor }: z.output<typeof CONFLICTS>
       kind,
       dot,
       winner,
+      discardedWrite: { writer: conflict.writer, writtenMs: conflict.written_ms },
+      winningWrite: { writer: conflict.winner_writer, writtenMs: conflict.winner_written_ms },
       value: dropped ?? `${size} bytes (only a digest is stored)`,
     });
   }

@@ -166,8 +166,6 @@ export interface Explanation {
   readonly partition: number;
   readonly replicas: readonly MemberId[];
   readonly fallbacks: readonly MemberId[];
-  /** The first replica that can be reached, which proposes conditional writes unless it is slow; 0: none. */
-  readonly coordinator: MemberId;
   readonly epoch: Epoch;
   readonly views: readonly ReplicaView[];
   /** Whether all replicas answered with the same record. */

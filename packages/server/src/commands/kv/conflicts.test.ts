@@ -1,3 +1,4 @@
+import { msOfHlc } from "@kvorum/core";
 import { expect, test } from "vitest";
 import { testConflict } from "../../fixtures/resp/canned-status.fixture.ts";
 import {
@@ -31,9 +32,13 @@ test("KV.CONFLICTS returns the entries, the unreachable members and the next cur
       key: bulk("greeting"),
       kind: bulk(kind),
       dot: bulk("2.3.4"),
+      writer: bulk("member-2"),
+      written_ms: int(msOfHlc(4)),
       version: bulk("value"),
       ...content,
       winner: bulk("1.5.6"),
+      winner_writer: bulk("member-1"),
+      winner_written_ms: int(msOfHlc(6)),
     });
   const conflicts = array(
     shown("default", "concurrent", { expires_ms: int(0), bytes: int(5), value: bulk("hello") }),

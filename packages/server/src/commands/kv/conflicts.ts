@@ -8,6 +8,7 @@ import {
   type ConflictsRequest,
   type FoundConflict,
   type MemberApi,
+  type Topology,
 } from "@kvorum/core";
 import { argument, latin1, wholeNumber } from "../../protocol/arguments.ts";
 import { command, type Command } from "../session/command.ts";
@@ -16,6 +17,7 @@ import { namespaceNamed } from "./namespaces.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { ReplyValue } from "../../protocol/reply-writer.ts";
 import type { Session } from "../session/session.ts";
+import { writerOf } from "./writers.ts";
 
 export const CONFLICTS_COMMAND: Command = command({
   name: "kv.conflicts",
@@ -120,13 +122,13 @@ function reply(
 ): void {
   const names = new Map(topology.namespaces.map(({ id, name }) => [id, name]));
   slot.value({
-    conflicts: entries.map((entry) => entryValue(entry, names.get(entry.namespace) ?? "")),
+    conflicts: entries.map((entry) => entryValue(entry, names.get(entry.namespace) ?? "", topology)),
     unavailable,
     cursor: next === null ? "" : `${next.instant}.${next.member}.${next.number}`,
   });
 }
 
-function entryValue(entry: FoundConflict, namespace: string): ReplyValue {
+function entryValue(entry: FoundConflict, namespace: string, topology: Topology): ReplyValue {
   const { instant, member, key, kind, dot, versionKind, expiryMs, valueBytes, value, digest, winner } = entry;
   return {
     at_ms: msOfHlc(instant),
@@ -135,11 +137,15 @@ function entryValue(entry: FoundConflict, namespace: string): ReplyValue {
     key,
     kind,
     dot: dotText(dot),
+    writer: writerOf(dot, topology, entry.namespace),
+    written_ms: msOfHlc(dot.clock),
     version: versionKind,
     type: entry.type,
     expires_ms: expiryMs,
     bytes: valueBytes,
     ...(value === null ? { digest: Buffer.from(digest ?? []).toString("hex") } : { value }),
     winner: dotText(winner),
+    winner_writer: writerOf(winner, topology, entry.namespace),
+    winner_written_ms: msOfHlc(winner.clock),
   };
 }

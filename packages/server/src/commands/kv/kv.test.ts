@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from "vitest";
-import { DEFAULT_LIMITS } from "@kvorum/core";
+import { DEFAULT_LIMITS, msOfHlc } from "@kvorum/core";
 import {
   array,
   expectConversation,
@@ -72,16 +72,17 @@ describe.each([2, 3])("RESP%d", (protocol) => {
   test("KV.EXPLAIN shows a key's placement and the contents of each replica", async () => {
     await expectReply("set k v px 7", OK);
     frontend.member.unreachable.add(3);
-    const versions = array(fields({ dot: bulk("1.1.1"), kind: bulk("value"), expires_ms: int(NOW_MS + 7) }));
+    const write = { dot: bulk("1.1.1"), writer: bulk("member-1"), written_ms: int(msOfHlc(1)) };
+    const versions = array(fields({ ...write, kind: bulk("value"), expires_ms: int(NOW_MS + 7) }));
+    const vector = array(fields({ actor: bulk("member-1"), written_ms: int(msOfHlc(1)) }));
     const view = (member: number): string =>
-      fields({ member: int(member), code: bulk("OK"), versions, context: array(bulk("1.1.1")) });
-    const absent = fields({ member: int(3), code: bulk("QUORUM"), versions: array(), context: array() });
+      fields({ member: int(member), code: bulk("OK"), versions, vector });
+    const absent = fields({ member: int(3), code: bulk("QUORUM"), versions: array(), vector: array() });
     const expected = fields({
       slot: int(7629),
       partition: int(7),
       replicas: array(int(2), int(3), int(1)),
       fallbacks: array(),
-      coordinator: int(2),
       epoch: int(1),
       equal: protocol === 3 ? "#f\r\n" : ":0\r\n",
       views: array(view(2), absent, view(1)),

@@ -1,13 +1,16 @@
 /** KV.GET, KV.PUT, KV.DEL, KV.EXPLAIN. Replies are maps with stable field names. */
 import {
   dotText,
+  msOfHlc,
   type Bytes,
   type ConditionalResult,
   type Explanation,
   type GetResult,
+  type NamespaceId,
   type ReplicaView,
   type PutResult,
   type Receipt,
+  type Topology,
   type Version,
 } from "@kvorum/core";
 import { collectionRefusal } from "../../programs/commands/stored-form.ts";
@@ -19,6 +22,7 @@ import type { Session } from "../session/session.ts";
 import { fillDelete, fillPut, fillRead } from "../session/calls.ts";
 import { fillConditional } from "../session/conditional-call.ts";
 import { parseKvOptions, type KvOption, type KvOptions } from "./kv-options.ts";
+import { actorOf, writerOf } from "./writers.ts";
 
 /** The result fields that plain and conditional writes have in common. */
 type Written = Pick<PutResult, "existed" | "receipt">;
@@ -231,26 +235,35 @@ function explain(session: Session, slot: ReplySlot, args: readonly Bytes[]): voi
     slot.error(options.error);
     return;
   }
-  slot.explain(member, session.namespace, argument(args, 1), options.timeoutMs, replyExplanation);
+  const { namespace } = session;
+  slot.explain(member, namespace, argument(args, 1), options.timeoutMs, (asked, explanation) =>
+    asked.value(explanationValue(explanation, member.topology, namespace)),
+  );
 }
 
-function replyExplanation(slot: ReplySlot, explanation: Explanation): void {
-  const { slot: hashSlot, partition, replicas, fallbacks, coordinator, epoch, equal, views } = explanation;
-  const where = { slot: hashSlot, partition, replicas, fallbacks, coordinator, epoch };
-  slot.value({ ...where, equal, merged: explanation.merged, views: views.map(viewValue) });
+function explanationValue(explanation: Explanation, topology: Topology, namespace: NamespaceId): ReplyValue {
+  const { slot, partition, replicas, fallbacks, epoch, equal, merged } = explanation;
+  const views = explanation.views.map((view) => viewValue(view, topology, namespace));
+  return { slot, partition, replicas, fallbacks, epoch, equal, merged, views };
 }
 
-function viewValue({ member, code, versions, context, acceptor }: ReplicaView): ReplyValue {
+function viewValue(view: ReplicaView, topology: Topology, namespace: NamespaceId): ReplyValue {
+  const { member, code, versions, context, acceptor } = view;
   return {
     member,
     code,
     versions: versions.map(({ dot, kind, type, expiryMs }) => ({
       dot: dotText(dot),
+      writer: writerOf(dot, topology, namespace),
+      written_ms: msOfHlc(dot.clock),
       kind,
       type,
       expires_ms: expiryMs === 0 ? undefined : expiryMs,
     })),
-    context: context.map(dotText),
+    vector: context.map((entry) => ({
+      actor: actorOf(entry, topology, namespace),
+      written_ms: msOfHlc(entry.clock),
+    })),
     acceptor:
       acceptor === null
         ? undefined

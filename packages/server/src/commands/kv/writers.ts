@@ -1,0 +1,36 @@
+/** Translates dots into what an operator knows: the names of members and regions, and times (design/versions.md#actors). */
+import {
+  CAS_MEMBER,
+  SHARED_MEMBER,
+  type Dot,
+  type MemberId,
+  type NamespaceId,
+  type Topology,
+  issuerOf,
+  regionOfStart,
+} from "@kvorum/core";
+
+/**
+ * Names the writer of a version as precisely as its dot allows. That is the coordinator of a plain write, and the region of a write
+ * under `merge`. Any other conditional write has no known writer, because one member can complete the proposal of another.
+ */
+export function writerOf(dot: Dot, topology: Topology, namespace: NamespaceId): string {
+  if (dot.member === CAS_MEMBER) return "Paxos";
+  const issuer = issuerOf(dot);
+  const member = topology.members.find(({ id }) => id === issuer);
+  const isMerge = topology.namespaces.some(({ id, policy }) => id === namespace && policy === "merge");
+  // Under `merge`, the dot names the member that began the region's actor, which need not have made this write.
+  if (isMerge) return member?.region ?? `the region of ${formerMember(issuer)}`;
+  return member?.name ?? formerMember(issuer);
+}
+
+/** Names the actor of an entry in a version vector. All members of a region share one actor, which is named after the region. */
+export function actorOf(entry: Dot, topology: Topology, namespace: NamespaceId): string {
+  if (entry.member !== SHARED_MEMBER) return writerOf(entry, topology, namespace);
+  const region = regionOfStart(entry.start);
+  return topology.regions.find(({ id }) => id === region)?.name ?? `former region ${region}`;
+}
+
+function formerMember(id: MemberId): string {
+  return `former member ${id}`;
+}
