@@ -98,7 +98,7 @@ test(
     await store.sadd("bytes", Buffer.of(255), "a");
     expect(await site.run("get user")).toBe('hash {"name": "ann"}\n');
     expect(await site.run("get cart")).toContain('set {"tea"}');
-    expect((await site.begin("explain user").ended).out).toMatch(/ hash +20/);
+    expect((await site.begin("explain user").ended).out).toMatch(/ hash written by .*, expires 20/);
     expect((await store.scan(0, "TYPE", "set"))[1].toSorted()).toEqual(["bytes", "cart"]);
     const lines = await site.run("export");
     expect(lines).toContain(

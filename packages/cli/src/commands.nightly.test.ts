@@ -11,6 +11,10 @@ const { sandbox, base } = await clusterForFile("--namespace", "carts:siblings", 
 
 const field = (value: unknown, name: string): unknown => objectOf(value, "it")[name];
 
+/** What `kvorum explain` prints if all three replicas hold the same value. */
+const ONE_VERSION =
+  /\n\nmember-\d, member-\d, member-\d\n {2}value written by member-\d at \S+Z\n {2}version vector: /;
+
 describe("values", () => {
   test("are put, read and deleted", async () => {
     const put = await sandbox.run("put", "fruit", "apple");
@@ -177,7 +181,7 @@ describe("another namespace", () => {
     expect(await sandbox.run("get", "pet", ...carts)).toEqual({ code: 0, out: "dog\n", err: "" });
     expect((await sandbox.run("get", "pet")).out).toBe("cat\n");
     const explained = await sandbox.run("explain", "pet", ...carts);
-    expect(explained.out.match(/ \d+\.\d+\.\d+ +value +never\n/g)).toHaveLength(3);
+    expect(explained.out).toMatch(ONE_VERSION);
     expect((await sandbox.run("delete", "pet", ...carts)).code).toBe(0);
     expect((await sandbox.run("get", "pet", ...carts)).code).toBe(1);
     expect((await sandbox.run("get", "pet")).out).toBe("cat\n");
@@ -298,7 +302,7 @@ describe("the cluster", () => {
     const explained = await sandbox.run("explain", "greeting");
     expect(explained.code).toBe(0);
     expect(explained.out).toContain("All 3 replicas are in sync.");
-    expect(explained.out.match(/ \d+\.\d+\.\d+ +value +never\n/g)).toHaveLength(3);
+    expect(explained.out).toMatch(ONE_VERSION);
     expect(await sandbox.json("explain", "greeting")).toMatchObject({ equal: true, views: [{}, {}, {}] });
   });
 

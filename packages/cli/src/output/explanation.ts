@@ -1,0 +1,56 @@
+/** Formats what each replica holds of a key. Replicas with the same contents are listed together, so that a difference stands out. */
+import type { AdminAnswers } from "@kvorum/server/admin-answers";
+import { exactText, expiryText, outcomeText } from "./printable.ts";
+import { wrapped } from "./wrap.ts";
+
+export type Explanation = AdminAnswers["EXPLAIN"];
+type View = Explanation["views"][number];
+
+const JOIN_NOTE = `
+The versions are siblings that different regions wrote concurrently. Under the 'merge' policy, reads return the merged value (see kvorum get). The next write or a background task stores that value, so no action is needed.`;
+
+export function explanationText(key: string, explanation: Explanation): string {
+  const { slot, partition, epoch, views, merged } = explanation;
+  const groups = new Map<string, View[]>();
+  for (const view of views) {
+    // Dots are compared too, because two writes in the same millisecond look alike.
+    const contents = JSON.stringify([view.versions.map(({ dot }) => dot), linesOf(view)]);
+    groups.set(contents, [...(groups.get(contents) ?? []), view]);
+  }
+  const blocks = [...groups.values()].flatMap((group) => [
+    group.map(({ name }) => name).join(", "),
+    ...group.slice(0, 1).flatMap(linesOf),
+  ]);
+  const title = `${key}: slot ${slot}, partition ${partition}, epoch ${epoch}`;
+  return [title, "", ...blocks, "", summaryOf(explanation) + (merged ? JOIN_NOTE : ""), ""].join("\n");
+}
+
+function summaryOf({ views, equal }: Explanation): string {
+  if (equal)
+    return views.length === 1 ? "The key has one replica." : `All ${views.length} replicas are in sync.`;
+  const answered = views.filter(({ code }) => code === "OK").length;
+  if (answered < views.length) return `${answered} of ${views.length} replicas responded.`;
+  return "The replicas differ. Hints, read repair or anti-entropy will update them.";
+}
+
+function linesOf({ code, versions, vector, acceptor }: View): string[] {
+  if (code !== "OK") return [`  ${outcomeText(code)}`];
+  const stored = versions.map(({ kind, type, writer, writtenMs, expiryMs }) => {
+    const expiry = expiryMs === 0 ? "" : `, expires ${expiryText(expiryMs)}`;
+    return `  ${type ?? kind} written by ${writer} at ${exactText(writtenMs)}${expiry}`;
+  });
+  const [newest] = versions;
+  const contents = newest === undefined ? ["  not found"] : [...stored, vectorText(vector, newest.writtenMs)];
+  return acceptor?.unfinished === true
+    ? [...contents, "  has accepted a conditional write that is not committed yet"]
+    : contents;
+}
+
+/** Lists the entries oldest first. The date is left out if it is that of the newest version, which was written at `newestMs`. */
+function vectorText(vector: View["vector"], newestMs: number): string {
+  const [newestDate] = exactText(newestMs).split("T");
+  const entries = vector
+    .toSorted((a, b) => a.writtenMs - b.writtenMs)
+    .map(({ actor, writtenMs }) => `${actor}@${exactText(writtenMs).replace(`${newestDate}T`, "")}`);
+  return wrapped("  version vector: ", entries.join(", "));
+}

@@ -1,0 +1,57 @@
+/** Checks that KV.EXPLAIN attributes each version to the member or region that wrote it, whichever member is asked. */
+import { expect, test } from "vitest";
+import { VirtualCluster } from "./cluster.fixture.ts";
+
+interface View {
+  readonly versions: readonly { readonly writer: string; readonly written_ms: number }[];
+  readonly vector: readonly { readonly actor: string; readonly written_ms: number }[];
+}
+
+/** The record of the key `k` at its first replica, once the last write has spread. */
+function viewAt(cluster: VirtualCluster, member: number): View | undefined {
+  cluster.site.sim.pass(1_000);
+  return (cluster.ask(member, "KV.EXPLAIN k") as unknown as { views: View[] }).views[0];
+}
+
+function writersAt(cluster: VirtualCluster, member: number): string[] | undefined {
+  return viewAt(cluster, member)?.versions.map(({ writer }) => writer);
+}
+
+test("the writer of a plain write is the coordinator in its receipt, and a conditional write names no member", () => {
+  const cluster = new VirtualCluster({ members: 4 });
+  const put = (member: number, options = ""): { coordinator: number; context: string } =>
+    cluster.ask(member, `KV.PUT k 1${options}`) as { coordinator: number; context: string };
+  for (const member of [1, 2, 3, 4]) {
+    const { coordinator, context } = put(member);
+    expect(coordinator).toBe(member);
+    expect(viewAt(cluster, 1)?.vector).toContainEqual({
+      actor: "local",
+      written_ms: viewAt(cluster, 2)?.versions[0]?.written_ms,
+    });
+    expect(writersAt(cluster, 1)).toEqual([`member-${member}`]);
+    // The member that is no replica forwards a write with a context.
+    const second = put(member, ` CONTEXT ${context}`);
+    expect(writersAt(cluster, 1)).toEqual([`member-${second.coordinator}`]);
+  }
+  cluster.ask(3, "INCR k");
+  expect(writersAt(cluster, 1)).toEqual(["Paxos"]);
+  cluster.ask(2, "DEL k");
+  expect(writersAt(cluster, 1)).toEqual(["member-2"]);
+});
+
+test("under merge, the writer is the region, because all its members continue one actor", () => {
+  const cluster = new VirtualCluster({ members: 6, regions: 2, policy: "merge" });
+  for (const [member, region] of [
+    [1, "region-1"],
+    [5, "region-2"],
+    [2, "region-1"],
+  ] as const) {
+    cluster.ask(member, "INCR k");
+    expect([writersAt(cluster, 3), writersAt(cluster, 6)]).toEqual([[region], [region]]);
+  }
+  expect(
+    viewAt(cluster, 1)
+      ?.vector.map(({ actor }) => actor)
+      .toSorted(),
+  ).toEqual(["region-1", "region-2"]);
+});
