@@ -30,6 +30,8 @@ const POLL_INTERVAL_MS = 50;
 export interface ConsoleDeps {
   readonly directory: DevDirectory;
   readonly isSecure: boolean;
+  /** Whether the page offers to inject faults. */
+  readonly hasControls: boolean;
   readonly supervisor: Supervisor;
   /** The counts of the demo's load; null if none runs. */
   readonly load: () => LoadCounts | null;
@@ -74,7 +76,7 @@ export class ConsoleServer {
     const { method, url = "", headers } = request;
     if (!isOwnHost(headers.host, () => false))
       throw new HttpProblem(421, "connect with an IP address or localhost");
-    if (!url.startsWith("/dev/")) return this.#proxy(request, response);
+    if (!url.startsWith("/dev/") || !this.#deps.hasControls) return this.#proxy(request, response);
     if (isCrossOrigin(headers))
       throw new HttpProblem(403, "cross-origin requests to these controls are not allowed", "NOPERM");
     this.#checkOwner(headers.authorization);

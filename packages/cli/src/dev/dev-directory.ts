@@ -20,9 +20,12 @@ const SOCKET_PATH_BYTES_MAX = 103;
 export class DevDirectory {
   /** Absolute path of the cluster's directory. */
   readonly root: string;
+  /** Whether the directory is deleted when its supervisor has exited, even if that was killed. */
+  readonly isTemporary: boolean;
 
-  constructor(dir: string) {
+  constructor(dir: string, { isTemporary = false } = {}) {
     this.root = resolve(dir);
+    this.isTemporary = isTemporary;
   }
 
   get settingsFile(): string {
@@ -63,7 +66,9 @@ export class DevDirectory {
     const path = join(this.root, "control.sock");
     if (Buffer.byteLength(path) <= SOCKET_PATH_BYTES_MAX) return path;
     const name = createHash("sha256").update(realpathSync(this.root)).digest("hex").slice(0, 16);
-    return join(tmpdir(), `kvorum-${name}.sock`);
+    const fallback = join(tmpdir(), `kvorum-${name}.sock`);
+    // The cluster may be in the temporary directory itself, and that may be the reason for the long path.
+    return Buffer.byteLength(fallback) <= SOCKET_PATH_BYTES_MAX ? fallback : `/tmp/kvorum-${name}.sock`;
   }
 
   /** Creates the directory and its subdirectories. Throws if it exists and holds foreign files. */

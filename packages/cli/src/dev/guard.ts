@@ -2,11 +2,14 @@
  * Kills members that outlive their supervisor. A member notices the supervisor's exit by itself, but not while it is
  * paused. So a shell waits on a pipe that only the supervisor holds. When the pipe closes, the shell resumes the
  * members and kills those that have not exited within seconds, after checking that their pids have not been reused.
+ * Finally, it removes the directory of a temporary cluster.
  */
 import { spawn, type ChildProcess } from "node:child_process";
+import type { DevDirectory } from "./dev-directory.ts";
 
 const script = `
 trap '' HUP INT TERM
+[ "$2" = temporary ] && trap 'rm -rf "$1"' EXIT
 pids=
 while read -r line; do pids=$line; done
 [ -n "$pids" ] || exit 0
@@ -28,10 +31,10 @@ kill -KILL $left 2>/dev/null
 export class Guard {
   readonly #shell: ChildProcess;
 
-  /** `mark` is a string in every member's command line, by which the guard tells members from reused pids. */
-  constructor(mark: string) {
+  /** The directory's path is in every member's command line, so the guard can tell members from reused pids. */
+  constructor({ root, isTemporary }: DevDirectory) {
     // Detach the shell, so that neither Ctrl-C nor a kill of the supervisor's process group reaches it.
-    this.#shell = spawn("/bin/sh", ["-c", script, "kvorum-guard", mark], {
+    this.#shell = spawn("/bin/sh", ["-c", script, "kvorum-guard", root, isTemporary ? "temporary" : "kept"], {
       stdio: ["pipe", "ignore", "ignore"],
       detached: true,
       cwd: "/",

@@ -117,6 +117,7 @@ async function supervise(
     directory,
     supervisor,
     isSecure: settings.secure,
+    hasControls: true,
     load: () => load?.counts ?? null,
     regions: () => regions?.views ?? [],
   });

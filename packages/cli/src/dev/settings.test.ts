@@ -9,7 +9,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, describe, expect, test } from "vitest";
+import { afterAll, describe, expect, test, onTestFinished, vi } from "vitest";
 import { DevDirectory, writeAtomically } from "./dev-directory.ts";
 import { memberSpecs, portsOf } from "./member-spec.ts";
 import { keepSettings, PORT_BASE_MAX, resolveSettings, type RequestedDevSettings } from "./settings.ts";
@@ -158,6 +158,9 @@ describe("the directory", () => {
     expect(long.controlSocket).toMatch(/kvorum-[0-9a-f]{16}\.sock$/);
     expect(new DevDirectory(long.root).controlSocket).toBe(long.controlSocket);
     expect(at(105).controlSocket).not.toBe(long.controlSocket);
+    vi.stubEnv("TMPDIR", long.root);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    expect(long.controlSocket).toMatch(/^\/tmp\/kvorum-[0-9a-f]{16}\.sock$/);
   });
 
   test("a file is replaced atomically", () => {

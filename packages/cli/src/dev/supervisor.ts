@@ -50,7 +50,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
     this.#settings = settings;
     this.#notify = notify;
     this.#children = specs.map((spec) => new MemberChild(spec, settings, directory, this));
-    this.#guard = new Guard(directory.root);
+    this.#guard = new Guard(directory);
     this.#specs = [...specs];
     this.#links = new MemberLinks(this.#specs, settings.wanLatencyMs, this);
   }
