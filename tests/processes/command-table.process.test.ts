@@ -42,6 +42,7 @@ const TABLE: Readonly<Record<string, Row>> = {
   "dev kill": { elsewhere: "dev.nightly.test.ts" },
   "dev start": { elsewhere: "dev.nightly.test.ts" },
   "dev add": { elsewhere: "member-changes.process.test.ts" },
+  tour: { harmless: [""], elsewhere: "tour.process.test.ts" },
   status: harmless("", "--json", "--watch"),
   get: harmless(KEY, `${KEY} --raw`),
   put: harmless("scratch 1"),

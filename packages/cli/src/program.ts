@@ -28,6 +28,7 @@ import { addRing } from "./commands/ring.ts";
 import { addSetup } from "./commands/setup.ts";
 import { addStart } from "./commands/start.ts";
 import { addStatus } from "./commands/status.ts";
+import { addTour } from "./commands/tour.ts";
 import { addTransfers } from "./commands/transfers.ts";
 import { addUser } from "./commands/user.ts";
 import { addValues } from "./commands/values.ts";
@@ -41,6 +42,7 @@ import { WaitingNotice } from "./shell/waiting-notice.ts";
 
 const afterHelp = `
 Examples:
+  kvorum tour                 see how kvorum works, in about a minute
   kvorum dev                  start a local three-member cluster
   kvorum put greeting hello   write a key; then try get, explain, and delete
   kvorum status               show cluster health
@@ -136,6 +138,7 @@ export function commandTable(terminal: Terminal, done: (code: ExitCode) => void)
     .exitOverride();
   program.commandsGroup("Everyday commands:");
   addDev(program, terminal, done);
+  addTour(program, terminal, run);
   addStatus(program, terminal, done);
   addValues(program, terminal, done);
   addNamespaces(program, terminal);
