@@ -38,9 +38,9 @@ function outputOf(reader: Reader, command: string, expected: RegExp): Promise<st
     reader.left.push(command);
     const { code, out, err } = await reader.begin(command).ended;
     const output = normalize(err + out);
-    const canRetry = / (status|explain|get|hmget)\b/.test(command) || output.includes("nothing was written");
+    const canRetry = / (status|explain|get)\b/.test(command) || output.includes("nothing was written");
     if (canRetry && !expected.test(output)) throw new Error(`${command} printed: ${output}`);
-    // `kvorum status` exits with 1 during the outages that the tutorial causes.
+    // `kvorum status` exits with 1 during the outage that the tutorial causes.
     return code === 0 || command === "kvorum status" ? output : `exit code ${code}: ${err}`;
   });
 }
@@ -48,12 +48,12 @@ function outputOf(reader: Reader, command: string, expected: RegExp): Promise<st
 const options = { ...needs("redis-tools"), timeout: 2 * HANG_MS };
 
 test("every command in the tutorial prints the output that the page shows", options, async () => {
-  expect(cluster?.command).toBe("kvorum dev --regions 3");
+  expect(cluster?.command).toBe("kvorum dev");
   expect(steps.filter((step) => !step.keepsRunning)).toHaveLength(page.split("\n$ ").length - 1);
-  const site = await Site.start("--regions", "3");
+  const site = await Site.start();
   const reader = new Reader(site, []);
   // With --no-raw, redis-cli formats its replies as it does in a terminal.
-  for (let member = 1; member <= 9; member++)
+  for (let member = 1; member <= 3; member++)
     reader.substitutions.set(`redis-cli -p ${7400 + member}`, `redis-cli --no-raw -p ${site.base + member}`);
 
   for (const { command, shown, keepsRunning } of steps) {
