@@ -262,7 +262,7 @@ const status = z.object({
   /** Collections near their limit. `key` is null for a user who may not read it. */
   largeCollections: list(z.object({ namespace: text, key: text.nullable(), percent: number })),
   /** The commands that the member has refused recently. `observability/refused.ts` explains the fields. A newer release may have more reasons. */
-  refused: list(z.object({ reason: text, subject: text, count: number })),
+  refused: list(z.object({ reason: text, subject: text, count: number, ageMs: number })),
   release: text,
   process: z.object({
     pid: number,

@@ -1,6 +1,7 @@
 /** Reports recently rejected commands with advice. Produces one message per reason, regardless of the number of members. */
-import { REFUSED_MINUTES, type RefusedCommand } from "../observability/refused.ts";
+import type { RefusedCommand } from "../observability/refused.ts";
 import type { AdminAnswers } from "../admin/answers.ts";
+import { durationText } from "./units.ts";
 
 /** The maximum number of subjects listed in one message. */
 const NAMED_MAX = 5;
@@ -70,8 +71,8 @@ const WORDINGS: Readonly<Record<RefusedCommand["reason"], Wording>> = {
 export function refusedTexts(refusals: AdminAnswers["STATUS"]["refused"]): string[] {
   return Object.entries(WORDINGS).flatMap(([reason, { what, named, advice }]) => {
     const counts = new Map<string, number>();
-    for (const { subject, count } of refusals.filter((each) => each.reason === reason))
-      counts.set(subject, (counts.get(subject) ?? 0) + count);
+    const own = refusals.filter((each) => each.reason === reason);
+    for (const { subject, count } of own) counts.set(subject, (counts.get(subject) ?? 0) + count);
     const total = [...counts.values()].reduce((sum, count) => sum + count, 0);
     if (total === 0) return [];
     const top = [...counts]
@@ -84,7 +85,8 @@ export function refusedTexts(refusals: AdminAnswers["STATUS"]["refused"]): strin
       ...(others > 0 ? [`others: ${others}`] : []),
     ];
     const detail = top.length === 0 ? "" : ` (${parts.join(", ")})`;
-    const times = total === 1 ? "once" : `${total} times`;
-    return [`${what}, ${times} in ${REFUSED_MINUTES} minutes${detail}; ${advice(top[0]?.[0] ?? "")}`];
+    const age = durationText(own.reduce((least, { ageMs }) => Math.min(least, ageMs), Infinity));
+    const times = total === 1 ? `once${detail},` : `${total} times${detail}, most recently`;
+    return [`${what}, ${times} ${age} ago; ${advice(top[0]?.[0] ?? "")}`];
   });
 }

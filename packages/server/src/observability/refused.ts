@@ -1,6 +1,7 @@
 /** A member's report of the commands that it has refused because kvorum differs from Redis. */
 
-export const REFUSED_MINUTES = 10;
+/** A refusal that has not recurred for this long is no longer reported, so that a corrected client clears the finding. */
+export const REFUSED_KEPT_MS = 60_000;
 
 /**
  * The reasons, and the subject that each is counted by:
@@ -29,4 +30,6 @@ export interface RefusedCommand {
   /** Empty for refusals that are not counted by subject. */
   readonly subject: string;
   readonly count: number;
+  /** The time since the latest of these refusals. */
+  readonly ageMs: number;
 }

@@ -46,14 +46,16 @@ test("probes, ordinary errors and clients that have not logged in are not counte
   ).toEqual([]);
 });
 
-test("the number of tracked names is limited, and names expire after ten minutes while the total is kept", async () => {
+test("the number of tracked names is limited, and a name expires a minute after its last refusal while the total is kept", async () => {
   let nowMs = 0;
   const frontend = await startFrontend({ nowMs: () => nowMs });
   const refused = await refusedAfter(frontend, ...Array.from({ length: 100 }, (_, at) => `json.x${at}`));
   expect([refused.length, refused.at(-1)]).toEqual([17, "unknown  84"]);
-  nowMs = 11 * 60_000;
-  expect(await refusedAfter(frontend, "xadd z 1 m")).toEqual(["unknown xadd 1"]);
-  expect(frontend.server.refused.total("unknown")).toBe(101);
+  nowMs = 59_000;
+  expect(await refusedAfter(frontend, "json.x0")).toHaveLength(17);
+  nowMs = 60_000;
+  expect(await refusedAfter(frontend, "xadd z 1 m")).toEqual(["unknown json.x0 2", "unknown xadd 1"]);
+  expect(frontend.server.refused.total("unknown")).toBe(102);
 });
 
 test("a refusal is no longer reported once a setting has removed its cause", async () => {

@@ -4,13 +4,12 @@
  */
 import type { Bytes, Topology } from "@kvorum/core";
 import { isRedisOnly } from "../../access/redis-only.ts";
-import { REFUSAL_REASONS, REFUSED_MINUTES, type RefusedCommand } from "../../observability/refused.ts";
+import { REFUSAL_REASONS, REFUSED_KEPT_MS, type RefusedCommand } from "../../observability/refused.ts";
 import { latin1 } from "../../protocol/arguments.ts";
 
 /** Maximum number of subjects tracked for one reason. Further ones are counted together, under the empty subject. */
 const SUBJECTS_MAX = 16;
 const NAME_BYTES_MAX = 32;
-const MINUTE_MS = 60_000;
 
 /** Commands with which clients and monitors find out what kind of server they have reached. They expect an error. */
 const PROBE = /^(role|sentinel|module|debug|lolwut|lastsave|ft\._list|(cluster|memory|latency)\|.*)$/;
@@ -19,12 +18,15 @@ const PROBED_CHANNEL = "__Booksleeve_MasterChanged";
 
 type Reason = RefusedCommand["reason"];
 
-/** Counts keyed by minute. */
-type Minutes = Map<number, number>;
+/** The refusals of one subject since it was last forgotten. */
+interface Tally {
+  count: number;
+  lastMs: number;
+}
 
 export class RefusedCommands {
   readonly #nowMs: () => number;
-  readonly #recent = new Map<Reason, Map<string, Minutes>>(
+  readonly #recent = new Map<Reason, Map<string, Tally>>(
     REFUSAL_REASONS.map((reason) => [reason, new Map()]),
   );
   readonly #totals = new Map<Reason, number>();
@@ -35,11 +37,13 @@ export class RefusedCommands {
 
   add(reason: Reason, subject = ""): void {
     this.#totals.set(reason, this.total(reason) + 1);
-    const minute = this.#minute;
+    const nowMs = this.#nowMs();
     const known = this.#recent.get(reason)?.get(subject);
-    // Fast path: most refusals repeat a subject that was already counted in this minute.
-    const minutes = known?.has(minute) === true ? known : this.#minutesOf(reason, subject);
-    minutes.set(minute, (minutes.get(minute) ?? 0) + 1);
+    // Fast path: most refusals repeat a subject that is being counted.
+    const tally =
+      known !== undefined && nowMs - known.lastMs < REFUSED_KEPT_MS ? known : this.#tallyOf(reason, subject);
+    tally.count++;
+    tally.lastMs = nowMs;
   }
 
   /**
@@ -59,7 +63,7 @@ export class RefusedCommands {
     return this.#totals.get(reason) ?? 0;
   }
 
-  /** The refusals of the last `REFUSED_MINUTES`, except those whose cause a setting has removed since. */
+  /** The refusals that have recurred within `REFUSED_KEPT_MS`, except those whose cause a setting has removed since. */
   recent({ namespaces }: Topology): RefusedCommand[] {
     const isResolved = ({ reason, subject }: RefusedCommand): boolean =>
       namespaces.some(({ name, multiKey, database }) =>
@@ -68,31 +72,25 @@ export class RefusedCommands {
           : reason === "multi-key" && subject === name && multiKey === "batch",
       );
     return REFUSAL_REASONS.flatMap((reason) =>
-      [...this.#pruned(reason)].map(([subject, minutes]) => {
-        return { reason, subject, count: [...minutes.values()].reduce((sum, count) => sum + count, 0) };
+      [...this.#pruned(reason)].map(([subject, { count, lastMs }]) => {
+        return { reason, subject, count, ageMs: Math.max(0, this.#nowMs() - lastMs) };
       }),
     ).filter((refusal) => !isResolved(refusal));
   }
 
-  get #minute(): number {
-    return Math.floor(this.#nowMs() / MINUTE_MS);
-  }
-
-  #minutesOf(reason: Reason, subject: string): Minutes {
+  #tallyOf(reason: Reason, subject: string): Tally {
     const subjects = this.#pruned(reason);
-    const kept = subjects.has(subject) || subjects.size < SUBJECTS_MAX ? subject : "";
-    const minutes = subjects.get(kept) ?? new Map<number, number>();
-    subjects.set(kept, minutes);
-    return minutes;
+    const kept = subjects.size < SUBJECTS_MAX ? subject : "";
+    const tally = subjects.get(kept) ?? { count: 0, lastMs: 0 };
+    subjects.set(kept, tally);
+    return tally;
   }
 
-  #pruned(reason: Reason): Map<string, Minutes> {
-    const subjects = this.#recent.get(reason) ?? new Map<string, Minutes>();
-    const first = this.#minute - REFUSED_MINUTES;
-    for (const [subject, minutes] of subjects) {
-      for (const minute of minutes.keys()) if (minute < first) minutes.delete(minute);
-      if (minutes.size === 0) subjects.delete(subject);
-    }
+  #pruned(reason: Reason): Map<string, Tally> {
+    const subjects = this.#recent.get(reason) ?? new Map<string, Tally>();
+    const nowMs = this.#nowMs();
+    for (const [subject, { lastMs }] of subjects)
+      if (nowMs - lastMs >= REFUSED_KEPT_MS) subjects.delete(subject);
     return subjects;
   }
 }
