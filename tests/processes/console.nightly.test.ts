@@ -177,12 +177,12 @@ describe("the console", needs("chromium"), () => {
       new MutationObserver(() => texts.add(document.body.textContent))
         .observe(document.body, { subtree: true, childList: true, characterData: true })`);
     await press(page, "Add a member");
-    await card(page, "Partition moves").getByText("member-4 0 →").waitFor();
+    await card(page, "In progress").getByText("member-4 0 →").waitFor();
     await expectAccessible(page);
     await eventually(async () => expect((await sandbox.run("moves", "resume")).code).toBe(0));
-    await card(page, "Partition moves").waitFor({ state: "detached" });
+    await card(page, "In progress").waitFor({ state: "detached" });
     await page.getByRole("row", { name: /member-4.* serving .* 128 / }).waitFor();
-    expect(await page.evaluate("[...texts].join()")).not.toMatch(/\.invalid|was added, but/);
+    expect(await page.evaluate("[...texts].join()")).not.toMatch(/\.invalid|Needs attention/);
   });
 
   test("reconnects after its member restarts, while the kvorum dev console stays available", async () => {

@@ -60,7 +60,8 @@ export interface Polled<T> {
   readonly ageMs: number;
 }
 
-const TIMEOUT_MS_MIN = 1_400;
+/** As long as members wait before they report a slow peer as not responding. */
+const TIMEOUT_MS_MIN = 5_000;
 const TIMEOUT_MS_MAX = 15_000;
 const RETRY_MS = 500;
 /** These statuses are not retried: the result would not change, and each incorrect password counts as a failed login. */
@@ -82,7 +83,7 @@ export function usePolled<T>(path: string, pauseMs: (data: T) => number): Polled
       const result = await request<T>(path, timeoutMs);
       if (isUnmounted) return;
       const nowMs = performance.now();
-      // The timeout adapts to the response time, so a hung member is detected quickly and a slow member does not time out.
+      // The timeout adapts to the response time, so that a slow member does not time out.
       const nextTimeoutMs = Math.min(TIMEOUT_MS_MAX, Math.max(TIMEOUT_MS_MIN, 3 * (nowMs - startMs)));
       if (result instanceof ApiError) {
         setPolled(({ data }) => ({ data, error: result, ageMs: nowMs - lastSuccessMs }));

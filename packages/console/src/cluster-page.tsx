@@ -13,14 +13,17 @@ import { countText, pluralize, keyLink, printable } from "./text.ts";
 import { Traffic } from "./traffic.tsx";
 
 export function ClusterPage({ overview }: { overview: Overview }): JSX.Element {
-  const { regions, members, moves, hotKeys, refreshMs } = overview;
+  const { regions, members, moves, findings, hotKeys, refreshMs } = overview;
   const [selected, select] = useState<string | null>(null);
   const hasRegions = regions.length > 1;
   const opened = regions.find(({ name }) => !hasRegions || name === selected);
   const missing = members.filter(({ condition }) => condition === "unreachable").length;
   return (
     <>
-      <Findings findings={overview.findings} isCompact={hasRegions} />
+      <Findings findings={findings} isCompact={hasRegions} />
+      {(moves !== null || findings.progress.length > 0) && (
+        <Changes moves={moves} progress={findings.progress} />
+      )}
       {hasRegions && (
         <div class="regions">
           <RegionMap overview={overview} selected={selected} select={select} />
@@ -30,7 +33,6 @@ export function ClusterPage({ overview }: { overview: Overview }): JSX.Element {
       {opened !== undefined && (
         <Region key={`region ${opened.name}`} overview={overview} name={opened.name} />
       )}
-      {moves !== null && <Moves moves={moves} />}
       <Traffic key="traffic" refreshMs={refreshMs} missing={missing} />
       {hasRegions && <DemoRegions />}
       <div class="columns">
@@ -99,10 +101,38 @@ function Findings({
   );
 }
 
+/** Joins, moves and other changes that are proceeding normally. */
+function Changes({
+  moves,
+  progress,
+}: {
+  moves: Overview["moves"];
+  progress: readonly string[];
+}): JSX.Element {
+  const aside = moves !== null && (
+    <span class="muted">
+      {pluralize(moves.moving, "partition")} {moves.awaited.length > 0 ? "pending" : "moving"}
+    </span>
+  );
+  return (
+    <Card title="In progress" aside={aside}>
+      {moves !== null && <Moves moves={moves} />}
+      <ul class="findings">
+        {progress.map((text) => (
+          <li>
+            <Icon severity="info" />
+            <Prose text={text} />
+          </li>
+        ))}
+      </ul>
+    </Card>
+  );
+}
+
 const TRANSFERS_MAX = 12;
 
 function Moves({ moves }: { moves: NonNullable<Overview["moves"]> }): JSX.Element {
-  const { replicas, bytes, minDurationMs, moving, isPaused, awaited } = moves;
+  const { replicas, bytes, minDurationMs, isPaused, awaited } = moves;
   // Members report only the remaining work, so progress is measured against the highest count since the page was loaded.
   const peak = useRef(1);
   peak.current = Math.max(peak.current, replicas);
@@ -118,14 +148,7 @@ function Moves({ moves }: { moves: NonNullable<Overview["moves"]> }): JSX.Elemen
     isPaused ? "Moves are paused. To resume: kvorum moves resume" : "",
   ];
   return (
-    <Card
-      title="Partition moves"
-      aside={
-        <span class="muted">
-          {pluralize(moving, "partition")} {awaited.length > 0 ? "pending" : "in progress"}
-        </span>
-      }
-    >
+    <>
       <progress aria-label="Replicas copied" max={peak.current} value={peak.current - replicas} />
       <p>
         <Prose text={sentences.join(" ")} />
@@ -138,7 +161,7 @@ function Moves({ moves }: { moves: NonNullable<Overview["moves"]> }): JSX.Elemen
         ))}
         {transfers.length > TRANSFERS_MAX && <li>and {countText(transfers.length - TRANSFERS_MAX)} more</li>}
       </ul>
-    </Card>
+    </>
   );
 }
 

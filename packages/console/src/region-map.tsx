@@ -105,7 +105,8 @@ function stateOf(state: string, members: Overview["members"]): [Severity, string
   const serving = members.filter(({ condition }) => condition === "serving").length;
   const text = `${countText(serving)} of ${countText(members.length)} serving`;
   if (members.some(({ hasQuorum }) => !hasQuorum)) return ["error", text];
-  return [serving < members.length ? "warning" : "ok", text];
+  const isWhole = members.every(({ condition }) => condition === "serving" || condition === "joining");
+  return [isWhole ? "ok" : "warning", text];
 }
 
 function RegionNode({

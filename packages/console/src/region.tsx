@@ -32,6 +32,7 @@ function Condition({ member }: { member: Member }): JSX.Element {
       </Status>
     );
   if (!member.hasQuorum) return <Status severity="error">no quorum</Status>;
+  if (member.isSlow) return <Status severity="warning">slow to respond</Status>;
   if (state === "leaving" || arriving > 0)
     return <Status severity="info">{state === "leaving" ? "leaving" : "receiving data"}</Status>;
   return <Status severity="ok">serving</Status>;

@@ -37,6 +37,7 @@ export function Ring(props: {
   const { arcs, partitions } = ring;
   const pitch = Math.min(22, 88 / layout.tracks.length);
   const serving = members.filter(({ condition }) => condition === "serving").length;
+  const joining = members.filter(({ condition }) => condition === "joining").length;
   const hasUnavailable = layout.tracks.some(({ unavailable }) => unavailable.length > 0);
   return (
     <figure class="ring">
@@ -71,7 +72,9 @@ export function Ring(props: {
         <text class="unit" y={19}>
           {members.some(({ condition }) => condition === "unreachable")
             ? "known to be serving"
-            : "members serving"}
+            : joining > 0
+              ? `serving, ${countText(joining)} joining`
+              : "members serving"}
         </text>
       </svg>
       <figcaption>

@@ -21,6 +21,8 @@ export interface MemberResult<T> {
   readonly answer: T | null;
   /** Why `answer` is null. Empty on success, and if the member was unreachable. */
   readonly error: string;
+  /** Set if the member was not asked, because it `hangs`. */
+  readonly isHung?: true;
 }
 
 /**
@@ -37,7 +39,7 @@ export async function queryEachMember<T>(
       .filter(({ state }) => state !== "lost")
       .map(async (member) => {
         try {
-          if (await hangs(member, witness)) return { member, answer: null, error: "" };
+          if (await hangs(member, witness)) return { member, answer: null, error: "", isHung: true as const };
           return { member, answer: await ask(member.resp), error: "" };
         } catch (error) {
           const silent = error instanceof Unreachable && SILENT_CAUSES.has(error.cause);

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import type { MemberRow } from "../client/each-member.ts";
 import { memberRow } from "../fixtures/member-row.fixture.ts";
 import { statusText } from "./status.ts";
 import { findingsOf } from "@kvorum/server/findings/findings";
@@ -26,6 +27,7 @@ const healthy: StatusRow = {
   cluster: "orchard",
   isBootstrapped: true,
   epoch: 1,
+  epochAgeMs: null,
   topologyDigest: "aa",
   peers: [],
   storage: { journalBytes: 4096 },
@@ -179,6 +181,61 @@ describe("errors", () => {
   });
 });
 
+describe("false alarms", () => {
+  const QUIET = { errors: [], warnings: [], next: [] };
+
+  test("a peer is reported only once it has been suspect for seconds", () => {
+    const findings = (code: string) =>
+      findingsOf([seen(1, { peers: [peer(2, { state: "suspect", code })] }), seen(2)], NO_PLACEMENT, [
+        { kind: "start", members: ["m2"] },
+      ]);
+    expect(findings("SLOW")).toMatchObject(QUIET);
+    expect(findings("").errors).toEqual(["m1 cannot reach m2"]);
+  });
+
+  test("a member that is added while the status is collected gets no advice", () => {
+    expect(findingsOf([seen(1)], NO_PLACEMENT, [{ kind: "start", members: ["m4"] }])).toMatchObject(QUIET);
+  });
+
+  test("a new topology has ten seconds to reach all members", () => {
+    const errors = (epochAgeMs: number) =>
+      healthOf([seen(1, { topologyDigest: "bb", epoch: 2, epochAgeMs }), seen(2)]).errors;
+    expect([errors(9_999).length, errors(10_000).length]).toEqual([0, 1]);
+  });
+
+  const joined = (newcomer: ObservedMember, change: Partial<MemberRow>, link: PeerRow, epochAgeMs = 500) =>
+    findingsOf(
+      [
+        ...[1, 2, 3].map((id) => seen(id, { epochAgeMs, peers: [link] })),
+        { ...newcomer, member: memberRow(4, { partitions: 0, reachable: link.state === "up", ...change }) },
+      ],
+      NO_PLACEMENT,
+      link.state === "up" ? [] : [{ kind: "start", members: ["m4"] }],
+    );
+
+  test.each([
+    ["has not started", gone(4), { resp: "member-4.invalid:2" }, down(4)],
+    ["has an empty directory", seen(4, { recovery: "it is empty" }), {}, peer(4, { state: "recovering" })],
+    ["is reconnecting", seen(4), {}, down(4)],
+    ["reconnects as its moves begin", gone(4), { arriving: 16 }, down(4)],
+    ["is warming up", gone(4), { isWarmingUp: true, partitions: 16, arriving: 16 }, peer(4)],
+  ])("a new member that %s is joining", (_, newcomer, change, link) => {
+    expect(joined(newcomer, change, link)).toMatchObject({
+      ...QUIET,
+      progress: ["m4 is joining the cluster"],
+    });
+  });
+
+  test.each([
+    ["has not started after a minute", {}, down(4), 60_000],
+    ["dies during its first move", { arriving: 16 }, down(4), 10_000],
+    ["is rejected", {}, peer(4, { state: "refused" }), 500],
+  ])("a new member that %s is an error", (_, change, link, ageMs) => {
+    const { errors, progress } = joined(gone(4), change, link, ageMs);
+    expect([errors[0], progress]).toEqual([expect.stringMatching(/^m4 is not responding/), []]);
+  });
+});
+
 describe("warnings", () => {
   test.each([
     [{ diskFreeBytes: GIB, diskTotalBytes: 10 * GIB }, 0],
@@ -320,9 +377,16 @@ test("a sync goal shows its progress and the members it is waiting for", () => {
       absent: ["m3"],
     },
   ];
-  expect(healthOf([seen(1, { maintenance: { ...healthy.maintenance, goals } })]).warnings).toEqual([
-    "move on m1: 900 keys copied, 4 of 12 partitions verified; waiting for m3 to respond",
-  ]);
+  const waiting = seen(1, { maintenance: { ...healthy.maintenance, goals } });
+  expect(findingsOf([waiting], NO_PLACEMENT, [])).toMatchObject({
+    warnings: ["move on m1: 900 keys copied, 4 of 12 partitions verified; waiting for m3 to respond"],
+    progress: [],
+  });
+  const running = { ...healthy.maintenance, goals: goals.map((goal) => ({ ...goal, absent: [] })) };
+  expect(findingsOf([seen(1, { maintenance: running })], NO_PLACEMENT, [])).toMatchObject({
+    warnings: [],
+    progress: ["move on m1: 900 keys copied, 4 of 12 partitions verified; syncing with m2, m3"],
+  });
   const { member } = seen(2, {});
   expect(healthOf([{ member: { ...member, arriving: 12 }, status: null, error: "" }]).warnings).toEqual([
     "partition moves to or from m2 are stalled until m2 responds (partitions waiting: 12)",

@@ -1,4 +1,5 @@
 /** `kvorum status`: prints the cluster's problems, then one line for each member, host or zone. */
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { adviceOfEach } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
@@ -10,12 +11,15 @@ import type { Placement } from "@kvorum/server/findings/deciders";
 import { type Copy, copiesOf } from "@kvorum/server/findings/copies";
 import { findingsOf } from "@kvorum/server/findings/findings";
 import {
+  isPlaceholder,
+  isSlowLink,
   minorityView,
   serves,
   type Health,
   type ObservedMember,
   type StatusRow,
 } from "@kvorum/server/findings/health";
+import { joiningAmong } from "@kvorum/server/findings/joining";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
 import { type GroupLevel, groupedBy, levelOf } from "@kvorum/server/findings/member-groups";
@@ -46,6 +50,9 @@ interface StatusSnapshot {
 }
 
 const WATCH_MS = 2_000;
+/** Together, these outlast the five seconds for which members regard a silent peer as slow. */
+const ATTEMPTS_MAX = 4;
+const ATTEMPT_MS = 2_000;
 
 export function addStatus(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
   withCommonOptions(program.command("status"))
@@ -72,16 +79,7 @@ export function addStatus(program: Command, terminal: Terminal, done: (code: Exi
  */
 async function poll(options: StatusOptions, terminal: Terminal): Promise<StatusSnapshot> {
   const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
-  const results = await queryEachMember(servers, (server) => askAdmin([server], ADMIN_MS, "STATUS"));
-  // Skip removed members: they stay in the list until the others know that they have stopped.
-  const seen = results
-    .filter(({ member }) => member.state !== "left")
-    .map(({ member, answer, error }) => ({
-      member,
-      error,
-      status: answer?.value ?? null,
-      raw: answer?.json ?? null,
-    }));
+  const seen = await observe(servers);
   const answering = seen.flatMap(({ member, status }) => (status === null ? [] : [member.resp]));
   // An isolated member may have missed changes, so the one with the latest topology is asked.
   const [latest] = seen.toSorted((a, b) => (b.status?.epoch ?? -1) - (a.status?.epoch ?? -1));
@@ -96,6 +94,28 @@ async function poll(options: StatusOptions, terminal: Terminal): Promise<StatusS
     copies: copiesOf(seen, moves),
     health: findingsOf(seen, placement, advice, moves),
   };
+}
+
+/** Asks again while it is unclear whether a member is slow or has failed. */
+async function observe(servers: readonly string[], attempt = 1): Promise<Answered[]> {
+  const beganMs = performance.now();
+  const results = await queryEachMember(servers, (server) => askAdmin([server], ADMIN_MS, "STATUS"));
+  // Skip removed members: they stay in the list until the others know that they have stopped.
+  const seen = results
+    .filter(({ member }) => member.state !== "left")
+    .map(({ member, answer, error }) => ({
+      member,
+      error,
+      status: answer?.value ?? null,
+      raw: answer?.json ?? null,
+    }));
+  const hung = new Set(results.flatMap(({ member, isHung }) => (isHung === true ? member.name : [])));
+  const isUndecided = seen.some(({ status }) =>
+    status?.peers.some((link) => isSlowLink(link) || (hung.has(link.name) && link.state === "up")),
+  );
+  if (!isUndecided || attempt === ATTEMPTS_MAX) return seen;
+  await sleep(Math.max(0, beganMs + ATTEMPT_MS - performance.now()));
+  return observe(servers, attempt + 1);
 }
 
 /** Planning is costly in a large cluster, so the moves are fetched only while some run. Null if none do, or the request fails. */
@@ -141,13 +161,14 @@ async function watch(options: StatusOptions, terminal: Terminal): Promise<void> 
 }
 
 function jsonOf({ seen, health, placement, copies }: StatusSnapshot): object {
-  const { errors, warnings, next = [], refused = [] } = health;
+  const { errors, warnings, next = [], refused = [], progress = [] } = health;
   return {
     healthy: errors.length === 0,
     errors,
     warnings,
     next,
     refused,
+    progress,
     namespaces: placement.namespaces.map((each) => ({
       name: each.name,
       survives: survivalOf(each, placement).survives,
@@ -174,11 +195,11 @@ interface TextOptions {
 /** Formats the status as human-readable text. */
 export function statusText(
   seen: readonly ObservedMember[],
-  { errors, warnings, next = [], refused = [], ok = [] }: Health,
+  { errors, warnings, next = [], refused = [], progress = [], ok = [] }: Health,
   { wide = false, members = false, before = [] }: TextOptions = {},
 ): string {
   const level = members ? null : levelOf(seen.map(({ member }) => member));
-  const findings = Object.entries({ error: errors, next, warning: warnings, refused, ok })
+  const findings = Object.entries({ error: errors, next, warning: warnings, refused, progress, ok })
     .flatMap(([kind, texts]) =>
       (level === null ? texts : shortened(texts)).map((text) => `${wrapped(`  ${kind}: `, text)}\n`),
     )
@@ -213,10 +234,15 @@ function memberTable(
   wide: boolean,
 ): string {
   const columns = COLUMNS.filter((column) => wide || !column.wide);
+  const joining = joiningAmong(seen);
   const rows = seen.map((one) => {
     const [row] = rowOf(one);
     return row === undefined
-      ? [one.member.name, one.member.resp, noAnswer(one)]
+      ? [
+          one.member.name,
+          isPlaceholder(one.member.resp) ? "" : one.member.resp,
+          joining.has(one.member.name) ? "joining" : noAnswer(one),
+        ]
       : columns.map(({ cell }) => cell(row));
   });
   return table(

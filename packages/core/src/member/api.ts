@@ -145,6 +145,8 @@ export interface MemberStatus extends ReadersStatus {
   /** Whether this member is in contact with a second cluster, and the two have declared each other lost. */
   readonly isSplitBrain: boolean;
   readonly epoch: number;
+  /** The time since this member adopted its topology; null if it has had it since its start. */
+  readonly epochAgeMs: number | null;
   /** The topology's digest in hex. It is equal on members that have the same topology. */
   readonly topologyDigest: string;
   readonly peers: readonly PeerStatus[];
@@ -182,7 +184,10 @@ export interface PeerStatus {
   readonly state: "up" | "suspect" | "down" | "refused" | "recovering" | "stopping" | "stalled";
   /** Why the peer is not `up`, for operators. */
   readonly reason: string;
-  /** The same for programs: a `RefuseCode` if the peer is `refused`, a `DialCode` if it is `down`, and otherwise empty. */
+  /**
+   * The same for programs: a `RefuseCode` if the peer is `refused`, a `DialCode` if it is `down`, `SLOW` if it became `suspect`
+   * only seconds ago, and otherwise empty.
+   */
   readonly code: string;
   /** Smoothed round trip in ms; 0 when unknown. */
   readonly roundTripMs: number;

@@ -102,6 +102,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly #background: Background;
   readonly #recovery: Recovery;
   readonly #changes: TopologyChanges;
+  #adoptedMs: number | null = null;
   readonly #budget: Budget;
   /** Exposed so that the host can compare the size of the records with that of their files. */
   readonly slotCounts: SlotCounts;
@@ -287,6 +288,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   #onAdopted(): void {
+    this.#adoptedMs = this.#timers.nowMs();
     this.#background.onTopology();
     this.#operations.forEach((operation) => operation.onTopology());
     this.#coordinator.writePause.onTopology();
@@ -410,6 +412,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       state: this.#state === "serving" && this.#disk.isStalled ? "stalled" : this.#state,
       disk: { ...this.#disk.status(), isLow: this.#headroom.isLow },
       recovery: this.#recovery.text,
+      adoptedMs: this.#adoptedMs,
       topology: this.topology,
       links: this.#links,
       storage: this.#deps.storage.sizes(),

@@ -14,11 +14,19 @@ import type { HybridClock } from "../algorithms/version/hlc.ts";
 import { type BackgroundView, maintenanceStatus } from "./background-status.ts";
 import type { ClockStatus, MemberState, MemberStatus, PeerStatus } from "./api.ts";
 
+/**
+ * Requests avoid a peer after a fraction of a second, which a busy machine often exceeds. Operators are told of a failure only after
+ * this long (design/operations.md#false-alarms).
+ */
+const SLOW_MS_MAX = 5_000;
+
 export interface StatusSources {
   readonly id: MemberId;
   readonly state: MemberState;
   readonly recovery: string;
   readonly topology: Topology;
+  /** When the topology was adopted, in monotonic ms; null if that was before the start. */
+  readonly adoptedMs: number | null;
   readonly links: PeerLinks;
   readonly storage: StorageSizes;
   readonly disk: MemberStatus["disk"];
@@ -35,6 +43,7 @@ export interface StatusSources {
 
 export function memberStatus(sources: StatusSources): MemberStatus {
   const { id, state, topology, links, storage, clock, counters, store, conflicts } = sources;
+  const { nowMs } = sources.view;
   const maintenance = maintenanceStatus(sources.view);
   return {
     id,
@@ -45,10 +54,11 @@ export function memberStatus(sources: StatusSources): MemberStatus {
     isBootstrapped: links.memory.clusterId !== 0,
     isSplitBrain: links.split.otherSide !== "",
     epoch: topology.epoch,
+    epochAgeMs: sources.adoptedMs === null ? null : nowMs - sources.adoptedMs,
     topologyDigest: hex(topology.digest),
     peers: topology.members
       .filter((member) => member.id !== id)
-      .map((member) => peerStatus(links, member.id, member.name)),
+      .map((member) => peerStatus(links, member.id, member.name, nowMs)),
     storage,
     disk: sources.disk,
     clock: clockStatus(clock, links),
@@ -87,13 +97,13 @@ function clockStatus(clock: HybridClock, { clocks }: PeerLinks): ClockStatus {
   };
 }
 
-function peerStatus(links: PeerLinks, id: MemberId, name: string): PeerStatus {
+function peerStatus(links: PeerLinks, id: MemberId, name: string, nowMs: number): PeerStatus {
   return {
     id,
     name,
     state: links.state(id),
     reason: links.reason(id),
-    code: links.code(id),
+    code: nowMs - links.suspectedMs(id) < SLOW_MS_MAX ? "SLOW" : links.code(id),
     roundTripMs: links.roundTripMs(id),
     clockOffsetMs: links.clocks.offsetMs(id),
   };

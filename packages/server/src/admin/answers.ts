@@ -25,6 +25,8 @@ const member = z.object({
   resp: text,
   http: text,
   reachable: z.boolean(),
+  /** Whether the member has just started, and does not accept clients yet. */
+  isWarmingUp: z.boolean(),
   /** True for the member that sent this reply. */
   self: z.boolean(),
   /**
@@ -213,6 +215,7 @@ const status = z.object({
   cluster: text,
   isBootstrapped: z.boolean(),
   epoch: number,
+  epochAgeMs: number.nullable(),
   topologyDigest: text,
   peers: list(peer),
   storage: z.object({ journalBytes: number }),
@@ -377,15 +380,23 @@ const overview = z.object({
   /** `warning`: all keys have a quorum, but may lose it with one more failure. `error`: some keys have no quorum. */
   health: z.object({ level: z.enum(["ok", "warning", "error"]), text, detail: text }),
   /** As in `kvorum status`. */
-  findings: z.object({ errors: texts, next: texts, warnings: texts, refused: texts, ok: texts }),
+  findings: z.object({
+    errors: texts,
+    next: texts,
+    warnings: texts,
+    refused: texts,
+    progress: texts,
+    ok: texts,
+  }),
   /**
    * `condition` is the `state` of the member's status, `joining`, `silent`, or `unreachable` if it is silent but may well be
-   * running. `hasQuorum` is false if one of its partitions lacks a quorum.
+   * running. `isSlow` is true if it is connected, but its answers are late. `hasQuorum` is false if one of its partitions lacks a quorum.
    * `resp` is empty until the member has connected. `release` and `disk` are null if the member did not respond.
    */
   members: list(
     member.extend({
       condition: text,
+      isSlow: z.boolean(),
       hasQuorum: z.boolean(),
       readsPerSecond: number,
       writesPerSecond: number,

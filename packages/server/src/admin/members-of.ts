@@ -22,6 +22,7 @@ export function membersOf(member: MemberApi): AdminAnswers["MEMBERS"] {
     resp: addressText(info.resp),
     http: addressText(info.http),
     reachable: member.reachable(info.id),
+    isWarmingUp: member.isWarmingUp(info.id),
     self: info.id === member.id,
     state: info.state ?? "active",
     partitions: partitions.get(info.id) ?? 0,

@@ -1,10 +1,11 @@
 /** All findings that `kvorum status` and the console report about a cluster. Both call this module, so they cannot disagree. */
 import type { AdminAnswers } from "../admin/answers.ts";
 import { type AdviceRow, adviceText, missedIn } from "./advice.ts";
-import { copiesOf } from "./copies.ts";
+import { copiesOf, copyText } from "./copies.ts";
 import type { Placement } from "./deciders.ts";
 import { doubleGrantWarnings } from "./double-grants.ts";
-import { type Health, type ObservedMember, healthOf, minorityView } from "./health.ts";
+import { type Health, type ObservedMember, healthOf, minorityView, responds, slowAmong } from "./health.ts";
+import { joiningAmong } from "./joining.ts";
 import { largeCollectionTexts } from "./large-collections.ts";
 import { backupWarnings } from "./readers.ts";
 import { refusedTexts } from "./refused.ts";
@@ -16,14 +17,20 @@ import { survivalTexts } from "./survival.ts";
 
 /** `moves` are the pending moves, if there are any. They complete the progress that each member reports for its current batch. */
 export function findingsOf(
-  seen: readonly ObservedMember[],
+  all: readonly ObservedMember[],
   placement: Placement,
   advice: readonly AdviceRow[],
   moves: AdminAnswers["MOVES"] | null = null,
 ): Required<Health> {
+  const joining = joiningAmong(all);
+  const seen = all.filter(({ member }) => !joining.has(member.name));
   const links = regionLinksOf(seen);
-  const completed = seen.map((one) => withLaterBatches(one, moves));
-  const { errors, warnings, ok = [] } = healthOf(completed, links);
+  const slow = slowAmong(all);
+  const copies = copiesOf(all, moves).map((copy) => ({
+    ...copy,
+    absent: copy.absent.filter((name) => !slow.has(name)),
+  }));
+  const { errors, warnings, ok = [] } = healthOf(seen, links);
   const { namespaces } = placement;
   const handovers = handoverFindings(placement, advice);
   const members = seen.map(({ member }) => member);
@@ -31,13 +38,18 @@ export function findingsOf(
     (text) =>
       `${text}; add a member on another host. If a member's host setting is incorrect, remove that member (kvorum member remove NAME), which first moves its data to other members, and then add it again as a new member with the correct host`,
   );
-  const respondingRegions = seen.flatMap(({ member, status }) => (status === null ? [] : [member.region]));
+  const respondingRegions = seen.filter(responds).map(({ member }) => member.region);
   // Advice on unreachable members goes into `next`. Drop it if such a member answers us: it is not lost, whatever its peers see.
-  const answering = new Set(seen.flatMap(({ member, status }) => (status === null ? [] : [member.name])));
+  const answering = new Set(seen.filter(responds).map(({ member }) => member.name));
+  const known = new Set(members.map(({ name }) => name));
   const problems = advice.filter((each) => missedIn([each]).length === 0);
-  const next = advice.filter(
-    (each) => !problems.includes(each) && !missedIn([each]).some((name) => answering.has(name)),
-  );
+  const next = advice.flatMap((each): AdviceRow[] => {
+    // Advice may also name a member that is joining, or was added after the list of members was read.
+    const missed = missedIn([each]).filter((name) => known.has(name));
+    const silent = missed.filter((name) => !answering.has(name));
+    if (each.kind === "start") return silent.length === 0 ? [] : [{ ...each, members: silent }];
+    return missed.length > 0 && silent.length === missed.length ? [each] : [];
+  });
   return {
     errors: [
       // Every member reports a split brain, and once is enough.
@@ -53,6 +65,7 @@ export function findingsOf(
     next: nextSteps(seen, next, links.length > 0),
     warnings: [
       ...warnings,
+      ...copies.filter(({ absent }) => absent.length > 0).map(copyText),
       ...lagWarnings(links),
       ...shared,
       ...largeCollectionTexts(seen.flatMap(({ status }) => status?.largeCollections ?? [])),
@@ -65,14 +78,13 @@ export function findingsOf(
       ...backupWarnings(placement, respondingRegions),
     ],
     refused: refusedTexts(seen.flatMap(({ status }) => status?.refused ?? [])),
+    progress: [
+      ...[...joining].map((name) => `${name} is joining the cluster`),
+      ...handovers.progress,
+      ...copies.filter(({ absent }) => absent.length === 0).map(copyText),
+    ],
     ok,
   };
-}
-
-function withLaterBatches(one: ObservedMember, moves: AdminAnswers["MOVES"] | null): ObservedMember {
-  if (one.status === null) return one;
-  const maintenance = { ...one.status.maintenance, goals: copiesOf([one], moves) };
-  return { ...one, status: { ...one.status, maintenance } };
 }
 
 function nextSteps(
@@ -96,7 +108,6 @@ function silentRegionText(seen: readonly ObservedMember[], advice: AdviceRow): s
   const regions = new Set(
     seen.flatMap(({ member }) => (advice.members.includes(member.name) ? member.region : [])),
   );
-  if (regions.size === 0 || seen.some(({ member, status }) => status !== null && regions.has(member.region)))
-    return null;
+  if (regions.size === 0 || seen.some((one) => responds(one) && regions.has(one.member.region))) return null;
   return `Check the network to ${[...regions].join(", ")}, and whether the members there are running. They catch up automatically when they reconnect. Then check again: kvorum status`;
 }

@@ -29,6 +29,8 @@ export interface ClusterObservation {
   readonly answering: ReadonlySet<MemberId>;
   /** The members that answer and count in quorums. */
   readonly serving: ReadonlySet<MemberId>;
+  /** The members among `serving` that requests avoid for now, because their answers are late. */
+  readonly slow?: ReadonlySet<MemberId>;
   /** The members whose disks are too full to accept new values. */
   readonly full: ReadonlySet<MemberId>;
 }
@@ -45,7 +47,23 @@ interface Margin {
 const ALL_HEALTHY = "All keys are readable and writable";
 const NUMBERS = ["", "one more member", "two more members", "three more members"];
 
+/** Slow members get a warning of their own, because it is not known yet whether they have failed. */
 export function healthSummaryOf(topology: Topology, known: ClusterObservation): HealthSummary {
+  const summary = summaryOf(topology, known);
+  const slow = topology.members.filter(({ id }) => known.slow?.has(id) === true).map(({ name }) => name);
+  if (slow.length === 0 || summary.level === "error") return summary;
+  const serving = new Set([...known.serving].filter((id) => known.slow?.has(id) !== true));
+  const isNeeded = summaryOf(topology, { ...known, serving }).level === "error";
+  if (summary.level === "warning" && !isNeeded) return summary;
+  const subject = slow.length > 2 ? `${slow.length} members` : slow.join(" and ");
+  return {
+    level: "warning",
+    text: `${subject} ${slow.length === 1 ? "is" : "are"} slow to respond.`,
+    detail: `${isNeeded ? "Some requests may be delayed or fail" : ALL_HEALTHY}. A member that stays silent for five seconds is reported as not responding.`,
+  };
+}
+
+function summaryOf(topology: Topology, known: ClusterObservation): HealthSummary {
   const name = topology.members.find(({ id }) => id === known.self)?.name ?? "This member";
   if (!known.isBootstrapped)
     return failing(

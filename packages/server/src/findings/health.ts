@@ -1,7 +1,6 @@
 /** Finds problems in the status of all members, the most urgent first. */
 import type { AdminAnswers, MemberRow } from "../admin/answers.ts";
 import { clockErrors, clockWarnings } from "./clocks.ts";
-import { copyText } from "./copies.ts";
 import { groupedBy } from "./member-groups.ts";
 import { readersOf } from "./readers.ts";
 import { bytesText, durationText } from "./units.ts";
@@ -14,6 +13,8 @@ export interface ObservedMember {
   readonly status: StatusRow | null;
   /** The error that came instead of a status. Empty if the member was unreachable, or did answer. */
   readonly error: string;
+  /** Only for a member whose status is late although it is connected: its state according to the link. */
+  readonly presumedState?: string;
 }
 
 export interface Health {
@@ -25,6 +26,8 @@ export interface Health {
   readonly next?: readonly string[];
   /** Client commands that were recently rejected. These do not indicate a problem with the cluster. */
   readonly refused?: readonly string[];
+  /** Changes that are proceeding normally, such as a join. These need no action. */
+  readonly progress?: readonly string[];
   /** The progress of healthy backups. */
   readonly ok?: readonly string[];
 }
@@ -42,6 +45,9 @@ const CERTIFICATE_LEFT_MS_MIN = 14 * 86_400_000;
 /** Warn if two replicas have not been verified to be in sync for this many anti-entropy intervals. */
 const VERIFIED_INTERVALS_MAX = 30;
 
+/** Members adopt a topology one after another, so those that lack the latest are reported only after this long. */
+export const SPREAD_MS_MAX = 10_000;
+
 /** Longer lists of responding members are replaced by their number. */
 const NAMED_MAX = 4;
 
@@ -58,7 +64,7 @@ export function healthOf(seen: readonly ObservedMember[], links: RegionLinks = [
   const effects = [
     ...texts,
     ...seen.flatMap((one) =>
-      silent.has(one)
+      silent.has(one) || one.presumedState !== undefined
         ? []
         : memberErrors(one, views.get(one.member.name) ?? [], peers, cause.explainsRefusals),
     ),
@@ -89,12 +95,12 @@ export function healthOf(seen: readonly ObservedMember[], links: RegionLinks = [
  */
 export function minorityView(seen: readonly ObservedMember[]): string | null {
   // Members that are still joining would make a healthy cluster look like a minority.
-  const holders = seen.filter(({ member, status }) => status !== null || member.partitions > 0);
+  const holders = seen.filter((one) => responds(one) || one.member.partitions > 0);
   const unit = new Set(holders.map(({ member }) => member.region)).size > 1 ? "region" : "name";
   const namesOf = (some: readonly ObservedMember[]): string[] => [
     ...new Set(some.map(({ member }) => member[unit])),
   ];
-  const responding = namesOf(holders.filter(({ status, error }) => status !== null || error !== ""));
+  const responding = namesOf(holders.filter((one) => responds(one) || one.error !== ""));
   if (responding.length === 0 || 2 * responding.length > namesOf(holders).length) return null;
   return responding.length > NAMED_MAX ? `${responding.length} members` : responding.join(", ");
 }
@@ -108,8 +114,8 @@ function unresponsiveGroups(
   readonly texts: string[];
   readonly silent: ReadonlySet<ObservedMember>;
 } {
-  const isUnexplained = ({ member, status, error }: ObservedMember): boolean =>
-    status === null && error === "" && views.get(member.name)?.some(rejectsCertificate) !== true;
+  const isUnexplained = (one: ObservedMember): boolean =>
+    !responds(one) && one.error === "" && views.get(one.member.name)?.some(rejectsCertificate) !== true;
   const isInSilentRegion = ({ member }: ObservedMember): boolean =>
     links.length > 0 && !links.some(({ from }) => from === member.region);
   const silent = new Set(seen.filter((one) => isUnexplained(one) && isInSilentRegion(one)));
@@ -126,9 +132,22 @@ function unresponsiveGroups(
   return { texts, silent };
 }
 
+/** Whether a member has sent its status, or is known to be connected. */
+export function responds({ status, presumedState }: ObservedMember): boolean {
+  return status !== null || presumedState !== undefined;
+}
+
 /** Whether a member takes requests. */
-export function serves({ status }: ObservedMember): boolean {
-  return status !== null && status.recovery === "" && status.state === "serving";
+export function serves({ status, presumedState }: ObservedMember): boolean {
+  return status === null ? presumedState === "serving" : status.recovery === "" && status.state === "serving";
+}
+
+/** The time since the latest topology was adopted; Infinity if no responding member has seen that happen. */
+export function changeAgeMs(seen: readonly ObservedMember[]): number {
+  const statuses = seen.flatMap(({ status }) => status ?? []);
+  const latest = Math.max(...statuses.map(({ epoch }) => epoch));
+  const agesMs = statuses.flatMap(({ epoch, epochAgeMs }) => (epoch === latest ? (epochAgeMs ?? []) : []));
+  return agesMs.length === 0 ? Infinity : Math.max(...agesMs);
 }
 
 function memberErrors(
@@ -221,9 +240,23 @@ function refusedLinks(seen: readonly ObservedMember[], reportedCodes: readonly s
   });
 }
 
+type Link = StatusRow["peers"][number];
+
+/** Whether a peer's answers are late, but not for long enough to report a failure. */
+export function isSlowLink({ code }: Link): boolean {
+  return code === "SLOW";
+}
+
+/** The names of the members that are slow to respond to some peer. */
+export function slowAmong(seen: readonly ObservedMember[]): Set<string> {
+  return new Set(
+    seen.flatMap(({ status }) => status?.peers.filter(isSlowLink).map(({ name }) => name) ?? []),
+  );
+}
+
 /** Whether a peer is unresponsive. */
-export function isSilentLink({ state }: StatusRow["peers"][number]): boolean {
-  return !["up", "refused", "recovering", "stalled"].includes(state);
+export function isSilentLink(link: Link): boolean {
+  return !["up", "refused", "recovering", "stalled"].includes(link.state) && !isSlowLink(link);
 }
 
 /**
@@ -271,6 +304,7 @@ function disagreement(seen: readonly ObservedMember[]): { texts: string[]; expla
     (a, b) => Number(b.key) - Number(a.key),
   );
   if (epochs.length === groups.length) {
+    if (changeAgeMs(seen) < SPREAD_MS_MAX) return { texts: [], explainsRefusals: false };
     const behind = epochs.slice(1).flatMap(({ names }) => names);
     const text = `the latest change to members, namespaces, or regions has not reached ${behind.join(", ")} yet`;
     return { texts: [text], explainsRefusals: false };
@@ -294,10 +328,14 @@ function disagreement(seen: readonly ObservedMember[]): { texts: string[]; expla
   };
 }
 
-function memberWarnings({ member: { name, arriving, leaving }, status }: ObservedMember): string[] {
+function memberWarnings(one: ObservedMember): string[] {
+  const {
+    member: { name, arriving, leaving },
+    status,
+  } = one;
   const moving = arriving + leaving;
   if (status === null)
-    return moving > 0
+    return moving > 0 && !responds(one)
       ? [
           `partition moves to or from ${name} are stalled until ${name} responds (partitions waiting: ${moving})`,
         ]
@@ -322,11 +360,7 @@ function memberWarnings({ member: { name, arriving, leaving }, status }: Observe
     found.push(
       `tombstone GC on ${name} (${waiting} pending, ${bytesText(waitingBytes)}) is held up by ${awaited.join(", ")}; check whether those members are down or keep restarting`,
     );
-  found.push(
-    ...status.maintenance.goals.map((goal) => copyText({ member: name, ...goal })),
-    ...notVerified(name, status),
-    ...certificateEnd(name, status),
-  );
+  found.push(...notVerified(name, status), ...certificateEnd(name, status));
   return found;
 }
 

@@ -7,7 +7,11 @@ const carts = namespaceRow("carts", "strong", ["us"]);
 
 test("regions with no change in progress produce no findings", () => {
   const regions = [regionRow("us"), regionRow("asia", "announced")];
-  expect(handoverFindings({ ...placementOf([], carts), regions }, [])).toEqual({ errors: [], warnings: [] });
+  expect(handoverFindings({ ...placementOf([], carts), regions }, [])).toEqual({
+    errors: [],
+    warnings: [],
+    progress: [],
+  });
 });
 
 test("a takeover is an error only if it suspends requests, and has a cancel command only if it can be canceled", () => {
@@ -43,13 +47,13 @@ test("joining and leaving regions are warnings, but stalled transfers are not re
     ),
     regions: [regionRow("eu", "leaving", "us"), regionRow("asia", "syncing", "us")],
   };
-  const { warnings } = handoverFindings(placement, []);
+  const { progress } = handoverFindings(placement, []);
   const stuck = [
     { kind: "handover-blocked", subject: "region", name: "asia", awaited: ["m4"] },
     { kind: "handover-blocked", subject: "namespace", name: "users", awaited: ["m4"] },
   ] as const;
-  expect(handoverFindings(placement, stuck).warnings).toEqual(warnings.toSpliced(1, 2));
-  expect(warnings).toEqual([
+  expect(handoverFindings(placement, stuck).progress).toEqual(progress.toSpliced(1, 2));
+  expect(progress).toEqual([
     "eu is handing its data over to us and no longer serves clients",
     "asia is receiving data from us and is not serving clients yet",
     "us is receiving namespace users from eu and does not serve it yet",

@@ -8,7 +8,10 @@ import { SYSTEM_REQUESTS, decidedText } from "./region-partitions.ts";
 type NamespaceRegionChange = NonNullable<AdminAnswers["NAMESPACES"][number]["change"]>;
 
 /** Omits transfers that `advice` already reports as stalled. */
-export function handoverFindings(placement: Placement, advice: readonly AdviceRow[]): Health {
+export function handoverFindings(
+  placement: Placement,
+  advice: readonly AdviceRow[],
+): Required<Pick<Health, "errors" | "warnings" | "progress">> {
   const { namespaces, regions } = placement;
   const isStuck = (subject: string, name: string): boolean =>
     advice.some((each) => each.kind === "handover-blocked" && each.subject === subject && each.name === name);
@@ -18,8 +21,8 @@ export function handoverFindings(placement: Placement, advice: readonly AdviceRo
   const takeovers = takeoversOf(placement);
   return {
     errors: takeovers.filter(({ isSuspended }) => isSuspended).map(({ text }) => text),
-    warnings: [
-      ...takeovers.filter(({ isSuspended }) => !isSuspended).map(({ text }) => text),
+    warnings: takeovers.filter(({ isSuspended }) => !isSuspended).map(({ text }) => text),
+    progress: [
       ...changes.map(({ name, state, other }) =>
         state === "syncing"
           ? `${name} is receiving data from ${other} and is not serving clients yet`

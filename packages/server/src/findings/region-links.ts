@@ -1,6 +1,6 @@
 /** Derives the links between regions from the links between their members. */
 import type { AdminAnswers } from "../admin/answers.ts";
-import { type ObservedMember, isSilentLink } from "./health.ts";
+import { type ObservedMember, isSilentLink, responds } from "./health.ts";
 import { durationText } from "./units.ts";
 
 export type RegionLink = AdminAnswers["OVERVIEW"]["links"][number];
@@ -15,15 +15,15 @@ export function regionLinksOf(seen: readonly ObservedMember[]): RegionLink[] {
     seen.filter(({ member }) => member.region === region);
   return regions.flatMap((from) => {
     const statuses = membersOf(from).flatMap(({ status }) => status ?? []);
-    if (statuses.length === 0) return [];
+    if (!membersOf(from).some(responds)) return [];
     return regions
       .filter((to) => to !== from)
       .map((to) => {
-        const responds = new Map(membersOf(to).map(({ member, status }) => [member.name, status !== null]));
-        const peers = statuses.flatMap((status) => status.peers.filter(({ name }) => responds.has(name)));
+        const responding = new Map(membersOf(to).map((one) => [one.member.name, responds(one)]));
+        const peers = statuses.flatMap((status) => status.peers.filter(({ name }) => responding.has(name)));
         // The console's reports list only a few links, so a broken link to a dead member says nothing about its region.
         const isConclusive =
-          peers.some(({ name }) => responds.get(name)) || ![...responds.values()].includes(true);
+          peers.some(({ name }) => responding.get(name)) || ![...responding.values()].includes(true);
         const timesMs = peers.flatMap(({ state, roundTripMs }) => (state === "up" ? roundTripMs : []));
         const backlogs = statuses.flatMap(({ maintenance }) =>
           maintenance.regions.filter(({ name }) => name === to),
@@ -31,7 +31,10 @@ export function regionLinksOf(seen: readonly ObservedMember[]): RegionLink[] {
         return {
           from,
           to,
-          isCut: isConclusive && peers.every((peer) => isSilentLink(peer) || peer.state === "refused"),
+          isCut:
+            isConclusive &&
+            statuses.length > 0 &&
+            peers.every((peer) => isSilentLink(peer) || peer.state === "refused"),
           roundTripMs: timesMs.sort((a, b) => a - b)[timesMs.length >> 1] ?? null,
           keys: backlogs.reduce((sum, { keys }) => sum + keys, 0),
           bytes: backlogs.reduce((sum, { bytes }) => sum + bytes, 0),

@@ -1,7 +1,7 @@
 /** Reports unreachable regions, and which requests the responding regions reject as a result. */
 import { holdsForMajority } from "@kvorum/core/terms";
 import { type Decision, type Placement, canVote, hasMajority } from "./deciders.ts";
-import { type ObservedMember, serves } from "./health.ts";
+import { type ObservedMember, responds, serves } from "./health.ts";
 import { type RegionLink, cutFrom } from "./region-links.ts";
 
 interface Namespace {
@@ -25,7 +25,9 @@ export function outageErrors(
   );
   const cuts = links.filter(({ isCut }) => isCut);
   const reachers = (region: string): string =>
-    links.flatMap(({ from, to, isCut }) => (to === region && !isCut ? from : [])).join(", ");
+    links
+      .flatMap(({ from, to, roundTripMs }) => (to === region && roundTripMs !== null ? from : []))
+      .join(", ");
   const causes = [
     ...groupsOf(silent, reachers).map(([by, regions]) => {
       const [subject, them] =
@@ -109,8 +111,7 @@ export function countingFor(
   const peers = seen.flatMap(({ member, status }) => (member.region === region ? (status?.peers ?? []) : []));
   const up = new Set(peers.filter(({ state }) => state === "up").map(({ name }) => name));
   return seen.filter(
-    (one) =>
-      !cut.includes(one.member.region) && (one.status === null ? up.has(one.member.name) : serves(one)),
+    (one) => !cut.includes(one.member.region) && (responds(one) ? serves(one) : up.has(one.member.name)),
   );
 }
 

@@ -16,6 +16,11 @@ export const MEMBER_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   gauge("kvorum_topology_epoch", "Epoch of this member's current topology.", ({ epoch }) => epoch),
   gauge(
+    "kvorum_topology_age_seconds",
+    "Time since this member adopted its topology. Absent if the topology has not changed since the member started.",
+    ({ epochAgeMs }) => epochAgeMs && epochAgeMs / 1000,
+  ),
+  gauge(
     "kvorum_cluster_initialized",
     "1 if this member belongs to an initialized cluster, otherwise 0.",
     ({ isBootstrapped }) => isBootstrapped,

@@ -63,6 +63,7 @@ test("every number in the status is exported exactly once, with times in seconds
   // Hints are exported as totals rather than per target.
   const json = JSON.stringify({
     ...status,
+    epochAgeMs: 1,
     peers: [testPeer(2)],
     maintenance: { ...status.maintenance, hints: [] },
   });

@@ -1,7 +1,7 @@
 /** Determines which requests work for each namespace in each region, for the console's table. */
 import { type MemberId, type Topology, fromAll, regionNames } from "@kvorum/core";
 import type { AdminAnswers } from "../admin/answers.ts";
-import type { ObservedMember } from "../findings/health.ts";
+import { type ObservedMember, responds } from "../findings/health.ts";
 import { sparesOf } from "../findings/health-summary.ts";
 import { countingFor, servedIn } from "../findings/region-partitions.ts";
 
@@ -27,20 +27,19 @@ export function availabilityOf(
   const quorumsAmong = quorumChecks(topology);
   const columns = regions.map(({ name, state }) => {
     const ids = countingFor(name, seen, links).map(({ member }) => member.id);
-    const responds = seen.some(({ member, status }) => member.region === name && status !== null);
     return {
       name,
       state,
-      responds,
+      isHeard: seen.some((one) => one.member.region === name && responds(one)),
       reads: quorumsAmong(ids),
       writes: quorumsAmong(ids.filter((id) => !full.has(id))),
     };
   });
   return namespaces.map((namespace) =>
-    columns.map(({ name, state, responds, reads, writes }) => {
+    columns.map(({ name, state, isHeard, reads, writes }) => {
       const { n, policy, change } = namespace;
       if (state === "announced" || namespace.regions?.includes(name) === false) return "absent";
-      if (!responds) return "unknown";
+      if (!isHeard) return "unknown";
       if (state !== "serving" || change?.region === name) return "moving";
       const standsIn = (other: Overview["regions"][number]): boolean =>
         other.state === "serving" &&

@@ -107,6 +107,16 @@ test("healthy regions serve everything that they store, and every link has a rou
   expect(findings.errors).toEqual([]);
 });
 
+test("regions whose reports are all late are neither down nor cut off", () => {
+  const member = memberOf(1);
+  const peers = IDS.slice(1).map((id) => testPeer(id));
+  member.status = () => ({ ...canned, peers });
+  const report = { status: statusOf(1, isolating()), advice: [], ...IDLE };
+  const { health, findings, links, availability } = overviewOf(member, new Map([[1, report]]), null);
+  expect([health.level, findings.errors, links.filter(({ isCut }) => isCut)]).toEqual(["ok", [], []]);
+  expect(availability).toEqual(consoleAt(1, isolating()).availability);
+});
+
 test("a dead region is one error", () => {
   const { table, findings } = consoleAt(4, isolating(1, 2, 3));
   expect(findings.errors).toEqual([`au is down or cut off from eu, us. ${IN_OTHERS}`]);

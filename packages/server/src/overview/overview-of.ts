@@ -2,6 +2,7 @@
 import {
   type MemberApi,
   type MemberId,
+  type PeerStatus,
   type PreferenceList,
   type Topology,
   fromAll,
@@ -9,7 +10,15 @@ import {
 } from "@kvorum/core";
 import { missedIn } from "../findings/advice.ts";
 import { findingsOf } from "../findings/findings.ts";
-import { type ObservedMember, isPlaceholder, minorityView, serves } from "../findings/health.ts";
+import {
+  type ObservedMember,
+  isPlaceholder,
+  isSlowLink,
+  minorityView,
+  responds,
+  serves,
+} from "../findings/health.ts";
+import { joiningAmong } from "../findings/joining.ts";
 import { healthSummaryOf } from "../findings/health-summary.ts";
 import { regionLinksOf } from "../findings/region-links.ts";
 import type { AdminAnswers } from "../admin/answers.ts";
@@ -21,24 +30,25 @@ import type { MemberReport } from "./report.ts";
 import type { RecentEvent } from "../observability/recent-events.ts";
 
 type Overview = AdminAnswers["OVERVIEW"];
-type Reported = ObservedMember & { readonly report: MemberReport | undefined };
+type Reported = ObservedMember & { readonly report: MemberReport | undefined; readonly isAvoided: boolean };
 
 const FINDINGS_MAX = 20;
 const ARCS_MAX = 256;
 const HOT_KEYS_MAX = 100;
 
-/** `reports` has an entry for each member that answers. */
+/** Whether a report can be expected over a link. */
+export function isConnected(link: PeerStatus): boolean {
+  return isSlowLink(link) || !["suspect", "down", "refused"].includes(link.state);
+}
+
+/** `reports` has an entry for each member that has answered recently. The others are judged by their links to `member`. */
 export function overviewOf(
   member: MemberApi,
   reports: ReadonlyMap<MemberId, MemberReport>,
   moves: Overview["moves"],
 ): Omit<Overview, "refreshMs"> {
   const { id: self, topology } = member;
-  const all = membersOf(member).map((row): Reported => {
-    const report = reports.get(row.id);
-    return { member: row, status: report?.status ?? null, error: "", report };
-  });
-  const seen = all.filter(({ member: { state } }) => state !== "lost" && state !== "left");
+  const seen = observedBy(member, reports);
   const ids = (holds: (one: Reported) => boolean): Set<MemberId> =>
     new Set(seen.filter(holds).map((one) => one.member.id));
   const serving = ids(serves);
@@ -55,18 +65,16 @@ export function overviewOf(
     isSplitBrain: seen.some(
       ({ report }) => report?.advice.some(({ kind }) => kind === "split-brain") === true,
     ),
-    answering: ids(({ status }) => status !== null).add(self),
+    answering: ids(responds).add(self),
     serving,
+    slow: ids((one) => one.isAvoided && serves(one)),
     full,
     isMinority,
   });
-  const joining = seen.filter(isJoining).map((one) => one.member.name);
-  const { errors, next, warnings, refused, ok } = findingsOf(
-    seen.filter((one) => !isJoining(one)),
+  const { errors, next, warnings, refused, progress, ok } = findingsOf(
+    seen,
     { ...placement, deciders: decidersOf(member) },
-    adviceOf(member, seen, isMinority).filter(
-      (each) => each.kind !== "start" || !each.members.every((name) => joining.includes(name)),
-    ),
+    adviceOf(member, seen, isMinority),
     moves,
   );
   const names = regionNames(topology);
@@ -78,9 +86,10 @@ export function overviewOf(
     moves,
     findings: {
       errors: shortened(errors),
-      next: shortened([...next, ...joining.map(joiningText)]),
+      next: shortened(next),
       warnings: shortened(warnings),
       refused,
+      progress: shortened(progress),
       ok,
     },
     members: memberRows(topology, seen, serving, isMinority),
@@ -97,13 +106,17 @@ export function overviewOf(
   };
 }
 
-/** A member is added to the topology before its process starts. That is not a failure, as long as no partition depends on it. */
-function isJoining({ member, status }: ObservedMember): boolean {
-  return status === null && member.partitions === 0 && isPlaceholder(member.resp);
-}
-
-function joiningText(name: string): string {
-  return `${name} is joining the cluster and has not connected yet. If this persists, check that it is running.`;
+function observedBy(member: MemberApi, reports: ReadonlyMap<MemberId, MemberReport>): Reported[] {
+  const links = new Map(member.status().peers.map((link) => [link.id, link]));
+  return membersOf(member)
+    .filter(({ state }) => state !== "lost" && state !== "left")
+    .map((row) => {
+      const [report, link] = [reports.get(row.id), links.get(row.id)];
+      const isAvoided = link !== undefined && isSlowLink(link);
+      const one = { member: row, status: report?.status ?? null, error: "", report, isAvoided };
+      if (report !== undefined || link === undefined || !isConnected(link)) return one;
+      return { ...one, presumedState: isAvoided || link.state === "up" ? "serving" : link.state };
+    });
 }
 
 /** The names of the members that some responding member is connected to. */
@@ -126,19 +139,23 @@ function memberRows(
       ),
   );
   const reached = reachedIn(seen);
-  const responding = new Set(seen.flatMap(({ member, status }) => (status === null ? [] : member.region)));
+  const responding = new Set(seen.filter(responds).map(({ member }) => member.region));
+  const joining = joiningAmong(seen);
   return seen.map((one) => {
     const { id, name, region } = one.member;
-    return memberOf(one, !withoutQuorum.has(id), isMinority || reached.has(name) || !responding.has(region));
+    const mayBeRunning = isMinority || reached.has(name) || !responding.has(region);
+    const state = one.status?.state ?? one.presumedState ?? (mayBeRunning ? "unreachable" : "silent");
+    return memberOf(one, joining.has(name) ? "joining" : state, !withoutQuorum.has(id));
   });
 }
 
-function memberOf(one: Reported, hasQuorum: boolean, mayBeRunning: boolean): Overview["members"][number] {
+function memberOf(one: Reported, condition: string, hasQuorum: boolean): Overview["members"][number] {
   const { member, status, report } = one;
   return {
     ...member,
     resp: isPlaceholder(member.resp) ? "" : member.resp,
-    condition: isJoining(one) ? "joining" : (status?.state ?? (mayBeRunning ? "unreachable" : "silent")),
+    condition,
+    isSlow: one.isAvoided || one.presumedState !== undefined,
     hasQuorum,
     readsPerSecond: report?.rates.reads ?? 0,
     writesPerSecond: report?.rates.writes ?? 0,
@@ -151,6 +168,7 @@ function memberOf(one: Reported, hasQuorum: boolean, mayBeRunning: boolean): Ove
 /** Never advises abandoning members that other members can still reach, or based on the view of a member that may itself be isolated. */
 function adviceOf(member: MemberApi, seen: readonly Reported[], isMinority: boolean): AdminAnswers["ADVICE"] {
   const reached = reachedIn(seen);
+  const responding = new Set(seen.filter(responds).map((one) => one.member.name));
   const general = member
     .advice()
     .filter(
@@ -158,7 +176,7 @@ function adviceOf(member: MemberApi, seen: readonly Reported[], isMinority: bool
         !("member" in each) &&
         each.kind !== "abandon" &&
         each.kind !== "region-lost" &&
-        !missedIn([each]).some((name) => isMinority || reached.has(name)),
+        !missedIn([each]).some((name) => isMinority || (reached.has(name) && !responding.has(name))),
     );
   return [...general, ...seen.flatMap(({ report }) => report?.advice ?? [])];
 }

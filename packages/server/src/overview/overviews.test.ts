@@ -28,6 +28,8 @@ const statusOf = (status: MemberStatus) => ({
 class FakeCluster {
   readonly paused = new Set<MemberId>();
   readonly suspected = new Set<MemberId>();
+  /** The members that have been suspect only briefly. */
+  readonly slow = new Set<MemberId>();
   readonly members: MemoryMember[];
   readonly latencies: FixedHistogram[] = [];
   readonly gatherer: Overviews;
@@ -55,8 +57,15 @@ class FakeCluster {
     const peers = (): PeerStatus[] =>
       member.topology.members
         .filter(({ id }) => id !== member.id)
-        .map(({ id }) => testPeer(id, { state: this.suspected.has(id) ? "suspect" : "up" }));
-    member.status = () => ({ ...status, peers: peers() });
+        .map(({ id }) =>
+          testPeer(
+            id,
+            this.slow.has(id)
+              ? { state: "suspect", code: "SLOW" }
+              : { state: this.suspected.has(id) ? "suspect" : "up" },
+          ),
+        );
+    member.status = () => ({ ...status, epochAgeMs: 0, peers: peers() });
     member.nowMs = () => Date.now();
     member.reports.ask = (id, query, ended) => {
       this.asked++;
@@ -93,7 +102,7 @@ class FakeCluster {
 }
 
 test.each([0, 150, 300])(
-  "a member that is paused %i ms after a poll is reported within two seconds",
+  "a member that is paused %i ms after a poll is shown as slow within two seconds",
   async (afterMs) => {
     const cluster = new FakeCluster(3);
     let overview = ADMIN_ANSWERS.OVERVIEW.parse(await cluster.answer(cluster.gatherer.overview()));
@@ -101,7 +110,7 @@ test.each([0, 150, 300])(
     const pausedMs = Date.now() + afterMs;
     setTimeout(() => cluster.paused.add(2), afterMs);
     setTimeout(
-      () => cluster.suspected.add(2),
+      () => cluster.slow.add(2),
       afterMs + DEFAULT_LIMITS.suspectAfterMs + 2 * DEFAULT_LIMITS.pingEveryMs,
     );
     while (overview.health.level === "ok" && Date.now() < pausedMs + 10_000) {
@@ -109,24 +118,43 @@ test.each([0, 150, 300])(
       await vi.advanceTimersByTimeAsync(overview.refreshMs);
       overview = await cluster.answer(cluster.gatherer.overview());
     }
-    expect(overview.findings.errors).toEqual([expect.stringMatching(/^member-2 is not responding/)]);
+    expect([overview.health.text, overview.findings.errors]).toEqual(["member-2 is slow to respond.", []]);
     expect(Date.now() - pausedMs).toBeLessThan(1_500);
     expect(cluster.inFlight).toBe(1);
+    cluster.slow.clear();
+    cluster.suspected.add(2);
+    await vi.advanceTimersByTimeAsync(overview.refreshMs);
+    overview = await cluster.answer(cluster.gatherer.overview());
+    expect(overview.findings.errors).toEqual([expect.stringMatching(/^member-2 is not responding/)]);
   },
 );
 
-test("a slow member briefly delays one collection pass, and is reported as unresponsive once its report is stale", async () => {
+test("a slow member briefly delays one collection pass, and its report is dropped once it is stale", async () => {
   const cluster = new FakeCluster(3);
   await cluster.answer(cluster.gatherer.overview());
   cluster.paused.add(3);
-  const conditionAfter = async (ms: number): Promise<string | undefined> => {
+  const releaseAfter = async (ms: number): Promise<unknown> => {
     await vi.advanceTimersByTimeAsync(ms);
     const beganMs = Date.now();
     const { members } = await cluster.answer(cluster.gatherer.overview());
     expect(Date.now() - beganMs).toBeLessThan(300);
-    return members[2]?.condition;
+    return members[2]?.release;
   };
-  expect([await conditionAfter(500), await conditionAfter(4_000)]).toEqual(["serving", "unreachable"]);
+  expect([await releaseAfter(500), await releaseAfter(4_000)]).toEqual(["1", null]);
+});
+
+test.each([
+  { links: "up", level: "ok" },
+  { links: "briefly suspect", level: "warning" },
+])("members whose reports are late keep their quorum while their links are $links", async ({ level }) => {
+  const cluster = new FakeCluster(3);
+  for (const id of [2, 3]) cluster.paused.add(id);
+  if (level === "warning") for (const id of [2, 3]) cluster.slow.add(id);
+  const { health, members, findings, availability } = await cluster.answer(cluster.gatherer.overview());
+  expect([health.level, findings.errors, findings.next, availability]).toEqual([level, [], [], [["all"]]]);
+  expect(members).toMatchObject(
+    [false, true, true].map((isSlow) => ({ condition: "serving", hasQuorum: true, isSlow })),
+  );
 });
 
 test("viewers share one collection pass with limited concurrency, and nothing is collected without viewers", async () => {
@@ -251,6 +279,7 @@ test.each([
     const { members, findings } = await cluster.answer(cluster.gatherer.overview());
     expect(members.at(-1)).toMatchObject({ condition, resp: "" });
     expect(findings.errors).toHaveLength(errors);
-    expect(findings.next).toEqual([expect.stringContaining(errors === 0 ? "is joining" : "Start member-3")]);
+    expect(findings.next).toEqual(errors === 0 ? [] : [expect.stringContaining("Start member-3")]);
+    expect(findings.progress.includes("member-4 is joining the cluster")).toBe(errors === 0);
   },
 );

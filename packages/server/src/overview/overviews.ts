@@ -7,7 +7,7 @@ import type { z } from "zod";
 import type { StatusRow } from "../findings/health.ts";
 import type { AdminAnswers } from "../admin/answers.ts";
 import { movesOf } from "../admin/change-members.ts";
-import { overviewOf } from "./overview-of.ts";
+import { isConnected, overviewOf } from "./overview-of.ts";
 import {
   LISTED_MAX,
   REPORT_REQUEST,
@@ -27,13 +27,10 @@ const EVERY_MS_MIN = 400;
 /** How long a collection pass waits for a member with a cached report, and for a member without one. */
 const WAIT_MS = 250;
 const FIRST_WAIT_MS = 1_500;
-/** A cached report substitutes for a late one for two intervals plus this long. */
+/** A cached report substitutes for a late one for two intervals plus this long. An older one would repeat past problems. */
 const REPORT_GRACE_MS = 3_000;
 /** Members have sampled a step this long after its end. */
 const SAMPLED_MS = 300;
-
-/** The states of a link on which no answer can be expected. */
-const SILENT = new Set(["suspect", "down", "refused"]);
 
 interface OverviewDeps {
   readonly member: MemberApi;
@@ -95,8 +92,8 @@ export class Overviews {
   #links(): { linked: MemberId[]; missed: string[] } {
     const { id: self, peers } = this.#deps.member.status();
     return {
-      linked: [self, ...peers.filter(({ state }) => !SILENT.has(state)).map(({ id }) => id)],
-      missed: peers.filter(({ state }) => SILENT.has(state)).map(({ name }) => name),
+      linked: [self, ...peers.filter(isConnected).map(({ id }) => id)],
+      missed: peers.filter((link) => !isConnected(link)).map(({ name }) => name),
     };
   }
 

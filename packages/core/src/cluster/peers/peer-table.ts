@@ -111,6 +111,12 @@ export class PeerTable {
     return this.peers.get(peer)?.code ?? "";
   }
 
+  /** When the peer became suspect, in monotonic ms; -Infinity if it is in another state. */
+  suspectedMs(peer: MemberId): number {
+    const known = this.peers.get(peer);
+    return known?.state === "suspect" ? known.suspectedMs : -Infinity;
+  }
+
   /** The topology epoch in the peer's last frame; 0 while it has no foreground link. */
   epochOf(peer: MemberId): Epoch {
     return this.peers.get(peer)?.links.foreground?.epoch ?? 0;

@@ -39,6 +39,8 @@ export class Peer {
   /** The number of heartbeats in which it was the peer's turn to be pinged. */
   turns = 0;
   suspect = false;
+  /** When the peer last became suspect, in monotonic ms. */
+  suspectedMs = 0;
   isRecovering = false;
   /** True if the peer's last ping reported a stalled disk. */
   isStalled = false;

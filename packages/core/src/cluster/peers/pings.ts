@@ -100,6 +100,7 @@ export class Pings {
   }
 
   onSilent(peer: Peer): void {
+    peer.suspectedMs = this.#deps.clock.monoMs();
     peer.suspect = true;
     peer.log(
       this.#deps.events,
