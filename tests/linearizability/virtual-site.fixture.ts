@@ -238,7 +238,14 @@ export class VirtualSite implements Site {
       events: process,
       iteration: { arm: () => void process.admits({ onDue: () => undefined }, 0) },
       host: () =>
-        hostStatus({ release: "0.0.0", disk: sized, data: sized, loop: { stalls: 0 }, insecure: true }),
+        hostStatus({
+          release: "0.0.0",
+          disk: sized,
+          directory: sized,
+          dataBytes: null,
+          loop: { stalls: 0 },
+          insecure: true,
+        }),
       space: {
         compactAll: () => undefined,
         status: { state: "none", bytesBefore: 0, bytesAfter: 0, error: "" },

@@ -1,6 +1,6 @@
 /** Starts the RESP and HTTP frontends of a member, and the watchers of its process. */
 import { join } from "node:path";
-import type { Member, MemberId } from "@kvorum/core";
+import { type Member, type MemberId, SLOTS } from "@kvorum/core";
 import type { MemberConfig } from "./config/member-config.ts";
 import type { Credentials } from "./credentials.ts";
 import { DataSize } from "./environment/data-size.ts";
@@ -66,7 +66,16 @@ export class Frontends {
     const { slowRequestMs } = config.log;
     const { allowFlush, redisMode, clients: limits, insecure } = config;
     const host = (): HostStatus =>
-      hostStatus({ release: RELEASE, disk, data, engine, loop, insecure, certificates });
+      hostStatus({
+        release: RELEASE,
+        disk,
+        directory: data,
+        dataBytes: member.slotCounts.bytesOf({ first: 0, last: SLOTS - 1 }),
+        engine,
+        loop,
+        insecure,
+        certificates,
+      });
     const tlsAcceptorFor = (listener: "redis" | "http"): TlsAcceptorFactory | null =>
       certificates === null || config.tls === null
         ? null

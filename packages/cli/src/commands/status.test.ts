@@ -57,6 +57,7 @@ const healthy: StatusRow = {
     diskFreeBytes: 50 * GIB,
     diskTotalBytes: 100 * GIB,
     dataBytes: 3 * GIB,
+    directoryBytes: 4 * GIB,
     hasCorruptBlock: false,
     insecure: false,
     certificate: null,

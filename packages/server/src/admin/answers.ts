@@ -273,8 +273,9 @@ const status = z.object({
     residentBytes: number,
     diskFreeBytes: number,
     diskTotalBytes: number,
-    /** Size of the member's data on disk. Null until it has been measured. */
+    /** Sizes of the member's records and of its data directory. Each is null until it has been measured. */
     dataBytes: number.nullable(),
+    directoryBytes: number.nullable(),
     /** Whether the storage engine has found a corrupt block. Only a restart clears this condition. */
     hasCorruptBlock: z.boolean(),
     /** Whether a listener is reachable from other machines without TLS and passwords. */

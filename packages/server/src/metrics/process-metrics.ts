@@ -61,6 +61,11 @@ export const PROCESS_METRICS: readonly Metric<HostStatus>[] = [
   gauge(
     "kvorum_disk_data_bytes",
     "Size of the data directory, measured every 10 seconds.",
+    ({ directoryBytes }) => directoryBytes,
+  ),
+  gauge(
+    "kvorum_storage_record_bytes",
+    "Size of this member's records, including keys and tombstones, before compression.",
     ({ dataBytes }) => dataBytes,
   ),
   counter(

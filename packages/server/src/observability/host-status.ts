@@ -19,8 +19,10 @@ export interface HostStatus {
   /** Disk space available to the member, as last measured. */
   readonly diskFreeBytes: number;
   readonly diskTotalBytes: number;
-  /** Size of the data directory. Null while it is unknown. */
+  /** Size of the member's records, including keys and tombstones. Null while they are being counted. */
   readonly dataBytes: number | null;
+  /** Size of the data directory, which also has the journal's preallocated files. Null while it is unknown. */
+  readonly directoryBytes: number | null;
   /** Whether the storage engine has found a corrupt block. Only a restart repairs that, by rebuilding the engine. */
   readonly hasCorruptBlock: boolean;
   /** Number of event loop stalls that `LoopWatch` has counted. */
@@ -34,7 +36,8 @@ export interface HostStatus {
 export interface HostSources {
   readonly release: string;
   readonly disk: Pick<FreeDisk, "bytes" | "totalBytes">;
-  readonly data: Pick<DataSize, "bytes">;
+  readonly directory: Pick<DataSize, "bytes">;
+  readonly dataBytes: number | null;
   readonly engine?: { readonly hasCorruptBlock: boolean };
   readonly loop: { readonly stalls: number };
   readonly insecure: boolean;
@@ -44,7 +47,8 @@ export interface HostSources {
 export function hostStatus({
   release,
   disk,
-  data,
+  directory,
+  dataBytes,
   engine,
   loop,
   insecure,
@@ -67,7 +71,8 @@ export function hostStatus({
     cpuSystemMs: cpu.system / 1000,
     diskFreeBytes: disk.bytes,
     diskTotalBytes: disk.totalBytes,
-    dataBytes: data.bytes,
+    dataBytes,
+    directoryBytes: directory.bytes,
     hasCorruptBlock: engine?.hasCorruptBlock ?? false,
     loopStalls: loop.stalls,
     insecure,
