@@ -9,6 +9,7 @@ import { Events } from "./events.tsx";
 import { AvailabilityTable } from "./namespaces.tsx";
 import { Region } from "./region.tsx";
 import { RegionMap } from "./region-map.tsx";
+import { ReplicationCard } from "./replication.tsx";
 import { countText, pluralize, keyLink, printable } from "./text.ts";
 import { Traffic } from "./traffic.tsx";
 
@@ -30,6 +31,7 @@ export function ClusterPage({ overview }: { overview: Overview }): JSX.Element {
           <AvailabilityTable overview={overview} />
         </div>
       )}
+      <ReplicationCard overview={overview} />
       {opened !== undefined && (
         <Region key={`region ${opened.name}`} overview={overview} name={opened.name} />
       )}

@@ -82,6 +82,30 @@ export function Card(props: {
   );
 }
 
+/** A prominent value with its label, for a `dl` of the class `figures`. `share` adds a bar that is filled to that fraction. */
+export function Figure(props: {
+  label: string;
+  value: string;
+  note?: string;
+  share?: number;
+  isWarning?: boolean;
+}): JSX.Element {
+  const { label, value, note, share, isWarning = false } = props;
+  return (
+    <div>
+      <dt>{label}</dt>
+      <dd>
+        <b>
+          {isWarning && <Icon severity="warning" label="Warning" />}
+          {value}
+        </b>
+        {share !== undefined && <progress aria-label={label} max={1} value={share} />}
+        <small>{note}</small>
+      </dd>
+    </div>
+  );
+}
+
 const PROSE_CHARS_MAX = 400;
 
 /** Text with highlighted commands, which can be selected with one click. Long member lists are collapsed. */

@@ -48,6 +48,15 @@ const healthy: StatusRow = {
     exchanges: [],
     regions: [],
   },
+  hints: { references: 0, copies: 0, bytes: 0, oldestMs: 0, written: 0, delivered: 0, refused: 0 },
+  replication: {
+    partitions: 256,
+    underReplicated: 0,
+    hintTargets: [],
+    comparedAgeMs: 0,
+    exchanges: 0,
+    repairedKeys: 0,
+  },
   refused: [],
   release: "0.1.0",
   process: {
@@ -304,12 +313,15 @@ describe("anti-entropy verification", () => {
     expect(healthOf([seen(1, { maintenance: late, peers: [down(2)] })]).warnings).toEqual([]);
   });
 
-  test("is shown in the member's row as the age of the oldest result", () => {
-    const { exchanges } = maintenance({ verifiedAgeMs: 5_000 });
-    const both = { ...maintenance({}), exchanges: [...exchanges, { ...exchange, name: "m3" }] };
-    const text = (all: readonly ObservedMember[]): string => statusText(all, healthOf(all));
-    expect(text([seen(1, { maintenance: both })])).toMatch(/ serving +30s +1m 40s /);
-    expect(text([seen(1, { maintenance: { ...both, slotsUnknown: 7 } })])).toMatch(/ serving +loading +1m/);
+  test("is shown in the member's row as an age, unless it is incomplete", () => {
+    const text = (comparedAgeMs: number | null, slotsUnknown = 0): string => {
+      const replication = { ...healthy.replication, comparedAgeMs };
+      const all = [seen(1, { replication, maintenance: { ...healthy.maintenance, slotsUnknown } })];
+      return statusText(all, healthOf(all));
+    };
+    expect(text(30_000)).toMatch(/ serving +30s +1m 40s /);
+    expect(text(null)).toMatch(/compared: +not yet\n[^]* serving +not yet +1m/);
+    expect(text(30_000, 7)).toMatch(/ serving +loading +1m/);
   });
 });
 
@@ -324,7 +336,11 @@ describe("the text output", () => {
       "",
       "  error: m1 is not responding at 10.0.0.1:7400, and m2 cannot reach it",
       "",
-      "  member  redis  state  verified  uptime  gets/s  puts/s  data",
+      "  pending hints:  0",
+      "  under-replicated partitions: 0 of 256",
+      "  all replicas last compared:  no peers",
+      "",
+      "  member  redis  state  compared  uptime  gets/s  puts/s  data",
       "  m1  10.0.0.1:7400  no response",
       "  m2  10.0.0.2:7400  serving  1m 40s  5.0  0.25  3.0 GiB",
       "",
@@ -341,10 +357,10 @@ describe("the text output", () => {
   });
 
   test("shows all columns with --wide", () => {
-    const [, , , , header, , row] = spaced(statusText(all, healthOf(all), { wide: true }));
+    const [header, , row] = spaced(statusText(all, healthOf(all), { wide: true })).slice(-4);
     expect([header, row]).toEqual([
-      "  member  redis  state  peers  round trip  verified  uptime  version  gets  gets/s  puts  puts/s  failed  journal  data  disk free  memory",
-      "  m2  10.0.0.2:7400  serving  1 of 2  1.3 ms  1m 40s  0.1.0  500  5.0  25  0.25  1  4.0 KiB  3.0 GiB  50 GiB  120 MiB",
+      "  region  member  redis  state  peers  round trip  hints  compared  uptime  version  gets  gets/s  puts  puts/s  failed  journal  data  disk free  memory",
+      "  eu  m2  10.0.0.2:7400  serving  1 of 2  1.3 ms  0  1m 40s  0.1.0  500  5.0  25  0.25  1  4.0 KiB  3.0 GiB  50 GiB  120 MiB",
     ]);
   });
 
@@ -353,6 +369,31 @@ describe("the text output", () => {
     const now = [seen(1, { process, counters: { ...healthy.counters, gets: 600 } })];
     expect(statusText(now, healthOf(now), { before: [seen(1)] })).toMatch(/ 1m 42s +50 +0 /);
     expect(statusText([seen(1)], healthOf([seen(1)]), { before: now })).toMatch(/ 1m 40s +5\.0 +0\.25 /);
+  });
+
+  test("sums up hints, takes the oldest comparison, and names the regions if there are several", () => {
+    const holding = (id: number, underReplicated: number, comparedAgeMs: number) =>
+      seen(id, {
+        hints: { ...healthy.hints, references: 200, copies: id, bytes: 1_024, oldestMs: 30_000 * id },
+        replication: { ...healthy.replication, hintTargets: ["m3"], underReplicated, comparedAgeMs },
+      });
+    const members = [
+      holding(1, 256, 5_000),
+      holding(2, 64, 70_000),
+      { ...gone(3), member: memberRow(3, { region: "us" }) },
+    ];
+    expect(spaced(statusText(members, { errors: [], warnings: [] })).slice(2)).toEqual([
+      "  pending hints:  403 for m3 (2.0 KiB, oldest 1m)",
+      "  pending for other regions:  0",
+      "  under-replicated partitions: 64 of 256",
+      "  all replicas last compared:  1m 10s ago (within each region)",
+      "",
+      "  region  member  redis  state  compared  gets/s  puts/s  data",
+      "  eu  m1  10.0.0.1:7400  serving  5s  5.0  0.25  3.0 GiB",
+      "  eu  m2  10.0.0.2:7400  serving  1m 10s  5.0  0.25  3.0 GiB",
+      "  us  m3  10.0.0.3:7400  no response",
+      "",
+    ]);
   });
 
   test("summarizes how many members are serving", () => {
@@ -411,9 +452,9 @@ test("a thousand members are shown by zone, and a silent zone or host is one fin
     "host h0 is not responding (8 members)",
   ]);
   const lines = statusText(all, health).trimEnd().split("\n");
-  expect(lines.length).toBeLessThan(30);
+  expect(lines.length).toBeLessThan(34);
   expect(lines.slice(-4).map((line) => line.trim().split(/ {2,}/).slice(0, 3))).toEqual([
-    ["zone", "serving", "verified"],
+    ["zone", "serving", "compared"],
     ["z0", "328 of 336", "1640"],
     ["z1", "0 of 336", "no response"],
     ["z2", "328 of 328", "1640"],

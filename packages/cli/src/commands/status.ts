@@ -20,6 +20,7 @@ import {
   type StatusRow,
 } from "@kvorum/server/findings/health";
 import { joiningAmong } from "@kvorum/server/findings/joining";
+import { comparedText, replicationOf, targetsText } from "@kvorum/server/findings/replication";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
 import { type GroupLevel, groupedBy, levelOf } from "@kvorum/server/findings/member-groups";
@@ -58,7 +59,7 @@ export function addStatus(program: Command, terminal: Terminal, done: (code: Exi
   withCommonOptions(program.command("status"))
     .summary("show cluster health")
     .description(
-      "Show cluster health: any problems, followed by one row per member, host, or zone, and the failures that each namespace survives. Exits with 1 if any error is reported; warnings do not affect the exit code.",
+      "Show cluster health: any problems, pending hints, under-replicated partitions, and when replicas were last compared, followed by one row per member, host, or zone, and the failures that each namespace survives. Exits with 1 if any error is reported; warnings do not affect the exit code.",
     )
     .option("--watch", "refresh every two seconds until Ctrl-C; with --json, print one line per refresh")
     .option("--wide", "show all columns (wider than 80 characters)")
@@ -173,10 +174,12 @@ function jsonOf({ seen, health, placement, copies }: StatusSnapshot): object {
       name: each.name,
       survives: survivalOf(each, placement).survives,
     })),
+    replication: replicationOf(seen),
     copies,
     members: seen.map(({ member, raw, error }) => ({
       id: member.id,
       name: member.name,
+      region: member.region,
       resp: member.resp,
       answered: raw !== null,
       ...(raw === null ? { error: noAnswer({ error }) } : { status: raw }),
@@ -208,7 +211,30 @@ export function statusText(
   const rowOf = ({ member, status }: ObservedMember): Row[] =>
     status === null ? [] : [{ member, status, rates: ratesOf(status, earlier.get(member.id) ?? null) }];
   const lines = level === null ? memberTable(seen, rowOf, wide) : groupTable(seen, rowOf, level);
-  return `${title(seen)}\n\n${findings === "" ? "" : `${findings}\n`}${indent(lines)}`;
+  return `${title(seen)}\n\n${findings === "" ? "" : `${findings}\n`}${replicationText(seen)}${indent(lines)}`;
+}
+
+function replicationText(seen: readonly ObservedMember[]): string {
+  if (seen.every(({ status }) => status === null)) return "";
+  const { hints, hintTargets, partitions, underReplicated, comparedAgeMs, regionBacklog } =
+    replicationOf(seen);
+  const backlog = ({ keys, bytes, oldestMs }: typeof hints, targets = ""): string =>
+    keys === 0
+      ? "0"
+      : `${`${keys} ${targets}`.trim()} (${bytesText(bytes)}, oldest ${durationText(oldestMs)})`;
+  const lines = {
+    "pending hints": backlog(hints, targetsText(hintTargets)),
+    ...(hasRegions(seen) && { "pending for other regions": backlog(regionBacklog) }),
+    "under-replicated partitions": `${underReplicated} of ${partitions}`,
+    "all replicas last compared": `${comparedText(comparedAgeMs)}${hasRegions(seen) ? " (within each region)" : ""}`,
+  };
+  return `${Object.entries(lines)
+    .map(([label, text]) => `${wrapped(`  ${label}:`.padEnd(31), text)}\n`)
+    .join("")}\n`;
+}
+
+function hasRegions(seen: readonly ObservedMember[]): boolean {
+  return seen.some(({ member }) => member.region !== seen[0]?.member.region);
 }
 
 /** The maximum number of findings per kind, and of characters per finding, in the status of a large cluster. */
@@ -233,22 +259,25 @@ function memberTable(
   rowOf: (one: ObservedMember) => Row[],
   wide: boolean,
 ): string {
-  const columns = COLUMNS.filter((column) => wide || !column.wide);
+  const hasRegion = wide || hasRegions(seen);
+  // The region takes the place of the uptime, so that the table still fits.
+  const columns = COLUMNS.filter(
+    (column) => wide || !(column.wide || (hasRegion && column.header === "uptime")),
+  );
   const joining = joiningAmong(seen);
   const rows = seen.map((one) => {
     const [row] = rowOf(one);
-    return row === undefined
-      ? [
-          one.member.name,
-          isPlaceholder(one.member.resp) ? "" : one.member.resp,
-          joining.has(one.member.name) ? "joining" : noAnswer(one),
-        ]
-      : columns.map(({ cell }) => cell(row));
+    const cells =
+      row === undefined
+        ? [
+            one.member.name,
+            isPlaceholder(one.member.resp) ? "" : one.member.resp,
+            joining.has(one.member.name) ? "joining" : noAnswer(one),
+          ]
+        : columns.map(({ cell }) => cell(row));
+    return hasRegion ? [one.member.region, ...cells] : cells;
   });
-  return table(
-    columns.map(({ header }) => header),
-    rows,
-  );
+  return table([...(hasRegion ? ["region"] : []), ...columns.map(({ header }) => header)], rows);
 }
 
 function groupTable(
@@ -256,24 +285,27 @@ function groupTable(
   rowOf: (one: ObservedMember) => Row[],
   level: GroupLevel,
 ): string {
+  // The name of a zone includes its region.
+  const hasRegion = level === "host" && hasRegions(seen);
   const rows = [...groupedBy(seen, level)].map(([name, group]) => {
+    const names = hasRegion ? [group[0]?.member.region ?? "", name] : [name];
     const answers = group.flatMap(rowOf);
     const serving = `${group.filter(serves).length} of ${group.length}`;
     const sum = (of: (row: Row) => number): number => answers.reduce((total, row) => total + of(row), 0);
-    if (answers.length === 0) return [name, serving, "no response"];
-    const agesMs = answers.flatMap(({ status }) =>
-      status.maintenance.exchanges.map(({ verifiedAgeMs }) => verifiedAgeMs),
-    );
+    if (answers.length === 0) return [...names, serving, "no response"];
     return [
-      name,
+      ...names,
       serving,
-      agesMs.length === 0 ? "" : durationText(Math.max(...agesMs)),
+      ageText(replicationOf(group).comparedAgeMs),
       shortText(sum(({ rates }) => rates.gets)),
       shortText(sum(({ rates }) => rates.puts)),
       bytesText(sum(({ status }) => status.process.dataBytes ?? 0)),
     ];
   });
-  return table([level, "serving", "verified", "gets/s", "puts/s", "data"], rows);
+  return table(
+    [...(hasRegion ? ["region"] : []), level, "serving", "compared", "gets/s", "puts/s", "data"],
+    rows,
+  );
 }
 
 function title(seen: readonly ObservedMember[]): string {
@@ -315,7 +347,13 @@ const COLUMNS: readonly Column[] = [
   },
   { header: "peers", wide: true, cell: ({ status }) => peersText(status) },
   { header: "round trip", wide: true, cell: ({ status }) => roundTripText(status) },
-  { header: "verified", wide: false, cell: ({ status }) => verifiedText(status) },
+  { header: "hints", wide: true, cell: ({ status: { hints } }) => String(hints.references + hints.copies) },
+  {
+    header: "compared",
+    wide: false,
+    cell: ({ status }) =>
+      status.maintenance.slotsUnknown > 0 ? "loading" : ageText(status.replication.comparedAgeMs),
+  },
   { header: "uptime", wide: false, cell: ({ status }) => durationText(status.process.uptimeMs) },
   { header: "version", wide: true, cell: ({ status }) => status.release },
   { header: "gets", wide: true, cell: ({ status }) => String(status.counters.gets) },
@@ -361,9 +399,7 @@ function roundTripText({ peers }: StatusRow): string {
   return longest === 0 ? "" : `${shortText(longest)} ms`;
 }
 
-/** Age of the member's oldest in-sync verification with any peer. */
-function verifiedText({ maintenance }: StatusRow): string {
-  if (maintenance.exchanges.length === 0) return "";
-  if (maintenance.slotsUnknown > 0) return "loading";
-  return durationText(Math.max(...maintenance.exchanges.map(({ verifiedAgeMs }) => verifiedAgeMs)));
+/** Formats a `comparedAgeMs` for a table. */
+function ageText(ageMs: number | null): string {
+  return ageMs === null ? "not yet" : ageMs === 0 ? "" : durationText(ageMs);
 }

@@ -20,6 +20,7 @@ import {
 } from "@kvorum/core";
 import type { HostStatus } from "../observability/host-status.ts";
 import type { RefusedCommand } from "../observability/refused.ts";
+import { type ReplicationStatus, replicationStatus } from "../observability/replication-status.ts";
 import { argument, utf8 } from "../protocol/arguments.ts";
 import { actorOf, writerOf } from "../commands/kv/writers.ts";
 import { resetPassword } from "../commands/server/acl.ts";
@@ -48,6 +49,7 @@ import type { User } from "../access/users.ts";
 /** The reply of `KV.ADMIN STATUS`. */
 type AdminStatus = MemberStatus & {
   readonly release: string;
+  readonly replication: ReplicationStatus;
   readonly process: HostStatus;
   readonly clients: FrontendStats;
   readonly largeCollections: AdminAnswers["STATUS"]["largeCollections"];
@@ -215,9 +217,11 @@ function place({ frontend, namespace }: Session, slot: ReplySlot, words: readonl
 
 export function statusOf(frontend: ServerContext, user: Session["user"] | null = null): AdminStatus {
   const { member, release, host, stats, refused } = frontend;
+  const status = member.status();
   return {
-    ...member.status(),
+    ...status,
     release,
+    replication: replicationStatus(member.topology, status),
     process: host(),
     clients: stats,
     largeCollections: largeCollectionsOf(frontend, user),

@@ -208,7 +208,10 @@ const compaction = z.object({
   error: text,
 });
 
-/** The fields of a member's status that the CLI reads. The actual reply has more. */
+/** Writes that wait to be delivered: their number, their size, and the age of the oldest. */
+const backlog = z.object({ keys: number, bytes: number, oldestMs: number });
+
+/** The fields of a member's status that the CLI and the console read. The actual reply has more. */
 const status = z.object({
   state: text,
   recovery: text,
@@ -247,6 +250,16 @@ const status = z.object({
    */
   tombstoneGc: z.object({ waiting: number, waitingBytes: number, blockedMs: number, awaited: list(text) }),
   maintenance,
+  hints: hint.omit({ target: true, name: true, lastCode: true }),
+  /** See `ReplicationStatus`. */
+  replication: z.object({
+    partitions: number,
+    underReplicated: number,
+    hintTargets: list(text),
+    comparedAgeMs: number.nullable(),
+    exchanges: number,
+    repairedKeys: number,
+  }),
   /**
    * The backups and feeds of the member's region, as they have reported since it started. Times are since 1970; 0 means never.
    * Only a reader whose region is no longer part of the cluster has `removedRegion`.
@@ -406,6 +419,16 @@ const overview = z.object({
       dataBytes: number.nullable(),
     }),
   ),
+  /** Totals over the members that have reported, which `findings/replication.ts` computes. `unreported` counts the others. */
+  replication: z.object({
+    hints: backlog,
+    hintTargets: texts,
+    partitions: number,
+    underReplicated: number,
+    comparedAgeMs: number.nullable(),
+    regionBacklog: backlog,
+    unreported: number,
+  }),
   namespaces: list(decided),
   regions: list(regionState),
   /**

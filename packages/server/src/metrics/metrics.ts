@@ -1,6 +1,7 @@
 /** Collects all metrics for a Prometheus scrape. */
 import type { MemberApi, MemberId } from "@kvorum/core";
 import { readiness } from "../observability/readiness.ts";
+import { replicationStatus } from "../observability/replication-status.ts";
 import { CLIENT_METRICS, collectionFillRatio, type ClientMetricsSources } from "./client-metrics.ts";
 import { exposition } from "../observability/exposition.ts";
 import type { Family, Sample } from "../observability/family.ts";
@@ -36,6 +37,11 @@ const SERVER_METRICS: readonly Metric<MetricSources>[] = [
     "kvorum_peer_network_bytes_total",
     "Bytes sent and received on peer connections. Only the member that opened a connection counts them.",
     ({ member, carried }) => trafficByPeer(member, carried()),
+  ),
+  gauge(
+    "kvorum_under_replicated_partitions",
+    "Partitions, in all regions, with a replica that is unavailable to this member. Take the minimum across members, not the sum.",
+    ({ member }) => replicationStatus(member.topology, member.status()).underReplicated,
   ),
   gauge("kvorum_ready", "1 if the /readyz check passes, otherwise 0.", ({ member, host }) => {
     const { certificate } = host();

@@ -9,6 +9,7 @@ import type { StatusRow } from "../findings/health.ts";
 import { testPeer } from "../fixtures/resp/canned-status.fixture.ts";
 import { MemoryMember, testMember } from "../fixtures/resp/memory-member.fixture.ts";
 import { testHost } from "../fixtures/resp/resp-server.fixture.ts";
+import { replicationStatus } from "../observability/replication-status.ts";
 import { overviewOf } from "./overview-of.ts";
 import { type MemberReport, trimmed } from "./report.ts";
 
@@ -61,6 +62,7 @@ const isolating =
     ids.includes(a) !== ids.includes(b);
 const IDLE = { rates: { reads: 0, writes: 0 }, hotKeys: { reads: [], writes: [] }, events: [] };
 const canned = new MemoryMember().status();
+const { topology } = memberOf(1);
 
 function statusOf(self: number, isCut: IsCut): StatusRow {
   const peers = IDS.filter((id) => id !== self).map((id) =>
@@ -69,7 +71,16 @@ function statusOf(self: number, isCut: IsCut): StatusRow {
       roundTripMs: regionOf(id) === regionOf(self) ? 1 : 80,
     }),
   );
-  return { ...canned, peers, release: "1", process: testHost(), largeCollections: [], refused: [] };
+  const replication = replicationStatus(topology, { ...canned, id: self, state: "serving", peers });
+  return {
+    ...canned,
+    peers,
+    replication,
+    release: "1",
+    process: testHost(),
+    largeCollections: [],
+    refused: [],
+  };
 }
 
 function consoleAt(self: number, isCut: IsCut, full: readonly number[] = []) {
@@ -125,6 +136,21 @@ test("a dead region is one error", () => {
   expect(consoleAt(4, isolating(7, 8, 9)).findings.errors).toEqual([
     "us is down or cut off from au, eu. All requests still work in au, eu.",
   ]);
+});
+
+test.each([
+  { isolated: [], underReplicated: 0 },
+  { isolated: [1], underReplicated: 16 },
+  { isolated: [1, 2, 3, 9], underReplicated: 32 },
+])("the partitions of the members $isolated are under-replicated", ({ isolated, underReplicated }) => {
+  expect(consoleAt(4, isolating(...isolated)).replication).toMatchObject({
+    partitions: 48,
+    underReplicated,
+    unreported: isolated.length,
+    hintTargets: ["member-2"],
+    // One of the canned partitions has never been compared.
+    comparedAgeMs: null,
+  });
 });
 
 test("a namespace is named if all its regions are silent", () => {

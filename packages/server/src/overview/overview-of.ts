@@ -21,6 +21,7 @@ import {
 import { joiningAmong } from "../findings/joining.ts";
 import { healthSummaryOf } from "../findings/health-summary.ts";
 import { regionLinksOf } from "../findings/region-links.ts";
+import { replicationOf } from "../findings/replication.ts";
 import type { AdminAnswers } from "../admin/answers.ts";
 import { membersOf } from "../admin/members-of.ts";
 import { decidersOf, namespacesOf } from "../admin/namespaces-of.ts";
@@ -93,6 +94,7 @@ export function overviewOf(
       ok,
     },
     members: memberRows(topology, seen, serving, isMinority),
+    replication: replicationOf(seen),
     events: mergeEvents(seen.map((one) => ({ member: one.member.name, events: one.report?.events ?? [] }))),
     ...placement,
     rings: fromAll(topology).map(({ preferenceLists }, at) => ({

@@ -1,6 +1,7 @@
 import { DEFAULT_LIMITS, type MemberId, type MemberStatus, type PeerStatus } from "@kvorum/core";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { FixedHistogram } from "../observability/fixed-histogram.ts";
+import { replicationStatus } from "../observability/replication-status.ts";
 import { testPeer } from "../fixtures/resp/canned-status.fixture.ts";
 import { ADMIN_ANSWERS } from "../admin/answers.ts";
 import { COMMANDS } from "../registry/table.ts";
@@ -16,9 +17,12 @@ beforeEach(() => void vi.useFakeTimers({ now: 1_800_000_000_000 }));
 afterEach(() => void vi.useRealTimers());
 
 const process = testHost();
+const idle = new MemoryMember();
+const replication = replicationStatus(idle.topology, idle.status());
 const statusOf = (status: MemberStatus) => ({
   ...status,
   release: "1",
+  replication,
   process,
   largeCollections: [],
   refused: [],
@@ -181,7 +185,7 @@ test("a member's report stays small in a 1,000-member cluster with many problems
     ["member-500"],
     [],
   );
-  expect(JSON.stringify(report).length).toBeLessThan(4_000);
+  expect(JSON.stringify(report).length).toBeLessThan(5_000);
   expect(report.peers.map(({ name }) => name)).toEqual(
     expect.arrayContaining(["member-3", "member-500", "member-1000"]),
   );

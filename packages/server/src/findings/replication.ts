@@ -1,0 +1,50 @@
+/** Sums up hints, under-replicated partitions and anti-entropy over all members, for `kvorum status` and the console. */
+import type { AdminAnswers } from "../admin/answers.ts";
+import type { ObservedMember } from "./health.ts";
+import { durationText } from "./units.ts";
+
+export type Replication = AdminAnswers["OVERVIEW"]["replication"];
+
+const NAMED_MAX = 3;
+
+/** The totals cover the members that have sent their status. */
+export function replicationOf(seen: readonly ObservedMember[]): Replication {
+  const statuses = seen.flatMap(({ status }) => status ?? []);
+  const views = statuses.map(({ replication }) => replication);
+  // An isolated member regards all partitions as under-replicated, so the view of the best-connected member counts.
+  const [best] = views.toSorted((a, b) => a.underReplicated - b.underReplicated);
+  const agesMs = views.flatMap(({ comparedAgeMs }) => comparedAgeMs ?? []);
+  const hints = statuses.map(({ hints: own }) => ({ ...own, keys: own.references + own.copies }));
+  return {
+    hints: totalOf(hints),
+    hintTargets: [...new Set(views.flatMap(({ hintTargets }) => hintTargets))].slice(0, NAMED_MAX + 1),
+    partitions: best?.partitions ?? 0,
+    underReplicated: best?.underReplicated ?? 0,
+    comparedAgeMs: agesMs.length === 0 || agesMs.length < views.length ? null : Math.max(...agesMs),
+    regionBacklog: totalOf(statuses.flatMap(({ maintenance }) => maintenance.regions)),
+    unreported: seen.length - statuses.length,
+  };
+}
+
+export function totalOf(backlogs: readonly Replication["hints"][]): Replication["hints"] {
+  return backlogs.reduce(
+    (sum, { keys, bytes, oldestMs }) => ({
+      keys: sum.keys + keys,
+      bytes: sum.bytes + bytes,
+      oldestMs: Math.max(sum.oldestMs, oldestMs),
+    }),
+    { keys: 0, bytes: 0, oldestMs: 0 },
+  );
+}
+
+/** Formats the targets of hints: `for apple, pear`. */
+export function targetsText(names: readonly string[]): string {
+  const others = names.length > NAMED_MAX ? " and others" : "";
+  return names.length === 0 ? "" : `for ${names.slice(0, NAMED_MAX).join(", ")}${others}`;
+}
+
+/** Formats a `comparedAgeMs`. */
+export function comparedText(ageMs: number | null): string {
+  if (ageMs === null) return "not yet";
+  return ageMs === 0 ? "no peers" : `${durationText(ageMs)} ago`;
+}

@@ -1,0 +1,51 @@
+/** Sums up a member's view of replication. The size of the result does not depend on the size of the cluster. */
+import { type MemberStatus, type Topology, fromAll } from "@kvorum/core";
+
+/** The number of members named as the targets of hints. */
+const TARGETS_MAX = 4;
+
+export interface ReplicationStatus {
+  /** The partitions of all regions, and those with a replica that does not serve, as far as this member can see. */
+  readonly partitions: number;
+  readonly underReplicated: number;
+  /** The names of the members for which this one keeps the most hints. */
+  readonly hintTargets: readonly string[];
+  /**
+   * The time within which anti-entropy has found each of this member's partitions in sync with each other replica in its region. Null
+   * if some have not been compared since this member started or received them, and 0 if no other member shares them.
+   */
+  readonly comparedAgeMs: number | null;
+  /** The anti-entropy exchanges that this member has started since its own start, and the keys that they have repaired. */
+  readonly exchanges: number;
+  readonly repairedKeys: number;
+}
+
+export function replicationStatus(topology: Topology, status: MemberStatus): ReplicationStatus {
+  const { exchanges, regions, hints } = status.maintenance;
+  const unavailable = new Set([
+    ...(status.state === "serving" ? [] : [status.id]),
+    ...status.peers.flatMap(({ id, state, code }) => (state === "up" || code === "SLOW" ? [] : id)),
+    ...topology.members.flatMap(({ id, state }) => (state === "lost" ? id : [])),
+  ]);
+  let partitions = 0;
+  let underReplicated = 0;
+  for (const { preferenceLists } of fromAll(topology))
+    for (const { replicas } of preferenceLists) {
+      if (replicas.length > 0) partitions++;
+      if (unavailable.size > 0 && replicas.some((id) => unavailable.has(id))) underReplicated++;
+    }
+  const isCompared = exchanges.every((each) => each.inSync === each.partitions);
+  const all = [...exchanges, ...regions];
+  return {
+    partitions,
+    underReplicated,
+    hintTargets: hints
+      .filter(({ references, copies }) => references + copies > 0)
+      .toSorted((a, b) => b.bytes - a.bytes)
+      .slice(0, TARGETS_MAX)
+      .flatMap(({ target }) => topology.members.find(({ id }) => id === target)?.name ?? []),
+    comparedAgeMs: isCompared ? Math.max(0, ...exchanges.map(({ verifiedAgeMs }) => verifiedAgeMs)) : null,
+    exchanges: all.reduce((sum, each) => sum + each.exchanges, 0),
+    repairedKeys: all.reduce((sum, { repaired }) => sum + repaired, 0),
+  };
+}
