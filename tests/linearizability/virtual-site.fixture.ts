@@ -243,6 +243,7 @@ export class VirtualSite implements Site {
           disk: sized,
           directory: sized,
           dataBytes: null,
+          usage: null,
           loop: { stalls: 0 },
           insecure: true,
         }),

@@ -29,7 +29,7 @@ export function Events({ events }: Pick<Overview, "events">): JSX.Element {
                 <Prose text={text} />
               </span>
               <small>
-                logged by {reporters.join(", ")}
+                {reporterCount > 0 && `logged by ${reporters.join(", ")}`}
                 {reporterCount > reporters.length &&
                   ` and ${countText(reporterCount - reporters.length)} more`}
               </small>

@@ -36,7 +36,7 @@ export function KeyPage({
   const nameOf: NameOf = (id) => overview?.members.find((member) => member.id === id)?.name ?? `member ${id}`;
   return (
     <>
-      <div class="key-header">
+      <div class="page-header">
         <div>
           <p class="muted">
             <a href={`#/keys?${new URLSearchParams({ namespace })}`}>Keys in namespace {namespace}</a>

@@ -7,9 +7,10 @@ import { ClusterPage } from "./cluster-page.tsx";
 import { DevControls } from "./dev-controls.tsx";
 import { KeyBrowser } from "./key-browser.tsx";
 import { KeyPage } from "./key-page.tsx";
+import { MemberPage } from "./member-page.tsx";
 import { NamespacesPage } from "./namespaces.tsx";
 import { Headline, Status, type Severity, fieldOf } from "./components.tsx";
-import { base64Of, keyLink, parseKeyLink, parseBytes } from "./text.ts";
+import { base64Of, keyLink, parseKeyLink, parseMemberLink, parseBytes } from "./text.ts";
 
 const TABS = { Overview: "#/", Namespaces: "#/namespaces", Keys: "#/keys" };
 
@@ -34,9 +35,11 @@ function Console({ restart }: { restart: () => void }): JSX.Element {
   }, [headline.severity, overview?.cluster]);
   if (error?.status === 401) return <Login restart={restart} />;
   const address = parseKeyLink(fragment);
+  const member = parseMemberLink(fragment);
   const isBrowser = fragment.startsWith("#/keys");
   const tab =
     address !== null || isBrowser ? "Keys" : fragment === TABS.Namespaces ? "Namespaces" : "Overview";
+  const isHome = tab === "Overview" && member === null;
   return (
     <>
       <Header overview={overview} tab={tab} restart={restart} />
@@ -45,11 +48,12 @@ function Console({ restart }: { restart: () => void }): JSX.Element {
         {isBrowser && (overview !== null || error !== null) && (
           <KeyBrowser fragment={fragment} overview={overview} />
         )}
-        {(tab === "Overview" || (tab === "Namespaces" && headline.severity !== "ok")) && (
-          <Headline {...headline} />
-        )}
+        {(isHome || (tab !== "Keys" && headline.severity !== "ok")) && <Headline {...headline} />}
         {tab === "Namespaces" && overview !== null && <NamespacesPage overview={overview} />}
-        {tab === "Overview" && overview !== null && <ClusterPage overview={overview} />}
+        {member !== null && overview !== null && (
+          <MemberPage key={member} name={member} overview={overview} />
+        )}
+        {isHome && overview !== null && <ClusterPage overview={overview} />}
       </main>
       {(overview !== null || error !== null) && <DevControls />}
     </>

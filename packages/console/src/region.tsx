@@ -6,7 +6,7 @@ import type { Member, Overview } from "./api.ts";
 import { Card, Status, Table } from "./components.tsx";
 import { lagText } from "./region-map.tsx";
 import { Ring, TrackBadge } from "./ring.tsx";
-import { countText, latencyText, pluralize } from "./text.ts";
+import { countText, latencyText, memberLink, pluralize } from "./text.ts";
 import { type Layout, layoutOf } from "./tracks.ts";
 
 /** In larger regions, members are drawn as squares, and only unavailable members are listed. */
@@ -21,7 +21,7 @@ const CONDITIONS: Readonly<Record<string, string>> = {
 
 const isServing = ({ condition }: Member): boolean => condition === "serving";
 
-function Condition({ member }: { member: Member }): JSX.Element {
+export function Condition({ member }: { member: Member }): JSX.Element {
   const { condition, state, arriving } = member;
   if (condition === "joining") return <Status severity="info">joining</Status>;
   if (condition === "unreachable") return <Status severity="unknown">unreachable from here</Status>;
@@ -146,7 +146,7 @@ function Members({
       <span class="member">
         <TrackBadge layout={layout} name={layout.by === "zone" ? member.zone : member.name} />
         <span>
-          <b>{member.name}</b>
+          <a href={memberLink(member.name)}>{member.name}</a>
           <small>{member.resp}</small>
         </span>
       </span>,

@@ -84,6 +84,16 @@ export function parseKeyLink(fragment: string): KeyAddress | null {
   }
 }
 
+export function memberLink(name: string): string {
+  return `#/member?${new URLSearchParams({ name })}`;
+}
+
+/** Returns the member's name, or null if the fragment is not a `memberLink`. */
+export function parseMemberLink(fragment: string): string | null {
+  const [page, query] = fragment.split("?");
+  return page === "#/member" ? new URLSearchParams(query).get("name") : null;
+}
+
 /** Returns a percent-encoded glob pattern that matches keys starting with `prefix`. Wildcards in the prefix match literally. */
 export function prefixPattern(prefix: string): string {
   const encoded = escaped(parseBytes(prefix)).replaceAll("\\x", "%");

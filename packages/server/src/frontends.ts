@@ -5,6 +5,7 @@ import type { MemberConfig } from "./config/member-config.ts";
 import type { Credentials } from "./credentials.ts";
 import { DataSize } from "./environment/data-size.ts";
 import type { FreeDisk } from "./environment/free-disk.ts";
+import { type UsageSource, UsageWatch } from "./environment/usage-watch.ts";
 import { HttpAuthenticator } from "./http/authenticator.ts";
 import { HttpServer } from "./http/server.ts";
 import type { Listen } from "./listen.ts";
@@ -30,7 +31,7 @@ interface FrontendDeps {
   readonly iteration: IterationScheduler;
   readonly member: Member;
   readonly disk: FreeDisk;
-  readonly engine: { readonly hasCorruptBlock: boolean };
+  readonly engine: UsageSource & { readonly hasCorruptBlock: boolean };
   readonly space: Compactor;
   readonly programs: RedisPrograms;
   readonly connections: ConnectionLimits;
@@ -43,8 +44,7 @@ export class Frontends {
   readonly #resp: RespServer;
   readonly #auth: HttpAuthenticator;
   readonly #http: HttpServer;
-  readonly #data: DataSize;
-  readonly #loop: LoopWatch;
+  readonly #watchers: readonly { stop(): void }[];
 
   /** Builds both servers and registers the flush of RESP replies as an end-of-iteration step. Does not listen yet. */
   constructor({
@@ -61,21 +61,9 @@ export class Frontends {
     connections,
   }: FrontendDeps) {
     const { certificates, initialPassword } = credentials;
-    const data = new DataSize(config.dir);
-    const loop = new LoopWatch(log);
+    const { host, loop, watchers } = watchHost({ config, credentials, log, member, disk, engine });
     const { slowRequestMs } = config.log;
-    const { allowFlush, redisMode, clients: limits, insecure } = config;
-    const host = (): HostStatus =>
-      hostStatus({
-        release: RELEASE,
-        disk,
-        directory: data,
-        dataBytes: member.slotCounts.bytesOf({ first: 0, last: SLOTS - 1 }),
-        engine,
-        loop,
-        insecure,
-        certificates,
-      });
+    const { allowFlush, redisMode, clients: limits } = config;
     const tlsAcceptorFor = (listener: "redis" | "http"): TlsAcceptorFactory | null =>
       certificates === null || config.tls === null
         ? null
@@ -110,8 +98,7 @@ export class Frontends {
     const metrics = (): Promise<string> =>
       metricsText({ member, resp, http: this.#http, loop, host, carried });
     this.#config = config;
-    this.#data = data;
-    this.#loop = loop;
+    this.#watchers = watchers;
     this.#resp = resp;
     this.#auth = new HttpAuthenticator(resp);
     const http = {
@@ -157,8 +144,30 @@ export class Frontends {
 
   /** Stops the watchers and closes both servers. RESP requests in flight are answered first. */
   async close(): Promise<void> {
-    this.#data.stop();
-    this.#loop.stop();
+    for (const watcher of this.#watchers) watcher.stop();
     await Promise.all([this.#resp.close(), this.#http.close()]);
   }
+}
+
+/** Starts the watchers of the process. `host` returns their latest measurements. */
+function watchHost(
+  deps: Pick<FrontendDeps, "config" | "credentials" | "log" | "member" | "disk" | "engine">,
+) {
+  const { config, credentials, log, member, disk, engine } = deps;
+  const directory = new DataSize(config.dir);
+  const loop = new LoopWatch(log);
+  const usage = new UsageWatch(engine);
+  const host = (): HostStatus =>
+    hostStatus({
+      release: RELEASE,
+      disk,
+      directory,
+      dataBytes: member.slotCounts.bytesOf({ first: 0, last: SLOTS - 1 }),
+      engine,
+      usage: usage.latest,
+      loop,
+      insecure: config.insecure,
+      certificates: credentials.certificates,
+    });
+  return { host, loop, watchers: [directory, loop, usage] };
 }

@@ -40,7 +40,7 @@ import { addMember, changeMembers, moves } from "./change-members.ts";
 import { createNamespace } from "./create-namespace.ts";
 import { membersOf } from "./members-of.ts";
 import { changeNamespace, decidersOf, deleteNamespace, namespacesOf } from "./namespaces-of.ts";
-import { replyHistory, replyOverview } from "./overview.ts";
+import { replyHistory, replyMemberReport, replyOverview } from "./overview.ts";
 import { changeRegions, regionsOf } from "./regions-of.ts";
 import { leaseRestart, restartSafe } from "./restart.ts";
 import { exchangesOf, hintsOf, replyAnswer, replyPartitions, replyVerified } from "./admin-copies.ts";
@@ -137,6 +137,7 @@ const REPORTS: readonly Subcommand[] = [
   subcommand("PARTITIONS", "Report this member's partitions", replyPartitions, 0, 1),
   subcommand("VERIFY", "Compare the replicas of a range of keys", replyVerified),
   subcommand("OVERVIEW", "Report the whole cluster, for the console", replyOverview, 0, 0),
+  subcommand("MEMBER-REPORT", "Report any one member, for the console", replyMemberReport, 1, 1),
   subcommand("HISTORY", "Report recent traffic, for the console", replyHistory, 1, 1),
 ];
 

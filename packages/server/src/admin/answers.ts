@@ -238,7 +238,9 @@ const status = z.object({
     deletes: number,
     failures: z.record(text, number),
     corruptRecords: number,
+    readRepairs: number,
   }),
+  caches: z.object({ valueBytes: number }),
   /** See `ConflictStatus` in core. */
   conflicts: z.object({
     overflowed: number,
@@ -284,6 +286,15 @@ const status = z.object({
     pid: number,
     uptimeMs: number,
     residentBytes: number,
+    heapUsedBytes: number,
+    /** See `Usage`. Null until it has been sampled. */
+    usage: z
+      .object({
+        cores: number,
+        eventLoopShare: number,
+        compaction: z.object({ running: number, pendingBytes: number, tableBytes: number }),
+      })
+      .nullable(),
     diskFreeBytes: number,
     diskTotalBytes: number,
     /** Sizes of the member's records and of its data directory. Each is null until it has been measured. */
@@ -503,6 +514,8 @@ export const ADMIN_ANSWERS = {
   /** Number of partitions that the member had held back after a restore, and now keeps. */
   "KEEP-COPY": z.object({ partitions: number }),
   "CANCEL-REMOVAL": moves,
+  /** The latest report of one member, for the console. `status` is null if there is no recent one. */
+  "MEMBER-REPORT": z.object({ status: status.nullable(), events: list(LOG_EVENT) }),
   MEMBERS: list(member),
   MOVES: moves,
   NAMESPACES: list(decided),

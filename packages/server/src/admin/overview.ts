@@ -1,6 +1,6 @@
-/** `KV.ADMIN OVERVIEW` and `KV.ADMIN HISTORY seconds`: the whole cluster in one reply, for the console. */
+/** `KV.ADMIN OVERVIEW`, `MEMBER-REPORT name` and `HISTORY seconds`: what this member has gathered from all others, for the console. */
 import { type Bytes, EMPTY_BYTES, type Task, TaskError, wait } from "@kvorum/core";
-import { wholeNumber } from "../protocol/arguments.ts";
+import { argument, utf8, wholeNumber } from "../protocol/arguments.ts";
 import type { ReplySlot } from "../commands/session/reply-slot.ts";
 import type { Session } from "../commands/session/session.ts";
 import { replyAnswer } from "./admin-copies.ts";
@@ -18,6 +18,14 @@ export function replyOverview(session: Session, slot: ReplySlot): void {
     const overview = gathered as AdminAnswers["OVERVIEW"];
     replyAnswer(slot, "OVERVIEW", { ...overview, hotKeys: shown(overview.hotKeys) });
   });
+}
+
+export function replyMemberReport({ frontend }: Session, slot: ReplySlot, words: readonly Bytes[]): void {
+  const name = utf8(argument(words, 0));
+  const info = frontend.member.topology.members.findLast((each) => each.name === name);
+  if (info === undefined) slot.error("ERR no member has this name; to list the members: kvorum member list");
+  else
+    slot.task(awaited(frontend.overviews.reportOf(info.id)), (report) => slot.text(JSON.stringify(report)));
 }
 
 export function replyHistory({ frontend }: Session, slot: ReplySlot, [word]: readonly Bytes[]): void {

@@ -62,6 +62,12 @@ export function addConsoleRoutes(v1: FastifyInstance, auth: HttpAuthenticator): 
   routes.get("/console/overview", async ({ raw }, reply) =>
     reply.type("application/json").send(await auth.clientOf(raw).call(null, ["KV.ADMIN", "OVERVIEW"])),
   );
+  const member = z.object({ name: z.string() });
+  routes.get("/console/member", { schema: { querystring: member } }, async ({ raw, query }, reply) =>
+    reply
+      .type("application/json")
+      .send(await auth.clientOf(raw).call(null, ["KV.ADMIN", "MEMBER-REPORT", query.name])),
+  );
   const span = z.object({ seconds: z.string() });
   routes.get("/console/history", { schema: { querystring: span } }, async ({ raw, query }, reply) =>
     reply

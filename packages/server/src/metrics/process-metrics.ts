@@ -68,6 +68,26 @@ export const PROCESS_METRICS: readonly Metric<HostStatus>[] = [
     "Size of this member's records, including keys and tombstones, before compression.",
     ({ dataBytes }) => dataBytes,
   ),
+  gauge(
+    "kvorum_storage_table_bytes",
+    "Size of the storage engine's table files.",
+    ({ usage }) => usage && usage.compaction.tableBytes,
+  ),
+  gauge(
+    "kvorum_compactions_running",
+    "Compactions that the storage engine is running.",
+    ({ usage }) => usage && usage.compaction.running,
+  ),
+  gauge(
+    "kvorum_compaction_pending_bytes",
+    "The storage engine's estimate of the bytes that compactions have yet to rewrite.",
+    ({ usage }) => usage && usage.compaction.pendingBytes,
+  ),
+  gauge(
+    "kvorum_event_loop_utilization",
+    "Fraction of the last two seconds in which the event loop was busy.",
+    ({ usage }) => usage && usage.eventLoopShare,
+  ),
   counter(
     "kvorum_event_loop_stalls_total",
     "Times that the event loop was blocked for 300 ms or longer.",

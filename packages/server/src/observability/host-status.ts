@@ -1,6 +1,7 @@
 /** Status of the process and the machine, as plain data. */
 import type { FreeDisk } from "../environment/free-disk.ts";
 import type { DataSize } from "../environment/data-size.ts";
+import type { Usage } from "../environment/usage-watch.ts";
 import type { Certificates, CertificateStatus } from "../tls/certificates.ts";
 
 export interface HostStatus {
@@ -16,6 +17,8 @@ export interface HostStatus {
   readonly externalBytes: number;
   readonly cpuUserMs: number;
   readonly cpuSystemMs: number;
+  /** Null until it has been sampled. */
+  readonly usage: Usage | null;
   /** Disk space available to the member, as last measured. */
   readonly diskFreeBytes: number;
   readonly diskTotalBytes: number;
@@ -39,6 +42,7 @@ export interface HostSources {
   readonly directory: Pick<DataSize, "bytes">;
   readonly dataBytes: number | null;
   readonly engine?: { readonly hasCorruptBlock: boolean };
+  readonly usage: Usage | null;
   readonly loop: { readonly stalls: number };
   readonly insecure: boolean;
   readonly certificates?: Pick<Certificates, "status"> | null;
@@ -50,6 +54,7 @@ export function hostStatus({
   directory,
   dataBytes,
   engine,
+  usage,
   loop,
   insecure,
   certificates,
@@ -69,6 +74,7 @@ export function hostStatus({
     externalBytes: memory.external,
     cpuUserMs: cpu.user / 1000,
     cpuSystemMs: cpu.system / 1000,
+    usage,
     diskFreeBytes: disk.bytes,
     diskTotalBytes: disk.totalBytes,
     dataBytes,

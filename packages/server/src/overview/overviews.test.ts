@@ -267,6 +267,19 @@ test("the overview includes the version, disk capacity, and events of each respo
   ]);
 });
 
+test("a member's own report is available only while that member responds", async () => {
+  const cluster = new FakeCluster(3);
+  const report = async () =>
+    ADMIN_ANSWERS["MEMBER-REPORT"].parse(await cluster.answer(cluster.gatherer.reportOf(2)));
+  expect(await report()).toMatchObject({
+    status: { process: { usage: { cores: 0.5 } } },
+    events: [{ text: "2 is ready" }],
+  });
+  cluster.suspected.add(2);
+  await vi.advanceTimersByTimeAsync(500);
+  expect(await report()).toEqual({ status: null, events: [] });
+});
+
 test.each([
   { id: 4, condition: "joining", errors: 0 },
   { id: 3, condition: "silent", errors: 1 },

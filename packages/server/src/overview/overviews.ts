@@ -62,6 +62,14 @@ export class Overviews {
     return this.#overview.get(this.#refreshMs());
   }
 
+  /** The member's part of the same collection pass as `overview`. */
+  async reportOf(id: MemberId): Promise<AdminAnswers["MEMBER-REPORT"]> {
+    const { members } = await this.overview();
+    const hasReported = members.some((each) => each.id === id && each.release !== null);
+    const report = hasReported ? this.#reports.get(id)?.report : undefined;
+    return { status: report?.status ?? null, events: report?.events ?? [] };
+  }
+
   async history(spanMs: number): Promise<AdminAnswers["HISTORY"]> {
     const { fine } = RESOLUTIONS;
     const resolution = spanMs <= fine.steps * fine.stepMs ? "fine" : "coarse";

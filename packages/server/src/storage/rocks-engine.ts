@@ -194,6 +194,15 @@ export class RocksEngine implements Engine {
     return Number(await this.#db.getProperty("rocksdb.num-running-compactions")) > 0;
   }
 
+  /** Reads one property at a time, so that this takes at most one thread of the pool. */
+  async compactionUsage(): Promise<{ running: number; pendingBytes: number; tableBytes: number }> {
+    return {
+      running: Number(await this.#db.getProperty("rocksdb.num-running-compactions")),
+      pendingBytes: Number(await this.#db.getProperty("rocksdb.estimate-pending-compaction-bytes")),
+      tableBytes: Number(await this.#db.getProperty("rocksdb.total-sst-files-size")),
+    };
+  }
+
   /** Compacts a key range, dropping overwritten and deleted rows. Reads and writes continue meanwhile. */
   compact(from: Bytes, to: Bytes): Promise<void> {
     return this.#scheduler.occupy(this.#db.compactRange(from, to));

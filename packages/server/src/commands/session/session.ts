@@ -1,5 +1,5 @@
 /** State of a connection as commands see it, and the context that all connections share. */
-import type { Events, MemberApi, NamespaceId } from "@kvorum/core";
+import type { Events, MemberApi, MemberId, NamespaceId } from "@kvorum/core";
 import type { HostStatus } from "../../observability/host-status.ts";
 import type { LargeCollections } from "../../observability/large-collections.ts";
 import type { AccessLog } from "../../access/access-log.ts";
@@ -145,7 +145,11 @@ export interface ServerContext extends IterationEnd {
   readonly restartLease: RestartLease;
   readonly statistics: Statistics;
   /** Gathers the replies of `KV.ADMIN OVERVIEW` and `HISTORY`, whose types belong to a higher layer. */
-  readonly overviews: { overview(): Promise<object>; history(spanMs: number): Promise<object> };
+  readonly overviews: {
+    overview(): Promise<object>;
+    reportOf(id: MemberId): Promise<object>;
+    history(spanMs: number): Promise<object>;
+  };
   readonly writer: ReplyWriter;
   readonly slots: SlotPool;
   readonly blocks: BlockPool;
