@@ -1,11 +1,19 @@
 /** The key details page. It does not poll, so that viewing a key does not turn it into a hot key. */
 import { bytesText } from "@kvorum/server/findings/units";
-import type { KeyAnswer, ShownValue } from "@kvorum/server/key-answer";
+import type { KeyAnswer, ShownValue, Write } from "@kvorum/server/key-answer";
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { type Overview, ApiError, request } from "./api.ts";
 import { Card, Status, Table } from "./components.tsx";
-import { type KeyAddress, TYPE_NAMES, pluralize, printable, timeText } from "./text.ts";
+import {
+  type KeyAddress,
+  TYPE_NAMES,
+  memberLink,
+  pluralize,
+  preciseTimeText,
+  printable,
+  timeText,
+} from "./text.ts";
 
 const TIMEOUT_MS = 30_000;
 
@@ -61,6 +69,8 @@ export function KeyPage({
   );
 }
 
+const writeText = ({ writer, writtenMs }: Write): string => `by ${writer} at ${preciseTimeText(writtenMs)}`;
+
 function Value({ value: { bytes, type, parts, isCut } }: { value: ShownValue }): JSX.Element {
   const texts = parts.map(printable);
   const headers = COLUMNS[type];
@@ -88,6 +98,10 @@ function Value({ value: { bytes, type, parts, isCut } }: { value: ShownValue }):
 function Versions({ answer }: { answer: KeyAnswer }): JSX.Element {
   const { versions } = answer;
   const { merged } = answer.place;
+  // A value has no entry here if it was written after the replicas were inspected.
+  const writes = new Map(
+    answer.place.views.flatMap((view) => view.versions).map((write) => [write.dot, writeText(write)]),
+  );
   const title = merged ? "Merged value" : "Value";
   if (typeof versions === "string")
     return (
@@ -116,10 +130,12 @@ function Versions({ answer }: { answer: KeyAnswer }): JSX.Element {
           <li>
             {versions.length > 1 && <small>sibling {at + 1}</small>}
             <Value value={value} />
-            <small>
-              {merged ? "latest write ID" : "write ID"} <code>{dot}</code>
-              {expiresMs > 0 && `, expires ${timeText(expiresMs)}`}
-            </small>
+            {writes.has(dot) && (
+              <small>
+                {merged ? "last written" : "written"} {writes.get(dot)}
+              </small>
+            )}
+            {expiresMs > 0 && <small>expires {timeText(expiresMs)}</small>}
           </li>
         ))}
       </ul>
@@ -135,16 +151,22 @@ function Replicas(props: { answer: KeyAnswer; nameOf: NameOf; overview: Overview
       ? []
       : answer.versions.map(({ dot }) => dot);
   const responded = views.filter(({ code }) => code === "OK").length;
-  const rows = views.map(({ member, code, versions, acceptor }) => {
-    const { zone, host } = overview?.members.find(({ id }) => id === member) ?? {};
-    const stored = versions.map(({ dot, kind }) => (
+  const rows = views.map(({ member, code, versions, vector, acceptor }) => {
+    const { name, zone, host } = overview?.members.find(({ id }) => id === member) ?? {};
+    const stored = versions.map(({ dot, kind, ...write }) => (
       <div>
         {siblings.includes(dot) ? `sibling ${siblings.indexOf(dot) + 1}` : kind}
-        {merged && versions.length > 1 && " (sibling)"} <code class="muted">{dot}</code>
+        {merged && versions.length > 1 && " (sibling)"} <span class="muted">{writeText(write)}</span>
       </div>
     ));
     return [
-      <b>{nameOf(member)}</b>,
+      name === undefined ? (
+        <b>{nameOf(member)}</b>
+      ) : (
+        <a class="replica" href={memberLink(name)}>
+          {name}
+        </a>
+      ),
       code === "OK" ? (
         <Status severity="ok">responded</Status>
       ) : (
@@ -158,6 +180,11 @@ function Replicas(props: { answer: KeyAnswer; nameOf: NameOf; overview: Overview
         {code === "OK" && stored.length === 0 ? "none" : stored}
         {acceptor?.unfinished === true && <Status severity="warning">incomplete conditional write</Status>}
       </>,
+      vector.map(({ actor, writtenMs }) => (
+        <div>
+          {actor} <span class="muted">{preciseTimeText(writtenMs)}</span>
+        </div>
+      )),
     ];
   });
   const summary = responded < views.length ? `${responded} of ${views.length} responded` : "out of sync";
@@ -175,7 +202,7 @@ function Replicas(props: { answer: KeyAnswer; nameOf: NameOf; overview: Overview
       </p>
       <Table
         label="Versions on each replica"
-        headers={["Member", "State", "Zone, host", "Stored versions"]}
+        headers={["Member", "State", "Zone, host", "Stored versions", "Version vector"]}
         rows={rows}
       />
     </Card>
@@ -190,13 +217,13 @@ function Ledger({ ledger, nameOf }: { ledger: KeyAnswer["ledger"]; nameOf: NameO
       </Card>
     );
   const { entries, unavailable, hasMore } = ledger;
-  const rows = entries.map(({ atMs, members, kind, dot, winner, value }) => [
+  const rows = entries.map(({ atMs, members, kind, discardedWrite, winningWrite, value }) => [
     timeText(atMs),
     <div class="discarded">{typeof value === "string" ? value : <Value value={value} />}</div>,
     <span class="stacked">
-      <code>{dot}</code>
+      {writeText(discardedWrite)}
       <small>
-        {kind === "concurrent" ? "lost to" : "overwritten by"} <code>{winner}</code>
+        {kind === "concurrent" ? "lost to" : "overwritten by"} the write {writeText(winningWrite)}
       </small>
     </span>,
     members.map(nameOf).join(", "),
@@ -209,7 +236,7 @@ function Ledger({ ledger, nameOf }: { ledger: KeyAnswer["ledger"]; nameOf: NameO
       {rows.length > 0 && (
         <Table
           label="Discarded versions"
-          headers={["Time", "Discarded value", "Write", "Logged by"]}
+          headers={["Time", "Discarded value", "Written", "Logged by"]}
           rows={rows}
         />
       )}

@@ -105,6 +105,11 @@ export function timeText(ms: number): string {
   return new Date(ms).toLocaleString("sv");
 }
 
+/** Like `timeText`, with milliseconds, because concurrent writes are often that close. */
+export function preciseTimeText(ms: number): string {
+  return `${timeText(ms)}.${String(new Date(ms).getMilliseconds()).padStart(3, "0")}`;
+}
+
 export const TYPE_NAMES: Readonly<Record<string, string>> = {
   string: "string",
   hash: "hash",
