@@ -18,13 +18,13 @@ const AFTER_FAILURE_MS = 60_000;
 const { file, viewport, failure, headline } = process.argv.includes("--regions")
   ? {
       file: "console-regions.png",
-      viewport: { width: 1280, height: 800 },
+      viewport: { width: 1280, height: 925 },
       failure: { verb: "isolate", member: "region-1" },
       headline: "region-1 cannot be reached",
     }
   : {
       file: "console.png",
-      viewport: { width: 1248, height: 940 },
+      viewport: { width: 1248, height: 1065 },
       failure: { verb: "kill", member: "member-3" },
       headline: "no further member failure can be tolerated",
     };

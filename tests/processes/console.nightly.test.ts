@@ -91,18 +91,34 @@ describe("the console", needs("chromium"), () => {
     await headline(page, "no further member failure can be tolerated");
     await page.getByText("Start member-3, or check for a hung machine").waitFor();
     expect(await page.getByText("--lost").count()).toBe(0);
+    await card(page, "Replication").getByText("256 of 256").waitFor();
+    await card(page, "Replication").getByText("for member-3").waitFor();
     await expectAccessible(page);
     await press(page, "Resume");
     await finding.waitFor({ state: "detached" });
     await headline(page, HEALTHY);
+    await card(page, "Replication").getByText("all replicas are serving").waitFor();
     await page.getByText(/failed of [\d,]+ requests/).waitFor();
   });
 
-  test("shows each member's version and disk capacity", async () => {
+  test("shows each member's version and disk capacity, and links to its page", async () => {
     const page = await open(0);
     const rows = page.getByRole("row", { name: /member-\d.* serving \d+\.\d+\.\d.*B free of .*B/ });
     await rows.nth(2).waitFor();
     expect(await rows.count()).toBe(3);
+    await page.getByRole("link", { name: "member-2" }).click();
+    await headline(page, "member-2");
+    const figures = {
+      CPU: /\d%/,
+      Memory: /MiB/,
+      Disk: /KiB/,
+      Compaction: /idle|running/,
+      "Hinted handoff": /^\d/,
+      Repair: /s ago/,
+    };
+    for (const [name, text] of Object.entries(figures))
+      await card(page, name).getByText(text).first().waitFor();
+    await expectAccessible(page);
   });
 
   test("pages through the keys that have a prefix", async () => {
@@ -225,6 +241,11 @@ describe("the console", needs("chromium"), () => {
     await page.getByRole("region", { name: "siblings" }).getByText(`c${markup}`).first().waitFor();
     await card(page, "Conflict ledger").getByText(`a${markup}`).first().waitFor();
     expect(await card(page, "Replicas").getByRole("row").count()).toBe(4);
+    await page
+      .getByRole("region", { name: "siblings" })
+      .getByText(/^written by member-\d at [\d :-]+\.\d{3}$/)
+      .first()
+      .waitFor();
     expect(await page.locator("main img, main script").count()).toBe(0);
     await expectAccessible(page);
   });
@@ -280,8 +301,9 @@ describe("the console", needs("chromium"), () => {
         .getByText("locks")
         .waitFor();
     await locksIn(page, "available available unknown");
-    const traffic = await card(page, "Traffic").boundingBox();
-    expect(traffic === null ? Infinity : traffic.y + traffic.height).toBeLessThan(800);
+    await card(page, "Replication").getByText("256 of 768").waitFor();
+    const totals = await card(page, "Replication").boundingBox();
+    expect(totals === null ? Infinity : totals.y + totals.height).toBeLessThan(720);
     const isolated = await open(3);
     await headline(isolated, "Some commands are rejected in region-3");
     await locksIn(isolated, "unknown unknown no quorum");

@@ -23,7 +23,7 @@ export function replyOverview(session: Session, slot: ReplySlot): void {
 export function replyMemberReport({ frontend }: Session, slot: ReplySlot, words: readonly Bytes[]): void {
   const name = utf8(argument(words, 0));
   const info = frontend.member.topology.members.findLast((each) => each.name === name);
-  if (info === undefined) slot.error("ERR no member has this name; to list the members: kvorum member list");
+  if (info === undefined) slot.error("ERR no member has this name; to list the members: kvorum members");
   else
     slot.task(awaited(frontend.overviews.reportOf(info.id)), (report) => slot.text(JSON.stringify(report)));
 }

@@ -150,6 +150,15 @@ test("a silent peer is suspected shortly after the timeout, and is cleared by it
   expect([changesAt(a), running(a).reachable(2)]).toEqual([["suspect", "responsive"], true]);
 });
 
+test("the status calls a suspect peer slow for five seconds", () => {
+  const { cluster, a } = pair();
+  mute(cluster, 2);
+  cluster.run(suspectAfterMs + 4_900);
+  expect(peerAt(a, 2)).toMatchObject({ state: "suspect", code: "SLOW" });
+  cluster.run(300);
+  expect(peerAt(a, 2)).toMatchObject({ state: "suspect", code: "" });
+});
+
 test("a link that stays silent is closed, and the member reconnects when the network heals", () => {
   const { cluster, a, b } = pair();
   mute(cluster, 1, 2);
