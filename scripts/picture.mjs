@@ -12,19 +12,19 @@ import { fileURLToPath } from "node:url";
 import { launchChromium } from "./lib/chromium.mjs";
 
 const HANG_MS = 600_000;
-/** The charts cover five minutes. Waiting this long keeps the first minute, when the JIT compiler is still busy, out of them. */
-const WARM_UP_MS = 300_000;
-const AFTER_FAILURE_MS = 60_000;
+/** Time for the members to compare their replicas once. */
+const WARM_UP_MS = 20_000;
+const AFTER_FAILURE_MS = 30_000;
 const { file, viewport, failure, headline } = process.argv.includes("--regions")
   ? {
       file: "console-regions.png",
-      viewport: { width: 1280, height: 925 },
+      viewport: { width: 1280, height: 690 },
       failure: { verb: "isolate", member: "region-1" },
       headline: "region-1 cannot be reached",
     }
   : {
       file: "console.png",
-      viewport: { width: 1248, height: 1065 },
+      viewport: { width: 1248, height: 816 },
       failure: { verb: "kill", member: "member-3" },
       headline: "no further member failure can be tolerated",
     };
@@ -56,11 +56,8 @@ try {
   dev.stdout.resume();
   const page = await browser.newPage({ viewport });
   page.setDefaultTimeout(HANG_MS);
-  console.log("Warming up the cluster. The screenshot will be ready in about six minutes.");
+  console.log("The screenshot will be ready in about a minute.");
   await sleep(WARM_UP_MS);
-  // Collect the member's history before killing it. The console stays closed until the end, because rendering it competes
-  // with the members for CPU time and inflates their latency.
-  await fetch(`${address}v1/console/history?seconds=300`);
   await fetch(`${address}dev/action`, {
     method: "POST",
     headers: { "content-type": "application/json" },
@@ -69,16 +66,10 @@ try {
   await sleep(AFTER_FAILURE_MS);
   await page.goto(address);
   await page.getByText(headline).waitFor();
-  await page
-    .locator(".chart")
-    .last()
-    .getByText(/\d m?s$/)
-    .first()
-    .waitFor();
   await page.locator(".load").waitFor();
   await page.screenshot({ path: join(root, "docs", file) });
-  // A busy machine causes failed requests and high latencies, so print the figures for review.
-  for (const text of await page.locator(".chart figcaption, .load").allInnerTexts())
+  // A busy machine causes failed requests, so print the figures for review.
+  for (const text of await page.locator(".figures, .load").allInnerTexts())
     console.log(text.replaceAll(/\s+/g, " "));
 } finally {
   await browser.close();
