@@ -160,7 +160,7 @@ groups:
         expr: kvorum_hash_tree_rebuilding_slots > 0
         for: 1h
         annotations:
-          summary: "{{ $labels.instance }} has been rebuilding its hash trees for over an hour. Check its disk."
+          summary: "{{ $labels.instance }} has been rebuilding its Merkle trees for over an hour. Check its disk."
           runbook: docs/runbooks/repair.md
       - alert: KvorumTombstoneGcBlocked
         expr: kvorum_tombstone_gc_blocked_seconds > 86400

@@ -151,7 +151,7 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   counter(
     "kvorum_hash_tree_records_read_total",
-    "Records read to rebuild or enlarge the hash trees used by anti-entropy. A normal startup reads none.",
+    "Records read to rebuild or enlarge the Merkle trees used by anti-entropy. A normal startup reads none.",
     ({ maintenance }) => maintenance.treeRecordsRead,
   ),
   gauge(

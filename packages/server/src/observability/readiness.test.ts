@@ -35,7 +35,7 @@ test("one of two replicas is not ready for traffic alone", () => {
   expect(readiness(member([2], 2), "traffic").ready).toBe(false);
 });
 
-test("a restart is unsafe while another member is rebuilding its hash trees or missing writes", () => {
+test("a restart is unsafe while another member is rebuilding its Merkle trees or missing writes", () => {
   const { maintenance } = new MemoryMember().status();
   const reasons = (change: Partial<typeof maintenance>, stopping: number): string[] =>
     readiness(
@@ -44,7 +44,7 @@ test("a restart is unsafe while another member is rebuilding its hash trees or m
       null,
       stopping,
     ).missing.map(({ text }) => text);
-  expect(reasons({ hints: [] }, 2)).toEqual(["member-1 is rebuilding the hash trees of 3 slots"]);
+  expect(reasons({ hints: [] }, 2)).toEqual(["member-1 is rebuilding the Merkle trees of 3 slots"]);
   expect(reasons({ hints: [] }, 1)).toEqual([]);
   expect(reasons({ slotsUnknown: 0 }, 3)).toEqual([
     "member-2 has not yet received 8 missed writes from member-1; see: kvorum hints --watch",

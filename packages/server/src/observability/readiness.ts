@@ -127,7 +127,7 @@ function certificateBlockers(
 }
 
 /**
- * Describes the members that are up but cannot yet tolerate losing `gone`: this member while it rebuilds its hash trees, because it cannot
+ * Describes the members that are up but cannot yet tolerate losing `gone`: this member while it rebuilds its Merkle trees, because it cannot
  * repair or be repaired then, and those that still lack writes from an earlier outage.
  */
 function catchUpBlockers(
@@ -137,7 +137,7 @@ function catchUpBlockers(
   gone: MemberId,
 ): string[] {
   const isRebuilding = slotsUnknown > 0 && gone !== member.id;
-  const texts = isRebuilding ? [`${name} is rebuilding the hash trees of ${slotsUnknown} slots`] : [];
+  const texts = isRebuilding ? [`${name} is rebuilding the Merkle trees of ${slotsUnknown} slots`] : [];
   for (const { target, references, copies, lastCode } of hints) {
     // Records that the target refuses for their content may never arrive, and must not hold up every restart.
     const isRefused = lastCode === "INVALID" || lastCode === "CLOCK";

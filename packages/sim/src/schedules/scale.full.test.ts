@@ -1,6 +1,6 @@
 /**
  * Tests that the cost of restarts, repairs, copies and backlogs depends on the amount of changed data, not of stored data
- * (design/repair.md#hash-trees, design/repair.md#hinted-handoff). The limits are the defaults, and all costs are counts, bytes or
+ * (design/repair.md#merkle-trees, design/repair.md#hinted-handoff). The limits are the defaults, and all costs are counts, bytes or
  * virtual time. A hash tag puts many keys into one slot, as in a large cluster.
  */
 import {

@@ -1,5 +1,5 @@
 /**
- * One anti-entropy exchange of some partitions with one peer. It compares hash trees from the root down: partitions, slots, and
+ * One anti-entropy exchange of some partitions with one peer. It compares Merkle trees from the root down: partitions, slots, and
  * nodes as deep as both trees go. The records of the leaves that differ are then made equal (`range-sync.ts`). Equal trees cost one
  * call, and differences cost in proportion to their number. The descent is depth-first and waits for the repairs, so its memory
  * does not depend on how much differs.

@@ -1,5 +1,5 @@
 /**
- * Keeps a member's hash trees exact after every commit and across crashes (design/repair.md#hash-trees), and deepens the tree of a slot
+ * Keeps a member's Merkle (hash) trees exact after every commit and across crashes (design/repair.md#merkle-trees), and deepens the tree of a slot
  * as it grows. Records are read for that only when a slot has grown eightfold, has a corrupt record, or may have lost records.
  */
 import { type Bytes, copyBytes } from "../../base/bytes.ts";

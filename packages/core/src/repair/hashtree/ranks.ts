@@ -26,7 +26,7 @@ export class Ranks {
 
   /**
    * The ordinary ranks are fixed here: a namespace created later must have the replica count of an existing one
-   * (design/repair.md#hash-trees).
+   * (design/repair.md#merkle-trees).
    */
   constructor(topology: Topology) {
     this.#topology = topology;

@@ -1,5 +1,5 @@
 /**
- * Keeps the hash trees on disk, so that startup reads no records, regardless of how the member stopped (design/repair.md#hash-trees).
+ * Keeps the hash trees on disk, so that startup reads no records, regardless of how the member stopped (design/repair.md#merkle-trees).
  * It is a write-ahead log with checkpoints, in three kinds of rows, each of which ends with a CRC-32C:
  *
  * - A *log row* has the changes (`TreeChange`) of the records in one commit group, and is part of that commit group. A crash thus keeps
