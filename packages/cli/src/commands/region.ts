@@ -28,7 +28,7 @@ export function addRegion(program: Command, terminal: Terminal): void {
   withCommonOptions(region.command("add"))
     .summary("add a region")
     .description(
-      "Add a region. First, run this command to register the region's name. Next, start the region's members with --join. When they have joined, run this command again to copy all data to the region, which then starts serving clients.",
+      "Add a region. First, run this command to register the region's name. Next, install the region's machines with the scripts from kvorum setup, or start its members by hand. When they have joined, run this command again to copy all data to the region, which then starts serving clients.",
     )
     .argument("<name>")
     .option("--witness", "add a witness, which only breaks ties between the other regions")
@@ -170,17 +170,18 @@ async function serving(terminal: Terminal, servers: readonly string[], name: str
 function report(terminal: Terminal, options: AddOptions, name: string, regions: Regions): void {
   if (options.json === true) return printJson(terminal, regions);
   const region = regions.find((each) => each.name === name);
-  terminal.out(
-    region === undefined
-      ? `${name} has been removed, and its members are stopping\n`
-      : `${name} is ${stateText(region)}${region.state === "announced" && options.yes === true ? " --yes" : ""}\n`,
-  );
+  if (region === undefined) return terminal.out(`${name} has been removed, and its members are stopping\n`);
+  terminal.out(`${name} is ${stateText(region)}\n`);
+  // Repeating the command keeps its options, such as --config and --yes.
+  if (region.state === "announced")
+    terminal.out(
+      `Next, run the script from kvorum setup on each of its machines, and then repeat this command with --wait.\nWithout such scripts, see "Change regions by hand" in docs/guides/change-regions.md\n`,
+    );
 }
 
-function stateText({ name, isWitness, state, other, hosts, hostsNeeded }: Regions[number]): string {
+function stateText({ isWitness, state, other, hosts, hostsNeeded }: Regions[number]): string {
   if (state === "syncing") return `receiving data from ${other}`;
   if (state === "leaving") return `handing data over to ${other}`;
   if (state === "serving") return isWitness ? "voting" : "serving clients";
-  const next = `start ${hostsNeeded - hosts} more with kvorum start --join, then: kvorum region add ${name}`;
-  return `accepting members (${hosts} of ${hostsNeeded} hosts have joined); ${next}`;
+  return `accepting members (${hosts} of ${hostsNeeded} hosts have joined) until kvorum region add is repeated`;
 }

@@ -227,7 +227,7 @@ class Boot implements StorageHandler {
       ]).join("; ");
       events.fatal(
         "topology-changed",
-        `the configuration has changed since this data directory was created: ${differences}; revert the configuration. To change a running cluster, use 'kvorum member', 'kvorum namespace' or 'kvorum start --join'`,
+        `the configuration has changed since this data directory was created: ${differences}; revert the configuration. To change a running cluster, use 'kvorum member' or 'kvorum namespace', or see docs/guides/resize.md#add-a-machine`,
       );
       return;
     }

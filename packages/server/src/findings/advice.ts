@@ -7,6 +7,9 @@ export type AdviceRow = AdminAnswers["ADVICE"][number];
 const HELD_ELSEWHERE =
   "Every partition has a replica on another member, but that replica may lack the latest writes.";
 
+/** A member does not know whether it was installed by a script or by hand, so no single command would be right. */
+const HOW_TO_ADD = 'see "Add a machine" in docs/guides/resize.md';
+
 /** Returns a paragraph that names the problem and the next step. Giving members up is suggested only if their data has other replicas. */
 export function adviceText(advice: AdviceRow): string {
   if ("lastCopies" in advice && advice.lastCopies !== undefined)
@@ -19,7 +22,7 @@ export function adviceText(advice: AdviceRow): string {
     case "remove-lost": {
       const members = entriesOf(advice.members);
       const name = members.length === 1 ? members.join() : "NAME";
-      return `${startText(members)} Replace or remove ${members.length === 1 ? "the member" : "a member"} only if it is permanently lost. To replace it, start a new member with --replace ${name}. To preview the data loss from removing it, run: kvorum member remove ${name} --lost`;
+      return `${startText(members)} Replace or remove ${members.length === 1 ? "the member" : "a member"} only if it is permanently lost. To replace it, see "Replace a failed machine" in docs/runbooks/member-down.md, or start a new member by hand with --replace ${name}. To preview the data loss from removing it, run: kvorum member remove ${name} --lost`;
     }
     case "abandon":
       return `Start ${advice.members.join(", ")}: too few members are available to vote on cluster changes. ${HELD_ELSEWHERE} You can force these members out of the cluster, but do so only if all of them are permanently lost. To preview the data loss, run: kvorum member abandon ${advice.members.join(" ")}`;
@@ -32,7 +35,7 @@ export function adviceText(advice: AdviceRow): string {
       const effect = left > replicas / 2 ? "" : ", so requests that need a quorum fail";
       const lack =
         left < replicas ? `: some keys have only ${left} of their ${replicas} replicas${effect}` : "";
-      return `Region ${region} has too few hosts${lack}. Add ${members}: kvorum start --config FILE --join HOST:PORT`;
+      return `Region ${region} has too few hosts${lack}. Add ${members}; ${HOW_TO_ADD}`;
     }
     case "await-repair":
       return `The data from ${advice.members.join(", ")} is being re-replicated. Some keys are under-replicated until this completes. To follow the progress: kvorum moves --wait`;
@@ -59,7 +62,7 @@ export function adviceText(advice: AdviceRow): string {
     case "low-disk":
       return `${advice.member} is nearly out of disk space. It still accepts writes, but moves, recovery, and repairs that need space there are paused, and so are restores and imports. They continue when there is space. Free up space or enlarge the disk. For other ways, see "Continue a paused copy" in docs/runbooks/disk.md`;
     case "free-disk":
-      return `${advice.member} is out of disk space and is rejecting new values. Only the emergency reserve (diskReserveBytes) is left. Free up space, delete keys, or add a member: kvorum start --config FILE --join HOST:PORT`;
+      return `${advice.member} is out of disk space and is rejecting new values. Only the emergency reserve (diskReserveBytes) is left. Free up space, delete keys, or add a member; ${HOW_TO_ADD}`;
     case "step-refused":
       return `${advice.member} cannot commit the next step of a cluster change and is retrying. The last error was ${advice.code}: ${advice.text}`;
   }
