@@ -100,6 +100,17 @@ test("the path to production has fewer than 6,000 words, including code and tabl
   expect(path.flatMap((page) => read(page).trim().split(/\s+/)).length).toBeLessThan(6_000);
 });
 
+test("a command next to the directory of kvorum setup says how to reach the cluster", () => {
+  // The guide for several regions exports the connection variables instead.
+  const blocks = pages
+    .filter((page) => !read(page).includes("export KVORUM_SERVER"))
+    .flatMap((page) => read(page).match(/^```sh$[^]*?^```$/gm) ?? [])
+    .filter((block) => block.includes("orchard/"));
+  const commands = blocks.flatMap((block) => block.match(/^kvorum (?!setup|certs).*/gm) ?? []);
+  expect(commands.length).toBeGreaterThan(5);
+  expect(commands.filter((command) => !/--config|--server/.test(command))).toEqual([]);
+});
+
 test("every alert names its runbook, and the index of runbooks agrees", () => {
   const annotated = read("docs/examples/alerts.yaml")
     .split("- alert: ")

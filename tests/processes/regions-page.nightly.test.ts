@@ -203,7 +203,7 @@ describe("three regions", NEEDS, () => {
     await destroy("asia");
     await soon(() => follow(block("region lost")));
     await expectAllData("us");
-    expect(await follow(block("region add au"))).toMatch(/au is serving clients$/);
+    expect(await machines.output(block("region add au"))).toMatch(/au is serving clients$/);
     await expectAllData("au");
     await untilHealthy();
     await expectToOutlast("eu", "au");
@@ -273,7 +273,7 @@ describe("two regions and a witness", NEEDS, () => {
     ]);
     expect(await follow("cat orchard/certs/eu-1.pem")).toBe(revoked);
     await followSetup("au/au-1 au/au-2 au/au-3");
-    await follow(block("default us,au"));
+    await machines.output(block("default us,au"));
     expect(await follow(block("backup/install.sh"))).toMatch(
       /stopped the backup of eu[^]*started the backup of us au/,
     );
@@ -304,8 +304,17 @@ describe("a cluster that began in one region", NEEDS, () => {
     await soon(async () => expect(await follow("kvorum status")).toContain("all 5 members are serving"));
     await follow("kvorum moves --wait");
     await followSetup("--policy merge us/us-1 us/us-2 us/us-3 --witness tie");
-    await follow(block("namespace set default"));
+    await machines.output(block("namespace set default"));
     await untilReply("us", "get greeting", "hello");
+  });
+
+  test("lets the user of the connect guide take a lock in database 1, with its old password", async () => {
+    await machines.output(blockWith(folder, ["guides/connect.md"], "user set shop"));
+    const password = await follow("cat shop.password");
+    const lock = `--user shop --pass ${password} --no-auth-warning -n 1 set lock:shop ann`;
+    await soon(async () => expect(await redis("eu", lock).catch(String)).toContain("NOPERM"));
+    await machines.output(block("user set shop"));
+    await untilReply("us", lock, "OK");
   });
 
   test("survives the loss of its first region, which then recovers", async () => {

@@ -93,8 +93,11 @@ function plannedNamespaces(
 function policySteps(options: ClusterFilesOptions, result: SetUpCluster, addsRegions: boolean): string[] {
   return plannedNamespaces(options, result).flatMap(({ name, policy }) => {
     const before = result.namespaces.find((each) => each.name === name);
-    if (before === undefined)
-      return addsRegions ? [`  kvorum namespace create ${name} --policy ${policy} --database 1`] : [];
+    const creation = [
+      `  kvorum namespace create ${name} --policy ${policy} --database 1`,
+      `An application's own user cannot access ${name} until you allow it; see "Grow from one region" in docs/guides/change-regions.md`,
+    ];
+    if (before === undefined) return addsRegions ? creation : [];
     const change = `  kvorum namespace set ${name} --policy ${policy}   # read the preview, then add --yes`;
     return before.policy === policy ? [] : [change];
   });
