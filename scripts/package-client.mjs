@@ -36,7 +36,9 @@ try {
   /** @type {unknown} */
   const manifest = JSON.parse(readFileSync(join(dist, "..", "package.json"), "utf8"));
   const entry = { types: "./dist/index.d.ts", default: "./dist/index.js" };
-  const packed = Object.assign({}, manifest, { version, exports: { ".": entry } });
+  // Older tools ignore `exports`, as does TypeScript with `moduleResolution: node10`.
+  const fields = { version, main: entry.default, types: entry.types, exports: { ".": entry } };
+  const packed = Object.assign({}, manifest, fields);
   writeFileSync(join(stage, "package.json"), `${JSON.stringify(packed, null, 2)}\n`);
 
   mkdirSync(target, { recursive: true });

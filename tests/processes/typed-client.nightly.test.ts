@@ -348,6 +348,10 @@ describe("with three members", () => {
       const options =
         "--strict --allowJs --checkJs --module nodenext --target es2023 --types node --outDir out";
       expect(await printed(folder, compiler, ...options.split(" "), "page.ts", "cart.mjs")).toBe("");
+      // Tools that ignore `exports` find the same files.
+      const manifest = readFileSync(join(folder, "node_modules/@kvorum/client/package.json"), "utf8");
+      const { main, types, exports } = JSON.parse(manifest) as Record<string, unknown>;
+      expect(exports).toEqual({ ".": { default: main, types } });
 
       const promised = [...code.matchAll(/console\.log.*\/\/ (.*\n)/g)].map(([, line]) => line).join("");
       expect(await printed(folder, "out/page.js")).toBe(promised);
