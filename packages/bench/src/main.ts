@@ -5,7 +5,7 @@ import { addCompare } from "./commands/compare.ts";
 import { addCopy } from "./commands/copy.ts";
 import { addEvidence } from "./commands/evidence.ts";
 import { addFaults } from "./commands/faults.ts";
-import { addAvailability, addMembers } from "./commands/members.ts";
+import { addAvailability, addHotKey, addMembers } from "./commands/members.ts";
 import { addScale } from "./commands/scale.ts";
 import { BenchFailure, EXIT } from "./processes/failure.ts";
 import { progress } from "./processes/progress.ts";
@@ -45,6 +45,7 @@ addScale(program);
 addCopy(program);
 addMembers(program);
 addAvailability(program);
+addHotKey(program);
 
 // Turn signals into a normal exit, so that the exit hook removes the work directory. The servers stop when this process ends.
 for (const signal of ["SIGINT", "SIGTERM"] as const) process.once(signal, () => process.exit(130));

@@ -1,7 +1,8 @@
-/** `npm run bench -- members` and `availability`: the real core in the simulator, in a large cluster and under single faults. */
+/** `npm run bench -- members`, `availability` and `hot-key`: the benchmarks that run the real core in the simulator. */
 import type { Command } from "commander";
 import { AVAILABILITY_HEADS, availabilityRows } from "../members/availability.ts";
 import { memberRows, zoneLossRows } from "../members/growth.ts";
+import { HOT_KEY_HEADS, hotKeyRows } from "../members/hot-key.ts";
 import { OUTAGE_HEADS, outageRows } from "../faults/region-outages.ts";
 import { progress } from "../processes/progress.ts";
 import { markdownTable } from "../report/markdown.ts";
@@ -16,6 +17,7 @@ interface MembersFlags extends CommonFlags {
 }
 
 const MEMBERS = { full: 324, quick: 36 };
+const HOT_KEY_SIZES = { full: [3, 6, 12, 24, 48], quick: [3, 12] };
 
 export function addMembers(program: Command): void {
   program
@@ -54,8 +56,23 @@ export function addAvailability(program: Command): void {
     });
 }
 
+export function addHotKey(program: Command): void {
+  program
+    .command("hot-key")
+    .description("count the reads per second of one hot key in clusters of growing size, in the simulator")
+    .option("--write", "write the table into docs/concepts/dynamo.md")
+    .action((_own: unknown, command: Command) => {
+      const flags = command.optsWithGlobals<MembersFlags>();
+      const sizes = flags.quick === true ? HOT_KEY_SIZES.quick : HOT_KEY_SIZES.full;
+      print("hot-key", HOT_KEY_HEADS, hotKeyRows(sizes), flags);
+    });
+}
+
+/** The number of columns with text at the left of each table. */
+const LABELS = { members: 2, availability: 1, outages: 2, "hot-key": 0 };
+
 function print(
-  name: "members" | "availability" | "outages",
+  name: keyof typeof LABELS,
   heads: readonly string[],
   measured: Iterable<string[]>,
   flags: MembersFlags,
@@ -66,7 +83,7 @@ function print(
     progress(row.join(": "));
   }
   const run = { kind: name, at: new Date().toISOString(), rows };
-  const text = `${run.at.slice(0, 10)}.\n\n${markdownTable(heads, name === "availability" ? 1 : 2, rows)}\n`;
+  const text = `${run.at.slice(0, 10)}.\n\n${markdownTable(heads, LABELS[name], rows)}\n`;
   if (flags.write === true && name !== "members") writeTable(name, text);
   deliver(run, text, flags);
 }

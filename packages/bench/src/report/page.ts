@@ -11,6 +11,7 @@ const PAGES = {
   "shared-cores": "docs/contributing/benchmarks.md",
   overview: "README.md",
   availability: "docs/contributing/benchmarks.md",
+  "hot-key": "docs/concepts/dynamo.md",
   outages: "docs/contributing/benchmarks.md",
 };
 
