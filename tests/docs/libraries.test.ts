@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { LIBRARIES, pinnedVersionOf } from "../processes/libraries.fixture.ts";
 
 test("the libraries page lists the pinned versions", () => {
-  expect(LIBRARIES).toHaveLength(24);
+  expect(LIBRARIES).toHaveLength(25);
   const pinned = LIBRARIES.filter(({ language }) => language.pins !== undefined);
   expect(pinned.filter((library) => library.documented !== pinnedVersionOf(library))).toEqual([]);
 });

@@ -96,6 +96,23 @@ const CHECKS = {
     };
   },
 
+  async "@keyv/valkey"() {
+    const [{ default: Keyv }, { default: KeyvValkey }] = [await import("keyv"), await import("@keyv/valkey")];
+    const open = (url, options) =>
+      new Keyv(new KeyvValkey(url, { connectTimeout: HOUR_MS, ...options }), { namespace: "valkey" });
+    const [here, there] = urls.map((url) => open(url, { useRedisSets: false }).on("error", console.error));
+    const unconfigured = open(firstUrl, {});
+    return async (keys) => {
+      const [a, b, c] = keys;
+      same([await unconfigured.set(a, 1), await unconfigured.get(a)], [false, undefined]);
+      await each(keys, (key) => here.set(key, { key }, HOUR_MS));
+      same(await each(keys, (key) => there.get(key)), [{ key: a }, { key: b }, { key: c }]);
+      same([await here.delete(a), await there.has(a), await there.has(b)], [true, false, true]);
+      await here.clear();
+      same(await there.get(c), undefined);
+    };
+  },
+
   async "cache-manager"() {
     const { createCache } = await import("cache-manager");
     const [here, there] = await each(urls, async (url) =>

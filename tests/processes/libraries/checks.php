@@ -80,6 +80,10 @@ $checks = [
         same([$here->forget($a), $there->add($a, 1, HOUR), $here->add($a, 2, HOUR)], [true, true, false]);
         same([$here->increment($a, 5), $there->decrement($a), $here->pull($b), $there->has($b)], [6, 5, ['b'], false]);
         same([$here->remember($b, HOUR, fn () => 'x'), $there->remember($b, HOUR, fn () => 'y')], ['x', 'x']);
+        $here->tags($c)->put($a, 'tagged', HOUR);
+        same($there->tags($c)->get($a), 'tagged');
+        $here->tags($c)->flush();
+        same($there->tags($c)->get($a), null);
         $here->flush();
         same($there->get($c), null);
     },
