@@ -1,6 +1,6 @@
 /**
  * Places all partitions on a given set of members. This is a pure function, so every member computes the same result,
- * in whatever order the members were listed.
+ * in whatever order the members were listed. Each member gets many small partitions, which serve as Dynamo's virtual nodes.
  *
  * Guarantees: the replicas of a partition are on distinct members and hosts and in min(copies, zones) distinct zones,
  * and the same holds for every prefix of its list. Each member's replica count is within 1 of its fair share

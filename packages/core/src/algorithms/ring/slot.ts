@@ -1,6 +1,7 @@
 /**
  * Maps a key to one of 16,384 slots, exactly as Redis Cluster does (Redis Cluster specification, "Key distribution
- * model" and "Hash tags"), so that every Redis Cluster client can route kvorum's keys.
+ * model" and "Hash tags"), so that every Redis Cluster client can route kvorum's keys. The slots are the ring of consistent hashing:
+ * a key's slot never changes, and a new member takes over whole ranges of slots (`allocator.ts`).
  */
 import type { Bytes } from "../../base/bytes.ts";
 
