@@ -27,7 +27,7 @@ ARG NODE_IMAGE
 ARG REVISION=""
 ARG SOURCE=""
 LABEL org.opencontainers.image.title="kvorum" \
-  org.opencontainers.image.description="A highly available, Redis-compatible key-value store" \
+  org.opencontainers.image.description="A Dynamo-style key-value store that speaks the Redis protocol" \
   org.opencontainers.image.version="1.0.0-dev" \
   org.opencontainers.image.licenses="Apache-2.0" \
   org.opencontainers.image.revision="${REVISION}" \

@@ -31,7 +31,7 @@ async function piped(input: string | Buffer, ...words: string[]): Promise<string
 }
 
 describe("redis-cli", needs("redis-tools"), () => {
-  test("runs the README's examples", async () => {
+  test("runs Redis and KV commands, in each of its modes", async () => {
     expect(await cli(1, "set", "greeting", "hello")).toBe("OK");
     expect(await cli(3, "get", "greeting")).toBe("hello");
     expect(await cli(2, "-c", "get", "greeting")).toBe("hello");

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: kvorum
-description: A highly available, Redis-compatible key-value store
+description: A Dynamo-style key-value store that speaks the Redis protocol
 keywords: [redis, key-value, database, high-availability, active-active]
 type: application
 version: 1.0.0-dev

@@ -129,7 +129,7 @@ function asksCluster(command: Command): boolean {
 /** Declares all commands. `done` receives the exit code of a command that has one other than 0. */
 export function commandTable(terminal: Terminal, done: (code: ExitCode) => void): Command {
   const program = new Command("kvorum")
-    .description("A Redis-compatible key-value store that keeps accepting writes when machines fail")
+    .description("A Dynamo-style key-value store that speaks the Redis protocol")
     .version(RELEASE, "--version")
     .helpOption("-h, --help", "show help")
     .configureHelp({ subcommandTerm: termOf })
