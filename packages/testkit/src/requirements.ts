@@ -56,6 +56,10 @@ const REQUIREMENTS = {
     needsRoot: true,
   },
   kubernetes: programs(condaForge("kubernetes-server and kubernetes-client"), "kube-apiserver", "kubectl"),
+  memtier: programs(
+    "install a release of memtier_benchmark, as docs/guides/benchmark.md says",
+    "memtier_benchmark",
+  ),
   mounts: {
     probe: "unshare --mount mount -t tmpfs none /mnt",
     advice: `be root (in a container: a privileged one), and ${debian("mount util-linux")}`,
@@ -98,6 +102,10 @@ const REQUIREMENTS = {
     needsRoot: true,
   },
   "valkey-server-9": programs(`${condaForge("valkey-server=9")} as valkey-server-9`, "valkey-server-9"),
+  ycsb: {
+    probe: 'command -v java && test -x "$YCSB_HOME/bin/ycsb.sh"',
+    advice: `${debian("default-jdk-headless")}, unpack the release of YCSB that docs/guides/benchmark.md names, and set YCSB_HOME`,
+  },
 } satisfies Record<string, Requirement>;
 
 type Name = keyof typeof REQUIREMENTS;
