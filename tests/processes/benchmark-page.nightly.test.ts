@@ -10,7 +10,7 @@ const page = read("docs/guides/benchmark.md");
 /** Runs the section's blocks, and returns their output. memtier_benchmark and YCSB report errors only there. */
 async function follow(site: Site, heading: string): Promise<string> {
   const { code, output } = await runExample(site, `set -e\n${blocksOf(page, heading).join("")}`);
-  expect(code, output).toBe(0);
+  expect({ code, output }).toMatchObject({ code: 0 });
   expect(output).not.toMatch(/error (response|from)|Return=ERROR|exception|failed|warning/i);
   return output;
 }
