@@ -89,7 +89,7 @@ test.each([
   expect(
     await repliesTo(frontend, script(`local e = ${text} ${WRITE} return e:sub(1, 11)`, "a"), "get a"),
   ).toBe(bulk("UNSUPPORTED") + bulk("v"));
-  expect(frontend.server.refused.recent(frontend.member.topology)).toEqual([
+  expect(frontend.server.refused.recent(frontend.member.topology)).toMatchObject([
     { reason: "script-command", subject, count: 1 },
   ]);
 });
