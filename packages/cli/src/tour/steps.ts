@@ -243,7 +243,7 @@ async function antiEntropy(stage: Stage): Promise<void> {
   const after = await stage.until(
     "an exchange repairs a key",
     exchanges,
-    ({ repaired }) => repaired > before.repaired,
+    ({ repaired, isInSync }) => repaired > before.repaired && isInSync,
   );
   await explain(stage, key, "member-3 receives the key", ({ equal }) => equal);
   await stage.kvorum("exchanges", /^member-(2 +member-3|3 +member-2)/);
@@ -440,6 +440,7 @@ async function exchangesBetween(stage: Stage, a: number, b: number) {
   const rows = answers.flatMap(({ value }) => value.exchanges).filter(({ peer }) => peer === a || peer === b);
   return {
     partitions: rows[0]?.partitions ?? 0,
+    isInSync: rows.every(({ inSync, partitions }) => inSync === partitions),
     different: sum(rows.map(({ different }) => different)),
     repaired: sum(rows.map(({ repaired }) => repaired)),
     bytes: sum(rows.map(({ bytes }) => bytes)),
