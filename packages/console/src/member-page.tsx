@@ -160,7 +160,11 @@ function Storage({ status: { process, tombstoneGc } }: StatusProps): JSX.Element
             note={`${sizeText(compaction?.pendingBytes)} left to rewrite`}
           />
           <Figure label="Table files" value={sizeText(compaction?.tableBytes)} note="in RocksDB" />
-          <Figure label="Tombstones" value={countText(tombstoneGc.waiting)} note="waiting to be purged" />
+          <Figure
+            label="Tombstones"
+            value={countText(tombstoneGc.waiting)}
+            note="that this member is to purge"
+          />
         </dl>
       </Card>
     </>

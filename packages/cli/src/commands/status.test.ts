@@ -53,6 +53,7 @@ const healthy: StatusRow = {
   replication: {
     partitions: 256,
     underReplicated: 0,
+    withoutMajority: 0,
     hintTargets: [],
     comparedAgeMs: 0,
     exchanges: 0,
@@ -135,7 +136,7 @@ describe("errors", () => {
       seen(2, { peers: [peer(1), down(3)] }),
       seen(3, { peers: [down(1), down(2)] }),
     ];
-    expect(healthOf(alone).errors).toEqual(["m3 and m1, m2 cannot reach each other"]);
+    expect(healthOf(alone).errors).toEqual(["m3 is cut off from m1, m2"]);
     expect(healthOf([seen(1, { peers: [down(2)] }), seen(2)]).errors).toEqual(["m1 cannot reach m2"]);
   });
 
@@ -339,7 +340,7 @@ describe("the text output", () => {
       "",
       "  error: m1 is not responding at 10.0.0.1:7400, and m2 cannot reach it",
       "",
-      "  pending hints:  0",
+      "  pending hints:  0 at the members that respond",
       "  under-replicated partitions: 0 of 256",
       "  all replicas last compared:  no peers",
       "",
@@ -372,6 +373,15 @@ describe("the text output", () => {
     const now = [seen(1, { process, counters: { ...healthy.counters, gets: 600 } })];
     expect(statusText(now, healthOf(now), { before: [seen(1)] })).toMatch(/ 1m 42s +50 +0 /);
     expect(statusText([seen(1)], healthOf([seen(1)]), { before: now })).toMatch(/ 1m 40s +5\.0 +0\.25 /);
+  });
+
+  test("says when partitions have no majority, and that silent members may have hints", () => {
+    const replication = { ...healthy.replication, underReplicated: 256, withoutMajority: 256 };
+    const text = statusText([seen(1, { replication }), gone(2), gone(3)], { errors: [], warnings: [] });
+    expect(spaced(text).slice(2, 4)).toEqual([
+      "  pending hints:  0 at the members that respond",
+      "  under-replicated partitions: 256 of 256, and 256 have no majority",
+    ]);
   });
 
   test("sums up hints, takes the oldest comparison, and names the regions if there are several", () => {

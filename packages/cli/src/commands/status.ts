@@ -216,16 +216,19 @@ export function statusText(
 
 function replicationText(seen: readonly ObservedMember[]): string {
   if (seen.every(({ status }) => status === null)) return "";
-  const { hints, hintTargets, partitions, underReplicated, comparedAgeMs, regionBacklog } =
-    replicationOf(seen);
+  const replication = replicationOf(seen);
+  const { hints, hintTargets, partitions, underReplicated, comparedAgeMs, regionBacklog } = replication;
+  const partial = replication.unreported === 0 ? "" : " at the members that respond";
+  const lost =
+    replication.withoutMajority === 0 ? "" : `, and ${replication.withoutMajority} have no majority`;
   const backlog = ({ keys, bytes, oldestMs }: typeof hints, targets = ""): string =>
     keys === 0
       ? "0"
       : `${`${keys} ${targets}`.trim()} (${bytesText(bytes)}, oldest ${durationText(oldestMs)})`;
   const lines = {
-    "pending hints": backlog(hints, targetsText(hintTargets)),
+    "pending hints": backlog(hints, targetsText(hintTargets)) + (hints.keys === 0 ? partial : ""),
     ...(hasRegions(seen) && { "pending for other regions": backlog(regionBacklog) }),
-    "under-replicated partitions": `${underReplicated} of ${partitions}`,
+    "under-replicated partitions": `${underReplicated} of ${partitions}${lost}`,
     "all replicas last compared": `${comparedText(comparedAgeMs)}${hasRegions(seen) ? " (within each region)" : ""}`,
   };
   return `${Object.entries(lines)

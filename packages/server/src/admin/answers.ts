@@ -257,6 +257,7 @@ const status = z.object({
   replication: z.object({
     partitions: number,
     underReplicated: number,
+    withoutMajority: number,
     hintTargets: list(text),
     comparedAgeMs: number.nullable(),
     exchanges: number,
@@ -436,6 +437,7 @@ const overview = z.object({
     hintTargets: texts,
     partitions: number,
     underReplicated: number,
+    withoutMajority: number,
     comparedAgeMs: number.nullable(),
     regionBacklog: backlog,
     unreported: number,

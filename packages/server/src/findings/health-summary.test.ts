@@ -29,6 +29,12 @@ function said(
 const HEALTHY = "ok: All keys are readable and writable; one more member can fail safely.";
 const TIGHT = "warning: All keys are readable and writable, but no further member failure can be tolerated.";
 
+test("a broken link is a warning, because the members at its ends may lose their quorum", () => {
+  expect(said(cluster(4), [], { hasBrokenLinks: true })).toBe(
+    "warning: Some members cannot reach each other.",
+  );
+});
+
 test.each([
   [3, [], HEALTHY],
   [3, [2], TIGHT],

@@ -26,6 +26,8 @@ export interface ClusterObservation {
   readonly isSplitBrain?: boolean;
   /** Whether so few members answer that `self` may be the one that is cut off. */
   readonly isMinority?: boolean;
+  /** Whether some of the members that answer cannot reach each other. */
+  readonly hasBrokenLinks?: boolean;
   readonly answering: ReadonlySet<MemberId>;
   /** The members that answer and count in quorums. */
   readonly serving: ReadonlySet<MemberId>;
@@ -45,6 +47,12 @@ interface Margin {
 }
 
 const ALL_HEALTHY = "All keys are readable and writable";
+const BROKEN_LINKS: HealthSummary = {
+  level: "warning",
+  text: "Some members cannot reach each other.",
+  detail:
+    "Requests can fail at those members, especially if another member fails. Check the network between them.",
+};
 const NUMBERS = ["", "one more member", "two more members", "three more members"];
 
 /** Slow members get a warning of their own, because it is not known yet whether they have failed. */
@@ -115,6 +123,7 @@ function summaryOf(topology: Topology, known: ClusterObservation): HealthSummary
   if (unreachable.length > 0) return partitionedSummary(name, reached, unreachable);
   const takeover = takeoverSummary(topology);
   if (takeover !== null) return takeover;
+  if (known.hasBrokenLinks === true) return BROKEN_LINKS;
   if (spare > 0)
     return {
       level: "ok",

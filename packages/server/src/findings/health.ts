@@ -263,7 +263,7 @@ export function isSilentLink(link: Link): boolean {
  * Describes broken links between members that do answer the CLI. Each is reported once, under the member with the most
  * broken links.
  */
-function silentLinks(seen: readonly ObservedMember[], links: RegionLinks): string[] {
+export function silentLinks(seen: readonly ObservedMember[], links: RegionLinks): string[] {
   const regionOf = new Map(
     seen.flatMap(({ member, status }) => (status === null ? [] : [[member.name, member.region]])),
   );
@@ -284,7 +284,7 @@ function silentLinks(seen: readonly ObservedMember[], links: RegionLinks): strin
   );
   for (const name of byCuts) {
     const both = [...(missing.get(name) ?? [])].filter((other) => missing.get(other)?.has(name) === true);
-    if (both.length > 0) found.push(`${name} and ${both.join(", ")} cannot reach each other`);
+    if (both.length > 0) found.push(`${name} is cut off from ${both.join(", ")}`);
     for (const other of both) {
       missing.get(name)?.delete(other);
       missing.get(other)?.delete(name);

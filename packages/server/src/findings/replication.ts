@@ -20,6 +20,7 @@ export function replicationOf(seen: readonly ObservedMember[]): Replication {
     hintTargets: [...new Set(views.flatMap(({ hintTargets }) => hintTargets))].slice(0, NAMED_MAX + 1),
     partitions: best?.partitions ?? 0,
     underReplicated: best?.underReplicated ?? 0,
+    withoutMajority: best?.withoutMajority ?? 0,
     comparedAgeMs: agesMs.length === 0 || agesMs.length < views.length ? null : Math.max(...agesMs),
     regionBacklog: totalOf(statuses.flatMap(({ maintenance }) => maintenance.regions)),
     unreported: seen.length - statuses.length,

@@ -8,6 +8,8 @@ export interface ReplicationStatus {
   /** The partitions of all regions, and those with a replica that does not serve, as far as this member can see. */
   readonly partitions: number;
   readonly underReplicated: number;
+  /** The under-replicated partitions that have no majority of their replicas left. */
+  readonly withoutMajority: number;
   /** The names of the members for which this one keeps the most hints. */
   readonly hintTargets: readonly string[];
   /**
@@ -29,16 +31,20 @@ export function replicationStatus(topology: Topology, status: MemberStatus): Rep
   ]);
   let partitions = 0;
   let underReplicated = 0;
+  let withoutMajority = 0;
   for (const { preferenceLists } of fromAll(topology))
     for (const { replicas } of preferenceLists) {
       if (replicas.length > 0) partitions++;
-      if (unavailable.size > 0 && replicas.some((id) => unavailable.has(id))) underReplicated++;
+      const missing = unavailable.size === 0 ? 0 : replicas.filter((id) => unavailable.has(id)).length;
+      if (missing > 0) underReplicated++;
+      if (missing > 0 && 2 * missing >= replicas.length) withoutMajority++;
     }
   const isCompared = exchanges.every((each) => each.inSync === each.partitions);
   const all = [...exchanges, ...regions];
   return {
     partitions,
     underReplicated,
+    withoutMajority,
     hintTargets: hints
       .filter(({ references, copies }) => references + copies > 0)
       .toSorted((a, b) => b.bytes - a.bytes)

@@ -139,13 +139,13 @@ test("a dead region is one error", () => {
 });
 
 test.each([
-  { isolated: [], underReplicated: 0 },
-  { isolated: [1], underReplicated: 16 },
-  { isolated: [1, 2, 3, 9], underReplicated: 32 },
-])("the partitions of the members $isolated are under-replicated", ({ isolated, underReplicated }) => {
+  { isolated: [], underReplicated: 0, withoutMajority: 0 },
+  { isolated: [1], underReplicated: 16, withoutMajority: 0 },
+  { isolated: [1, 2, 3, 9], underReplicated: 32, withoutMajority: 16 },
+])("the partitions of the members $isolated are under-replicated", ({ isolated, ...counts }) => {
   expect(consoleAt(4, isolating(...isolated)).replication).toMatchObject({
     partitions: 48,
-    underReplicated,
+    ...counts,
     unreported: isolated.length,
     hintTargets: ["member-2"],
     // One of the canned partitions has never been compared.

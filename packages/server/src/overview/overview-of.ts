@@ -17,6 +17,7 @@ import {
   minorityView,
   responds,
   serves,
+  silentLinks,
 } from "../findings/health.ts";
 import { joiningAmong } from "../findings/joining.ts";
 import { healthSummaryOf } from "../findings/health-summary.ts";
@@ -71,6 +72,7 @@ export function overviewOf(
     slow: ids((one) => one.isAvoided && serves(one)),
     full,
     isMinority,
+    hasBrokenLinks: silentLinks(seen, placement.links).length > 0,
   });
   const { errors, next, warnings, refused, progress, ok } = findingsOf(
     seen,
