@@ -189,10 +189,12 @@ function rowsThatDiffer(code: CoreCode): Problems {
   if (!answer.isHeld) throw new Error("the increment is not chosen");
   c.isolate([1]);
   answer.release();
-  c.connect([2, 3]);
-  c.wipe(3);
-  c.until("the older row", () => c.rowsOf(3).has(c.key));
   c.connect([1, 2, 3]);
+  c.wipe(3);
+  c.until("a row", () => c.rowsOf(3).has(c.key));
+  const [copied, older] = [3, 2].map((member) => c.rowsOf(member).get(c.key)?.accepted.clock);
+  if (copied !== older) throw new Error("the newer row arrives first");
+  c.awaitRecovery(3);
   return c.checkCounter([2, 3]);
 }
 

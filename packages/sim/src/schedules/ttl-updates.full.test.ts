@@ -353,7 +353,9 @@ testPlanted([
   {
     bug: "EXPIRE bypasses Paxos",
     problem: /EXEC: "OK", not "CONDITION"/,
-    patches: [patch("coordinator/coordinator.ts", 'kind === "expire" && w === QUORUM', "false")],
+    patches: [
+      patch("coordinator/coordinator.ts", "w === QUORUM && placement.decidesHere(namespace)", "false"),
+    ],
     run: onOneKey(readAfterExpireDuringTransaction),
   },
   {
