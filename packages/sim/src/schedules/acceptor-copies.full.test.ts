@@ -158,7 +158,8 @@ function failedExchange(code: CoreCode): Problems {
   const digests = c.hold(3, [1, 2], /PartitionDigests/);
   c.wipe(3);
   c.until("the exchange", () => digests.isHeld);
-  c.sim.pass(35_000);
+  // The first exchange begins before the fence, and copies no rows. The second one has to time out too.
+  c.sim.pass(65_000);
   digests.release();
   c.awaitRecovery(3);
   const whole = [...c.rowsOf(3).values()].filter(({ record }) => record.length > 0);
