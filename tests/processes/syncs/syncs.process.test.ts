@@ -119,7 +119,7 @@ async function writeUnsynced(client: Redis): Promise<void> {
 async function backUp(tracer: Tracer, server: string, write: () => Promise<void>): Promise<Call[]> {
   const first = slotOf(Buffer.from("a")) & ~63;
   const slots = `${first}-${first + 63}`;
-  const line = `backup run --server ${server} --to ./backups/archive --slots ${slots} --every 1s --keep 10s`;
+  const line = `backup run --server ${server} --to ./backups/archive --workers 256 --machine ${first / 64 + 1}/256 --every 1s --keep 10s`;
   const backup = tracer.start(line, SLOW);
   await backup.says("the backup is complete");
   const folder = join(tracer.root, "backups", "archive", `region-1.${slots}`, "snapshots");

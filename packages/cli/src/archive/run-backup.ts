@@ -1,11 +1,16 @@
 /** `kvorum backup run`: backs up a region until the process is stopped, and runs a daily restore test if it can read the archive. */
 import { randomInt } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 import {
   BACKUP_PREFIX,
   Backup,
   type BackupHost,
   type RestoreTestResult,
-  SLOTS,
+  type BackupDeps,
+  type Share,
+  WHOLE,
+  slotsOfWorker,
+  workersText,
   type SlotRange,
   type RetentionSetting,
   bucketStart,
@@ -25,24 +30,26 @@ import type { RegionLink } from "../client/region-link.ts";
 import { awaited, promised } from "../client/tasks.ts";
 import { exactText, shownBytes } from "../output/printable.ts";
 import { type ConfirmationOptions, confirm } from "../shell/confirmation.ts";
-import { Failure, usage, errorMessageOf } from "../shell/failure.ts";
+import { EXIT, Failure, errorMessageOf } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { blobsAt } from "./blobs.ts";
 import { hostOf, regionOf, withSpill } from "./host.ts";
 import { readKeyFile } from "./keys.ts";
 import { type OpenArchive, prepareArchive } from "./open-archive.ts";
 import { ALL_SLOTS, periodText } from "./periods.ts";
+import { type WorkerOptions, localWorkers, withWorkers } from "./worker-processes.ts";
 
-export interface RunOptions extends ConfirmationOptions {
+export interface RunOptions extends ConfirmationOptions, WorkerOptions {
   readonly to: string;
   readonly keep?: number;
   readonly every: number;
-  readonly slots?: SlotRange;
   readonly identity?: string;
   readonly json?: boolean;
 }
 
-const SLOTS_PER_SHARD = 64;
+type Logger = BackupHost["events"]["event"];
+
+const RESTART_MS = 5_000;
 const RESTORE_TEST_EVERY_MS = 86_400_000;
 const RESTORE_TEST_RETRY_MS = 600_000;
 const NAMED_MAX = 5;
@@ -63,51 +70,91 @@ export async function serversInFirstRegion(servers: readonly string[]): Promise<
 
 /** Ends only by rejecting. */
 export async function runBackup(link: RegionLink, options: RunOptions, terminal: Terminal): Promise<void> {
-  const { slots = ALL_SLOTS, every: everyMs } = options;
-  if (slots.first % SLOTS_PER_SHARD !== 0 || (slots.last + 1) % SLOTS_PER_SHARD !== 0)
-    throw usage(`--slots must cover whole blocks of ${SLOTS_PER_SHARD} slots, such as 0-8191 or 8192-16383`);
+  // The options are checked before they can become part of a new archive.
+  if (options.workers !== undefined) localWorkers(options.workers, options);
   const blobs = await blobsAt(options.to, terminal.env);
   const { cluster } = await link.topology();
   const keys = await readKeyFile(options.identity);
-  const { clusterId } = link.cluster;
-  const archive = await prepareArchive(blobs, { cluster, clusterId }, keys);
-  const retention = await chooseRetention(archive, options, link.nowMs());
-  const stream = { region: link.cluster.region, slots };
-  const coversAllSlots = slots.last - slots.first + 1 === SLOTS;
-  const reader = `${BACKUP_PREFIX}${archive.manifest.id}${coversAllSlots ? "" : `.${slots.first}-${slots.last}`}`;
-  // A page is read and the backup is registered here first, so that a permission error ends the command instead of being retried.
-  await link.withRetries(() =>
-    link.export({ from: bucketStart(slots.last, 0, 0), lastSlot: slots.last, namespace: 0 }),
-  );
-  await link.withRetries(() => link.admin("ADD-BACKUP", reader, stream.region));
-  const event: BackupHost["events"]["event"] = (level, name, text, fields) => {
+  const { clusterId, region } = link.cluster;
+  const archive = await prepareArchive(blobs, { cluster, clusterId }, keys, options);
+  const { id, workers: count } = archive.manifest;
+  const reader = BACKUP_PREFIX + id;
+  const jobOf = (worker: Share) => ({
+    backUp: (retention: RetentionSetting) =>
+      runWorker(
+        link,
+        archive,
+        { worker, reader, retention, everyMs: options.every },
+        loggerOf(terminal, options, worker),
+      ),
+  });
+  await withWorkers(localWorkers(count, options), jobOf, terminal, async ({ workers }) => {
+    const event = loggerOf(terminal, options, WHOLE);
+    const slots = slotsOfWorker(workers[0] ?? WHOLE, ALL_SLOTS, archive.shards);
+    const retention = await chooseRetention(archive, options, link.nowMs());
+    // A page is read and the backup is registered here first, so that a permission error ends the command instead of being retried.
+    await link.withRetries(() =>
+      link.export({ from: bucketStart(slots.last, 0, 0), lastSlot: slots.last, namespace: 0 }),
+    );
+    await link.withRetries(() => link.admin("ADD-BACKUP", reader, region));
+    const how = `${archive.isEncrypted ? ", encrypted" : ""}${count === 1 ? "" : `, with ${workersText(workers)}`}`;
+    event(
+      "info",
+      "backup-started",
+      `backup ${id} is archiving region ${region} of ${cluster} to ${archive.url}${how}, and keeps ${durationText(retention.keepMs)} of history`,
+      {},
+    );
+    if (archive.warning !== null) event("warn", "backup-unauthenticated", archive.warning, {});
+    if (workers.length === 1) return workers[0]?.call("backUp", retention);
+    return Promise.race(workers.map((worker) => keepRunning(() => worker.call("backUp", retention), event)));
+  });
+}
+
+/** Restarts a worker that has died or lost its connections, so that the others keep running. Any other failure ends the command. */
+async function keepRunning(run: () => Promise<void>, event: Logger): Promise<void> {
+  for (; ; await sleep(RESTART_MS)) {
+    const error = await run().catch((cause: unknown) => cause);
+    if (!(error instanceof Failure) || (error.code !== "WORKER" && error.exitCode !== EXIT.unreachable))
+      throw error;
+    event(
+      "warn",
+      "backup-worker-restarted",
+      `${error.message}; restarting it in ${durationText(RESTART_MS)}`,
+      {},
+    );
+  }
+}
+
+function loggerOf(terminal: Terminal, options: RunOptions, worker: Share): Logger {
+  const [prefix, own] =
+    worker.count === 1 ? ["", {}] : [`${workersText([worker])}: `, { worker: worker.number }];
+  return (level, name, text, fields) => {
     const time = exactText(Date.now());
     const line =
       options.json === true
-        ? `${JSON.stringify({ time, level, event: name, text, ...fields })}\n`
-        : `${time} ${level} ${text}\n`;
+        ? `${JSON.stringify({ time, level, event: name, text, ...own, ...fields })}\n`
+        : `${time} ${level} ${prefix}${text}\n`;
     terminal.out(line);
     // A backup must outlive its log, but its events must not be lost in silence.
     terminal.sync().catch((error: unknown) => terminal.err(`kvorum: ${errorMessageOf(error)}; ${line}`));
   };
-  const how = archive.isEncrypted ? ", encrypted" : "";
-  event(
-    "info",
-    "backup-started",
-    `backup ${archive.manifest.id} is archiving region ${stream.region} of ${cluster} to ${archive.url}${how}, and keeps ${durationText(retention.keepMs)} of history`,
-    {},
-  );
-  if (archive.warning !== null) event("warn", "backup-unauthenticated", archive.warning, {});
+}
+
+async function runWorker(
+  link: RegionLink,
+  archive: OpenArchive,
+  deps: Pick<BackupDeps, "worker" | "reader" | "retention" | "everyMs">,
+  event: Logger,
+): Promise<void> {
+  const slots = slotsOfWorker(deps.worker, ALL_SLOTS, archive.shards);
   const ended = new AbortController();
   const host = hostOf({ event }, ended.signal);
   const backup = new Backup({
+    ...deps,
     region: regionOf(link),
     archive,
     host,
-    stream,
-    reader,
-    retention,
-    everyMs,
+    stream: { region: link.cluster.region, slots },
     onAudited: () => archive.repair(),
   });
   try {

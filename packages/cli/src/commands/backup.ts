@@ -12,7 +12,6 @@ import {
   type KeyOptions,
   duration,
   instant,
-  slotRange,
   withCommonOptions,
 } from "../shell/options.ts";
 import type { Terminal } from "../shell/terminal.ts";
@@ -22,12 +21,17 @@ import {
   identityOption,
   withArchiveOptions,
   withLink,
+  withWorkerOptions,
 } from "./archive-options.ts";
 import { serversToAsk } from "./servers.ts";
 
 export function addBackup(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
   const backup = program.command("backup").description("run continuous backups and inspect archives");
-  withConfirmation(withCommonOptions(backup.command("run")))
+  withConfirmation(
+    withCommonOptions(
+      withWorkerOptions(backup.command("run"), "the number that the archive was created with, or 1"),
+    ),
+  )
     .summary("continuously back up a region to an archive")
     .description(
       "Continuously back up one region to an archive until stopped. The first server in the list determines the region. Run the same command again to resume.",
@@ -47,11 +51,6 @@ export function addBackup(program: Command, terminal: Terminal, done: (code: Exi
       identityOption(
         "key file that encrypts and authenticates the archive; daily restore tests need the private key",
       ),
-    )
-    .option(
-      "--slots <first-last>",
-      "back up only this slot range, to split the work across processes",
-      slotRange,
     )
     .action(async (options: CommonOptions & RunOptions) => {
       const { runBackup, serversInFirstRegion } = await import("../archive/run-backup.ts");

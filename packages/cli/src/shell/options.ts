@@ -76,6 +76,16 @@ export function slotRange(text: string): { readonly first: number; readonly last
   );
 }
 
+/** The highest number of workers of a backup, restore or verification. */
+export const WORKERS_MAX = 256;
+
+/** Parses `NUMBER/COUNT`. */
+export function machineShare(text: string): { readonly number: number; readonly count: number } {
+  const [, number = NaN, count = NaN] = (/^(\d{1,3})\/(\d{1,3})$/.exec(text) ?? []).map(Number);
+  if (number >= 1 && number <= count) return { number, count };
+  throw new InvalidArgumentError("Expected this machine's number and the number of machines, such as 2/4.");
+}
+
 const UNITS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 function msOf(text: string): number {

@@ -13,6 +13,7 @@ import {
   Prng,
   SLOTS,
   type Task,
+  WHOLE,
   copyBytes,
   readTopology,
   seenFrom,
@@ -123,6 +124,7 @@ export class BackupProcess {
     const backup = new this.#code.Backup({
       ...this.depsOf(remote),
       stream: { region, slots },
+      worker: WHOLE,
       reader: `backup:simulated${slots.last - slots.first === SLOTS - 1 ? "" : `.${slots.first}-${slots.last}`}`,
       retention: this.keepMs === null ? current : this.#code.changedRetention(current, this.keepMs),
       everyMs: this.everyMs,

@@ -1,0 +1,44 @@
+/** Divides the slots among the workers of a backup, restore or verification (design/backup.md#workers). */
+import { assert } from "../base/assert.ts";
+import type { SlotRange } from "../algorithms/ring/placement.ts";
+import { shardsIn, slotsOfShard } from "./archive.ts";
+
+/** One of `count` equal parts, such as worker 2 of 4. `number` counts from 1, as it does in all messages. */
+export interface Share {
+  readonly number: number;
+  readonly count: number;
+}
+
+export const WHOLE: Share = { number: 1, count: 1 };
+
+/** The consecutive items of one share. The shares differ by at most one item, and together they have each item once. */
+export function shareOf<Item>(items: readonly Item[], { number, count }: Share): Item[] {
+  assert(number >= 1 && number <= count, "a share is numbered from 1 to the count");
+  const boundOf = (shares: number): number => Math.floor((shares * items.length) / count);
+  return items.slice(boundOf(number - 1), boundOf(number));
+}
+
+/** The workers that run on one machine, out of `count` in total. */
+export function workersOn(machine: Share, count: number): Share[] {
+  return shareOf(
+    Array.from({ length: count }, (_, at) => ({ number: at + 1, count })),
+    machine,
+  );
+}
+
+/** The part of `slots` that a worker is responsible for. Workers never share a shard, so there must not be more of them than shards. */
+export function slotsOfWorker(worker: Share, slots: SlotRange, shards: number): SlotRange {
+  const own = shareOf(shardsIn(slots, shards), worker);
+  const [first, last] = [own[0], own.at(-1)];
+  assert(first !== undefined && last !== undefined, "every worker has a shard");
+  return {
+    first: Math.max(slots.first, slotsOfShard(first, shards).first),
+    last: Math.min(slots.last, slotsOfShard(last, shards).last),
+  };
+}
+
+/** Names consecutive workers, as in "worker 2 of 4" or "workers 9 to 16 of 32". */
+export function workersText(workers: readonly Share[]): string {
+  const [first = WHOLE, last = first] = [workers[0], workers.at(-1)];
+  return `${first === last ? "worker" : `workers ${first.number} to`} ${last.number} of ${last.count}`;
+}
