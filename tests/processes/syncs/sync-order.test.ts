@@ -1,6 +1,6 @@
 /** Each rule accepts a valid trace, and rejects it when one of its syncs is missing or returns too late. */
 import { deflateRawSync } from "node:zlib";
-import { encode, readJournal } from "@kvorum/core";
+import { NO_REPORT, WHOLE, encode, readJournal } from "@kvorum/core";
 import { describe, expect, test } from "vitest";
 import { chunkHeader } from "../../../packages/core/src/backup/archive.ts";
 import { NO_HISTORY } from "../../../packages/core/src/backup/history.ts";
@@ -50,7 +50,7 @@ const head = {
 };
 const chunk = `kvorumbk${["label", "manifest", latin1(deflateRawSync(encode(chunkHeader, head)))].map(withLength).join("")}`;
 const request = { reader: "b", from: position, saved: position, slots: { first: 0, last: 1 }, keysOf: 0 };
-const release = latin1(encode(readJournal.request, { ...request, completeMs: 0, restoreTestedMs: 0 }));
+const release = latin1(encode(readJournal.request, { ...request, worker: WHOLE, ...NO_REPORT }));
 
 /** Steps are `KIND PATH DATA`. The path `.` is the root, and `s` is a socket. */
 const RIGHT: Readonly<Record<Rule, readonly string[]>> = {

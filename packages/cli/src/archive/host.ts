@@ -22,7 +22,7 @@ export function regionOf(link: RegionLink): BackedUpRegion {
   return {
     topology: () => awaited(link.topology()),
     register: ({ name, region }) => awaited(link.admin("ADD-BACKUP", name, region).then(() => undefined)),
-    journal: (member, request, gap) => awaited(link.journal(member, request, gap)),
+    journal: (member, request) => awaited(link.journal(member, request)),
     lag: () => awaited(link.lag()),
     export: (request) => awaited(link.export(request)),
     users: () => awaited(usersOf(link)),

@@ -76,8 +76,7 @@ export function slotRange(text: string): { readonly first: number; readonly last
   );
 }
 
-/** The highest number of workers of a backup, restore or verification. */
-export const WORKERS_MAX = 256;
+export { WORKERS_MAX } from "@kvorum/core/terms";
 
 /** Parses `NUMBER/COUNT`. */
 export function machineShare(text: string): { readonly number: number; readonly count: number } {

@@ -2,7 +2,7 @@
 import type { Bytes } from "../base/bytes.ts";
 import type { Task } from "../base/task.ts";
 import type { ExportPage, ExportRequest } from "./changes/export-page.ts";
-import type { JournalPage, JournalRequest, ReportedGap } from "./changes/journal-call.ts";
+import type { JournalPage, JournalRequest } from "./changes/journal-call.ts";
 import type { MemberId } from "../model/member.ts";
 import type { JournalReader, Topology } from "../model/topology.ts";
 import type { Events } from "../ports/events.ts";
@@ -15,7 +15,7 @@ export interface BackedUpRegion {
   topology(): Task<Topology>;
   /** Registers the reader in the topology. */
   register(reader: JournalReader): Task;
-  journal(member: MemberId, request: JournalRequest, gap: ReportedGap): Task<JournalPage>;
+  journal(member: MemberId, request: JournalRequest): Task<JournalPage>;
   lag(): Task<ReplicationLag>;
   export(request: ExportRequest): Task<ExportPage>;
   /** The cluster's users and their permissions, as a document that core does not interpret. */

@@ -1,15 +1,10 @@
 /** Divides the slots among the workers of a backup, restore or verification (design/backup.md#workers). */
 import { assert } from "../base/assert.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
+import { type Share, WHOLE } from "../model/share.ts";
 import { shardsIn, slotsOfShard } from "./archive.ts";
 
-/** One of `count` equal parts, such as worker 2 of 4. `number` counts from 1, as it does in all messages. */
-export interface Share {
-  readonly number: number;
-  readonly count: number;
-}
-
-export const WHOLE: Share = { number: 1, count: 1 };
+export { type Share, WHOLE };
 
 /** The consecutive items of one share. The shares differ by at most one item, and together they have each item once. */
 export function shareOf<Item>(items: readonly Item[], { number, count }: Share): Item[] {

@@ -176,8 +176,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       this.#serve();
     });
     this.#recovery = this.#background.recovery;
-    const reading = { ...proposing, topology, journalServer: this.#background.journalServer };
-    this.changes = changesOf({ ...coordination, ...reading }, () => this.#links.memory.clusterId);
+    this.changes = changesOf({ ...coordination, ...proposing, topology }, () => this.#links.memory.clusterId);
   }
 
   #newLedger(): ConflictLedger {

@@ -3,10 +3,11 @@ import { EMPTY_BYTES } from "../base/bytes.ts";
 import { type Task, TaskError, runTask } from "../base/task.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { Changes } from "../backup/changes/changes.ts";
-import { FIRST_POSITION, type JournalCursor } from "../backup/changes/journal-call.ts";
+import { FIRST_POSITION, type JournalCursor, NO_REPORT } from "../backup/changes/journal-call.ts";
 import type { MemberId } from "../model/member.ts";
 import { BACKUP_PREFIX } from "../model/topology.ts";
 import { SLOTS, slotOf } from "../algorithms/ring/slot.ts";
+import { WHOLE } from "../model/share.ts";
 import { bucketStart } from "../storage/keyspace.ts";
 import type { Answer, TestCluster } from "./cluster.fixture.ts";
 import { changesText, keyText, recordText } from "./message-text.fixture.ts";
@@ -17,8 +18,8 @@ const BACKUP = {
   saved: null,
   slots,
   keysOf: 0,
-  completeMs: 0,
-  restoreTestedMs: 0,
+  worker: WHOLE,
+  ...NO_REPORT,
 };
 export const FEED = { name: "test", namespace: 1, count: 10, blockMs: 0, matches: () => true };
 

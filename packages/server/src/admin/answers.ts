@@ -265,6 +265,7 @@ const status = z.object({
   }),
   /**
    * The backups and feeds of the member's region, as they have reported since it started. Times are since 1970; 0 means never.
+   * A backup is as complete as its slowest worker. `lateWorkers` lists those that are over a minute off or have not reported, oldest first.
    * Only a reader whose region is no longer part of the cluster has `removedRegion`.
    */
   backups: list(
@@ -274,6 +275,8 @@ const status = z.object({
       restoreTestedMs: number,
       gapFromMs: number,
       gapToMs: number,
+      workers: number,
+      lateWorkers: list(number),
       removedRegion: text.optional(),
     }),
   ),

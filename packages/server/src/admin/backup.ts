@@ -18,7 +18,7 @@ import {
   topologyText,
 } from "@kvorum/core";
 import { maxCollectionBytes } from "../programs/commands/stored-form.ts";
-import { argument, utf8, wholeNumber } from "../protocol/arguments.ts";
+import { argument, utf8 } from "../protocol/arguments.ts";
 import { auditExport } from "../commands/session/audit.ts";
 import { type Command, command } from "../commands/session/command.ts";
 import type { ReplySlot } from "../commands/session/reply-slot.ts";
@@ -31,14 +31,11 @@ import { isWord } from "../protocol/command-table.ts";
 export const BACKUP_COMMANDS: readonly Command[] = [
   pageCommand("kv.journal", "Read a page of this member's journal, for kvorum backup", readJournal, {
     namespaceOf: (request) => request.keysOf,
-    *read({ changes }, request, words) {
+    *read({ changes }, request) {
       // A request also acknowledges what its reader has saved, which must not discard the changes of a feed.
       if (request.reader.startsWith(FEED_PREFIX))
         throw new TaskError("NOPERM", "a feed can be read only with KV.FEED");
-      const [gapFromMs = 0, gapToMs = 0] = words.map((word) => wholeNumber(word, 0, Number.MAX_SAFE_INTEGER));
-      if (!(gapFromMs <= gapToMs))
-        throw new TaskError("INVALID", "a gap consists of two ascending times, in ms since 1970");
-      return yield* changes.journal(request, { gapFromMs, gapToMs });
+      return yield* changes.journal(request);
     },
   }),
   pageCommand(
@@ -55,8 +52,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
 interface PageSource<Request, Reply> {
   /** The namespace that a request reads; 0 for all. */
   namespaceOf(request: Request): number;
-  /** `words` are the arguments after the request. */
-  read(member: MemberApi, request: Request, words: readonly Bytes[]): Task<Reply>;
+  read(member: MemberApi, request: Request): Task<Reply>;
 }
 
 function pageCommand<Request, Reply>(
@@ -67,7 +63,7 @@ function pageCommand<Request, Reply>(
 ): Command {
   return command({
     name,
-    arity: -2,
+    arity: 2,
     flags: ["admin"],
     group: "kvorum",
     summary,
@@ -97,10 +93,7 @@ function pageCommand<Request, Reply>(
         );
       else if (source.namespaceOf(request) !== namespace && user.permissions?.mayUseAll === false)
         slot.error(`NOPERM User ${user.name} has no permissions to access all namespaces`);
-      else
-        slot.task(source.read(member, request, args.slice(2)), (page) =>
-          slot.value(encode(format.reply, page)),
-        );
+      else slot.task(source.read(member, request), (page) => slot.value(encode(format.reply, page)));
     },
     acl: { deniedWith: ["get"], revealsAnyKey: true },
   });

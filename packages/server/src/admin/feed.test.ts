@@ -1,5 +1,5 @@
 /** Tests the arguments and permissions of KV.FEED, and of KV.JOURNAL and KV.EXPORT, which also show the changes of any key. */
-import { SLOTS, bucketStart, encode, exportFormat, readJournal } from "@kvorum/core";
+import { NO_REPORT, SLOTS, WHOLE, bucketStart, encode, exportFormat, readJournal } from "@kvorum/core";
 import { test } from "vitest";
 import { PATTERN_CHARS_MAX } from "../access/glob.ts";
 import {
@@ -15,8 +15,8 @@ const REACHED = "-LOADING this member is starting; try again in a moment\r\n";
 const error = (text: string): string => `-ERR ${text}\r\n`;
 const wordOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("latin1");
 
-function journal(keysOf: number, last = SLOTS - 1): string[] {
-  const request = { reader: "backup:a", from: null, saved: null, completeMs: 0, restoreTestedMs: 0 };
+function journal(keysOf: number, last = SLOTS - 1, worker = WHOLE): string[] {
+  const request = { reader: "backup:a", worker, from: null, saved: null, ...NO_REPORT };
   return [
     "kv.journal",
     wordOf(encode(readJournal.request, { ...request, slots: { first: 0, last }, keysOf })),
@@ -67,8 +67,19 @@ test("KV.JOURNAL and KV.EXPORT reject a request that is malformed or out of rang
   const bad = [journal(0), exported(0)].flatMap(([name = "", word = ""]) =>
     ["", word.slice(0, -1), `${word}x`].map((each) => [name, each]),
   );
+  const workers = [
+    { number: 0, count: 1 },
+    { number: 3, count: 2 },
+    { number: 1, count: 257 },
+  ];
   await expectReplies(
-    [...bad, journal(0, SLOTS), exported(0, SLOTS), exported(0, 4)].map((words) => [
+    [
+      ...bad,
+      ...workers.map((worker) => journal(0, 1, worker)),
+      journal(0, SLOTS),
+      exported(0, SLOTS),
+      exported(0, 4),
+    ].map((words) => [
       words,
       error(`${words[0]?.toUpperCase()} requires a request encoded by the kvorum CLI of the same release`),
     ]),

@@ -15,6 +15,8 @@ const backup = (name: string, completeS: number | null, restoreTestedS: number |
   restoreTestedMs: ago(restoreTestedS),
   gapFromMs: 0,
   gapToMs: 0,
+  workers: 1,
+  lateWorkers: [],
 });
 const feed = (name: string, completeS: number | null) => ({ name, completeMs: ago(completeS) });
 

@@ -140,6 +140,16 @@ export const STORAGE_METRICS: readonly Metric<MemberStatus>[] = [
     perBackup((backup) => backup.completeMs / 1000),
   ),
   gauge(
+    "kvorum_backup_workers",
+    "Workers of the backup, or 1 if none has reported since this member started.",
+    perBackup((backup) => backup.workers),
+  ),
+  gauge(
+    "kvorum_backup_slowest_late_worker",
+    "Number of the backup worker that is furthest behind, or 0 if all workers are within a minute of this member's time.",
+    perBackup((backup) => backup.lateWorkers[0] ?? 0),
+  ),
+  gauge(
     "kvorum_backup_gap_start_timestamp_seconds",
     "Unix time at which the latest period began that the backup cannot restore completely, or 0 if there is none.",
     perBackup((backup) => backup.gapFromMs / 1000),

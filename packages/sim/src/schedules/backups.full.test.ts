@@ -9,6 +9,7 @@ import { BackupCluster } from "../scenarios/backups.ts";
 import { FAST_GC } from "../scenarios/tombstone-gc.ts";
 import { keysOnDisks } from "../scenarios/restore-steps.ts";
 import type { CoreCode } from "../environment/core-code.ts";
+import { BackupProcess } from "../workloads/backup-process.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
 const NO_REPAIR = { repairIntervalMs: 1e9, hintsMax: 0, readRepairsMax: 0 };
@@ -37,6 +38,20 @@ class BackupFixture extends BackupCluster {
     this.backup.start();
     this.sim.pass(FAST_GC.recordAgeMsMax);
     return this;
+  }
+
+  /** Like `begin`, with the slots divided between two workers. */
+  beginWorkers(): readonly [BackupProcess, BackupProcess] {
+    const workers = [
+      this.backup,
+      new BackupProcess(this.sim, this.code, this.archive, this.backup.region),
+    ] as const;
+    for (const [at, each] of workers.entries()) {
+      each.worker = { number: at + 1, count: workers.length };
+      each.start();
+    }
+    this.begin();
+    return workers;
   }
 
   /** Writes a key and waits, so that a restore can tell the write from the next. */
@@ -217,6 +232,17 @@ function killedBeforeUpload(code: CoreCode): readonly string[] {
   scene.archive.isDown = false;
   for (const member of scene.sim.members) member.kill();
   scene.heal();
+  return scene.checkWithoutGap();
+}
+
+/** One of two workers is down while the other reads and saves several segments. */
+function workerDown(code: CoreCode): readonly string[] {
+  const scene = new BackupFixture(code);
+  const [, stopped] = scene.beginWorkers();
+  stopped.kill();
+  scene.fill();
+  scene.fill();
+  stopped.start();
   return scene.checkWithoutGap();
 }
 
@@ -474,6 +500,18 @@ testPlanted([
     problem: /the archive has an unnecessary gap/,
     patches: [patch("storage/journal/journaled-storage.ts", "deps.awaitsReaders", "false")],
     run: killedBeforeUpload,
+  },
+  {
+    bug: "a member releases segments that only the fastest worker has saved",
+    problem: /the archive has an unnecessary gap/,
+    patches: [
+      patch(
+        "backup/changes/reader-workers.ts",
+        "Math.min(...this.#workers.map(({ savedRound",
+        "Math.max(...this.#workers.map(({ savedRound",
+      ),
+    ],
+    run: workerDown,
   },
   {
     bug: "a restored directory continues its old journal",

@@ -229,7 +229,7 @@ testPlanted([
   {
     bug: "a backup does not report its gaps",
     problem: /the status shows no gap/,
-    patches: [patch("backup/backup.ts", "() => this.#gap", "() => NO_GAP")],
+    patches: [patch("backup/backup.ts", "...this.#gap", "...NO_GAP")],
     run: twoDisksInTurn,
   },
   {

@@ -84,6 +84,7 @@ export class BackupProcess {
   /** Like `--keep` with `--yes`. If null, the process uses the archive's retention period. */
   keepMs: number | null = 3_600_000;
   everyMs = 1_000;
+  worker = WHOLE;
   slots = { first: 0, last: SLOTS - 1 };
   /** Stands for the cluster's users, which the simulated members do not have. */
   users = new Uint8Array(0);
@@ -123,8 +124,8 @@ export class BackupProcess {
     const { region, slots } = this;
     const backup = new this.#code.Backup({
       ...this.depsOf(remote),
-      stream: { region, slots },
-      worker: WHOLE,
+      stream: { region, slots: this.#code.slotsOfWorker(this.worker, slots, SHARDS) },
+      worker: this.worker,
       reader: `backup:simulated${slots.last - slots.first === SLOTS - 1 ? "" : `.${slots.first}-${slots.last}`}`,
       retention: this.keepMs === null ? current : this.#code.changedRetention(current, this.keepMs),
       everyMs: this.everyMs,
@@ -184,9 +185,9 @@ export class BackupProcess {
       },
       register: ({ name }) => remote.at(anyone(), (api) => list(api, name)),
       lag: () => remote.at(anyone(), ({ changes }) => changes.lag()),
-      *journal(member, request, gap) {
+      *journal(member, request) {
         if (blind.has(member)) yield* refuse();
-        const page = yield* remote.at(member, ({ changes }) => changes.journal(request, gap));
+        const page = yield* remote.at(member, ({ changes }) => changes.journal(request));
         onPage(member, page);
         return page;
       },

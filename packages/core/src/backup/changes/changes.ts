@@ -5,14 +5,7 @@ import type { CallResult } from "../../replication/calls/calls.ts";
 import { failure, readAgreed, replaceAgreed } from "./agreed.ts";
 import { type ExportPage, type ExportRequest, exportPage } from "./export-page.ts";
 import { Feeds, type FeedsDeps } from "./feeds.ts";
-import {
-  type JournalPage,
-  type JournalRequest,
-  readJournal,
-  type ReportedGap,
-  NO_GAP,
-} from "./journal-call.ts";
-import type { JournalServer } from "./journal-server.ts";
+import { type JournalPage, type JournalRequest, readJournal } from "./journal-call.ts";
 import { type ReplicationLag, measureLag } from "./replication-lag.ts";
 
 /** Tasks throw `TaskError`, whose code is an `OutcomeCode` unless documented otherwise. */
@@ -20,7 +13,7 @@ export interface Changes {
   /** Distinguishes this cluster from every other, even from one with the same configuration. 0 until the member belongs to a cluster. */
   clusterId(): number;
   /** Reads this member's journal. `EPOCH` means that its topology does not list the reader. */
-  journal(request: JournalRequest, gap?: ReportedGap): Task<JournalPage>;
+  journal(request: JournalRequest): Task<JournalPage>;
   export(request: ExportRequest): Task<ExportPage>;
   /** Asks the other regions how far they have delivered their writes to this one. */
   lag(): Task<ReplicationLag>;
@@ -31,16 +24,11 @@ export interface Changes {
   replaceNote(name: string, before: Bytes | null, after: Bytes | null): Task<boolean>;
 }
 
-export interface ChangesDeps extends FeedsDeps {
-  readonly journalServer: Pick<JournalServer, "noteGap">;
-}
-
-export function changesOf(deps: ChangesDeps, clusterId: () => number): Changes {
+export function changesOf(deps: FeedsDeps, clusterId: () => number): Changes {
   const { self, calls, coordinator } = deps;
   return {
     clusterId,
-    *journal(request, gap = NO_GAP) {
-      deps.journalServer.noteGap(request.reader, gap);
+    *journal(request) {
       const { code, reply } = yield* wait<CallResult<JournalPage>>((resume) =>
         calls.call(self, readJournal, request, resume),
       );

@@ -2,7 +2,7 @@
  * A member's side of backups and feeds: keeps journal segments for the readers that the topology lists, and serves pages of them.
  * A reader never blocks a write or fills the disk. If it falls too far behind, the oldest segments are deleted and the reader is notified.
  *
- * A reader's position is kept only in memory. After a restart the member keeps everything until each reader has called.
+ * A reader's position is kept only in memory. After a restart the member keeps everything until each of its workers has called.
  */
 import { assert } from "../../base/assert.ts";
 import { ByteWriter } from "../../base/byte-writer.ts";
@@ -27,9 +27,8 @@ import {
   type JournalCursor,
   type ReaderReport,
   writeChange,
-  type ReportedGap,
-  NO_GAP,
 } from "./journal-call.ts";
+import { type BackupProgress, ReaderWorkers } from "./reader-workers.ts";
 
 export interface JournalServerDeps {
   readonly self: MemberId;
@@ -52,11 +51,10 @@ interface ReaderName {
 
 /** The readers of this member's region, as they have reported since the member started, and those whose region is gone. */
 export interface ReadersStatus {
-  readonly backups: readonly (ReaderName & ReaderReport & ReportedGap)[];
+  readonly backups: readonly (ReaderName & BackupProgress)[];
   readonly feeds: readonly (ReaderName & Pick<ReaderReport, "completeMs">)[];
 }
 
-const NO_REPORT = { completeMs: 0, restoreTestedMs: 0, ...NO_GAP };
 const PAGE_BYTES = 512 * 1024;
 const READS_MAX = 16;
 /** How often free disk space is compared with the size of the retained segments, and how often a reader may cause an fsync. */
@@ -64,8 +62,7 @@ const POLL_EVERY_MS = 1_000;
 
 export class JournalServer extends Timer {
   readonly #deps: JournalServerDeps;
-  /** By name: the last commit group that each reader has saved, and its report. */
-  #readers = new Map<string, { readonly round: number } & ReaderReport & ReportedGap>();
+  #readers = new Map<string, ReaderWorkers>();
   #hasMetPeer = false;
   #reads = 0;
   #syncedMs = -Infinity;
@@ -80,15 +77,13 @@ export class JournalServer extends Timer {
     const { self, topology } = this.#deps;
     const here = memberOf(topology, self)?.region;
     const listed = topology.readers.filter(({ region }) => region === here);
-    this.#readers = new Map(
-      listed.map(({ name }) => [name, this.#readers.get(name) ?? { round: 0, ...NO_REPORT }]),
-    );
+    this.#readers = new Map(listed.map(({ name }) => [name, this.#readers.get(name) ?? new ReaderWorkers()]));
     this.onTimer();
   }
 
   override onTimer(): void {
     const { storage, limits, freeDiskBytes, timers } = this.#deps;
-    const round = Math.min(...[...this.#readers.values()].map((reader) => reader.round));
+    const round = Math.min(...[...this.#readers.values()].map((reader) => reader.savedRound));
     // Retained segments are deleted before they take the headroom, which is for clients' writes.
     const availableBytes = storage.sizes().journalBytes + spareBytesOf(freeDiskBytes(), limits);
     storage.tail?.keep(round, Math.min(limits.journalRetentionBytes, availableBytes));
@@ -102,12 +97,13 @@ export class JournalServer extends Timer {
     const hasBackup = readers.some(
       ({ name, region }) => name.startsWith(BACKUP_PREFIX) && !isRemoved(region),
     );
+    const nowMs = this.#deps.clock.nowMs();
     const all = new Map<string, ReadersStatus["backups"][number]>();
     // The backup of a removed region needs attention only until another region has one.
     for (const { name, region } of readers)
       if (isRemoved(region) && (name.startsWith(FEED_PREFIX) || !hasBackup))
-        all.set(name, { name, removedRegion: region, ...NO_REPORT });
-    for (const [name, { round: _, ...report }] of this.#readers) all.set(name, { name, ...report });
+        all.set(name, { name, removedRegion: region, ...new ReaderWorkers().progress(nowMs) });
+    for (const [name, workers] of this.#readers) all.set(name, { name, ...workers.progress(nowMs) });
     const named = (prefix: string) => [...all.values()].filter(({ name }) => name.startsWith(prefix));
     return {
       backups: named(BACKUP_PREFIX),
@@ -119,21 +115,15 @@ export class JournalServer extends Timer {
     };
   }
 
-  noteGap(reader: string, gap: ReportedGap): void {
-    const known = this.#readers.get(reader);
-    if (known !== undefined) this.#readers.set(reader, { ...known, ...gap });
-  }
-
   serve(request: JournalRequest, caller: Caller<JournalPage>): void {
     const { storage, timers } = this.#deps;
-    const { reader, saved, completeMs, restoreTestedMs } = request;
+    const { reader, saved } = request;
     const { tail } = storage;
     const known = this.#readers.get(reader);
     if (known === undefined) return caller.refuse("EPOCH");
     if (tail === undefined || !this.#isTrusted()) return caller.refuse("LOADING");
     if (this.#reads >= READS_MAX) return caller.refuse("OVERLOADED");
-    const round = saved !== null && this.#isOwn(saved) ? saved.round : 0;
-    this.#readers.set(reader, { ...known, round, completeMs, restoreTestedMs });
+    known.onRequest(request, saved !== null && this.#isOwn(saved) ? saved.round : 0);
     if (timers.nowMs() - this.#syncedMs >= POLL_EVERY_MS) {
       this.#syncedMs = timers.nowMs();
       tail.sync();

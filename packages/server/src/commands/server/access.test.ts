@@ -1,5 +1,5 @@
 /** Tests revocation, the predefined roles and the audit log of one member, over real sockets. */
-import { TaskError, encode, readJournal } from "@kvorum/core";
+import { NO_REPORT, TaskError, WHOLE, encode, readJournal } from "@kvorum/core";
 import { eventually } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { type Account, OPEN_ACCOUNT, accountsText } from "../../access/account.ts";
@@ -213,8 +213,8 @@ test("monitoring cannot plan changes, and a backup cannot move a feed or registe
     saved: null,
     slots: { first: 0, last: 1 },
     keysOf: 0,
-    completeMs: 0,
-    restoreTestedMs: 0,
+    worker: WHOLE,
+    ...NO_REPORT,
   });
   expect(await asJoe(["kv.journal", Buffer.from(request).toString("latin1")])).toContain("-NOPERM a feed");
 });
