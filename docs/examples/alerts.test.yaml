@@ -234,6 +234,16 @@ tests:
           values: "0+60x60 3600x1500",
         }
       - { series: 'kvorum_backup_restore_test_timestamp_seconds{backup="backup:a"}', values: "-687600x1560" }
+      - { series: 'kvorum_backup_slowest_late_worker{backup="backup:a"}', values: "0x61 9x8 12x1490" }
+    # The alert fires 10 minutes after the backup has fallen behind, although the slowest worker has changed meanwhile.
+    alert_rule_test:
+      - alertname: KvorumBackupLag
+        eval_time: 74m
+        exp_alerts:
+          - exp_labels: { backup: "backup:a" }
+            exp_annotations:
+              summary: "backup:a is more than 2 minutes behind, and its slowest worker is number 12. Run kvorum status, and check the output of kvorum backup run."
+              runbook: docs/runbooks/backup-lag.md
     promql_expr_test:
       - expr: *firing
         eval_time: 65m

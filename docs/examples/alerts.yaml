@@ -174,10 +174,13 @@ groups:
           summary: "No scrub has finished in 30 days. Check kvorum budget and the scrubIntervalMs setting."
           runbook: docs/runbooks/repair.md
       - alert: KvorumBackupLag
-        expr: abs(time() - min by (backup) (kvorum_backup_restorable_timestamp_seconds)) > 120
+        # The worker's number is the value, not a label, so that the alert does not start over when another worker becomes the slowest.
+        expr: >-
+          max by (backup) (kvorum_backup_slowest_late_worker)
+          and abs(time() - min by (backup) (kvorum_backup_restorable_timestamp_seconds)) > 120
         for: 10m
         annotations:
-          summary: "{{ $labels.backup }} is more than 2 minutes behind. Check the output of kvorum backup run."
+          summary: "{{ $labels.backup }} is more than 2 minutes behind{{ if $value }}, and its slowest worker is number {{ $value }}{{ end }}. Run kvorum status, and check the output of kvorum backup run."
           runbook: docs/runbooks/backup-lag.md
       - alert: KvorumRestoreTestOverdue
         expr: time() - max by (backup) (kvorum_backup_restore_test_timestamp_seconds) > 8 * 86400

@@ -1,6 +1,6 @@
 /** Asks the cluster for the facts that previews of irreversible commands share. A fact that is unavailable never prevents a preview. */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
-import { backupWarnings, readersOf } from "@kvorum/server/findings/readers";
+import { backupWarnings, combinedReport, readersOf, workerProblems } from "@kvorum/server/findings/readers";
 import { durationText } from "@kvorum/server/findings/units";
 import { Failure } from "../shell/failure.ts";
 import { ask, askAdmin } from "./ask.ts";
@@ -45,6 +45,19 @@ export function unreadChanges(
     return ages.length === 0
       ? unknown
       : `the changes of the last ${durationText(Math.max(0, Math.min(...ages)))}`;
+  });
+}
+
+/** Names the workers that hold back the backup with the reader name `name`, in one sentence for each region that has any. */
+export function lateWorkers(servers: readonly string[], name: string): Promise<string[]> {
+  return orElse([], async () => {
+    const reports = (await statusesOf(servers)).flatMap(({ region, status }) =>
+      status.backups.flatMap((each) => (each.name === name ? { ...each, region } : [])),
+    );
+    return [...new Set(reports.map(({ region }) => region))].flatMap((region) => {
+      const problems = workerProblems(combinedReport(reports.filter((each) => each.region === region)));
+      return problems === null ? [] : `In region ${region}, ${problems}.`;
+    });
   });
 }
 

@@ -4,7 +4,7 @@ import { dirname } from "node:path";
 import { syncDirectory } from "@kvorum/server/durable-files";
 import { type Command, Option } from "commander";
 import type { RunOptions } from "../archive/run-backup.ts";
-import { unreadChanges } from "../client/previews.ts";
+import { lateWorkers, unreadChanges } from "../client/previews.ts";
 import { type ConfirmationOptions, confirm, withConfirmation } from "../shell/confirmation.ts";
 import { EXIT, type ExitCode, Failure, usage, errorMessageOf, systemCodeOf } from "../shell/failure.ts";
 import {
@@ -151,23 +151,24 @@ function unregister(
 ): Promise<void> {
   return withLink(options, terminal, async (link) => {
     const { readers } = await link.topology();
-    const backups = readers.flatMap(
-      (reader) =>
-        /^backup:([^.]*)/
-          .exec(reader.name)
-          ?.slice(1)
-          .map((id) => ({ ...reader, id })) ?? [],
+    const { BACKUP_PREFIX } = await import("@kvorum/core");
+    const readerName = BACKUP_PREFIX + name;
+    const own = readers.filter((reader) => reader.name === readerName);
+    const ids = readers.flatMap((reader) =>
+      reader.name.startsWith(BACKUP_PREFIX) ? reader.name.slice(BACKUP_PREFIX.length) : [],
     );
-    const own = backups.filter(({ id }) => id === name);
-    const known = [...new Set(backups.map(({ id }) => id))].join(", ") || "none";
+    const known = [...new Set(ids)].join(", ") || "none";
     if (own.length === 0)
       throw new Failure(EXIT.no, "ABSENT", `there is no backup ${name}; registered backups: ${known}`);
     await confirm(options, async () => {
       const unread = await unreadChanges(link.servers(), (status) =>
-        status.backups.filter((each) => own.some((reader) => reader.name === each.name)),
+        status.backups.filter((each) => each.name === readerName),
       );
       return {
-        effects: [`Members would stop keeping changes for backup ${name}, which has not read ${unread}.`],
+        effects: [
+          `Members would stop keeping changes for backup ${name}, which has not read ${unread}.`,
+          ...(await lateWorkers(link.servers(), readerName)),
+        ],
         backup: "The archive would remain, but would have a gap if you resumed the backup later.",
       };
     });

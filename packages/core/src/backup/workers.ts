@@ -1,10 +1,10 @@
 /** Divides the slots among the workers of a backup, restore or verification (design/backup.md#workers). */
 import { assert } from "../base/assert.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
-import { type Share, WHOLE } from "../model/share.ts";
+import type { Share } from "../model/share.ts";
 import { shardsIn, slotsOfShard } from "./archive.ts";
 
-export { type Share, WHOLE };
+export { type Share, WHOLE, workersText } from "../model/share.ts";
 
 /** The consecutive items of one share. The shares differ by at most one item, and together they have each item once. */
 export function shareOf<Item>(items: readonly Item[], { number, count }: Share): Item[] {
@@ -30,10 +30,4 @@ export function slotsOfWorker(worker: Share, slots: SlotRange, shards: number): 
     first: Math.max(slots.first, slotsOfShard(first, shards).first),
     last: Math.min(slots.last, slotsOfShard(last, shards).last),
   };
-}
-
-/** Names consecutive workers, as in "worker 2 of 4" or "workers 9 to 16 of 32". */
-export function workersText(workers: readonly Share[]): string {
-  const [first = WHOLE, last = first] = [workers[0], workers.at(-1)];
-  return `${first === last ? "worker" : `workers ${first.number} to`} ${last.number} of ${last.count}`;
 }

@@ -266,7 +266,7 @@ const status = z.object({
   /**
    * The backups and feeds of the member's region, as they have reported since it started. Times are since 1970; 0 means never.
    * A backup is as complete as its slowest worker. `lateWorkers` lists those that are over a minute off or have not reported, oldest first.
-   * Only a reader whose region is no longer part of the cluster has `removedRegion`.
+   * `silentWorkers` lists those that have not called for a minute. Only a reader whose region is no longer part of the cluster has `removedRegion`.
    */
   backups: list(
     z.object({
@@ -277,6 +277,7 @@ const status = z.object({
       gapToMs: number,
       workers: number,
       lateWorkers: list(number),
+      silentWorkers: list(number),
       removedRegion: text.optional(),
     }),
   ),

@@ -17,6 +17,15 @@ const backup = (name: string, completeS: number | null, restoreTestedS: number |
   gapToMs: 0,
   workers: 1,
   lateWorkers: [],
+  silentWorkers: [],
+});
+const numbers = (first: number, last: number) =>
+  Array.from({ length: last - first + 1 }, (_, at) => first + at);
+const of32 = (completeS: number | null, lateWorkers: number[], silentWorkers: number[] = []) => ({
+  ...backup("a", completeS),
+  workers: 32,
+  lateWorkers,
+  silentWorkers,
 });
 const feed = (name: string, completeS: number | null) => ({ name, completeMs: ago(completeS) });
 
@@ -47,10 +56,25 @@ test.each([
     /^backup a was test-restored 9d ago; run kvorum backup verify --test-restore$/,
   ],
   [
-    report([backup("a.0-99", 5), backup("a.101-16383", 5)]),
-    /^backup a is incomplete: no backup process covers slot 100; /,
+    report([of32(90, [12, 3, ...numbers(9, 11), 32])]),
+    /^backup a is complete as of 1m 30s ago; workers 3, 9 to 12, 32 of 32 are behind; check the output of kvorum backup run$/,
   ],
-  [report([backup("a.0-16382", 5)]), /^backup a is incomplete: no backup process covers slot 16383; /],
+  [
+    report([of32(90, [7, 2], [7])]),
+    /; worker 7 of 32 is not running or cannot reach the members, and worker 2 of 32 is behind; start kvorum backup run on each /,
+  ],
+  [
+    report([of32(null, numbers(1, 32))]),
+    /started; workers 1 to 32 of 32 are still taking the first snapshot or behind; check the output /,
+  ],
+  [
+    report([of32(null, numbers(1, 32), numbers(9, 16))]),
+    /started; workers 9 to 16 of 32 are not running .*, and workers 1 to 8, 17 to 32 of 32 are still taking /,
+  ],
+  [
+    report([{ ...backup("a", 61), lateWorkers: [1], silentWorkers: [1] }]),
+    /^backup a is complete as of 1m 1s ago; check /,
+  ],
   [
     report([], [feed("mirror", 601)]),
     /^feed mirror is lagging: changes are acknowledged only up to 10m 1s ago, .* kvorum feed mirror --drop$/,
@@ -72,9 +96,18 @@ test.each([
   expect(readersOf([member], ["eu"])).toEqual({ warnings: [expect.stringMatching(text)], ok: [] });
 });
 
-test("a backup split by slots is as recent as its slowest process, and each region is reported separately", () => {
-  const split = report([backup("a.8192-16383", 20), backup("a.0-8191", 5)]);
-  expect(readersOf([split, report([backup("a", 7)], [], "us")], ["eu", "us"]).ok).toEqual([
+test("a worker is not named because of a member that it cannot reach, or that has just restarted", () => {
+  const restarted = report([{ ...backup("a", null), lateWorkers: [1], silentWorkers: [1] }]);
+  const unreachable = report([of32(null, [4, 5, 6], [4, 5, 6])]);
+  expect(readersOf([restarted, unreachable, report([of32(5, [])])], ["eu"]).warnings).toEqual([]);
+  const others = [report([of32(null, [4, 5], [4, 5])]), report([of32(null, [4, 5, 7], [4, 7])])];
+  expect(readersOf([restarted, unreachable, ...others], ["eu"]).warnings).toEqual([
+    expect.stringMatching(/; worker 4 of 32 is not running .*, and worker 5 of 32 is still taking /),
+  ]);
+});
+
+test("the backup of each region is reported separately", () => {
+  expect(readersOf([report([of32(20, [])]), report([backup("a", 7)], [], "us")], ["eu", "us"]).ok).toEqual([
     "backup a of eu is complete as of 20s ago, and has not been test-restored",
     "backup a of us is complete as of 7s ago, and has not been test-restored",
   ]);

@@ -1,5 +1,5 @@
 /** Reports the progress of backups and change feeds in `kvorum status`. */
-import { SLOTS } from "@kvorum/core/terms";
+import { workersText } from "@kvorum/core/terms";
 import type { AdminAnswers } from "../admin/answers.ts";
 import type { Placement } from "./deciders.ts";
 import { durationText } from "./units.ts";
@@ -14,9 +14,6 @@ const BACKUP_AGE_MS_MAX = 60_000;
 const RESTORE_TEST_AGE_MS_MAX = 8 * 86_400_000;
 /** Removing a reader cannot be undone, so the advice mentions it only after this time. */
 const ABANDONED_MS = 600_000;
-
-/** The name of a backup process that follows only some slots ends in `.FIRST-LAST`. */
-const PART = /^(.*)\.(\d+)-(\d+)$/;
 
 /**
  * Returns warnings, and a status line for each healthy backup. A reader reports to every member of its region, so the newest report
@@ -36,28 +33,28 @@ export function readersOf(
     const nowMs = Math.max(...statuses.map(({ clock }) => clock.nowMs));
     const ago = (ms: number): string => `${durationText(Math.max(0, nowMs - ms))} ago`;
     const backups = statuses.flatMap((status) => status.backups).filter(isFollowing);
-    for (const baseName of new Set(backups.map(({ name }) => PART.exec(name)?.[1] ?? name))) {
-      const own = backups.filter(({ name }) => (PART.exec(name)?.[1] ?? name) === baseName);
-      const parts = newestOf(own);
-      const completeMs = Math.min(...parts.values());
-      const restoreTestedMs = Math.max(...own.map((backup) => backup.restoreTestedMs));
-      const title = `${baseName.replace(":", " ")}${where}`;
+    for (const name of new Set(backups.map((backup) => backup.name))) {
+      const backup = combinedReport(backups.filter((each) => each.name === name));
+      const { completeMs, restoreTestedMs, gapFromMs, gapToMs } = backup;
+      const title = `${name.replace(":", " ")}${where}`;
       const restoreTest =
         restoreTestedMs === 0 ? "has not been test-restored" : `was test-restored ${ago(restoreTestedMs)}`;
-      const { gapFromMs, gapToMs } = latestGapOf(own, parts);
       const exception =
         gapToMs === 0
           ? ""
           : `, except for a gap of ${durationText(gapToMs - gapFromMs)} that ended ${ago(gapToMs)} (kvorum backup verify lists the restorable periods)`;
+      const workers = workerProblems(backup);
       const state =
         completeMs === 0
-          ? "has not reported a restore point since the members started, so it is either stopped or still taking its first snapshot"
+          ? `has not reported a restore point since the members started${workers === null ? ", so it is either stopped or still taking its first snapshot" : ""}`
           : `is complete as of ${ago(completeMs)}`;
-      const unregisterAdvice = `; if this backup is no longer in use: kvorum backup unregister ${baseName.slice(baseName.indexOf(":") + 1)}`;
-      const lacking = firstSlotLacking([...parts.keys()]);
-      if (lacking < SLOTS)
+      const unregisterAdvice =
+        nowMs - completeMs > ABANDONED_MS
+          ? `; if this backup is no longer in use: kvorum backup unregister ${name.slice(name.indexOf(":") + 1)}`
+          : "";
+      if (workers !== null && backup.silentWorkers.length > 0)
         warnings.push(
-          `${title} is incomplete: no backup process covers slot ${lacking}; start another process for the missing range: kvorum backup run --slots FIRST-LAST`,
+          `${title} ${state}; ${workers}; start kvorum backup run on each backup machine, or check its output${unregisterAdvice}`,
         );
       else if (completeMs - nowMs > BACKUP_AGE_MS_MAX)
         warnings.push(
@@ -69,7 +66,7 @@ export function readersOf(
         );
       else if (nowMs - completeMs > BACKUP_AGE_MS_MAX)
         warnings.push(
-          `${title} ${state}; check the output of kvorum backup run${nowMs - completeMs > ABANDONED_MS ? unregisterAdvice : ""}`,
+          `${title} ${state}${workers === null ? "" : `; ${workers}`}; check the output of kvorum backup run${unregisterAdvice}`,
         );
       else if (restoreTestedMs > 0 && nowMs - restoreTestedMs > RESTORE_TEST_AGE_MS_MAX)
         warnings.push(`${title} ${restoreTest}; run kvorum backup verify --test-restore`);
@@ -116,13 +113,48 @@ function removedReaders(results: readonly MemberReaders[]): string[] {
 
 type BackupReport = MemberReaders["status"]["backups"][number];
 
-/** Only the `newest` report of each process counts, because a member that the backup cannot reach keeps an old one. */
-function latestGapOf(
-  reports: readonly BackupReport[],
-  newest: ReadonlyMap<string, number>,
-): Pick<BackupReport, "gapFromMs" | "gapToMs"> {
-  const current = reports.filter(({ name, completeMs }) => newest.get(name) === completeMs);
-  return current.sort((a, b) => b.gapToMs - a.gapToMs)[0] ?? { gapFromMs: 0, gapToMs: 0 };
+/**
+ * Combines the reports that the members of a region have of one backup. The newest one counts, because a member that has restarted
+ * has none yet, and one that the backup cannot reach keeps an old one.
+ */
+export function combinedReport(reports: readonly BackupReport[]): BackupReport {
+  const workers = Math.max(...reports.map((each) => each.workers));
+  const informed = reports.filter((each) => each.workers === workers);
+  const newest = informed.reduce((a, b) =>
+    (b.completeMs - a.completeMs || a.lateWorkers.length - b.lateWorkers.length || b.gapToMs - a.gapToMs) > 0
+      ? b
+      : a,
+  );
+  return {
+    ...newest,
+    restoreTestedMs: Math.max(...reports.map((each) => each.restoreTestedMs)),
+    silentWorkers: newest.silentWorkers.filter((number) =>
+      informed.every(({ silentWorkers }) => silentWorkers.includes(number)),
+    ),
+  };
+}
+
+/** Names the workers that hold a backup back. Null if none does, or if the backup has only one worker. */
+export function workerProblems({
+  workers: count,
+  completeMs,
+  lateWorkers,
+  silentWorkers,
+}: BackupReport): string | null {
+  const clause = (numbers: readonly number[], what: string): string[] =>
+    numbers.length === 0
+      ? []
+      : [
+          `${workersText(numbers.map((number) => ({ number, count })))} ${numbers.length === 1 ? "is" : "are"} ${what}`,
+        ];
+  const clauses = [
+    ...clause(silentWorkers, "not running or cannot reach the members"),
+    ...clause(
+      lateWorkers.filter((number) => !silentWorkers.includes(number)),
+      completeMs === 0 ? "still taking the first snapshot or behind" : "behind",
+    ),
+  ];
+  return count === 1 || clauses.length === 0 ? null : clauses.join(", and ");
 }
 
 /**
@@ -154,11 +186,4 @@ function newestOf(
   return new Map(
     reports.toSorted((a, b) => a.completeMs - b.completeMs).map(({ name, completeMs }) => [name, completeMs]),
   );
-}
-
-function firstSlotLacking(names: readonly string[]): number {
-  const ranges = names.map((name) => PART.exec(name)?.slice(2).map(Number) ?? [0, SLOTS - 1]);
-  return ranges
-    .sort(([a = 0], [b = 0]) => a - b)
-    .reduce((next, [first = 0, last = 0]) => (first <= next ? Math.max(next, last + 1) : next), 0);
 }

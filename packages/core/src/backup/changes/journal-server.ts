@@ -77,7 +77,9 @@ export class JournalServer extends Timer {
     const { self, topology } = this.#deps;
     const here = memberOf(topology, self)?.region;
     const listed = topology.readers.filter(({ region }) => region === here);
-    this.#readers = new Map(listed.map(({ name }) => [name, this.#readers.get(name) ?? new ReaderWorkers()]));
+    this.#readers = new Map(
+      listed.map(({ name }) => [name, this.#readers.get(name) ?? new ReaderWorkers(this.#deps)]),
+    );
     this.onTimer();
   }
 
@@ -97,13 +99,12 @@ export class JournalServer extends Timer {
     const hasBackup = readers.some(
       ({ name, region }) => name.startsWith(BACKUP_PREFIX) && !isRemoved(region),
     );
-    const nowMs = this.#deps.clock.nowMs();
     const all = new Map<string, ReadersStatus["backups"][number]>();
     // The backup of a removed region needs attention only until another region has one.
     for (const { name, region } of readers)
       if (isRemoved(region) && (name.startsWith(FEED_PREFIX) || !hasBackup))
-        all.set(name, { name, removedRegion: region, ...new ReaderWorkers().progress(nowMs) });
-    for (const [name, workers] of this.#readers) all.set(name, { name, ...workers.progress(nowMs) });
+        all.set(name, { name, removedRegion: region, ...new ReaderWorkers(this.#deps).progress() });
+    for (const [name, workers] of this.#readers) all.set(name, { name, ...workers.progress() });
     const named = (prefix: string) => [...all.values()].filter(({ name }) => name.startsWith(prefix));
     return {
       backups: named(BACKUP_PREFIX),

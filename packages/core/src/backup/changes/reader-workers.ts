@@ -1,26 +1,42 @@
 /** Tracks the workers of one journal reader. A reader is only as far as its slowest worker (design/backup.md#reading-journals). */
 import { assert } from "../../base/assert.ts";
+import type { HybridClock } from "../../algorithms/version/hlc.ts";
+import type { Timers } from "../../control/timers.ts";
 import { type JournalRequest, NO_REPORT, type ReaderReport } from "./journal-call.ts";
+
+export interface ReaderWorkersDeps {
+  readonly timers: Pick<Timers, "nowMs">;
+  readonly clock: Pick<HybridClock, "nowMs">;
+}
 
 export interface BackupProgress extends ReaderReport {
   /** 1 until a worker has called. */
   readonly workers: number;
   /** The numbers of the workers that are more than a minute off or have not reported, oldest first. */
   readonly lateWorkers: readonly number[];
+  /** The numbers of the workers that have not called for a minute. This tells a stopped worker from one that takes its first snapshot. */
+  readonly silentWorkers: readonly number[];
 }
 
 interface WorkerState extends ReaderReport {
   /** The last commit group that the worker has saved. */
   readonly savedRound: number;
+  /** When the worker last called, in monotonic ms. */
+  readonly calledMs: number;
 }
 
 /** A worker that has not called since the member started may need any segment. */
-const SILENT: WorkerState = { savedRound: 0, ...NO_REPORT };
+const SILENT: WorkerState = { savedRound: 0, calledMs: -Infinity, ...NO_REPORT };
 /** A worker stores a chunk every 10 seconds. */
 const LATE_MS = 60_000;
 
 export class ReaderWorkers {
+  readonly #deps: ReaderWorkersDeps;
   #workers = [SILENT];
+
+  constructor(deps: ReaderWorkersDeps) {
+    this.#deps = deps;
+  }
 
   /** The last commit group that all workers have saved. */
   get savedRound(): number {
@@ -33,23 +49,34 @@ export class ReaderWorkers {
     // With another count, each number stands for other slots, so the earlier reports no longer apply.
     if (worker.count !== this.#workers.length)
       this.#workers = new Array<WorkerState>(worker.count).fill(SILENT);
-    this.#workers[worker.number - 1] = { savedRound, completeMs, restoreTestedMs, gapFromMs, gapToMs };
+    const calledMs = this.#deps.timers.nowMs();
+    this.#workers[worker.number - 1] = {
+      savedRound,
+      calledMs,
+      completeMs,
+      restoreTestedMs,
+      gapFromMs,
+      gapToMs,
+    };
   }
 
-  progress(nowMs: number): BackupProgress {
-    const workers = this.#workers;
+  progress(): BackupProgress {
+    const { timers, clock } = this.#deps;
+    const workers = this.#workers.map((state, at) => ({ ...state, number: at + 1 }));
     const { gapFromMs, gapToMs } = workers.reduce((a, b) => (b.gapToMs > a.gapToMs ? b : a));
-    // A worker that was never started comes before those that are still taking their first snapshot.
-    const late = workers
-      .map((state, at) => ({ number: at + 1, ms: state === SILENT ? -1 : state.completeMs }))
-      .filter(({ ms }) => ms <= 0 || Math.abs(nowMs - ms) > LATE_MS);
+    const silent = workers.filter(({ calledMs }) => timers.nowMs() - calledMs > LATE_MS);
+    // Of the workers without a restore point, those that are not running come first.
+    const late = [...new Set([...silent, ...workers])]
+      .filter(({ completeMs }) => completeMs === 0 || Math.abs(clock.nowMs() - completeMs) > LATE_MS)
+      .sort((a, b) => a.completeMs - b.completeMs);
     return {
       completeMs: Math.min(...workers.map(({ completeMs }) => completeMs)),
       restoreTestedMs: Math.max(...workers.map(({ restoreTestedMs }) => restoreTestedMs)),
       gapFromMs,
       gapToMs,
       workers: workers.length,
-      lateWorkers: late.sort((a, b) => a.ms - b.ms).map(({ number }) => number),
+      lateWorkers: late.map(({ number }) => number),
+      silentWorkers: silent.map(({ number }) => number),
     };
   }
 }
