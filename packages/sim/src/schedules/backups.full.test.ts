@@ -235,13 +235,25 @@ function killedBeforeUpload(code: CoreCode): readonly string[] {
   return scene.checkWithoutGap();
 }
 
-/** One of two workers is down while the other reads and saves several segments. */
+/** One of two workers is down while the other reads and saves several segments. Then the members restart, and lose their cached pages. */
 function workerDown(code: CoreCode): readonly string[] {
   const scene = new BackupFixture(code);
   const [, stopped] = scene.beginWorkers();
   stopped.kill();
   scene.fill();
   scene.fill();
+  for (const member of scene.sim.members) member.kill();
+  scene.heal();
+  stopped.start();
+  return scene.checkWithoutGap();
+}
+
+/** One of two workers is down for a moment, and then gets the pages that the other has read meanwhile. */
+function sharedPages(code: CoreCode): readonly string[] {
+  const scene = new BackupFixture(code);
+  const [, stopped] = scene.beginWorkers();
+  stopped.kill();
+  for (const key of ["a", "b", "c", "d"]) scene.put(key);
   stopped.start();
   return scene.checkWithoutGap();
 }
@@ -512,6 +524,15 @@ testPlanted([
       ),
     ],
     run: workerDown,
+  },
+  {
+    bug: "a shared page has only the slots of the worker that has read it",
+    problem: /restored: a read missed an acknowledged write/,
+    patches: [
+      patch("backup/changes/journal-server.ts", "slots: ALL_SLOTS", "slots: this.slots"),
+      patch("backup/changes/journal-server.ts", "read(from, slots)", "read(from, (this.slots = slots))"),
+    ],
+    run: sharedPages,
   },
   {
     bug: "a restored directory continues its old journal",

@@ -7,6 +7,7 @@
 import { assert } from "../../base/assert.ts";
 import { ByteWriter } from "../../base/byte-writer.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
+import { TaskError, runTask } from "../../base/task.ts";
 import { Timer } from "../../base/timer-wheel.ts";
 import type { Caller } from "../../replication/calls/call.ts";
 import { type Limits, marginMsOf } from "../../model/limits.ts";
@@ -16,10 +17,11 @@ import { type MemberId, memberOf, isActive } from "../../model/member.ts";
 import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import { BACKUP_PREFIX, FEED_PREFIX, type Topology } from "../../model/topology.ts";
 import type { PeerLinks } from "../../cluster/peers/links.ts";
-import type { JournalTail, JournalTime, TailOutcome } from "../../ports/journal-tail.ts";
+import type { JournalTime, TailOutcome } from "../../ports/journal-tail.ts";
 import type { Storage } from "../../ports/storage.ts";
 import { isRecordKey, isWithin, namespaceOfRecordKey, parseHintKey } from "../../storage/keyspace.ts";
 import type { RecordStore } from "../../storage/records/record-store.ts";
+import { SLOTS } from "../../algorithms/ring/slot.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import {
   type JournalPage,
@@ -29,6 +31,7 @@ import {
   writeChange,
 } from "./journal-call.ts";
 import { type BackupProgress, ReaderWorkers } from "./reader-workers.ts";
+import { PAGE_BYTES, SharedPages } from "./shared-pages.ts";
 
 export interface JournalServerDeps {
   readonly self: MemberId;
@@ -55,13 +58,14 @@ export interface ReadersStatus {
   readonly feeds: readonly (ReaderName & Pick<ReaderReport, "completeMs">)[];
 }
 
-const PAGE_BYTES = 512 * 1024;
+const ALL_SLOTS = { first: 0, last: SLOTS - 1 };
 const READS_MAX = 16;
 /** How often free disk space is compared with the size of the retained segments, and how often a reader may cause an fsync. */
 const POLL_EVERY_MS = 1_000;
 
 export class JournalServer extends Timer {
   readonly #deps: JournalServerDeps;
+  readonly #shared: SharedPages;
   #readers = new Map<string, ReaderWorkers>();
   #hasMetPeer = false;
   #reads = 0;
@@ -70,6 +74,10 @@ export class JournalServer extends Timer {
   constructor(deps: JournalServerDeps) {
     super();
     this.#deps = deps;
+    this.#shared = new SharedPages({
+      nowMs: () => deps.timers.nowMs(),
+      read: (from, bytesMax, ended) => this.#read({ from, slots: ALL_SLOTS, keysOf: 0 }, bytesMax, ended),
+    });
     deps.storage.tail?.setClock(() => this.#now());
   }
 
@@ -85,10 +93,12 @@ export class JournalServer extends Timer {
 
   override onTimer(): void {
     const { storage, limits, freeDiskBytes, timers } = this.#deps;
-    const round = Math.min(...[...this.#readers.values()].map((reader) => reader.savedRound));
+    const readers = [...this.#readers.values()];
+    const round = Math.min(...readers.map((reader) => reader.savedRound));
     // Retained segments are deleted before they take the headroom, which is for clients' writes.
     const availableBytes = storage.sizes().journalBytes + spareBytesOf(freeDiskBytes(), limits);
     storage.tail?.keep(round, Math.min(limits.journalRetentionBytes, availableBytes));
+    this.#shared.release(Math.min(...readers.map((reader) => reader.readRound)));
     if (this.#readers.size > 0) timers.after(this, POLL_EVERY_MS);
   }
 
@@ -118,18 +128,24 @@ export class JournalServer extends Timer {
 
   serve(request: JournalRequest, caller: Caller<JournalPage>): void {
     const { storage, timers } = this.#deps;
-    const { reader, saved } = request;
+    const { reader, worker, from, saved, slots, keysOf } = request;
     const { tail } = storage;
     const known = this.#readers.get(reader);
     if (known === undefined) return caller.refuse("EPOCH");
     if (tail === undefined || !this.#isTrusted()) return caller.refuse("LOADING");
-    if (this.#reads >= READS_MAX) return caller.refuse("OVERLOADED");
     known.onRequest(request, saved !== null && this.#isOwn(saved) ? saved.round : 0);
     if (timers.nowMs() - this.#syncedMs >= POLL_EVERY_MS) {
       this.#syncedMs = timers.nowMs();
       tail.sync();
     }
-    this.#read(tail, request, caller);
+    const reply = (page: JournalPage | null): void =>
+      void (page === null ? caller.refuse("OVERLOADED") : caller.reply(page));
+    if (worker.count === 1 || keysOf !== 0 || from === null) return this.#read(request, PAGE_BYTES, reply);
+    runTask(this.#shared.read(from, slots), (page) => {
+      assert(!(page instanceof TaskError), "a failed read of the journal is reported as a hole or as busy");
+      // A cached page may be old, but the worker takes the cluster's current time from it.
+      reply(page && { ...page, now: this.#now(), epoch: this.#deps.topology.epoch });
+    });
   }
 
   /**
@@ -149,8 +165,16 @@ export class JournalServer extends Timer {
     return directory === directoryId || (directory === 0 && formerDirectoryIds.length === 0);
   }
 
-  #read(tail: JournalTail, { from, slots, keysOf }: JournalRequest, caller: Caller<JournalPage>): void {
-    const { topology, limits, links } = this.#deps;
+  /** The page is null if the journal is busy. */
+  #read(
+    { from, slots, keysOf }: Pick<JournalRequest, "from" | "slots" | "keysOf">,
+    bytesMax: number,
+    reply: (page: JournalPage | null) => void,
+  ): void {
+    const { topology, limits, links, storage } = this.#deps;
+    const { tail } = storage;
+    assert(tail !== undefined, "only a member with a journal serves readers");
+    if (this.#reads >= READS_MAX) return reply(null);
     const now = this.#now();
     const { end } = tail;
     const isRetired = this.#isRetired();
@@ -170,10 +194,10 @@ export class JournalServer extends Timer {
     const ended = (outcome: TailOutcome): void => {
       assert(this.#reads > 0, "each journal read completes exactly once");
       this.#reads--;
-      if (outcome === "busy") return caller.refuse("OVERLOADED");
+      if (outcome === "busy") return reply(null);
       const next = outcome === "lost" ? end : outcome;
       const isMore = next.round < end.round;
-      caller.reply({
+      reply({
         changes: out.view(),
         next: { ...next, directory },
         isHole: outcome === "lost",
@@ -187,7 +211,7 @@ export class JournalServer extends Timer {
     };
     this.#reads++;
     if (from === null || !this.#isOwn(from)) ended("lost");
-    else tail.read(from, PAGE_BYTES, { onCommitGroup: (moment) => (written = moment), onEntry }, ended);
+    else tail.read(from, bytesMax, { onCommitGroup: (moment) => (written = moment), onEntry }, ended);
   }
 
   #isRetired(): boolean {

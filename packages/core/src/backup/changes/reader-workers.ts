@@ -21,12 +21,14 @@ export interface BackupProgress extends ReaderReport {
 interface WorkerState extends ReaderReport {
   /** The last commit group that the worker has saved. */
   readonly savedRound: number;
+  /** The commit group after which the worker has last asked to read. */
+  readonly readRound: number;
   /** When the worker last called, in monotonic ms. */
   readonly calledMs: number;
 }
 
 /** A worker that has not called since the member started may need any segment. */
-const SILENT: WorkerState = { savedRound: 0, calledMs: -Infinity, ...NO_REPORT };
+const SILENT: WorkerState = { savedRound: 0, readRound: 0, calledMs: -Infinity, ...NO_REPORT };
 /** A worker stores a chunk every 10 seconds. */
 const LATE_MS = 60_000;
 
@@ -43,8 +45,14 @@ export class ReaderWorkers {
     return Math.min(...this.#workers.map(({ savedRound }) => savedRound));
   }
 
+  /** The last commit group that all running workers have read. Infinity for a single worker, which shares no pages. */
+  get readRound(): number {
+    const sharing = this.#workers.length === 1 ? [] : this.#workers.filter((state) => !this.#isSilent(state));
+    return Math.min(...sharing.map(({ readRound }) => readRound));
+  }
+
   onRequest(request: JournalRequest, savedRound: number): void {
-    const { worker, completeMs, restoreTestedMs, gapFromMs, gapToMs } = request;
+    const { worker, from, completeMs, restoreTestedMs, gapFromMs, gapToMs } = request;
     assert(worker.number >= 1 && worker.number <= worker.count, "a worker is numbered from 1 to the count");
     // With another count, each number stands for other slots, so the earlier reports no longer apply.
     if (worker.count !== this.#workers.length)
@@ -52,6 +60,7 @@ export class ReaderWorkers {
     const calledMs = this.#deps.timers.nowMs();
     this.#workers[worker.number - 1] = {
       savedRound,
+      readRound: from?.round ?? Infinity,
       calledMs,
       completeMs,
       restoreTestedMs,
@@ -61,10 +70,10 @@ export class ReaderWorkers {
   }
 
   progress(): BackupProgress {
-    const { timers, clock } = this.#deps;
+    const { clock } = this.#deps;
     const workers = this.#workers.map((state, at) => ({ ...state, number: at + 1 }));
     const { gapFromMs, gapToMs } = workers.reduce((a, b) => (b.gapToMs > a.gapToMs ? b : a));
-    const silent = workers.filter(({ calledMs }) => timers.nowMs() - calledMs > LATE_MS);
+    const silent = workers.filter((state) => this.#isSilent(state));
     // Of the workers without a restore point, those that are not running come first.
     const late = [...new Set([...silent, ...workers])]
       .filter(({ completeMs }) => completeMs === 0 || Math.abs(clock.nowMs() - completeMs) > LATE_MS)
@@ -78,5 +87,9 @@ export class ReaderWorkers {
       lateWorkers: late.map(({ number }) => number),
       silentWorkers: silent.map(({ number }) => number),
     };
+  }
+
+  #isSilent({ calledMs }: WorkerState): boolean {
+    return this.#deps.timers.nowMs() - calledMs > LATE_MS;
   }
 }
