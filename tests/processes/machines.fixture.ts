@@ -20,6 +20,7 @@ pid=/var/lib/pid$suffix
 case "$*" in
   daemon-reload | "enable $unit") exit ;;
   is-failed*) ! grep -qs '^State:.[^Z]' "/proc/$(cat $pid)/status"; exit ;;
+  is-active*) grep -qs '^State:.[^Z]' "/proc/$(cat $pid)/status"; exit ;;
   "disable --now $unit") kill "$(cat $pid)"; exit ;;
   "restart $unit") [ ! -e $pid ] || kill "$(cat $pid)" ;;
   "enable --now $unit") [ ! -e $pid ] || exit 0 ;;

@@ -110,6 +110,7 @@ test.each([
   [["orchard", ...TWO_REGIONS, "--witness", "eu/tie"], "cannot share the region eu"],
   [["orchard", "db-1", "--extra-name", "lb:7401"], "without a port"],
   [["orchard", "db-1", "--backup-to", "/a;b"], "s3://BUCKET/PREFIX"],
+  [["orchard", "db-1", "--backup-workers", "257"], "256"],
   [["..", "db-1"], "is not a valid name for a cluster"],
   [["orchard", "root@db-1"], "without user or port"],
   [["orchard", "db-1:7401"], "without user or port"],
@@ -153,6 +154,14 @@ test("a later run keeps all files, and never creates a second CA or password", a
   const kept = Object.entries(before).filter(([name]) => !/setup.json|install.sh/.test(name));
   expect(files()).toMatchObject(Object.fromEntries(kept));
   expect(read("join-c.yaml")).toContain('join: ["a:7401","b:7401"]');
+});
+
+test("the backup has one worker by default, and a later run keeps a chosen number", async () => {
+  await setup("orchard", "db-1");
+  expect(read("backup/install.sh")).toContain("\nworkers=1\n");
+  expect((await setup("orchard", "--backup-workers", "8")).text).toContain("also pass a new --backup-to");
+  await setup("orchard", "db-2");
+  expect(read("backup/install.sh")).toContain("\nworkers=8\n");
 });
 
 test("an added machine requires client certificates like the others, and gets a new certificate when it is added again", async () => {

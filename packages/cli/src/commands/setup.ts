@@ -6,6 +6,7 @@ import { checkName, type Machine, machineOf } from "../setup/machines.ts";
 import { nextSteps } from "../setup/next-steps.ts";
 import { DEFAULT_ARCHIVE } from "../setup/state.ts";
 import { EXIT, Failure, systemCodeOf, withConfigErrors, errorMessageOf } from "../shell/failure.ts";
+import { WORKERS_MAX, wholeNumber } from "../shell/options.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { CERTIFICATE_DAYS, extraNameOption } from "./certs.ts";
 
@@ -15,6 +16,7 @@ interface SetupOptions {
   readonly witness?: Machine;
   readonly extraName?: readonly string[];
   readonly backupTo?: string;
+  readonly backupWorkers?: number;
   readonly renew?: true;
   readonly json?: true;
 }
@@ -61,6 +63,11 @@ export function addSetup(program: Command, terminal: Terminal): void {
       `s3://BUCKET/PREFIX, or a directory on the backup machine (default: ${DEFAULT_ARCHIVE})`,
       archiveOf,
     )
+    .option(
+      "--backup-workers <count>",
+      "backup processes for each region of a large cluster; fixed once the archive exists (default: 1)",
+      wholeNumber(1, WORKERS_MAX),
+    )
     .option("--renew", "also reissue all certificates")
     .option("--json", "print JSON")
     .addHelpText("after", AFTER_HELP)
@@ -76,6 +83,7 @@ export function addSetup(program: Command, terminal: Terminal): void {
         policy,
         extraNames: extraName,
         archive: options.backupTo,
+        backupWorkers: options.backupWorkers,
       };
       // Import lazily: the certificate library is slow to load.
       const { setUp } = await import("../setup/cluster-files.ts");

@@ -6,7 +6,7 @@ import type { ClusterFilesOptions, SetUpCluster, SetUpMember } from "./cluster-f
 
 /** Returns lines of text, in which the commands are indented. */
 export function nextSteps(options: ClusterFilesOptions, result: SetUpCluster): string[] {
-  const { cluster, dir, renew, archive } = options;
+  const { cluster, dir, renew, archive, backupWorkers } = options;
   const { members, removed, isCurrent } = result;
   const added = members.filter(({ isNew }) => isNew);
   const withConfig = (line: string): string =>
@@ -41,8 +41,13 @@ export function nextSteps(options: ClusterFilesOptions, result: SetUpCluster): s
           "If you have not installed the cluster yet, follow docs/start/install.md: first copy the package to each machine, and finish with kvorum init.",
         ]
       : []),
-    ...(regions.length > 0 || removed.length > 0 || archive !== undefined
+    ...(regions.length > 0 || removed.length > 0 || (archive ?? backupWorkers) !== undefined
       ? [`To update the backup, run ${join(dir, "backup", "install.sh")} on its machine.`]
+      : []),
+    ...(backupWorkers !== undefined && archive === undefined
+      ? [
+          "An archive's number of workers cannot change. If the backup has already run with another number, also pass a new --backup-to.",
+        ]
       : []),
   ].map(withConfig);
 }

@@ -14,6 +14,8 @@ export interface SetupState {
   readonly invited: readonly { readonly name: string; readonly atMs: number }[];
   /** The location of the backup archive. */
   readonly archive: string;
+  /** The number of backup workers in each region. */
+  readonly backupWorkers: number;
 }
 
 export const DEFAULT_ARCHIVE = "/var/lib/kvorum-backup/archive";
@@ -22,7 +24,8 @@ const STATE_FILE = "setup.json";
 /** Returns the defaults if the directory has no such file. Throws a usage error if the file is unusable. */
 export function readState(dir: string): SetupState {
   const path = join(dir, STATE_FILE);
-  if (!existsSync(path)) return { servers: [], removed: [], invited: [], archive: DEFAULT_ARCHIVE };
+  if (!existsSync(path))
+    return { servers: [], removed: [], invited: [], archive: DEFAULT_ARCHIVE, backupWorkers: 1 };
   try {
     const file = objectOf(parseJson(readFileSync(path, "utf8"), "the file"), "the file");
     return {
@@ -33,6 +36,7 @@ export function readState(dir: string): SetupState {
         return { name: stringOf(name, what), atMs: numberOf(atMs, what) };
       }),
       archive: stringOf(file["archive"], "archive"),
+      backupWorkers: numberOf(file["backupWorkers"], "backupWorkers"),
     };
   } catch (error) {
     throw usage(`${path} cannot be used: ${errorMessageOf(error)}`, "restore the file from a copy");
