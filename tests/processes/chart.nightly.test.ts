@@ -27,12 +27,14 @@ async function helm(command: readonly string[], values: string): Promise<string>
   return output("helm", [...command, chart, "-n", "shop", "--set", `image.repository=kvorum,${values}`]);
 }
 
-/** Renders the chart, and returns the first object of the given kind. */
-async function render(kind: string, values: string, release = "kvorum"): Promise<Manifest> {
+/** Renders the chart, and returns the objects of the given kind. */
+async function renderAll(kind: string, values: string, release = "kvorum"): Promise<Manifest[]> {
   const documents = parseAllDocuments(await helm(["template", release], values));
-  const found = documents
-    .map((document) => document.toJS() as Manifest)
-    .find((object) => object.kind === kind);
+  return documents.map((document) => document.toJS() as Manifest).filter((object) => object.kind === kind);
+}
+
+async function render(kind: string, values: string, release?: string): Promise<Manifest> {
+  const [found] = await renderAll(kind, values, release);
   if (found === undefined) throw new Error(`the chart rendered no ${kind}`);
   return found;
 }
@@ -76,6 +78,8 @@ describe("the chart", needs("helm"), () => {
     ["policy=merge,config.namespaces[0].name=locks", "remove locks"],
     ["policy=merge,witness=true", "set join and seeds"],
     ["backup.to=/backup", "set backup.claim"],
+    ["backup.workers=257", "workers"],
+    ["backup.to=s3://b,backup.pods=2", "every pod needs at least one worker"],
     ["monitoring.enabled=true", "set monitoring.authSecret"],
   ])("rejects %s", async (values, advice) => {
     await expect(podTemplate(values)).rejects.toThrow(new RegExp(`\nError: [^]*${advice}`));
@@ -105,6 +109,35 @@ describe("the chart", needs("helm"), () => {
       metadata: { annotations: { c: "d" }, labels: { tier: "data" } },
       spec: { type: "LoadBalancer" },
     });
+  });
+
+  test("divides the backup's workers among pods, each with its own user and resources for its share", async () => {
+    const pod = (component: string, workers: string, machine: string, requests: object) => ({
+      metadata: { name: `kvorum-${component}` },
+      spec: {
+        selector: { matchLabels: { "app.kubernetes.io/component": component } },
+        template: {
+          spec: {
+            initContainers: [{ args: including(`kvorum-${component}`) }],
+            containers: [
+              {
+                args: ["backup", "run", "--to", "s3://b", "--workers", workers, "--machine", machine],
+                env: including({ name: "KVORUM_USER", value: `kvorum-${component}` }),
+                resources: { requests },
+              },
+            ],
+          },
+        },
+      },
+    });
+    expect(await renderAll("Deployment", "backup.to=s3://b")).toMatchObject([
+      pod("backup", "1", "1/1", { cpu: "250m", memory: "512Mi" }),
+    ]);
+    const values = "backup.to=s3://b,backup.workers=5,backup.pods=2,backup.resources.requests.cpu=2";
+    expect(await renderAll("Deployment", values)).toMatchObject([
+      pod("backup", "5", "1/2", { cpu: 2, memory: "912Mi" }),
+      pod("backup-2", "5", "2/2", { cpu: 2, memory: "1312Mi" }),
+    ]);
   });
 
   test("restarts pods when config or domain changes, but not when replicas or seeds change", async () => {

@@ -149,5 +149,9 @@ backup:
   # Additional arguments for `kvorum backup run`, such as [--keep, 30d] for one upgrade. The archive then keeps
   # that retention period. A shorter one also needs --yes, or the pod refuses to start.
   args: []
-  resources:
-    requests: { cpu: 250m, memory: 512Mi }
+  # The total number of backup processes, for a large cluster. It is fixed when the archive is created, so change `to` with it.
+  workers: 1
+  # The number of pods that divide the workers. With more than one, `claim` must be ReadWriteMany.
+  pods: 1
+  # The resources of each pod. By default, a pod requests 112Mi, plus 250m of CPU and 400Mi for each of its workers.
+  resources: {}
