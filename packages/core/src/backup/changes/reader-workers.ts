@@ -56,7 +56,7 @@ export class ReaderWorkers {
     assert(worker.number >= 1 && worker.number <= worker.count, "a worker is numbered from 1 to the count");
     // With another count, each number stands for other slots, so the earlier reports no longer apply.
     if (worker.count !== this.#workers.length)
-      this.#workers = new Array<WorkerState>(worker.count).fill(SILENT);
+      this.#workers = Array.from({ length: worker.count }, () => SILENT);
     const calledMs = this.#deps.timers.nowMs();
     this.#workers[worker.number - 1] = {
       savedRound,

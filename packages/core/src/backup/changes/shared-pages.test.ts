@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { assert } from "../../base/assert.ts";
 import { latin1Decode } from "../../base/utf8.ts";
 import { Harness, REQUEST } from "../../fixtures/backup/journal-server.fixture.ts";
 import { START_MS, callerWith } from "../../fixtures/repair/one-replica.fixture.ts";
@@ -51,7 +52,7 @@ class Workers extends Harness {
     const request = this.requestOf(number);
     const page = this.read(request);
     for (const { storageKey, record } of readChanges(page.changes ?? new Uint8Array(0))) {
-      expect(isWithin(storageKey, request.slots)).toBe(true);
+      assert(isWithin(storageKey, request.slots), "a worker gets only its own slots");
       this.sentBytes += storageKey.length + record.length;
     }
     if (page.next !== undefined) this.positions.set(number, page.next);
