@@ -11,7 +11,7 @@ import { until } from "../processes/waiting.ts";
 import { yieldCpu } from "../processes/yield-cpu.ts";
 import { grouped } from "../report/markdown.ts";
 import { allAnswer, askAdmin, haveMetAll } from "../systems/ask.ts";
-import { backupCost, backupMemory } from "./backup.ts";
+import { backupCost, backupMemory, backupWorkers } from "./backup.ts";
 import { hoursFrom, loadOf, MB, PER_SECOND, rowBytes, type ScaleBenchmark } from "./cost.ts";
 import { large } from "./large.ts";
 import { ScaleCluster } from "./scale-cluster.ts";
@@ -134,5 +134,6 @@ export const SCALE_BENCHMARKS: Readonly<Record<string, ScaleBenchmark>> = {
   region,
   large,
   "backup-cost": backupCost,
+  "backup-workers": backupWorkers,
   "backup-memory": backupMemory,
 };
