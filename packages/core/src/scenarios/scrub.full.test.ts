@@ -41,10 +41,9 @@ function scrub(cluster: TestCluster, id: number) {
 describe("the scrub", () => {
   test("reads all records in each pass, and repeats", () => {
     const cluster = scrubbing(600);
-    cluster.run(PASS_MS / 2);
-    const half = scrub(cluster, 1);
-    expect(half?.slot).toBeGreaterThan(4_000);
-    expect(half?.keys).toBeLessThan(600);
+    cluster.run(PASS_MS / 4);
+    expect(scrub(cluster, 1)?.keys).toBeGreaterThan(0);
+    expect(scrub(cluster, 1)?.keys).toBeLessThan(600);
     cluster.run(PASS_MS);
     expect(scrub(cluster, 1)).toMatchObject({ passes: 1, corrupt: 0, open: 0, unreadable: 0 });
     expect(scrub(cluster, 1)?.keys).toBeGreaterThanOrEqual(600);
@@ -104,15 +103,17 @@ describe("the scrub", () => {
 
   test("resumes from its saved position after a restart", () => {
     const cluster = scrubbing(600);
-    cluster.run(PASS_MS / 2);
-    const before = scrub(cluster, 1)?.slot ?? 0;
+    const first = scrub(cluster, 1)?.slot;
+    cluster.run(PASS_MS / 4);
+    const before = scrub(cluster, 1)?.slot;
     cluster.at(1).kill();
     cluster.at(1).boot();
     cluster.run(100);
-    expect(before).toBeGreaterThan(4_000);
+    expect(before).not.toBe(first);
     expect(scrub(cluster, 1)?.slot).toBe(before);
-    cluster.run((3 * PASS_MS) / 4);
-    expect(scrub(cluster, 1)).toMatchObject({ passes: 1 });
+    cluster.run(PASS_MS / 4);
+    expect(scrub(cluster, 1)).toMatchObject({ passes: 1, slot: first });
+    expect(scrub(cluster, 1)?.keys).toBeLessThan(600);
   });
 
   test("starts over if its saved position is invalid", () => {
@@ -143,6 +144,12 @@ describe("the scrub", () => {
     expect(scrub(cluster, 1)).toMatchObject({ unreadable: 1 });
     expect(scrub(cluster, 1)?.passes).toBeGreaterThanOrEqual(1);
     expect(cluster.at(1).notices).toContain("scrub-unreadable");
+  });
+
+  test("makes one pass in each interval if there is nothing to read", () => {
+    const cluster = scrubbing(0);
+    cluster.run(2.5 * PASS_MS);
+    expect(scrub(cluster, 1)?.passes).toBe(3);
   });
 
   test("does nothing when it is disabled", () => {

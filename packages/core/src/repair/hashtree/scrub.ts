@@ -3,12 +3,13 @@
  * Corrupt records are rewritten from memory or fetched from other replicas. It also builds each slot's hash tree again, because
  * nothing else would notice stored digests that no longer match the records.
  *
- * It pauses after each page, so that a pass over all slots takes `scrubIntervalMs`. Its position is stored, so a member
- * that restarts every day still completes a pass.
+ * Each page gets the share of `scrubIntervalMs` that it has of this member's data, and each member's passes begin at a different slot
+ * (design/storage.md#scrub). The position is stored, so a member that restarts every day still completes a pass.
  */
 import { assert } from "../../base/assert.ts";
 import { type Bytes, copyBytes, compareBytes } from "../../base/bytes.ts";
 import { Timer } from "../../base/timer-wheel.ts";
+import type { MemberId } from "../../model/member.ts";
 import type { Limits } from "../../model/limits.ts";
 import type { Budget, BudgetWaiter } from "../../control/budget.ts";
 import type { Timers } from "../../control/timers.ts";
@@ -20,14 +21,17 @@ import type { RecordStore } from "../../storage/records/record-store.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import type { RecordRepairer } from "../../replication/replica/record-merge.ts";
 import { type HealHandler, healRecord } from "./heal-record.ts";
+import type { SlotTrees } from "./slot-trees.ts";
 import type { BuiltPage, TreeBuilder } from "./tree-builder.ts";
 import { checked, decode, encode, fields, mapped, shortBytes, u64 } from "../../wire/codec.ts";
 
 export interface ScrubDeps {
+  readonly self: MemberId;
   readonly storage: Storage;
   readonly store: RecordStore;
   readonly repairer: RecordRepairer;
   readonly builder: TreeBuilder;
+  readonly trees: SlotTrees;
   readonly timers: Timers;
   readonly clock: HybridClock;
   readonly limits: Limits;
@@ -59,10 +63,19 @@ const TRIES = 3;
 const HEAL_AGAIN_MS = 10_000;
 /** The scrub pauses while this many corrupt records await repair. */
 const OPEN_MAX = 16;
+/** The fractional parts of its multiples are spread evenly between 0 and 1, however many there are. */
+const GOLDEN_RATIO = 1.618_033_988_75;
 
 export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
   readonly #deps: ScrubDeps;
-  #from = slotStart(0);
+  /** A number between 0 and 1 that sets this member's schedule apart from those of the others. */
+  readonly #phase: number;
+  /** The slot at which this member's passes begin and end. It is never 0, so every pass wraps around. */
+  readonly #firstSlot: number;
+  #from: Bytes;
+  /** When the current page and the current pass began, in monotonic ms. The latter is unknown if an earlier process began the pass. */
+  #pageBeganMs = 0;
+  #passBeganMs = -Infinity;
   #endedMs = 0;
   #passes = 0;
   #keys = 0;
@@ -77,6 +90,9 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
   constructor(deps: ScrubDeps) {
     super();
     this.#deps = deps;
+    this.#phase = (deps.self * GOLDEN_RATIO) % 1;
+    this.#firstSlot = 1 + Math.floor(this.#phase * (SLOTS - 1));
+    this.#from = slotStart(this.#firstSlot);
   }
 
   /** Starts the scrub by loading its stored position. Does nothing if `scrubIntervalMs` is 0. */
@@ -86,7 +102,7 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
 
   status(): ScrubStatus {
     return {
-      slot: Math.min(slotOfRecordKey(this.#from), SLOTS - 1),
+      slot: slotOfRecordKey(this.#from),
       passEndedMs: this.#endedMs,
       passes: this.#passes,
       keys: this.#keys,
@@ -103,7 +119,10 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
   }
 
   onGranted(): void {
-    this.#deps.builder.read(SLOTS, (page) => (page === null ? this.#onUnreadable() : this.#onPage(page)));
+    this.#pageBeganMs = this.#deps.timers.nowMs();
+    if (this.#isBetweenPasses) this.#passBeganMs = this.#pageBeganMs;
+    const until = slotOfRecordKey(this.#from) < this.#firstSlot ? this.#firstSlot : SLOTS;
+    this.#deps.builder.read(until, (page) => (page === null ? this.#onUnreadable() : this.#onPage(page)));
   }
 
   /** Receives the stored position. */
@@ -121,15 +140,19 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
     if (this.#waits) this.onTimer();
   }
 
+  get #isBetweenPasses(): boolean {
+    return compareBytes(this.#from, slotStart(this.#firstSlot)) === 0;
+  }
+
   #onPosition(stored: Bytes | null): void {
     const position = stored === null ? null : decode(scrubPosition, stored);
     if (position !== null) {
       this.#from = position.from;
-      this.#deps.builder.seek(position.from);
       this.#endedMs = position.endedMs;
     }
-    const { timers, limits } = this.#deps;
-    timers.after(this, Math.min(START_MS, limits.scrubIntervalMs / 64));
+    const { timers, limits, builder } = this.#deps;
+    builder.seek(this.#from);
+    timers.after(this, ((1 + this.#phase) / 2) * Math.min(START_MS, limits.scrubIntervalMs / 64));
   }
 
   /**
@@ -153,7 +176,7 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
       },
     );
     this.#deps.builder.seek(slotStart(slot + 1));
-    this.#advance();
+    this.#advance(0);
   }
 
   #onPage({ rows, bytes, corrupt }: BuiltPage): void {
@@ -161,7 +184,7 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
     this.#bytes += bytes;
     this.#deps.budget.charge("housekeeping", bytes);
     for (const key of corrupt) this.#found(copyBytes(key));
-    this.#advance();
+    this.#advance(bytes);
   }
 
   #found(key: Bytes): void {
@@ -173,16 +196,13 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
     new Finding(this.#deps, key, this).check();
   }
 
-  /** Stores the position that the builder has reached, and schedules the next page. */
-  #advance(): void {
+  /** Stores the position that the builder has reached with a page of `bytes`, and schedules the next page. */
+  #advance(bytes: number): void {
     const { storage, timers, limits, clock, builder } = this.#deps;
-    const next = builder.from;
-    const share = (slotOfRecordKey(next) - slotOfRecordKey(this.#from)) / SLOTS;
+    if (slotOfRecordKey(builder.from) >= SLOTS) builder.seek(slotStart(0));
     this.#tries = 0;
-    this.#from = next;
-    if (slotOfRecordKey(next) >= SLOTS) {
-      this.#from = slotStart(0);
-      builder.seek(this.#from);
+    this.#from = builder.from;
+    if (this.#isBetweenPasses) {
       this.#endedMs = Math.floor(clock.nowMs());
       this.#passes++;
     }
@@ -193,7 +213,17 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
       this,
       0,
     );
-    timers.after(this, Math.max(1, share * limits.scrubIntervalMs));
+    const share = bytes / Math.max(1, bytes, this.#storedBytes());
+    // A pass that found little to read must not be followed by the next one at once.
+    const passDueMs = this.#isBetweenPasses ? this.#passBeganMs + limits.scrubIntervalMs : -Infinity;
+    const dueMs = Math.max(passDueMs, this.#pageBeganMs + share * limits.scrubIntervalMs);
+    timers.after(this, Math.max(1, dueMs - timers.nowMs()));
+  }
+
+  #storedBytes(): number {
+    let bytes = 0;
+    for (let slot = 0; slot < SLOTS; slot++) bytes += this.#deps.trees.of(slot).bytes;
+    return bytes;
   }
 }
 
