@@ -9,11 +9,11 @@ test.each([
 ])("the batch size %s", (_, tookMs, replica, next) => {
   const size = new BatchSize(DEFAULT_LIMITS, () => DEFAULT_LIMITS.minRecoveryBytesPerSec);
   const move = { member: 2, position: 0, stage: "copying" } as const;
-  const batch = Array.from({ length: size.partitions }, () => ({ replicas: [1], fallbacks: [], move }));
+  const batch = Array.from({ length: size.partitions(0) }, () => ({ replicas: [1], fallbacks: [], move }));
   size.observe(batch, 0);
   size.observe(
     batch.map(() => ({ replicas: [replica], fallbacks: [] })),
     tookMs,
   );
-  expect(size.partitions).toBe(next);
+  expect([size.partitions(0), size.partitions(15_000)]).toEqual([next, 10 * next]);
 });

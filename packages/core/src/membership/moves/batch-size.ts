@@ -4,10 +4,11 @@ import type { MemberId } from "../../model/member.ts";
 import type { PreferenceList } from "../../model/topology.ts";
 
 /**
- * Target duration of a batch. Each batch costs a few epochs, but a copied partition keeps its larger quorum until the batch ends,
- * and a pause takes effect only then.
+ * Target duration of a batch. Each batch costs a few epochs, but a pause takes effect only when the batch ends.
  */
 const BATCH_SECONDS = 30;
+/** A batch also lasts this many intervals between epochs, so that a member spends little of its time waiting for the next epoch. */
+const BATCH_INTERVALS = 20;
 
 export class BatchSize {
   readonly #bytesPerSecondMin: number;
@@ -22,9 +23,10 @@ export class BatchSize {
     this.#partitionBytes = partitionBytes;
   }
 
-  /** The number of partitions in the next batch; at least 1. */
-  get partitions(): number {
-    const bytes = BATCH_SECONDS * Math.max(this.#bytesPerSecondMin, this.#bytesPerSecond);
+  /** The number of partitions in the next batch; at least 1. `intervalMs` is that of `EpochRate`. */
+  partitions(intervalMs: number): number {
+    const seconds = Math.max(BATCH_SECONDS, (BATCH_INTERVALS * intervalMs) / 1_000);
+    const bytes = seconds * Math.max(this.#bytesPerSecondMin, this.#bytesPerSecond);
     return Math.max(1, Math.floor(bytes / Math.max(1, this.#partitionBytes())));
   }
 

@@ -210,20 +210,23 @@ export class Moves extends Timer implements SyncGoal {
     const ready = [...this.#steps].filter(([partition, step]) =>
       this.#isReady(partition, step, nowMs, lagging),
     );
+    // In the `joint` stage, copied partitions would wait with a larger quorum until the rest of their batch is copied.
+    if (this.#wakeOnProgress() && ready.every(([, { move }]) => move.stage === "copying"))
+      this.#reportAtMs = Infinity;
     this.#reportAtMs = ready.length === 0 ? Infinity : Math.min(this.#reportAtMs, nowMs + REPORT_DELAY_MS);
     const due = ready.length === this.#steps.size || nowMs >= this.#reportAtMs ? ready : [];
     this.#report([...due.map(([partition]) => partition), ...this.#deps.holdings.vacated()], nowMs);
-    this.#wakeOnProgress();
   }
 
-  /** Starts the next exchange at once if the last one has made progress, or a stage has begun. */
-  #wakeOnProgress(): void {
+  /** Starts the next exchange at once if the last one has made progress, or a stage has begun. Returns true in the first case. */
+  #wakeOnProgress(): boolean {
     const before = this.#due;
     this.#due = 0;
     for (const [partition, { isFenced }] of this.#steps)
       if (isFenced)
         this.#due += this.#otherReplicas(partition).filter((peer) => this.isDue(peer, partition)).length;
     if (this.#due !== before) this.#deps.sync.wake();
+    return this.#due < before;
   }
 
   /** Reports are repeated until the topology shows the next stage, because the planner keeps them only for one attempt. */

@@ -1,0 +1,36 @@
+/** Limits how often a region's planner changes the topology, because every epoch pauses all members (design/moves.md#rate-of-epochs). */
+import type { Topology } from "../../model/topology.ts";
+import { fromAll } from "../../algorithms/ring/regions.ts";
+
+/**
+ * The time between epochs for each partition and each member in the topology. A member pauses for about 3 µs for each of them when it
+ * adopts a topology, so this leaves a margin below 0.1% of its time.
+ */
+const INTERVAL_MS_PER_ENTRY = 5;
+
+/** A topology with the default number of partitions and a few dozen members is adopted in a millisecond, and needs no limit. */
+const UNLIMITED_ENTRIES_MAX = 300;
+
+/** How much unused time is saved up, so that a short change does not have to wait. */
+const SAVED_MS_MAX = 300_000;
+
+/** A token bucket that may go into debt, because some epochs must not wait. All times are monotonic. */
+export class EpochRate {
+  /** The average time between two epochs of this region's planner. */
+  intervalMs = 0;
+  /** When the epochs so far are paid for. */
+  paidMs = -Infinity;
+
+  /** Every member adopts the epochs of all regions, so the regions with moves share the rate. */
+  onTopology(topology: Topology): void {
+    const regions = fromAll(topology).map(({ preferenceLists }) => preferenceLists);
+    const entries = regions.reduce((sum, lists) => sum + lists.length, topology.members.length);
+    const moving = regions.filter((lists) => lists.some(({ move }) => move !== undefined));
+    const intervalMs = INTERVAL_MS_PER_ENTRY * entries * Math.max(1, moving.length);
+    this.intervalMs = entries > UNLIMITED_ENTRIES_MAX ? intervalMs : 0;
+  }
+
+  charge(nowMs: number): void {
+    this.paidMs = Math.max(this.paidMs, nowMs - SAVED_MS_MAX) + this.intervalMs;
+  }
+}
