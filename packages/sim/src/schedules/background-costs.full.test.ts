@@ -1,0 +1,74 @@
+/** Tests the scrub (design/storage.md#scrub) and the rate of epochs (design/moves.md#rate-of-epochs), each with two sizes of cluster. */
+import { IS_NIGHTLY } from "@kvorum/testkit";
+import type { CoreCode } from "../environment/core-code.ts";
+import { patch } from "../mutants/mutant.ts";
+import { growthCosts, scrubCosts } from "./background-costs.fixture.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+function scrubbing(code: CoreCode): string[] {
+  return (IS_NIGHTLY ? [12, 48] : [6, 12]).flatMap((members) => {
+    const { peak, together, covered } = scrubCosts(code, members, (8 * members) / 3);
+    return [
+      peak <= 1.5 ? [] : `one of ${members} members read at ${peak} times its average rate`,
+      together <= 0.05
+        ? []
+        : `${together} of the rows of ${members} members were read at all replicas together`,
+      covered >= 0.98 ? [] : `one of ${members} members read only ${covered} of its rows`,
+    ].flat();
+  });
+}
+
+function growing(code: CoreCode): string[] {
+  return [10, 20].flatMap((members) => {
+    const { paused, seconds, jointSeconds } = growthCosts(code, members, (1_024 * members) / 10, 400);
+    return [
+      paused < 0.001 ? [] : `${members} members were paused for ${paused} of the time`,
+      seconds < 800 ? [] : `${members} members took ${seconds} s to grow`,
+      jointSeconds < 30
+        ? []
+        : `the partitions of ${members} members were in the joint stage for ${jointSeconds} s`,
+    ].flat();
+  });
+}
+
+testPlanted([
+  {
+    bug: "the scrub is paced by its position among all slots",
+    problem: /times its average rate/,
+    patches: [
+      patch(
+        "repair/hashtree/scrub.ts",
+        "this.#tries = 0;",
+        "this.#tries = 0; const before = slotOfRecordKey(this.#from);",
+      ),
+      patch(
+        "repair/hashtree/scrub.ts",
+        "bytes / Math.max(1, bytes, this.#storedBytes())",
+        "((slotOfRecordKey(this.#from) - before + SLOTS) % SLOTS) / SLOTS",
+      ),
+    ],
+    run: scrubbing,
+  },
+  {
+    bug: "all members begin their scrub at the same slot",
+    problem: /at all replicas together/,
+    patches: [patch("repair/hashtree/scrub.ts", "deps.self * GOLDEN_RATIO", "0")],
+    run: scrubbing,
+  },
+  {
+    bug: "the planner does not limit its epochs",
+    problem: /were paused for/,
+    patches: [
+      patch("membership/moves/epoch-rate.ts", "INTERVAL_MS_PER_ENTRY = 5", "INTERVAL_MS_PER_ENTRY = 0"),
+    ],
+    run: growing,
+    isNightly: true,
+  },
+  {
+    bug: "copied partitions enter the joint stage while the rest of their batch is being copied",
+    problem: /in the joint stage/,
+    patches: [patch("membership/moves/moves.ts", "return this.#due < before;", "return false;")],
+    run: growing,
+    isNightly: true,
+  },
+]);
