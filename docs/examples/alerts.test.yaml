@@ -168,12 +168,12 @@ tests:
       - { series: 'kvorum_resp_requests_total{command="set", outcome="OVERLOADED"}', values: "0x60 0+60x60" }
       - { series: 'kvorum_resp_requests_total{command="set", outcome="TIMEOUT"}', values: "0x60 0+90x60" }
       - {
-          series: 'kvorum_resp_request_duration_seconds_bucket{command="set", le="0.5"}',
+          series: 'kvorum_resp_request_duration_seconds_bucket{kind="write", le="0.5"}',
           values: "0+100x60 5998+98x60",
         }
-      - { series: 'kvorum_resp_request_duration_seconds_bucket{command="set", le="1"}', values: "0+100x120" }
+      - { series: 'kvorum_resp_request_duration_seconds_bucket{kind="write", le="1"}', values: "0+100x120" }
       - {
-          series: 'kvorum_resp_request_duration_seconds_bucket{command="set", le="+Inf"}',
+          series: 'kvorum_resp_request_duration_seconds_bucket{kind="write", le="+Inf"}',
           values: "0+100x120",
         }
       - { series: kvorum_event_loop_stalls_total, values: "0x60 0+6x60" }

@@ -51,10 +51,10 @@ test("metrics reflect the requests served", async () => {
   const moved = (command: string, outcome: string): number =>
     requests(after, command, outcome) - requests(before, command, outcome);
   expect([moved("set", "OK"), moved("get", "OK"), moved("unknown", "ERR")]).toEqual([20, 10, 1]);
-  expect(
-    after.value("kvorum_resp_request_duration_seconds_count", { command: "set" }),
-  ).toBeGreaterThanOrEqual(20);
-  expect(after.value("kvorum_resp_request_duration_seconds_sum", { command: "set" })).toBeGreaterThan(0);
+  expect(after.value("kvorum_resp_request_duration_seconds_count", { kind: "write" })).toBeGreaterThanOrEqual(
+    20,
+  );
+  expect(after.value("kvorum_resp_request_duration_seconds_sum", { kind: "write" })).toBeGreaterThan(0);
   expect(after.value("kvorum_writes_total") - before.value("kvorum_writes_total")).toBe(20);
   expect(after.value("kvorum_storage_group_commits_total")).toBeGreaterThan(
     before.value("kvorum_storage_group_commits_total"),

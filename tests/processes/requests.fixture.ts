@@ -63,9 +63,9 @@ export function hintsFor(target: number, clients: readonly Redis[]): Promise<rea
   const none = { target, references: 0, copies: 0, delivered: 0, refused: 0 };
   return Promise.all(
     clients.map(async (client) => {
-      const text = String(await client.call("KV.ADMIN", "STATUS"));
-      const { maintenance } = JSON.parse(text) as { maintenance: { hints: readonly Hints[] } };
-      return maintenance.hints.find((each) => each.target === target) ?? none;
+      const text = String(await client.call("KV.ADMIN", "HINTS"));
+      const { hints } = JSON.parse(text) as { hints: readonly Hints[] };
+      return hints.find((each) => each.target === target) ?? none;
     }),
   );
 }

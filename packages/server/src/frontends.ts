@@ -12,7 +12,7 @@ import type { Listen } from "./listen.ts";
 import { hostStatus, type HostStatus } from "./observability/host-status.ts";
 import type { Log } from "./observability/log.ts";
 import { LoopWatch } from "./observability/loop-watch.ts";
-import { metricsText } from "./metrics/metrics.ts";
+import { carriedByRegion, metricsText } from "./metrics/metrics.ts";
 import { RELEASE } from "./release.ts";
 import { RespServer } from "./resp/server.ts";
 import { refusals } from "./observability/refusals.ts";
@@ -95,8 +95,9 @@ export class Frontends {
       usersFile: join(config.dir, USERS_FILE),
     });
     iteration.add(() => resp.flush());
+    const byRegion = carriedByRegion(member, carried);
     const metrics = (): Promise<string> =>
-      metricsText({ member, resp, http: this.#http, loop, host, carried });
+      metricsText({ member, resp, http: this.#http, loop, host, carried: byRegion });
     this.#config = config;
     this.#watchers = watchers;
     this.#resp = resp;

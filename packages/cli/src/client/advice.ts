@@ -1,14 +1,23 @@
 /**
  * Collects operator advice from every member, because only the member that proposes a topology change knows that it was refused.
  */
-import { type AdviceRow, mergedAdvice } from "@kvorum/server/findings/advice";
+import type { AdviceRow } from "@kvorum/server/findings/advice";
 import { askAdmin } from "./ask.ts";
 import { ADMIN_MS } from "./each-member.ts";
 
-/** Asks each of `servers` (`HOST:PORT`) for advice and merges the answers. Members that do not answer are skipped. */
+/**
+ * Asks each of `servers` (`HOST:PORT`) for the advice about its own disk and proposals. The rest comes from the member that sees the
+ * fewest peers as down, because an isolated member would advise abandoning all the others. Members that do not answer are skipped.
+ */
 export async function adviceOfEach(servers: readonly string[]): Promise<AdviceRow[]> {
-  const asked = await Promise.allSettled(servers.map((server) => askAdmin([server], ADMIN_MS, "ADVICE")));
-  return mergedAdvice(asked.flatMap((each) => (each.status === "fulfilled" ? [each.value.value] : [])));
+  const asked = await Promise.allSettled(servers.map((server) => askAdmin([server], ADMIN_MS, "OWN-ADVICE")));
+  const answers = asked.flatMap((each) => (each.status === "fulfilled" ? each.value : []));
+  const [best] = answers.toSorted((a, b) => a.value.missed - b.value.missed);
+  const general = best && (await askAdmin([best.server], ADMIN_MS, "ADVICE").catch(() => null));
+  return [
+    ...(general?.value.filter((each) => !("member" in each)) ?? []),
+    ...answers.flatMap(({ value }) => value.advice),
+  ];
 }
 
 /**

@@ -34,12 +34,14 @@ export async function queryEachMember<T>(
   ask: (server: string) => Promise<T>,
 ): Promise<MemberResult<T>[]> {
   const { value, server: witness } = await askAdmin(servers, ADMIN_MS, "MEMBERS");
+  const reachedByWitness = reachedBy(witness);
   return Promise.all(
     value
       .filter(({ state }) => state !== "lost")
       .map(async (member) => {
         try {
-          if (await hangs(member, witness)) return { member, answer: null, error: "", isHung: true as const };
+          if (await hangs(member, reachedByWitness))
+            return { member, answer: null, error: "", isHung: true as const };
           return { member, answer: await ask(member.resp), error: "" };
         } catch (error) {
           const silent = error instanceof Unreachable && SILENT_CAUSES.has(error.cause);
@@ -49,18 +51,29 @@ export async function queryEachMember<T>(
   );
 }
 
+/** Returns a test of whether the member at `witness` reaches another. It asks only once, because the answer lists all members. */
+export function reachedBy(witness: string): (id: number) => Promise<boolean> {
+  let members: Promise<{ readonly value: readonly MemberRow[] }> | undefined;
+  return async (id) => {
+    members ??= askAdmin([witness], ADMIN_MS, "MEMBERS");
+    return (await members).value.some((each) => each.id === id && each.reachable);
+  };
+}
+
 /**
- * Whether the member answers no ping, and the member at `witness` does not reach it either. Other commands wait much longer for a
+ * Whether the member answers no ping, and another member does not reach it either. Other commands wait much longer for a
  * silent member, because it may only be busy.
  */
-export async function hangs({ id, resp }: MemberRow, witness: string): Promise<boolean> {
+export async function hangs(
+  { id, resp }: MemberRow,
+  isReached: (id: number) => Promise<boolean>,
+): Promise<boolean> {
   try {
     (await Connection.open(resp, HUNG_MS, HUNG_MS)).close();
     return false;
   } catch (error) {
     if (!(error instanceof Unanswered && error.isSilent)) return false;
-    const { value } = await askAdmin([witness], ADMIN_MS, "MEMBERS");
-    return !value.some((each) => each.id === id && each.reachable);
+    return !(await isReached(id));
   }
 }
 

@@ -4,7 +4,7 @@ import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { entryOf, membersNamed } from "@kvorum/core/terms";
 import type { Command } from "commander";
 import { type AdminReply, askAdmin } from "../client/ask.ts";
-import { ADMIN_MS, type MemberRow, hangs } from "../client/each-member.ts";
+import { ADMIN_MS, type MemberRow, hangs, reachedBy } from "../client/each-member.ts";
 import { EXIT, type ExitCode, Failure, usage, errorMessageOf } from "../shell/failure.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
@@ -141,12 +141,13 @@ async function checkRestart(members: Members, member: string): Promise<RestartCh
  * answer. The exception is a member that its peers also see as down: their answers already account for it.
  */
 function askEach({ value, server }: Members, names: readonly string[]): Promise<Answer[]> {
+  const isReached = reachedBy(server);
   return Promise.all(
     value.map(async (row) => {
       const { name, resp, reachable } = row;
       const silent = { name, missing: [], hasCorruptBlock: false, isLeased: false };
       try {
-        if (!reachable && (await hangs(row, server))) return silent;
+        if (!reachable && (await hangs(row, isReached))) return silent;
         return { name, ...(await askAdmin([resp], ADMIN_MS, "RESTART-SAFE", names)).value };
       } catch (error) {
         const text = `${name} did not respond to the safety check (${errorMessageOf(error)})`;

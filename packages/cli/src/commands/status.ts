@@ -20,6 +20,7 @@ import {
   type StatusRow,
 } from "@kvorum/server/findings/health";
 import { joiningAmong } from "@kvorum/server/findings/joining";
+import { withOtherPeers } from "@kvorum/server/findings/other-peers";
 import { comparedText, replicationOf, targetsText } from "@kvorum/server/findings/replication";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
@@ -102,7 +103,7 @@ async function observe(servers: readonly string[], attempt = 1): Promise<Answere
   const beganMs = performance.now();
   const results = await queryEachMember(servers, (server) => askAdmin([server], ADMIN_MS, "STATUS"));
   // Skip removed members: they stay in the list until the others know that they have stopped.
-  const seen = results
+  const answers = results
     .filter(({ member }) => member.state !== "left")
     .map(({ member, answer, error }) => ({
       member,
@@ -110,6 +111,7 @@ async function observe(servers: readonly string[], attempt = 1): Promise<Answere
       status: answer?.value ?? null,
       raw: answer?.json ?? null,
     }));
+  const seen = withOtherPeers(answers);
   const hung = new Set(results.flatMap(({ member, isHung }) => (isHung === true ? member.name : [])));
   const isUndecided = seen.some(({ status }) =>
     status?.peers.some((link) => isSlowLink(link) || (hung.has(link.name) && link.state === "up")),
@@ -392,8 +394,10 @@ function ratesOf(status: StatusRow, before: StatusRow | null): Rates {
   };
 }
 
-function peersText({ peers }: StatusRow): string {
-  return `${peers.filter(({ state }) => state === "up").length} of ${peers.length}`;
+function peersText({ peers, otherPeers = [] }: StatusRow): string {
+  const groups = [...peers.map(({ state }) => ({ state, count: 1 })), ...otherPeers];
+  const sum = (some: typeof groups): number => some.reduce((total, { count }) => total + count, 0);
+  return `${sum(groups.filter(({ state }) => state === "up"))} of ${sum(groups)}`;
 }
 
 /** The longest round-trip time to any connected peer. */

@@ -20,6 +20,8 @@ export interface MaintenanceStatus {
   /** Keys that this member has received by streaming since it started. */
   readonly streamedKeys: number;
   readonly exchanges: readonly ExchangeStatus[];
+  /** The totals of the exchanges within the region, including those with peers that no longer share a partition. */
+  readonly exchangeTotals: Readonly<Pick<ExchangeTotals, "exchanges" | "repaired" | "bytes">>;
   /** An entry for each member for which there are hints, or were since the start. */
   readonly hints: readonly TargetStatus[];
   /** An entry for each other region. */
@@ -89,6 +91,7 @@ export function maintenanceStatus(view: BackgroundView): MaintenanceStatus {
     goals: sync.goals(),
     streamedKeys: view.background.streamed.keys,
     exchanges,
+    exchangeTotals: sync.localTotals(),
     hints: hints.status(),
     regions: others,
   };

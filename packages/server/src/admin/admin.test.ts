@@ -17,7 +17,11 @@ async function json(frontend: TestFrontend, ...words: string[]): Promise<unknown
 test("STATUS reports the member's status, release, process and clients", async () => {
   const frontend = await startFrontend();
   const status = await json(frontend, "status");
-  expect(status).toMatchObject({ ...frontend.member.status(), release: "0.0.0-test" });
+  const {
+    maintenance: { hints: _, ...maintenance },
+    ...rest
+  } = frontend.member.status();
+  expect(status).toMatchObject({ ...rest, maintenance, release: "0.0.0-test" });
   expect(status).toMatchObject({
     process: { release: "0.0.0-test", pid: process.pid, diskFreeBytes: 1_000 },
     clients: { connections: 1, commands: 1 },

@@ -13,12 +13,12 @@ import {
   type Explanation,
   type MemberApi,
   type MemberId,
-  type MemberStatus,
   type NamespaceId,
   type PreferenceList,
   type Topology,
 } from "@kvorum/core";
 import type { HostStatus } from "../observability/host-status.ts";
+import { type ReportedStatus, reportedStatus } from "../observability/listed-peers.ts";
 import type { RefusedCommand } from "../observability/refused.ts";
 import { type ReplicationStatus, replicationStatus } from "../observability/replication-status.ts";
 import { argument, utf8 } from "../protocol/arguments.ts";
@@ -32,6 +32,7 @@ import { wrongArity } from "../programs/commands/key-command.ts";
 import type { ReplySlot } from "../commands/session/reply-slot.ts";
 import type { ServerContext, Session } from "../commands/session/session.ts";
 import type { FrontendStats } from "../commands/session/frontend-stats.ts";
+import { missedIn } from "./advice-answer.ts";
 import { adminBudget } from "./admin-budget.ts";
 import type { AdminAnswers, AdminVerb } from "./answers.ts";
 import { auditRestore, changeReader, replyNote, topologyOf } from "./backup.ts";
@@ -47,7 +48,7 @@ import { exchangesOf, hintsOf, replyAnswer, replyPartitions, replyVerified } fro
 import type { User } from "../access/users.ts";
 
 /** The reply of `KV.ADMIN STATUS`. */
-type AdminStatus = MemberStatus & {
+type AdminStatus = ReportedStatus & {
   readonly release: string;
   readonly replication: ReplicationStatus;
   readonly process: HostStatus;
@@ -115,6 +116,7 @@ const REPORTS: readonly Subcommand[] = [
   report("DECIDERS", "the regions that decide conditional writes", decidersOf),
   report("REGIONS", "the regions", regionsOf),
   report("ADVICE", "what an operator has to do", (member) => member.advice()),
+  report("OWN-ADVICE", "what an operator has to do about this member", ownAdviceOf),
   report("REVOCATIONS", "the machines that were removed", (member) => member.topology.revocations),
   report("RING", "the replicas of each partition", ringOf),
   report("EXCHANGES", "the progress of anti-entropy", exchangesOf),
@@ -216,11 +218,21 @@ function place({ frontend, namespace }: Session, slot: ReplySlot, words: readonl
   replyAnswer(slot, "PLACE", placementOf(frontend.member, namespace, argument(words, 0)));
 }
 
-export function statusOf(frontend: ServerContext, user: Session["user"] | null = null): AdminStatus {
+function ownAdviceOf(member: MemberApi): AdminAnswers["OWN-ADVICE"] {
+  const advice = member.advice();
+  return { advice: advice.filter((each) => "member" in each), missed: missedIn(advice).length };
+}
+
+/** `wanted` names peers that must be listed even in a large cluster. */
+export function statusOf(
+  frontend: ServerContext,
+  user: Session["user"] | null = null,
+  wanted: readonly string[] = [],
+): AdminStatus {
   const { member, release, host, stats, refused } = frontend;
   const status = member.status();
   return {
-    ...status,
+    ...reportedStatus(status, member.topology.members, wanted),
     release,
     replication: replicationStatus(member.topology, status),
     process: host(),

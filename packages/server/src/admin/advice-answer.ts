@@ -36,3 +36,15 @@ export const ADVICE = z.discriminatedUnion("kind", [
   z.object({ kind: z.enum(["low-disk", "free-disk"]), member: text }),
   z.object({ kind: z.literal("step-refused"), member: text, code: text, text }),
 ]);
+
+/** Names of the members that `advice` reports as unreachable. */
+export function missedIn(advice: readonly z.output<typeof ADVICE>[]): readonly string[] {
+  return advice.flatMap((each) =>
+    each.kind === "start" ||
+    each.kind === "remove-lost" ||
+    each.kind === "abandon" ||
+    each.kind === "region-lost"
+      ? each.members
+      : [],
+  );
+}

@@ -220,7 +220,11 @@ const status = z.object({
   epoch: number,
   epochAgeMs: number.nullable(),
   topologyDigest: text,
+  /** In a large cluster, only a few peers are listed, and `otherPeers` has the rest. See `PeerGroup`. */
   peers: list(peer),
+  otherPeers: list(
+    z.object({ state: text, code: text, clockOffsetMs: number, count: number, ids: text }),
+  ).optional(),
   storage: z.object({ journalBytes: number }),
   /** `stall` describes the operation that the member's disk has not completed. Empty unless the disk has stalled. */
   disk: z.object({ stall: text }),
@@ -546,6 +550,8 @@ export const ADMIN_ANSWERS = {
   "RESTART-LEASE": z.object({ leaseMs: number }),
   /** Actions that an operator has to take, as far as the replying member can see. */
   ADVICE: list(ADVICE),
+  /** Only the advice about the replying member itself, and the number of members that the rest of its advice reports as unreachable. */
+  "OWN-ADVICE": z.object({ advice: list(ADVICE), missed: number }),
   "ADD-REGION": list(regionState),
   REGIONS: list(regionState),
   "REMOVE-REGION": list(regionState),

@@ -80,24 +80,3 @@ function absentText(names: readonly string[]): string {
 function startText(names: readonly string[]): string {
   return `Start ${entriesOf(names).join(", ")}, or check for a hung machine or a network failure.`;
 }
-
-/**
- * Merges the members' advice into one list. Advice about a member's own disk and proposals is taken from that member. The rest
- * comes from the member that sees the fewest peers as down, because an isolated member would advise abandoning all the others.
- */
-export function mergedAdvice(lists: readonly (readonly AdviceRow[])[]): AdviceRow[] {
-  const [best = []] = lists.toSorted((a, b) => missedIn(a).length - missedIn(b).length);
-  return [...best.filter((each) => !("member" in each)), ...lists.flat().filter((each) => "member" in each)];
-}
-
-/** Names of the members that `advice` reports as unreachable. */
-export function missedIn(advice: readonly AdviceRow[]): readonly string[] {
-  return advice.flatMap((each) =>
-    each.kind === "start" ||
-    each.kind === "remove-lost" ||
-    each.kind === "abandon" ||
-    each.kind === "region-lost"
-      ? each.members
-      : [],
-  );
-}

@@ -1,6 +1,7 @@
 /** All findings that `kvorum status` and the console report about a cluster. Both call this module, so they cannot disagree. */
 import type { AdminAnswers } from "../admin/answers.ts";
-import { type AdviceRow, adviceText, missedIn } from "./advice.ts";
+import { missedIn } from "../admin/advice-answer.ts";
+import { type AdviceRow, adviceText } from "./advice.ts";
 import { copiesOf, copyText } from "./copies.ts";
 import type { Placement } from "./deciders.ts";
 import { doubleGrantWarnings } from "./double-grants.ts";

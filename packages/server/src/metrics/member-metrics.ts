@@ -1,10 +1,35 @@
 /** Metrics for a member's identity, peers, clock and coordinated requests. */
-import type { MemberStatus } from "@kvorum/core";
+import type { MemberStatus, PeerStatus } from "@kvorum/core";
 import { type Metric, byKey, counter, gauge, perItem } from "./metric.ts";
 
-const PEER_STATES = ["up", "suspect", "down", "refused", "stalled"] as const;
+const PEER_STATES = ["up", "suspect", "down", "refused", "recovering", "stopping", "stalled"] as const;
 
-const perPeer = perItem("peer", (status: MemberStatus) => status.peers);
+const perPeer = perItem("peer", (peers: readonly PeerStatus[]) => peers);
+
+/** These metrics are given the peers that `listedPeers` has chosen. */
+export const PEER_METRICS: readonly Metric<readonly PeerStatus[]>[] = [
+  gauge(
+    "kvorum_peer_state",
+    "1 for the current state of the connection to the peer. The state 'up' is 0 otherwise. A large cluster reports only some peers.",
+    (peers) =>
+      peers.flatMap(({ name, state }) =>
+        [...new Set(["up", state])].map((each) => ({
+          labels: { peer: name, state: each },
+          value: Number(each === state),
+        })),
+      ),
+  ),
+  gauge(
+    "kvorum_peer_clock_offset_seconds",
+    "How far the peer's wall clock is ahead of this member's, or 0 if unknown. A large cluster reports only some peers.",
+    perPeer((peer) => peer.clockOffsetMs / 1000),
+  ),
+  gauge(
+    "kvorum_peer_round_trip_seconds",
+    "Smoothed round-trip time to the peer, or 0 if unknown. A large cluster reports only some peers.",
+    perPeer((peer) => peer.roundTripMs / 1000),
+  ),
+];
 
 export const MEMBER_METRICS: readonly Metric<MemberStatus>[] = [
   gauge(
@@ -30,23 +55,11 @@ export const MEMBER_METRICS: readonly Metric<MemberStatus>[] = [
     "1 if members that were declared lost are running as a second cluster, otherwise 0.",
     ({ isSplitBrain }) => isSplitBrain,
   ),
-  gauge(
-    "kvorum_peer_state",
-    "1 for the current state of the connection to the peer, 0 for other states.",
-    ({ peers }) =>
-      peers.flatMap(({ name, state }) =>
-        PEER_STATES.map((each) => ({ labels: { peer: name, state: each }, value: Number(each === state) })),
-      ),
-  ),
-  gauge(
-    "kvorum_peer_clock_offset_seconds",
-    "How far the peer's wall clock is ahead of this member's, or 0 if unknown.",
-    perPeer((peer) => peer.clockOffsetMs / 1000),
-  ),
-  gauge(
-    "kvorum_peer_round_trip_seconds",
-    "Smoothed round-trip time to the peer, or 0 if unknown.",
-    perPeer((peer) => peer.roundTripMs / 1000),
+  gauge("kvorum_peers", "Peers, by the state of the connection to them.", ({ peers }) =>
+    PEER_STATES.map((state) => ({
+      labels: { state },
+      value: peers.filter((peer) => peer.state === state).length,
+    })),
   ),
   counter(
     "kvorum_peer_probe_timeouts_total",

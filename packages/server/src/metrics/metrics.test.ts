@@ -1,5 +1,6 @@
+import type { MemberStatus } from "@kvorum/core";
 import { expect, onTestFinished, test } from "vitest";
-import { MemoryMember } from "../fixtures/resp/memory-member.fixture.ts";
+import { MemoryMember, testMember } from "../fixtures/resp/memory-member.fixture.ts";
 import {
   startFrontend,
   startWithClient,
@@ -11,7 +12,15 @@ import { exposition } from "../observability/exposition.ts";
 import { readExposition, type Exposition } from "../fixtures/observability/exposition.fixture.ts";
 import { BUCKET_SECONDS, FixedHistogram } from "../observability/fixed-histogram.ts";
 import { testPeer } from "../fixtures/resp/canned-status.fixture.ts";
-import { type MetricSources, STATUS_METRICS, metricFamilies, metricsText } from "./metrics.ts";
+import type { Family } from "../observability/family.ts";
+import { PEER_METRICS } from "./member-metrics.ts";
+import {
+  type MetricSources,
+  STATUS_METRICS,
+  carriedByRegion,
+  metricFamilies,
+  metricsText,
+} from "./metrics.ts";
 
 const idle = new FixedHistogram(1).read(0);
 
@@ -22,12 +31,19 @@ function sourcesOf({ member, server }: TestFrontend): MetricSources {
     http: { refused: 3 },
     loop: { delays: idle },
     host: testHost,
-    carried: () => new Map([[2, 1_000]]),
+    carried: () => new Map([["local", 1_000]]),
   };
 }
 
 async function scrape(frontend: TestFrontend): Promise<Exposition> {
   return readExposition(await metricsText(sourcesOf(frontend)));
+}
+
+function familiesOf(status: MemberStatus): Family[] {
+  return [
+    ...STATUS_METRICS.map((metric) => metric(status)),
+    ...PEER_METRICS.map((metric) => metric(status.peers)),
+  ];
 }
 
 /** Sends inline commands and waits until all have been answered. */
@@ -60,12 +76,14 @@ test("metric names are unique and follow the Prometheus conventions", async () =
 
 test("every number in the status is exported exactly once, with times in seconds", () => {
   const status = new MemoryMember().status();
-  // Hints are exported as totals rather than per target.
+  // Hints are exported as totals rather than per target, and so are some figures of the exchanges.
+  const inTotals = { exchanges: null, repaired: null, bytes: null };
+  const exchanges = status.maintenance.exchanges.map((exchange) => ({ ...exchange, ...inTotals }));
   const json = JSON.stringify({
     ...status,
     epochAgeMs: 1,
     peers: [testPeer(2)],
-    maintenance: { ...status.maintenance, hints: [] },
+    maintenance: { ...status.maintenance, hints: [], exchanges },
   });
   const expected = new Map<number, string>();
   const numbered = JSON.parse(json, (key, value: unknown) => {
@@ -74,27 +92,34 @@ test("every number in the status is exported exactly once, with times in seconds
     expected.set(unique, key);
     return /Ms(Max)?$/.test(key) ? unique * 1000 : unique;
   }) as typeof status;
-  const samples = STATUS_METRICS.flatMap((metric) => metric(numbered).samples);
+  const samples = familiesOf(numbered).flatMap((family) => family.samples);
   expect(expected.size).toBeGreaterThan(100);
   expect(
     [...expected].filter(([unique]) => samples.filter(({ value }) => value === unique).length !== 1),
   ).toEqual([]);
 });
 
-test("anti-entropy metrics are labeled by peer", async () => {
+test("the traffic to a region does not decrease when a member is removed", () => {
+  const member = new MemoryMember({ members: [1, 2, 3].map((id) => ({ ...testMember(id), region: "eu" })) });
+  const carried = carriedByRegion(member, () => new Map([2, 3].map((peer) => [peer, 10])));
+  expect([...carried()]).toEqual([["eu", 20]]);
+  member.topology = { ...member.topology, members: member.topology.members.slice(0, 2) };
+  expect([...carried()]).toEqual([["eu", 20]]);
+});
+
+test("anti-entropy metrics are totals, except those that point to a peer with a problem", async () => {
   const page = await scrape(await startFrontend());
-  const of = (name: string): number => page.value(`kvorum_${name}`, { peer: "member-2" });
-  expect([
-    of("anti_entropy_exchanges_total"),
-    of("anti_entropy_divergent_keys_total"),
-    of("anti_entropy_repaired_keys_total"),
-  ]).toEqual([9, 5, 4]);
-  expect([
-    of("anti_entropy_verification_age_seconds"),
-    of("anti_entropy_shared_partitions"),
-    of("anti_entropy_verified_partitions"),
-  ]).toEqual([90, 16, 15]);
-  expect(of("anti_entropy_bytes_total")).toBe(2_000);
+  const of = (name: string, labels = {}): number => page.value(`kvorum_anti_entropy_${name}`, labels);
+  const totals = [
+    "exchanges_total",
+    "repaired_keys_total",
+    "bytes_total",
+    "shared_partitions",
+    "verified_partitions",
+  ];
+  expect(totals.map((name) => of(name))).toEqual([9, 4, 2_000, 16, 15]);
+  const peer = { peer: "member-2" };
+  expect([of("divergent_keys_total", peer), of("verification_age_seconds", peer)]).toEqual([5, 90]);
   expect(page.value("kvorum_hash_tree_rebuilding_slots")).toBe(3);
   expect(page.types.get("kvorum_anti_entropy_repaired_keys_total")).toBe("counter");
 });
@@ -111,15 +136,15 @@ test("commands are counted by outcome, with cumulative latency buckets", async (
   expect([requests("mget", "QUORUM"), requests("client|id", "OK")]).toEqual([1, 1]);
   expect([requests("unknown", "ERR"), requests("get", "ERR")]).toEqual([1, 1]);
   const buckets = page.series.filter(
-    ({ name, labels }) =>
-      name === "kvorum_resp_request_duration_seconds_bucket" && labels["command"] === "get",
+    ({ name, labels }) => name === "kvorum_resp_request_duration_seconds_bucket" && labels["kind"] === "read",
   );
   expect(buckets.map(({ labels }) => labels["le"])).toEqual([...BUCKET_SECONDS.map(String), "+Inf"]);
   expect(buckets.map(({ value }) => value)).toEqual(
     buckets.map(({ value }) => value).toSorted((a, b) => a - b),
   );
-  expect(buckets.at(-1)?.value).toBe(4);
-  expect(page.value("kvorum_resp_request_duration_seconds_count", { command: "get" })).toBe(4);
+  expect(buckets.at(-1)?.value).toBe(5);
+  const count = (kind: string): number => page.value("kvorum_resp_request_duration_seconds_count", { kind });
+  expect(["read", "write", "other"].map(count)).toEqual([5, 1, 3]);
 });
 
 test("client metrics report buffer usage, scans, and rejected or closed connections", async () => {
@@ -177,7 +202,7 @@ test("error codes, peers and peer states become labels", () => {
     ],
     counters: { ...status.counters, failures: { QUORUM: 3, TIMEOUT: 1 }, readRepairs: 7 },
   };
-  const families = new Map(STATUS_METRICS.map((metric) => metric(extended)).map((one) => [one.name, one]));
+  const families = new Map(familiesOf(extended).map((one) => [one.name, one]));
   expect(families.get("kvorum_read_repairs_total")).toMatchObject({
     kind: "counter",
     samples: [{ labels: {}, value: 7 }],
@@ -189,10 +214,11 @@ test("error codes, peers and peer states become labels", () => {
   expect(families.get("kvorum_peer_clock_offset_seconds")?.samples).toEqual([
     { labels: { peer: "pear" }, value: -0.005 },
   ]);
-  expect(families.get("kvorum_peer_state")?.samples).toContainEqual({
-    labels: { peer: "pear", state: "down" },
-    value: 1,
-  });
+  expect(families.get("kvorum_peer_state")?.samples).toEqual([
+    { labels: { peer: "pear", state: "up" }, value: 0 },
+    { labels: { peer: "pear", state: "down" }, value: 1 },
+  ]);
+  expect(families.get("kvorum_peers")?.samples).toContainEqual({ labels: { state: "down" }, value: 1 });
 });
 
 test("label values are escaped, and duplicate or empty families are omitted", async () => {

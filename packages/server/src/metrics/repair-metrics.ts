@@ -2,7 +2,23 @@
 import type { MemberStatus } from "@kvorum/core";
 import { type Metric, byKey, counter, gauge, perItem } from "./metric.ts";
 
-const perPeer = perItem("peer", (status: MemberStatus) => status.maintenance.exchanges);
+type Exchange = MemberStatus["maintenance"]["exchanges"][number];
+
+/** Placement gives a member fewer partners than this, except while partitions move. */
+const PARTNERS_MAX = 32;
+
+/** Reads one sample per peer that shares partitions with this member. If there are too many, the highest values are kept. */
+function perPeer(read: (exchange: Exchange) => number) {
+  return perItem("peer", ({ maintenance }: MemberStatus) =>
+    maintenance.exchanges.toSorted((a, b) => read(b) - read(a)).slice(0, PARTNERS_MAX),
+  )(read);
+}
+
+function overPeers(read: (exchange: Exchange) => number) {
+  return ({ maintenance }: MemberStatus): number =>
+    maintenance.exchanges.reduce((sum, each) => sum + read(each), 0);
+}
+
 const perGoal = perItem("goal", (status: MemberStatus) => status.maintenance.goals);
 const perRegion = perItem("region", (status: MemberStatus) => status.maintenance.regions);
 
@@ -106,13 +122,13 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   counter(
     "kvorum_anti_entropy_exchanges_total",
-    "Anti-entropy exchanges that this member started with the peer.",
-    perPeer((peer) => peer.exchanges),
+    "Anti-entropy exchanges that this member started within its region.",
+    ({ maintenance }) => maintenance.exchangeTotals.exchanges,
   ),
   counter(
     "kvorum_anti_entropy_bytes_total",
-    "Bytes sent and received during anti-entropy with the peer.",
-    perPeer((peer) => peer.bytes),
+    "Bytes sent and received during anti-entropy within the region.",
+    ({ maintenance }) => maintenance.exchangeTotals.bytes,
   ),
   counter(
     "kvorum_anti_entropy_divergent_keys_total",
@@ -121,8 +137,8 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   counter(
     "kvorum_anti_entropy_repaired_keys_total",
-    "Keys repaired during anti-entropy with the peer.",
-    perPeer((peer) => peer.repaired),
+    "Keys repaired during anti-entropy within the region.",
+    ({ maintenance }) => maintenance.exchangeTotals.repaired,
   ),
   counter(
     "kvorum_streamed_keys_total",
@@ -136,13 +152,13 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   gauge(
     "kvorum_anti_entropy_shared_partitions",
-    "Partitions replicated by both this member and the peer.",
-    perPeer((peer) => peer.partitions),
+    "Partitions replicated by both this member and a peer, summed over all peers.",
+    overPeers((peer) => peer.partitions),
   ),
   gauge(
     "kvorum_anti_entropy_verified_partitions",
-    "Partitions verified as in sync with the peer since startup.",
-    perPeer((peer) => peer.inSync),
+    "Partitions verified as in sync with a peer since startup, summed over all peers.",
+    overPeers((peer) => peer.inSync),
   ),
   gauge(
     "kvorum_hash_tree_rebuilding_slots",

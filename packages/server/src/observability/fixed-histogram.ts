@@ -31,6 +31,16 @@ export interface BucketCounts {
   readonly sumSeconds: number;
 }
 
+export function sumOf(all: readonly BucketCounts[]): BucketCounts {
+  const sum = (of: (counts: BucketCounts) => number): number =>
+    all.reduce((total, each) => total + of(each), 0);
+  return {
+    cumulative: BUCKET_SECONDS.map((_, bucket) => sum(({ cumulative }) => cumulative[bucket] ?? 0)),
+    count: sum(({ count }) => count),
+    sumSeconds: sum(({ sumSeconds }) => sumSeconds),
+  };
+}
+
 export class FixedHistogram {
   readonly #counts: Float64Array;
   readonly #sumsMs: Float64Array;

@@ -23,7 +23,7 @@ export interface ReplicationStatus {
 }
 
 export function replicationStatus(topology: Topology, status: MemberStatus): ReplicationStatus {
-  const { exchanges, regions, hints } = status.maintenance;
+  const { exchanges, exchangeTotals, regions, hints } = status.maintenance;
   const unavailable = new Set([
     ...(status.state === "serving" ? [] : [status.id]),
     ...status.peers.flatMap(({ id, state, code }) => (state === "up" || code === "SLOW" ? [] : id)),
@@ -40,7 +40,7 @@ export function replicationStatus(topology: Topology, status: MemberStatus): Rep
       if (missing > 0 && 2 * missing >= replicas.length) withoutMajority++;
     }
   const isCompared = exchanges.every((each) => each.inSync === each.partitions);
-  const all = [...exchanges, ...regions];
+  const all = [exchangeTotals, ...regions];
   return {
     partitions,
     underReplicated,

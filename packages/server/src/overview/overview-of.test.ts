@@ -88,7 +88,7 @@ function consoleAt(self: number, isCut: IsCut, full: readonly number[] = []) {
   const missed = IDS.filter((id) => isCut(self, id)).map((id) => `member-${id}`);
   member.advice = () => (missed.length === 0 ? [] : [{ kind: "start", members: missed }]);
   const reports = IDS.filter((id) => !isCut(self, id)).map((id): [number, MemberReport] => {
-    const status = trimmed(statusOf(id, isCut), missed, member.topology.members);
+    const status = trimmed(statusOf(id, isCut));
     const advice = full.includes(id) ? [{ kind: "free-disk", member: `member-${id}` } as const] : [];
     return [id, { status, advice, ...IDLE }];
   });

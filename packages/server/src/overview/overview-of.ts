@@ -8,7 +8,7 @@ import {
   fromAll,
   regionNames,
 } from "@kvorum/core";
-import { missedIn } from "../findings/advice.ts";
+import { missedIn } from "../admin/advice-answer.ts";
 import { findingsOf } from "../findings/findings.ts";
 import {
   type ObservedMember,

@@ -1,6 +1,7 @@
 import { DEFAULT_LIMITS, type MemberId, type MemberStatus, type PeerStatus } from "@kvorum/core";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { FixedHistogram } from "../observability/fixed-histogram.ts";
+import { reportedStatus } from "../observability/listed-peers.ts";
 import { replicationStatus } from "../observability/replication-status.ts";
 import { testPeer } from "../fixtures/resp/canned-status.fixture.ts";
 import { ADMIN_ANSWERS } from "../admin/answers.ts";
@@ -19,8 +20,8 @@ afterEach(() => void vi.useRealTimers());
 const process = testHost();
 const idle = new MemoryMember();
 const replication = replicationStatus(idle.topology, idle.status());
-const statusOf = (status: MemberStatus) => ({
-  ...status,
+const statusOf = (status: MemberStatus, wanted: readonly string[]) => ({
+  ...reportedStatus(status, [], wanted),
   release: "1",
   replication,
   process,
@@ -83,14 +84,15 @@ class FakeCluster {
     const histogram = new FixedHistogram(1);
     this.latencies.push(histogram);
     const read = () =>
-      ["get", "kv.admin"].map((command) => ({
-        command,
+      (["read", "other"] as const).map((kind) => ({
+        command: kind,
+        kind,
         outcomes: [],
         rejected: 0,
         latency: histogram.read(0),
         failed: new FixedHistogram(1).read(0),
       }));
-    const traffic = new TrafficRecorder({ read }, COMMANDS.commands, member);
+    const traffic = new TrafficRecorder({ read }, member);
     traffic.start();
     const recentEvents = () => [
       { atMs: member.id, level: "info", name: "ready", text: `${member.id} is ready` },
@@ -99,7 +101,7 @@ class FakeCluster {
       member,
       traffic,
       recentEvents,
-      status: () => statusOf(member.status()),
+      status: (wanted) => statusOf(member.status(), wanted),
       arm: () => undefined,
     });
   }
@@ -175,15 +177,13 @@ test("a member's report stays small in a 1,000-member cluster with many problems
   const status = new MemoryMember().status();
   const names = Array.from({ length: 999 }, (_, at) => `member-${at + 2}`);
   const peers = names.map((name, id) =>
-    testPeer(id, { name, state: id % 2 ? "down" : "up", clockOffsetMs: id }),
+    testPeer(id + 2, { name, state: id % 2 ? "down" : "up", clockOffsetMs: id + 2 }),
   );
-  const exchanges = names.flatMap((name) =>
-    status.maintenance.exchanges.map((exchange) => ({ ...exchange, name })),
+  const exchanges = names.flatMap((name, at) =>
+    status.maintenance.exchanges.map((exchange) => ({ ...exchange, peer: at + 2, name })),
   );
   const report = trimmed(
-    statusOf({ ...status, peers, maintenance: { ...status.maintenance, exchanges } }),
-    ["member-500"],
-    [],
+    statusOf({ ...status, peers, maintenance: { ...status.maintenance, exchanges } }, ["member-500"]),
   );
   expect(JSON.stringify(report).length).toBeLessThan(5_000);
   expect(report.peers.map(({ name }) => name)).toEqual(
@@ -237,7 +237,7 @@ test("failed requests count neither as served nor towards the latency", async ()
   const meter = new CommandMeter(COMMANDS, { event: () => undefined, fatal: () => undefined }, 0, () =>
     Date.now(),
   );
-  const traffic = new TrafficRecorder(meter, COMMANDS.commands, { nowMs: () => Date.now() });
+  const traffic = new TrafficRecorder(meter, { nowMs: () => Date.now() });
   traffic.start();
   const get = COMMANDS.find(Buffer.from("GET"))?.row ?? 0;
   for (const served of [1, 0]) {

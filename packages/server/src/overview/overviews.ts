@@ -34,7 +34,8 @@ const SAMPLED_MS = 300;
 
 interface OverviewDeps {
   readonly member: MemberApi;
-  readonly status: () => StatusRow;
+  /** `wanted` names peers that the status must list. */
+  readonly status: (wanted: readonly string[]) => StatusRow;
   readonly recentEvents: () => MemberReport["events"];
   readonly traffic: Pick<TrafficRecorder, "rates" | "since">;
   readonly arm: () => void;
@@ -88,7 +89,7 @@ export class Overviews {
     const { member, status, traffic, recentEvents } = this.#deps;
     if (request.kind !== "report") return traffic.since(request.kind, request.after);
     return {
-      status: trimmed(status(), request.missed, member.topology.members),
+      status: trimmed(status(request.missed)),
       advice: member.advice().filter((each) => "member" in each),
       rates: traffic.rates(),
       events: recentEvents(),

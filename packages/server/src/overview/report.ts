@@ -1,10 +1,10 @@
 /** A member's report to the member that gathers an overview. Its size does not depend on the size of the cluster. */
-import { type MemberApi, type MemberId, type Topology, isIn, regionOf } from "@kvorum/core";
+import { type MemberApi, type MemberId, isIn, regionOf } from "@kvorum/core";
 import * as z from "zod";
-import { type StatusRow, isSilentLink } from "../findings/health.ts";
+import type { StatusRow } from "../findings/health.ts";
 import { ADMIN_ANSWERS, LOG_EVENT } from "../admin/answers.ts";
 
-/** The maximum length of any member list in a report, and the maximum number of hot keys of each kind. */
+/** The maximum number of members that a request names, and the maximum number of hot keys of each kind. */
 export const LISTED_MAX = 8;
 
 export const REPORT_REQUEST = z.discriminatedUnion("kind", [
@@ -39,47 +39,10 @@ export function parsed<T>(schema: z.ZodType<T>, text: string | null): T | null {
   }
 }
 
-const first = <T>(list: readonly T[]): T[] => list.slice(0, LISTED_MAX);
-
-/** Keeps the entries of a status's lists that a finding could be about, and drops the fields that no finding reads. */
-export function trimmed(
-  status: StatusRow,
-  missed: readonly string[],
-  members: Topology["members"],
-): StatusRow {
-  const { peers, maintenance, tombstoneGc } = status;
-  const up = new Set(peers.filter(({ state }) => state === "up").map(({ name }) => name));
-  const exchanges = maintenance.exchanges
-    .filter(({ name }) => up.has(name))
-    .toSorted((a, b) => b.verifiedAgeMs - a.verifiedAgeMs)
-    .slice(0, 2);
-  // The best link to each region shows whether the region is reachable, and how far away it is.
-  const regions = new Map(members.map(({ name, region }) => [name, region]));
-  const bestLinks = new Map(
-    peers
-      .toSorted((a, b) => Number(isSilentLink(b)) - Number(isSilentLink(a)) || b.roundTripMs - a.roundTripMs)
-      .map(({ name }) => [regions.get(name), name]),
-  );
-  const notable = new Set([
-    ...first(missed),
-    ...bestLinks.values(),
-    ...[
-      ...exchanges,
-      ...first(peers.filter(({ name }) => !up.has(name))),
-      ...peers.toSorted((a, b) => Math.abs(b.clockOffsetMs) - Math.abs(a.clockOffsetMs)).slice(0, 2),
-    ].map(({ name }) => name),
-  ]);
-  const goals = maintenance.goals.map((goal) => ({
-    ...goal,
-    awaited: first(goal.awaited),
-    absent: first(goal.absent),
-  }));
-  return ADMIN_ANSWERS.STATUS.parse({
-    ...status,
-    peers: peers.filter(({ name }) => notable.has(name)),
-    maintenance: { ...maintenance, exchanges, goals },
-    tombstoneGc: { ...tombstoneGc, awaited: first(tombstoneGc.awaited) },
-  });
+/** Drops the fields that no finding reads. The gathering member would need too long to evaluate the `otherPeers` of all members. */
+export function trimmed(status: StatusRow): StatusRow {
+  const { otherPeers: _, ...rest } = status;
+  return ADMIN_ANSWERS.STATUS.parse(rest);
 }
 
 /** Leaves out namespaces that the requester's region does not store: their keys must not reach it (design/regions.md#data-residency). */

@@ -5,7 +5,6 @@
 import type { MemberApi } from "@kvorum/core";
 import { BUCKET_SECONDS, type BucketCounts } from "../observability/fixed-histogram.ts";
 import type { AdminAnswers } from "../admin/answers.ts";
-import type { CommandInfo } from "../commands/session/command-info.ts";
 import type { CommandMeter } from "../commands/session/command-meter.ts";
 
 /** The length of a step, and how many steps are kept: five minutes in fine steps, and an hour in coarse ones. */
@@ -73,28 +72,15 @@ export class Series {
 export class TrafficRecorder {
   readonly #meter: Pick<CommandMeter, "read">;
   readonly #clock: Pick<MemberApi, "nowMs">;
-  readonly #kinds: ReadonlyMap<string, "reads" | "writes">;
   readonly #series = { fine: new Series("fine"), coarse: new Series("coarse") };
   #total = NO_REQUESTS;
   /** All steps before this time are complete. */
   #sampledMs = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(
-    meter: Pick<CommandMeter, "read">,
-    commands: readonly CommandInfo[],
-    clock: Pick<MemberApi, "nowMs">,
-  ) {
+  constructor(meter: Pick<CommandMeter, "read">, clock: Pick<MemberApi, "nowMs">) {
     this.#meter = meter;
     this.#clock = clock;
-    // Commands without keys are left out: a feed waits on purpose, and the console should not chart itself.
-    const onKeys = commands.filter(
-      ({ firstKey, keyCountAt, name }) => firstKey + keyCountAt > 0 && name !== "kv.explain",
-    );
-    this.#kinds = new Map([
-      ...onKeys.map(({ name, effect }) => [name, effect === "write" ? "writes" : "reads"] as const),
-      ["exec", "writes"],
-    ]);
   }
 
   start(): void {
@@ -140,12 +126,12 @@ export class TrafficRecorder {
 
   #read(): TrafficSample {
     let total = NO_REQUESTS;
-    for (const { command, latency, failed } of this.#meter.read()) {
-      const kind = this.#kinds.get(command);
-      if (kind === undefined) continue;
-      total = combined(total, { ...NO_REQUESTS, [kind]: bucketsOf(latency), failed: failed.count }, 1);
+    for (const { kind, latency, failed } of this.#meter.read()) {
+      if (kind === "other") continue;
+      const field = kind === "read" ? "reads" : "writes";
+      total = combined(total, { ...NO_REQUESTS, [field]: bucketsOf(latency), failed: failed.count }, 1);
       // Rejections are fast and clients retry them, so they would make an outage look like higher throughput and lower latency.
-      total = combined(total, { ...NO_REQUESTS, [kind]: bucketsOf(failed) }, -1);
+      total = combined(total, { ...NO_REQUESTS, [field]: bucketsOf(failed) }, -1);
     }
     return total;
   }

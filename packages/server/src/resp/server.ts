@@ -206,13 +206,13 @@ export class RespServer implements CommandContext {
     this.disconnects = new Disconnects(options.events, this.nowMs);
     this.meter = new CommandMeter(COMMANDS, options.events, options.slowRequestMs, this.nowMs);
     this.statistics = new Statistics(this.meter, this.stats);
-    const traffic = new TrafficRecorder(this.meter, COMMANDS.commands, member);
+    const traffic = new TrafficRecorder(this.meter, member);
     this.#traffic = traffic;
     this.overviews = new Overviews({
       member,
       traffic,
       recentEvents: options.recentEvents ?? (() => []),
-      status: () => statusOf(this),
+      status: (wanted) => statusOf(this, null, wanted),
       arm: () => this.arm(),
     });
     this.#iteration = options.iteration;

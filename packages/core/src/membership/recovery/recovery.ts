@@ -183,7 +183,7 @@ export class Recovery extends Timer {
     const missing = topology.members.filter(({ id }) => id !== self && !links.linked(id));
     if (missing.length > 0) {
       const reasons = missing.map(({ id, name }) => `${name} (${links.reason(id)})`);
-      return `all configured members must be running, but these are not responding: ${reasons.join(", ")}; start them`;
+      return `all configured members must be running, but these are not responding: ${listText(reasons)}; start them`;
     }
     links.memory.clusterId = clusterIdOf(topology, self, links.memory);
     events.event("warn", "bootstrapped", `the cluster ${topology.cluster} has been initialized`, {});
@@ -281,7 +281,7 @@ export class Recovery extends Timer {
 
   #namesOf(ids: readonly MemberId[]): string {
     const { members } = this.#deps.topology;
-    return ids.map((id) => members.find((member) => member.id === id)?.name ?? id).join(", ");
+    return listText(ids.map((id) => members.find((member) => member.id === id)?.name ?? `${id}`));
   }
 
   /** Changes the phase. The stored state, from which peers learn whether this member counts, must have been changed first. */
@@ -402,4 +402,12 @@ export class Recovery extends Timer {
 function handoversOf(topology: Topology): string {
   const votes = decisionsOf(topology).filter((decision) => votesWithOthers(decision, topology.region));
   return [...takenOver(topology).map(({ name }) => name), ...votes.map(({ since }) => since)].join();
+}
+
+/** The status of a member includes these texts, and must not grow with the cluster. */
+const NAMED_MAX = 8;
+
+function listText(items: readonly string[]): string {
+  const more = items.length > NAMED_MAX ? ` and ${items.length - NAMED_MAX} more` : "";
+  return items.slice(0, NAMED_MAX).join(", ") + more;
 }

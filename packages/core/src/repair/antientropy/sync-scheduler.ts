@@ -179,6 +179,18 @@ export class SyncScheduler extends Timer {
     return totals;
   }
 
+  /** Sums up the exchanges with all peers of this region. */
+  localTotals(): Pick<ExchangeTotals, "exchanges" | "repaired" | "bytes"> {
+    const sum = { exchanges: 0, repaired: 0, bytes: 0 };
+    for (const [counterpart, { exchanges, repaired, bytes }] of this.#totals) {
+      if (typeof counterpart !== "number") continue;
+      sum.exchanges += exchanges;
+      sum.repaired += repaired;
+      sum.bytes += bytes;
+    }
+    return sum;
+  }
+
   goals(): GoalStatus[] {
     const { topology, peers } = this.#deps;
     const nameOf = (peer: MemberId): string =>

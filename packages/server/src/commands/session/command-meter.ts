@@ -33,9 +33,20 @@ export function columnOfError(text: string): number {
 /** Capacity of the buffer of finished commands. If it fills up, it is counted before the iteration ends. */
 const ENDED_MAX = 4_096;
 
+export const COMMAND_KINDS = ["read", "write", "other"] as const;
+type CommandKind = (typeof COMMAND_KINDS)[number];
+
+/** Only commands on keys count as reads and writes, because some others, such as a feed's, wait on purpose. */
+function kindOf({ name, effect, firstKey, keyCountAt }: CommandInfo): CommandKind {
+  if (name === "exec") return "write";
+  if (firstKey + keyCountAt <= 0 || name === "kv.explain") return "other";
+  return effect === "write" ? "write" : "read";
+}
+
 export interface CommandCounts {
   /** Name as in the command table, or `unknown` for unrecognized requests. */
   readonly command: string;
+  readonly kind: CommandKind;
   /** Counts by outcome, such as `OK`, `QUORUM` or `ERR`. Lists only outcomes that have occurred. */
   readonly outcomes: readonly { readonly outcome: string; readonly count: number }[];
   /** Number of calls that were rejected without running, for example for wrong arguments or an exceeded limit. */
@@ -51,6 +62,7 @@ export class CommandMeter {
   readonly #slowMs: number;
   readonly #events: Events;
   readonly #names: readonly string[];
+  readonly #kinds: ReadonlyMap<string, CommandKind>;
   readonly #counts: Float64Array;
   readonly #rejected: Float64Array;
   readonly #latencies: FixedHistogram;
@@ -71,6 +83,7 @@ export class CommandMeter {
     const names = ["unknown"];
     for (const command of allCommands(table)) names[command.row] = command.name;
     this.#names = names;
+    this.#kinds = new Map(table.commands.map((command) => [command.name, kindOf(command)]));
     this.#counts = new Float64Array(names.length * COLUMNS);
     this.#rejected = new Float64Array(names.length);
     this.#latencies = new FixedHistogram(names.length);
@@ -133,6 +146,7 @@ export class CommandMeter {
       })).filter(({ count }) => count > 0);
       found.push({
         command,
+        kind: this.#kinds.get(command) ?? "other",
         outcomes,
         rejected: this.#rejected[row] ?? 0,
         latency,

@@ -71,7 +71,7 @@ export class Statistics {
 function countsSince(now: CommandCounts, then: CommandCounts): CommandCounts {
   const before = new Map(then.outcomes.map(({ outcome, count }) => [outcome, count]));
   return {
-    command: now.command,
+    ...now,
     outcomes: now.outcomes
       .map(({ outcome, count }) => ({ outcome, count: count - (before.get(outcome) ?? 0) }))
       .filter(({ count }) => count > 0),
