@@ -24,6 +24,8 @@ export interface VirtualSiteOptions {
   readonly members?: number;
   /** Number of regions, with a delay of 40 ms between them. Default 1. */
   readonly regions?: number;
+  /** Default 16. */
+  readonly partitions?: number;
   readonly policy?: core.ConflictPolicy;
   /** Mean network delay of a message. `syncUs` is the mean duration of an fsync. */
   readonly delayUs?: number;
@@ -160,6 +162,12 @@ export class VirtualSite implements Site {
     this.serve(ids, usersFile);
   }
 
+  serverOf(member: number): RespServer {
+    const server = this.#servers.get(member);
+    if (server === undefined) throw new Error(`member ${member} does not serve`);
+    return server;
+  }
+
   connect(member: number): TestConnection {
     const socket = new VirtualSocket(this, member);
     this.#doors.get(member)?.(socket as unknown as Socket);
@@ -278,7 +286,7 @@ function optionsOf(choices: VirtualSiteOptions, random: core.Prng): SimConfig {
     members,
     regions,
     replicas: choices.replicas ?? Math.min(3, members / regions),
-    partitions: 16,
+    partitions: choices.partitions ?? 16,
     limits: { ...core.DEFAULT_LIMITS, ...choices.limits },
     segmentBytes: 1024 * 1024,
     sharedHost: false,
