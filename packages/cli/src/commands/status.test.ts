@@ -333,6 +333,12 @@ describe("the text output", () => {
   const spaced = (text: string): string[] => text.split("\n").map((line) => line.replaceAll(/ {2,}/g, "  "));
   const all = [gone(1), seen(2, { peers: [down(1), peer(3, { roundTripMs: 1.26 })] })];
 
+  test("counts the peers that a member of a large cluster does not list", () => {
+    const otherPeers = [{ state: "up", code: "", clockOffsetMs: 0, count: 17, ids: "4-20" }];
+    const large = [seen(2, { peers: [down(1), peer(3)], otherPeers })];
+    expect(statusText(large, healthOf(large), { wide: true })).toContain(" 18 of 19 ");
+  });
+
   test("lists problems first, then one row per member, within 80 characters", () => {
     const text = statusText(all, healthOf(all));
     expect(spaced(text)).toEqual([
