@@ -31,6 +31,8 @@ function growing(code: CoreCode): string[] {
   });
 }
 
+const EARLY_REPORTS = patch("membership/moves/moves.ts", "return this.#due < before;", "return false;");
+
 testPlanted([
   {
     bug: "the scrub is paced by its position among all slots",
@@ -56,10 +58,11 @@ testPlanted([
     run: scrubbing,
   },
   {
-    bug: "the planner does not limit its epochs",
+    bug: "every report gets an epoch at once, even in the middle of a batch",
     problem: /were paused for/,
     patches: [
       patch("membership/moves/epoch-rate.ts", "INTERVAL_MS_PER_ENTRY = 5", "INTERVAL_MS_PER_ENTRY = 0"),
+      EARLY_REPORTS,
     ],
     run: growing,
     isNightly: true,
@@ -67,7 +70,7 @@ testPlanted([
   {
     bug: "copied partitions enter the joint stage while the rest of their batch is being copied",
     problem: /in the joint stage/,
-    patches: [patch("membership/moves/moves.ts", "return this.#due < before;", "return false;")],
+    patches: [EARLY_REPORTS],
     run: growing,
     isNightly: true,
   },
