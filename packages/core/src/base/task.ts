@@ -63,3 +63,43 @@ export function all<Result>(tasks: readonly Task<Result>[]): Task<(Result | Task
       });
   });
 }
+
+/** Runs a task for each item, at most `limit` at a time. Returns the results in order, or throws the first failure once all have ended. */
+export function* inParallel<Item, Result>(
+  items: readonly Item[],
+  limit: number,
+  taskOf: (item: Item) => Task<Result>,
+): Task<Result[]> {
+  const results = new Array<Result>(items.length);
+  const waiting = [...items.entries()].toReversed();
+  function* work(): Task {
+    try {
+      for (let next = waiting.pop(); next !== undefined; next = waiting.pop())
+        results[next[0]] = yield* taskOf(next[1]);
+    } finally {
+      waiting.length = 0;
+    }
+  }
+  for (const outcome of yield* all(Array.from({ length: Math.min(limit, items.length) }, work)))
+    if (outcome instanceof TaskError) throw outcome;
+  return results;
+}
+
+/** Runs tasks concurrently, and returns their results. Throws the first failure at once, while the other tasks may still be running. */
+export function* allOrFirstFailure<Result>(tasks: readonly Task<Result>[]): Task<Result[]> {
+  const results = new Array<Result>(tasks.length);
+  const failure = yield* wait<TaskError | null>((resume) => {
+    let left = tasks.length;
+    if (left === 0) resume(null);
+    for (const [at, task] of tasks.entries())
+      runTask(task, (outcome) => {
+        if (left === 0) return;
+        left = outcome instanceof TaskError ? 0 : left - 1;
+        if (outcome instanceof TaskError) return resume(outcome);
+        results[at] = outcome;
+        if (left === 0) resume(null);
+      });
+  });
+  if (failure !== null) throw failure;
+  return results;
+}

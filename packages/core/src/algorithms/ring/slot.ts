@@ -6,6 +6,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 
 export const SLOTS = 16_384;
+export const ALL_SLOTS = { first: 0, last: SLOTS - 1 } as const;
 
 const OPEN = 0x7b;
 const CLOSE = 0x7d;
