@@ -6,18 +6,18 @@ import { assert } from "../base/assert.ts";
 import { NEVER } from "./changes/coverage.ts";
 import type { NamespaceId } from "../model/namespace.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
-import { type BackupSnapshot, type LogChunk, type BackupStream, shardsIn } from "./archive.ts";
+import { type BackupSnapshot, type BackupStream, shardsIn } from "./archive.ts";
 import {
   type BackupCatalog,
   type StreamContents,
   absentMsOf,
   completeMsOf,
   streamsOf,
-  reaches,
   timeOfSnapshot,
   discardedBefore,
 } from "./catalog.ts";
 import type { ClockTimeline } from "./clock-steps.ts";
+import type { ChunkRun } from "./listing.ts";
 import type { Period } from "./periods.ts";
 
 /** The instant of a restore that takes the newest state of every key. */
@@ -32,7 +32,7 @@ export interface RestoreSource {
   readonly logFrom: number;
   /** The earliest time for which the snapshot's records are valid. */
   readonly snapshotMs: number;
-  readonly chunks: readonly LogChunk[];
+  readonly runs: readonly ChunkRun[];
   /** Bytes of the stream's log since the snapshot began. */
   readonly loggedBytes: number;
   /** If set, the records count only for the instant with this index. */
@@ -100,7 +100,7 @@ export function planShard(
 }
 
 function hasLogAfterSnapshot({ stream, snapshots }: StreamCandidate): boolean {
-  return snapshots.some((snapshot) => reaches(stream.chains[0]?.chunks ?? [], snapshot));
+  return snapshots.some(({ logFrom }) => logFrom > (stream.chains[0]?.afterStamp ?? Infinity));
 }
 
 /** Whether a stream can replace those of removed regions: its region is in the cluster and serves the namespace, and it has a snapshot. */
@@ -165,7 +165,7 @@ function candidateOf(
 
 /** All chunks of the stream are read, also those of forks: any entry after the snapshot's `logFrom` is safe to merge. */
 function sourceOf(stream: StreamContents, snapshot: BackupSnapshot | null, logFrom: number): RestoreSource {
-  const { chunks, timeline, chains } = stream;
+  const { runs, timeline, chains } = stream;
   const loggedBytes = Math.max(0, (chains[0]?.header.loggedBytes ?? 0) - (snapshot?.loggedBytes ?? 0));
   return {
     stream,
@@ -173,7 +173,7 @@ function sourceOf(stream: StreamContents, snapshot: BackupSnapshot | null, logFr
     snapshot,
     logFrom: Math.max(snapshot?.logFrom ?? 0, logFrom),
     snapshotMs: 0,
-    chunks,
+    runs,
     loggedBytes,
   };
 }
