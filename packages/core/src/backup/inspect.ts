@@ -1,14 +1,20 @@
 /** Answers questions about an archive's contents. Every function throws `TaskError`. */
 import { type Bytes, EMPTY_BYTES, bytesEqual } from "../base/bytes.ts";
-import { type Task, TaskError, attempt } from "../base/task.ts";
+import { type Task, TaskError, attempt, inParallel, wait } from "../base/task.ts";
 import { type JournalChange, readChanges } from "./changes/journal-call.ts";
-import { SLOTS } from "../algorithms/ring/slot.ts";
 import { slotOfRecordKey, keyOfRecordKey } from "../storage/keyspace.ts";
 import { msOfHlc } from "../algorithms/version/hlc.ts";
 import { sameRecord } from "../algorithms/version/reconcile.ts";
 import {
   type Archive,
   DAMAGED,
+  type BackupStream,
+  type LogChunk,
+  logFolder,
+  logFolderOf,
+  partFolder,
+  list,
+  shardOfSlot,
   snapshotPages,
   chunkName,
   decoded,
@@ -17,6 +23,11 @@ import {
   usersName,
 } from "./archive.ts";
 import { type BackupCatalog, timeOfSnapshot, catalogOfRegion } from "./catalog.ts";
+import { hash32 } from "../base/hash.ts";
+import { utf8Encode } from "../base/utf8.ts";
+import { type ChunkRun, chunksIn, storedParts } from "./listing.ts";
+import { ALL_SLOTS } from "../algorithms/ring/slot.ts";
+import { type Share, WHOLE } from "./workers.ts";
 import { type Period, contains } from "./periods.ts";
 import { coveredPeriods } from "./restorable.ts";
 import { mergeArchived, sameJoin, liveValues, sameValues } from "./values.ts";
@@ -35,15 +46,18 @@ export function* changesBetween(
   { fromMs, toMs }: Period,
   visit: (change: JournalChange) => void,
 ): Task {
-  for (const stream of streams)
-    for (const chunk of stream.chunks) {
-      const isOutside = chunk.lowMs > toMs || msOfHlc(chunk.highStamp) + BEHIND_MS_MAX < fromMs;
-      if (chunk.highStamp === 0 || (isOutside && stream.timeline.uncertain.length === 0)) continue;
-      for (const change of readChanges(yield* archive.body(chunkName(stream, chunk)))) {
-        const ms = stream.timeline.timeOf(change);
-        if (ms >= fromMs && ms <= toMs) visit({ ...change, ms });
-      }
-    }
+  for (const stream of streams) {
+    const mayHaveEntries = ({ lowMs, highStamp }: Pick<LogChunk, "lowMs" | "highStamp">): boolean =>
+      highStamp > 0 &&
+      ((lowMs <= toMs && msOfHlc(highStamp) + BEHIND_MS_MAX >= fromMs) ||
+        stream.timeline.uncertain.length > 0);
+    for (const run of stream.runs.filter(mayHaveEntries))
+      for (const chunk of (yield* chunksIn(archive, stream, run)).filter(mayHaveEntries))
+        for (const change of readChanges(yield* archive.body(chunkName(stream, chunk)))) {
+          const ms = stream.timeline.timeOf(change);
+          if (ms >= fromMs && ms <= toMs) visit({ ...change, ms });
+        }
+  }
 }
 
 /** The states that one key went through, oldest first, each with the time at which the archive first has it. */
@@ -57,7 +71,7 @@ export function* historyOf(
   const found: { ms: number; record: Bytes }[] = [];
   for (const stream of streams)
     for (const snapshot of stream.snapshots.filter(
-      ({ shard }) => shard === Math.floor((slot * archive.shards) / SLOTS),
+      ({ shard }) => shard === shardOfSlot(slot, archive.shards),
     ))
       for (const name of partNames(stream, snapshot))
         for (const { rows } of decoded(snapshotPages, name, yield* archive.body(name)))
@@ -109,7 +123,7 @@ export function* discardedKeys(
     .flatMap(({ history }) => history.layouts)
     .find(({ seen }) => seen.stamp === resumedStamp);
   const instants = [removedMs, Math.max(removedMs, resumed?.checked.ms ?? LATEST)];
-  const slots = { first: 0, last: SLOTS - 1 };
+  const slots = ALL_SLOTS;
   if (!coveredPeriods({ ...catalog, streams: others }, [id], slots).some((each) => contains(each, removedMs)))
     omissions.addWarning(
       `no other region has a complete backup from when ${region} was removed, so some of these writes may not have been lost`,
@@ -152,32 +166,73 @@ export function markingDamage(archive: Archive): Archive {
   return { ...archive, header: (name) => read("header", name), body: (name) => read("body", name) };
 }
 
-/** Reads the given section of every object in the streams, and returns an error for each invalid object. Updates the damage markers. */
+const READS_AT_ONCE = 4;
+/** A verification stops when it has found this many invalid objects. */
+const ERRORS_MAX = 1_000;
+
+/** Objects whose names fit into memory, under the name of their folder or of the only one. */
+type Group = [name: string, objects: () => Task<string[]>];
+
+function single(name: string): Group {
+  return [name, () => wait((resume) => resume([name]))];
+}
+
+function objectGroups(archive: Archive, { streams }: BackupCatalog): Group[] {
+  function* chunkNames(stream: BackupStream, run: ChunkRun): Task<string[]> {
+    return (yield* chunksIn(archive, stream, run)).map((chunk) => chunkName(stream, chunk));
+  }
+  return streams.flatMap((stream) => [
+    ...stream.runs.map((run): Group => [
+      logFolder(stream, logFolderOf(run.last.sequence)),
+      () => chunkNames(stream, run),
+    ]),
+    ...stream.partCounts.map((parts): Group => [
+      partFolder(stream, parts),
+      () => storedParts(archive, stream, parts),
+    ]),
+    ...stream.lastParts.map((part) => single(partName(stream, part))),
+    ...stream.users.map((at) => single(usersName(stream, at))),
+  ]);
+}
+
+/**
+ * Reads the given section of every object in the streams, or of one worker's share of them. Returns the number of objects, and a message
+ * for each invalid one. Updates the damage markers.
+ */
 export function* checkObjects(
   archive: Archive,
-  { streams }: BackupCatalog,
+  catalog: BackupCatalog,
   section: "header" | "body",
-  onProgress: (done: number, count: number) => void,
-): Task<TaskError[]> {
-  const names = streams.flatMap((stream) => [
-    ...stream.chunks.map((chunk) => chunkName(stream, chunk)),
-    ...stream.parts.map((part) => partName(stream, part)),
-    ...stream.users.map((at) => usersName(stream, at)),
-  ]);
-  const errors: TaskError[] = [];
+  onProgress: (share: number, objects: number) => void,
+  worker: Share = WHOLE,
+): Task<{ objects: number; errors: string[] }> {
+  // Machines list the archive at different times, so only the name of a group may decide who reads it.
+  const isOwn = (name: string): boolean =>
+    (hash32(utf8Encode(name), 0, name.length, 0) >>> 0) % worker.count === worker.number - 1;
+  const groups = objectGroups(archive, catalog).filter(([name]) => isOwn(name));
+  const result = { objects: 0, errors: new Array<string>() };
   const marking = markingDamage(archive);
-  const outdatedMarkers = new Set(yield* archive.list(DAMAGED));
-  for (const [at, name] of names.entries()) {
-    const outcome = yield* attempt(marking[section](name));
-    if (outcome instanceof TaskError && !["DAMAGED", "FOREIGN", "MISSING"].includes(outcome.code))
-      throw outcome;
-    // An object that has disappeared since the listing was pruned. The catalog reports objects that are needed but missing.
-    if (outcome instanceof TaskError && outcome.code !== "MISSING") {
-      errors.push(outcome);
-      outdatedMarkers.delete(DAMAGED + name);
-    }
-    onProgress(at + 1, names.length);
-  }
-  for (const marker of outdatedMarkers) yield* attempt(archive.remove(marker));
-  return errors;
+  const damaged = new Set(catalog.damaged);
+  for (const marker of yield* list(archive, DAMAGED))
+    if (isOwn(marker) && (yield* isGone(archive, marker.slice(DAMAGED.length))))
+      yield* attempt(archive.remove(marker));
+  for (const [at, [, names]] of groups.entries())
+    yield* inParallel(yield* names(), READS_AT_ONCE, function* (name) {
+      if (result.errors.length >= ERRORS_MAX) return;
+      const outcome = yield* attempt(marking[section](name));
+      if (outcome instanceof TaskError && !["DAMAGED", "FOREIGN", "MISSING"].includes(outcome.code))
+        throw outcome;
+      // An object that has disappeared since the listing was pruned. The catalog reports objects that are needed but missing.
+      if (outcome instanceof TaskError && outcome.code !== "MISSING") result.errors.push(outcome.message);
+      else if (damaged.has(name)) yield* attempt(archive.remove(DAMAGED + name));
+      onProgress(at / groups.length, ++result.objects);
+    });
+  if (result.errors.length >= ERRORS_MAX)
+    result.errors.push(`the verification stopped after ${ERRORS_MAX} invalid objects`);
+  return result;
+}
+
+function* isGone(archive: Archive, name: string): Task<boolean> {
+  const outcome = yield* attempt(archive.header(name));
+  return outcome instanceof TaskError && outcome.code === "MISSING";
 }

@@ -3,39 +3,33 @@
  * ended before the instant, and merge into it every entry of the log whose stamp is at least its page's `logFrom`, and whose time is
  * not after the instant. Records merge in any order and any number of times, so repeats and overlaps do no harm.
  *
- * The log is read once, before anything is returned, and sorted into buckets of whole slots that fit into memory.
+ * The log of each stream is sorted by key, and then merged with the snapshots, which are in that order already.
  */
 import { assert } from "../base/assert.ts";
 import { type ByteKeyed, ByteMap, keyHash } from "../base/byte-map.ts";
-import { ByteWriter } from "../base/byte-writer.ts";
-import { type Bytes, compareBytes } from "../base/bytes.ts";
+import { type Bytes, bytesEqual, compareBytes } from "../base/bytes.ts";
 import type { Task } from "../base/task.ts";
-import { readChanges, writeChange } from "./changes/journal-call.ts";
+import { type JournalChange, readChanges } from "./changes/journal-call.ts";
 import type { NamespaceId } from "../model/namespace.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
-import { SLOTS } from "../algorithms/ring/slot.ts";
-import { isWithin, namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
+import { isWithin, namespaceOfRecordKey, slotOfRecordKey, slotStart } from "../storage/keyspace.ts";
 import {
   type Archive,
-  type SnapshotPage,
-  type BackupStream,
+  type LogChunk,
   snapshotPages,
   chunkName,
   decoded,
   streamName,
   partNames,
+  shardOfSlot,
   shardsIn,
+  slotsOfShard,
 } from "./archive.ts";
 import type { BackupCatalog } from "./catalog.ts";
+import { chunksIn } from "./listing.ts";
 import { type RestoreSource, planShard } from "./plan.ts";
+import { Cursor, type Keyed, LogSorter, type Pieces, type Spill, merged } from "./sorting.ts";
 import { mergeArchived } from "./values.ts";
-
-/** Temporary storage for the buckets that do not fit into memory. Both methods throw `TaskError`. */
-export interface Spill {
-  /** Returns an ID for `read`. `piece` may change afterward. */
-  write(piece: Bytes): Task<number>;
-  read(id: number): Task<Bytes>;
-}
 
 export interface ReplayOptions {
   /** Namespaces that are restored from the same objects: one, or a group of `groupsOf`. */
@@ -60,18 +54,32 @@ export interface KeyRecords extends ByteKeyed {
 
 export interface Replayed {
   readonly keys: readonly KeyRecords[];
-  /** The fraction of the slots that is done, from 0 to 1. */
+  /** All storage keys below this one are done. */
+  readonly end: Bytes;
+  /** The fraction of the slots that is entirely done, from 0 to 1. */
   readonly share: number;
-  /** All slots below this are done. */
-  readonly slotEnd: number;
 }
 
-const BUCKET_BYTES = 16 * 1024 * 1024;
-const BUFFERED_BYTES_MAX = 32 * 1024 * 1024;
+/** Returns the fraction of `slots` that lies below the slot `end`. */
+export function shareBefore(end: number, { first, last }: SlotRange): number {
+  return (end - first) / (last + 1 - first);
+}
+
+/** A record from a snapshot or from the log, or, without a record, the beginning of a snapshot's page. */
+interface Entry extends Keyed {
+  readonly record: Bytes | null;
+  readonly source: RestoreSource;
+  /** The stamp of an entry of the log, the `logFrom` of a page, or `Infinity` for a snapshot's record. */
+  readonly stamp: number;
+  readonly ms: number;
+}
+
+/** A key takes about this much memory in addition to its name and record. */
+const ENTRY_BYTES = 256;
 
 /**
- * Calls `visit` with one bucket after the other, in the order of slots, until it returns false. It does not check for completeness;
- * callers use `assess` for that. Throws `TaskError`.
+ * Calls `visit` with one batch of keys after the other, in the order of storage keys, until it returns false. It does not check for
+ * completeness; callers use `choose` for that. Throws `TaskError`.
  */
 export function* replay(
   archive: Archive,
@@ -88,58 +96,114 @@ export function* replay(
     shard,
     sources: options.sourcesOf?.(shard) ?? planShard(catalog, shard, namespace, period).sources,
   }));
-  const sources = plan.flatMap((each) => each.sources);
-  const sizeOf = ({ stream, snapshot, loggedBytes }: RestoreSource): number =>
-    (snapshot?.bytes ?? 0) + loggedBytes / shardsIn(stream.slots, archive.shards).length;
-  const largest = Math.max(0, ...sources.map(sizeOf));
-  let split = 1;
-  while (split < SLOTS / archive.shards && largest / split > BUCKET_BYTES) split *= 2;
-  const width = SLOTS / archive.shards / split;
   const accepts = (key: Bytes): boolean =>
     namespaces.has(namespaceOfRecordKey(key)) && isWithin(key, slots) && options.accepts(key);
-  const log = new SortedLog(spill, width);
-  for (const [name, source] of chunksOf(sources, period.toMs))
-    yield* log.add(source, yield* archive.body(name), (key, ms) => ms <= period.toMs && accepts(key));
-
-  for (const { shard, sources: own } of plan) {
-    const snapshots = own.map((source) => new SnapshotReader(archive, source));
-    for (let bucket = shard * split; bucket < (shard + 1) * split; bucket++) {
-      const from = bucket * width;
-      const to = (bucket + 1) * width;
-      if (to <= slots.first || from > slots.last) continue;
-      const keys = new Merger(options);
-      for (const snapshot of snapshots) {
-        for (const { rows } of yield* snapshot.pagesOf(from, to))
-          for (const { key, value } of rows)
-            if (isWithin(key, { first: from, last: to - 1 }) && accepts(key))
-              keys.merge(key, value, snapshot.source.snapshotMs, snapshot.source.only);
-        yield* log.take(snapshot.source.stream, bucket, (piece) => {
-          for (const { storageKey, record, stamp, ms } of readChanges(piece))
-            if (stamp >= snapshot.logFromOf(storageKey))
-              keys.merge(storageKey, record, ms, snapshot.source.only);
-        });
+  // A log is sorted only when its first shard is reached, so temporary files hold the logs of only one range of slots.
+  const logs = new Map<string, Cursor<JournalChange>>();
+  for (const { shard, sources } of plan) {
+    const { last } = slotsOfShard(shard, archive.shards);
+    const end = slotStart(Math.min(last, slots.last) + 1);
+    const sequences = sources.map((source) => new Cursor(snapshotEntries(archive, source)).before(end));
+    for (const source of sources) {
+      const isSame = ({ stream }: RestoreSource): boolean => streamName(stream) === streamName(source.stream);
+      // A stream can contribute two snapshots. Its log goes with the first.
+      if (sources.find(isSame) !== source) continue;
+      const readers = plan.filter((each) => each.sources.some(isSame));
+      let log = logs.get(streamName(source.stream));
+      if (log === undefined) {
+        const logFrom = Math.min(
+          ...readers.flatMap((each) => each.sources.filter(isSame)).map((each) => each.logFrom),
+        );
+        const shards = new Set(readers.map((each) => each.shard));
+        const isRead = (key: Bytes): boolean =>
+          accepts(key) && shards.has(shardOfSlot(slotOfRecordKey(key), archive.shards));
+        log = yield* sortedLog(archive, { ...source, logFrom }, period.toMs, isRead, spill);
+        logs.set(streamName(source.stream), log);
       }
-      const share = Math.min(1, (to - slots.first) / (slots.last + 1 - slots.first));
-      if (!(yield* visit({ keys: [...keys.found], share, slotEnd: to }))) return;
+      if (readers.at(-1)?.shard === shard) logs.delete(streamName(source.stream));
+      sequences.push(logEntries(log.before(end), source));
     }
+    if (!(yield* mergeShard(merged(sequences), end, { ...options, accepts }, spill, visit))) return;
   }
-  assert(log.isEmpty, "every entry that was read from the log belongs to a bucket that was visited");
 }
 
-/** The names of the chunks that may have entries for these sources up to `untilMs`, each with a source of its stream. */
-function chunksOf(sources: readonly RestoreSource[], untilMs: number): Map<string, RestoreSource> {
-  const earliest = new Map<BackupStream, RestoreSource>();
-  for (const source of sources)
-    if (source.logFrom < (earliest.get(source.stream)?.logFrom ?? Infinity))
-      earliest.set(source.stream, source);
-  const names = new Map<string, RestoreSource>();
-  for (const source of earliest.values()) {
-    const { stream, chunks, logFrom, timeline } = source;
-    for (const chunk of chunks)
-      if (chunk.highStamp >= Math.max(1, logFrom) && (chunk.lowMs <= untilMs || !timeline.isSteady))
-        names.set(chunkName(stream, chunk), source);
+/** Returns false if `visit` has ended the replay. */
+function* mergeShard(
+  pieces: Pieces<Entry>,
+  shardEnd: Bytes,
+  options: ReplayOptions,
+  { memoryBytes }: Spill,
+  visit: (replayed: Replayed) => Task<boolean>,
+): Task<boolean> {
+  const logFroms = new Map<RestoreSource, number>();
+  let [keys, bytes, lastKey]: [Merger, number, Bytes | null] = [new Merger(options), 0, null];
+  const endBatch = (end: Bytes): Task<boolean> =>
+    visit({
+      keys: [...keys.found],
+      end,
+      share: Math.max(0, shareBefore(slotOfRecordKey(end), options.slots)),
+    });
+  for (let entries = yield* pieces(); entries !== null; entries = yield* pieces())
+    for (const { storageKey, record, source, stamp, ms } of entries) {
+      if (bytes >= memoryBytes / 2 && lastKey !== null && !bytesEqual(lastKey, storageKey)) {
+        assert(compareBytes(lastKey, storageKey) < 0, "a replay visits keys in order");
+        if (!(yield* endBatch(storageKey))) return false;
+        [keys, bytes] = [new Merger(options), 0];
+      }
+      // Keys that are not accepted count too, because an accepted one keeps its whole part in memory.
+      bytes += ENTRY_BYTES + storageKey.length + (record?.length ?? 0);
+      lastKey = storageKey;
+      if (record === null) logFroms.set(source, stamp);
+      else if (stamp >= Math.max(source.logFrom, logFroms.get(source) ?? 0) && options.accepts(storageKey))
+        keys.merge(storageKey, record, ms, source.only);
+    }
+  return yield* endBatch(shardEnd);
+}
+
+/** Reads a snapshot one part at a time. */
+function snapshotEntries(archive: Archive, source: RestoreSource): Pieces<Entry> {
+  const { stream, snapshot, snapshotMs: ms } = source;
+  const names = snapshot === null ? null : partNames(stream, snapshot);
+  return function* () {
+    const name = names?.next().value;
+    if (name === undefined) return null;
+    return decoded(snapshotPages, name, yield* archive.body(name)).flatMap(({ from, logFrom, rows }) => [
+      { storageKey: from, record: null, source, stamp: logFrom, ms },
+      ...rows.map(({ key, value }) => ({ storageKey: key, record: value, source, stamp: Infinity, ms })),
+    ]);
+  };
+}
+
+function logEntries(changes: Pieces<JournalChange>, source: RestoreSource): Pieces<Entry> {
+  return function* () {
+    const piece = yield* changes();
+    return (
+      piece?.map(({ storageKey, record, stamp, ms }) => ({ storageKey, record, source, stamp, ms })) ?? null
+    );
+  };
+}
+
+/** Reads the chunks that may have entries from the source's `logFrom` up to `untilMs`. The entries get their corrected times. */
+function* sortedLog(
+  archive: Archive,
+  { stream, runs, logFrom, timeline }: RestoreSource,
+  untilMs: number,
+  accepts: (storageKey: Bytes) => boolean,
+  spill: Spill,
+): Task<Cursor<JournalChange>> {
+  const mayHaveEntries = ({ highStamp, lowMs }: Pick<LogChunk, "highStamp" | "lowMs">): boolean =>
+    highStamp >= Math.max(1, logFrom) && (lowMs <= untilMs || !timeline.isSteady);
+  function* wantedIn(body: Bytes): Generator<JournalChange> {
+    for (const change of readChanges(body)) {
+      const ms = accepts(change.storageKey) ? timeline.timeOf(change) : Infinity;
+      if (ms <= untilMs) yield { ...change, ms };
+    }
   }
-  return names;
+  const sorter = new LogSorter(spill);
+  for (const run of runs.filter(mayHaveEntries))
+    for (const chunk of (yield* chunksIn(archive, stream, run, Math.max(1, logFrom))).filter(mayHaveEntries))
+      yield* sorter.add(wantedIn(yield* archive.body(chunkName(stream, chunk))));
+  return new Cursor(sorter.sorted());
 }
 
 class Merger {
@@ -162,102 +226,5 @@ class Merger {
     for (const [at, instant] of this.#instants.entries())
       if (ms <= instant && at === (only ?? at))
         known.records[at] = mergeArchived(known.records[at] ?? null, record);
-  }
-}
-
-/** The log's entries by stream and bucket. */
-class SortedLog {
-  readonly #spill: Spill;
-  readonly #width: number;
-  readonly #buckets = new Map<string, Map<number, { out: ByteWriter; readonly pieces: number[] }>>();
-  #bytes = 0;
-
-  constructor(spill: Spill, width: number) {
-    this.#spill = spill;
-    this.#width = width;
-  }
-
-  get isEmpty(): boolean {
-    return [...this.#buckets.values()].every(({ size }) => size === 0);
-  }
-
-  *add(
-    { stream, timeline }: RestoreSource,
-    changes: Bytes,
-    isWanted: (storageKey: Bytes, ms: number) => boolean,
-  ): Task {
-    const buckets =
-      this.#buckets.get(streamName(stream)) ??
-      new Map<number, { out: ByteWriter; readonly pieces: number[] }>();
-    this.#buckets.set(streamName(stream), buckets);
-    for (const change of readChanges(changes)) {
-      const { storageKey, record, stamp } = change;
-      const ms = timeline.timeOf(change);
-      if (!isWanted(storageKey, ms)) continue;
-      const at = Math.floor(slotOfRecordKey(storageKey) / this.#width);
-      const bucket = buckets.get(at) ?? { out: new ByteWriter(), pieces: [] };
-      buckets.set(at, bucket);
-      writeChange(bucket.out, { stamp, ms }, storageKey, record);
-      this.#bytes += storageKey.length + record.length;
-    }
-    if (this.#bytes < BUFFERED_BYTES_MAX) return;
-    this.#bytes = 0;
-    for (const each of this.#buckets.values())
-      for (const bucket of each.values()) {
-        if (bucket.out.length > 0) bucket.pieces.push(yield* this.#spill.write(bucket.out.view()));
-        bucket.out = new ByteWriter(0);
-      }
-  }
-
-  /** Passes a bucket's changes to `use`, piece by piece, and discards them. */
-  *take(stream: BackupStream, at: number, use: (changes: Bytes) => void): Task {
-    const buckets = this.#buckets.get(streamName(stream));
-    const bucket = buckets?.get(at);
-    buckets?.delete(at);
-    for (const id of bucket?.pieces ?? []) use(yield* this.#spill.read(id));
-    if (bucket !== undefined) use(bucket.out.view());
-  }
-}
-
-/** Reads a snapshot from its first part to its last, and holds only the pages of one bucket. */
-class SnapshotReader {
-  readonly #archive: Archive;
-  readonly source: RestoreSource;
-  readonly #names: string[];
-  #pages: SnapshotPage[] = [];
-
-  constructor(archive: Archive, source: RestoreSource) {
-    const { stream, snapshot } = source;
-    this.#archive = archive;
-    this.source = source;
-    this.#names = snapshot === null ? [] : partNames(stream, snapshot);
-  }
-
-  /** Returns all pages with keys in the slots from `from` to below `to`, and perhaps some after these. */
-  *pagesOf(from: number, to: number): Task<readonly SnapshotPage[]> {
-    for (;;) {
-      this.#pages = this.#pages.slice(
-        Math.max(
-          0,
-          this.#pages.findLastIndex((page) => slotOfRecordKey(page.from) < from),
-        ),
-      );
-      const last = this.#pages.at(-1);
-      const name = last !== undefined && slotOfRecordKey(last.from) >= to ? undefined : this.#names.shift();
-      if (name === undefined) return this.#pages;
-      this.#pages.push(...decoded(snapshotPages, name, yield* this.#archive.body(name)));
-    }
-  }
-
-  /** `logFrom` of the page that covers the key's position. The key must be in the last bucket that was asked for. */
-  logFromOf(storageKey: Bytes): number {
-    let low = 0;
-    let high = this.#pages.length - 1;
-    while (low < high) {
-      const middle = Math.ceil((low + high) / 2);
-      if (compareBytes(this.#pages[middle]?.from ?? storageKey, storageKey) <= 0) low = middle;
-      else high = middle - 1;
-    }
-    return Math.max(this.#pages[low]?.logFrom ?? 0, this.source.logFrom);
   }
 }

@@ -1,6 +1,7 @@
 /**
  * A restore test verifies a backup against the cluster: it reads some keys from a majority of their replicas, restores the same keys in
- * memory, and compares. Keys that change meanwhile are left out.
+ * memory, and compares. Keys that change meanwhile are left out. It reads a limited amount, however large the cluster is
+ * (design/backup.md#restore-tests).
  */
 import { type Bytes, EMPTY_BYTES, bytesEqual, compareBytes } from "../base/bytes.ts";
 import { type Task, TaskError } from "../base/task.ts";
@@ -8,22 +9,40 @@ import { latin1Decode } from "../base/utf8.ts";
 import type { FollowedNamespace } from "./changes/coverage.ts";
 import type { ExportPage } from "./changes/export-page.ts";
 import { bytesOfRows } from "../repair/pages/record-page.ts";
+import type { NamespaceId } from "../model/namespace.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
 import { bucketStart, namespaceOfRecordKey, slotOfRecordKey, slotStart } from "../storage/keyspace.ts";
 import { mergeRecords, sameRecord } from "../algorithms/version/reconcile.ts";
-import { type Archive, RESTORE_TESTS, restoreTestPrefix } from "./archive.ts";
-import { type BackupCatalog, endMsOf, readCatalog, catalogOfRegion } from "./catalog.ts";
+import {
+  type Archive,
+  type BackupStream,
+  type LogChunk,
+  RESTORE_TESTS,
+  list,
+  overlaps,
+  restoreTestPrefix,
+  shardOfSlot,
+  shardsIn,
+} from "./archive.ts";
+import { type BackupCatalog, endMsOf, catalogOf, catalogOfRegion } from "./catalog.ts";
 import { namespacesOf } from "./namespaces.ts";
 import { coveredPeriods } from "./restorable.ts";
 import { markingDamage } from "./inspect.ts";
 import type { BackedUpRegion, BackupHost } from "./ports.ts";
-import { type Replayed, type Spill, replay } from "./replay.ts";
+import { type Replayed, replay } from "./replay.ts";
+import type { Spill } from "./sorting.ts";
+import { type ChunkRun, type StreamListing, chunksIn } from "./listing.ts";
+import { type RestoreSource, planShard } from "./plan.ts";
+import { HLC_TICKS } from "../algorithms/version/hlc.ts";
+import { latestClock } from "../algorithms/version/record.ts";
 import { liveValues, sameValues } from "./values.ts";
 
 export interface RestoreTestDeps {
   readonly region: Pick<BackedUpRegion, "export">;
   /** The name of that region. Only its streams are restored, because those of others may have writes that have not arrived. */
   readonly regionName: string;
+  /** The streams to choose from. The listing may be old, because only their latest objects are listed again. */
+  readonly listings: readonly StreamListing[];
   readonly archive: Archive;
   readonly host: BackupHost;
   readonly spill: Spill;
@@ -33,7 +52,7 @@ export interface RestoreTestResult {
   /** The instant that was restored, and the slots. The last of them may have been compared only in part. */
   readonly atMs: number;
   readonly slots: SlotRange;
-  /** Keys with a value that were compared, and keys that were left out because they changed. */
+  /** Keys with a value that were compared, and keys that were left out because they changed at a time whose log was not read. */
   readonly compared: number;
   readonly changed: number;
   /** The storage keys that differ. */
@@ -48,6 +67,9 @@ const SAMPLE_BYTES = 16 * 1024 * 1024;
  */
 const SLACK_MS = 1_000;
 const WAIT_MS_MAX = 60_000;
+/** The whole log since a snapshot is read if it has at most this many times `Spill.memoryBytes`. Otherwise, only some chunks are. */
+const WHOLE_LOG_MAX = 8;
+const EXCERPT_CHUNKS = 16;
 
 interface Sample {
   readonly records: Map<string, { readonly key: Bytes; readonly value: Bytes }>;
@@ -61,48 +83,131 @@ interface Sample {
 
 /** Compares keys from `slots.first` on, and records a success in the archive. The backup has to be running. Throws `TaskError`. */
 export function* runRestoreTest(deps: RestoreTestDeps, wanted: SlotRange): Task<RestoreTestResult> {
-  const { archive, spill } = deps;
   const sample = yield* readSample(deps, wanted);
   const slots = { first: wanted.first, last: Math.min(wanted.last, slotOfRecordKey(sample.end)) };
   const [catalog, namespaces] = yield* completeFor(deps, slots, sample);
   const result = { atMs: sample.toMs, slots, compared: 0, changed: 0, different: new Array<Bytes>() };
-  for (const { id: namespace, firstPolicy: policy } of namespaces) {
-    const compare = (key: Bytes, before: Bytes | null, after: Bytes | null): void => {
-      const actual = sample.records.get(latin1Decode(key))?.value ?? null;
-      sample.records.delete(latin1Decode(key));
-      // A journal may contain a write that reached no majority, so the restore may be ahead, but only for a key that exists in the cluster.
-      const [restored, expected] = [after, actual === null ? null : mergeRecords(actual, after)].map(
-        (record) => liveValues(record, policy, sample.toMs),
-      );
-      if (restored === undefined || expected === undefined) return;
-      const isSame =
-        sameValues(restored, expected) &&
-        restored.every(
-          ({ type, value }, at) =>
-            type === expected[at]?.type && bytesEqual(value, expected[at]?.value ?? EMPTY_BYTES),
-        );
-      if (!sameRecord(before, after)) result.changed++;
-      else if (!isSame) result.different.push(key);
-      else if (restored.length > 0) result.compared++;
-    };
-    const options = {
-      namespaces: [namespace],
-      slots,
-      instants: [sample.fromMs, sample.toMs],
-      accepts: (key: Bytes) => compareBytes(key, sample.end) < 0,
-    };
-    yield* replay(markingDamage(archive), catalog, options, spill, function* ({ keys }: Replayed) {
-      for (const { key, records } of keys) compare(key, records[0] ?? null, records[1] ?? null);
-      // A backup process that runs a restore test must keep reading journals between buckets.
-      yield* deps.host.sleep(0);
-      return true;
-    });
-    for (const { key } of sample.records.values())
-      if (namespaceOfRecordKey(key) === namespace) compare(key, null, null);
+  for (const namespace of namespaces) {
+    const period = { fromMs: sample.fromMs, toMs: sample.toMs };
+    const plans = new Map(
+      shardsIn(slots, catalog.shards).map((shard) => [
+        shard,
+        planShard(catalog, shard, namespace.id, period).sources,
+      ]),
+    );
+    const wholeLog = { plans, isCovered: () => true };
+    const excerpt = yield* excerptOf(deps, plans, sample, namespace.id);
+    let found = yield* compare(deps, catalog, { ...sample, slots }, namespace, excerpt ?? wholeLog);
+    // A write that was delivered late, as after a partition, is not where its timestamp suggests. Only the whole log proves a difference.
+    if (excerpt !== null && found.different.length > 0)
+      found = yield* compare(deps, catalog, { ...sample, slots }, namespace, wholeLog);
+    result.compared += found.compared;
+    result.changed += found.changed;
+    result.different = [...result.different, ...found.different];
   }
   // A test that compared no key has proved nothing.
   if (result.different.length > 0 || result.compared === 0) return result;
-  yield* recordSuccess(archive, catalog, result);
+  yield* recordSuccess(deps.archive, catalog, result);
+  return result;
+}
+
+/** The objects that a test reads for each shard, and whether they should have the state that a key has in the cluster. */
+interface Reading {
+  readonly plans: ReadonlyMap<number, readonly RestoreSource[]>;
+  isCovered(storageKey: Bytes, record: Bytes | null): boolean;
+}
+
+/**
+ * Chooses a few consecutive chunks, from the last write of a random key on. They cover the keys whose last write is in them or in the
+ * snapshot. Returns null if the log is short enough to be read entirely.
+ */
+function* excerptOf(
+  { archive, host, spill }: RestoreTestDeps,
+  plans: Reading["plans"],
+  { records }: Sample,
+  namespace: NamespaceId,
+): Task<Reading | null> {
+  const sources = [...plans.values()].flat();
+  if (sources.every(({ loggedBytes }) => loggedBytes <= WHOLE_LOG_MAX * spill.memoryBytes)) return null;
+  const isInSnapshot = (key: Bytes, clock: number): boolean =>
+    plans.get(shardOfSlot(slotOfRecordKey(key), archive.shards))?.every(({ logFrom }) => clock < logFrom) ===
+    true;
+  const clocks = [...records.values()]
+    .filter(
+      ({ key, value }) => namespaceOfRecordKey(key) === namespace && !isInSnapshot(key, latestClock(value)),
+    )
+    .map(({ value }) => latestClock(value));
+  const fromStamp = clocks[host.random.u32() % clocks.length] ?? Infinity;
+  const excerpts = new Map<BackupStream, ChunkRun[]>();
+  for (const { stream, runs } of sources) {
+    if (excerpts.has(stream)) continue;
+    const chunks: LogChunk[] = [];
+    for (const run of runs)
+      if (run.highStamp >= fromStamp && chunks.length < EXCERPT_CHUNKS)
+        for (const chunk of yield* chunksIn(archive, stream, run))
+          if (chunk.highStamp >= fromStamp && chunks.length < EXCERPT_CHUNKS) chunks.push(chunk);
+    excerpts.set(
+      stream,
+      chunks.map((chunk) => ({ ...chunk, first: chunk, last: chunk })),
+    );
+  }
+  // Journals are read at different times, so the last chunk may lack some of the writes before its highest stamp.
+  const toStamp = Math.min(
+    ...[...excerpts.values()].map((runs) =>
+      runs.length < EXCERPT_CHUNKS ? Infinity : (runs.at(-1)?.highStamp ?? 0) - SLACK_MS * HLC_TICKS,
+    ),
+  );
+  const shortened = (source: RestoreSource) => ({ ...source, runs: excerpts.get(source.stream) ?? [] });
+  return {
+    plans: new Map([...plans].map(([shard, own]) => [shard, own.map(shortened)])),
+    isCovered(key, record) {
+      const clock = latestClock(record);
+      return record !== null && (isInSnapshot(key, clock) || (fromStamp <= clock && clock <= toStamp));
+    },
+  };
+}
+
+function* compare(
+  { archive, host, spill }: RestoreTestDeps,
+  catalog: BackupCatalog,
+  sample: Sample & { readonly slots: SlotRange },
+  { id: namespace, firstPolicy: policy }: FollowedNamespace,
+  reading: Reading,
+): Task<Pick<RestoreTestResult, "compared" | "changed" | "different">> {
+  const result = { compared: 0, changed: 0, different: new Array<Bytes>() };
+  const unseen = new Map(
+    [...sample.records].filter(([, { key }]) => namespaceOfRecordKey(key) === namespace),
+  );
+  const compareKey = (key: Bytes, before: Bytes | null, after: Bytes | null): void => {
+    const actual = unseen.get(latin1Decode(key))?.value ?? null;
+    unseen.delete(latin1Decode(key));
+    // A journal may contain a write that reached no majority, so the restore may be ahead, but only for a key that exists in the cluster.
+    const restored = liveValues(after, policy, sample.toMs);
+    const expected = liveValues(actual === null ? null : mergeRecords(actual, after), policy, sample.toMs);
+    const isSame =
+      sameValues(restored, expected) &&
+      restored.every(
+        ({ type, value }, at) =>
+          type === expected[at]?.type && bytesEqual(value, expected[at]?.value ?? EMPTY_BYTES),
+      );
+    if (!sameRecord(before, after) || !reading.isCovered(key, actual)) result.changed++;
+    else if (!isSame) result.different.push(key);
+    else if (restored.length > 0) result.compared++;
+  };
+  const options = {
+    namespaces: [namespace],
+    slots: sample.slots,
+    instants: [sample.fromMs, sample.toMs],
+    accepts: (key: Bytes) => compareBytes(key, sample.end) < 0,
+    sourcesOf: (shard: number) => reading.plans.get(shard) ?? [],
+  };
+  yield* replay(markingDamage(archive), catalog, options, spill, function* ({ keys, end }: Replayed) {
+    for (const { key, records } of keys) compareKey(key, records[0] ?? null, records[1] ?? null);
+    // A backup process that runs a restore test must keep reading journals between batches.
+    yield* host.sleep(0);
+    return compareBytes(end, sample.end) < 0;
+  });
+  for (const { key } of unseen.values()) compareKey(key, null, null);
   return result;
 }
 
@@ -112,10 +217,9 @@ function* recordSuccess(
   { streams }: BackupCatalog,
   { atMs, slots }: RestoreTestResult,
 ): Task {
-  const older = yield* archive.list(RESTORE_TESTS);
+  const older = yield* list(archive, RESTORE_TESTS);
   for (const stream of streams) {
-    if (stream.slots.last < slots.first || slots.last < stream.slots.first || endMsOf(stream) < atMs)
-      continue;
+    if (!overlaps(stream.slots, slots) || endMsOf(stream) < atMs) continue;
     const prefix = restoreTestPrefix(stream);
     yield* archive.put(`${prefix}${atMs}`, EMPTY_BYTES, EMPTY_BYTES);
     for (const name of older)
@@ -146,12 +250,13 @@ function* readSample({ region }: RestoreTestDeps, slots: SlotRange): Task<Sample
 
 /** Waits until the backup covers the time of the sample. */
 function* completeFor(
-  { archive, host, regionName }: RestoreTestDeps,
+  { archive, host, regionName, listings }: RestoreTestDeps,
   slots: SlotRange,
   sample: Sample,
 ): Task<[BackupCatalog, FollowedNamespace[]]> {
+  const needed = listings.filter((stream) => overlaps(stream.slots, slots));
   for (const untilMs = host.nowMs() + WAIT_MS_MAX; ; yield* host.sleep(SLACK_MS)) {
-    const whole = yield* readCatalog(archive);
+    const whole = yield* catalogOf(archive, needed);
     const own = catalogOfRegion(whole, regionName);
     const catalog = own.streams.length === 0 ? whole : own;
     const periods = coveredPeriods(catalog, sample.served, slots);

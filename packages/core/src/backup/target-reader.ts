@@ -1,11 +1,11 @@
 /** Reads the keys that a restore's target already has, in the order in which the restore visits them. */
-import type { Bytes } from "../base/bytes.ts";
+import { type Bytes, compareBytes } from "../base/bytes.ts";
 import type { Task } from "../base/task.ts";
 import type { ExportPage, ExportRequest } from "./changes/export-page.ts";
 import type { NamespaceId } from "../model/namespace.ts";
 import type { Row } from "../ports/storage.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
-import { bucketStart, namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
+import { bucketStart, namespaceOfRecordKey } from "../storage/keyspace.ts";
 
 export class TargetReader {
   readonly #read: (request: ExportRequest) => Task<ExportPage>;
@@ -26,17 +26,17 @@ export class TargetReader {
     this.#from = bucketStart(slots.first, 0, 0);
   }
 
-  /** Returns the next rows of the slots below `slotEnd`, or null if there are no more. Throws `TaskError`. */
-  *next(slotEnd: number): Task<Row[] | null> {
-    while (this.#rows.length === 0 && this.#from.length > 0 && slotOfRecordKey(this.#from) < slotEnd) {
+  /** Returns the next rows below the storage key `end`, or null if there are no more. Throws `TaskError`. */
+  *next(end: Bytes): Task<Row[] | null> {
+    while (this.#rows.length === 0 && this.#from.length > 0 && compareBytes(this.#from, end) < 0) {
       const [only = 0, ...others] = this.#namespaces;
       const namespace = others.length === 0 ? only : 0;
       const page = yield* this.#read({ from: this.#from, lastSlot: this.#lastSlot, namespace });
       this.#rows = page.rows.filter(({ key }) => this.#namespaces.includes(namespaceOfRecordKey(key)));
       this.#from = page.next;
     }
-    const end = this.#rows.findIndex(({ key }) => slotOfRecordKey(key) >= slotEnd);
-    const rows = this.#rows.splice(0, end < 0 ? this.#rows.length : end);
+    const count = this.#rows.findIndex(({ key }) => compareBytes(key, end) >= 0);
+    const rows = this.#rows.splice(0, count < 0 ? this.#rows.length : count);
     return rows.length === 0 ? null : rows;
   }
 }
