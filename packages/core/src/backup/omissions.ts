@@ -38,6 +38,18 @@ export class Omissions {
     this.#warnings.add(text);
   }
 
+  /** Adds the omissions of a worker. */
+  addAll({ keys, warnings }: Pick<Omissions, "keys" | "warnings">): void {
+    for (const text of warnings) this.addWarning(text);
+    for (const { reason, count, keys: named } of keys) {
+      const own = this.#byReason.get(reason) ?? { count: 0, keys: [] };
+      this.#byReason.set(reason, {
+        count: own.count + count,
+        keys: [...own.keys, ...named].slice(0, NAMED_MAX),
+      });
+    }
+  }
+
   get keys(): Omission[] {
     return [...this.#byReason].map(([reason, { count, keys }]) => ({ reason, count, keys }));
   }

@@ -20,7 +20,7 @@ import type { Topology } from "../model/topology.ts";
 import { settingsOf, type ArchivedSettings } from "./history.ts";
 import type { Omissions } from "./omissions.ts";
 import type { ArchivedNamespace } from "./namespaces.ts";
-import type { RestoreTarget, TargetNamespace } from "./restore.ts";
+import type { TargetNamespace } from "./restore.ts";
 
 export type NamespaceChange = Extract<TopologyRequest, { kind: "place" | "decide" | "policy" | "set" }>;
 
@@ -56,7 +56,7 @@ interface Goal {
 /** Far more changes than a namespace in the largest cluster needs. */
 const STEPS_MAX = 100;
 
-export class Rebuild implements Pick<RestoreTarget, "namespaces" | "prepare"> {
+export class Rebuild {
   readonly #deps: RebuildDeps;
   /** The differences from the archive that follow from the target that the operator chose. They do not make a restore incomplete. */
   readonly notes: string[] = [];
@@ -69,11 +69,6 @@ export class Rebuild implements Pick<RestoreTarget, "namespaces" | "prepare"> {
   *check(into: string | null): Task {
     const topology = yield* this.#deps.admin.topology();
     for (const source of this.#deps.sources) this.#goalOf(topology, source, into ?? source.name);
-  }
-
-  *namespaces(): Task<TargetNamespace[]> {
-    const topology = yield* this.#deps.admin.topology();
-    return topology.namespaces.filter(isStored).map((info) => this.#targetOf(topology, info));
   }
 
   *prepare(source: ArchivedNamespace, name: string): Task<TargetNamespace> {
@@ -98,7 +93,7 @@ export class Rebuild implements Pick<RestoreTarget, "namespaces" | "prepare"> {
       const step = placing ?? this.#settingsStep(topology, info, source);
       if (step === null) {
         this.#report(topology, info, source, mayChange);
-        return this.#targetOf(topology, info);
+        return targetOf(topology, info, this.#deps.region);
       }
       yield* admin.change(topology.namespaces.find(({ id }) => id === step.namespace)?.name ?? name, step);
     }
@@ -106,11 +101,6 @@ export class Rebuild implements Pick<RestoreTarget, "namespaces" | "prepare"> {
       "CONFLICT",
       `another command keeps changing the settings of namespace ${name}; no key was written; let it finish, and run the restore again`,
     );
-  }
-
-  #targetOf(topology: Topology, info: NamespaceInfo): TargetNamespace {
-    const { id, name, policy } = info;
-    return { id, name, policy, region: servingRegion(topology, info, this.#deps.region) };
   }
 
   #goalOf(topology: Topology, source: ArchivedNamespace, name: string): Goal {
@@ -190,6 +180,16 @@ export class Rebuild implements Pick<RestoreTarget, "namespaces" | "prepare"> {
     if (hasSameRegions && wasChanged) omissions.addWarning(text);
     else this.notes.push(text);
   }
+}
+
+/** The namespaces that a restore can fill, if it prefers to write in `region`. */
+export function targetNamespaces(topology: Topology, region: string): TargetNamespace[] {
+  return topology.namespaces.filter(isStored).map((info) => targetOf(topology, info, region));
+}
+
+function targetOf(topology: Topology, info: NamespaceInfo, preferred: string): TargetNamespace {
+  const { id, name, policy } = info;
+  return { id, name, policy, region: servingRegion(topology, info, preferred) };
 }
 
 /** A region that accepts requests for the namespace: `preferred` if it does, or if none does. */

@@ -48,6 +48,8 @@ export interface RestoreGap extends Period {
   /** Absent if the gap affects all namespaces. */
   readonly namespace?: FollowedNamespace;
   readonly regions?: readonly string[];
+  /** The shards that are affected. Present only in a gap of all namespaces that is `missing`. */
+  readonly shards?: readonly number[];
 }
 
 /** The part of an archive that is to be restored. */
@@ -148,9 +150,13 @@ class ShardGroup {
   /** The gaps that affect all namespaces. */
   commonGaps(): RestoreGap[] {
     const streams = [...this.#complete.keys()];
+    const regions = [...new Set(streams.map(({ region }) => region))];
     const followed = this.#followed(0);
     return [
-      ...labeled(outside(this.covered(0)), "missing", [...new Set(streams.map(({ region }) => region))]),
+      ...labeled(outside(this.covered(0)), "missing", regions).map((gap) => ({
+        ...gap,
+        shards: [...this.#shards],
+      })),
       // A restore falls back on the stream of a removed region if there is no other.
       ...streams.flatMap((stream) =>
         labeled(without(this.#removed(stream), followed), "discarded", [stream.region]),

@@ -2,7 +2,7 @@
 import type { Bytes } from "../base/bytes.ts";
 import { type Task, TaskError } from "../base/task.ts";
 import { type FollowedNamespace, NEVER } from "./changes/coverage.ts";
-import { type Archive, streamName, usersName } from "./archive.ts";
+import { type Archive, shardsIn, streamName, usersName } from "./archive.ts";
 import {
   type BackupCatalog,
   absentUserLists,
@@ -22,6 +22,8 @@ import {
   gapsOf,
   restorablePeriods,
 } from "./restorable.ts";
+import { ALL_SLOTS } from "../algorithms/ring/slot.ts";
+import { type Share, WHOLE, slotsOfWorker, workersOn, workersText } from "./workers.ts";
 
 export interface ChoiceRequest extends Pick<RestoreScope, "namespace" | "slots"> {
   /** Ascending, or `LATEST` alone. */
@@ -76,7 +78,7 @@ export function choose(
   const { hits, ...times } = lastMs === LATEST ? latestOf(catalog, gaps) : instantOf(gaps, instants);
   if (lastMs === LATEST && !isIntact(catalog, ids, slots)) {
     const text = "the latest state cannot be restored because the archive is not complete";
-    if (!allowsIncomplete) throw incomplete(catalog, text);
+    if (!allowsIncomplete) throw incomplete(catalog, text, hits);
     omissions.addWarning("the archive is missing objects, so some writes and deletes may be missing");
   }
   if (
@@ -84,7 +86,7 @@ export function choose(
     !allowsIncomplete &&
     hits.some(({ kind }) => kind === "missing" || kind === "absent")
   )
-    throw incomplete(catalog, nearestPeriodsText(catalog, request, outside(gaps)));
+    throw incomplete(catalog, nearestPeriodsText(catalog, request, outside(gaps)), hits);
   for (const gap of hits) omissions.addWarning(gapText(catalog, gap, timeText));
   for (const gap of skipped) omissions.addWarning(skippedText(catalog, gap, timeText));
   return { namespaces: withSettingsAt(catalog, namespaces, lastMs), ...times };
@@ -131,9 +133,13 @@ function latestOf({ streams }: BackupCatalog, gaps: readonly RestoreGap[]): Asse
   );
   const neededMs = Math.max(1, stoppedMs - STREAM_LAG_MS);
   const completeMs = completeMsBy(gaps, atMs);
-  const hits = gaps.filter((gap) =>
-    isBehind(gap) ? completeMs < neededMs && contains(gap, neededMs) : contains(gap, LATEST),
-  );
+  const behind = gaps.filter((gap) => isBehind(gap) && completeMs < neededMs && contains(gap, neededMs));
+  // A worker that has caught up since is not to blame while another has not.
+  const lasting = behind.filter((gap) => contains(gap, LATEST));
+  const hits = [
+    ...(lasting.length > 0 ? lasting : behind),
+    ...gaps.filter((gap) => !isBehind(gap) && contains(gap, LATEST)),
+  ];
   return { hits, atMs, completeMs };
 }
 
@@ -157,9 +163,13 @@ export function gapText(
   const after = fromMs <= 1 ? "" : ` after ${timeText(fromMs - 1)}`;
   switch (kind) {
     case "missing": {
+      const workers = workersOfShards(catalog, gap.shards ?? []);
       if (gap.regions?.length === 0)
-        return "some hash slots are not covered by any backup, so their keys are missing";
-      const backup = `the backup of ${namespace === undefined ? region : `namespace ${namespace.name}`}`;
+        return catalog.workers === 1
+          ? "some hash slots are not covered by any backup, so their keys are missing"
+          : `the archive has nothing from ${workersText(workers)}, so the keys of those slots are missing`;
+      const by = catalog.workers === 1 || workers.length === 0 ? "" : ` by ${workersText(workers)}`;
+      const backup = `the backup of ${namespace === undefined ? region : `namespace ${namespace.name}`}${by}`;
       return after === ""
         ? `${backup} has no complete snapshot for that time, so writes and deletes may be missing`
         : `${backup} is complete only until ${timeText(fromMs - 1)}, so later writes and deletes may be missing`;
@@ -318,10 +328,22 @@ function nearestPeriodsText(
   return `the archive is not complete ${when}${texts.length === 0 ? " or at any other time" : `; it covers the time ${texts.join(", and ")}`}`;
 }
 
-function incomplete(catalog: BackupCatalog, text: string): TaskError {
+function workersOfShards({ shards, workers: count }: BackupCatalog, own: readonly number[]): Share[] {
+  return workersOn(WHOLE, count).filter((worker) =>
+    shardsIn(slotsOfWorker(worker, ALL_SLOTS, shards), shards).some((shard) => own.includes(shard)),
+  );
+}
+
+function incomplete(catalog: BackupCatalog, text: string, gaps: readonly RestoreGap[] = []): TaskError {
+  const workers = workersOfShards(
+    catalog,
+    gaps.flatMap(({ shards = [] }) => shards),
+  );
+  const who =
+    catalog.workers === 1 || workers.length === 0 ? "" : `; it lacks data from ${workersText(workers)}`;
   const missing = [...catalog.missing, ...missingSnapshots(catalog)];
   const why = missing.length === 0 ? "" : `; it is missing ${namesOf(missing)}`;
-  return new TaskError("INCOMPLETE", `${text}${why}; nothing was written`);
+  return new TaskError("INCOMPLETE", `${text}${who}${why}; nothing was written`);
 }
 
 function namesOf(names: readonly string[]): string {

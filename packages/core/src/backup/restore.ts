@@ -1,6 +1,6 @@
 /**
- * Fills namespaces with their keys as of a point in time, using ordinary writes, so the target may have any size
- * (design/backup.md#restoring).
+ * One worker of a restore. It fills its slots of the namespaces with their keys as of a point in time, using ordinary writes, so the
+ * target may have any size (design/backup.md#restoring).
  *
  * The target must be empty, or hold only what an earlier run of the same restore has written. A note in the cluster records that
  * run's progress, but is not trusted: a repeated restore first compares the whole target with the archive, and writes nothing if
@@ -13,18 +13,19 @@ import { type Task, TaskError } from "../base/task.ts";
 import { hex, latin1Decode, utf8Encode } from "../base/utf8.ts";
 import type { ExportPage, ExportRequest } from "./changes/export-page.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
+import type { Row } from "../ports/storage.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
-import { keyOfRecordKey, namespaceOfRecordKey } from "../storage/keyspace.ts";
+import { keyOfRecordKey, namespaceOfRecordKey, slotOfRecordKey, slotStart } from "../storage/keyspace.ts";
 import type { Version } from "../algorithms/version/dot.ts";
 import type { Archive } from "./archive.ts";
 import { type BackupCatalog, endMsOf } from "./catalog.ts";
 import type { RestoreSelection } from "./restore-selection.ts";
 import type { Omissions } from "./omissions.ts";
-import { LATEST, groupsOf, planShard } from "./plan.ts";
-import { type KeyRecords, type Replayed, type Spill, replay } from "./replay.ts";
+import { LATEST, groupsOf } from "./plan.ts";
+import { type KeyRecords, type Replayed, replay, shareBefore } from "./replay.ts";
+import type { Spill } from "./sorting.ts";
 import { TargetReader } from "./target-reader.ts";
 import { combinationsOf, includes, liveValues } from "./values.ts";
-import type { ArchivedNamespace } from "./namespaces.ts";
 
 export interface TargetNamespace extends Pick<NamespaceInfo, "id" | "name" | "policy"> {
   /** The region in which its keys are read and written. */
@@ -42,8 +43,6 @@ export interface RestoreTarget {
   /** The cluster's time, in ms since 1970. */
   nowMs(): number;
   namespaces(): Task<readonly TargetNamespace[]>;
-  /** Creates a namespace like `source` unless it exists, and gives it the source's settings. */
-  prepare(source: ArchivedNamespace, name: string): Task<TargetNamespace>;
   /** Reads in the region of `namespace`, which is one of those that the request covers. */
   export(request: ExportRequest, namespace: TargetNamespace): Task<ExportPage>;
   /** Queues writes. A key that the cluster refuses is added to the restore's omissions. */
@@ -52,14 +51,12 @@ export interface RestoreTarget {
   flush(): Task<number>;
   /** An empty text stands for no note. */
   note(name: string): Task<string>;
-  /** Fails unless the cluster has space for `bytes`, the size of the whole archived state. Omitted if only a part is restored. */
-  mustFit?(bytes: number): Task;
   /** Replaces a note if it is `before`, and returns what it is afterward. */
   replaceNote(name: string, before: string, after: string): Task<string>;
 }
 
-export interface RestoreDeps {
-  readonly archive: Archive;
+/** What is to be restored. All workers get the same plan, except for its slots. */
+export interface RestorePlan {
   readonly archiveId: string;
   readonly catalog: BackupCatalog;
   readonly choice: RestoreSelection;
@@ -69,17 +66,21 @@ export interface RestoreDeps {
   readonly into: string | null;
   readonly prefix: Bytes;
   readonly slots: SlotRange;
+}
+
+export interface RestoreDeps extends RestorePlan {
+  readonly archive: Archive;
   readonly target: RestoreTarget;
   readonly spill: Spill;
   readonly omissions: Omissions;
   /** The minimum interval between progress updates. */
   readonly noteEveryMs: number;
   readonly keyText: (key: Bytes) => string;
-  /** `share` goes from 0 to 1, once for comparing and once for writing. */
-  readonly onProgress: (phase: "comparing" | "writing", share: number) => void;
+  /** `share` goes from 0 to 1, once while checking and once while writing. */
+  readonly onProgress: (share: number) => void;
 }
 
-interface ProgressNote {
+export interface ProgressNote {
   readonly instant: number;
   /** The first run had all writes until this time. A later run of `LATEST` may find newer ones in the archive. */
   readonly sinceMs: number;
@@ -92,10 +93,34 @@ interface ProgressNote {
   readonly extent: number;
 }
 
-/** A key that the archive or the target has. */
-interface Pair {
+/** `group` is the index of the group of namespaces that is being restored. */
+type Progress = Pick<ProgressNote, "done" | "groups"> & { readonly group: number };
+
+/** The namespaces of the target, by their IDs in the archive. */
+type Targets = ReadonlyMap<number, TargetNamespace>;
+
+export interface FoundKey {
   readonly namespace: TargetNamespace;
   readonly key: Bytes;
+}
+
+export interface WriteOrder {
+  /** The result of the worker's check. */
+  readonly note: ProgressNote;
+  readonly isResumed: boolean;
+  readonly targets: Targets;
+}
+
+export interface RestoreCounts {
+  /** Keys that were written, that the cluster had already, and that have expired since the instant. */
+  written: number;
+  present: number;
+  expired: number;
+}
+
+/** A key that the archive or the target has. */
+interface Pair extends FoundKey {
+  readonly slot: number;
   /** The archived values at the restore point, and the subset to write to the target. */
   readonly archived: readonly Version[];
   readonly wanted: readonly Version[];
@@ -111,10 +136,8 @@ export class Restore {
   readonly #noteName: string;
   /** The sum of the times at which the streams end. It changes when the archive grows. */
   readonly #extent: number;
-  /** By the ID of the namespace in the archive. */
-  readonly #targets = new Map<number, TargetNamespace>();
-  /** Keys that were sent to the cluster, that it had already, and that have expired since the instant. */
-  readonly counts = { sent: 0, present: 0, expired: 0 };
+  #targets: Targets = new Map();
+  readonly counts: RestoreCounts = { written: 0, present: 0, expired: 0 };
 
   constructor(deps: RestoreDeps) {
     const { archiveId, choice, into, prefix, slots } = deps;
@@ -126,73 +149,25 @@ export class Restore {
     this.#noteName = `restore ${hex(digest16(utf8Encode(what)))}`;
   }
 
-  /** Throws `TaskError`, with the code `NOTEMPTY` if the target contains keys that this restore did not write. */
-  *run(): Task {
-    const { target, choice, instant, into, omissions } = this.#deps;
-    const existing = yield* target.namespaces();
-    for (const { id, name } of choice.namespaces) {
-      const found = existing.find((namespace) => namespace.name === (into ?? name));
-      if (found !== undefined) this.#targets.set(id, found);
-    }
-    const first = yield* this.#firstKey();
-    // Read after the keys: another process with the same command writes its note before any key.
+  /**
+   * Writes no key. `first` is the first key of the whole target. Throws `TaskError`, with the code `NOTEMPTY` if the target contains keys
+   * that this restore did not write.
+   */
+  *check(first: FoundKey | null): Task<ProgressNote> {
+    const { target, choice, instant } = this.#deps;
+    // The note is read after the keys, because another process with the same command writes its notes before any key.
     let text = yield* target.note(this.#noteName);
-    const earlier = first === null ? null : parseNote(text);
-    if (first !== null && (earlier?.instant !== instant || this.#targets.size < choice.namespaces.length))
-      throw this.#notEmpty(first, "it contains the key");
-    if (earlier !== null) yield* this.#compare(earlier);
-    else if (target.mustFit !== undefined) yield* target.mustFit(this.#snapshotBytes());
-    for (const source of choice.namespaces)
-      this.#targets.set(source.id, yield* target.prepare(source, into ?? source.name));
-    const note = earlier ?? {
-      instant,
-      sinceMs: choice.completeMs,
-      done: 0,
-      groups: 0,
-      refused: 0,
-      extent: 0,
-    };
-    while (text !== noteText(note) && earlier === null)
-      text = yield* target.replaceNote(this.#noteName, text, noteText(note));
-    yield* this.#write(note, earlier !== null);
-    // Keys are written by name, so the writes continue if a namespace is deleted and created again.
-    const remaining = yield* target.namespaces();
-    for (const { id, name } of this.#targets.values())
-      if (!remaining.some((each) => each.id === id))
-        omissions.addWarning(
-          `namespace ${name} was deleted during the restore, with the keys that had been restored by then`,
-        );
-  }
-
-  /** The size of the snapshots from which the restore begins. Regions hold copies of the same keys, so only the largest counts. */
-  #snapshotBytes(): number {
-    const { catalog, choice, instant } = this.#deps;
-    let bytes = 0;
-    for (let shard = 0; shard < catalog.shards; shard++) {
-      const plans = choice.namespaces.map(({ id }) =>
-        planShard(catalog, shard, id, { fromMs: instant, toMs: instant }),
-      );
-      bytes += Math.max(
-        0,
-        ...plans.flatMap(({ sources }) => sources.map(({ snapshot }) => snapshot?.bytes ?? 0)),
-      );
+    if (first === null) {
+      const note = { instant, sinceMs: choice.completeMs, done: 0, groups: 0, refused: 0, extent: 0 };
+      while (text !== noteText(note)) text = yield* target.replaceNote(this.#noteName, text, noteText(note));
+      return note;
     }
-    return bytes;
-  }
-
-  *#firstKey(): Task<Pick<Pair, "namespace" | "key"> | null> {
-    const { target } = this.#deps;
-    if (this.#targets.size === 0) return null;
-    const reader = this.#readerOf([...this.#targets.keys()]);
-    const byId = new Map([...this.#targets.values()].map((namespace) => [namespace.id, namespace]));
-    for (let rows = yield* reader.next(Infinity); rows !== null; rows = yield* reader.next(Infinity))
-      for (const { key, value } of rows) {
-        const namespace = byId.get(namespaceOfRecordKey(key));
-        if (namespace === undefined || !this.#accepts(key)) continue;
-        if (liveValues(value, namespace.policy, target.nowMs()).length > 0)
-          return { namespace, key: keyOfRecordKey(key) };
-      }
-    return null;
+    const earlier = parseNote(text);
+    this.#targets = yield* existingTargets(this.#deps);
+    if (earlier?.instant !== instant || this.#targets.size < choice.namespaces.length)
+      throw this.#notEmpty(first, "it contains the key");
+    yield* this.#compare(earlier);
+    return earlier;
   }
 
   /** Throws unless the target is as the earlier runs have left it. */
@@ -200,9 +175,11 @@ export class Restore {
     const lacking = { count: 0 };
     const extent = this.#extent;
     const notEmpty = (pair: Pair, text: string): TaskError => this.#notEmpty(pair, text);
-    yield* this.#scan(note, true, "comparing", (pairs, { done, groups }) => {
-      const isPassed = note.done === 1 || (groups === note.groups && done <= note.done);
+    const { slots } = this.#deps;
+    yield* this.#scan(note, true, "comparing", (pairs, { group, groups }) => {
       for (const pair of pairs) {
+        const doneWithSlot = (group + shareBefore(pair.slot + 1, slots)) / groups;
+        const isPassed = note.done === 1 || (groups === note.groups && doneWithSlot <= note.done);
         if (pair.isForeign) throw notEmpty(pair, "since the last run of this restore, a client has written");
         // If the archive has grown, a key that the target lacks may be new in it.
         const wasWritten = note.extent === extent ? pair.archived.length > 0 : pair.wasAlwaysWanted;
@@ -213,14 +190,16 @@ export class Restore {
     });
   }
 
-  *#write(begun: ProgressNote, isResumed: boolean): Task {
+  /** Throws `TaskError`. */
+  *write({ note: begun, isResumed, targets }: WriteOrder): Task<RestoreCounts> {
+    this.#targets = targets;
     const { target, omissions, noteEveryMs } = this.#deps;
     const { counts } = this;
     const noteName = this.#noteName;
     const extent = this.#extent;
     let note = begun;
     let notedMs = target.nowMs();
-    function* write(pairs: readonly Pair[], { done, groups }: Pick<ProgressNote, "done" | "groups">): Task {
+    function* write(pairs: readonly Pair[], { done, groups }: Progress): Task {
       const due = new Map<TargetNamespace, RestoredKey[]>();
       for (const { namespace, key, archived, wanted, found, isForeign } of pairs) {
         if (wanted.length < archived.length && wanted.length > 0 && namespace.policy !== "siblings")
@@ -236,7 +215,7 @@ export class Restore {
         else {
           if (!due.has(namespace)) due.set(namespace, []);
           due.get(namespace)?.push({ key, values: wanted });
-          counts.sent++;
+          counts.written++;
         }
       }
       for (const [namespace, keys] of due) yield* target.write(namespace, keys);
@@ -250,14 +229,15 @@ export class Restore {
         note = next;
     }
     yield* this.#scan(begun, isResumed, "writing", write);
+    return { ...counts, written: counts.written - (yield* target.flush()) };
   }
 
-  /** Passes the keys of the archive and of the target to `visit`, bucket by bucket. */
+  /** Passes the keys of the archive and of the target to `visit`, batch by batch. */
   *#scan(
     { sinceMs }: ProgressNote,
     isResumed: boolean,
     phase: "comparing" | "writing",
-    visit: (pairs: readonly Pair[], progress: Pick<ProgressNote, "done" | "groups">) => Task | null,
+    visit: (pairs: readonly Pair[], progress: Progress) => Task | null,
   ): Task {
     const { archive, catalog, choice, instant, slots, spill, onProgress } = this.#deps;
     const keepsLater = isResumed && instant === LATEST;
@@ -266,7 +246,10 @@ export class Restore {
     const groups = groupsOf(catalog, ids, { fromMs: instants[0] ?? 0, toMs: instant });
     let done = 0;
     for (const [at, namespaces] of groups.entries()) {
-      const reader = this.#readerOf(namespaces);
+      const reader = readerOf(
+        this.#deps,
+        namespaces.flatMap((id) => this.#targets.get(id) ?? []),
+      );
       const pairsOf = (replayed: Replayed): Task<Pair[]> => this.#pairsOf(replayed, reader, isResumed, phase);
       const options = {
         namespaces,
@@ -277,30 +260,28 @@ export class Restore {
       };
       yield* replay(archive, catalog, options, spill, function* (replayed) {
         const share = (at + replayed.share) / groups.length;
-        assert(share > done, "a restore visits each bucket once, in order");
+        assert(share >= done, "a restore visits the slots in order");
         done = share;
-        const task = visit(yield* pairsOf(replayed), { done, groups: groups.length });
+        const task = visit(yield* pairsOf(replayed), { done, group: at, groups: groups.length });
         if (task !== null) yield* task;
-        onProgress(phase, done);
+        onProgress(done);
         return true;
       });
     }
-    assert(done === 1, "a restore visits all buckets");
+    assert(done === 1, "a restore visits all slots");
   }
 
   *#pairsOf(
-    { keys, slotEnd }: Replayed,
+    { keys, end }: Replayed,
     reader: Pick<TargetReader, "next">,
     isResumed: boolean,
     phase: "comparing" | "writing",
   ): Task<Pair[]> {
     const { target, choice } = this.#deps;
-    const records = new Map<string, { readonly id: number; readonly key: Bytes; readonly value: Bytes }>();
-    for (let rows = yield* reader.next(slotEnd); rows !== null; rows = yield* reader.next(slotEnd))
-      for (const { key, value } of rows.filter((row) => this.#accepts(row.key))) {
-        const id = namespaceOfRecordKey(key);
-        records.set(`${id} ${latin1Decode(keyOfRecordKey(key))}`, { id, key: keyOfRecordKey(key), value });
-      }
+    const records = new Map<string, Row>();
+    for (let rows = yield* reader.next(end); rows !== null; rows = yield* reader.next(end))
+      for (const row of rows.filter(({ key }) => this.#accepts(key)))
+        records.set(`${namespaceOfRecordKey(row.key)} ${latin1Decode(keyOfRecordKey(row.key))}`, row);
     const nowMs = target.nowMs();
     const sources = new Map(choice.namespaces.map((source) => [source.id, source]));
     const pairOf = ({ key: storageKey, records: states, later }: KeyRecords): Pair => {
@@ -332,6 +313,7 @@ export class Restore {
       return {
         namespace,
         key,
+        slot: slotOfRecordKey(storageKey),
         archived,
         wanted: namespace.policy === "siblings" ? archived : archived.slice(-1),
         found,
@@ -340,14 +322,15 @@ export class Restore {
       };
     };
     const pairs = keys.map(pairOf);
-    for (const { id, key, value } of records.values()) {
-      const namespace = [...this.#targets.values()].find((each) => each.id === id);
+    for (const { key, value } of records.values()) {
+      const namespace = [...this.#targets.values()].find((each) => each.id === namespaceOfRecordKey(key));
       assert(namespace !== undefined, "only target namespaces are read");
       const found = liveValues(value, namespace.policy, nowMs);
       if (found.length > 0)
         pairs.push({
           namespace,
-          key,
+          key: keyOfRecordKey(key),
+          slot: slotOfRecordKey(key),
           archived: [],
           wanted: [],
           found,
@@ -358,35 +341,60 @@ export class Restore {
     return pairs;
   }
 
-  #readerOf(sourceIds: readonly number[]): Pick<TargetReader, "next"> {
-    const { target, slots } = this.#deps;
-    const namespaces = sourceIds.flatMap((id) => this.#targets.get(id) ?? []);
-    const readers = [...new Map(namespaces.map((each) => [groupOf(each), each]))].map(
-      ([group, namespace]) => {
-        const ids = namespaces.filter((each) => groupOf(each) === group).map(({ id }) => id);
-        return new TargetReader((request) => target.export(request, namespace), ids, slots);
-      },
-    );
-    return {
-      *next(slotEnd) {
-        for (const reader of readers) {
-          const rows = yield* reader.next(slotEnd);
-          if (rows !== null) return rows;
-        }
-        return null;
-      },
-    };
-  }
-
   #accepts(storageKey: Bytes): boolean {
     return hasPrefix(storageKey, this.#deps.prefix);
   }
 
-  #notEmpty({ namespace, key }: Pick<Pair, "namespace" | "key">, text: string): TaskError {
+  #notEmpty({ namespace, key }: FoundKey, text: string): TaskError {
     const { prefix, keyText } = this.#deps;
     const where = `namespace ${namespace.name}${prefix.length === 0 ? "" : ` under the prefix ${keyText(prefix)}`}`;
     return new TaskError("NOTEMPTY", `${where} is not empty: ${text} ${keyText(key)}; nothing was written`);
   }
+}
+
+type TargetOfPlan = RestorePlan & Pick<RestoreDeps, "target">;
+
+/** The namespaces to fill that exist already. */
+export function* existingTargets({ target, choice, into }: TargetOfPlan): Task<Targets> {
+  const existing = yield* target.namespaces();
+  return new Map(
+    choice.namespaces.flatMap(({ id, name }) =>
+      existing.filter((namespace) => namespace.name === (into ?? name)).map((found) => [id, found] as const),
+    ),
+  );
+}
+
+export function* firstKeyIn(deps: TargetOfPlan, targets: Targets): Task<FoundKey | null> {
+  const reader = readerOf(deps, [...targets.values()]);
+  const byId = new Map([...targets.values()].map((namespace) => [namespace.id, namespace]));
+  const end = slotStart(deps.slots.last + 1);
+  for (let rows = yield* reader.next(end); rows !== null; rows = yield* reader.next(end))
+    for (const { key, value } of rows) {
+      const namespace = byId.get(namespaceOfRecordKey(key));
+      if (namespace === undefined || !hasPrefix(key, deps.prefix)) continue;
+      if (liveValues(value, namespace.policy, deps.target.nowMs()).length > 0)
+        return { namespace, key: keyOfRecordKey(key) };
+    }
+  return null;
+}
+
+function readerOf(
+  { target, slots }: TargetOfPlan,
+  namespaces: readonly TargetNamespace[],
+): Pick<TargetReader, "next"> {
+  const readers = [...new Map(namespaces.map((each) => [groupOf(each), each]))].map(([group, namespace]) => {
+    const ids = namespaces.filter((each) => groupOf(each) === group).map(({ id }) => id);
+    return new TargetReader((request) => target.export(request, namespace), ids, slots);
+  });
+  return {
+    *next(end) {
+      for (const reader of readers) {
+        const rows = yield* reader.next(end);
+        if (rows !== null) return rows;
+      }
+      return null;
+    },
+  };
 }
 
 /** The namespaces of one region are read together. A `strong` one is read alone, because only then are its deciding regions asked. */
