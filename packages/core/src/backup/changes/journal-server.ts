@@ -21,7 +21,7 @@ import type { JournalTime, TailOutcome } from "../../ports/journal-tail.ts";
 import type { Storage } from "../../ports/storage.ts";
 import { isRecordKey, isWithin, namespaceOfRecordKey, parseHintKey } from "../../storage/keyspace.ts";
 import type { RecordStore } from "../../storage/records/record-store.ts";
-import { SLOTS } from "../../algorithms/ring/slot.ts";
+import { ALL_SLOTS } from "../../algorithms/ring/slot.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import {
   type JournalPage,
@@ -58,7 +58,6 @@ export interface ReadersStatus {
   readonly feeds: readonly (ReaderName & Pick<ReaderReport, "completeMs">)[];
 }
 
-const ALL_SLOTS = { first: 0, last: SLOTS - 1 };
 const READS_MAX = 16;
 /** How often free disk space is compared with the size of the retained segments, and how often a reader may cause an fsync. */
 const POLL_EVERY_MS = 1_000;

@@ -9,7 +9,7 @@ export interface ReaderWorkersDeps {
   readonly clock: Pick<HybridClock, "nowMs">;
 }
 
-export interface BackupProgress extends ReaderReport {
+export interface BackupProgress extends Omit<ReaderReport, "completeFromMs"> {
   /** 1 until a worker has called. */
   readonly workers: number;
   /** The numbers of the workers that are more than a minute off or have not reported, oldest first. */
@@ -35,6 +35,8 @@ const LATE_MS = 60_000;
 export class ReaderWorkers {
   readonly #deps: ReaderWorkersDeps;
   #workers = [SILENT];
+  /** The latest instant that was seen to be restorable by all workers. */
+  #completeMs = 0;
 
   constructor(deps: ReaderWorkersDeps) {
     this.#deps = deps;
@@ -52,7 +54,7 @@ export class ReaderWorkers {
   }
 
   onRequest(request: JournalRequest, savedRound: number): void {
-    const { worker, from, completeMs, restoreTestedMs, gapFromMs, gapToMs } = request;
+    const { worker, from, completeFromMs, completeMs, restoreTestedMs, gapFromMs, gapToMs } = request;
     assert(worker.number >= 1 && worker.number <= worker.count, "a worker is numbered from 1 to the count");
     // With another count, each number stands for other slots, so the earlier reports no longer apply.
     if (worker.count !== this.#workers.length)
@@ -62,24 +64,36 @@ export class ReaderWorkers {
       savedRound,
       readRound: from?.round ?? Infinity,
       calledMs,
+      completeFromMs,
       completeMs,
       restoreTestedMs,
       gapFromMs,
       gapToMs,
     };
+    // The end of the slowest worker may lie in a gap of another, or before its first snapshot.
+    const untilMs = Math.min(...this.#workers.map((state) => state.completeMs));
+    const isCommon = this.#workers.every((state) => state.completeFromMs <= untilMs);
+    if (isCommon || untilMs < this.#completeMs) this.#completeMs = isCommon ? untilMs : 0;
   }
 
   progress(): BackupProgress {
     const { clock } = this.#deps;
     const workers = this.#workers.map((state, at) => ({ ...state, number: at + 1 }));
-    const { gapFromMs, gapToMs } = workers.reduce((a, b) => (b.gapToMs > a.gapToMs ? b : a));
+    // Workers notice the same loss at slightly different times, so their gaps are joined where they overlap.
+    const { gapFromMs, gapToMs } = workers
+      .toSorted((a, b) => b.gapToMs - a.gapToMs)
+      .reduce((latest, gap) =>
+        gap.gapToMs > latest.gapFromMs && gap.gapFromMs < latest.gapFromMs
+          ? { ...latest, gapFromMs: gap.gapFromMs }
+          : latest,
+      );
     const silent = workers.filter((state) => this.#isSilent(state));
     // Of the workers without a restore point, those that are not running come first.
     const late = [...new Set([...silent, ...workers])]
       .filter(({ completeMs }) => completeMs === 0 || Math.abs(clock.nowMs() - completeMs) > LATE_MS)
       .sort((a, b) => a.completeMs - b.completeMs);
     return {
-      completeMs: Math.min(...workers.map(({ completeMs }) => completeMs)),
+      completeMs: this.#completeMs,
       restoreTestedMs: Math.max(...workers.map(({ restoreTestedMs }) => restoreTestedMs)),
       gapFromMs,
       gapToMs,
