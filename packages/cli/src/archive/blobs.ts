@@ -1,6 +1,6 @@
 /** Storage backends for an archive: a directory or an S3 bucket. */
 import { randomBytes } from "node:crypto";
-import { mkdir, open, readFile, readdir, rename, rm, stat } from "node:fs/promises";
+import { mkdir, open, readFile, readdir, rename, rm, rmdir, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { EXIT, Failure, systemCodeOf, usage, errorMessageOf } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
@@ -13,8 +13,9 @@ export interface Blobs {
   put(name: string, bytes: Buffer): Promise<void>;
   /** Null if there is no such object. */
   get(name: string): Promise<Buffer | null>;
-  /** `prefix` is empty or ends in a slash. */
-  list(prefix: string): Promise<string[]>;
+  /** Like those of core's `Archive`. */
+  topLevel(): Promise<string[]>;
+  walk(folder: string, visit: (name: string) => void): Promise<void>;
   remove(name: string): Promise<void>;
 }
 
@@ -41,7 +42,8 @@ export async function blobsAt(location: string, env: Terminal["env"]): Promise<B
     url: blobs.url,
     put: (name, bytes) => guarded(blobs.put(name, bytes)),
     get: (name) => guarded(blobs.get(name)),
-    list: (prefix) => guarded(blobs.list(prefix)),
+    topLevel: () => guarded(blobs.topLevel()),
+    walk: (folder, visit) => guarded(blobs.walk(folder, visit)),
     remove: (name) => guarded(blobs.remove(name)),
   };
 }
@@ -78,17 +80,9 @@ function directoryAt(root: string): Blobs {
     }
     durable.add(folder);
   };
-  const list = async (prefix: string): Promise<string[]> => {
-    const names: string[] = [];
-    for (const entry of (await unlessAbsent(readdir(join(root, prefix), { withFileTypes: true }))) ?? []) {
-      const path = join(root, prefix, entry.name);
-      if (isWriter && entry.name.startsWith(DRAFT) && (await isAbandoned(path)))
-        await rm(path, { force: true });
-      if (!isObjectName(entry.name)) continue;
-      hasObjects = true;
-      for (const name of entry.isDirectory() ? await list(`${prefix}${entry.name}/`) : [prefix + entry.name])
-        names.push(name);
-    }
+  const namesIn = async (folder: string): Promise<string[]> => {
+    const names = await entriesOf(root, folder, isWriter);
+    hasObjects ||= names.length > 0;
     return names;
   };
   return {
@@ -113,15 +107,42 @@ function directoryAt(root: string): Blobs {
       hasObjects ||= bytes !== null;
       return bytes;
     },
-    async list(prefix) {
+    async topLevel() {
       await mustBeMounted();
-      return list(prefix);
+      return namesIn("");
+    },
+    async walk(folder, visit) {
+      await mustBeMounted();
+      return walk(namesIn, folder, visit);
     },
     async remove(name) {
       await rm(join(root, name), { force: true });
+      // The folders of old chunks and parts would pile up. Removing one fails, harmlessly, unless it is empty.
+      if (name.split("/").length > 3) await rmdir(dirname(join(root, name))).catch(() => undefined);
       isWriter = true;
     },
   };
+}
+
+async function walk(
+  namesIn: (folder: string) => Promise<string[]>,
+  folder: string,
+  visit: (name: string) => void,
+): Promise<void> {
+  const names = await namesIn(folder);
+  for (const name of names) if (!name.endsWith("/")) visit(name);
+  for (const name of names) if (name.endsWith("/")) await walk(namesIn, name, visit);
+}
+
+/** The objects and folders directly in `folder`. The name of a folder ends in a slash. */
+async function entriesOf(root: string, folder: string, removesDrafts: boolean): Promise<string[]> {
+  const names: string[] = [];
+  for (const entry of (await unlessAbsent(readdir(join(root, folder), { withFileTypes: true }))) ?? []) {
+    const draft = removesDrafts && entry.name.startsWith(DRAFT) ? join(root, folder, entry.name) : null;
+    if (draft !== null && (await isAbandoned(draft))) await rm(draft, { force: true });
+    if (isObjectName(entry.name)) names.push(`${folder}${entry.name}${entry.isDirectory() ? "/" : ""}`);
+  }
+  return names;
 }
 
 function isObjectName(name: string): boolean {

@@ -40,13 +40,14 @@ export function bucketAt(location: string, env: Terminal["env"]): Blobs {
       return get(name, left - 1);
     }
   };
-  const list = async (prefix: string): Promise<string[]> => {
-    const names: string[] = [];
-    for await (const page of paginateListObjectsV2({ client }, { Bucket: bucket, Prefix: root + prefix }))
+  const list = async (folder: string, isRecursive: boolean, visit: (name: string) => void): Promise<void> => {
+    const request = { Bucket: bucket, Prefix: root + folder, ...(isRecursive ? {} : { Delimiter: "/" }) };
+    for await (const page of paginateListObjectsV2({ client }, request)) {
+      for (const { Prefix: key = "" } of page.CommonPrefixes ?? []) visit(key.slice(root.length));
       for (const { Key: key = "/" } of page.Contents ?? [])
         // S3 web consoles create an empty object for each folder.
-        if (!key.endsWith("/")) names.push(key.slice(root.length));
-    return names;
+        if (!key.endsWith("/")) visit(key.slice(root.length));
+    }
   };
   return {
     url: `s3://${bucket}/${root}`.slice(0, -1),
@@ -59,7 +60,12 @@ export function bucketAt(location: string, env: Terminal["env"]): Blobs {
           throw error;
         }),
       ),
-    list: (prefix) => explained(list(prefix)),
+    async topLevel() {
+      const names: string[] = [];
+      await explained(list("", false, (name) => names.push(name)));
+      return names;
+    },
+    walk: (folder, visit) => explained(list(folder, true, visit)),
     remove: async (name) => void (await explained(client.send(new DeleteObjectCommand(objectOf(name))))),
   };
 }

@@ -3,7 +3,14 @@ import { randomInt, randomUUID } from "node:crypto";
 import { type FileHandle, open, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type BackedUpRegion, type BackupHost, type Spill, wait } from "@kvorum/core";
+import {
+  type BackedUpRegion,
+  type BackupHost,
+  type Spill,
+  type SpillFile,
+  type Task,
+  wait,
+} from "@kvorum/core";
 import { CALL_MS, type RegionLink } from "../client/region-link.ts";
 import { awaited, plainBytes } from "../client/tasks.ts";
 import { EXIT, Failure, errorMessageOf } from "../shell/failure.ts";
@@ -33,43 +40,52 @@ async function usersOf(link: RegionLink): Promise<Uint8Array> {
   return plainBytes((await link.atAny((connection) => connection.call(CALL_MS, "ACL", "EXPORT"))) as Buffer);
 }
 
-/** Runs `use` with a temporary file. The file has no name, so it disappears when the process exits, even after a crash. */
+const SORT_MEMORY_BYTES = 32 * 1024 * 1024;
+
+/** Runs `use` with temporary files. They have no names, so they disappear when the process exits, even after a crash. */
 export async function withSpill<Result>(use: (spill: Spill) => Promise<Result>): Promise<Result> {
-  const files: FileHandle[] = [];
-  const ends = [0];
-  const guarded = async <Value>(work: (file: FileHandle) => Promise<Value>): Promise<Value> => {
-    try {
-      const path = join(tmpdir(), `kvorum-spill-${randomUUID()}`);
-      if (files.length === 0)
-        await open(path, "wx+", 0o600)
-          .then((file) => files.push(file))
-          .then(() => rm(path));
-      return await work(files[0] as FileHandle);
-    } catch (error) {
+  const files = new Set<FileHandle>();
+  const create = async (): Promise<SpillFile> => {
+    const path = join(tmpdir(), `kvorum-spill-${randomUUID()}`);
+    const file = await open(path, "wx+", 0o600);
+    files.add(file);
+    await rm(path);
+    let [writtenBytes, readBytes] = [0, 0];
+    /** Each piece follows its length, because a list of the lengths would grow with the file. */
+    const append = async (piece: Uint8Array): Promise<void> => {
+      await file.writeFile(Buffer.concat([new Uint8Array(Uint32Array.of(piece.length).buffer), piece]));
+      writtenBytes += 4 + piece.length;
+    };
+    const take = async (length: number): Promise<Uint8Array> => {
+      const { buffer, bytesRead } = await file.read(new Uint8Array(length), 0, length, readBytes);
+      if (bytesRead < length) throw new Error("the temporary file was truncated");
+      readBytes += length;
+      return buffer;
+    };
+    const read = async (): Promise<Uint8Array | null> => {
+      if (readBytes < writtenBytes) return take(new Uint32Array((await take(4)).buffer)[0] ?? 0);
+      files.delete(file);
+      await file.close();
+      return null;
+    };
+    return { append: (piece) => sorting(append(piece)), read: () => sorting(read()) };
+  };
+  try {
+    return await use({ memoryBytes: SORT_MEMORY_BYTES, create: () => sorting(create()) });
+  } finally {
+    for (const file of files) await file.close();
+  }
+}
+
+function sorting<Value>(work: Promise<Value>): Task<Value> {
+  return awaited(
+    work.catch((error: unknown) => {
       throw new Failure(
         EXIT.refused,
         "SPILL",
         `cannot sort the backup log in ${tmpdir()}: ${errorMessageOf(error)}`,
-        "set TMPDIR to a directory with enough free space for the uncompressed log",
+        "set TMPDIR to a directory with free space for twice the uncompressed log",
       );
-    }
-  };
-  const write = async (file: FileHandle, piece: Uint8Array): Promise<number> => {
-    await file.writeFile(piece);
-    return ends.push((ends.at(-1) ?? 0) + piece.length) - 2;
-  };
-  const read = async (file: FileHandle, id: number): Promise<Uint8Array> => {
-    const [from = 0, to = 0] = ends.slice(id, id + 2);
-    const { buffer, bytesRead } = await file.read(new Uint8Array(to - from), 0, to - from, from);
-    if (bytesRead < buffer.length) throw new Error("the temporary file was truncated");
-    return buffer;
-  };
-  try {
-    return await use({
-      write: (piece) => awaited(guarded((file) => write(file, piece))),
-      read: (id) => awaited(guarded((file) => read(file, id))),
-    });
-  } finally {
-    await files[0]?.close();
-  }
+    }),
+  );
 }

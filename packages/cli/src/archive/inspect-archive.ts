@@ -11,7 +11,10 @@ import {
   outside,
   TaskError,
   changesBetween,
+  catalogOf,
   checkObjects,
+  received,
+  type Share,
   dotText,
   endMsOf,
   historyOf,
@@ -24,6 +27,7 @@ import {
   recordKey,
   retentionOf,
   slotOf,
+  ALL_SLOTS,
 } from "@kvorum/core";
 import { durationText } from "@kvorum/server/findings/units";
 import type { RegionLink } from "../client/region-link.ts";
@@ -34,28 +38,40 @@ import { table } from "../output/table.ts";
 import { EXIT, type ExitCode, Failure } from "../shell/failure.ts";
 import { type Terminal, printJson } from "../shell/terminal.ts";
 import { type OpenArchive, mustBeReadable } from "./open-archive.ts";
-import { ALL_SLOTS, advised, chosenNamespaces, periodText } from "./periods.ts";
+import { advised, chosenNamespaces, periodText } from "./periods.ts";
 import { testRestoreOnce, restoreTestText } from "./run-backup.ts";
+import { listingStep, readCatalogWith } from "./team-catalog.ts";
+import { type OnProgress, type WorkerOptions, localWorkers, withWorkers } from "./worker-processes.ts";
 
 interface InspectOptions {
   readonly json?: boolean;
   readonly namespace?: string;
 }
 
-/** Resolves to the number of objects, and a message for each one that is damaged. */
-async function readAllObjects(
-  archive: OpenArchive,
-  catalog: BackupCatalog,
-  terminal: Terminal,
-): Promise<{ objects: number; objectErrors: string[] }> {
-  const progress = await progressOf(terminal, 100);
-  let objects = 0;
-  const onProgress = (done: number, count: number): void =>
-    progress.show((100 * done) / count, `${(objects = done)} objects`);
-  const errors = await promised(
-    checkObjects(archive, catalog, archive.isReadable ? "body" : "header", onProgress),
-  ).finally(() => progress.end());
-  return { objects, objectErrors: errors.map(({ message }) => message) };
+function verificationSteps(archive: OpenArchive, worker: Share, onProgress: OnProgress) {
+  const section = archive.isReadable ? "body" : "header";
+  return {
+    ...listingStep(archive),
+    read: (catalog: BackupCatalog) =>
+      promised(checkObjects(archive, received(catalog), section, onProgress, worker)),
+  };
+}
+
+/** Resolves to the catalog, the number of objects that this machine has read, and a message for each one that is damaged. */
+function readAllObjects(archive: OpenArchive, options: InspectOptions & WorkerOptions, terminal: Terminal) {
+  const shares = localWorkers(options);
+  const stepsOf = (worker: Share, onProgress: OnProgress) => verificationSteps(archive, worker, onProgress);
+  return withWorkers(shares, stepsOf, terminal, async (team) => {
+    const catalog = await readCatalogWith(team.workers, archive);
+    const namespaces = chosenNamespaces(catalog, options.namespace);
+    const progress = await progressOf(terminal, 100);
+    team.onProgress = (share, objects) => progress.show(100 * share, `${objects} objects`);
+    const results = await Promise.all(team.workers.map((worker) => worker.call("read", catalog))).finally(
+      () => progress.end(),
+    );
+    const objects = results.reduce((sum, each) => sum + each.objects, 0);
+    return { catalog, namespaces, objects, objectErrors: results.flatMap(({ errors }) => errors) };
+  });
 }
 
 function absentOrForeign({ url }: OpenArchive, catalog: BackupCatalog, lacking: readonly string[]): string[] {
@@ -69,14 +85,14 @@ function absentOrForeign({ url }: OpenArchive, catalog: BackupCatalog, lacking: 
 export async function verifyArchive(
   archive: OpenArchive,
   link: RegionLink | null,
-  options: InspectOptions,
+  options: InspectOptions & WorkerOptions,
   terminal: Terminal,
 ): Promise<ExitCode> {
   if (link !== null) mustBeReadable(archive);
   if (link !== null) mustMatchCluster(archive, link);
-  const catalog = await promised(readCatalog(archive));
-  const namespaces = chosenNamespaces(catalog, options.namespace);
-  const { objects, objectErrors } = await readAllObjects(archive, catalog, terminal);
+  const { catalog, namespaces, objects, objectErrors } = await readAllObjects(archive, options, terminal);
+  const { machine } = options;
+  const part = machine === undefined ? "" : ` (the share of machine ${machine.number} of ${machine.count})`;
   const scope = { namespace: options.namespace ?? null, slots: ALL_SLOTS };
   const allGaps = gapsOf(catalog, scope);
   const periods = outside(allGaps);
@@ -91,9 +107,11 @@ export async function verifyArchive(
     ...warnings,
   ];
   const restoreTest =
-    link === null || damage.length > 0 ? null : await testRestoreOnce(link, archive, ALL_SLOTS);
+    link === null || damage.length > 0
+      ? null
+      : await testRestoreOnce(link, archive, catalog.streams, ALL_SLOTS);
   if (restoreTest !== null && restoreTest.different.length > 0) errors.push(restoreTestText(restoreTest));
-  const tested = restoreTest === null ? catalog : await promised(readCatalog(archive));
+  const tested = restoreTest === null ? catalog : await promised(catalogOf(archive, catalog.streams));
   const streams = tested.streams.map((stream) => ({
     name: streamName(stream),
     hasAllSnapshots: missingSnapshots({ ...tested, streams: [stream] }).length === 0,
@@ -114,7 +132,7 @@ export async function verifyArchive(
     });
   else {
     const lines = [
-      `backup ${archive.manifest.id} of ${archive.manifest.cluster}: ${objects} objects read; retention: ${durationText(retentionOf(catalog).keepMs)}; namespaces: ${names.join(", ")}`,
+      `backup ${archive.manifest.id} of ${archive.manifest.cluster}: ${objects} objects read${part}; retention: ${durationText(retentionOf(catalog).keepMs)}; namespaces: ${names.join(", ")}`,
       ...errors.map((text) => `  error: ${text}`),
       ...periods.map(
         (period) =>

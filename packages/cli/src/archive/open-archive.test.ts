@@ -37,7 +37,8 @@ async function archiveWith(key: string | null) {
   const blobs = await blobsAt(newFolder(), {});
   const archive = await prepareArchive(blobs, CLUSTER, key === null ? null : await keyFile(key));
   await promised(archive.put(NAME, BODY, BODY));
-  const [stored = ""] = await blobs.list("a.0-16383/");
+  let stored = "";
+  await blobs.walk("a.0-16383/", (name) => (stored = name));
   return { blobs, archive, path: join(blobs.url, stored), manifestPath: join(blobs.url, "archive.json") };
 }
 

@@ -5,7 +5,7 @@ import {
   type FollowedNamespace,
   type Omissions,
   type Period,
-  SLOTS,
+  ALL_SLOTS,
   type SlotRange,
   TaskError,
   choose,
@@ -14,12 +14,10 @@ import {
 import { exactText } from "../output/printable.ts";
 import { EXIT, Failure, usage } from "../shell/failure.ts";
 
-export const ALL_SLOTS = { first: 0, last: SLOTS - 1 };
-
 const ADVICE: Readonly<Record<string, string>> = {
   FOREIGN: "move these objects out of the archive; if an object was renamed, restore its original name",
   INCOMPLETE:
-    "if the backup is new, wait until kvorum status shows it as complete. If objects were lost, restore them from a copy of the archive. Otherwise, choose a time listed by kvorum backup verify. To restore anyway, add --incomplete; the result may lack some writes and deletes",
+    "if the backup is new, make sure that all of its workers run, and wait until kvorum status shows it as complete. If objects were lost, restore them from a copy of the archive. Otherwise, choose a time listed by kvorum backup verify. To restore anyway, add --incomplete; the result may lack some writes and deletes",
 };
 
 /** Converts a `TaskError` from `decide` into a `Failure` with the next step. */

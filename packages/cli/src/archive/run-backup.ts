@@ -15,13 +15,16 @@ import {
   type RetentionSetting,
   bucketStart,
   changedRetention,
+  overlaps,
   readCatalog,
+  type StreamListing,
   retentionOf,
   timeOfSnapshot,
   runRestoreTest,
   keyOfRecordKey,
   slotsOfShard,
   shardsIn,
+  ALL_SLOTS,
 } from "@kvorum/core";
 import { durationText } from "@kvorum/server/findings/units";
 import { askAdmin } from "../client/ask.ts";
@@ -36,7 +39,7 @@ import { blobsAt } from "./blobs.ts";
 import { hostOf, regionOf, withSpill } from "./host.ts";
 import { readKeyFile } from "./keys.ts";
 import { type OpenArchive, prepareArchive } from "./open-archive.ts";
-import { ALL_SLOTS, periodText } from "./periods.ts";
+import { periodText } from "./periods.ts";
 import { type WorkerOptions, localWorkers, withWorkers } from "./worker-processes.ts";
 
 export interface RunOptions extends ConfirmationOptions, WorkerOptions {
@@ -71,7 +74,7 @@ export async function serversInFirstRegion(servers: readonly string[]): Promise<
 /** Ends only by rejecting. */
 export async function runBackup(link: RegionLink, options: RunOptions, terminal: Terminal): Promise<void> {
   // The options are checked before they can become part of a new archive.
-  if (options.workers !== undefined) localWorkers(options.workers, options);
+  localWorkers(options);
   const blobs = await blobsAt(options.to, terminal.env);
   const { cluster } = await link.topology();
   const keys = await readKeyFile(options.identity);
@@ -88,10 +91,10 @@ export async function runBackup(link: RegionLink, options: RunOptions, terminal:
         loggerOf(terminal, options, worker),
       ),
   });
-  await withWorkers(localWorkers(count, options), jobOf, terminal, async ({ workers }) => {
+  await withWorkers(localWorkers({ ...options, workers: count }), jobOf, terminal, async ({ workers }) => {
     const event = loggerOf(terminal, options, WHOLE);
     const slots = slotsOfWorker(workers[0] ?? WHOLE, ALL_SLOTS, archive.shards);
-    const retention = await chooseRetention(archive, options, link.nowMs());
+    const retention = await chooseRetention(archive, slots, options, link.nowMs());
     // A page is read and the backup is registered here first, so that a permission error ends the command instead of being retried.
     await link.withRetries(() =>
       link.export({ from: bucketStart(slots.last, 0, 0), lastSlot: slots.last, namespace: 0 }),
@@ -170,10 +173,11 @@ async function runWorker(
 /** The archive's retention period, or the one that replaces it. */
 async function chooseRetention(
   archive: OpenArchive,
+  slots: SlotRange,
   options: RunOptions,
   nowMs: number,
 ): Promise<RetentionSetting> {
-  const catalog = await promised(readCatalog(archive));
+  const catalog = await promised(readCatalog(archive, (stream) => overlaps(stream.slots, slots)));
   const current = retentionOf(catalog);
   const { keep: keepMs } = options;
   if (keepMs === undefined) return current;
@@ -213,7 +217,7 @@ async function testRestoreDaily(
       continue;
     notBeforeMs = nowMs + RESTORE_TEST_RETRY_MS;
     try {
-      const restoreTest = await testRestoreOnce(link, archive, slots);
+      const restoreTest = await testRestoreOnce(link, archive, [backup.listing], slots);
       const hasPassed = restoreTest.different.length === 0;
       if (hasPassed && restoreTest.compared === 0) continue;
       backup.hasFailedRestoreTest = !hasPassed;
@@ -241,6 +245,7 @@ async function testRestoreDaily(
 export async function testRestoreOnce(
   link: RegionLink,
   archive: OpenArchive,
+  listings: readonly StreamListing[],
   slots: SlotRange,
 ): Promise<RestoreTestResult> {
   const shards = shardsIn(slots, archive.shards);
@@ -259,6 +264,7 @@ export async function testRestoreOnce(
           {
             region,
             regionName: link.cluster.region,
+            listings,
             archive,
             host: hostOf({ event: () => undefined }),
             spill,

@@ -3,7 +3,7 @@
  * line as its parent, so that it opens the same archive and cluster with the same credentials, and then executes the parent's calls.
  */
 import { type ChildProcess, fork } from "node:child_process";
-import { type Share, WHOLE, workersOn } from "@kvorum/core";
+import { type Share, WHOLE, workersOn, workersText } from "@kvorum/core";
 import { EXIT, Failure, errorMessageOf, usage } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 
@@ -45,8 +45,8 @@ export function isWorkerProcess({ env }: Terminal): boolean {
   return env[VARIABLE] !== undefined && process.send !== undefined;
 }
 
-/** The workers that this machine runs, out of `count`. Throws a `Failure` if a machine would have none. */
-export function localWorkers(count: number, { machine = WHOLE }: WorkerOptions): Share[] {
+/** The workers that this machine runs. Throws a `Failure` if a machine would have none. */
+export function localWorkers({ machine = WHOLE, workers: count = machine.count }: WorkerOptions): Share[] {
   if (machine.count > count)
     throw usage(
       `${count === 1 ? "1 worker" : `${count} workers`} cannot be divided among ${machine.count} machines`,
@@ -74,7 +74,10 @@ export async function withWorkers<Job extends Steps<Job>, Result>(
       progress[at] = { share, count };
       team.onProgress(sumOf("share") / shares.length, sumOf("count"));
     };
-    if (shares.length === 1) return { ...worker, call: callerOf(jobOf(worker, onProgress)) };
+    if (shares.length === 1) {
+      const job = jobOf(worker, onProgress);
+      return { ...worker, call: (name, argument) => job[name](argument) as never };
+    }
     const child = new WorkerProcess(worker, onProgress);
     children.push(child);
     return { ...worker, call: (name, argument) => child.call([name, argument]) as never };
@@ -87,8 +90,8 @@ export async function withWorkers<Job extends Steps<Job>, Result>(
   }
 }
 
-function callerOf<Job extends Steps<Job>>(job: Job): Worker<Job>["call"] {
-  return (name, argument) => job[name](argument as never) as never;
+function answer(message: Answer): void {
+  process.send?.(message, () => undefined);
 }
 
 function serveParent<Job extends Steps<Job>>(
@@ -96,15 +99,14 @@ function serveParent<Job extends Steps<Job>>(
   { env }: Terminal,
 ): Promise<never> {
   const [number = 1, count = 1] = (env[VARIABLE] ?? "").split("/").map(Number);
-  const answer = (message: Answer): void => void process.send?.(message, () => undefined);
-  const call = callerOf(jobOf({ number, count }, (...progress) => answer({ progress })));
+  const job = jobOf({ number, count }, (...progress) => answer({ progress }));
   // A worker must not outlive its parent, even if the parent was killed.
   if (!process.connected) process.exit(EXIT.incomplete);
   process.on("disconnect", () => process.exit(EXIT.incomplete));
   return new Promise<never>((_, crash) => {
     process.on("message", ([name, argument]: Call) => {
-      call(name as keyof Job & string, argument as never).then(
-        (result: unknown) => answer({ result }),
+      job[name as keyof Job](argument as never).then(
+        (result) => answer({ result }),
         (error: unknown) => {
           if (error instanceof Failure)
             answer({ failure: [error.exitCode, error.code, error.message, error.next] });
@@ -153,16 +155,21 @@ class WorkerProcess {
     });
     const died = (how: string): void => {
       if (this.#child === child) this.#child = null;
-      this.#pending?.reject(new Failure(EXIT.incomplete, "WORKER", `worker ${number} of ${count} ${how}`));
+      this.#pending?.reject(new Failure(EXIT.incomplete, "WORKER", `${workersText([this.#worker])} ${how}`));
     };
     child.on("error", (error) => died(`could not be started: ${errorMessageOf(error)}`));
     child.on("exit", (code, signal) =>
       died(signal === null ? `exited with code ${code}` : `was killed by ${signal}`),
     );
-    child.on("message", (answer: Answer) => {
-      if ("progress" in answer) this.#onProgress(...answer.progress);
-      else if ("result" in answer) this.#pending?.resolve(answer.result);
-      else this.#pending?.reject(new Failure(...answer.failure));
+    child.on("message", (reply: Answer) => {
+      if ("progress" in reply) this.#onProgress(...reply.progress);
+      else if ("result" in reply) this.#pending?.resolve(reply.result);
+      else {
+        const [exitCode, code, message, next] = reply.failure;
+        this.#pending?.reject(
+          new Failure(exitCode, code, `${workersText([this.#worker])}: ${message}`, next),
+        );
+      }
     });
     return child;
   }

@@ -19,22 +19,23 @@ export function* awaited<Value>(promise: Promise<Value>): Task<Value> {
   });
 }
 
-/** Runs a task. Rejects with a `Failure`. */
+/** Runs a task. Rejects with a `Failure`, or with the exception of a bug. */
 export function promised<Result>(task: Task<Result>): Promise<Result> {
-  return new Promise((resolve, reject) =>
-    runTask(task, (outcome) => {
-      if (!(outcome instanceof TaskError)) resolve(outcome);
-      else if (outcome.cause instanceof Failure) reject(outcome.cause);
-      else
-        reject(
-          new Failure(
-            outcome.code === "UNREACHABLE" ? EXIT.unreachable : EXIT.refused,
-            outcome.code,
-            outcome.message,
-          ),
-        );
-    }),
-  );
+  return new Promise((resolve, reject) => {
+    function* settle(): Task {
+      try {
+        resolve(yield* task);
+      } catch (error) {
+        reject(error instanceof TaskError ? failureOf(error) : error);
+      }
+    }
+    runTask(settle(), () => undefined);
+  });
+}
+
+function failureOf({ cause, code, message }: TaskError): Failure {
+  if (cause instanceof Failure) return cause;
+  return new Failure(code === "UNREACHABLE" ? EXIT.unreachable : EXIT.refused, code, message);
 }
 
 /** The same bytes as a `Buffer`, without a copy. */

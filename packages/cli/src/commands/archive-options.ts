@@ -21,7 +21,7 @@ export function withArchiveOptions(command: Command): Command {
 }
 
 /** `byDefault` describes the number of workers without the option. */
-export function withWorkerOptions(command: Command, byDefault = "1"): Command {
+export function withWorkerOptions(command: Command, byDefault = "1 for each machine"): Command {
   return command
     .option(
       "--workers <count>",

@@ -58,7 +58,7 @@ export function addBackup(program: Command, terminal: Terminal, done: (code: Exi
       const server = (await serversInFirstRegion(listed)).join();
       await withLink({ ...options, server }, terminal, (link) => runBackup(link, options, terminal));
     });
-  withCommonOptions(withArchiveOptions(backup.command("verify")))
+  withCommonOptions(withWorkerOptions(withArchiveOptions(backup.command("verify"))))
     .summary("verify an archive and list the restorable periods")
     .description(
       "Verify every object in an archive and list the restorable periods. Exits with 1 if any problem is found.",
