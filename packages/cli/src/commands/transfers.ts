@@ -17,7 +17,13 @@ import {
   withKeyOptions,
 } from "../shell/options.ts";
 import type { Terminal } from "../shell/terminal.ts";
-import { type ArchiveOptions, archiveOf, withArchiveOptions, withLink } from "./archive-options.ts";
+import {
+  type ArchiveOptions,
+  archiveOf,
+  withArchiveOptions,
+  withLink,
+  withWorkerOptions,
+} from "./archive-options.ts";
 
 interface RestoreChoices extends CommonOptions, ArchiveOptions, RestoreOptions {
   readonly at?: number | "latest";
@@ -132,7 +138,7 @@ function addFeed(program: Command, terminal: Terminal): void {
 }
 
 function addRestore(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
-  withConfirmation(withCommonOptions(withArchiveOptions(program.command("restore"))))
+  withConfirmation(withCommonOptions(withWorkerOptions(withArchiveOptions(program.command("restore")))))
     .summary("restore to a point in time, or undo changes")
     .description(
       "Restore data from a backup. With --at, load the data as of that time into empty namespaces. With --undo, revert the changes made to live data during a time range. Run the same command again to resume an interrupted restore.",
@@ -146,16 +152,12 @@ function addRestore(program: Command, terminal: Terminal, done: (code: ExitCode)
         "undo the changes made in this time range, skipping keys that changed again later; requires --yes",
       )
         .argParser(periodOf)
-        .conflicts(["at", "into"]),
+        .conflicts(["at", "into", "machine"]),
     )
     .option("--namespace <name>", "restore only this namespace from the archive")
     .option("--into <name>", "restore into a different namespace")
     .option("--prefix <text>", "include only keys with this prefix")
-    .option(
-      "--slots <first-last>",
-      "include only this slot range, to split the work across processes",
-      slotRange,
-    )
+    .option("--slots <first-last>", "include only this slot range", slotRange)
     .option("--incomplete", "restore the available data even if some writes and deletes are missing")
     .option(
       "--keep-target-settings",
@@ -165,6 +167,11 @@ function addRestore(program: Command, terminal: Terminal, done: (code: ExitCode)
       const { at, undo: period } = options;
       if (at === undefined && period === undefined)
         throw usage("specify --at TIME, --at latest or --undo FROM..TO");
+      if (at === "latest" && options.machine !== undefined)
+        throw usage(
+          "--machine requires a fixed time, so that all machines restore the same instant",
+          "choose a time listed by kvorum backup verify, and use --at TIME on every machine",
+        );
       const archive = await archiveOf(options, terminal);
       const [{ restore }, { undo }] = await Promise.all([
         import("../transfer/restore.ts"),
@@ -196,6 +203,8 @@ function audited(
   run: (link: RegionLink) => Promise<ExitCode>,
 ): Promise<ExitCode> {
   return withLink(options, terminal, async (link) => {
+    const { isWorkerProcess } = await import("../archive/worker-processes.ts");
+    if (isWorkerProcess(terminal)) return run(link);
     // A report that cannot be delivered must not prevent a restore, or hide its outcome.
     const report = (...words: string[]): Promise<unknown> =>
       link.atAny((connection) => connection.call(ADMIN_MS, "KV.ADMIN", "AUDIT", ...words)).catch(() => null);

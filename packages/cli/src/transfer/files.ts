@@ -12,9 +12,9 @@ import {
   lagWarnings,
   writersOf,
   slotOfRecordKey,
+  ALL_SLOTS,
 } from "@kvorum/core";
 import type { ConflictPolicy } from "@kvorum/core/terms";
-import { ALL_SLOTS } from "../archive/periods.ts";
 import type { RegionLink } from "../client/region-link.ts";
 import { bufferOf } from "../client/tasks.ts";
 import { type ConfirmationOptions, confirm } from "../shell/confirmation.ts";

@@ -10,16 +10,40 @@ import {
   Restore,
   type RestoreTarget,
   type SlotRange,
-  readCatalog,
+  type FoundKey,
+  type LeadDeps,
+  Machines,
+  type RestoreCounts,
+  type RestorePlan,
+  type RestoreWorker,
+  type Share,
+  type Task,
+  WHOLE,
+  type WriteOrder,
+  leadRestore,
+  received,
+  shardsIn,
+  slotsOfWorker,
+  targetNamespaces,
+  workersText,
+  ALL_SLOTS,
 } from "@kvorum/core";
 import { durationText } from "@kvorum/server/findings/units";
-import { withSpill } from "../archive/host.ts";
+import { hostOf, withSpill } from "../archive/host.ts";
+import { listingStep, readCatalogWith } from "../archive/team-catalog.ts";
+import {
+  type OnProgress,
+  type Team,
+  type WorkerOptions,
+  localWorkers,
+  withWorkers,
+} from "../archive/worker-processes.ts";
 import { type OpenArchive, mustBeReadable } from "../archive/open-archive.ts";
-import { ALL_SLOTS, choiceOf } from "../archive/periods.ts";
+import { choiceOf } from "../archive/periods.ts";
 import type { RegionLink } from "../client/region-link.ts";
 import { awaited, bufferOf, plainBytes, promised } from "../client/tasks.ts";
 import { exactText, shownBytes } from "../output/printable.ts";
-import { EXIT, type ExitCode, Failure } from "../shell/failure.ts";
+import { EXIT, type ExitCode, Failure, usage } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { keyCount } from "../output/key-count.ts";
 import { readUsers, restoreUsers } from "./restore-users.ts";
@@ -29,7 +53,7 @@ import { mustFit } from "./space-gate.ts";
 import { readNote, replaceNote } from "./target.ts";
 import { withProgress } from "./with-progress.ts";
 
-export interface RestoreOptions {
+export interface RestoreOptions extends WorkerOptions {
   readonly namespace?: string;
   readonly into?: string;
   readonly prefix?: string;
@@ -43,6 +67,16 @@ const POLL_EVERY_MS = 200;
 /** A change of an empty namespace that takes longer than this is reported. */
 const NOTICE_MS = 10_000;
 const NOTE_EVERY_MS = 1_000;
+const WORKER_ADVICE =
+  "run the same command again, on every machine if there are several. Some keys may already have been written";
+
+/** The workers of this machine. Throws a `Failure` if there are more than the slots can be divided among. */
+export function restoreWorkers({ shards }: OpenArchive, options: RestoreOptions): Share[] {
+  const { workers = options.machine?.count ?? 1, slots = ALL_SLOTS } = options;
+  const workersMax = shardsIn(slots, shards).length;
+  if (workers > workersMax) throw usage(`these slots can be divided among at most ${workersMax} workers`);
+  return localWorkers(options);
+}
 
 export async function restore(
   link: RegionLink,
@@ -52,10 +86,85 @@ export async function restore(
   terminal: Terminal,
 ): Promise<ExitCode> {
   mustBeReadable(archive);
-  const { into = null, prefix = "", slots = ALL_SLOTS } = options;
   const instant = at === "latest" ? LATEST : at;
+  const stepsOf = (worker: Share, onProgress: OnProgress) => restoreSteps(link, archive, worker, onProgress);
+  return withWorkers(restoreWorkers(archive, options), stepsOf, terminal, async (team) => {
+    const { machine = WHOLE, namespace, into, prefix, slots, incomplete, keepTargetSettings } = options;
+    const machines = new Machines({
+      machine,
+      workers: team.workers[0]?.count ?? 1,
+      command: JSON.stringify([
+        archive.manifest.id,
+        instant,
+        namespace,
+        into,
+        prefix,
+        slots,
+        incomplete,
+        keepTargetSettings,
+      ]),
+      target: notesOf(link),
+      host: hostOf({ event: () => undefined }),
+      onWaiting: (names) => terminal.err(`waiting for ${names}\n`),
+    });
+    void promised(machines.keepAnnouncing());
+    return lead({ link, archive, team, machines }, instant, options, terminal).finally(() => machines.end());
+  });
+}
+
+type RestoreSteps = ReturnType<typeof restoreSteps>;
+
+function restoreSteps(link: RegionLink, archive: OpenArchive, worker: Share, onProgress: OnProgress) {
+  const run = async <Result>(plan: RestorePlan, step: (job: Restore) => Task<Result>) => {
+    const omissions = new Omissions();
+    const writers = new Map<number, KeyWriter>();
+    const result = await withSpill((spill) => {
+      const job: Restore = new Restore({
+        ...plan,
+        catalog: received(plan.catalog),
+        slots: slotsOfWorker(worker, plan.slots, archive.shards),
+        archive,
+        target: targetOf(link, writers, omissions),
+        spill,
+        omissions,
+        noteEveryMs: NOTE_EVERY_MS,
+        keyText: (key) => shownBytes(key, 60),
+        onProgress: (share) => onProgress(share, job.counts.written),
+      });
+      return promised(step(job));
+    }).catch((error: unknown) => {
+      throw worker.count === 1 && [...writers.values()].some(({ hasSent }) => hasSent)
+        ? partialFailure(error)
+        : error;
+    });
+    return { result, omissions: { keys: omissions.keys, warnings: omissions.warnings } };
+  };
+  return {
+    ...listingStep(archive),
+    check: ({ plan, first }: { plan: RestorePlan; first: FoundKey | null }) =>
+      run(plan, (job) => job.check(first)),
+    write: ({ plan, order }: { plan: RestorePlan; order: WriteOrder }) =>
+      run(plan, (job) => job.write(order)),
+  };
+}
+
+interface Participants {
+  readonly link: RegionLink;
+  readonly archive: OpenArchive;
+  readonly team: Team<RestoreSteps>;
+  readonly machines: Machines;
+}
+
+async function lead(
+  participants: Participants,
+  instant: number,
+  options: RestoreOptions,
+  terminal: Terminal,
+): Promise<ExitCode> {
+  const { link, archive, team, machines } = participants;
+  const { into = null, prefix = "", slots = ALL_SLOTS } = options;
   const omissions = new Omissions();
-  const catalog = await promised(readCatalog(archive));
+  const catalog = await readCatalogWith(team.workers, archive);
   const choice = choiceOf(
     catalog,
     [instant],
@@ -73,36 +182,37 @@ export async function restore(
   terminal.err(
     `restoring ${namespaces.map(({ name }) => name).join(", ")}${into === null ? "" : ` into ${into}`} as of ${age}\n`,
   );
-  const writers = new Map<number, KeyWriter>();
-  const written = (): number => [...writers.values()].reduce((sum, writer) => sum + writer.written, 0);
-  const target = targetOf(link, rebuild, writers, omissions, isFullRestore && slots.last === ALL_SLOTS.last);
-  const { present, expired } = await withProgress(terminal, (show) =>
-    withSpill(async (spill) => {
-      const job = new Restore({
-        archive,
-        archiveId: archive.manifest.id,
-        catalog,
-        choice,
-        instant,
-        into,
-        slots,
-        target,
-        spill,
-        omissions,
-        noteEveryMs: NOTE_EVERY_MS,
-        prefix: plainBytes(Buffer.from(prefix)),
-        keyText: (key) => shownBytes(key, 60),
-        onProgress: (phase, share) =>
-          show(share, phase === "writing" ? `${written()} keys` : "comparing with the earlier run"),
-      });
-      await promised(job.run()).catch((error: unknown) => advise(error, [...writers.values()]));
-      return job.counts;
-    }),
-  );
-  const users = userList === null ? [] : await restoreUsers(link, userList, omissions);
+  const plan = {
+    archiveId: archive.manifest.id,
+    catalog,
+    choice,
+    instant,
+    into,
+    slots,
+    prefix: plainBytes(Buffer.from(prefix)),
+  };
+  let users: string[] = [];
+  const { written, present, expired } = await runWorkers(participants, terminal, {
+    ...plan,
+    omissions,
+    machines,
+    target: {
+      ...targetOf(link, new Map(), omissions),
+      prepare: (source, name) => rebuild.prepare(source, name),
+      ...(isFullRestore && slots.last === ALL_SLOTS.last
+        ? { mustFit: (bytes: number) => awaited(mustFit(link, bytes)) }
+        : {}),
+    },
+    *restoreUsers() {
+      if (userList !== null) users = yield* awaited(restoreUsers(link, userList, omissions));
+    },
+  });
   const lines = [
-    `restored ${keyCount(written())}${present === 0 ? "" : `, in addition to ${present} from an earlier run`}; skipped ${keyCount(expired)} that had expired`,
-    ...(prefix !== "" && written() + present + expired === 0 && omissions.isEmpty
+    `restored ${keyCount(written)}${options.machine === undefined ? "" : ` with ${workersText(team.workers)}`}${present === 0 ? "" : `, in addition to ${present} from an earlier run`}; skipped ${keyCount(expired)} that had expired`,
+    ...(prefix !== "" &&
+    written + present + expired === 0 &&
+    omissions.isEmpty &&
+    options.machine === undefined
       ? [noMatchText(prefix)]
       : []),
     ...(users.length === 0 ? [] : [`restored the users ${users.join(", ")}`]),
@@ -111,8 +221,36 @@ export async function restore(
       ? [`the archive contains every write up to ${exactText(completeMs)}`]
       : []),
   ];
-  const json = { atMs, completeMs, written: written(), present, expired, users, notes: rebuild.notes };
+  const json = { atMs, completeMs, written, present, expired, users, notes: rebuild.notes };
   return conclude(terminal, options, { text: `${lines.join("\n")}\n`, json }, omissions);
+}
+
+function runWorkers(
+  { team }: Participants,
+  terminal: Terminal,
+  deps: Omit<LeadDeps, "workers">,
+): Promise<RestoreCounts> {
+  const { archiveId, catalog, choice, instant, into, prefix, slots, omissions } = deps;
+  const plan = { archiveId, catalog, choice, instant, into, prefix, slots };
+  let isWriting = false;
+  const workers = team.workers.map((worker): RestoreWorker => ({
+    *check(first) {
+      return (yield* awaited(worker.call("check", { plan, first }))).result;
+    },
+    *write(order) {
+      isWriting = true;
+      const { result, omissions: own } = yield* awaited(worker.call("write", { plan, order }));
+      omissions.addAll(own);
+      return result;
+    },
+  }));
+  return withProgress(terminal, (show) => {
+    team.onProgress = (share, count) =>
+      show(share, isWriting ? `${count} keys` : "comparing with the earlier run");
+    return promised(leadRestore({ ...deps, workers }));
+  }).catch((error: unknown) => {
+    throw advised(error, isWriting && team.workers[0]?.count !== 1);
+  });
 }
 
 function rebuildOf(
@@ -143,51 +281,50 @@ export function noMatchText(prefix: string): string {
   return `no key matched --prefix '${prefix}'; the prefix is literal text, not a pattern`;
 }
 
-function advise(error: unknown, writers: readonly KeyWriter[]): never {
-  if (!(error instanceof Failure)) throw error;
+/** `mayHaveWritten` is for several workers. A single one knows whether it has sent a write, and says so itself. */
+function advised(error: unknown, mayHaveWritten: boolean): unknown {
+  if (!(error instanceof Failure)) return error;
   const { code, message } = error;
   if (code === "NOTEMPTY") {
     const advice =
-      "restore into another namespace with --namespace NAME --into OTHER, or revert changes in place with --undo";
-    throw new Failure(EXIT.refused, code, message, advice);
+      "restore into another namespace with --namespace NAME --into OTHER, or revert changes in place with --undo. To resume an interrupted restore, use the same --at and --workers as before";
+    return new Failure(EXIT.refused, code, message, advice);
   }
-  throw writers.some(({ hasSent }) => hasSent) ? partialFailure(error) : error;
+  if (code === "WORKER") return new Failure(EXIT.incomplete, code, message, WORKER_ADVICE);
+  return mayHaveWritten ? partialFailure(error) : error;
 }
 
-function targetOf(
-  link: RegionLink,
-  rebuild: Rebuild,
-  writers: Map<number, KeyWriter>,
-  omissions: Omissions,
-  isWholeArchive: boolean,
-): RestoreTarget {
+function notesOf(link: RegionLink): Pick<RestoreTarget, "note" | "replaceNote"> {
+  return {
+    note: (name) => awaited(readNote(link, name)),
+    replaceNote: (name, before, after) => awaited(replaceNote(link, name, before, after)),
+  };
+}
+
+function targetOf(link: RegionLink, writers: Map<number, KeyWriter>, omissions: Omissions): RestoreTarget {
   const flush = async (): Promise<number> => {
     for (const writer of writers.values()) await writer.flush();
     return [...writers.values()].reduce((sum, { refused }) => sum + refused, 0);
   };
   return {
+    ...notesOf(link),
     nowMs: () => link.nowMs(),
-    namespaces: () => rebuild.namespaces(),
-    *prepare(source, name) {
-      const namespace = yield* rebuild.prepare(source, name);
-      writers.set(
-        namespace.id,
-        new KeyWriter(yield* awaited(link.inRegion(namespace.region)), namespace, omissions),
-      );
-      return namespace;
+    *namespaces() {
+      return targetNamespaces(yield* awaited(link.withRetries(() => link.topology())), link.cluster.region);
     },
     *export(request, { name, region }) {
       const there = yield* awaited(link.inRegion(region));
       return yield* awaited(there.withRetries(() => there.export(request, name)));
     },
-    write({ id }, keys) {
+    *write(namespace, keys) {
+      const writer =
+        writers.get(namespace.id) ??
+        new KeyWriter(yield* awaited(link.inRegion(namespace.region)), namespace, omissions);
+      writers.set(namespace.id, writer);
       const states = keys.map(({ key, values }) => ({ key: bufferOf(key), values: values.map(valueOf) }));
-      return awaited((writers.get(id) as KeyWriter).add(states, true));
+      yield* awaited(writer.add(states, true));
     },
     flush: () => awaited(flush()),
-    ...(isWholeArchive ? { mustFit: (bytes: number) => awaited(mustFit(link, bytes)) } : {}),
-    note: (name) => awaited(readNote(link, name)),
-    replaceNote: (name, before, after) => awaited(replaceNote(link, name, before, after)),
   };
 }
 

@@ -20,16 +20,22 @@ import {
   isTokenOfJoin,
   keyOfRecordKey,
   namespaceOfRecordKey,
-  readCatalog,
+  catalogOf,
+  received,
+  type Share,
+  slotsOfWorker,
   regionsWith,
   replay,
   servingRegion,
   undoOf,
+  ALL_SLOTS,
 } from "@kvorum/core";
 import { withSpill } from "../archive/host.ts";
 import { mustMatchCluster } from "../archive/inspect-archive.ts";
 import { type OpenArchive, mustBeReadable } from "../archive/open-archive.ts";
-import { ALL_SLOTS, periodText, choiceOf } from "../archive/periods.ts";
+import { periodText, choiceOf } from "../archive/periods.ts";
+import { listingStep, readCatalogWith } from "../archive/team-catalog.ts";
+import { type OnProgress, withWorkers } from "../archive/worker-processes.ts";
 import type { Words } from "../client/connection.ts";
 import type { RegionLink } from "../client/region-link.ts";
 import { ReplyMap } from "../client/reply-map.ts";
@@ -41,7 +47,7 @@ import { EXIT, type ExitCode, Failure, usage } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { conclude, partialFailure } from "./conclude.ts";
 import { inNamespace, putCommand, valueOf } from "./key-writer.ts";
-import { type RestoreOptions, noMatchText } from "./restore.ts";
+import { type RestoreOptions, noMatchText, restoreWorkers } from "./restore.ts";
 import { SpaceGate, diskBytesOf } from "./space-gate.ts";
 import { withProgress } from "./with-progress.ts";
 
@@ -77,43 +83,88 @@ export async function undo(
     throw usage(
       `--undo ends at ${exactText(period.toMs)}, which is in the future: the cluster's clock reads ${exactText(nowMs)}`,
     );
-  const instants = [period.fromMs, period.toMs, nowMs];
+  const stepsOf = (worker: Share, onProgress: OnProgress) => ({
+    ...listingStep(archive),
+    undo: (order: UndoOrder) => undoSlots(link, archive, order, { ...options, worker, onProgress }),
+  });
+  return withWorkers(restoreWorkers(archive, options), stepsOf, terminal, async (team) => {
+    const instants = [period.fromMs, period.toMs, nowMs];
+    const omissions = new Omissions();
+    const listed = await readCatalogWith(team.workers, archive);
+    const catalog = await caughtUp(
+      archive,
+      listed,
+      { fromMs: period.fromMs, toMs: nowMs },
+      options,
+      terminal,
+    );
+    const { namespaces: chosen } = choiceOf(catalog, instants, options, omissions);
+    const sources = await withLinks(link, chosen, omissions);
+    await warnOfCuts(link, sources, omissions);
+    const results = await withProgress(terminal, (show) => {
+      team.onProgress = (share, count) => show(share, `${count} keys`);
+      return Promise.all(team.workers.map((worker) => worker.call("undo", { catalog, chosen, instants })));
+    }).catch((error: unknown) => {
+      throw team.workers.length > 1 && options.yes === true ? partialFailure(error) : error;
+    });
+    const counts = { restored: 0, deleted: 0, already: 0, left: 0 };
+    for (const result of results) {
+      omissions.addAll(result);
+      for (const name of ["restored", "deleted", "already", "left"] as const)
+        counts[name] += result.counts[name];
+    }
+    // Keys are written by name, so the writes continue if a namespace is deleted and created again.
+    await withLinks(link, sources, omissions);
+    return concludeUndo(counts, period, omissions, options, terminal);
+  });
+}
+
+interface UndoOrder {
+  readonly catalog: BackupCatalog;
+  readonly chosen: readonly FollowedNamespace[];
+  /** The beginning and the end of the period, and the present. */
+  readonly instants: readonly number[];
+}
+
+/** The part of an undo that one worker does. */
+async function undoSlots(
+  link: RegionLink,
+  archive: OpenArchive,
+  { catalog: sent, chosen, instants }: UndoOrder,
+  options: RestoreOptions & ConfirmationOptions & { readonly worker: Share; readonly onProgress: OnProgress },
+) {
+  const { worker, onProgress } = options;
+  const catalog = received(sent);
   const omissions = new Omissions();
-  const catalog = await caughtUp(archive, { fromMs: period.fromMs, toMs: nowMs }, options, terminal);
-  const { namespaces: chosen } = choiceOf(catalog, instants, options, omissions);
   const sources = await withLinks(link, chosen, omissions);
-  await warnOfCuts(link, sources, omissions);
   const undoer = new Undoer(sources, options.yes === true, omissions);
   const prefix = Buffer.from(options.prefix ?? "");
-  const { slots = ALL_SLOTS } = options;
+  const slots = slotsOfWorker(worker, options.slots ?? ALL_SLOTS, archive.shards);
+  const period = { fromMs: instants[0] ?? 0, toMs: instants.at(-1) ?? 0 };
   const groups = groupsOf(
     catalog,
     sources.map(({ id }) => id),
-    { fromMs: period.fromMs, toMs: nowMs },
+    period,
   );
-  await withProgress(terminal, async (show) => {
-    for (const [at, namespaces] of groups.entries()) {
-      const replayOptions = {
-        namespaces,
-        slots,
-        instants,
-        accepts: (key: Uint8Array) => hasPrefix(key, prefix),
-      };
-      const visit = async ({ keys, share }: Replayed): Promise<boolean> => {
-        await undoer.take(keys);
-        show((at + share) / groups.length, `${undoer.counts.restored + undoer.counts.deleted} keys`);
-        return true;
-      };
-      await withSpill((spill) =>
-        promised(replay(archive, catalog, replayOptions, spill, (replayed) => awaited(visit(replayed)))),
-      );
-    }
-  }).catch((error: unknown) => {
-    throw undoer.hasSent ? partialFailure(error) : error;
-  });
-  // Keys are written by name, so the writes continue if a namespace is deleted and created again.
-  await withLinks(link, sources, omissions);
-  return concludeUndo(undoer.counts, period, omissions, options, terminal);
+  for (const [at, namespaces] of groups.entries()) {
+    const replayOptions = {
+      namespaces,
+      slots,
+      instants,
+      accepts: (key: Uint8Array) => hasPrefix(key, prefix),
+    };
+    const visit = async ({ keys, share }: Replayed): Promise<boolean> => {
+      await undoer.take(keys);
+      onProgress((at + share) / groups.length, undoer.counts.restored + undoer.counts.deleted);
+      return true;
+    };
+    await withSpill((spill) =>
+      promised(replay(archive, catalog, replayOptions, spill, (replayed) => awaited(visit(replayed)))),
+    ).catch((error: unknown) => {
+      throw undoer.hasSent && worker.count === 1 ? partialFailure(error) : error;
+    });
+  }
+  return { counts: undoer.counts, keys: omissions.keys, warnings: omissions.warnings };
 }
 
 /** Prints the result, which is a preview unless the undo was confirmed. */
@@ -196,13 +247,14 @@ async function warnOfCuts(
 /** Waits until the backup has all changes up to the end of `period`, which is the present. */
 async function caughtUp(
   archive: OpenArchive,
+  listed: BackupCatalog,
   period: Period,
   options: RestoreOptions,
   terminal: Terminal,
 ): Promise<BackupCatalog> {
   let untilMs = performance.now() + WAIT_MS_MAX;
   for (let isFirst = true; ; isFirst = false) {
-    const catalog = await promised(readCatalog(archive));
+    const catalog = isFirst ? listed : await promised(catalogOf(archive, listed.streams));
     const { namespace = null, slots = ALL_SLOTS } = options;
     const gaps = gapsOf(catalog, { namespace, slots, snapshotsByMs: period.fromMs });
     const [end] = gaps
