@@ -5,7 +5,16 @@ import { latin1Decode } from "../base/utf8.ts";
 import { type JournalChange, readChanges, writeChange } from "./changes/journal-call.ts";
 import { SLOTS } from "../algorithms/ring/slot.ts";
 import { keyOfRecordKey } from "../storage/keyspace.ts";
-import { STREAM, archiveOf, atOnce, finish, momentAt, written } from "../fixtures/backup/archive.fixture.ts";
+import {
+  STREAM,
+  archiveOf,
+  atOnce,
+  finish,
+  momentAt,
+  written,
+  namesIn,
+  spillOf,
+} from "../fixtures/backup/archive.fixture.ts";
 import { type Archive, RESTORE_TESTS, parseName, partName, usersName } from "./archive.ts";
 import { streamsOf, readCatalog } from "./catalog.ts";
 import { ChunkBuffer } from "./chunk-buffer.ts";
@@ -14,7 +23,7 @@ import { changesBetween, historyOf } from "./inspect.ts";
 import { prune } from "./prune.ts";
 import { replay } from "./replay.ts";
 
-const spill = { write: () => atOnce(0), read: () => atOnce(EMPTY_BYTES) };
+const spill = spillOf();
 const catalogOf = (archive: Archive) => finish(readCatalog(archive));
 const add = (archive: Archive, ...names: string[]) =>
   names.map((name) => finish(archive.put(name, EMPTY_BYTES, EMPTY_BYTES)));
@@ -22,7 +31,7 @@ const usersAt = (ms: number, prior = 0, slots = STREAM.slots) =>
   usersName({ ...STREAM, slots }, { ...momentAt(ms), prior });
 
 test("an object name with a wrong checksum or an invalid slot range is not recognized as part of a backup", () => {
-  const names = finish(archiveOf([]).list("")).map((name) => `${name}0`);
+  const names = namesIn(archiveOf([])).map((name) => `${name}0`);
   for (const name of [...names, usersAt(1, 0, { first: 0, last: SLOTS })]) expect(parseName(name)).toBeNull();
 });
 
@@ -44,29 +53,29 @@ test("a shard is restored only from the streams that have its slots", () => {
 test("pruning keeps a snapshot in progress and the user list for the oldest restore point, and removes an abandoned snapshot", () => {
   const archive = archiveOf([]);
   add(archive, partName(STREAM, { shard: 0, startMs: 2_000, id: 2, part: 0 }), usersAt(3_000));
-  const kept = finish(archive.list(""));
+  const kept = namesIn(archive);
   add(archive, partName(STREAM, { shard: 0, startMs: 900, id: 3, part: 0 }));
   finish(prune(archive, catalogOf(archive).streams[0] ?? expect.unreachable(), momentAt(8_000)));
-  expect(finish(archive.list(""))).toEqual(kept);
+  expect(namesIn(archive)).toEqual(kept);
 });
 
 // The keys b, c and a are in the slots 3,300, 7,365 and 15,495.
 test.each([
-  [500, 0, 16_383, ["b", "c", "", "a"]],
+  [500, 0, 16_383, ["b", "c", "a"]],
   [500, 7_300, 7_400, ["c"]],
   [2_000, 7_300, 7_400, ["c"]],
-  [2_000, 0, 7_300, ["b", ""]],
-])("a replay visits each wanted key once: writes at %i ms, slots %i to %i", (ms, first, last, buckets) => {
+  [2_000, 0, 7_300, ["b"]],
+])("a replay visits each wanted key once: writes at %i ms, slots %i to %i", (ms, first, last, wanted) => {
   const archive = archiveOf(["a", "b", "c", "{c}2", "{c}unwanted"].map((key) => written(ms, key, "v")));
   const accepts = (key: Uint8Array) => !latin1Decode(key).endsWith("unwanted");
   const options = { namespaces: [1], slots: { first, last }, instants: [5_000], accepts };
   const seen: string[] = [];
   finish(
     replay(archive, catalogOf(archive), options, spill, ({ keys }) =>
-      atOnce(seen.push(keys.map(({ key }) => latin1Decode(keyOfRecordKey(key))).join()) > 0),
+      atOnce(seen.push(...keys.map(({ key }) => latin1Decode(keyOfRecordKey(key)))) >= 0),
     ),
   );
-  expect(seen).toEqual(buckets);
+  expect(seen).toEqual(wanted);
 });
 
 test("a key's history lists each state once, and the log for a period contains only that period's changes", () => {
@@ -87,7 +96,14 @@ function restoreTested(archive: Archive, stored: readonly JournalChange[], ms = 
   let nowMs = 0;
   const sleep = (forMs: number) => atOnce(expect((nowMs += forMs)).toBeLessThan(100_000));
   const host = { nowMs: () => nowMs, sleep, random: { u32: () => 0 }, events: { event: () => undefined } };
-  const deps = { region: { export: () => atOnce(page) }, regionName: STREAM.region, archive, host, spill };
+  const deps = {
+    region: { export: () => atOnce(page) },
+    regionName: STREAM.region,
+    listings: catalogOf(archive).streams,
+    archive,
+    host,
+    spill,
+  };
   return finish(runRestoreTest(deps, STREAM.slots)).different.length;
 }
 
@@ -104,7 +120,7 @@ test.each([
       different,
       different,
     ]);
-    expect(finish(archive.list(RESTORE_TESTS))).toHaveLength(1 - different);
+    expect(namesIn(archive, RESTORE_TESTS)).toHaveLength(1 - different);
   },
 );
 

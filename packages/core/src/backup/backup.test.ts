@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { bucketStart } from "../storage/keyspace.ts";
-import { finish } from "../fixtures/backup/archive.fixture.ts";
+import { finish, namesIn } from "../fixtures/backup/archive.fixture.ts";
 import { PART_PAGES_MAX } from "./archive.ts";
 import {
   type Stored,
@@ -61,8 +61,8 @@ test("a new backup becomes complete after the margin although one member has nev
   expect([backup.completeMs, calls("put snapshots").length]).toEqual([clocksAt(102_800).ms, 1]);
 });
 
-test("a chunk is stored early once the last shard has its snapshot", () => {
-  const { pass } = started({ shards: 2, everyMs: 60_000, faults: { export: 2_000 } });
+test("four shards are copied at a time, and a chunk is stored early once the last one has its snapshot", () => {
+  const { pass } = started({ shards: 8, everyMs: 60_000, faults: { export: 2_000 } });
   expect([4_000, 2_000].map((ms) => pass(ms).calls("put log").length)).toEqual([0, 1]);
 });
 
@@ -121,7 +121,7 @@ test("a damaged object is reported once, and each object lengthens the pause bet
   const { events, calls } = started({ objects }).pass(20_100);
   expect(namesOf(events)).toBe("bad-object complete");
   expect(events[0]).toContain(`${snapshot(50_000)[0]} is damaged`);
-  expect(calls("list").filter((call) => call === "list ")).toHaveLength(2);
+  expect(calls("list").filter((call) => call === "list a.0-16383/")).toHaveLength(1 + 2);
 });
 
 test.each([
@@ -129,7 +129,7 @@ test.each([
   ["while the snapshot is taken", 12_000, ""],
 ])("if the entire log disappears %s, exactly one new snapshot is started", (_, exportMs, names) => {
   const { store, pass } = started({ everyMs: 3_500, faults: { export: exportMs } }).pass(9_900);
-  for (const name of finish(store.list("a.0-16383/log/"))) finish(store.remove(name));
+  for (const name of namesIn(store, "a.0-16383/log/")) finish(store.remove(name));
   const { events, calls } = pass(6_000);
   expect([namesOf(events), calls("export").length]).toEqual([names, 2]);
 });

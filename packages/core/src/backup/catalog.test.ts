@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { STREAM, finish, momentAt } from "../fixtures/backup/archive.fixture.ts";
-import { readCatalog } from "./catalog.ts";
+import { STREAM, finish, momentAt, namesIn } from "../fixtures/backup/archive.fixture.ts";
+import { catalogOf, readCatalog } from "./catalog.ts";
 import {
   type Stored,
   archiveWith,
@@ -10,6 +10,7 @@ import {
   users,
 } from "../fixtures/backup/objects.fixture.ts";
 import { NO_HISTORY } from "./history.ts";
+import { idOf } from "./listing.ts";
 import { prune } from "./prune.ts";
 
 /** A chunk for each ms from 1 to 20. */
@@ -28,7 +29,7 @@ test("restore-test and damage markers are not foreign objects, and are found whe
   ];
   const { archive, catalog } = archiveWith(names.map((each) => [each]));
   expect(catalog.foreign).toEqual(["photos/2026", backwards]);
-  expect(finish(readCatalog(archive, STREAM))).toMatchObject({
+  expect(finish(readCatalog(archive, ({ region }) => region === "a"))).toMatchObject({
     streams: [{ ...STREAM, restoreTestedMs: 7 }],
     damaged: [name],
   });
@@ -36,11 +37,29 @@ test("restore-test and damage markers are not foreign objects, and are found whe
 
 test("chunk order does not depend on listing order", () => {
   const { streams } = archiveWith([chunk(2, 20), chunk(1, 10, { id: 2 }), chunk(1, 10)]).catalog;
-  expect(streams[0]?.chunks.map(({ sequence, id }) => `${sequence}-${id}`)).toEqual(["1-1", "1-2", "2-1"]);
+  expect(streams[0]?.runs.map(({ first, last }) => `${idOf(first)} to ${idOf(last)}`)).toEqual([
+    "1 1 to 2 1",
+    "1 2 to 1 2",
+  ]);
+});
+
+test.each<[string, Stored[]]>([
+  ["no fork", []],
+  [
+    "an abandoned fork that is longer",
+    Array.from({ length: 30 }, (_, at) => chunk(at + 1, 1, { id: 2, parent: 2 })),
+  ],
+  ["an abandoned fork that is shorter", [chunk(1, 1, { id: 2 })]],
+])("a catalog of a log with %s is brought up to date from wherever the log had ended", (_, fork) => {
+  for (let listed = 1; listed < LOG.length; listed++) {
+    const { streams } = archiveWith([...fork, ...LOG.slice(0, listed)]).catalog;
+    const { archive, catalog } = archiveWith([...fork, ...LOG]);
+    expect(finish(catalogOf(archive, streams)).streams[0]?.runs).toEqual(catalog.streams[0]?.runs);
+  }
 });
 
 test.each([
-  [0, ["a.0-16383/log/0000000005-1-*"]],
+  [0, ["a.0-16383/log/00002/0000000005-1-*"]],
   [10, []],
 ])("a lost chunk is reported as missing only if a snapshot needs it: a snapshot at %i ms", (ms, missing) => {
   expect(archiveWith([snapshot(ms), ...LOG.toSpliced(4, 1)]).catalog.missing).toEqual(missing);
@@ -90,5 +109,5 @@ test.each<[string, Stored[], Stored[]]>([
 ])("pruning for restores from 50 ms on keeps %s", (_, kept, removed) => {
   const { archive, catalog } = archiveWith([...kept, ...removed]);
   finish(prune(archive, catalog.streams[0] ?? expect.unreachable(), momentAt(50)));
-  expect(finish(archive.list(""))).toEqual(kept.map(([name]) => name));
+  expect(namesIn(archive)).toEqual(kept.map(([name]) => name).sort());
 });

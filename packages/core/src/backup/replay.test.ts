@@ -1,10 +1,16 @@
 import { expect, test } from "vitest";
-import { EMPTY_BYTES } from "../base/bytes.ts";
 import { type Task, TaskError } from "../base/task.ts";
 import type { ExportRequest } from "./changes/export-page.ts";
-import { SLOTS } from "../algorithms/ring/slot.ts";
 import { bucketStart } from "../storage/keyspace.ts";
-import { STREAM, atOnce, finish, momentAt, written } from "../fixtures/backup/archive.fixture.ts";
+import {
+  STREAM,
+  atOnce,
+  finish,
+  momentAt,
+  written,
+  namesIn,
+  spillOf,
+} from "../fixtures/backup/archive.fixture.ts";
 import { DAMAGED, partName } from "./archive.ts";
 import { runRestoreTest } from "./restore-test.ts";
 import { changesBetween, checkObjects, historyOf } from "./inspect.ts";
@@ -19,7 +25,7 @@ import {
 } from "../fixtures/backup/objects.fixture.ts";
 import { type Replayed, replay } from "./replay.ts";
 
-const spill = { write: () => atOnce(0), read: () => atOnce(EMPTY_BYTES) };
+const spill = spillOf();
 /** Keys in the slots 3,300 and 15,495. */
 const [LOW, HIGH] = [written(20, "b", "v"), written(20, "a", "v")];
 
@@ -27,10 +33,10 @@ function replayed(
   objects: Stored[],
   { shards = 1, goesOn = true, instants = [70], keepsLater = false } = {},
 ) {
-  const [{ archive, catalog, reads }, buckets] = [archiveWith(objects, shards), new Array<Replayed>()];
+  const [{ archive, catalog, reads }, batches] = [archiveWith(objects, shards), new Array<Replayed>()];
   const options = { namespaces: [1], slots: STREAM.slots, instants, keepsLater, accepts: () => true };
-  finish(replay(archive, catalog, options, spill, (bucket) => atOnce(buckets.push(bucket) > 0 && goesOn)));
-  return { buckets: buckets.length, keys: buckets.flatMap(({ keys }) => keys), reads };
+  finish(replay(archive, catalog, options, spill, (batch) => atOnce(batches.push(batch) > 0 && goesOn)));
+  return { batches, keys: batches.flatMap(({ keys }) => keys), reads };
 }
 
 test("a key's log entries are applied from its own snapshot page up to the restore point", () => {
@@ -52,9 +58,16 @@ test("the log is read starting from the oldest snapshot of any shard", () => {
   expect(replayed(objects, { shards: 2 })).toMatchObject({ keys: { length: 1 }, reads: [1, 2, 3, 4] });
 });
 
-test("a bucket has at least one slot, and the visitor can stop after any of them", () => {
-  const huge = [snapshot(10, { bytes: 1e12 })];
-  expect([true, false].map((goesOn) => replayed(huge, { goesOn }).buckets)).toEqual([SLOTS, 1]);
+test("a slot that does not fit into memory is replayed in several batches, and the visitor can stop after any of them", () => {
+  const changes = ["{a}1", "{a}3", "{a}4"].map((key) => written(20, key, "v"));
+  const objects = [snapshot(10), chunk(1, 90, {}, [...changes, ...changes])];
+  expect(replayed(objects).batches.map(({ keys, share }) => [keys.length, share === 1])).toEqual([
+    [0, false],
+    [1, false],
+    [1, false],
+    [1, true],
+  ]);
+  expect(replayed(objects, { goesOn: false }).batches).toHaveLength(1);
 });
 
 test.each([true, false])("records after the first instant are kept only on request: %s", (keepsLater) => {
@@ -69,12 +82,17 @@ test.each([true, false])("records after the first instant are kept only on reque
 test("a restore test compares all pages with its own region's stream, and does not wait for a time in the past", () => {
   const [stored, pauses] = [[LOW, HIGH, written(20, "c", "")], new Array<number>()];
   const other = [snapshot(10, { region: "b" }), chunk(1, 9_000, { region: "b" }, [written(20, "d", "v")])];
-  const { archive } = archiveWith([snapshot(10), chunk(1, 9_000, {}, stored), ...other]);
+  const { archive, catalog } = archiveWith([snapshot(10), chunk(1, 9_000, {}, stored), ...other]);
   const clock = { nowMs: () => 1_000 * pauses.length, sleep: (ms: number) => atOnce(void pauses.push(ms)) };
   const host = { ...clock, random: { u32: () => 0 }, events: { event: () => undefined } };
   const restoreTestAt = (ms: number) => {
     const region = { export: ({ from }: ExportRequest) => atOnce(pageOf(stored, from, ms)) };
-    return finish(runRestoreTest({ region, regionName: "a", archive, host, spill }, STREAM.slots));
+    return finish(
+      runRestoreTest(
+        { region, regionName: "a", listings: catalog.streams, archive, host, spill },
+        STREAM.slots,
+      ),
+    );
   };
   expect(() => restoreTestAt(5)).toThrow("not complete");
   expect(pauses).toEqual([]);
@@ -82,7 +100,7 @@ test("a restore test compares all pages with its own region's stream, and does n
 });
 
 test("a restore test that compares no key is not recorded", () => {
-  const { archive } = archiveWith([snapshot(10), chunk(1, 9_000)]);
+  const { archive, catalog } = archiveWith([snapshot(10), chunk(1, 9_000)]);
   const host = {
     nowMs: () => 0,
     sleep: () => atOnce(undefined),
@@ -90,8 +108,13 @@ test("a restore test that compares no key is not recorded", () => {
     events: { event: () => undefined },
   };
   const region = { export: ({ from }: ExportRequest) => atOnce(pageOf([], from)) };
-  finish(runRestoreTest({ region, regionName: "a", archive, host, spill }, STREAM.slots));
-  expect(finish(archive.list("restore-tests/"))).toEqual([]);
+  finish(
+    runRestoreTest(
+      { region, regionName: "a", listings: catalog.streams, archive, host, spill },
+      STREAM.slots,
+    ),
+  );
+  expect(namesIn(archive, "restore-tests/")).toEqual([]);
 });
 
 test.each([
@@ -119,9 +142,7 @@ test.each(["DAMAGED", "MISSING"])(
     archive.body = function* (name): Task<never> {
       throw yield* atOnce(new TaskError(code, name));
     };
-    const errors = finish(checkObjects(archive, catalog, "body", () => undefined));
-    expect([errors.length, finish(archive.list(DAMAGED)).length]).toEqual(
-      code === "DAMAGED" ? [1, 1] : [0, 0],
-    );
+    const { errors } = finish(checkObjects(archive, catalog, "body", () => undefined));
+    expect([errors.length, namesIn(archive, DAMAGED).length]).toEqual(code === "DAMAGED" ? [1, 1] : [0, 0]);
   },
 );

@@ -3,7 +3,7 @@ import { EMPTY_BYTES } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { ExportRequest } from "./changes/export-page.ts";
 import type { JournalChange } from "./changes/journal-call.ts";
-import { STREAM, archiveOf, atOnce, finish, written } from "../fixtures/backup/archive.fixture.ts";
+import { STREAM, archiveOf, atOnce, finish, written, spillOf } from "../fixtures/backup/archive.fixture.ts";
 import { readCatalog } from "./catalog.ts";
 import {
   archiveWith,
@@ -16,12 +16,13 @@ import {
 } from "../fixtures/backup/objects.fixture.ts";
 import { Omissions } from "./omissions.ts";
 import { LATEST } from "./plan.ts";
-import { Restore, type RestoreTarget } from "./restore.ts";
-import { slotOfRecordKey } from "../storage/keyspace.ts";
+import { type LeadDeps, leadRestore } from "./lead-restore.ts";
+import { Restore } from "./restore.ts";
+import { SLOTS } from "../algorithms/ring/slot.ts";
 import { TargetReader } from "./target-reader.ts";
 import { undoOf } from "./values.ts";
 
-/** The keys `b`, `c` and `a` are in the first, second and last of four buckets. */
+/** The keys `b`, `c` and `a` are in the slots 3,300, 7,365 and 15,495. */
 const [B, C, A] = [written(2_000, "b", "v"), written(2_000, "c", "v|w"), written(2_000, "a", "v")];
 const [EXPIRING, DELETED] = [written(2_000, "e", "v", { expiryMs: 4_000 }), written(2_000, "d", "")];
 const USUAL = {
@@ -38,6 +39,7 @@ const USUAL = {
   note: "",
   lostShare: -1,
 };
+const ALONE = { isFirst: true, reach: () => atOnce(null) };
 type Setting = Partial<typeof USUAL>;
 
 /** The target after an earlier run that has written only `B`, and has recorded the progress `done`. */
@@ -48,7 +50,7 @@ function after(done: number, { groups = 1, refused = 0, extent = 9_000 } = {}): 
 function restored(setting: Setting) {
   const given = { ...USUAL, ...setting, omissions: new Omissions(), keyText: latin1Decode };
   const seen = { writes: new Array<string>(), shares: new Array<number>(), pages: 0 };
-  const target: RestoreTarget = {
+  const target: LeadDeps["target"] = {
     nowMs: () => given.nowMs,
     namespaces: () => atOnce(given.existing),
     prepare: (source) => atOnce(given.existing[0] ?? source),
@@ -64,19 +66,12 @@ function restored(setting: Setting) {
     },
   };
   const choice = { namespaces: given.namespaces, atMs: 5_000, completeMs: 5_000 };
-  const spill = { write: () => atOnce(0), read: () => atOnce(EMPTY_BYTES) };
+  const spill = spillOf();
   const source = { archiveId: "test", catalog: finish(readCatalog(given.archive)), choice, ...STREAM };
-  const restore = new Restore({
-    ...given,
-    ...source,
-    into: null,
-    target,
-    spill,
-    onProgress: () => undefined,
-  });
-  finish(restore.run());
+  const deps = { ...given, ...source, into: null, target, spill, onProgress: () => undefined };
+  const counts = finish(leadRestore({ ...deps, workers: [new Restore(deps)], machines: ALONE }));
   const omitted = given.omissions.keys.flatMap(({ keys }) => keys.map(({ key }) => latin1Decode(key)));
-  return { ...seen, ...restore.counts, omitted };
+  return { ...seen, ...counts, omitted, note: given.note };
 }
 
 const EXPIRED = { archive: archiveOf([B, written(2_000, "e", "v", { expiryMs: 6_000 })]), nowMs: 7_000 };
@@ -90,7 +85,7 @@ test.each<[string, Setting, Partial<ReturnType<typeof restored>>]>([
   [
     "counts only live keys",
     { stored: [written(1, "x", "")] },
-    { sent: 3, present: 0, expired: 0, omitted: [] },
+    { written: 3, present: 0, expired: 0, omitted: [] },
   ],
   ["does not search a namespace that it has yet to create", { existing: [] }, { pages: 1 }],
   ["ignores keys outside its prefix", { stored: [B], prefix: latin1Encode("a") }, { writes: ["a"] }],
@@ -98,15 +93,19 @@ test.each<[string, Setting, Partial<ReturnType<typeof restored>>]>([
   ["does not touch a client's copy of an expired value", { meanwhile: [EXPIRING] }, { omitted: ["e"] }],
   ["of the latest state ignores older bases", { archive: EMPTIED, instant: LATEST }, { writes: [] }],
   ["always records its start and its end", { noteEveryMs: 1_000 }, { shares: [0, 1] }],
-  ["keeps recording progress after one update failed", { lostShare: 0.25 }, { shares: [0, 0.5, 0.75, 1] }],
+  [
+    "keeps recording progress after one update failed",
+    { lostShare: 3_300 / SLOTS },
+    { note: "5000 5000 1 1 0 9000" },
+  ],
   ["writes the keys that an earlier run had not reached", after(0.25), { writes: ["c", "a"], present: 1 }],
   ["ignores the progress of a run with other groups", after(0.5, { groups: 2 }), { writes: ["c", "a"] }],
   [
     "retries rejected keys, and its recorded progress never decreases",
     after(1, { refused: 2 }),
-    { sent: 2, shares: [1] },
+    { written: 2, shares: [1] },
   ],
-  ["from a grown archive misses no expired key", after(1, { refused: 2, extent: 8_000 }), { sent: 2 }],
+  ["from a grown archive misses no expired key", after(1, { refused: 2, extent: 8_000 }), { written: 2 }],
   ["that is repeated counts an expired key once", { ...after(1), ...EXPIRED }, { expired: 1 }],
 ])("a restore %s", (_, setting, expected) => {
   expect(restored(setting)).toMatchObject(expected);
@@ -156,8 +155,7 @@ test("the target is read page by page, no further than needed, and for all names
     return atOnce(pageOf([B, C, A], request.from));
   };
   const reader = new TargetReader(read, [1, 2], STREAM.slots);
-  for (const rows of [[rowOf(B)], [rowOf(C)], null])
-    expect(finish(reader.next(slotOfRecordKey(A.storageKey)))).toEqual(rows);
+  for (const rows of [[rowOf(B)], [rowOf(C)], null]) expect(finish(reader.next(A.storageKey))).toEqual(rows);
   expect(asked).toEqual([0, 0]);
 });
 
