@@ -4,7 +4,11 @@
  */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
-import { BackupProcess, MemoryArchive } from "../../packages/sim/src/workloads/backup-process.ts";
+import {
+  BackupProcess,
+  MemoryArchive,
+  memorySpill,
+} from "../../packages/sim/src/workloads/backup-process.ts";
 import { VirtualCluster } from "./cluster.fixture.ts";
 
 const MEMBERS = [1, 2, 3];
@@ -22,7 +26,7 @@ const atOnce = <Value>(value: Value): core.Task<Value> => core.wait((resume) => 
 function recordsIn(stored: MemoryArchive, region: string | null): Map<string, core.Bytes | null> {
   const found = new Map<string, core.Bytes | null>();
   const archive = stored.port(() => atOnce(undefined));
-  const spill = { write: () => atOnce(0), read: () => atOnce(core.EMPTY_BYTES) };
+  const spill = memorySpill(core);
   const wish = {
     namespaces: [1],
     slots: { first: 0, last: core.SLOTS - 1 },

@@ -2,14 +2,14 @@
  * Checks what is said to be restorable (design/backup.md#restorable-periods). The periods that a verification lists, the reports in the
  * members' status, and the exit code of a restore must agree, and a time that was restorable must stay so until retention ends it.
  */
-import { type Period, type Prng, SLOTS } from "@kvorum/core";
+import { type Period, type Prng, SLOTS, WHOLE } from "@kvorum/core";
 import type { CoreCode } from "../environment/core-code.ts";
 import type { SimCluster } from "../environment/sim-cluster.ts";
 import type { RestoreChecker } from "./restored.ts";
 
 const EVERYTHING = { namespace: null, slots: { first: 0, last: SLOTS - 1 } };
-/** The data that every backup process reports on, including one that follows half of the slots. */
-const COMMON = { namespace: "default", slots: { first: 0, last: SLOTS / 2 - 1 } };
+/** The data that the backup of every region reports on. */
+const COMMON = { ...EVERYTHING, namespace: "default" };
 const INSTANTS = 4;
 /** In a calm cluster, a report is at most this far behind the archive. */
 const REPORT_LAG_MS = 4_000;
@@ -85,24 +85,32 @@ export class RestorableChecker {
     ];
   }
 
-  /** Once all is well, and all regions serve all namespaces, the status must show the archive's end and its latest gap. */
+  /**
+   * Once all is well, and all regions serve all namespaces, the status must show the archive's end and its latest gap. A worker
+   * lists only its own slots, so it dates a deleted namespace by when it has noticed the deletion itself.
+   */
   checkCalm(restored: RestoreChecker, sinceMs: number): string[] {
-    const periods = this.#code.restorablePeriods(restored.deps().catalog, EVERYTHING);
+    const code = this.#code;
+    const { catalog } = restored.deps();
+    const gaps = code.workersOn(WHOLE, catalog.workers).flatMap((worker) => {
+      const slots = code.slotsOfWorker(worker, EVERYTHING.slots, catalog.shards);
+      const streams = catalog.streams.filter((stream) => code.overlaps(stream.slots, slots));
+      return code.gapsOf({ ...catalog, streams }, { namespace: null, slots });
+    });
+    const periods = code.outside(gaps);
     const [previous, last = { fromMs: 0, toMs: 0 }] = [periods.at(-2), periods.at(-1)];
     // A gap that retention is about to end may or may not be shown.
     const isAmbiguous = Math.abs(last.fromMs - sinceMs) < REPORT_LAG_MS;
     const expected =
       previous === undefined || last.fromMs < sinceMs ? "0 to 0" : `${previous.toMs} to ${last.fromMs}`;
-    return this.#reports()
-      .filter(({ name }) => !name.includes("."))
-      .flatMap(({ completeMs, gapFromMs, gapToMs }) => [
-        ...(completeMs < last.toMs - REPORT_LAG_MS
-          ? [`the status ends at ${completeMs}, the archive at ${last.toMs}`]
-          : []),
-        ...(isAmbiguous || `${gapFromMs} to ${gapToMs}` === expected
-          ? []
-          : [`the status shows a gap from ${gapFromMs} to ${gapToMs}, the archive from ${expected}`]),
-      ]);
+    return this.#reports().flatMap(({ completeMs, gapFromMs, gapToMs }) => [
+      ...(completeMs < last.toMs - REPORT_LAG_MS
+        ? [`the status ends at ${completeMs}, the archive at ${last.toMs}`]
+        : []),
+      ...(isAmbiguous || `${gapFromMs} to ${gapToMs}` === expected
+        ? []
+        : [`the status shows a gap from ${gapFromMs} to ${gapToMs}, the archive from ${expected}`]),
+    ]);
   }
 
   #reports() {

@@ -1,13 +1,18 @@
 /**
- * Runs `restore --at latest` into one target again and again, while the archive may grow. Runs are killed, keys are refused, and
- * between runs clients empty the target or write to it. One rule (design/backup.md#restoring) is checked after each run: a client's
- * write is never undone, and every key in which the target differs from the archive's newest state is named.
+ * Runs `restore --at latest` into one target again and again, while the archive may grow. Workers are killed, machines are never started,
+ * keys are refused, and between runs clients empty the target or write to it. One rule (design/backup.md#restoring) is checked after each
+ * run: a client's write is never undone, and every key in which the target differs from the archive's newest state is named. If any
+ * machine would exit with 0, no key may differ.
  */
 import {
   EMPTY_BYTES,
   LATEST,
   type Prng,
-  SLOTS,
+  ALL_SLOTS,
+  type Omissions,
+  type RestoreSelection,
+  type Share,
+  type Task,
   type Version,
   compareBytes,
   isLiveVersion,
@@ -17,17 +22,41 @@ import { MemoryTarget } from "../workloads/memory-target.ts";
 import type { CoreCode } from "../environment/core-code.ts";
 import type { RestoreTerms, RestoreChecker } from "./restored.ts";
 
-const ALL_SLOTS = { first: 0, last: SLOTS - 1 };
-
 function textOf(versions: readonly Version[] = []): string {
   const sorted = versions.toSorted((a, b) => compareBytes(a.value, b.value));
   return sorted.map(({ type, value, expiryMs }) => `${type} ${value.join()} ${expiryMs}`).join(";");
+}
+
+/** How the command has ended on one machine. */
+interface Ending {
+  code: string;
+  readonly omissions: Omissions;
+}
+
+/** Virtual time for the processes of one run. */
+class Timers {
+  nowMs = 0;
+  readonly #pending: { readonly ms: number; readonly resume: () => void }[] = [];
+
+  after(ms: number, resume: () => void): void {
+    this.#pending.push({ ms: this.nowMs + ms, resume });
+  }
+
+  runAll(): void {
+    const next = () => this.#pending.sort((a, b) => a.ms - b.ms).shift();
+    for (let timer = next(); timer !== undefined; timer = next()) {
+      this.nowMs = timer.ms;
+      timer.resume();
+    }
+  }
 }
 
 export class RestoreRuns {
   readonly #code: CoreCode;
   readonly #random: Prng;
   readonly #policy: RestoreTerms["policy"];
+  readonly #workers: number;
+  readonly #machines: number;
   readonly target: MemoryTarget;
   /** The writes of clients since the target was last empty; no versions for a delete. */
   readonly #written = new Map<string, readonly Version[]>();
@@ -35,7 +64,14 @@ export class RestoreRuns {
   #first: RestoreChecker | null = null;
   #finished: RestoreChecker | null = null;
 
-  constructor(code: CoreCode, random: Prng, policy: RestoreTerms["policy"]) {
+  constructor(
+    code: CoreCode,
+    random: Prng,
+    policy: RestoreTerms["policy"],
+    { workers = 1, machines = 1 } = {},
+  ) {
+    this.#workers = workers;
+    this.#machines = machines;
     this.#code = code;
     this.#random = random;
     this.#policy = policy;
@@ -93,13 +129,13 @@ export class RestoreRuns {
     if (![...keys.values()].some(isLive)) this.empty();
   }
 
-  run(restored: RestoreChecker, nowMs: number, killAt = Infinity): string[] {
-    const code = this.#code;
-    const omissions = new code.Omissions();
-    const choice = restored.choose(LATEST, omissions);
-    if (choice === null) return [];
-    this.#first ??= restored;
-    const restore = new code.Restore({
+  /** Unless `killAt` is infinite, one worker is killed at that request, or one machine is never started. */
+  #execute(restored: RestoreChecker, choice: RestoreSelection, nowMs: number, killAt: number): Ending[] {
+    const [code, random, timers] = [this.#code, this.#random, new Timers()];
+    const sleep = (ms: number): Task => code.wait((resume) => timers.after(ms, resume));
+    const victim = killAt === Infinity ? 0 : 1 + random.below(this.#workers);
+    const isAbsent = this.#machines > 1 && random.below(3) === 0;
+    const plan = {
       ...restored.deps(),
       archiveId: "simulated",
       choice: { ...choice, namespaces: choice.namespaces.filter(({ id }) => id === NAMESPACE) },
@@ -107,15 +143,60 @@ export class RestoreRuns {
       into: null,
       prefix: EMPTY_BYTES,
       slots: ALL_SLOTS,
-      target: this.target.port(nowMs, omissions, killAt),
-      omissions,
-      noteEveryMs: 0,
-      keyText,
-      onProgress: () => undefined,
-    });
-    const endings: string[] = [];
-    code.runTask(restore.run(), (outcome) => endings.push(outcome?.code ?? "OK"));
-    const [ending] = endings;
+    };
+    const start = (machine: Share): Ending => {
+      const shares = code.workersOn(machine, this.#workers);
+      const ending = { code: "KILLED", omissions: new code.Omissions() };
+      if (isAbsent && shares.some(({ number }) => number === victim)) return ending;
+      const { omissions } = ending;
+      const portOf = (dies: boolean) =>
+        this.target.port(nowMs, omissions, dies ? killAt : Infinity, () => sleep(random.below(300)));
+      const workers = shares.map((worker) => {
+        const slots = code.slotsOfWorker(worker, ALL_SLOTS, plan.archive.shards);
+        const target = portOf(worker.number === victim);
+        return new code.Restore({
+          ...plan,
+          slots,
+          target,
+          omissions,
+          noteEveryMs: 0,
+          keyText,
+          onProgress: () => undefined,
+        });
+      });
+      const target = portOf(false);
+      const host = { nowMs: () => timers.nowMs, sleep, random };
+      const machines = new code.Machines({
+        machine,
+        workers: this.#workers,
+        command: "",
+        target,
+        host,
+        onWaiting: () => undefined,
+      });
+      code.runTask(machines.keepAnnouncing(), () => undefined);
+      code.runTask(code.leadRestore({ ...plan, target, omissions, workers, machines }), (outcome) => {
+        ending.code = outcome instanceof code.TaskError ? outcome.code : "OK";
+        machines.end();
+      });
+      return ending;
+    };
+    const endings = Array.from({ length: this.#machines }, (_, at) =>
+      start({ number: at + 1, count: this.#machines }),
+    );
+    timers.runAll();
+    return endings;
+  }
+
+  run(restored: RestoreChecker, nowMs: number, killAt = Infinity): string[] {
+    const code = this.#code;
+    const choice = restored.choose(LATEST, new code.Omissions());
+    if (choice === null) return [];
+    this.#first ??= restored;
+    const endings = this.#execute(restored, choice, nowMs, killAt);
+    const [ending] = ["OK", "NOTEMPTY", "KILLED", endings[0]?.code].filter((name) =>
+      endings.some((each) => each.code === name),
+    );
     const undone = [...this.#written]
       .filter(([key, versions]) => textOf(this.target.keys.get(key)) !== textOf(versions))
       .map(([key]) => `a repeated restore undid a client's change to ${key}`);
@@ -129,7 +210,9 @@ export class RestoreRuns {
     if (ending !== "OK") return [`a restore ends with ${ending}`];
     if (this.#written.size > 0) return ["a restore continued although a client had written to the target"];
     this.#finished = restored;
-    const named = new Set(omissions.keys.flatMap(({ keys }) => keys.map(({ key }) => keyText(key))));
+    const exitsWithZero = endings.some((each) => each.code === "OK" && each.omissions.isEmpty);
+    const omitted = exitsWithZero ? [] : endings.flatMap(({ omissions }) => omissions.keys);
+    const named = new Set(omitted.flatMap(({ keys }) => keys.map(({ key }) => keyText(key))));
     const records = restored.recordsAt([LATEST]);
     return [...new Set([...records.keys(), ...this.target.keys.keys()])].flatMap((key) => {
       const wanted = code.liveValues(

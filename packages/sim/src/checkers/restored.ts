@@ -10,14 +10,14 @@ import {
   LATEST,
   type Omissions,
   type Period,
-  SLOTS,
+  ALL_SLOTS,
   type Task,
   keyOfRecordKey,
   typeOf,
   versionsOf,
 } from "@kvorum/core";
 import { type History, type Operation, mustReflect } from "../history/history.ts";
-import type { MemoryArchive } from "../workloads/backup-process.ts";
+import { type MemoryArchive, memorySpill } from "../workloads/backup-process.ts";
 import { beginOperation } from "../workloads/begin-operation.ts";
 import { NAMESPACE, keyText } from "../workloads/key-bytes.ts";
 import { plainRead } from "../workloads/workload-target.ts";
@@ -37,8 +37,6 @@ export interface RestoreTerms {
   readonly region: string | null;
   readonly isPromised: (write: Operation) => boolean;
 }
-
-const ALL_SLOTS = { first: 0, last: SLOTS - 1 };
 
 export class RestoreChecker {
   readonly #code: CoreCode;
@@ -169,12 +167,7 @@ export class RestoreChecker {
 
   /** The dependencies of a replay. Every request completes immediately. */
   deps() {
-    const pieces: Bytes[] = [];
-    const spill = {
-      write: (piece: Bytes) => this.#atOnce(pieces.push(piece.slice()) - 1),
-      read: (id: number) => this.#atOnce(pieces[id] as Bytes),
-    };
-    return { archive: this.#port, catalog: this.#catalog, spill };
+    return { archive: this.#port, catalog: this.#catalog, spill: memorySpill(this.#code) };
   }
 
   recordsAt(instants: readonly number[], namespace = NAMESPACE): Map<string, readonly (Bytes | null)[]> {

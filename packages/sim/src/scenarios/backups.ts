@@ -1,10 +1,10 @@
 /**
  * The stress scenario for backups and feeds. Clients write, delete and let values expire, while members are killed, paused,
  * isolated, lose power, lose their disks or get old copies of them, join, leave and are replaced, and regions come and go. Backup
- * processes and the feed's reader are killed, miss members, and find their archive down. Tombstones are purged, and snapshots are
+ * workers and the feed's reader are killed, miss members, and find their archive down. Tombstones are purged, and snapshots are
  * renewed and pruned.
  *
- * Namespaces are created and deleted, regions are cut off, and the backups of further regions and of half of the slots begin and end.
+ * Namespaces are created and deleted, regions are cut off, and the backups of further regions and single workers begin and end.
  * Some seeds run a second backup process in a backup stream, and some step all clocks by an hour and back.
  *
  * At random instants for which the archive claims to be complete, a restore must be what a quorum read would have returned. A restore
@@ -26,7 +26,7 @@ import { RestorableChecker } from "../checkers/restorable.ts";
 import { RestoreRuns } from "../checkers/restore-runs.ts";
 import { RestoreChecker } from "../checkers/restored.ts";
 import type { Operation } from "../history/history.ts";
-import { BackupProcess, MemoryArchive } from "../workloads/backup-process.ts";
+import { BackupProcess, MemoryArchive, memorySpill } from "../workloads/backup-process.ts";
 import { FeedClient } from "../workloads/feed-client.ts";
 import { ExternalProgram } from "../workloads/remote.ts";
 import { plainRead } from "../workloads/workload-target.ts";
@@ -41,6 +41,8 @@ import { Script, batchesOf } from "./script.ts";
 
 /** The error of a journal entry's time beyond that of the clocks: repeats are dropped within 100 ms, and times are rounded. */
 const ERROR_MS = 105;
+/** A restore of the latest state may lack the writes of this much time before the backup stopped. */
+const LATEST_LAG_MS = 15_000;
 export const HOUR_MS = 3_600_000;
 
 /** A cluster with a backup process for each region, and a feed. Used by the stress scenario and by scripted schedules. */
@@ -55,7 +57,7 @@ export class BackupCluster {
   /** The member at which the feed is read; any of the first region if null. */
   feedAt: MemberId | null = null;
 
-  constructor(code: CoreCode, members: number, change: Partial<SimConfig>, seed = 1) {
+  constructor(code: CoreCode, members: number, change: Partial<SimConfig>, seed = 1, workers = 1) {
     this.script = new Script({
       members,
       code,
@@ -63,7 +65,7 @@ export class BackupCluster {
     });
     this.sim = this.script.sim;
     this.code = code;
-    this.archive = new MemoryArchive(code);
+    this.archive = new MemoryArchive(code, workers);
     const { sim } = this;
     sim.boot();
     if (!sim.passUntil(60_000, () => sim.isFullyUp(sim.memberIds)))
@@ -123,13 +125,19 @@ export class BackupCluster {
     this.sim.pass(2_000);
   }
 
-  /** Unless a restore of the latest state refuses or warns, it must have all that each backup process has reported. */
+  /** Unless a restore of the latest state refuses or warns, it must have all that each backup has reported, and lag little behind any worker. */
   checkLatestRestore(processes = this.processes): string[] {
     if (!this.restored().vouchesFor(LATEST)) return [];
     // A report made while the clocks were wrong says nothing about the true time.
     return processes
       .filter(({ reportedMs }) => Math.abs(reportedMs - this.nowMs) < HOUR_MS / 2)
-      .flatMap(({ region, reportedMs }) => this.restored(region, null).checkLatest(reportedMs, this.nowMs));
+      .flatMap(({ region, reportedMs, reports }) => {
+        const leadingMs = Math.max(...reports.filter((ms) => ms <= this.nowMs));
+        return this.restored(region, null).checkLatest(
+          Math.max(reportedMs, leadingMs - LATEST_LAG_MS),
+          this.nowMs,
+        );
+      });
   }
 
   /** Reads all replicas of all keys through `member`, and checks the feed by that. */
@@ -143,6 +151,7 @@ export class BackupCluster {
   }
 }
 
+const WORKERS = [1, 2, 4, 3];
 const KEYS = 10;
 const STEPS = 90;
 const INSTANTS = 12;
@@ -173,8 +182,6 @@ class Scenario {
   readonly #runs: RestoreRuns;
   /** A second process for the first region, which forks its log. */
   readonly #rival: BackupProcess;
-  /** A process for half of the first region's slots. */
-  readonly #half: BackupProcess;
   /** The processes that are not restarted. The first region's is never among them. */
   readonly #stopped: Set<BackupProcess>;
   readonly #restorable: RestorableChecker;
@@ -199,18 +206,20 @@ class Scenario {
       members,
       { ...batchesOf(seed), ...shape, limits, machines },
       seed,
+      WORKERS[Math.floor(seed / SHAPES.length) % WORKERS.length],
     );
     const { sim, archive, processes } = this.#backups;
     this.#keepMs = !this.#isGentle && seed % 7 < 4 ? 15_000 : HOUR_MS;
     this.#seed = seed;
-    this.#runs = new RestoreRuns(code, new Prng(seed), sim.options.policy);
+    this.#runs = new RestoreRuns(code, new Prng(seed), sim.options.policy, {
+      workers: 1 + (seed % archive.shards),
+      machines: seed % archive.shards > 0 && seed % 3 > 0 ? 2 : 1,
+    });
     this.#rival = new BackupProcess(sim, code, archive, this.#backups.regionOf(1), 10 * seed + 9);
     this.#rival.everyMs = 100;
-    this.#half = new BackupProcess(sim, code, archive, this.#backups.regionOf(1), 10 * seed + 8);
-    this.#half.slots = { first: 0, last: SLOTS / 2 - 1 };
-    for (const process of [...processes, this.#rival, this.#half])
+    for (const process of [...processes, this.#rival])
       process.keepMs = process === processes[0] ? this.#keepMs : null;
-    this.#stopped = new Set([...processes.slice(1), this.#half]);
+    this.#stopped = new Set(processes.slice(1));
     this.#restorable = new RestorableChecker(sim, code, new Prng(seed).fork("restorable"));
   }
 
@@ -263,10 +272,12 @@ class Scenario {
   /** Begins or ends a backup, cuts a region off for a while, or changes the namespaces. */
   #reconfigure(): void {
     const { sim, processes } = this.#backups;
-    const optional = [...processes.slice(1), this.#half];
-    const process = optional[this.#random.below(optional.length)] ?? this.#half;
+    const process = processes[1 + this.#random.below(processes.length - 1 || 1)];
     const what = this.#random.below(6);
-    if (what < 3 && this.#stopped.delete(process)) {
+    if (process === undefined) {
+      if (what < 3) this.#stopOneWorker();
+      else this.#changeNamespaces();
+    } else if (what < 3 && this.#stopped.delete(process)) {
       this.#endFaults();
       // The log begins before the first snapshot is complete.
       process.exporter = 0;
@@ -276,7 +287,7 @@ class Scenario {
     } else if (what < 2) {
       this.#stopped.add(process);
       process.kill();
-    } else if (what === 3 && processes.length > 1) {
+    } else if (what === 3) {
       const isInside = (id: MemberId): boolean => this.#backups.regionOf(id) === process.region;
       for (const one of sim.ids.filter(isInside))
         for (const other of sim.ids.filter((id) => !isInside(id))) sim.cut(one, other);
@@ -285,13 +296,31 @@ class Scenario {
     } else this.#changeNamespaces();
   }
 
+  /** Keeps one worker down until it lags far behind the others, and checks a restore of that state. */
+  #stopOneWorker(): void {
+    const {
+      sim,
+      archive,
+      processes: [process],
+    } = this.#backups;
+    if (process === undefined || archive.workers === 1) return;
+    this.#endFaults();
+    process.kill(1 + this.#random.below(archive.workers));
+    for (let i = 0; i < 10; i++) {
+      this.#ask();
+      sim.pass(2_000);
+    }
+    this.#checkRestorable();
+    this.#problems.push(...this.#backups.checkLatestRestore());
+  }
+
   /** Deletes a namespace, or creates one, perhaps under a name that was used before, and perhaps while no backup is running. */
   #changeNamespaces(): void {
     const { sim, processes } = this.#backups;
     const name = `extra-${this.#random.below(2)}`;
     const find = () => sim.latestTopology.namespaces.find((each) => each.name === name)?.id;
     this.#endFaults();
-    if (this.#random.below(3) === 0) for (const process of [...processes, this.#half]) process.kill();
+    if (this.#random.below(3) === 0) for (const process of processes) process.kill();
     if (find() === undefined) {
       const regions =
         this.#random.below(3) === 0 ? { regions: [this.#backups.regionOf(this.#anyone())] } : {};
@@ -382,7 +411,7 @@ class Scenario {
     else if (what === 2) member.pause();
     else if (what === 3) sim.network.cut(this.#anyone(), this.#anyone());
     else if (what === 4) sim.network.slow(this.#anyone(), this.#anyone(), 3_000);
-    else if (what === 5) process?.kill();
+    else if (what === 5 || what === 25) process?.kill(this.#random.below(archive.workers + 1) || undefined);
     else if (what === 6) process?.blind.add(member.id);
     else if (what === 7) archive.isDown = true;
     else if (what === 8) feed.kill();
@@ -433,7 +462,7 @@ class Scenario {
     archive.isDown = false;
     sim.healAll();
     for (const { id } of topology.members) start(sim, sim.member(id), topology);
-    for (const process of [...processes, this.#half]) {
+    for (const process of processes) {
       process.blind.clear();
       if (regionNames(topology).includes(process.region) && !this.#stopped.has(process)) process.start();
     }
@@ -480,14 +509,16 @@ class Scenario {
 
   #testRestore(process: BackupProcess): string[] {
     const { sim, code } = this.#backups;
-    const spill = {
-      write: () => code.wait<number>(() => undefined),
-      read: () => code.wait<Uint8Array>(() => undefined),
-    };
+    const listings = this.#backups.restored().deps().catalog.streams;
     const problems: string[][] = [];
     code.runTask(
       code.runRestoreTest(
-        { ...process.depsOf(new ExternalProgram(sim, code)), regionName: process.region, spill },
+        {
+          ...process.depsOf(new ExternalProgram(sim, code)),
+          regionName: process.region,
+          listings,
+          spill: memorySpill(code),
+        },
         { first: 0, last: SLOTS - 1 },
       ),
       (outcome) =>

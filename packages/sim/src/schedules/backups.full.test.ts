@@ -9,7 +9,6 @@ import { BackupCluster } from "../scenarios/backups.ts";
 import { FAST_GC } from "../scenarios/tombstone-gc.ts";
 import { keysOnDisks } from "../scenarios/restore-steps.ts";
 import type { CoreCode } from "../environment/core-code.ts";
-import { BackupProcess } from "../workloads/backup-process.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
 const NO_REPAIR = { repairIntervalMs: 1e9, hintsMax: 0, readRepairsMax: 0 };
@@ -38,20 +37,6 @@ class BackupFixture extends BackupCluster {
     this.backup.start();
     this.sim.pass(FAST_GC.recordAgeMsMax);
     return this;
-  }
-
-  /** Like `begin`, with the slots divided between two workers. */
-  beginWorkers(): readonly [BackupProcess, BackupProcess] {
-    const workers = [
-      this.backup,
-      new BackupProcess(this.sim, this.code, this.archive, this.backup.region),
-    ] as const;
-    for (const [at, each] of workers.entries()) {
-      each.worker = { number: at + 1, count: workers.length };
-      each.start();
-    }
-    this.begin();
-    return workers;
   }
 
   /** Writes a key and waits, so that a restore can tell the write from the next. */
@@ -232,29 +217,6 @@ function killedBeforeUpload(code: CoreCode): readonly string[] {
   scene.archive.isDown = false;
   for (const member of scene.sim.members) member.kill();
   scene.heal();
-  return scene.checkWithoutGap();
-}
-
-/** One of two workers is down while the other reads and saves several segments. Then the members restart, and lose their cached pages. */
-function workerDown(code: CoreCode): readonly string[] {
-  const scene = new BackupFixture(code);
-  const [, stopped] = scene.beginWorkers();
-  stopped.kill();
-  scene.fill();
-  scene.fill();
-  for (const member of scene.sim.members) member.kill();
-  scene.heal();
-  stopped.start();
-  return scene.checkWithoutGap();
-}
-
-/** One of two workers is down for a moment, and then gets the pages that the other has read meanwhile. */
-function sharedPages(code: CoreCode): readonly string[] {
-  const scene = new BackupFixture(code);
-  const [, stopped] = scene.beginWorkers();
-  stopped.kill();
-  for (const key of ["a", "b", "c", "d"]) scene.put(key);
-  stopped.start();
   return scene.checkWithoutGap();
 }
 
@@ -466,8 +428,8 @@ testPlanted([
     bug: "the log has no lower bound",
     problem: /restored: a read returned a superseded version/,
     patches: [
-      patch(REPLAY, "Math.max(1, logFrom)", "1"),
-      patch(REPLAY, "stamp >= snapshot.logFromOf(storageKey)", "true"),
+      patch(REPLAY, "highStamp >= Math.max(1, logFrom)", "highStamp >= 1"),
+      patch(REPLAY, "stamp >= Math.max(source.logFrom, logFroms.get(source) ?? 0)", "true"),
     ],
     run: longOutage,
   },
@@ -512,27 +474,6 @@ testPlanted([
     problem: /the archive has an unnecessary gap/,
     patches: [patch("storage/journal/journaled-storage.ts", "deps.awaitsReaders", "false")],
     run: killedBeforeUpload,
-  },
-  {
-    bug: "a member releases segments that only the fastest worker has saved",
-    problem: /the archive has an unnecessary gap/,
-    patches: [
-      patch(
-        "backup/changes/reader-workers.ts",
-        "Math.min(...this.#workers.map(({ savedRound",
-        "Math.max(...this.#workers.map(({ savedRound",
-      ),
-    ],
-    run: workerDown,
-  },
-  {
-    bug: "a shared page has only the slots of the worker that has read it",
-    problem: /restored: a read missed an acknowledged write/,
-    patches: [
-      patch("backup/changes/journal-server.ts", "slots: ALL_SLOTS", "slots: this.slots"),
-      patch("backup/changes/journal-server.ts", "read(from, slots)", "read(from, (this.slots = slots))"),
-    ],
-    run: sharedPages,
   },
   {
     bug: "a restored directory continues its old journal",

@@ -492,8 +492,13 @@ testPlanted([
     bug: "a restore trusts the progress saved by an earlier trial restore",
     problem: /a restore left c different from the archive without reporting it/,
     patches: [
-      patch(RESTORE, "first === null ? null : parseNote(text)", "parseNote(text)"),
-      patch(RESTORE, "yield* this.#compare(earlier);", "return;"),
+      patch(RESTORE, "if (first === null) {", "if (parseNote(text) === null) {"),
+      patch(RESTORE, "yield* this.#compare(earlier);", ""),
+      patch(
+        RESTORE,
+        'yield* this.#scan(begun, isResumed, "writing", write);',
+        'if (begun.done < 1) yield* this.#scan(begun, isResumed, "writing", write);',
+      ),
     ],
     run: afterRestore((runs, scene) => {
       runs.empty();

@@ -11,7 +11,10 @@ import {
   type MemberId,
   type OutcomeCode,
   Prng,
-  SLOTS,
+  ALL_SLOTS,
+  type Share,
+  type Spill,
+  type SpillFile,
   type Task,
   WHOLE,
   copyBytes,
@@ -25,8 +28,6 @@ import type { SimCluster } from "../environment/sim-cluster.ts";
 import { ExternalProgram } from "./remote.ts";
 import { infoOf } from "../environment/topology.ts";
 
-const SHARDS = 2;
-
 export class MemoryArchive {
   readonly #code: CoreCode;
   readonly objects = new Map<string, { readonly header: Bytes; readonly body: Bytes }>();
@@ -37,8 +38,14 @@ export class MemoryArchive {
   /** The names of objects that fail their checksum. */
   readonly damaged = new Set<string>();
 
-  constructor(code: CoreCode) {
+  readonly workers: number;
+  /** More than the workers, so that a worker can have several. */
+  readonly shards: number;
+
+  constructor(code: CoreCode, workers = 1) {
     this.#code = code;
+    this.workers = workers;
+    this.shards = workers === 1 ? 2 : 4;
   }
 
   /** The archive as a program sees it. A request takes effect after `delay`, and is answered after another. */
@@ -59,7 +66,8 @@ export class MemoryArchive {
       return object;
     };
     return {
-      shards: SHARDS,
+      shards: this.shards,
+      workers: this.workers,
       put: (name, header, body) =>
         request(() => {
           if (this.isFull) throw new TaskError("ARCHIVE", "the archive is full");
@@ -67,25 +75,49 @@ export class MemoryArchive {
         }),
       header: (name) => request(() => get(name).header),
       body: (name) => request(() => get(name).body),
-      list: (prefix) => request(() => [...this.objects.keys()].filter((name) => name.startsWith(prefix))),
+      topLevel: () =>
+        request(() => [...new Set([...this.objects.keys()].map((name) => name.replace(/\/.*/, "/")))]),
+      walk: (folder, visit) =>
+        request(() =>
+          [...this.objects.keys()]
+            .filter((name) => name.startsWith(folder))
+            .sort()
+            .forEach(visit),
+        ),
       remove: (name) => request(() => void this.objects.delete(name)),
     };
   }
 }
 
+/** Temporary files in memory. The memory is so small that a few entries of the log fill it. */
+export function memorySpill({ wait }: CoreCode): Spill {
+  const atOnce = <Value>(value: Value): Task<Value> => wait((resume) => resume(value));
+  return {
+    memoryBytes: 2_000,
+    create() {
+      const pieces: Bytes[] = [];
+      return atOnce<SpillFile>({
+        append: (piece) => atOnce(void pieces.push(copyBytes(piece))),
+        read: () => atOnce(pieces.shift() ?? null),
+      });
+    },
+  };
+}
+
+/** `kvorum backup run` for one region, with all of the archive's workers. */
 export class BackupProcess {
   readonly #sim: SimCluster;
   readonly #code: CoreCode;
   readonly #archive: MemoryArchive;
   readonly #random: Prng;
   readonly region: string;
-  #remote: ExternalProgram | null = null;
-  #backup: Backup | null = null;
+  /** The latest process of each worker, by its number. */
+  readonly #workers = new Map<number, { readonly remote: ExternalProgram; readonly backup: Backup }>();
+  /** The workers that `start` leaves out. */
+  readonly absent = new Set<number>();
   /** Like `--keep` with `--yes`. If null, the process uses the archive's retention period. */
   keepMs: number | null = 3_600_000;
   everyMs = 1_000;
-  worker = WHOLE;
-  slots = { first: 0, last: SLOTS - 1 };
   /** Stands for the cluster's users, which the simulated members do not have. */
   users = new Uint8Array(0);
   /** Members whose journals the backup cannot reach. */
@@ -104,14 +136,25 @@ export class BackupProcess {
     this.region = region;
   }
 
-  /** The time until which the latest process has told the cluster that the backup is complete. */
-  get reportedMs(): number {
-    return this.#backup?.report().completeMs ?? 0;
+  /** For each worker, the time until which its latest process has told the cluster that the backup is complete. */
+  get reports(): number[] {
+    return this.#shares.map(({ number }) => this.#workers.get(number)?.backup.report().completeMs ?? 0);
   }
 
-  /** Starts a process, unless one runs or the archive is down. */
+  get reportedMs(): number {
+    return Math.min(...this.reports);
+  }
+
+  get #shares(): Share[] {
+    return this.#code.workersOn(WHOLE, this.#archive.workers);
+  }
+
+  /** Starts the workers that are not running, unless the archive is down. */
   start(): void {
-    if (this.#remote?.isAlive === true) return;
+    const due = this.#shares.filter(
+      ({ number }) => !this.absent.has(number) && this.#workers.get(number)?.remote.isAlive !== true,
+    );
+    if (due.length === 0) return;
     const listings: BackupCatalog[] = [];
     const archive = this.#archive.port(() => this.#code.wait((resume) => resume()));
     this.#code.runTask(
@@ -120,22 +163,25 @@ export class BackupProcess {
     );
     const [current] = listings.map((catalog) => this.#code.retentionOf(catalog));
     if (current === undefined) return;
-    const remote = (this.#remote = new ExternalProgram(this.#sim, this.#code));
-    const { region, slots } = this;
-    const backup = new this.#code.Backup({
-      ...this.depsOf(remote),
-      stream: { region, slots: this.#code.slotsOfWorker(this.worker, slots, SHARDS) },
-      worker: this.worker,
-      reader: `backup:simulated${slots.last - slots.first === SLOTS - 1 ? "" : `.${slots.first}-${slots.last}`}`,
-      retention: this.keepMs === null ? current : this.#code.changedRetention(current, this.keepMs),
-      everyMs: this.everyMs,
-    });
-    this.#backup = backup;
-    this.#code.runTask(backup.run(), () => (remote.isAlive = false));
+    for (const worker of due) {
+      const remote = new ExternalProgram(this.#sim, this.#code);
+      const backup = new this.#code.Backup({
+        ...this.depsOf(remote),
+        stream: { region: this.region, slots: this.#code.slotsOfWorker(worker, ALL_SLOTS, archive.shards) },
+        worker,
+        reader: "backup:simulated",
+        retention: this.keepMs === null ? current : this.#code.changedRetention(current, this.keepMs),
+        everyMs: this.everyMs,
+      });
+      this.#workers.set(worker.number, { remote, backup });
+      this.#code.runTask(backup.run(), () => (remote.isAlive = false));
+    }
   }
 
-  kill(): void {
-    if (this.#remote !== null) this.#remote.isAlive = false;
+  /** Kills one worker, or all of them. */
+  kill(worker?: number): void {
+    for (const [number, { remote }] of this.#workers)
+      if (number === (worker ?? number)) remote.isAlive = false;
   }
 
   depsOf(remote: ExternalProgram): { region: BackedUpRegion; archive: Archive; host: BackupHost } {

@@ -4,7 +4,7 @@ import {
   EMPTY_BYTES,
   type Omissions,
   type Prng,
-  type RestoreTarget,
+  type LeadDeps,
   type RestoredKey,
   type TargetNamespace,
   type Task,
@@ -46,9 +46,10 @@ export class MemoryTarget {
     this.#namespace = { id: ID, name: "default", policy };
   }
 
-  /** The cluster as one run sees it. The run is killed at its request number `killAt`; queued writes then arrive in part. */
-  port(nowMs: number, omissions: Omissions, killAt: number): RestoreTarget {
-    const { TaskError, wait } = this.#code;
+  /** The cluster as one process sees it. The process is killed at its request number `killAt`; queued writes then arrive in part. */
+  port(nowMs: number, omissions: Omissions, killAt: number, delay: () => Task): LeadDeps["target"] {
+    const { TaskError } = this.#code;
+    const random = this.#random;
     const queued: RestoredKey[] = [];
     let requests = 0;
     let refused = 0;
@@ -59,13 +60,14 @@ export class MemoryTarget {
       } else if (values.length === 0) this.keys.delete(keyText(key));
       else this.keys.set(keyText(key), values);
     };
-    const request = <Result>(run: () => Result): Task<Result> => {
-      if (requests++ < killAt) return wait((resume) => resume(run()));
+    function* request<Result>(run: () => Result): Task<Result> {
+      yield* delay();
+      if (requests++ < killAt) return run();
       for (const { key, values } of queued)
-        if (this.#random.below(2) === 0)
-          store({ key, values: values.slice(0, 1 + this.#random.below(values.length || 1)) });
+        if (random.below(2) === 0)
+          store({ key, values: values.slice(0, 1 + random.below(values.length || 1)) });
       throw new TaskError("KILLED", "the restore was killed");
-    };
+    }
     const flush = (): number => {
       for (const each of queued.splice(0)) store(each);
       return refused;

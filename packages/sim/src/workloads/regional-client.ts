@@ -8,7 +8,7 @@ import {
   QUORUM,
   type RestoreSelection,
   type RestoreTarget,
-  SLOTS,
+  ALL_SLOTS,
   type TargetAdmin,
   type Task,
   isActive,
@@ -118,27 +118,38 @@ export class RegionalClient {
 
   /** Restores everything through `region`. After `changesMax` changes of namespaces, the command is killed. */
   *restore(region: string, source: RestoreSource, changesMax = Infinity): Task {
-    const { Rebuild, Restore } = this.#code;
+    const { Rebuild, Restore, leadRestore, targetNamespaces } = this.#code;
     const { choice, omissions } = source;
+    const admin = this.#adminOf(region, changesMax);
     const rebuild = new Rebuild({
-      admin: this.#adminOf(region, changesMax),
+      admin,
       region,
       sources: choice.namespaces,
       existing: "change",
       omissions,
     });
     yield* rebuild.check(null);
-    const target = this.#targetOf(rebuild);
-    const everything = { into: null, prefix: EMPTY_BYTES, slots: { first: 0, last: SLOTS - 1 } };
-    yield* new Restore({
+    const target = {
+      ...this.#target(),
+      *namespaces() {
+        return targetNamespaces(yield* admin.topology(), region);
+      },
+      prepare: rebuild.prepare.bind(rebuild),
+    };
+    const deps = {
       ...source,
-      ...everything,
+      into: null,
+      prefix: EMPTY_BYTES,
+      slots: ALL_SLOTS,
       archiveId: "simulated",
       target,
-      noteEveryMs: 0,
-      keyText,
-      onProgress: () => undefined,
-    }).run();
+    };
+    const worker = new Restore({ ...deps, noteEveryMs: 0, keyText, onProgress: () => undefined });
+    yield* leadRestore({
+      ...deps,
+      workers: [worker],
+      machines: { isFirst: true, reach: () => this.#atOnce(null) },
+    });
   }
 
   *#retried<Result>(request: () => Task<Result>): Task<Result> {
@@ -171,12 +182,10 @@ export class RegionalClient {
     };
   }
 
-  #targetOf(rebuild: Pick<RestoreTarget, "namespaces" | "prepare">): RestoreTarget {
+  #target(): Omit<RestoreTarget, "namespaces"> {
     const write: RegionalClient["write"] = (...request) => this.#retried(() => this.write(...request));
     return {
       nowMs: () => this.#sim.member(1).process?.api?.nowMs() ?? 0,
-      namespaces: () => rebuild.namespaces(),
-      prepare: (source, name) => rebuild.prepare(source, name),
       export: (request, { region = "" }) =>
         this.#retried(() => this.at(region, ({ changes }) => changes.export(request))),
       *write({ id, region = "" }, keys) {
