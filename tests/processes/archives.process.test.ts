@@ -54,7 +54,8 @@ test("invalid objects, keys, times, and targets are reported, and no incorrect d
   const bad = site.sandbox.path("bad");
   const namesIn = (folder: string): string[] => {
     const path = join(bad, `region-1.0-${LAST_SLOT}`, folder);
-    return readdirSync(path)
+    return readdirSync(path, { recursive: true, encoding: "utf8" })
+      .filter((name) => name.includes("-"))
       .toSorted()
       .map((name) => join(path, name));
   };

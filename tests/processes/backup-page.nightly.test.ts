@@ -109,6 +109,8 @@ test("backup, restore, undo, import, export and feed", needs("redis-server", "re
   await consumed.stop();
   expect(errorOutputOf(await site.begin("feed search --drop").ended, 4)).toContain("would never receive");
   await reader.run("--drop");
+  reader.substitutions.set("/mnt/large", site.sandbox.path("large"));
+  await reader.begin("--workers 4").says("worker 4 of 4: the backup is complete");
   expect(reader.left).toEqual([]);
 });
 

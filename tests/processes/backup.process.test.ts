@@ -70,18 +70,14 @@ test("a backup survives kills, membership changes, and an archive outage, and re
 
   const target = await Site.start("--members", IS_NIGHTLY ? "5" : "2");
   const reader = await target.client(2);
-  const interrupted = target.begin(`restore --from ${archive} --at ${late} --slots 0-8191`);
+  const interrupted = target.begin(`restore --from ${archive} --at ${late} --workers 2`);
   // Poll single keys, not KEYS: on a busy machine, a scan of all keys can exceed its time limit.
   const samples = Array.from({ length: 20 }, (_, at) => `old:${100 + at}`);
   await until("the restore has begun", async () =>
     (await Promise.all(samples.map((key) => reader.exists(key)))).includes(1),
   );
   await interrupted.stop("SIGKILL");
-  await Promise.all(
-    ["0-8191", "8192-16383"].map((slots) =>
-      target.run(`restore --from ${archive} --at ${late} --slots ${slots}`),
-    ),
-  );
+  await target.run(`restore --from ${archive} --at ${late} --workers 2`);
   expect(await target.contents(2)).toEqual(later);
   await target.run(`restore --from ${archive} --at ${early} --into earlier`);
   expect(await target.contents(1, "earlier")).toEqual(earlier);
