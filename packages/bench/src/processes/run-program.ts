@@ -3,7 +3,7 @@ import { execFile, spawnSync } from "node:child_process";
 import { BenchFailure } from "./failure.ts";
 
 /** Resolves to the standard output. Rejects with the end of the output unless the program exits with code 0. */
-export function runProgram(program: string, words: readonly string[]): Promise<string> {
+export function runProgram(program: string, words: readonly string[], onSpawned?: (pid: number) => void): Promise<string> {
   return new Promise((resolve, reject) => {
     const child = execFile(program, words, { maxBuffer: Infinity }, (error, out, err) => {
       process.off("exit", end);
@@ -14,6 +14,7 @@ export function runProgram(program: string, words: readonly string[]): Promise<s
     // Kill the child when this process exits. A tool that keeps running after Ctrl-C would otherwise be left behind.
     const end = () => child.kill("SIGKILL");
     process.once("exit", end);
+    if (child.pid !== undefined) onSpawned?.(child.pid);
   });
 }
 

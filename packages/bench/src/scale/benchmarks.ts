@@ -14,6 +14,7 @@ import { allAnswer, askAdmin, haveMetAll } from "../systems/ask.ts";
 import { backupCost, backupMemory, backupWorkers } from "./backup.ts";
 import { hoursFrom, loadOf, MB, PER_SECOND, rowBytes, type ScaleBenchmark } from "./cost.ts";
 import { large } from "./large.ts";
+import { restoreWithWorkers } from "./restore.ts";
 import { ScaleCluster } from "./scale-cluster.ts";
 
 /** The start after `kill -9`. `allTagged` of the keys share one slot. */
@@ -136,4 +137,5 @@ export const SCALE_BENCHMARKS: Readonly<Record<string, ScaleBenchmark>> = {
   "backup-cost": backupCost,
   "backup-workers": backupWorkers,
   "backup-memory": backupMemory,
+  restore: restoreWithWorkers,
 };

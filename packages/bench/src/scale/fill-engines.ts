@@ -5,13 +5,15 @@ import { join } from "node:path";
 import { SLOTS, treeSpace, type Bytes, type EngineError, type EngineHandler } from "@kvorum/core";
 import { loadNativeChecksums, openRocksEngine, type RocksEngine } from "@kvorum/server/parts";
 import { keyName } from "../open-loop/key-chooser.ts";
-import { filledRow, keyOfName } from "./filled-rows.ts";
+import { distinctValue, filledRow, keyOfName } from "./filled-rows.ts";
 
 export interface Fill {
   readonly keys: number;
   readonly valueBytes: number;
   /** How many of the keys have the hash tag `TAG`, and thus one slot. The others have the names that the load driver uses. */
   readonly tagged?: number;
+  /** Whether each key gets its own `distinctValue`. Otherwise, all values are equal. */
+  readonly areDistinct?: boolean;
 }
 
 const TAG = "{large}";
@@ -53,7 +55,7 @@ export function atAll(
 }
 
 /** Deletes the members' hash trees too, so that their next start builds them from the records. */
-export function fillEngines(dirs: readonly string[], { keys, valueBytes, tagged = 0 }: Fill): Promise<void> {
+export function fillEngines(dirs: readonly string[], { keys, valueBytes, tagged = 0, areDistinct = false }: Fill): Promise<void> {
   const nameOf = (index: number): Bytes =>
     Buffer.from(index < keys - tagged ? keyName(index) : `${TAG}${index}`);
   const value = new Uint8Array(valueBytes).fill(120);
@@ -68,7 +70,7 @@ export function fillEngines(dirs: readonly string[], { keys, valueBytes, tagged 
       const [first = 0] = batch;
       const { record } = filledRow(nameOf(first), first, value);
       const names = Array.from(batch, (index) => keyOfName(nameOf(index)));
-      const records = names.map(() => record);
+      const records = Array.from(batch, (index) => areDistinct ? filledRow(nameOf(index), index, distinctValue(index, valueBytes)).record : record);
       await writing;
       writing = atAll(engines, (engine, handler) => engine.write(names, records, handler, 0));
     }

@@ -1,4 +1,5 @@
 /** Generates the records with which engines are filled before their members start. */
+import { randomBytes } from "node:crypto";
 import { recordKey, slotOf, type Bytes } from "@kvorum/core";
 import { contextWith, encodeSingle } from "@kvorum/core/parts";
 
@@ -21,6 +22,16 @@ export function filledRow(name: Bytes, index: number, value: Bytes): { key: Byte
     value,
   );
   return { key: keyOfName(name), record };
+}
+
+const NOISE = randomBytes(16 * 1024 * 1024);
+
+/** A value that cannot be compressed, and that differs from that of every other number. */
+export function distinctValue(number: number, bytes: number): Buffer {
+  const from = (number * 1_009) % (NOISE.length - bytes);
+  const value = Buffer.from(NOISE.subarray(from, from + bytes));
+  value.writeUInt32BE(number);
+  return value;
 }
 
 export function keyOfName(name: Bytes): Bytes {
