@@ -27,8 +27,12 @@ test("workers back up and restore every key, and one that is killed or never sta
   await site.fill(1, 300);
   const first = site.begin(`${RUN} --workers 4 --machine 1/2`);
   for (const number of [1, 2]) await first.says(`worker ${number} of 4: the backup is complete`);
-  expect(errorOutputOf(await site.begin("restore --from archive --at latest --into copy").ended, 4)).toContain("it lacks data from workers 3 to 4 of 4");
-  expect(errorOutputOf(await site.begin(`${RUN} --workers 2`).ended, 2)).toContain("was created with --workers 4");
+  expect(
+    errorOutputOf(await site.begin("restore --from archive --at latest --into copy").ended, 4),
+  ).toContain("it lacks data from workers 3 to 4 of 4");
+  expect(errorOutputOf(await site.begin(`${RUN} --workers 2`).ended, 2)).toContain(
+    "was created with --workers 4",
+  );
 
   const second = site.begin(`${RUN} --machine 2/2`);
   await second.says("worker 4 of 4: the backup is complete");
@@ -44,8 +48,12 @@ test("workers back up and restore every key, and one that is killed or never sta
   await Promise.all([first, second].map((backup) => backup.stop("SIGKILL")));
   await until("the workers have ended with their parents", () => orphans.every(hasEnded));
 
-  const objectsRead = async (options: string) => (JSON.parse(await site.run(`backup verify --from archive --json ${options}`)) as { objects: number }).objects;
-  expect((await objectsRead("--workers 3 --machine 1/2")) + (await objectsRead("--workers 3 --machine 2/2"))).toBe(await objectsRead("--workers 1"));
+  const objectsRead = async (options: string) =>
+    (JSON.parse(await site.run(`backup verify --from archive --json ${options}`)) as { objects: number })
+      .objects;
+  expect(
+    (await objectsRead("--workers 3 --machine 1/2")) + (await objectsRead("--workers 3 --machine 2/2")),
+  ).toBe(await objectsRead("--workers 1"));
 
   // The second of two workers waits forever for a snapshot that is replaced by a named pipe, and is killed there.
   const restore = `restore --from archive --at ${from} --into copy --workers 2`;
@@ -56,16 +64,27 @@ test("workers back up and restore every key, and one that is killed or never sta
   const interrupted = site.begin(restore);
   await interrupted.says("restoring default");
   const client = await site.client(1);
-  await until("the restore has begun to write", async () => (await client.call("KV.USE", "copy").catch(() => null)) !== null && (await client.dbsize()) > 0);
+  await until(
+    "the restore has begun to write",
+    async () =>
+      (await client.call("KV.USE", "copy").catch(() => null)) !== null && (await client.dbsize()) > 0,
+  );
   killNow(workersOf(interrupted)[1] ?? expect.unreachable());
-  expect(errorOutputOf(await interrupted.ended, INCOMPLETE)).toMatch(/worker 2 of 2 was killed.*run the same command again/s);
+  expect(errorOutputOf(await interrupted.ended, INCOMPLETE)).toMatch(
+    /worker 2 of 2 was killed.*run the same command again/s,
+  );
   rmSync(object);
   renameSync(aside, object);
 
   const alone = site.begin(`${restore} --machine 1/2`);
   await alone.says("waiting for worker 2 of 2 (--machine 2/2)");
-  await site.sandbox.clock.fastForwardUntil("the first machine gives up", () => alone.child.exitCode !== null);
-  expect(errorOutputOf(await alone.ended, INCOMPLETE)).toContain("worker 2 of 2 (--machine 2/2) did not run this command");
+  await site.sandbox.clock.fastForwardUntil(
+    "the first machine gives up",
+    () => alone.child.exitCode !== null,
+  );
+  expect(errorOutputOf(await alone.ended, INCOMPLETE)).toContain(
+    "worker 2 of 2 (--machine 2/2) did not run this command",
+  );
   await Promise.all(["1/2", "2/2"].map((machine) => site.run(`${restore} --machine ${machine}`)));
   expect(await site.contents(1, "copy")).toEqual(before);
 });

@@ -144,7 +144,10 @@ test("users are restored, lost siblings are reported, and the archive needs no a
 
   // With this name, a restore would skip the chunk as empty.
   const log = join(archive, "region-1.0-16383", "log");
-  const chunk = readdirSync(log, { recursive: true, encoding: "utf8" }).sort().findLast((name) => name.includes("/") && !/-0-0-\d+$/.test(name)) ?? "";
+  const chunk =
+    readdirSync(log, { recursive: true, encoding: "utf8" })
+      .sort()
+      .findLast((name) => name.includes("/") && !/-0-0-\d+$/.test(name)) ?? "";
   renameSync(join(log, chunk), join(log, chunk.replace(/-\d+-\d+(-\d+)$/, "-0-0$1")));
   expect(errorOutputOf(await target.begin(`${restore} --into renamed`).ended, 4)).toMatch(
     "not written by a backup",

@@ -3,7 +3,11 @@ import { execFile, spawnSync } from "node:child_process";
 import { BenchFailure } from "./failure.ts";
 
 /** Resolves to the standard output. Rejects with the end of the output unless the program exits with code 0. */
-export function runProgram(program: string, words: readonly string[], onSpawned?: (pid: number) => void): Promise<string> {
+export function runProgram(
+  program: string,
+  words: readonly string[],
+  onSpawned?: (pid: number) => void,
+): Promise<string> {
   return new Promise((resolve, reject) => {
     const child = execFile(program, words, { maxBuffer: Infinity }, (error, out, err) => {
       process.off("exit", end);

@@ -55,7 +55,10 @@ export function atAll(
 }
 
 /** Deletes the members' hash trees too, so that their next start builds them from the records. */
-export function fillEngines(dirs: readonly string[], { keys, valueBytes, tagged = 0, areDistinct = false }: Fill): Promise<void> {
+export function fillEngines(
+  dirs: readonly string[],
+  { keys, valueBytes, tagged = 0, areDistinct = false }: Fill,
+): Promise<void> {
   const nameOf = (index: number): Bytes =>
     Buffer.from(index < keys - tagged ? keyName(index) : `${TAG}${index}`);
   const value = new Uint8Array(valueBytes).fill(120);
@@ -70,7 +73,9 @@ export function fillEngines(dirs: readonly string[], { keys, valueBytes, tagged 
       const [first = 0] = batch;
       const { record } = filledRow(nameOf(first), first, value);
       const names = Array.from(batch, (index) => keyOfName(nameOf(index)));
-      const records = Array.from(batch, (index) => areDistinct ? filledRow(nameOf(index), index, distinctValue(index, valueBytes)).record : record);
+      const records = Array.from(batch, (index) =>
+        areDistinct ? filledRow(nameOf(index), index, distinctValue(index, valueBytes)).record : record,
+      );
       await writing;
       writing = atAll(engines, (engine, handler) => engine.write(names, records, handler, 0));
     }

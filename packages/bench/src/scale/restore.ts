@@ -58,7 +58,9 @@ class Writer {
 
   async #run(): Promise<void> {
     while (this.#isRunning) {
-      const indexes = Array.from({ length: WRITES_PER_SECOND / 10 }, () => Math.floor(Math.random() * this.#keys));
+      const indexes = Array.from({ length: WRITES_PER_SECOND / 10 }, () =>
+        Math.floor(Math.random() * this.#keys),
+      );
       await Promise.all([pause(100), ...[...new Set(indexes)].map((index) => this.#write(index))]);
     }
   }
@@ -66,7 +68,9 @@ class Writer {
   #write(index: number): Promise<unknown> {
     const number = ++this.#next % 10 === 0 ? null : this.#next;
     this.changed.set(index, number);
-    return number === null ? this.#client.del(keyName(index)) : this.#client.set(keyName(index), distinctValue(number, VALUE_BYTES));
+    return number === null
+      ? this.#client.del(keyName(index))
+      : this.#client.set(keyName(index), distinctValue(number, VALUE_BYTES));
   }
 }
 
@@ -82,7 +86,10 @@ class Usage {
   }
 
   get workers(): number[] {
-    return readFileSync(`/proc/${this.#parent}/task/${this.#parent}/children`, "utf8").split(" ").filter(Boolean).map(Number);
+    return readFileSync(`/proc/${this.#parent}/task/${this.#parent}/children`, "utf8")
+      .split(" ")
+      .filter(Boolean)
+      .map(Number);
   }
 
   end(keys: number, seconds: number): string {
@@ -108,7 +115,11 @@ function commandOf({ cluster }: ScaleCluster, ...words: string[]): string[] {
   return [CHECKOUT_LAUNCHER, ...words, "--workers", WORKERS, "--server", `127.0.0.1:${cluster.port(0)}`];
 }
 
-async function wrongKeys(client: Redis, keys: number, changed: ReadonlyMap<number, number | null>): Promise<number> {
+async function wrongKeys(
+  client: Redis,
+  keys: number,
+  changed: ReadonlyMap<number, number | null>,
+): Promise<number> {
   let [wrong, next] = [0, 0];
   const check = async (): Promise<void> => {
     while (next < keys) {
@@ -118,7 +129,10 @@ async function wrongKeys(client: Redis, keys: number, changed: ReadonlyMap<numbe
         const [error, found] = replies?.[at] ?? [];
         if (error instanceof Error) throw error;
         const number = changed.has(index) ? (changed.get(index) ?? null) : index;
-        const isRight = number === null ? found === null : Buffer.isBuffer(found) && found.equals(distinctValue(number, VALUE_BYTES));
+        const isRight =
+          number === null
+            ? found === null
+            : Buffer.isBuffer(found) && found.equals(distinctValue(number, VALUE_BYTES));
         if (!isRight) wrong++;
       }
     }
@@ -137,12 +151,17 @@ export const restoreWithWorkers: ScaleBenchmark = async (resources, share, repor
   const [archive, keyFile] = [resources.make("archive"), `${resources.make("keys")}/backup.key`];
   await runProgram(process.execPath, [CHECKOUT_LAUNCHER, "backup", "key", keyFile]);
   const writer = new Writer(await clientOf(resources, source.cluster.port(1)), keys);
-  const untilBackedUp = (nowMs = Date.now()) => source.until(0, ({ backups }) => backups.some(({ completeMs }) => completeMs > nowMs));
+  const untilBackedUp = (nowMs = Date.now()) =>
+    source.until(0, ({ backups }) => backups.some(({ completeMs }) => completeMs > nowMs));
   const perKey = (us: number): string => `; members: ${grouped(us / keys)} µs per key`;
 
   writer.start();
   let [startMs, beforeUs] = [performance.now(), source.cpuUs(...source.indexes)];
-  const backup = resources.spawn("backup", process.execPath, commandOf(source, "backup", "run", "--to", archive, "--identity", keyFile));
+  const backup = resources.spawn(
+    "backup",
+    process.execPath,
+    commandOf(source, "backup", "run", "--to", archive, "--identity", keyFile),
+  );
   const backupUsage = new Usage(backup.pid);
   await pause(10_000 + share * 50_000);
   const [, victim] = backupUsage.workers;
@@ -150,7 +169,11 @@ export const restoreWithWorkers: ScaleBenchmark = async (resources, share, repor
   killNow(victim);
   await untilBackedUp();
   const backupCost = backupUsage.end(keys, (performance.now() - startMs) / 1_000);
-  report("first backup of 3 members, one worker killed", size, backupCost + perKey(source.cpuUs(...source.indexes) - beforeUs));
+  report(
+    "first backup of 3 members, one worker killed",
+    size,
+    backupCost + perKey(source.cpuUs(...source.indexes) - beforeUs),
+  );
 
   await pause(10_000);
   await writer.stop();
@@ -164,16 +187,33 @@ export const restoreWithWorkers: ScaleBenchmark = async (resources, share, repor
 
   const target = await ScaleCluster.start(resources, { name: "target", members: 1 });
   [startMs, beforeUs] = [performance.now(), target.cpuUs(0)];
-  const words = commandOf(target, "restore", "--from", archive, "--identity", keyFile, "--at", new Date(instantMs).toISOString());
+  const words = commandOf(
+    target,
+    "restore",
+    "--from",
+    archive,
+    "--identity",
+    keyFile,
+    "--at",
+    new Date(instantMs).toISOString(),
+  );
   let restoreUsage: Usage | undefined;
   const output = await runProgram(process.execPath, words, (pid) => (restoreUsage = new Usage(pid)));
   const restoreCost = restoreUsage?.end(keys, (performance.now() - startMs) / 1_000);
   report("restore into 1 member", size, `${restoreCost}${perKey(target.cpuUs(0) - beforeUs)}`);
 
   // The keys that a restore writes all come from the archive, so their number shows that the target has no others.
-  const extra = Number(/restored (\d+)/.exec(output)?.[1]) - keys + [...expected.values()].filter((number) => number === null).length;
+  const extra =
+    Number(/restored (\d+)/.exec(output)?.[1]) -
+    keys +
+    [...expected.values()].filter((number) => number === null).length;
   const wrong = await wrongKeys(await clientOf(resources, target.cluster.port(0)), keys, expected);
-  if (wrong > 0 || extra !== 0) throw new BenchFailure("WRONG", `after the restore, ${wrong} keys are wrong, and ${extra} are too many`);
+  if (wrong > 0 || extra !== 0)
+    throw new BenchFailure("WRONG", `after the restore, ${wrong} keys are wrong, and ${extra} are too many`);
   const later = [...writer.changed].filter(([index, number]) => expected.get(index) !== number).length;
-  report("restored keys", size, `all ${grouped(keys)} right; ${grouped(expected.size)} had changed before the instant, and ${grouped(later)} after it`);
+  report(
+    "restored keys",
+    size,
+    `all ${grouped(keys)} right; ${grouped(expected.size)} had changed before the instant, and ${grouped(later)} after it`,
+  );
 };
