@@ -57,7 +57,9 @@ test("a feed has only the keys of its pattern and slots, and is not read from an
 
 test("a feed page ends after a megabyte or before an unreadable key, and the next read reports that key as an error", () => {
   const { cluster, read } = withFeed();
-  for (const key of ["a", "b", "c", "damaged"]) cluster.set(1, key, key.padEnd(600_000));
+  // The small values come first, so that one page of the journal names all keys.
+  for (const bytes of [10, 600_000])
+    for (const key of ["a", "b", "c", "damaged"]) cluster.set(1, key, key.padEnd(bytes));
   for (const member of cluster.members) member.corrupt("damaged");
   cluster.restart(1, 2, 3);
   const first = read(null);
