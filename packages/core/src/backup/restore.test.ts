@@ -148,6 +148,23 @@ test("a repeated restore recognizes its own join of records that no member has s
   expect(() => restored({ ...setting, stored: [made(1, "x z")] })).toThrow("a client has written b");
 });
 
+test.each([1, 2])(
+  "a repeated restore finds its keys if batches end within a slot, and the target's namespace has the ID %i",
+  (id) => {
+    // A key that ends in 2 is in the second namespace.
+    const inNamespace = (ending: number) =>
+      ["{a}x", "{a}y", "{a}z"].map((key) => written(2_000, `${key}${ending}`, "v"));
+    const archived = inNamespace(3 - id);
+    const stored = archived.map((change) => ({ ...change, storageKey: change.storageKey.with(4, id) }));
+    const setting = {
+      archive: archiveOf(archived),
+      namespaces: [namespace({ id: 3 - id })],
+      existing: [namespace({ id })],
+    };
+    expect(restored({ ...after(1), ...setting, stored })).toMatchObject({ present: 3, writes: [] });
+  },
+);
+
 test("the target is read page by page, no further than needed, and for all namespaces together", () => {
   const asked: number[] = [];
   const read = (request: ExportRequest) => {

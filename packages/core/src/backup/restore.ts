@@ -7,7 +7,7 @@
  * anyone else has added, changed or deleted a key. It then writes every key that the target lacks, regardless of the note.
  */
 import { assert } from "../base/assert.ts";
-import { type Bytes, EMPTY_BYTES, bytesEqual } from "../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES, bytesEqual, copyBytes } from "../base/bytes.ts";
 import { digest16 } from "../base/hash.ts";
 import { type Task, TaskError } from "../base/task.ts";
 import { hex, latin1Decode, utf8Encode } from "../base/utf8.ts";
@@ -15,7 +15,16 @@ import type { ExportPage, ExportRequest } from "./changes/export-page.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
 import type { Row } from "../ports/storage.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
-import { keyOfRecordKey, namespaceOfRecordKey, slotOfRecordKey, slotStart } from "../storage/keyspace.ts";
+import {
+  bucketStart,
+  hashOfRecordKey,
+  isRecordKey,
+  namespaceEnd,
+  keyOfRecordKey,
+  namespaceOfRecordKey,
+  slotOfRecordKey,
+  slotStart,
+} from "../storage/keyspace.ts";
 import type { Version } from "../algorithms/version/dot.ts";
 import type { Archive } from "./archive.ts";
 import { type BackupCatalog, endMsOf } from "./catalog.ts";
@@ -246,10 +255,7 @@ export class Restore {
     const groups = groupsOf(catalog, ids, { fromMs: instants[0] ?? 0, toMs: instant });
     let done = 0;
     for (const [at, namespaces] of groups.entries()) {
-      const reader = readerOf(
-        this.#deps,
-        namespaces.flatMap((id) => this.#targets.get(id) ?? []),
-      );
+      const reader = this.#readerOf(namespaces);
       const pairsOf = (replayed: Replayed): Task<Pair[]> => this.#pairsOf(replayed, reader, isResumed, phase);
       const options = {
         namespaces,
@@ -341,6 +347,25 @@ export class Restore {
     return pairs;
   }
 
+  /**
+   * Reads the target up to a storage key of the archive. A batch can end within a slot, where keys are ordered by namespace, and the
+   * target's namespaces have other IDs, perhaps in another order. So each is read on its own.
+   */
+  #readerOf(sourceIds: readonly number[]): Pick<TargetReader, "next"> {
+    const readers = [...this.#targets]
+      .filter(([sourceId]) => sourceIds.includes(sourceId))
+      .map(([sourceId, namespace]) => ({ sourceId, namespace, reader: readerOf(this.#deps, [namespace]) }));
+    return {
+      *next(end) {
+        for (const { sourceId, namespace, reader } of readers) {
+          const rows = yield* reader.next(translated(end, sourceId, namespace.id));
+          if (rows !== null) return rows;
+        }
+        return null;
+      },
+    };
+  }
+
   #accepts(storageKey: Bytes): boolean {
     return hasPrefix(storageKey, this.#deps.prefix);
   }
@@ -395,6 +420,17 @@ function readerOf(
       return null;
     },
   };
+}
+
+/** The bound among the keys of `targetId` that corresponds to the bound `end` among those of `sourceId`. */
+function translated(end: Bytes, sourceId: number, targetId: number): Bytes {
+  if (!isRecordKey(end)) return end;
+  const [slot, endId] = [slotOfRecordKey(end), namespaceOfRecordKey(end)];
+  if (sourceId !== endId)
+    return sourceId < endId ? namespaceEnd(slot, targetId) : bucketStart(slot, targetId, 0);
+  const bound = copyBytes(end);
+  bound.set(bucketStart(slot, targetId, hashOfRecordKey(end)));
+  return bound;
 }
 
 /** The namespaces of one region are read together. A `strong` one is read alone, because only then are its deciding regions asked. */
