@@ -13,7 +13,7 @@ const CONNECTING = ["ping", "info", "client|setname", "client|setinfo", "acl|who
 const MONITORING = new Set([
   ...CONNECTING,
   ...admin("status", "members", "namespaces", "regions", "deciders", "advice", "moves", "ring"),
-  ...admin("partitions", "exchanges", "hints", "compaction", "restart-safe"),
+  ...admin("partitions", "own-advice", "exchanges", "hints", "compaction", "restart-safe"),
   ...admin("overview", "member-report", "history"),
   "cluster|info",
   "config|get",
