@@ -2,16 +2,7 @@
 import { existsSync } from "node:fs";
 import { eventually, until } from "@kvorum/testkit";
 import { expect, test } from "vitest";
-import {
-  COMPLETE,
-  FEW_SLOTS,
-  RUN,
-  RUN_FEW_SLOTS,
-  Site,
-  errorOutputOf,
-  inFewSlots,
-  quietInstant,
-} from "./site.fixture.ts";
+import { COMPLETE, FEW_SLOTS, RUN, Site, errorOutputOf, inFewSlots, quietInstant } from "./site.fixture.ts";
 
 const KEY = inFewSlots("cart");
 const RESTORE = `restore --from archive ${FEW_SLOTS}`;
@@ -21,7 +12,7 @@ test("an undo writes the newest value after each change of policy, and names nam
   const names = ["siblings-strong", "siblings-merge", "lww-strong", "lww-merge"];
   for (const name of [...names, "gone", "reused"])
     await site.run(`namespace create ${name} --policy ${name.startsWith("lww") ? "lww" : "siblings"}`);
-  const backup = site.begin(RUN_FEW_SLOTS);
+  const backup = site.begin(RUN);
   await backup.says(COMPLETE);
   const clients = await Promise.all(names.map((name) => site.client(1, name)));
   for (const [at, client] of clients.entries()) {
@@ -52,7 +43,7 @@ test("an undo writes the newest value after each change of policy, and names nam
   await (await site.client(1, "brief")).set(KEY, "unseen");
   const during = await quietInstant();
   await site.run("namespace delete brief --yes");
-  site.begin(RUN_FEW_SLOTS);
+  site.begin(RUN);
   await site.backedUp(1);
   const restored = await site.begin(`${RESTORE} --at ${during} --namespace brief --into found`).ended;
   expect(errorOutputOf(restored, 6)).toContain("namespace brief");

@@ -4,16 +4,7 @@ import { basename, join } from "node:path";
 import { slotOf } from "@kvorum/core";
 import { until } from "@kvorum/testkit";
 import { expect, test } from "vitest";
-import {
-  COMPLETE,
-  FEW_SLOTS,
-  LAST_SLOT,
-  RUN,
-  RUN_FEW_SLOTS,
-  Site,
-  errorOutputOf,
-  quietInstant,
-} from "./site.fixture.ts";
+import { COMPLETE, FEW_SLOTS, LAST_SLOT, RUN, Site, errorOutputOf, quietInstant } from "./site.fixture.ts";
 
 test("undo and history preserve value types, even when the bytes are identical", async () => {
   const site = await Site.start("--members", "1");
@@ -45,7 +36,7 @@ test("invalid objects, keys, times, and targets are reported, and no incorrect d
   await client.mset(keys.flatMap((key) => [key, key]));
   await site.run("backup key right.key");
   await site.run("backup key wrong.key");
-  const backup = site.begin(`${RUN_FEW_SLOTS} --identity right.key.writer`);
+  const backup = site.begin(`${RUN} --identity right.key.writer`);
   await backup.says(COMPLETE);
   await client.mset(keys.slice(0, 2).flatMap((key) => [key, "secret"]));
   const [instant, right] = [await quietInstant(), await site.contents(1)];
@@ -53,7 +44,7 @@ test("invalid objects, keys, times, and targets are reported, and no incorrect d
   await backup.stop();
   const bad = site.sandbox.path("bad");
   const namesIn = (folder: string): string[] => {
-    const path = join(bad, `region-1.0-${LAST_SLOT}`, folder);
+    const path = join(bad, "region-1.0-16383", folder);
     return readdirSync(path, { recursive: true, encoding: "utf8" })
       .filter((name) => name.includes("-"))
       .toSorted()
@@ -121,9 +112,9 @@ test("write access to an archive is not enough to bring back a deleted user", as
   const client = await site.client(1);
   await client.call("ACL", "SETUSER", "mallory", "on", ">secret", "+@all");
   await site.run("backup key key");
-  const backup = site.begin(`${RUN_FEW_SLOTS} --identity key.writer`);
+  const backup = site.begin(`${RUN} --identity key.writer`);
   await backup.says(COMPLETE);
-  const folder = site.sandbox.path(`archive/region-1.0-${LAST_SLOT}/users`);
+  const folder = site.sandbox.path("archive/region-1.0-16383/users");
   const lists = (): string[] => readdirSync(folder).filter((name) => !name.startsWith("."));
   await client.call("ACL", "DELUSER", "mallory");
   await until("the second user list is stored", () => lists().length === 2);
@@ -148,18 +139,18 @@ test("write access to an archive is not enough to bring back a deleted user", as
     expect(await client.call("ACL", "USERS")).toEqual(["default"]);
   }
   expect(errorOutputOf(await site.begin(`backup log ${source}`).ended, 4)).toContain(named);
-  await site.begin(`${RUN_FEW_SLOTS} --identity key.writer`).says("(authentication failed)");
+  await site.begin(`${RUN} --identity key.writer`).says("(authentication failed)");
 });
 
 test("a restore into a new cluster restores the namespace settings, and only --yes shortens retention or unregisters a backup", async () => {
   const source = await Site.start("--members", "1");
   await source.run("namespace set default --multi-key batch");
   await source.run("namespace create cache --database 1");
-  const backup = source.begin(`${RUN_FEW_SLOTS} --keep 90d`);
+  const backup = source.begin(`${RUN} --keep 90d`);
   await backup.says(COMPLETE);
-  const shorter = `${RUN_FEW_SLOTS} --keep 30d`;
+  const shorter = `${RUN} --keep 30d`;
   expect(errorOutputOf(await source.begin(shorter).ended, 4)).toContain("shortened from 90d to 30d");
-  const plain = source.begin(RUN_FEW_SLOTS);
+  const plain = source.begin(RUN);
   await plain.says("keeps 90d of history");
   await plain.stop();
   const confirmed = source.begin(`${shorter} --yes`);

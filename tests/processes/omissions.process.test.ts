@@ -10,7 +10,6 @@ import {
   COMPLETE,
   FEW_SLOTS,
   RUN,
-  RUN_FEW_SLOTS,
   Site,
   clientAt,
   errorOutputOf,
@@ -30,7 +29,7 @@ async function fill(client: Redis, prefix: string, count: number, value = "old")
 test("a repeated restore takes the newest state, and never undoes what a client has done", async () => {
   const site = await Site.start("--members", "1", "--allow-flush");
   const source = await site.client(1);
-  await site.begin(RUN_FEW_SLOTS).says(COMPLETE);
+  await site.begin(RUN).says(COMPLETE);
   await fill(source, "first", 20);
   await site.backedUp(1);
   const restore = `restore ${FEW_SLOTS} --from archive --at latest --into copy`;
@@ -90,7 +89,7 @@ if (IS_NIGHTLY)
 if (IS_NIGHTLY)
   test("a backup that is given servers of two regions stays with its region during an outage, which status and the console report", async () => {
     const site = await Site.start("--regions", "2", "--namespace", "default:siblings", "--members", "1");
-    const run = `${RUN_FEW_SLOTS} --server 127.0.0.1:${site.base + 2},127.0.0.1:${site.base + 1}`;
+    const run = `${RUN} --server 127.0.0.1:${site.base + 2},127.0.0.1:${site.base + 1}`;
     const backup = site.begin(run);
     await backup.says("is archiving region region-2");
     await backup.says(COMPLETE);

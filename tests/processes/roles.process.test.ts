@@ -1,7 +1,7 @@
 /** Tests that each predefined role can do its job with the real commands, and that exports and restores reach the audit log. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { COMPLETE, FEW_SLOTS, RUN_FEW_SLOTS, Site, errorOutputOf, inFewSlots } from "./site.fixture.ts";
+import { COMPLETE, FEW_SLOTS, RUN, Site, errorOutputOf, inFewSlots } from "./site.fixture.ts";
 
 const as = (role: string): string => `--user ${role} --password-file ${role}.password`;
 
@@ -13,7 +13,7 @@ test("each role can do its own job and not that of another, and the audit log sh
   expect(errorOutputOf(await site.begin(typo).ended, 0)).toMatch(/^warning: namespace cart does not exist/);
   const key = inFewSlots("key");
   await site.run(`put ${key} value ${as("application")}`);
-  await site.begin(`${RUN_FEW_SLOTS} ${as("backup")}`).says(COMPLETE);
+  await site.begin(`${RUN} ${as("backup")}`).says(COMPLETE);
   expect(await site.run(`export ${FEW_SLOTS} ${as("backup")}`)).toContain(key);
   expect((await site.begin(`status ${as("monitoring")}`).ended).out).toContain("backup");
   for (const line of [

@@ -3,7 +3,7 @@ import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { makeCertificateFiles } from "@kvorum/server/certificate-files";
 import { expect, test } from "vitest";
 import { DevDirectory } from "../../packages/cli/src/dev/dev-directory.ts";
-import { COMPLETE, RUN_FEW_SLOTS, Site } from "./site.fixture.ts";
+import { COMPLETE, RUN, Site } from "./site.fixture.ts";
 
 test("long-running commands name certificate and login errors, and resume when their files change", async () => {
   const site = await Site.start("--members", "1", "--secure");
@@ -17,7 +17,7 @@ test("long-running commands name certificate and login errors, and resume when t
     site.begin(
       `${command} --server 127.0.0.1:${site.base + 1} --ca ca.pem --user keeper --password-file password`,
     );
-  const backup = begin(RUN_FEW_SLOTS);
+  const backup = begin(RUN);
   const feed = begin("feed changes");
   const status = begin("status --watch --json");
   const allSay = (text: string) => Promise.all([backup, feed, status].map((each) => each.says(text)));

@@ -29,11 +29,9 @@ export type Contents = Record<string, string>;
 export const RUN = "backup run --to archive --every 1s";
 export const COMPLETE = "the backup is complete";
 
-/** A backup has an object for every 64 slots, even without keys. So some tests of the gate use only a sixteenth of the slots. */
+/** A backup has an object for every 64 slots, even without keys. So some tests of the gate restore only a sixteenth of the slots. */
 export const LAST_SLOT = IS_NIGHTLY ? 16_383 : 1_023;
 export const FEW_SLOTS = `--slots 0-${LAST_SLOT}`;
-/** A backup of `FEW_SLOTS`: in the gate, it runs only the first of 16 workers. */
-export const RUN_FEW_SLOTS = IS_NIGHTLY ? RUN : `${RUN} --workers 16 --machine 1/16`;
 
 /** A key that begins with `name`, and lies in `FEW_SLOTS`. */
 export function inFewSlots(name: string): string {

@@ -143,7 +143,7 @@ export class SyncOrder {
     if (saved === null || saved.round === 0) return;
     const isStored = this.#disk
       .within(this.#root)
-      .filter(([path]) => /\/log\/\d/.test(path) && this.#disk.survives(path))
+      .filter(([path]) => /\/log\/(\d{5}\/\d|\d$)/.test(path) && this.#disk.survives(path))
       .flatMap(([, { changes }]) => positionsOfChunk(textOf(changes)))
       .includes(JSON.stringify(saved));
     this.#require("position", `round ${saved.round}`, isStored);
