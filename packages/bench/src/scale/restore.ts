@@ -141,6 +141,17 @@ async function wrongKeys(
   return wrong;
 }
 
+/** Pauses the writes around a whole second, so that the state of every key is known for that instant. */
+async function quietSecond(writer: Writer): Promise<{ instantMs: number; expected: Writer["changed"] }> {
+  await pause(10_000);
+  await writer.stop();
+  const instantMs = 1_000 * Math.ceil((Date.now() + QUIET_MS) / 1_000);
+  const expected = new Map(writer.changed);
+  await pause(instantMs + QUIET_MS - Date.now());
+  writer.start();
+  return { instantMs, expected };
+}
+
 export const restoreWithWorkers: ScaleBenchmark = async (resources, share, report) => {
   const keys = Math.ceil(share * KEYS);
   const size = `${((keys * VALUE_BYTES) / GB).toFixed(1)} GB, ${WORKERS} workers`;
@@ -175,11 +186,7 @@ export const restoreWithWorkers: ScaleBenchmark = async (resources, share, repor
     backupCost + perKey(source.cpuUs(...source.indexes) - beforeUs),
   );
 
-  await pause(10_000);
-  await writer.stop();
-  const [instantMs, expected] = [1_000 * Math.ceil((Date.now() + QUIET_MS) / 1_000), new Map(writer.changed)];
-  await pause(instantMs + QUIET_MS - Date.now());
-  writer.start();
+  const { instantMs, expected } = await quietSecond(writer);
   await untilBackedUp(Date.now() + 5_000);
   await writer.stop();
   await Promise.all([backup, ...source.cluster.processes].map((each) => each.kill()));
@@ -187,16 +194,8 @@ export const restoreWithWorkers: ScaleBenchmark = async (resources, share, repor
 
   const target = await ScaleCluster.start(resources, { name: "target", members: 1 });
   [startMs, beforeUs] = [performance.now(), target.cpuUs(0)];
-  const words = commandOf(
-    target,
-    "restore",
-    "--from",
-    archive,
-    "--identity",
-    keyFile,
-    "--at",
-    new Date(instantMs).toISOString(),
-  );
+  const time = new Date(instantMs).toISOString();
+  const words = commandOf(target, "restore", "--from", archive, "--identity", keyFile, "--at", time);
   let restoreUsage: Usage | undefined;
   const output = await runProgram(process.execPath, words, (pid) => (restoreUsage = new Usage(pid)));
   const restoreCost = restoreUsage?.end(keys, (performance.now() - startMs) / 1_000);
