@@ -64,7 +64,7 @@ export interface RestoreTarget {
   replaceNote(name: string, before: string, after: string): Task<string>;
 }
 
-/** What is to be restored. All workers get the same plan, except for its slots. */
+/** The data to restore. All workers get the same plan, except for its slots. */
 export interface RestorePlan {
   readonly archiveId: string;
   readonly catalog: BackupCatalog;

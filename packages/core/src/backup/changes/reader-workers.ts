@@ -88,7 +88,7 @@ export class ReaderWorkers {
           : latest,
       );
     const silent = workers.filter((state) => this.#isSilent(state));
-    // Of the workers without a restore point, those that are not running come first.
+    // Stopped workers come before the others that have no restore point, because they are the likelier cause.
     const late = [...new Set([...silent, ...workers])]
       .filter(({ completeMs }) => completeMs === 0 || Math.abs(clock.nowMs() - completeMs) > LATE_MS)
       .sort((a, b) => a.completeMs - b.completeMs);

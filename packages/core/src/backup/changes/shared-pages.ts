@@ -105,7 +105,7 @@ export class SharedPages {
     this.#deps.read(from, this.#bytesToBoundary(from), (page) => {
       this.#waiting.delete(key);
       const loaded = page && new IndexedPage(from, page, readMs);
-      // What follows a position at the end of the journal is not known yet.
+      // The entries after the end of the journal are not known yet.
       if (loaded !== null && !loaded.page.isHole && loaded.page.next.round > from.round)
         this.#add(key, loaded);
       for (const resume of waiting) resume(loaded);
