@@ -1,5 +1,7 @@
 import { expect, test } from "vitest";
 import { STREAM, finish, momentAt, namesIn } from "../fixtures/backup/archive.fixture.ts";
+import type { Bytes } from "../base/bytes.ts";
+import { type Task, TaskError } from "../base/task.ts";
 import { catalogOf, readCatalog } from "./catalog.ts";
 import {
   type Stored,
@@ -56,6 +58,19 @@ test.each<[string, Stored[]]>([
     const { archive, catalog } = archiveWith([...fork, ...LOG]);
     expect(finish(catalogOf(archive, streams)).streams[0]?.runs).toEqual(catalog.streams[0]?.runs);
   }
+});
+
+test.each<[string, Stored[]]>([
+  ["one chunk", [chunk(1, 1, { id: 2 })]],
+  ["several folders", Array.from({ length: 10 }, (_, at) => chunk(at + 1, 1, { id: 2, parent: 2 }))],
+])("an abandoned fork of %s may be pruned while the catalog is read", (_, fork) => {
+  const { archive } = archiveWith([...fork, ...LOG]);
+  function* header(name: string): Task<Bytes> {
+    for (const [pruned] of fork) yield* archive.remove(pruned);
+    if (!namesIn(archive).includes(name)) throw new TaskError("MISSING", `${name} is missing`);
+    return yield* archive.header(name);
+  }
+  expect(finish(readCatalog({ ...archive, header }))).toEqual(archiveWith(LOG).catalog);
 });
 
 test.each([
