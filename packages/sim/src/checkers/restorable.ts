@@ -92,17 +92,24 @@ export class RestorableChecker {
   checkCalm(restored: RestoreChecker, sinceMs: number): string[] {
     const code = this.#code;
     const { catalog } = restored.deps();
-    const gaps = code.workersOn(WHOLE, catalog.workers).flatMap((worker) => {
+    const gapsOfWorkers = code.workersOn(WHOLE, catalog.workers).map((worker) => {
       const slots = code.slotsOfWorker(worker, EVERYTHING.slots, catalog.shards);
       const streams = catalog.streams.filter((stream) => code.overlaps(stream.slots, slots));
       return code.gapsOf({ ...catalog, streams }, { namespace: null, slots });
     });
-    const periods = code.outside(gaps);
-    const [previous, last = { fromMs: 0, toMs: 0 }] = [periods.at(-2), periods.at(-1)];
+    const last = code.outside(gapsOfWorkers.flat()).at(-1) ?? { fromMs: 0, toMs: 0 };
+    // A worker reports only its latest gap, so an earlier one does not count, even if it overlaps the gap of another worker.
+    const reported = gapsOfWorkers.flatMap((gaps) => {
+      const [before, after] = code.outside(gaps).slice(-2);
+      return before === undefined || after === undefined || after.fromMs < sinceMs
+        ? []
+        : { fromMs: before.toMs + 1, toMs: after.fromMs - 1 };
+    });
+    const [previous, next] = code.outside(reported).slice(-2);
     // A gap that retention is about to end may or may not be shown.
     const isAmbiguous = Math.abs(last.fromMs - sinceMs) < REPORT_LAG_MS;
     const expected =
-      previous === undefined || last.fromMs < sinceMs ? "0 to 0" : `${previous.toMs} to ${last.fromMs}`;
+      previous === undefined || next === undefined ? "0 to 0" : `${previous.toMs} to ${next.fromMs}`;
     return this.#reports().flatMap(({ completeMs, gapFromMs, gapToMs }) => [
       ...(completeMs < last.toMs - REPORT_LAG_MS
         ? [`the status ends at ${completeMs}, the archive at ${last.toMs}`]
