@@ -14,7 +14,7 @@ import { allAnswer, askAdmin, haveMetAll } from "../systems/ask.ts";
 import { backupCost, backupMemory, backupWorkers } from "./backup.ts";
 import { hoursFrom, loadOf, MB, PER_SECOND, rowBytes, type ScaleBenchmark } from "./cost.ts";
 import { large } from "./large.ts";
-import { restoreWithWorkers } from "./restore.ts";
+import { STRINGS, hashesUnder, restoreWithWorkers } from "./restore.ts";
 import { ScaleCluster } from "./scale-cluster.ts";
 
 /** The start after `kill -9`. `allTagged` of the keys share one slot. */
@@ -137,5 +137,7 @@ export const SCALE_BENCHMARKS: Readonly<Record<string, ScaleBenchmark>> = {
   "backup-cost": backupCost,
   "backup-workers": backupWorkers,
   "backup-memory": backupMemory,
-  restore: restoreWithWorkers,
+  "restore-strings": (...run) => restoreWithWorkers(STRINGS, ...run),
+  "restore-hashes": (...run) => restoreWithWorkers(hashesUnder("siblings"), ...run),
+  "restore-merge": (...run) => restoreWithWorkers(hashesUnder("merge"), ...run),
 };

@@ -16,13 +16,48 @@ import { GB, MB, type ScaleBenchmark } from "./cost.ts";
 import { distinctValue } from "./filled-rows.ts";
 import { ScaleCluster } from "./scale-cluster.ts";
 
-const KEYS = 10e6;
 const VALUE_BYTES = 1_000;
 const WORKERS = "4";
 const WRITES_PER_SECOND = 200;
 /** Far more than the error of a restore's instant. */
 const QUIET_MS = 1_000;
-const READS_AT_ONCE = 500;
+const COMMANDS_AT_ONCE = 500;
+const FIELDS = 10;
+
+type Command = [name: string, ...words: (string | Buffer)[]];
+
+/** How the values are stored. Each key holds `VALUE_BYTES`. */
+interface DataType {
+  readonly name: string;
+  readonly policy: "siblings" | "merge";
+  readonly keys: number;
+  write(key: string, value: Buffer): Command;
+  /** The parts of the reply make up the value. */
+  read(key: string): Command;
+}
+
+export const STRINGS: DataType = {
+  name: "strings",
+  policy: "siblings",
+  keys: 10e6,
+  write: (key, value) => ["set", key, value],
+  read: (key) => ["getBuffer", key],
+};
+
+const FIELD_NAMES = Array.from({ length: FIELDS }, (_, at) => `field-${at}`);
+
+export function hashesUnder(policy: DataType["policy"]): DataType {
+  const size = VALUE_BYTES / FIELDS;
+  const fieldsOf = (value: Buffer) =>
+    FIELD_NAMES.flatMap((name, at) => [name, value.subarray(at * size, (at + 1) * size)]);
+  return {
+    name: `hashes under ${policy}`,
+    policy,
+    keys: 200_000,
+    write: (key, value) => ["hset", key, ...fieldsOf(value)],
+    read: (key) => ["hmgetBuffer", key, ...FIELD_NAMES],
+  };
+}
 
 async function clientOf(resources: RunResources, port: number): Promise<Redis> {
   const client = new Redis(port, "127.0.0.1").on("error", () => undefined);
@@ -39,9 +74,11 @@ class Writer {
   #isRunning = false;
   #running = Promise.resolve();
   readonly #client: Redis;
+  readonly #type: DataType;
   readonly #keys: number;
 
-  constructor(client: Redis, keys: number) {
+  constructor(client: Redis, type: DataType, keys: number) {
+    this.#type = type;
     this.#client = client;
     this.#next = this.#keys = keys;
   }
@@ -68,9 +105,8 @@ class Writer {
   #write(index: number): Promise<unknown> {
     const number = ++this.#next % 10 === 0 ? null : this.#next;
     this.changed.set(index, number);
-    return number === null
-      ? this.#client.del(keyName(index))
-      : this.#client.set(keyName(index), distinctValue(number, VALUE_BYTES));
+    if (number === null) return this.#client.del(keyName(index));
+    return this.#client.call(...this.#type.write(keyName(index), distinctValue(number, VALUE_BYTES)));
   }
 }
 
@@ -115,29 +151,54 @@ function commandOf({ cluster }: ScaleCluster, ...words: string[]): string[] {
   return [CHECKOUT_LAUNCHER, ...words, "--workers", WORKERS, "--server", `127.0.0.1:${cluster.port(0)}`];
 }
 
-async function wrongKeys(
+/** Sends a command for each key, in pipelines. */
+async function forEachKey(
   client: Redis,
   keys: number,
-  changed: ReadonlyMap<number, number | null>,
-): Promise<number> {
-  let [wrong, next] = [0, 0];
-  const check = async (): Promise<void> => {
+  commandFor: (index: number) => Command,
+  onReply: (index: number, reply: unknown) => void = () => undefined,
+): Promise<void> {
+  let next = 0;
+  const send = async (): Promise<void> => {
     while (next < keys) {
-      const indexes = Array.from({ length: Math.min(READS_AT_ONCE, keys - next) }, () => next++);
-      const replies = await client.pipeline(indexes.map((index) => ["getBuffer", keyName(index)])).exec();
+      const indexes = Array.from({ length: Math.min(COMMANDS_AT_ONCE, keys - next) }, () => next++);
+      const replies = await client.pipeline(indexes.map(commandFor)).exec();
       for (const [at, index] of indexes.entries()) {
-        const [error, found] = replies?.[at] ?? [];
+        const [error, reply] = replies?.[at] ?? [];
         if (error instanceof Error) throw error;
-        const number = changed.has(index) ? (changed.get(index) ?? null) : index;
-        const isRight =
-          number === null
-            ? found === null
-            : Buffer.isBuffer(found) && found.equals(distinctValue(number, VALUE_BYTES));
-        if (!isRight) wrong++;
+        onReply(index, reply);
       }
     }
   };
-  await Promise.all([check(), check()]);
+  await Promise.all([send(), send()]);
+}
+
+/** Strings are put into the engines directly, which is many times faster. */
+async function fill(
+  source: ScaleCluster,
+  resources: RunResources,
+  type: DataType,
+  keys: number,
+): Promise<unknown> {
+  if (type === STRINGS) return source.populate({ keys, valueBytes: VALUE_BYTES, areDistinct: true });
+  const client = await clientOf(resources, source.cluster.port(0));
+  await forEachKey(client, keys, (index) => type.write(keyName(index), distinctValue(index, VALUE_BYTES)));
+  return source.rest();
+}
+
+async function wrongKeys(
+  client: Redis,
+  type: DataType,
+  keys: number,
+  changed: Writer["changed"],
+): Promise<number> {
+  let wrong = 0;
+  const compare = (index: number, reply: unknown): void => {
+    const number = changed.has(index) ? (changed.get(index) ?? null) : index;
+    const found = Buffer.concat([reply].flat().filter((part) => Buffer.isBuffer(part)));
+    if (!found.equals(number === null ? Buffer.alloc(0) : distinctValue(number, VALUE_BYTES))) wrong++;
+  };
+  await forEachKey(client, keys, (index) => type.read(keyName(index)), compare);
   return wrong;
 }
 
@@ -152,16 +213,20 @@ async function quietSecond(writer: Writer): Promise<{ instantMs: number; expecte
   return { instantMs, expected };
 }
 
-export const restoreWithWorkers: ScaleBenchmark = async (resources, share, report) => {
-  const keys = Math.ceil(share * KEYS);
-  const size = `${((keys * VALUE_BYTES) / GB).toFixed(1)} GB, ${WORKERS} workers`;
+export async function restoreWithWorkers(
+  type: DataType,
+  ...[resources, share, report]: Parameters<ScaleBenchmark>
+): Promise<void> {
+  const keys = Math.ceil(share * type.keys);
+  const size = `${((keys * VALUE_BYTES) / GB).toFixed(1)} GB of ${type.name}, ${WORKERS} workers`;
   // Members and workers share the cores, so the background budget stays at its floor, which is a fiftieth of this limit.
   const limits = { maxBackgroundBytesPerSec: 2 * GB };
-  const source = await ScaleCluster.start(resources, { name: "source", limits });
-  await source.populate({ keys, valueBytes: VALUE_BYTES, areDistinct: true });
+  const namespaces = [{ name: "default", policy: type.policy }];
+  const source = await ScaleCluster.start(resources, { name: "source", limits, namespaces });
+  await fill(source, resources, type, keys);
   const [archive, keyFile] = [resources.make("archive"), `${resources.make("keys")}/backup.key`];
   await runProgram(process.execPath, [CHECKOUT_LAUNCHER, "backup", "key", keyFile]);
-  const writer = new Writer(await clientOf(resources, source.cluster.port(1)), keys);
+  const writer = new Writer(await clientOf(resources, source.cluster.port(1)), type, keys);
   const untilBackedUp = (nowMs = Date.now()) =>
     source.until(0, ({ backups }) => backups.some(({ completeMs }) => completeMs > nowMs));
   const perKey = (us: number): string => `; members: ${grouped(us / keys)} µs per key`;
@@ -174,7 +239,7 @@ export const restoreWithWorkers: ScaleBenchmark = async (resources, share, repor
     commandOf(source, "backup", "run", "--to", archive, "--identity", keyFile),
   );
   const backupUsage = new Usage(backup.pid);
-  await pause(10_000 + share * 50_000);
+  await pause(10_000 + keys / 200);
   const [, victim] = backupUsage.workers;
   if (victim === undefined) throw new BenchFailure("PROGRAM", "the backup has not started its workers");
   killNow(victim);
@@ -192,7 +257,7 @@ export const restoreWithWorkers: ScaleBenchmark = async (resources, share, repor
   await Promise.all([backup, ...source.cluster.processes].map((each) => each.kill()));
   for (const index of source.indexes) rmSync(source.cluster.engineDir(index), { recursive: true });
 
-  const target = await ScaleCluster.start(resources, { name: "target", members: 1 });
+  const target = await ScaleCluster.start(resources, { name: "target", members: 1, namespaces });
   [startMs, beforeUs] = [performance.now(), target.cpuUs(0)];
   const time = new Date(instantMs).toISOString();
   const words = commandOf(target, "restore", "--from", archive, "--identity", keyFile, "--at", time);
@@ -206,7 +271,7 @@ export const restoreWithWorkers: ScaleBenchmark = async (resources, share, repor
     Number(/restored (\d+)/.exec(output)?.[1]) -
     keys +
     [...expected.values()].filter((number) => number === null).length;
-  const wrong = await wrongKeys(await clientOf(resources, target.cluster.port(0)), keys, expected);
+  const wrong = await wrongKeys(await clientOf(resources, target.cluster.port(0)), type, keys, expected);
   if (wrong > 0 || extra !== 0)
     throw new BenchFailure("WRONG", `after the restore, ${wrong} keys are wrong, and ${extra} are too many`);
   const later = [...writer.changed].filter(([index, number]) => expected.get(index) !== number).length;
@@ -215,4 +280,4 @@ export const restoreWithWorkers: ScaleBenchmark = async (resources, share, repor
     size,
     `all ${grouped(keys)} right; ${grouped(expected.size)} had changed before the instant, and ${grouped(later)} after it`,
   );
-};
+}
