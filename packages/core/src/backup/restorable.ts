@@ -48,7 +48,7 @@ export interface RestoreGap extends Period {
   /** Absent if the gap affects all namespaces. */
   readonly namespace?: FollowedNamespace;
   readonly regions?: readonly string[];
-  /** The shards that are affected. Present only in a gap of all namespaces that is `missing`. */
+  /** The shards that are affected. Present in a `missing` gap of all namespaces, and if an `unconfirmed` region has a backup. */
   readonly shards?: readonly number[];
 }
 
@@ -193,9 +193,11 @@ class ShardGroup {
       for (const [region, periods] of lacking(streams))
         byRegion.set(region, [...(byRegion.get(region) ?? []), ...intersected(periods, [piece])]);
     }
-    return [...byRegion].flatMap(([region, periods]) =>
-      labeled(without(periods, sufficient), "unconfirmed", [region]),
-    );
+    return [...byRegion].flatMap(([region, periods]) => {
+      const isBackedUp = this.#catalog.streams.some((stream) => stream.region === region);
+      const gaps = labeled(without(periods, sufficient), "unconfirmed", [region]);
+      return isBackedUp ? gaps.map((gap) => ({ ...gap, shards: [...this.#shards] })) : gaps;
+    });
   }
 
   #completeFor(id: NamespaceId): Map<StreamContents, readonly Period[]> {

@@ -10,6 +10,8 @@ import {
   stampAt,
   users,
 } from "../fixtures/backup/objects.fixture.ts";
+import { slotsOfShard } from "./archive.ts";
+import { NO_HISTORY } from "./history.ts";
 import { Omissions } from "./omissions.ts";
 import { LATEST, planShard } from "./plan.ts";
 
@@ -85,7 +87,7 @@ test.each<[string, Stored[], number, string, string?]>([
     50,
     "not covered by any backup",
   ],
-  ["a lost chunk", BROKEN_LOG, LATEST, "the archive is missing objects"],
+  ["a lost chunk", BROKEN_LOG, LATEST, "an interrupted log"],
   [
     "a namespace that has moved",
     MOVED,
@@ -102,6 +104,42 @@ test.each<[string, Stored[], number, string, string?]>([
 ])("a restore that may be incomplete warns of %s", (_, objects, ms, text, name) => {
   const request = { allowsIncomplete: true, namespace: name ?? null };
   expect(warnings(objects, [ms], request)).toEqual([expect.stringContaining(text)]);
+});
+
+test("a restore names the worker that was never started in a region that is cut off", () => {
+  const regions = ["a", "b"].map((name, at) => ({ name, firstId: at + 1, lastId: at + 1, isAdded: true }));
+  const settings = {
+    ...namespace(),
+    regions: null,
+    deciders: [],
+    isAutomatic: false,
+    writers: ["a", "b"],
+    quorum: 1,
+  };
+  const layout = {
+    epoch: 1,
+    seen: momentAt(1),
+    checked: momentAt(1),
+    confirmedMs: 0,
+    regions,
+    changed: [settings],
+  };
+  const history = { ...NO_HISTORY, layouts: [layout] };
+  const stream = (region: string, shard: number): Stored[] => {
+    const own = { region, slots: slotsOfShard(shard, 2) };
+    return [snapshot(10, { ...own, shard }), chunk(1, 9_000, { ...own, history })];
+  };
+  const { catalog } = archiveWith([...stream("a", 0), ...stream("a", 1), ...stream("b", 0)], 2);
+  const request = {
+    namespace: null,
+    slots: STREAM.slots,
+    instants: [8_000],
+    allowsIncomplete: false,
+    timeText: String,
+  };
+  const omissions = new Omissions();
+  expect(choose({ ...catalog, workers: 2 }, request, omissions).isComplete).toBe(false);
+  expect(omissions.warnings).toEqual([expect.stringMatching(/region b .* of its own by worker 2 of 2,/)]);
 });
 
 test("an archive that needs a newer release is not reported as damaged", () => {

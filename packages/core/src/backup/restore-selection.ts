@@ -40,6 +40,8 @@ export interface RestoreSelection {
   readonly atMs: number;
   /** The result has all writes of all regions until this time; 0 if there is no such time. */
   readonly completeMs: number;
+  /** Whether the archive has everything that was asked for. */
+  readonly isComplete: boolean;
 }
 
 const NAMED_MAX = 3;
@@ -76,10 +78,13 @@ export function choose(
     namespace === undefined ? kind !== "nonexistent" : ids.includes(namespace.id),
   );
   const { hits, ...times } = lastMs === LATEST ? latestOf(catalog, gaps) : instantOf(gaps, instants);
-  if (lastMs === LATEST && !isIntact(catalog, ids, slots)) {
+  const isBroken = lastMs === LATEST && !isIntact(catalog, ids, slots);
+  if (isBroken) {
     const text = "the latest state cannot be restored because the archive is not complete";
     if (!allowsIncomplete) throw incomplete(catalog, text, hits);
-    omissions.addWarning("the archive is missing objects, so some writes and deletes may be missing");
+    omissions.addWarning(
+      "some slots have no snapshot, or an interrupted log, so some writes and deletes may be missing",
+    );
   }
   if (
     lastMs !== LATEST &&
@@ -89,11 +94,15 @@ export function choose(
     throw incomplete(catalog, nearestPeriodsText(catalog, request, outside(gaps)), hits);
   for (const gap of hits) omissions.addWarning(gapText(catalog, gap, timeText));
   for (const gap of skipped) omissions.addWarning(skippedText(catalog, gap, timeText));
-  return { namespaces: withSettingsAt(catalog, namespaces, lastMs), ...times };
+  return {
+    namespaces: withSettingsAt(catalog, namespaces, lastMs),
+    ...times,
+    isComplete: hits.length === 0 && !isBroken,
+  };
 }
 
 /** The gaps that affect a restore, and its times. */
-interface Assessment extends Omit<RestoreSelection, "namespaces"> {
+interface Assessment extends Pick<RestoreSelection, "atMs" | "completeMs"> {
   readonly hits: readonly RestoreGap[];
 }
 
@@ -161,14 +170,14 @@ export function gapText(
   const { kind, fromMs, toMs, namespace, regions = [] } = gap;
   const region = regions.join(" and ");
   const after = fromMs <= 1 ? "" : ` after ${timeText(fromMs - 1)}`;
+  const workers = workersOfShards(catalog, gap.shards ?? []);
+  const by = catalog.workers === 1 || workers.length === 0 ? "" : ` by ${workersText(workers)}`;
   switch (kind) {
     case "missing": {
-      const workers = workersOfShards(catalog, gap.shards ?? []);
       if (gap.regions?.length === 0)
         return catalog.workers === 1
           ? "some hash slots are not covered by any backup, so their keys are missing"
           : `the archive has nothing from ${workersText(workers)}, so the keys of those slots are missing`;
-      const by = catalog.workers === 1 || workers.length === 0 ? "" : ` by ${workersText(workers)}`;
       const backup = `the backup of ${namespace === undefined ? region : `namespace ${namespace.name}`}${by}`;
       return after === ""
         ? `${backup} has no complete snapshot for that time, so writes and deletes may be missing`
@@ -180,7 +189,7 @@ export function gapText(
         ? `the archive has namespace ${namespace?.name} only from a region that was removed, and may have writes that the cluster discarded with that region`
         : `writes to namespace ${namespace?.name} may be missing: ${absenceText(gap, timeText)}${reuseText(catalog, gap)}`;
     case "unconfirmed":
-      return `writes made in region ${region}${after} may be missing: it had no complete backup of its own, and was unreachable or its replication was behind`;
+      return `writes made in region ${region}${after} may be missing: it had no complete backup of its own${by}, and was unreachable or its replication was behind`;
     case "discarded":
       return `the result may include writes that the cluster discarded when region ${region} was removed; list them with: kvorum backup lost ${region}`;
     case "split":

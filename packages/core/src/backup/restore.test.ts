@@ -43,8 +43,8 @@ const ALONE = { isFirst: true, reach: () => atOnce(null) };
 type Setting = Partial<typeof USUAL>;
 
 /** The target after an earlier run that has written only `B`, and has recorded the progress `done`. */
-function after(done: number, { groups = 1, refused = 0, extent = 9_000 } = {}): Setting {
-  return { stored: [B], note: `5000 5000 ${done} ${groups} ${refused} ${extent}` };
+function after(done: number, { groups = 1, refused = 0, extent = 9_000, incomplete = 0 } = {}): Setting {
+  return { stored: [B], note: `5000 5000 ${done} ${groups} ${refused} ${extent} ${incomplete}` };
 }
 
 function restored(setting: Setting) {
@@ -65,7 +65,7 @@ function restored(setting: Setting) {
       return atOnce((given.note = next));
     },
   };
-  const choice = { namespaces: given.namespaces, atMs: 5_000, completeMs: 5_000 };
+  const choice = { namespaces: given.namespaces, atMs: 5_000, completeMs: 5_000, isComplete: true };
   const spill = spillOf();
   const source = { archiveId: "test", catalog: finish(readCatalog(given.archive)), choice, ...STREAM };
   const deps = { ...given, ...source, into: null, target, spill, onProgress: () => undefined };
@@ -96,7 +96,7 @@ test.each<[string, Setting, Partial<ReturnType<typeof restored>>]>([
   [
     "keeps recording progress after one update failed",
     { lostShare: 3_300 / SLOTS },
-    { note: "5000 5000 1 1 0 9000" },
+    { note: "5000 5000 1 1 0 9000 0" },
   ],
   ["writes the keys that an earlier run had not reached", after(0.25), { writes: ["c", "a"], present: 1 }],
   ["ignores the progress of a run with other groups", after(0.5, { groups: 2 }), { writes: ["c", "a"] }],
@@ -122,8 +122,13 @@ test.each<[string, Setting, string]>([
   ["a missing key after a finished run", after(1, { groups: 2 }), "a client has deleted keys, such as c"],
   [
     "a missing key that was archived last",
-    { instant: LATEST, note: `${LATEST} 1500 1 1 0 9000` },
+    { instant: LATEST, note: `${LATEST} 1500 1 1 0 9000 0` },
     "a client has deleted keys, such as c",
+  ],
+  [
+    "a missing key after a run from an incomplete archive",
+    after(1, { incomplete: 1 }),
+    "which was incomplete, has gained data, or a client has deleted",
   ],
   ["another type", { stored: [written(1, "b", "v", { type: "set" })] }, "a client has written b"],
   ["another expiry", { stored: [written(1, "b", "v", { expiryMs: 9_000 })] }, "a client has written b"],
@@ -142,7 +147,7 @@ test("a repeated restore recognizes its own join of records that no member has s
     namespaces,
     existing: namespaces,
     instant: LATEST,
-    note: `${LATEST} 5000 1 1 0 8000`,
+    note: `${LATEST} 5000 1 1 0 8000 0`,
   };
   expect(restored({ ...setting, stored: [made(1, "w x z")] })).toMatchObject({ writes: ["b"], omitted: [] });
   expect(() => restored({ ...setting, stored: [made(1, "x z")] })).toThrow("a client has written b");

@@ -100,6 +100,8 @@ export interface ProgressNote {
   readonly refused: number;
   /** The `#extent` of the archive from which that share was written. */
   readonly extent: number;
+  /** 1 if the archive lacked data for the first run, and otherwise 0. */
+  readonly wasIncomplete: number;
 }
 
 /** `group` is the index of the group of namespaces that is being restored. */
@@ -167,7 +169,15 @@ export class Restore {
     // The note is read after the keys, because another process with the same command writes its notes before any key.
     let text = yield* target.note(this.#noteName);
     if (first === null) {
-      const note = { instant, sinceMs: choice.completeMs, done: 0, groups: 0, refused: 0, extent: 0 };
+      const note = {
+        instant,
+        sinceMs: choice.completeMs,
+        done: 0,
+        groups: 0,
+        refused: 0,
+        extent: 0,
+        wasIncomplete: Number(!choice.isComplete),
+      };
       while (text !== noteText(note)) text = yield* target.replaceNote(this.#noteName, text, noteText(note));
       return note;
     }
@@ -183,17 +193,23 @@ export class Restore {
   *#compare(note: ProgressNote): Task {
     const lacking = { count: 0 };
     const extent = this.#extent;
-    const notEmpty = (pair: Pair, text: string): TaskError => this.#notEmpty(pair, text);
+    // An archive that was incomplete can gain old writes, and what it had before cannot be reconstructed.
+    const blame =
+      note.wasIncomplete === 1
+        ? "either the archive, which was incomplete, has gained data, or a client"
+        : "a client";
+    const notEmpty = (pair: Pair, text: string): TaskError =>
+      this.#notEmpty(pair, `since the last run of this restore, ${blame} has ${text}`);
     const { slots } = this.#deps;
     yield* this.#scan(note, true, "comparing", (pairs, { group, groups }) => {
       for (const pair of pairs) {
         const doneWithSlot = (group + shareBefore(pair.slot + 1, slots)) / groups;
         const isPassed = note.done === 1 || (groups === note.groups && doneWithSlot <= note.done);
-        if (pair.isForeign) throw notEmpty(pair, "since the last run of this restore, a client has written");
+        if (pair.isForeign) throw notEmpty(pair, "written");
         // If the archive has grown, a key that the target lacks may be new in it.
         const wasWritten = note.extent === extent ? pair.archived.length > 0 : pair.wasAlwaysWanted;
         if (isPassed && pair.found.length === 0 && wasWritten && ++lacking.count > note.refused)
-          throw notEmpty(pair, "since the last run of this restore, a client has deleted keys, such as");
+          throw notEmpty(pair, "deleted keys, such as");
       }
       return null;
     });
@@ -446,14 +462,20 @@ export function hasPrefix(storageKey: Bytes, prefix: Bytes = EMPTY_BYTES): boole
   return prefix.length === 0 || bytesEqual(keyOfRecordKey(storageKey).subarray(0, prefix.length), prefix);
 }
 
-function noteText({ instant, sinceMs, done, groups, refused, extent }: ProgressNote): string {
-  return [instant, sinceMs, done, groups, refused, extent].join(" ");
+function noteText({ instant, sinceMs, done, groups, refused, extent, wasIncomplete }: ProgressNote): string {
+  return [instant, sinceMs, done, groups, refused, extent, wasIncomplete].join(" ");
 }
 
 function parseNote(text: string): ProgressNote | null {
-  const [instant = NaN, sinceMs = NaN, done = NaN, groups = NaN, refused = NaN, extent = NaN] = text
-    .split(" ")
-    .map(Number);
-  const note = { instant, sinceMs, done, groups, refused, extent };
+  const [
+    instant = NaN,
+    sinceMs = NaN,
+    done = NaN,
+    groups = NaN,
+    refused = NaN,
+    extent = NaN,
+    wasIncomplete = NaN,
+  ] = text.split(" ").map(Number);
+  const note = { instant, sinceMs, done, groups, refused, extent, wasIncomplete };
   return noteText(note) === text ? note : null;
 }
