@@ -17,7 +17,7 @@ import { EXIT, Failure, usage } from "../shell/failure.ts";
 const ADVICE: Readonly<Record<string, string>> = {
   FOREIGN: "move these objects out of the archive; if an object was renamed, restore its original name",
   INCOMPLETE:
-    "if the backup is new, make sure that all of its workers run, and wait until kvorum status shows it as complete. If objects were lost, restore them from a copy of the archive. Otherwise, choose a time listed by kvorum backup verify. To restore anyway, add --incomplete; the result may lack some writes and deletes",
+    "make sure that all workers of the backup run, check their output, and wait until kvorum status shows it as complete. If objects were lost, restore them from a copy of the archive. Otherwise, choose a time listed by kvorum backup verify. To restore anyway, add --incomplete; the result may lack some writes and deletes",
 };
 
 /** Converts a `TaskError` from `decide` into a `Failure` with the next step. */

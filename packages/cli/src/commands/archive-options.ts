@@ -25,7 +25,7 @@ export function withWorkerOptions(command: Command, byDefault = "1 for each mach
   return command
     .option(
       "--workers <count>",
-      `total number of processes that divide the hash slots (default: ${byDefault})`,
+      `total number of processes that divide the hash slots, at most ${WORKERS_MAX} (default: ${byDefault})`,
       wholeNumber(1, WORKERS_MAX),
     )
     .option(

@@ -74,7 +74,11 @@ const WORKER_ADVICE =
 export function restoreWorkers({ shards }: OpenArchive, options: RestoreOptions): Share[] {
   const { workers = options.machine?.count ?? 1, slots = ALL_SLOTS } = options;
   const workersMax = shardsIn(slots, shards).length;
-  if (workers > workersMax) throw usage(`these slots can be divided among at most ${workersMax} workers`);
+  if (workers > workersMax)
+    throw usage(
+      `these slots cannot be divided among ${workers} workers`,
+      `use --workers ${workersMax} or fewer`,
+    );
   return localWorkers(options);
 }
 
@@ -105,7 +109,8 @@ export async function restore(
       ]),
       target: notesOf(link),
       host: hostOf({ event: () => undefined }),
-      onWaiting: (names) => terminal.err(`waiting for ${names}\n`),
+      onWaiting: (names) =>
+        terminal.err(`waiting for ${names}; every machine needs the same --at and the same other options\n`),
     });
     void promised(machines.keepAnnouncing());
     return lead({ link, archive, team, machines }, instant, options, terminal).finally(() => machines.end());
@@ -287,7 +292,7 @@ function advised(error: unknown, mayHaveWritten: boolean): unknown {
   const { code, message } = error;
   if (code === "NOTEMPTY") {
     const advice =
-      "restore into another namespace with --namespace NAME --into OTHER, or revert changes in place with --undo. To resume an interrupted restore, use the same --at and --workers as before";
+      "to resume an interrupted restore, use the same --at and --workers as before. Otherwise, restore into another namespace with --namespace NAME --into OTHER, or revert changes in place with --undo";
     return new Failure(EXIT.refused, code, message, advice);
   }
   if (code === "WORKER") return new Failure(EXIT.incomplete, code, message, WORKER_ADVICE);

@@ -91,7 +91,7 @@ export class Machines {
       if (silent.length > 0)
         throw new TaskError(
           "WORKER",
-          `the restore is incomplete, because ${this.#namesOf(silent)} did not run this command, or stopped ${SILENT_MS_MAX / 60_000} minutes ago or more`,
+          `the restore is incomplete, because ${this.#namesOf(silent)} did not run this command with the same options, or stopped ${SILENT_MS_MAX / 60_000} minutes ago or more`,
         );
       if (host.nowMs() < noticeMs || behind.length === 0) continue;
       noticeMs = Infinity;
