@@ -35,7 +35,7 @@ test("workers back up and restore every key, and one that is killed or never sta
   );
 
   const second = site.begin(`${RUN} --machine 2/2`);
-  await second.says("worker 4 of 4: the backup is complete");
+  for (const number of [3, 4]) await second.says(`worker ${number} of 4: the backup is complete`);
   killNow(workersOf(second)[0] ?? expect.unreachable());
   await second.says("worker 3 of 4 was killed by SIGKILL; restarting it");
   const [from, before] = [await quietInstant(), await site.contents(1)];

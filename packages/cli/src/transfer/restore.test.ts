@@ -175,7 +175,7 @@ test.each<[number | "latest", RestoreOptions, string, RegExp]>([
 
 test.each<[string, Options, number, (cluster: Cluster) => unknown, RegExp]>([
   ["a deleted key", {}, 5_000, ({ keys }) => keys.set("default:d", held("")), /^0 .*in addition to 3 from/s],
-  ["a new key", {}, 5_000, ({ keys }) => keys.set("second:d", held("v")), /^4 .*written d.*--undo\. /s],
+  ["a new key", {}, 5_000, ({ keys }) => keys.set("second:d", held("v")), /^4 .*written d.*with --undo/s],
   ["other keys", { prefix: "d" }, 4_000, ({ keys }) => keys.set("default:a", held("v")), /^0 /],
   ["another instant", { prefix: "b" }, 4_000, () => undefined, /^4 .*under the prefix b is not empty/s],
   [
