@@ -53,7 +53,7 @@ export function hashesUnder(policy: DataType["policy"]): DataType {
   return {
     name: `hashes under ${policy}`,
     policy,
-    keys: 200_000,
+    keys: 100_000,
     write: (key, value) => ["hset", key, ...fieldsOf(value)],
     read: (key) => ["hmgetBuffer", key, ...FIELD_NAMES],
   };
