@@ -71,7 +71,17 @@ function jsonOf({ member: { id, name }, budget, error }: Answered): unknown {
   return { id, name, ...(budget === null ? { error } : { budget }) };
 }
 
-const HEADER = ["member", "operations/s", "limit", "bytes/s", "limit", "p99 ms", "limit", "backoffs"];
+const HEADER = [
+  "member",
+  "operations/s",
+  "limit",
+  "bytes/s",
+  "limit",
+  "moves bytes/s",
+  "p99 ms",
+  "limit",
+  "backoffs",
+];
 
 function budgetText(answers: readonly Answered[]): string {
   const work = answers.flatMap(({ member: { name }, budget }) =>
@@ -95,6 +105,7 @@ function rowOf({ member: { name }, budget, error }: Answered): string[] {
     String(budget.operationsRateMax),
     bytesText(budget.bytesRate),
     bytesText(budget.bytesRateMax),
+    bytesText(budget.moveBytesRate),
     shortText(budget.observedLatencyMs),
     shortText(budget.targetLatencyMs),
     String(budget.backoffs),

@@ -426,7 +426,13 @@ describe("the text output", () => {
 });
 
 test("a sync goal shows its progress and the members it is waiting for", () => {
-  const estimate = { bytes: 0, bytesPerSecond: 0, remainingBytes: null, remainingMs: null };
+  const estimate = {
+    bytes: 0,
+    bytesPerSecond: 0,
+    remainingBytes: null,
+    remainingMs: null,
+    isYielding: false,
+  };
   const goals = [
     {
       ...estimate,

@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, test } from "vitest";
-import { DEFAULT_LIMITS } from "../model/limits.ts";
+import { DEFAULT_LIMITS, type Limits } from "../model/limits.ts";
+import type { MemberId, MemberLoad } from "../model/member.ts";
 import { Budget, type BudgetWaiter, type WorkClass } from "./budget.ts";
 import { Timers } from "./timers.ts";
 
@@ -23,6 +24,22 @@ let granted: string[];
 /** Whether `run` reports a fast client request to the budget at each alarm. */
 let hasClients: boolean;
 
+const peers = new Map<MemberId, MemberLoad>();
+
+/** The budget of member 1, which is copying a partition from members 2 and 3. */
+function newBudget(more: Partial<Limits> = {}): Budget {
+  const move = { member: 1, position: 2, stage: "copying" } as const;
+  const topology = { preferenceLists: [{ replicas: [2, 3], fallbacks: [], move }] };
+  return new Budget({
+    self: 1,
+    topology,
+    timers,
+    limits: { ...limits, ...more },
+    lateMs: () => lateMs,
+    peerLoads: () => peers,
+  });
+}
+
 beforeEach(() => {
   hasClients = true;
   nowMs = 1_000;
@@ -30,7 +47,8 @@ beforeEach(() => {
   lateMs = 0;
   granted = [];
   timers = new Timers({ monoMs: () => nowMs, wallMs: () => 0 }, { wakeAt: (at) => (alarmMs = at) });
-  budget = new Budget({ timers, limits, lateMs: () => lateMs });
+  peers.clear();
+  budget = newBudget();
 });
 
 /** Advances time by `forMs`. Each alarm fires `tooLateMs` after it was due. */
@@ -158,21 +176,50 @@ describe("the background budget", () => {
   }
 
   test.each([
-    ["regions", 12.288, 100],
-    ["moves", 12.288, 100],
-    ["recovery", 12.288, 100],
-    ["exchange", 20, 4_000],
-    ["hints", 20, 4_000],
-  ] as const)(
-    "throttles copying and catch-up against the baseline latency; %s",
-    (workClass, tailMs, after) => {
-      serve(6, 100);
-      keepQueued(workClass);
-      serve(8, 200);
-      expect(rate()).toBe(4_000);
-      serve(15, 8);
-      // The expected limit reflects the latency tracker's buckets, which round up by as much as 25 %.
-      expect(budget.status()).toMatchObject({ operationsRate: after, targetLatencyMs: tailMs });
+    ["regions", 100],
+    ["exchange", 4_000],
+    ["hints", 4_000],
+  ] as const)("compares with the baseline latency only for a region's catch-up: %s", (workClass, after) => {
+    serve(6, 100);
+    keepQueued(workClass);
+    serve(8, 200);
+    expect(rate()).toBe(4_000);
+    serve(15, 7);
+    expect(rate()).toBe(after);
+  });
+
+  test.each([
+    ["one of 16 members is slow", 15, 9, true],
+    ["one of 100 members is slow", 99, 9, false],
+    ["a member from which it copies is slow", 99, 2, true],
+  ])(
+    "a move yields to the clients of other members, but not to the noise of a large cluster: %s",
+    (_, count, slow, isYielding) => {
+      for (let id = 2; id < 2 + count; id++)
+        peers.set(id, { clients: id === slow ? "slow" : "fast", isCopying: false });
+      keepQueued("moves");
+      run(2_000);
+      expect(budget.isYielding).toBe(isYielding);
+      expect(budget.status().moveBytesRate < 10_000).toBe(isYielding);
+    },
+  );
+
+  test.each([
+    ["a steady hundredth of slow requests", 20, (at: number) => at % 120 === 0, false],
+    ["one pause of 30 ms at a high rate", 1_000, (at: number) => at < 120, false],
+    ["a steady thirtieth", 20, (at: number) => at % 30 === 0, true],
+    ["one pause of 100 ms", 1_000, (at: number) => at < 400, true],
+  ])(
+    "raises an alarm only if copying slows down more than a hundredth of the requests: %s",
+    (_, requests, isSlow, isReported) => {
+      serve(2, 100);
+      peers.set(2, { clients: "none", isCopying: true });
+      const states = new Set<string>();
+      for (let at = 0; at < 40 * requests; run(250)) {
+        for (let n = 0; n < requests; n++) budget.onForeground(isSlow(at++) ? 30 : 2);
+        states.add(budget.load.clients);
+      }
+      expect(states.has("slow")).toBe(isReported);
     },
   );
 
@@ -185,7 +232,8 @@ describe("the background budget", () => {
 
   test.each([
     ["recovery", 1_900_000, 2_400_000],
-    ["moves", 450_000, 750_000],
+    ["sending", 1_900_000, 2_400_000],
+    ["moves", 5_000, 15_000],
     ["exchange", 50_000, 200_000],
   ] as const)(
     "at its floor, with late timers and slow requests, lets %s copy from %i to %i bytes a second",
@@ -196,12 +244,12 @@ describe("the background budget", () => {
           budget.request(workClass, copier);
         },
       };
-      lateMs = 50;
+      lateMs = 300;
       budget.request(workClass, copier);
       serve(80, 40);
       expect(rate()).toBe(100);
-      expect(budget.status().bytes[workClass] / 10).toBeGreaterThan(least);
-      expect(budget.status().bytes[workClass] / 10).toBeLessThan(most);
+      expect(Number(budget.status().bytes[workClass]) / 10).toBeGreaterThan(least);
+      expect(Number(budget.status().bytes[workClass]) / 10).toBeLessThan(most);
     },
   );
 
@@ -271,7 +319,7 @@ describe("the background budget", () => {
   });
 
   test("lets a waiter begin as soon as the page before it is paid for", () => {
-    budget = new Budget({ timers, limits: { ...limits, backgroundOpsMin: 4_000 }, lateMs: () => 0 });
+    budget = newBudget({ backgroundOpsMin: 4_000 });
     want("regions", 1);
     run(20);
     budget.charge("regions", 0, 120);
@@ -317,15 +365,17 @@ describe("the background budget", () => {
   });
 
   test("runs no timer while idle", () => {
+    hasClients = false;
+    budget.onForeground(1);
     want("exchange", 1);
     run(2_000);
     expect(alarmMs).toBe(Infinity);
   });
 });
 
-test("a stream with many pages in flight stays near the maximum rate, and leaves no debt that blocks hints", () => {
+test("a stream with many pages in flight stays near its rate, and leaves no debt that blocks hints", () => {
   // Late timers keep the budget at its floor.
-  lateMs = 100;
+  lateMs = 300;
   const inFlight: ((bytes: number) => void)[] = [];
   const request = (): void => budget.requestPage("recovery", (settle) => inFlight.push(settle));
   for (let i = 0; i < 32; i++) request();
@@ -336,7 +386,7 @@ test("a stream with many pages in flight stays near the maximum rate, and leaves
       request();
     }
   }
-  const share = budget.status().bytes.recovery / 60 / limits.maxBackgroundBytesPerSec;
+  const share = Number(budget.status().bytes.recovery) / 60 / limits.minRecoveryBytesPerSec;
   expect(share).toBeGreaterThan(0.9);
   expect(share).toBeLessThan(1.1);
   want("hints", 1);

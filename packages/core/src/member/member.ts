@@ -193,7 +193,12 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   #newBudget(): Budget {
-    return new Budget({ timers: this.#timers, limits: this.limits, lateMs: () => this.lateMs() });
+    return new Budget({
+      ...this.#deps,
+      timers: this.#timers,
+      lateMs: () => this.lateMs(),
+      peerLoads: () => this.#links.loads(),
+    });
   }
 
   #newRouting(): ClientRouting {
@@ -220,6 +225,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       routing: this.routing,
       isDiskLow: () => this.#headroom.isLow,
       isDiskFull: () => this.#admission.isDiskFull,
+      load: () => this.#budget.load,
       handler: this.messages,
       peerEvents: this,
     });

@@ -78,3 +78,14 @@ export function memberOf(
   }
   return members[low]?.id === id ? members[low] : undefined;
 }
+
+/** The state of a member's clients: it has none, their requests are as fast as they should be, or they are too slow. */
+export const CLIENT_STATES = ["none", "fast", "slow"] as const;
+export type ClientState = (typeof CLIENT_STATES)[number];
+
+/** What a member tells its peers in each ping, so that their copying can yield to its clients. */
+export interface MemberLoad {
+  readonly clients: ClientState;
+  /** Whether it copies faster than at its floor. */
+  readonly isCopying: boolean;
+}

@@ -97,7 +97,8 @@ export const LIMIT_SETTINGS = {
     default: 256 * MIB,
     min: 64 * KIB,
     max: 64 * GIB,
-    description: "Maximum throughput of background work, such as repair, hinted handoff and scrubbing.",
+    description:
+      "Maximum throughput of each kind of background work: repair (including hinted handoff and scrubbing), recovery, and moves.",
   },
   targetP99Ms: {
     default: 25,
@@ -109,8 +110,7 @@ export const LIMIT_SETTINGS = {
     default: 20 * MIB,
     min: 64 * KIB,
     max: 64 * GIB,
-    description:
-      "Throughput reserved for recovering and moving partitions, regardless of client load. Streaming gets four times as much.",
+    description: "Throughput reserved for replacing lost replicas, regardless of client load.",
   },
   maxHintBytes: {
     default: GIB,

@@ -17,6 +17,7 @@ import {
   u32,
   u64,
 } from "./codec.ts";
+import { CLIENT_STATES } from "../model/member.ts";
 import { linkMessage } from "./message.ts";
 import { FORMER_DIRECTORIES_MAX, type Hello, START_STATES, TOPOLOGY_TEXT_BYTES_MAX } from "./messages.ts";
 
@@ -52,6 +53,7 @@ const status = fields({
   isDiskLow: bool,
   isDiskFull: bool,
   startState: oneOf(START_STATES),
+  load: fields({ clients: oneOf(CLIENT_STATES), isCopying: bool }),
 });
 const topologyText = checked(bytes, ({ length }) => length <= TOPOLOGY_TEXT_BYTES_MAX);
 

@@ -2,7 +2,13 @@ import { expect, test } from "vitest";
 import { type Copy, copiesOf, speedText } from "./copies.ts";
 
 const MIB = 1024 ** 2;
-const NO_ESTIMATE = { bytes: 0, bytesPerSecond: 0, remainingBytes: null, remainingMs: null };
+const NO_ESTIMATE = {
+  bytes: 0,
+  bytesPerSecond: 0,
+  remainingBytes: null,
+  remainingMs: null,
+  isYielding: false,
+};
 const GOAL = { name: "move", partitions: 2, verified: 0, keys: 9, awaited: [], absent: [], ...NO_ESTIMATE };
 const ESTIMATE = { bytes: 10 * MIB, bytesPerSecond: MIB, remainingBytes: 10 * MIB, remainingMs: 10_000 };
 const MOVES = {
@@ -24,6 +30,12 @@ test.each<[string, Partial<Copy>, isPaused: boolean, text: string]>([
   ],
   ["a paused move has no end", ESTIMATE, true, "10% of 100 MiB, 1.0 MiB/s"],
   ["a blocked move has no end", { ...ESTIMATE, absent: ["fig"] }, false, "10% of 100 MiB, 1.0 MiB/s"],
+  [
+    "a move that yields says so",
+    { ...ESTIMATE, isYielding: true },
+    false,
+    "10% of 100 MiB, 1.0 MiB/s, about 1m 30s left, slowed down to keep client latency low",
+  ],
   ["a move that has just begun has no estimate", {}, false, ""],
 ])("%s", (_, estimate, isPaused, text) => {
   const status = { maintenance: { goals: [{ ...GOAL, ...estimate }] } };

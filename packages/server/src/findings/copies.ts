@@ -52,6 +52,7 @@ export function speedText(copies: readonly Copy[]): string {
     left > 0 ? `${Math.floor((100 * bytes) / (bytes + left))}% of ${bytesText(bytes + left)}` : [],
     speed > 0 ? `${bytesText(speed)}/s` : [],
     leftMs > 0 ? `about ${durationText(Math.max(1_000, leftMs))} left` : [],
+    copies.some(({ isYielding }) => isYielding) ? "slowed down to keep client latency low" : [],
   ]
     .flat()
     .join(", ");

@@ -44,6 +44,11 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
     ({ budget }) => budget.bytesRate,
   ),
   gauge(
+    "kvorum_background_move_limit_bytes_per_second",
+    "Current throughput limit for the partition moves that this member copies.",
+    ({ budget }) => budget.moveBytesRate,
+  ),
+  gauge(
     "kvorum_background_max_bytes_per_second",
     "Highest value that the adaptive throughput limit for background work can reach.",
     ({ budget }) => budget.bytesRateMax,
@@ -204,6 +209,11 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
     "kvorum_sync_goal_remaining_seconds",
     "Estimated time left in the recovery, the current batch of moves, or the region handover.",
     perGoal((goal) => (goal.remainingMs ?? NaN) / 1000),
+  ),
+  gauge(
+    "kvorum_sync_goal_yielding",
+    "1 while the move or region handover is slowed down to keep client latency low.",
+    perGoal((goal) => Number(goal.isYielding)),
   ),
   gauge(
     "kvorum_region_pending_keys",

@@ -244,6 +244,7 @@ test("the progress of a move includes its later batches, as in kvorum status", (
     bytesPerSecond: 0,
     remainingBytes: 100,
     remainingMs: null,
+    isYielding: false,
   };
   const goals = [{ name: "move", awaited: [], absent: [], ...counts }];
   const status = { ...statusOf(1, isolating()), maintenance: { ...canned.maintenance, goals } };

@@ -65,7 +65,7 @@ export class GrowingCluster {
   }
 
   /** Adds the newcomer, and returns the ms until it has its share or `isMet`. */
-  join(load?: (ms: number) => void, isMet = () => this.#isBalanced()): number {
+  join(load?: (ms: number) => void, isMet = () => this.isBalanced()): number {
     const { sim, newcomer } = this;
     const { id: _, ...spec } = infoOf(sim.options, newcomer);
     const api = sim.member(1).process?.api;
@@ -100,7 +100,7 @@ export class GrowingCluster {
     throw new Error("no partition has moved");
   }
 
-  #isBalanced(): boolean {
+  isBalanced(): boolean {
     const { sim } = this;
     const plan = sim.isSettled(sim.memberIds) ? sim.member(1).process?.api?.planMoves(null) : "";
     return typeof plan === "object" && plan.replicas === 0;

@@ -236,23 +236,10 @@ function stalledCopy(code: CoreCode): string[] {
   return bench.problems;
 }
 
-/** A third member joins while clients keep the budget at its floor. */
-function busyJoin(code: CoreCode): string[] {
-  const bench = new Bench(code, { ...BUSY, backgroundOpsMin: 20 }, { spares: 1 });
-  const { sim } = bench;
-  bench.write(200, (i) => `key-${i}`, 0.5, { valueBytes: 20_000 });
-  join(sim, sim.member(1));
-  const isJoined = (): boolean =>
-    sim.latestTopology.preferenceLists.every(({ replicas }) => replicas.includes(3));
-  let ms = 0;
-  for (; ms < 10_000 && !isJoined(); ms += 20) bench.write(1, () => "busy", 0.05);
-  bench.atMost("ms to move 4 MB", ms, 750);
-  return bench.end(1_000);
-}
-
 /** A fourth member joins while clients overwrite the keys, so each needless exchange finds new differences. */
 function joinUnderWrites(code: CoreCode): string[] {
-  const limits = { maxBackgroundBytesPerSec: 700_000, repairIntervalMs: 500 };
+  // The floor keeps the move from yielding to the writes. A copy that takes six repair intervals does get routine exchanges.
+  const limits = { maxBackgroundBytesPerSec: 700_000, backgroundOpsMin: 2_000, repairIntervalMs: 500 };
   const bench = new Bench(code, limits, { members: 4, spares: 1, partitions: 64 });
   const { sim } = bench;
   bench.write(500, (i) => `key-${i}`, 10);
@@ -353,9 +340,6 @@ function regionOutage(code: CoreCode): string[] {
   return bench.end(1_000);
 }
 
-/** Streamed pages use the allowance for copying regardless of their work class. */
-const NO_STREAMING_ALLOWANCE = patch("control/budget.ts", "if (!usesAllowance)", "if (true)");
-
 testPlanted([
   {
     bug: "stored trees are not loaded",
@@ -406,10 +390,7 @@ testPlanted([
   {
     bug: "recovery has no minimum rate",
     problem: /ms to recover \d+ MB/,
-    patches: [
-      patch("repair/antientropy/shared-partitions.ts", '? "recovery"', '? "exchange"'),
-      NO_STREAMING_ALLOWANCE,
-    ],
+    patches: [patch("repair/antientropy/shared-partitions.ts", '? "recovery"', '? "exchange"')],
     run: lostDisk,
   },
   {
@@ -430,15 +411,6 @@ testPlanted([
     problem: /during the copy ended in/,
     patches: [patch("repair/pages/merge-queue.ts", "this.#storage.isEngineBehind === true", "false")],
     run: stalledCopy,
-  },
-  {
-    bug: "moves have no minimum rate",
-    problem: /ms to move/,
-    patches: [
-      patch("repair/antientropy/shared-partitions.ts", '? "moves"', '? "exchange"'),
-      NO_STREAMING_ALLOWANCE,
-    ],
-    run: busyJoin,
   },
   {
     bug: "a newcomer copies a moving partition from every replica",

@@ -2,7 +2,7 @@
 import type { Limits } from "../../model/limits.ts";
 import type { DiskWatch } from "../../control/disk-watch.ts";
 import type { Timers } from "../../control/timers.ts";
-import type { MemberId } from "../../model/member.ts";
+import type { MemberId, MemberLoad } from "../../model/member.ts";
 import type { Topology } from "../../model/topology.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Events } from "../../ports/events.ts";
@@ -61,6 +61,7 @@ export interface PeerLinksDeps {
   readonly routing: { readonly isImpaired: boolean; onBeat(): void };
   readonly isDiskLow: () => boolean;
   readonly isDiskFull: () => boolean;
+  readonly load: () => MemberLoad;
   readonly handler: MessageHandler;
   readonly peerEvents: PeerEvents;
 }

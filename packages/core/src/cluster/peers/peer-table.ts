@@ -1,5 +1,5 @@
 /** Table of the other members: which are reachable, and the writers for sending them messages. */
-import type { MemberId } from "../../model/member.ts";
+import type { MemberId, MemberLoad } from "../../model/member.ts";
 import type { Epoch } from "../../model/topology.ts";
 import type { LinkChannel, LinkWriter } from "../../ports/transport.ts";
 import type { Peer, PeerState } from "./peer.ts";
@@ -34,6 +34,13 @@ export class PeerTable {
 
   isDiskLow(peer: MemberId): boolean {
     return this.peers.get(peer)?.isDiskLow === true && this.linked(peer);
+  }
+
+  /** The loads of the `linked` peers. */
+  loads(): Map<MemberId, MemberLoad> {
+    const loads = new Map<MemberId, MemberLoad>();
+    for (const { id, load } of this.peers.values()) if (this.linked(id)) loads.set(id, load);
+    return loads;
   }
 
   /** Whether a peer can serve requests: it is `linked`, and is not lost, recovering or shutting down. */

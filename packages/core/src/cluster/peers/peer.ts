@@ -1,6 +1,6 @@
 /** State of one other member: its links, when it last responded, why it is rejected. */
 import { Ewma } from "../../base/ewma.ts";
-import type { MemberId } from "../../model/member.ts";
+import type { MemberId, MemberLoad } from "../../model/member.ts";
 import type { EventLevel, Events } from "../../ports/events.ts";
 import { type LinkChannel, type DialCode } from "../../ports/transport.ts";
 import type { StartState } from "../../wire/messages.ts";
@@ -52,6 +52,8 @@ export class Peer {
   isWarmingUp = false;
   /** See `ClientRouting.isImpaired`. */
   isImpaired = false;
+  /** From the peer's last ping. */
+  load: MemberLoad = { clients: "none", isCopying: false };
   /** When the peer announced its shutdown, in monotonic ms; Infinity if it has not. */
   stoppingMs = Infinity;
   /** The ID of our directory that the peer is known to have learned; 0 if none since this process started. */

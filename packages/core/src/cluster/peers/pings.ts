@@ -41,6 +41,7 @@ export class Pings {
       isDiskLow: this.#deps.isDiskLow(),
       isDiskFull: this.#deps.isDiskFull(),
       startState: this.#deps.rollbacks.state,
+      load: this.#deps.load(),
     });
   }
 
@@ -54,7 +55,7 @@ export class Pings {
     link: PeerLink,
     echo: number,
     issued: number,
-    { isStalled, isWarmingUp, isImpaired, isDiskLow, isDiskFull, startState }: PingStatus,
+    { isStalled, isWarmingUp, isImpaired, isDiskLow, isDiskFull, startState, load }: PingStatus,
   ): void {
     if (!this.#noteIssued(link, issued)) return;
     const writer = link.writer();
@@ -67,6 +68,7 @@ export class Pings {
     peer.isDiskLow = isDiskLow;
     peer.isDiskFull = isDiskFull;
     peer.startState = startState;
+    peer.load = load;
     if (peer.isStalled === isStalled) return;
     peer.isStalled = isStalled;
     if (isStalled)

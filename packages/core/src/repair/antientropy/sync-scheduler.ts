@@ -8,6 +8,7 @@
  * must not block local repairs. See design/repair.md#verification.
  */
 import { assert } from "../../base/assert.ts";
+import type { Budget } from "../../control/budget.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { Timer } from "../../base/timer-wheel.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -37,6 +38,7 @@ export interface SyncGoal {
 type Ended = (code: OutcomeCode) => void;
 
 export interface SyncSchedulerDeps extends RoutineDeps, CopyProgressDeps {
+  readonly budget: Pick<Budget, "isYielding">;
   /** Whether no exchange may start, because the directory may be an outdated copy. */
   readonly isPaused: () => boolean;
   readonly exchange: (planned: PlannedExchange, counts: ExchangeCounts, handler: ExchangeHandler) => void;
@@ -66,6 +68,8 @@ export interface GoalStatus extends CopyEstimate {
   readonly verified: number;
   /** Keys that exchanges have copied or repaired since the goal began. This rises while `verified` still waits for their end. */
   readonly keys: number;
+  /** Whether the copy has been slowed down because client requests were slow. A recovery keeps its floor, and never says so. */
+  readonly isYielding: boolean;
   /** Names of the members that the other partitions wait for, and of those among them that do not answer. */
   readonly awaited: readonly string[];
   readonly absent: readonly string[];
@@ -192,7 +196,7 @@ export class SyncScheduler extends Timer {
   }
 
   goals(): GoalStatus[] {
-    const { topology, peers } = this.#deps;
+    const { topology, peers, budget } = this.#deps;
     const nameOf = (peer: MemberId): string =>
       topology.members.find(({ id }) => id === peer)?.name ?? `${peer}`;
     return [...this.#goals].map(([goal, repairedBefore]) => {
@@ -204,6 +208,7 @@ export class SyncScheduler extends Timer {
         verified: [...awaited.values()].filter(({ length }) => length === 0).length,
         keys: this.#repaired - repairedBefore,
         ...this.#progress.estimate(awaited),
+        isYielding: budget.isYielding && !this.#isRestoring([...awaited.keys()]),
         awaited: members.map(nameOf),
         absent: members.filter((peer) => !peers.linked(peer)).map(nameOf),
       };

@@ -70,7 +70,14 @@ class MemberHarness {
       storage,
       timers,
       limits: LIMITS,
-      budget: new Budget({ timers, limits: LIMITS, lateMs: () => 0 }),
+      budget: new Budget({
+        timers,
+        limits: LIMITS,
+        lateMs: () => 0,
+        self: 1,
+        topology: { preferenceLists: [] },
+        peerLoads: () => new Map(),
+      }),
       events: {
         event: (_level: string, name: string) => void this.events.push(name),
         fatal: () => undefined,

@@ -53,7 +53,14 @@ class Bench {
       index: this.index,
       clock: new HybridClock(this.#clock, 1_000, 0),
       random: new Prng(1),
-      budget: new Budget({ timers, limits, lateMs: () => 0 }),
+      budget: new Budget({
+        timers,
+        limits,
+        lateMs: () => 0,
+        self: 1,
+        topology: { preferenceLists: [] },
+        peerLoads: () => new Map(),
+      }),
       events: { event: () => undefined, fatal: () => undefined },
       sources: { record: records, reference: records, region: records },
     };
