@@ -13,6 +13,7 @@ export const CLOSE_REASONS = [
   "unauthenticated",
   "revoked",
   "unavailable",
+  "overloaded",
   "totalInputBuffer",
   "clientOutputBuffer",
   "totalOutputBuffer",

@@ -74,7 +74,7 @@ describe("with the default grace period", () => {
       { command: (at) => (at < 500 ? ["GET", "a"] : ["SET", "b", "v"]) },
     ],
     ["reads and writes for almost 3 s", burst(8_700, 3), writes("v", 2)],
-    ["sends more at once than fits into memory", burst(10_000, 10), writes(LARGE, 2)],
+    ["writes more at once than fits into memory", burst(10_000, 10), writes(LARGE)],
     ["takes 2 s to fill its window", window(2_000, 2), writes("v", 2)],
     ["has values that look like requests", window(2_000), writes("\r\n*1".repeat(20), 2)],
   ])("a bulk loader is never rejected if it %s", (_what, pattern, script) => {
@@ -102,6 +102,32 @@ test.each([
     expect(answered.length).toBeGreaterThan(goodput * PER_MS * SECOND);
   },
 );
+
+test("no success is later than its timeout if the client's own queue stops its backlog from growing", () => {
+  const load = new VirtualLoad(PER_MS);
+  load.connect(1, () => window(32_768, 5 * PER_MS), writes("v", 2));
+  expect(load.run(5 * SECOND).answered.filter((ms) => ms > 3.1 * SECOND)).toEqual([]);
+  const { answered, p99Ms } = load.run(SECOND);
+  expect([answered.length > 0.7 * PER_MS * SECOND, p99Ms < SECOND]).toEqual([true, true]);
+});
+
+test("a connection that sends faster than it can be refused is closed, and is told why", () => {
+  const load = new VirtualLoad(PER_MS, { shedLoadAfterMs: 1_000 });
+  load.iterationMs = 500;
+  const client = load.connect(1, () => () => 80, { first: "KV.DEFAULTS TIMEOUT 1000" });
+  load.run(6 * SECOND);
+  expect(client.closedWith).toEqual([expect.stringContaining("faster than the member can reject them")]);
+});
+
+test("a long batch is not rejected because other requests share its connection", () => {
+  const load = new VirtualLoad(1);
+  const batch = burst(8_000, 100);
+  load.connect(1, () => {
+    const others = openLoop(() => 0.2, 0);
+    return (unanswered) => batch(unanswered) + others(unanswered);
+  });
+  expect(load.run(10 * SECOND).refused).toEqual([]);
+});
 
 test("refusals of a large pool do not wait in the queue in which heavy connections yield to a light client", () => {
   const load = new VirtualLoad(2);
@@ -136,9 +162,9 @@ test("of two clients that are accepted late with a large backlog, only the one w
   const load = new VirtualLoad(1);
   load.connect(1, () => () => 2);
   load.run(3.5 * SECOND);
-  const waiting = burst(5_000, Infinity);
+  const waiting = burst(1_000, Infinity);
   const open = load.connect(1, () => (unanswered) => waiting(unanswered) + 2);
-  const closed = load.connect(1, () => window(5_000));
+  const closed = load.connect(1, () => window(500));
   load.run(1.5 * SECOND);
   expect([open.refused.length > 0, closed.refused.length]).toEqual([true, 0]);
 });
@@ -266,16 +292,15 @@ describe("clients that do not wait for replies", () => {
   });
 });
 
-// Closed-loop clients must not be refused, even with a `shedLoadAfterMs` as short as half a second.
+// Closed-loop clients whose requests are well within their timeout must not be refused, even with a `shedLoadAfterMs` as short as half a second.
 test.each<[what: string, connections: number, pattern: () => Pattern]>([
   ["one request at a time", 500, () => window(1)],
   ["batches of 16", 1_000, () => batches(16)],
   ["batches of 100", 50, () => batches(100)],
   ["batches of 10,000", 3, () => batches(10_000)],
   ["50 requests at a time", 20, () => window(50)],
-  ["10,000 requests at a time", 5, () => window(10_000)],
-  ["as fast as the network allows", 3, () => window(100_000, 1_000)],
-])("clients that wait for replies are never rejected: %s over %d connections", (_what, count, pattern) => {
+  ["1,500 requests at a time, which take two seconds", 5, () => window(1_500)],
+])("clients that wait for replies are not rejected: %s over %d connections", (_what, count, pattern) => {
   const load = new VirtualLoad(PER_MS, { shedLoadAfterMs: 500 });
   load.connect(count, pattern);
   const { answered, refused } = load.run(3 * SECOND);
@@ -286,6 +311,6 @@ test.each<[what: string, connections: number, pattern: () => Pattern]>([
 test("closed-loop clients are not rejected when their requests arrive in small chunks, as over TLS", () => {
   const load = new VirtualLoad(PER_MS, { shedLoadAfterMs: 500 });
   load.chunkBytes = 16_384;
-  load.connect(5, () => window(10_000));
+  load.connect(5, () => window(1_500));
   expect(load.run(2 * SECOND).refused).toEqual([]);
 });

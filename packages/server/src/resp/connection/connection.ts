@@ -159,7 +159,10 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
     this.lastInputMs = Date.now();
     if (!this.acceptsCommands) {
       this.#discardedBytes += chunk.length;
-      if (this.#discardedBytes > frontend.limits.lingerBytesMax) this.destroy();
+      if (this.#discardedBytes <= frontend.limits.lingerBytesMax) return;
+      // A client that floods the member must still learn the outcome of the commands that are running, and why it is disconnected.
+      if (this.replies.state !== "open") this.destroy();
+      else if (input.state === "reading") input.pause();
       return;
     }
     const nowMs = frontend.nowMs();

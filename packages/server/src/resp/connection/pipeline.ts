@@ -37,6 +37,8 @@ import type { Replies } from "./replies.ts";
 import { Shedder, type Backlog } from "../../admission/shedding.ts";
 
 const QUEUED = { status: "QUEUED" };
+const TOO_FAST =
+  "OVERLOADED this connection sends requests faster than the member can reject them, so it is closed; this request and all later ones were not run; send fewer requests";
 const TOO_LATE = `${PAUSED.code} ${PAUSED.text}`;
 
 /**
@@ -155,6 +157,10 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     return this.shedder.isReader ? limits.shedLoadAfterMs : 0;
   }
 
+  get timeoutMs(): number {
+    return this.#session.defaults.timeoutMs;
+  }
+
   get unanswered(): number {
     return this.#session.input.unparsed + this.#replies.ring.length;
   }
@@ -183,6 +189,7 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     this.shedder.onInput(nowMs, isDrained);
     if (!wasShedding && this.shedder.isShedding) this.#beginShedding();
     this.#isAlone = isDrained;
+    if (this.shedder.isHopeless(nowMs)) this.#session.refuseUnfinished("overloaded", TOO_FAST);
     if (this.#state === "idle") this.#advance(false);
   }
 
