@@ -83,7 +83,7 @@ export function memberOf(
 export const CLIENT_STATES = ["none", "fast", "slow"] as const;
 export type ClientState = (typeof CLIENT_STATES)[number];
 
-/** What a member tells its peers in each ping, so that their copying can yield to its clients. */
+/** The load of a member. Each ping carries it, so that the copying of other members can yield to its clients. */
 export interface MemberLoad {
   readonly clients: ClientState;
   /** Whether it copies faster than at its floor. */
