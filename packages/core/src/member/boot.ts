@@ -5,6 +5,7 @@
 import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { utf8Decode } from "../base/utf8.ts";
+import { memberOf, unknownAddresses } from "../model/member.ts";
 import type { Topology } from "../model/topology.ts";
 import type { Row, StorageError, StorageHandler } from "../ports/storage.ts";
 import { describeDifference, topologyText } from "../algorithms/ring/topology-text.ts";
@@ -28,6 +29,7 @@ import { isGone, relationOf } from "../cluster/topology/succession.ts";
 import { randomId } from "../cluster/peers/random-id.ts";
 import { withDirectoryId } from "../cluster/peers/peer-state-store.ts";
 import { msOfHlc } from "../algorithms/version/hlc.ts";
+import { readTopology } from "../algorithms/ring/read-topology.ts";
 import { Member } from "./member.ts";
 import type { MemberDeps } from "./deps.ts";
 import { REMOVED } from "../membership/moves/topology-changes.ts";
@@ -84,6 +86,13 @@ const FLUSHED = 2;
 const LATEST = 3;
 const ADDRESSES = 4;
 const TREES = 5;
+
+/** Returns an equal topology whose parts have the hidden classes that those of all later ones will have (see `readTopology`). */
+function reparsed(topology: Topology): Topology {
+  const parsed = readTopology(topologyText(topology), (id) => memberOf(topology, id) ?? unknownAddresses(id));
+  assert(parsed !== null, "the text of a valid topology can be read");
+  return parsed;
+}
 
 class Boot implements StorageHandler {
   readonly #deps: BootDeps;
@@ -169,7 +178,7 @@ class Boot implements StorageHandler {
     const treeRows = this.#treeRows;
     if (treeRows === null) return;
     this.#treeRows = null;
-    const topology = new LiveTopology(this.#topology, this.#deps.self);
+    const topology = new LiveTopology(reparsed(this.#topology), this.#deps.self);
     const known = {
       topology,
       memory: this.#state,

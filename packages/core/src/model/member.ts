@@ -56,7 +56,7 @@ export interface MemberInfo extends MemberAddresses {
    * Set once the member is being removed. `leaving`: it is handing its partitions over. `left`: it holds no data any
    * more and stops. `lost`: it was declared lost and will never answer again.
    */
-  readonly state?: MemberRemovalState;
+  readonly state?: MemberRemovalState | undefined;
 }
 
 /** Whether a member is listed and has not been removed. A member that is still handing its data over is active. */

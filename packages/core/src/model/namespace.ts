@@ -86,29 +86,29 @@ export interface NamespaceInfo {
   readonly name: string;
   readonly policy: ConflictPolicy;
   /** Set if the policy has been changed. A key is read by the former policy until it is written again. */
-  readonly formerPolicy?: ConflictPolicy;
+  readonly formerPolicy?: ConflictPolicy | undefined;
   /** How many replicas a key of this namespace has: the first `n` of its partition's preference list. */
   readonly n: number;
   /**
    * Set if transactions, RENAME and COPY may name several keys, and then run as a batch of steps that are each atomic for one key.
    * If absent, they are rejected.
    */
-  readonly multiKey?: "batch";
+  readonly multiKey?: "batch" | undefined;
   /** The number by which Redis's `SELECT` chooses the namespace: 1 to `DATABASE_MAX`, unique in the cluster. */
-  readonly database?: number;
+  readonly database?: number | undefined;
   /** The regions that decide conditional writes. */
   readonly decision: DecidingRegions;
   /** Set if an operator has chosen the deciding regions of a `strong` namespace, so that they do not change automatically. */
-  readonly isPinned?: true;
+  readonly isPinned?: true | undefined;
   /** Set if the namespace has returned from a list of `regions` to all regions. A backup may have missed its absence from a region. */
-  readonly wasRestricted?: true;
+  readonly wasRestricted?: true | undefined;
   /**
    * IDs of the regions that hold the namespace, ascending. Absent means all regions, including future ones. Empty means
    * that its regions were lost, and its data with them.
    */
-  readonly regions?: readonly number[];
+  readonly regions?: readonly number[] | undefined;
   /** The addition or removal of a region that is in progress. If absent, all the namespace's regions serve it. */
-  readonly change?: NamespaceRegionChange;
+  readonly change?: NamespaceRegionChange | undefined;
 }
 
 export const DATABASE_MAX = 0xffff;

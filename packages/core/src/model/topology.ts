@@ -30,14 +30,14 @@ export interface PreferenceList {
   readonly replicas: readonly MemberId[];
   readonly fallbacks: readonly MemberId[];
   /** Fencing epoch: replicas reject requests routed in an earlier epoch, whose quorums had other members. Absent means 1. */
-  readonly since?: Epoch;
+  readonly since?: Epoch | undefined;
   /** The member that is moving in or out. Absent if the partition is not moving. */
-  readonly move?: Move;
+  readonly move?: Move | undefined;
   /**
    * Former holders of the partition that have not yet confirmed that they store none of its data. Tombstone GC still consults them
    * (design/tombstone-gc.md#participants). Absent if there are none.
    */
-  readonly formers?: readonly MemberId[];
+  readonly formers?: readonly MemberId[] | undefined;
 }
 
 /** The members that count in the quorums of one region. */

@@ -1,4 +1,9 @@
-/** Parses the canonical text of a topology. The text may come from a peer, so any text that is not canonical is rejected. */
+/**
+ * Parses the canonical text of a topology. The text may come from a peer, so any text that is not canonical is rejected.
+ *
+ * Every request reads members, namespaces and preference lists. So each kind is built by one object literal with all fields, which gives
+ * it one hidden class in V8. Otherwise each new topology would discard the optimized code of requests (design/moves.md#latency).
+ */
 import type { MemberAddresses, MemberRemovalState, MemberId, MemberInfo } from "../../model/member.ts";
 import { AUTOMATIC_DATABASE_MAX, type DecidingRegions, type NamespaceInfo } from "../../model/namespace.ts";
 import {
@@ -139,11 +144,18 @@ function readMember(
   words: readonly string[],
   addressesOf: (member: MemberId) => MemberAddresses,
 ): MemberInfo {
-  const [, id, name = "", host = "", zone = "", region = "", weight, state] = words;
-  const known = { id: Number(id), name, host, zone, region, weight: Number(weight) };
-  const { peer, resp, http } = addressesOf(known.id);
-  const removalState = REMOVAL_STATES.find((each) => each === state);
-  return { ...known, ...(removalState === undefined ? {} : { state: removalState }), peer, resp, http };
+  const [, id, name = "", host = "", zone = "", region = "", weight, stateName] = words;
+  const state = REMOVAL_STATES.find((each) => each === stateName);
+  const member = { id: Number(id), name, host, zone, region, weight: Number(weight), state };
+  return withAddresses(member, addressesOf(member.id));
+}
+
+/** Returns a copy of `member` that has these addresses. */
+export function withAddresses(
+  { id, name, host, zone, region, weight, state }: Omit<MemberInfo, keyof MemberAddresses>,
+  { peer, resp, http }: MemberAddresses,
+): MemberInfo {
+  return { id, name, host, zone, region, weight, state, peer, resp, http };
 }
 
 function readNamespace([
@@ -156,20 +168,19 @@ function readNamespace([
   ...words
 ]: readonly string[]): NamespaceInfo {
   const optional = optionalFields(words);
-  const formerPolicy = policyNamed(optional.get("formerPolicy") ?? "");
   return {
     id: Number(id),
     name,
     policy: policyNamed(policy) ?? "siblings",
     n: Number(n),
     decision: readDecision(decision),
-    ...(formerPolicy !== null && { formerPolicy }),
-    ...(optional.has("multiKey") && { multiKey: "batch" }),
-    ...(optional.has("database") && { database: Number(optional.get("database")) }),
-    ...(optional.has("isPinned") && { isPinned: true }),
-    ...(optional.has("wasRestricted") && { wasRestricted: true }),
-    ...(optional.has("regions") && { regions: readIds(optional.get("regions")) }),
-    ...readNamespaceRegionChange(optional.get("change") ?? ""),
+    formerPolicy: policyNamed(optional.get("formerPolicy") ?? "") ?? undefined,
+    multiKey: optional.has("multiKey") ? "batch" : undefined,
+    database: optional.has("database") ? Number(optional.get("database")) : undefined,
+    isPinned: optional.has("isPinned") || undefined,
+    wasRestricted: optional.has("wasRestricted") || undefined,
+    regions: optional.has("regions") ? readIds(optional.get("regions")) : undefined,
+    change: readNamespaceRegionChange(optional.get("change") ?? ""),
   };
 }
 
@@ -184,19 +195,11 @@ function readIds(text = ""): number[] {
   return text === "" ? [] : text.split(",").map(Number);
 }
 
-function readNamespaceRegionChange(text: string): Pick<NamespaceInfo, "change"> {
+function readNamespaceRegionChange(text: string): NamespaceInfo["change"] {
   const [name, region, other, since, ready = ""] = text.split(":", 6);
   const kind = NAMESPACE_REGION_CHANGES.find((each) => each === name);
-  if (kind === undefined) return {};
-  return {
-    change: {
-      kind,
-      region: Number(region),
-      other: Number(other),
-      since: Number(since),
-      ready: readIds(ready),
-    },
-  };
+  if (kind === undefined) return undefined;
+  return { kind, region: Number(region), other: Number(other), since: Number(since), ready: readIds(ready) };
 }
 
 function readList([
@@ -207,18 +210,17 @@ function readList([
   text = "",
   formers,
 ]: readonly string[]): PreferenceList {
-  const move = readMove(text);
   return {
     replicas: replicas.split(",").map(Number),
     fallbacks: fallbacks === "-" ? [] : fallbacks.split(",").map(Number),
-    ...(since === undefined || since === "1" ? {} : { since: Number(since) }),
-    ...(move === null ? {} : { move }),
-    ...(formers === undefined ? {} : { formers: formers.split(",").map(Number) }),
+    since: since === undefined || since === "1" ? undefined : Number(since),
+    move: readMove(text),
+    formers: formers?.split(",").map(Number),
   };
 }
 
-function readMove(text: string): Move | null {
+function readMove(text: string): Move | undefined {
   const [member, position, name] = text.split(":", 3);
   const stage = STAGES.find((each) => each === name);
-  return stage === undefined ? null : { member: Number(member), position: Number(position), stage };
+  return stage === undefined ? undefined : { member: Number(member), position: Number(position), stage };
 }

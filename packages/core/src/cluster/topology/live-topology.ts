@@ -12,6 +12,7 @@ import type {
   Revocation,
   Topology,
 } from "../../model/topology.ts";
+import { withAddresses } from "../../algorithms/ring/read-topology.ts";
 import { seenBy } from "../../algorithms/ring/regions.ts";
 
 export class LiveTopology implements Topology {
@@ -69,7 +70,9 @@ export class LiveTopology implements Topology {
   /** Applies the known addresses, to all members or `only` to one. */
   #locate(only?: MemberId): void {
     const members = this.#current.members.map((member) =>
-      (only ?? member.id) === member.id ? { ...member, ...this.#addresses.get(member.id) } : member,
+      (only ?? member.id) === member.id
+        ? withAddresses(member, this.#addresses.get(member.id) ?? member)
+        : member,
     );
     this.#current = { ...this.#current, members };
     Object.assign(this, this.#current);
