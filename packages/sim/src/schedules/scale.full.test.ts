@@ -238,8 +238,7 @@ function stalledCopy(code: CoreCode): string[] {
 
 /** A fourth member joins while clients overwrite the keys, so each needless exchange finds new differences. */
 function joinUnderWrites(code: CoreCode): string[] {
-  // The floor keeps the move from yielding to the writes. A copy that takes six repair intervals does get routine exchanges.
-  const limits = { maxBackgroundBytesPerSec: 700_000, backgroundOpsMin: 2_000, repairIntervalMs: 500 };
+  const limits = { maxBackgroundBytesPerSec: 700_000, repairIntervalMs: 500 };
   const bench = new Bench(code, limits, { members: 4, spares: 1, partitions: 64 });
   const { sim } = bench;
   bench.write(500, (i) => `key-${i}`, 10);
@@ -421,7 +420,13 @@ testPlanted([
   {
     bug: "routine exchanges repeat the copy of a moving partition",
     problem: /replicas that the newcomer copied from/,
-    patches: [patch("repair/antientropy/routine-exchanges.ts", "MOVING_SLOWDOWN = 6", "MOVING_SLOWDOWN = 0")],
+    patches: [
+      patch(
+        "repair/antientropy/routine-exchanges.ts",
+        'move.stage === "copying") return true',
+        'move.stage === "copying") return false',
+      ),
+    ],
     run: joinUnderWrites,
   },
   {

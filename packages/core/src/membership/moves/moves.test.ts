@@ -202,7 +202,7 @@ test("a new replica verifies its data again when it is to replace a different re
   harness.runWith({ verifiedMs: 300 });
   expect(harness.report).toHaveBeenCalled();
   expect(harness.handedOver.size).toBe(0);
-  harness.adopt(placedOn([2], "copying", 1)).run(10);
+  harness.adopt(placedOn([2], "copying", 1)).run(30);
   expect(harness.moves.isDue(2, 0)).toBe(true);
 });
 

@@ -19,6 +19,7 @@ import { assert } from "../../base/assert.ts";
 import { Timer } from "../../base/timer-wheel.ts";
 import type { Calls } from "../../replication/calls/calls.ts";
 import type { Limits } from "../../model/limits.ts";
+import type { Budget } from "../../control/budget.ts";
 import type { Timers } from "../../control/timers.ts";
 import type { GcServer } from "../../repair/tombstone-gc/gc-server.ts";
 import type { Holdings } from "../../repair/tombstone-gc/holdings.ts";
@@ -43,6 +44,7 @@ export interface MovesDeps extends RangeRemovalDeps {
   readonly limits: Limits;
   readonly timers: Timers;
   readonly events: Events;
+  readonly budget: Pick<Budget, "request" | "charge">;
   readonly links: Pick<PeerLinks, "linked" | "epochOf">;
   readonly calls: Calls;
   readonly planner: Pick<Planner, "current">;
@@ -59,8 +61,11 @@ export interface MovesDeps extends RangeRemovalDeps {
 }
 
 const POLL_MS = 100;
-/** Progress is most likely just after a new topology or an exchange, so polls then begin at this interval, which doubles. */
-const POLL_MS_MIN = 1;
+/**
+ * Progress is most likely just after a new topology or an exchange, so polls then begin at this interval, which doubles. Each poll
+ * visits every moving partition.
+ */
+const POLL_MS_MIN = 20;
 const IDLE_POLL_MS = 1_000;
 
 /** How long a copy waits for all coordinators to send it their writes. The wait only saves work, so a stuck member must not prolong it. */
@@ -74,6 +79,8 @@ const SWEEP_MS = 5_000;
 
 /** Maximum number of partitions deleted at a time. Each deletion marks the digests of all its slots, and requests come first. */
 const REMOVALS_MAX = 8;
+/** What the deletion of a partition counts for in the background budget, beyond one operation. */
+const REMOVAL_OPERATIONS = 5;
 
 /** The epoch in which this member first saw a change, and the time (monotonic ms) at which it did. */
 interface Seen {
@@ -359,7 +366,7 @@ export class Moves extends Timer implements SyncGoal {
 
   /** Advances the work of one stage, and returns whether the partition may enter the next. */
   #isReady(partition: number, step: Step, nowMs: number, lagging: Lagging): boolean {
-    const { self, topology, sync, handedOver } = this.#deps;
+    const { self, topology, sync, handedOver, budget } = this.#deps;
     const { replicas = [] } = topology.preferenceLists[partition] ?? {};
     const others = this.#otherReplicas(partition);
     const isDraining = step.move.stage === "draining";
@@ -378,10 +385,14 @@ export class Moves extends Timer implements SyncGoal {
       assert(!replicas.includes(self), "a member deletes a partition only if it is not one of its replicas");
       step.isRemoving = true;
       handedOver.add(partition);
-      this.#remove(partition, () => (step.isRemoved = true));
+      const onGranted = (): void => {
+        budget.charge("moves", 0, REMOVAL_OPERATIONS);
+        // A split, or another move of the partition, replaces the step.
+        if (this.#steps.get(partition) === step) this.#remove(partition, () => (step.isRemoved = true));
+      };
+      budget.request("moves", { onGranted });
     }
-    // Wait until all deletions have finished, so that the partitions advance together in one epoch.
-    return step.isRemoved && this.#removing === 0;
+    return step.isRemoved;
   }
 
   #remove(partition: number, ended: () => void): void {

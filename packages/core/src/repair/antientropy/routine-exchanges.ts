@@ -79,8 +79,10 @@ export class LocalRoutine extends Timer implements Routine {
 
   #isLeftToMove(peer: MemberId, partition: number): boolean {
     const { self, topology, limits, timers, log } = this.#deps;
-    const moving = topology.preferenceLists[partition]?.move?.member;
-    if (moving !== self && moving !== peer) return false;
+    const move = topology.preferenceLists[partition]?.move;
+    if (move === undefined || (move.member !== self && move.member !== peer)) return false;
+    // A routine exchange would copy the whole partition, and would not yield to clients as the move does.
+    if (move.stage === "copying") return true;
     const sinceMs = Math.max(log.verifiedMs(peer, partition), log.sharedMs.get(peer) ?? -Infinity);
     return timers.nowMs() - sinceMs < MOVING_SLOWDOWN * limits.repairIntervalMs;
   }
