@@ -227,7 +227,7 @@ async function openPorts(
   { transport, booted, frontends }: Pick<MemberProcessDeps, "transport" | "booted" | "frontends">,
   listen: Listen,
 ): Promise<void> {
-  const warmsUp = !awaitsInit(booted) && process.env["KVORUM_WARM_UP"] !== "off";
+  const warmsUp = !awaitsInit(booted) && holdsData(booted) && process.env["KVORUM_WARM_UP"] !== "off";
   const canServe = (): boolean => missingAtStart(booted).every(({ code }) => code === "warm-up");
   booted.setWarmingUp(warmsUp);
   await listen("peers", config.listen.peer, (address) => transport.listen(address));
@@ -245,6 +245,11 @@ async function openPorts(
   booted.setWarmingUp(false);
   iteration.arm();
   if (config.insecure) warnInsecure(config.listen, log);
+}
+
+/** A member that has just joined would forward all requests of its warm-up, which loads the others and leaves its own code cold. */
+function holdsData({ id, topology }: Member): boolean {
+  return topology.preferenceLists.some(({ replicas }) => replicas.includes(id));
 }
 
 function connectionLimitsOf({ limits, clients }: MemberConfig, log: Log): ConnectionLimits {

@@ -15,6 +15,11 @@ const NAMES_SEMI_SPACE = /--max[-_]semi[-_]space[-_]size/;
 const NO_MEMORY_REDUCER = "--no-memory-reducer";
 /** A running process cannot remove the memory reducer, but can postpone it by up to 24 days while its heap is still small. */
 const LATE_MEMORY_REDUCER = `--gc-memory-reducer-start-delay-ms=${2 ** 31 - 1}`;
+/**
+ * A change of the topology makes V8 compile hundreds of functions again. With its default of four threads, that takes the cores from
+ * the event loops of all members on the host (design/moves.md#latency).
+ */
+const ONE_COMPILER_THREAD = "--v8-pool-size=1";
 /** glibc keeps freed memory in each arena. Two arenas are enough for what a member does in native code. */
 const ARENAS = "2";
 
@@ -28,7 +33,7 @@ export function memberTuning(): Tuning {
   const given = process.execArgv.filter((flag) => NAMES_SEMI_SPACE.test(flag));
   const isSet = given.length > 0 || NAMES_SEMI_SPACE.test(process.env["NODE_OPTIONS"] ?? "");
   return {
-    flags: [...(isSet ? given : [SEMI_SPACE]), NO_MEMORY_REDUCER],
+    flags: [...(isSet ? given : [SEMI_SPACE]), NO_MEMORY_REDUCER, ONE_COMPILER_THREAD],
     env: { MALLOC_ARENA_MAX: ARENAS, ...process.env },
   };
 }
