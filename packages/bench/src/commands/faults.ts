@@ -26,7 +26,7 @@ type Flags = CommonFlags &
 
 export function addFaults(program: Command): void {
   const tail =
-    "run the tail-latency scenarios (heavy clients, restarts, moves, overload) with an emulated core for each thread";
+    "run the tail-latency scenarios (heavy clients, bulk loaders, overload) with an emulated core for each thread";
   program
     .command("faults")
     .description(

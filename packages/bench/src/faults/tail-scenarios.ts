@@ -10,7 +10,6 @@ import { ask } from "../systems/ask.ts";
 import { pidsOf } from "../systems/system.ts";
 import { WAITING_SECONDS } from "./overload.ts";
 import { LOADERS } from "./tail-loaders.ts";
-import { MOVES, RECOVERY, RESTART } from "./tail-members.ts";
 import {
   dilated,
   observed,
@@ -142,9 +141,6 @@ export const TAIL_SCENARIOS: readonly TailScenario[] = [
   beside("200 pipelines", { ofBaseline: { p99Ms: 0.3 } }, { connections: 200, depth: 100 }, ({ load }) =>
     Flood.of(load),
   ),
-  RESTART,
-  RECOVERY,
-  MOVES,
   beside("mass load", { atMost: { p99Ms: 10 } }, { connections: 1, depth: 4_000 }, newKeys),
   beside(
     "1 MiB GET",

@@ -18,9 +18,6 @@ export const FIGURES = {
   heavyPerSecond: "heavy-client requests/s",
   heavyRefused: "rejected heavy-client requests/s",
   seconds: "seconds",
-  idleSeconds: "seconds when idle",
-  speedOfIdle: "speed ÷ idle speed",
-  listenSeconds: "startup time in seconds",
   capacity: "capacity in requests/s",
   sentPercent: "sent %",
   goodputPercent: "goodput %",
@@ -45,7 +42,6 @@ export interface TailStage extends Omit<FaultContext, "note"> {
   readonly probe: StallProbe;
   /** Indexed by member. */
   readonly traces: readonly Trace[];
-  readonly isBaseline: boolean;
 }
 
 export interface TailScenario {

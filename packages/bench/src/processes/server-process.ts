@@ -13,7 +13,6 @@ import { BenchFailure } from "./failure.ts";
  */
 const WATCHDOG = 'cat >/dev/null; grep -qF "$2" "/proc/$1/cmdline" 2>/dev/null && kill -KILL "$1"';
 
-/** Cassandra's nodes take minutes to start when they share a few cores. */
 const READY_SECONDS_MAX = 600;
 const STOP_MS_MAX = 15_000;
 const POLL_EVERY_MS = 50;

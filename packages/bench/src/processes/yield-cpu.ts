@@ -1,9 +1,7 @@
-/** Lowers a process's CPU priority so that it uses only spare CPU, as an approximation of running it on another machine. */
-import { readdirSync } from "node:fs";
-import { constants, setPriority } from "node:os";
+/** Lets a process use only idle CPU time, as an approximation of running it on another machine. */
+import { execFileSync } from "node:child_process";
 
-/** Sets the priority of every thread, since Linux keeps one per thread. New threads inherit it from their creator. */
+/** Gives every thread the scheduling policy `SCHED_IDLE`. New threads and child processes inherit it. */
 export function yieldCpu(pid: number): void {
-  for (const thread of readdirSync(`/proc/${pid}/task`))
-    setPriority(Number(thread), constants.priority.PRIORITY_LOW);
+  execFileSync("chrt", ["--all-tasks", "--idle", "--pid", "0", String(pid)]);
 }

@@ -33,12 +33,16 @@ it("compares ratios within each round, shows every failure, and never passes an 
     [4, 30, 20].map((p99Ms, round) => ({ p99Ms, failed: round === 0 ? 2 : 0 })),
   );
   const baseline = { commit: "old", rounds: [10, 100, 20].map((p99Ms) => ({ p99Ms })) };
-  const text = unpadded(targetsText([{ ...own, baseline }, row("join", [{ speedOfIdle: 0.6, seconds: 1 }])]));
+  const others = [
+    row("overload: 256 B, 3 connections", [{ goodputPercent: 60 }]),
+    row("KEYS", [{ p99Ms: 1 }]),
+  ];
+  const text = unpadded(targetsText([{ ...own, baseline }, ...others]));
   expect(text).toContain("| scans | p99 ms | ratio ≤ 0.5 | met | 20 | 20 | 0.40 | 4; 30; 20 |");
   expect(text).toContain("| scans | failed | ≤ 0 | MISSED | 2 |");
   expect(text).toContain("| scans | longest event-loop iteration, CPU ms | ≤ 20 | not measured |");
-  expect(text).toContain("| join | speed ÷ idle speed | ≥ 0.7 | MISSED |");
-  expect(text).toContain("| join | seconds | ratio ≤ 1.15 | not measured |");
+  expect(text).toContain("| overload: 256 B, 3 connections | goodput % | ≥ 75 | MISSED |");
+  expect(text).toContain("| KEYS | p99 ms | ratio ≤ 0.6 | not measured |");
 });
 
 it("keeps the rows of an earlier run, and says which run each row is from", () => {

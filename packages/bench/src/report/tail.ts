@@ -16,7 +16,7 @@ const TABLES: readonly { title: string; columns: readonly [Figure, ...Figure[]];
     {
       title: "light-client latency",
       columns: ["p99Ms", "failed", "turnMs"],
-      also: ["heavyPerSecond", "listenSeconds", "seconds", "speedOfIdle"],
+      also: ["heavyPerSecond"],
     },
     {
       title: "load above the capacity",

@@ -3,7 +3,6 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Dilation } from "../dilation/dilation.ts";
 import { Trace } from "../dilation/trace.ts";
-import { FAULTY_MEMBER } from "../faults/scenario.ts";
 import { TAIL_SCENARIOS } from "../faults/tail-scenarios.ts";
 import type { Figures, TailScenario, TailStage } from "../faults/tail.ts";
 import { DriverProcess } from "../open-loop/driver-process.ts";
@@ -40,8 +39,7 @@ export interface TailListener {
   readonly onRows: (rows: readonly TailRow[]) => void;
 }
 
-/** Three members, and the one that joins. */
-const MEMBERS_MAX = 4;
+const MEMBERS = 3;
 const LIGHT_CONNECTIONS_OF_EACH = 8;
 
 export async function runTail(clock: Dilation, options: TailOptions, listener: TailListener): Promise<void> {
@@ -110,19 +108,17 @@ async function startStages(
     const isBaseline = checkout !== undefined;
     const name = isBaseline ? "baseline" : "kvorum";
     const traces = Array.from(
-      { length: MEMBERS_MAX },
+      { length: MEMBERS },
       (_, index) => new Trace(join(resources.root, `${name}-${index}.trace`)),
     );
     const environmentOf = (index: number) => traces[index]?.environment;
-    // The end of a recovery is read from the log, and the default level leaves it out.
     const cluster = await KvorumCluster.start(resources, {
       name,
       checkout,
       environmentOf,
-      log: { level: "info" },
     });
     const target = { ...cluster.target, connectionsOfEach: LIGHT_CONNECTIONS_OF_EACH };
-    const stage = { ...common, cluster, target, traces, isBaseline };
+    const stage = { ...common, cluster, target, traces };
     await driver.fill(cluster.target, load);
     await warmUp(stage, options.warmUp);
     stages.push(stage);
@@ -145,7 +141,6 @@ async function runRounds(
 ): Promise<Figures[][][]> {
   const sides = stages.map((stage) => ({
     stage,
-    faulty: stage.cluster.member(FAULTY_MEMBER),
     rounds: new Array<Figures[]>(),
   }));
   for (let round = 1; round <= options.rounds; round++)
@@ -160,8 +155,5 @@ async function runRounds(
         onRound(`round ${round} of ${options.rounds}: ${stage.cluster.name}: ${name}`, rows[row] ?? {});
       await stage.cluster.isFullyUp();
     }
-  // The cold code of a restarted member would inflate the latencies of the next scenario.
-  for (const { stage, faulty } of sides)
-    if (stage.cluster.member(FAULTY_MEMBER) !== faulty) await warmUp(stage, options.warmUp);
   return sides.map(({ rounds }) => rounds);
 }

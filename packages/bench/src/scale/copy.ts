@@ -156,9 +156,9 @@ export class CopyRun {
     const order = (verb: "PAUSE-MOVES" | "RESUME-MOVES") =>
       until(`the cluster accepts ${verb}`, WAIT_SECONDS_MAX, () => askAdmin(cluster.port(0), verb));
     await order("PAUSE-MOVES");
-    await cluster.add();
+    cluster.add();
     await cluster.isFullyUp();
-    return this.#measure("join", () => order("RESUME-MOVES").then(() => cluster.hasMoved()));
+    return this.#measure("join", () => order("RESUME-MOVES").then(() => cluster.command("moves", "--wait")));
   }
 
   /** Removes the member that `join` has added. */
@@ -167,7 +167,7 @@ export class CopyRun {
   }
 
   /** Measures `copy`. `fault` comes before it, and counts only toward the failed requests. */
-  async #measure(step: Step, copy: () => Promise<void>, fault?: () => Promise<void>): Promise<CopyResult> {
+  async #measure(step: Step, copy: () => Promise<unknown>, fault?: () => Promise<void>): Promise<CopyResult> {
     const { cluster, driver, probe, traces, clock, keys } = this.#parts;
     const { rate, valueBytes, dilation } = this.#options;
     const [index, share] = SHAPES[step];

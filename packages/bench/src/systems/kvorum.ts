@@ -2,22 +2,20 @@
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
-import { joiningMember } from "@kvorum/server";
-import { ADMIN_ANSWERS } from "@kvorum/server/admin-answers";
 import { makeCertificateFiles } from "@kvorum/server/certificate-files";
 import { renderConfig, type ConfigInput } from "@kvorum/server/config-text";
 import { targetOf, type DriverTarget } from "../open-loop/plan.ts";
-import type { RunResources } from "../processes/run-resources.ts";
+import { BenchFailure, EXIT } from "../processes/failure.ts";
+import { runProgram } from "../processes/run-program.ts";
+import { NODE_ENVIRONMENT, type RunResources } from "../processes/run-resources.ts";
 import type { ServerProcess } from "../processes/server-process.ts";
-import { until } from "../processes/waiting.ts";
 import { yieldCpu } from "../processes/yield-cpu.ts";
-import { ask, askAdmin, haveMetAll } from "./ask.ts";
+import { askAdmin, haveMetAll } from "./ask.ts";
 import type { System } from "./system.ts";
 
 const CLUSTER = "bench";
 const THIS_CHECKOUT = resolve(import.meta.dirname, "../../../..");
 const MEMBERS = 3;
-const MOVE_SECONDS_MAX = 7_200;
 
 export interface KvorumOptions {
   /** The prefix of the members' names and directories. Each cluster of a run needs its own. */
@@ -32,6 +30,7 @@ export interface KvorumOptions {
   readonly limits?: NonNullable<ConfigInput["limits"]>;
   readonly clients?: NonNullable<ConfigInput["clients"]>;
   readonly namespaces?: NonNullable<ConfigInput["namespaces"]>;
+  readonly memoryBytes?: number;
   readonly log?: NonNullable<ConfigInput["log"]>;
   /** Enables TLS for members and clients. Plaintext clients are still accepted, so that `askAdmin` works. */
   readonly isSecure?: boolean;
@@ -41,10 +40,15 @@ export interface KvorumOptions {
   readonly onSpawned?: (index: number, pid: number) => void;
 }
 
-/** The flags for `node` with which a checkout starts its members in production. Old checkouts do not have the module. */
+/** The flags for `node` with which a checkout starts its members in production. */
 async function memberFlagsOf(checkout: string): Promise<readonly string[]> {
   const file = resolve(checkout, "packages/cli/dist/host/node-tuning.js");
-  if (!existsSync(file)) return [];
+  if (!existsSync(file))
+    throw new BenchFailure(
+      "USAGE",
+      `${checkout} is not a built checkout; run npm ci and npm run build there`,
+      EXIT.usage,
+    );
   const tuning = (await import(pathToFileURL(file).href)) as { memberTuning(): { flags: string[] } };
   return tuning.memberTuning().flags;
 }
@@ -66,13 +70,13 @@ export class KvorumCluster implements System {
   #lastId = 0;
 
   static async start(resources: RunResources, options: KvorumOptions = {}): Promise<KvorumCluster> {
-    const { limits = {}, clients = {}, namespaces = [], log = {}, isSecure = false } = options;
+    const { limits = {}, clients = {}, namespaces = [], log = {}, isSecure = false, memoryBytes } = options;
     const flags = [...(await memberFlagsOf(options.checkout ?? THIS_CHECKOUT)), ...(options.flags ?? [])];
     const cluster = new KvorumCluster(resources, { ...options, flags });
     const members = Array.from({ length: options.members ?? MEMBERS }, () => cluster.#newMember());
     const tls = isSecure ? { tls: await cluster.#secure(members) } : {};
     for (const [index, { name }] of members.entries()) {
-      cluster.#writeConfig(name, { members, limits, clients, namespaces, log, ...tls });
+      cluster.#writeConfig(name, { members, limits, clients, namespaces, log, memoryBytes, ...tls });
       cluster.#spawn(index, name);
     }
     await cluster
@@ -133,44 +137,48 @@ export class KvorumCluster implements System {
   }
 
   /**
-   * Adds a member, and resolves when partitions have moved to it. It runs at low CPU priority, because in production it
-   * would have its own machine.
+   * Adds a member, and resolves when partitions have moved to it. It gets only idle CPU time, because in production it would have its
+   * own machine.
    */
   async join(): Promise<void> {
-    yieldCpu((await this.add()).pid);
-    await this.hasMoved();
+    const member = this.add();
+    yieldCpu(member.pid);
+    await this.command("moves", "--wait", member.name);
   }
 
-  /** Adds a member and spawns it, without waiting for it. */
-  async add(): Promise<ServerProcess> {
-    const servers = this.ports.map((port) => `127.0.0.1:${port}`);
+  /** Starts a new member with `kvorum start --join`, without waiting for it. */
+  add(): ServerProcess {
     const member = this.#newMember();
-    const { limits = {}, log = {} } = this.#options;
+    const { limits = {}, log = {}, flags = [], environmentOf, onSpawned } = this.#options;
     this.#writeConfig(member.name, { members: [member], limits, log });
-    const config = this.#configFile(member.name);
-    const joining = await joiningMember({ config, dir: null, self: null }, servers);
-    const joined = await askAdmin(this.port(0), "ADD-MEMBER", ...(joining?.words ?? []));
-    joining?.keep(ADMIN_ANSWERS["ADD-MEMBER"].parse(joined));
-    return this.#spawn(servers.length, member.name);
+    const index = this.processes.length;
+    const start = ["start", "--config", this.#configFile(member.name), "--join", this.#address];
+    const words = [...flags, this.#launcher, ...start];
+    const env = { ...NODE_ENVIRONMENT, ...environmentOf?.(index) };
+    const server = this.#resources.spawn(member.name, process.execPath, words, { env });
+    this.processes.push(server);
+    onSpawned?.(index, server.pid);
+    return server;
   }
 
   /** Removes the member that joined last, and waits until its partitions have moved. */
   async shrink(): Promise<void> {
-    const leaver = this.member(this.processes.length - 1);
-    await ask(this.port(0), "KV.ADMIN", "REMOVE-MEMBER", leaver.name);
+    await this.command("member", "remove", this.member(this.processes.length - 1).name, "--yes");
     for (const list of [this.processes, this.ports, this.peerPorts, this.httpPorts]) list.pop();
-    await this.hasMoved();
+    await this.command("moves", "--wait");
   }
 
-  async hasMoved(): Promise<void> {
-    await until("partitions are evenly distributed", MOVE_SECONDS_MAX, async () => {
-      for (const server of this.processes) server.checkRunning();
-      const members = (await askAdmin(this.port(0), "MEMBERS")) ?? [];
-      const shares = members.map(({ partitions, arriving, leaving }) =>
-        arriving === 0 && leaving === 0 ? partitions : Number.NaN,
-      );
-      return members.length === this.ports.length && Math.max(...shares) - Math.min(...shares) <= 1;
-    });
+  /** Runs the `kvorum` command against the first member, on idle CPU time. Rejects unless it succeeds. */
+  command(...words: readonly string[]): Promise<string> {
+    return runProgram(process.execPath, [this.#launcher, ...words, "--server", this.#address], yieldCpu);
+  }
+
+  get #launcher(): string {
+    return resolve(this.#options.checkout ?? THIS_CHECKOUT, "packages/cli/bin/kvorum.js");
+  }
+
+  get #address(): string {
+    return `127.0.0.1:${this.port(0)}`;
   }
 
   /** Allocates an ID and ports, and returns the member's entry for the configuration. */
@@ -209,10 +217,7 @@ export class KvorumCluster implements System {
 
   #spawn(index: number, name: string): ServerProcess {
     const { checkout, flags = [], environmentOf, onSpawned } = this.#options;
-    const root = checkout ?? THIS_CHECKOUT;
-    const bundle = resolve(root, "packages/cli/dist/bundle/main.js");
-    // An early baseline has no bundle.
-    const entry = existsSync(bundle) ? bundle : resolve(root, "packages/server/dist/main.js");
+    const entry = resolve(checkout ?? THIS_CHECKOUT, "packages/cli/dist/bundle/main.js");
     const words = [...flags, entry, "--config", this.#configFile(name)];
     const server = this.#resources.node(name, words, environmentOf?.(index));
     this.processes[index] = server;
