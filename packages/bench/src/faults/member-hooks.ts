@@ -1,7 +1,6 @@
 /**
  * A hook that is preloaded into a member (`node --import`) to force compactions, while everything else runs as in production.
- * The message `{ kind: "compact", isOn }` starts or ends a loop that compacts the whole engine. At its end the loop sends
- * "compacted" with the number of compactions, which proves that the fault really happened.
+ * The message `{ kind: "compact" }` makes the member compact its whole engine, over and over.
  */
 import RocksDB from "rocksdb-native";
 import { setTimeout as pause } from "node:timers/promises";
@@ -28,17 +27,12 @@ function watchOpening(): void {
 watchOpening();
 
 async function compact(): Promise<void> {
-  let count = 0;
-  while (isCompacting) {
-    // Make each pass last a minimum time: with nothing to compact, `compactRange` returns immediately and the loop would spin.
+  isCompacting = true;
+  // Make each pass last a minimum time: with nothing to compact, `compactRange` returns immediately and the loop would spin.
+  for (;;)
     await Promise.all([...databases.map((database) => database.compactRange()), pause(COMPACT_MS_MIN)]);
-    count += databases.length;
-  }
-  process.send?.({ kind: "compacted", result: count });
 }
 
-process.on("message", (message: { kind?: string; isOn?: boolean }) => {
-  if (message.kind !== "compact") return;
-  isCompacting = message.isOn === true;
-  if (isCompacting) void compact();
+process.on("message", (message: { kind?: string }) => {
+  if (message.kind === "compact" && !isCompacting) void compact();
 });

@@ -16,11 +16,11 @@ const NAMESPACES = [
   { name: "merged", policy: "merge", n: 3 },
   { name: "shared", policy: "strong", n: 3 },
 ] as const;
-const MAJORITY = { head: "majority", label: "decided by a majority", namespace: 3, isPlain: false };
+const MAJORITY = { head: "majority", namespace: 3, isPlain: false };
 const KINDS = [
-  { head: "plain", label: "plain writes", namespace: 1, isPlain: true },
-  { head: "`merge`", label: "active-active", namespace: 2, isPlain: false },
-  { head: "one region", label: "decided by that region", namespace: 1, isPlain: false },
+  { head: "plain", namespace: 1, isPlain: true },
+  { head: "`merge`", namespace: 2, isPlain: false },
+  { head: "one region", namespace: 1, isPlain: false },
   MAJORITY,
 ];
 
@@ -36,30 +36,6 @@ interface Write {
 /** Each fault is injected into a new cluster: three regions, each with three members. */
 export function* outageRows(): Generator<string[]> {
   for (const isDestroyed of [false, true]) for (const region of REGIONS) yield* rowsOf(region, isDestroyed);
-}
-
-/** The effect of a region's loss on one kind of write. */
-export interface RegionLoss {
-  readonly label: string;
-  /** Writes that the other regions received before any operator intervened, and how many of them failed. */
-  readonly writes: number;
-  readonly failed: number;
-  /** Acknowledged writes of any region that were lost. */
-  readonly lost: number;
-}
-
-/** Destroys the oldest region. That is the worst case, because it decides conditional writes by default. */
-export function measureRegionLoss(): RegionLoss[] {
-  const { outside, lost } = runOutage(REGIONS[0] ?? "", true);
-  return KINDS.map((kind) => {
-    const writes = outside.filter((write) => write.kind === kind);
-    return {
-      label: kind.label,
-      writes: writes.length,
-      failed: writes.filter(hasFailed).length,
-      lost: [...lost].filter((write) => write.kind === kind).length,
-    };
-  });
 }
 
 function* rowsOf(faulty: string, isDestroyed: boolean): Generator<string[]> {

@@ -2,7 +2,6 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { without } from "../open-loop/plan.ts";
-import { BenchFailure } from "../processes/failure.ts";
 import { runProgram } from "../processes/run-program.ts";
 import { yieldCpu } from "../processes/yield-cpu.ts";
 import { untilDelivered, untilEqual } from "./in-sync.ts";
@@ -14,23 +13,6 @@ const MISSED_KEYS = 100_000;
 
 const abusersScript = fileURLToPath(new URL("./abusers-main.js", import.meta.url));
 const silent = new SilentConnections();
-
-function compaction(name: string, what: string, members: readonly number[]): FaultScenario {
-  return {
-    name,
-    what,
-    inject: async ({ cluster }) => {
-      for (const index of members) cluster.member(index).notify({ kind: "compact", isOn: true });
-    },
-    heal: async ({ cluster }) => {
-      for (const index of members) cluster.member(index).notify({ kind: "compact", isOn: false });
-      const counts = await Promise.all(
-        members.map((index) => cluster.member(index).nextMessage("compacted")),
-      );
-      if (counts.includes(0)) throw new BenchFailure("FAULT", "a member did not run any compaction");
-    },
-  };
-}
 
 export const SCENARIOS: readonly FaultScenario[] = [
   // A scenario without a fault shows how much the phases differ by chance.
@@ -78,8 +60,6 @@ export const SCENARIOS: readonly FaultScenario[] = [
       await cluster.startAgain(FAULTY_MEMBER);
     },
   },
-  compaction("compaction of one", "one member continuously compacts all its data", [FAULTY_MEMBER]),
-  compaction("compaction of all", "all members continuously compact all their data", [0, 1, FAULTY_MEMBER]),
   {
     name: "silent connections",
     what: "each port of one member gets 2,000 connections that send nothing, and 500 that only begin a TLS handshake",

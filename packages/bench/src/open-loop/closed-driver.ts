@@ -6,7 +6,7 @@ import type { Call, CallHandler, Channel } from "./driver.ts";
 import type { RequestKind } from "./mix.ts";
 
 export interface ClosedDeps {
-  readonly channelsFor: (key: number) => readonly Channel[];
+  readonly channels: readonly Channel[];
   /** Returns the next request, or null when there are no more. */
   readonly next: () => { readonly key: number; readonly kind: RequestKind } | null;
   /** Number of requests to keep in flight. */
@@ -81,7 +81,7 @@ export class ClosedDriver implements CallHandler {
 
   /** Does not skip channels that are down, since this loop is not meant for faults. Such a channel fails the call itself. */
   #send(call: Call, nowMs: number): void {
-    const channels = this.#deps.channelsFor(call.key);
+    const { channels } = this.#deps;
     channels[this.#turn++ % channels.length]?.send(call, nowMs);
   }
 }

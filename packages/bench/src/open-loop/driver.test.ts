@@ -37,7 +37,7 @@ function start(perSecond: number, seconds: number, kind: RequestKind = "read", o
     drawKey: () => 0,
     drawKind: () => kind,
     recorder,
-    channelsFor: () => [server],
+    channels: [server],
     outstandingMax,
   });
   return { server, recorder, driver };
@@ -96,7 +96,7 @@ describe("closed loop", () => {
     const server = new FakeServer();
     let left = 5;
     const next = () => (left-- > 0 ? { key: 0, kind: "write" as const } : null);
-    const driver = new ClosedDriver({ channelsFor: () => [server], next, outstandingMax: 2 }, 0);
+    const driver = new ClosedDriver({ channels: [server], next, outstandingMax: 2 }, 0);
     for (let ms = 0; !driver.isOver; ms++) {
       driver.onTick(ms);
       server.answer(ms);

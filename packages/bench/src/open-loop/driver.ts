@@ -46,8 +46,7 @@ export interface DriverDeps {
   readonly drawKey: () => number;
   readonly drawKind: () => RequestKind;
   readonly recorder: LatencyRecorder;
-  /** Returns the channels that may carry a request for `key`. */
-  readonly channelsFor: (key: number) => readonly Channel[];
+  readonly channels: readonly Channel[];
   /** Limit on requests in flight. At this limit the server is not keeping up, and new requests fail with `OVERRUN`. */
   readonly outstandingMax: number;
 }
@@ -74,7 +73,7 @@ export class Driver implements CallHandler {
     const { schedule, drawKey, recorder, drawKind, outstandingMax } = this.#deps;
     for (let dueMs = schedule.take(nowMs); dueMs !== null; dueMs = schedule.take(nowMs)) {
       const key = drawKey();
-      const channel = this.#pick(key);
+      const channel = this.#pick();
       recorder.sent(dueMs, nowMs);
       if (channel === null) recorder.failed(dueMs, "UNREACHABLE", nowMs);
       else if (this.#outstanding >= outstandingMax) recorder.failed(dueMs, "OVERRUN", nowMs);
@@ -92,9 +91,9 @@ export class Driver implements CallHandler {
     else recorder.answered(call.dueMs, nowMs, call.kind);
   }
 
-  /** Picks a channel for `key`, round-robin among those that are up. Null if all are down. */
-  #pick(key: number): Channel | null {
-    const channels = this.#deps.channelsFor(key);
+  /** Picks a channel, round-robin among those that are up. Null if all are down. */
+  #pick(): Channel | null {
+    const { channels } = this.#deps;
     for (let tried = 0; tried < channels.length; tried++) {
       const channel = channels[this.#turn++ % channels.length];
       if (channel?.isUp === true) return channel;

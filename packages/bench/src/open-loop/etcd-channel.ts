@@ -1,5 +1,5 @@
 /**
- * Sends reads and writes to one etcd member, as calls of its gRPC API: a linearizable `Range` and a `Put`. The two messages are
+ * Sends reads and writes to one etcd member, as calls of its gRPC API: a linearizable `Range` and a `Put`. The messages are
  * encoded by hand, which keeps the client's share of the cores small.
  */
 import {
@@ -14,24 +14,46 @@ import { keyName } from "./key-chooser.ts";
 
 const HEADERS = { ":method": "POST", "content-type": "application/grpc", te: "trailers" };
 const PUT = { ...HEADERS, ":path": "/etcdserverpb.KV/Put" };
+const TXN = { ...HEADERS, ":path": "/etcdserverpb.KV/Txn" };
 const RANGE = { ...HEADERS, ":path": "/etcdserverpb.KV/Range" };
 /** A gRPC message begins with a flag for compression and four bytes of length. */
 const PREFIX_BYTES = 5;
 const KEY_FIELD = 1;
 const VALUE_FIELD = 2;
+/** A transaction lists its operations in this field, and an operation has its `Put` in the same one. */
+const NESTED_FIELD = 2;
 
 /** Encodes a length-delimited field of Protocol Buffers. */
-function field(number: number, text: string): Buffer {
+function field(number: number, content: string | Buffer): Buffer {
   const head = [(number << 3) | 2];
-  let length = text.length;
+  let { length } = content;
   for (; length > 0x7f; length >>= 7) head.push((length & 0x7f) | 0x80);
-  return Buffer.concat([Buffer.from([...head, length]), Buffer.from(text, "latin1")]);
+  return Buffer.concat([
+    Buffer.from([...head, length]),
+    typeof content === "string" ? Buffer.from(content, "latin1") : content,
+  ]);
 }
 
 function message(...fields: Buffer[]): Buffer {
   const bytes = Buffer.concat([Buffer.alloc(PREFIX_BYTES), ...fields]);
   bytes.writeUInt32BE(bytes.length - PREFIX_BYTES, 1);
   return bytes;
+}
+
+/** Writes the keys with these indexes in one transaction. Resolves to whether it succeeded. */
+export function putAll(
+  session: ClientHttp2Session,
+  keys: readonly number[],
+  value: string,
+): Promise<boolean> {
+  const valueField = field(VALUE_FIELD, value);
+  const puts = keys.map((key) => Buffer.concat([field(KEY_FIELD, keyName(key)), valueField]));
+  return new Promise((resolve) => {
+    const stream = session.request(TXN);
+    stream.on("trailers", (trailers: IncomingHttpHeaders) => resolve(trailers["grpc-status"] === "0"));
+    stream.on("error", () => undefined).on("close", () => resolve(false));
+    stream.resume().end(message(...puts.map((put) => field(NESTED_FIELD, field(NESTED_FIELD, put)))));
+  });
 }
 
 export class EtcdChannel implements DriverChannel {

@@ -3,12 +3,11 @@
  * report. It is a separate process so that starting and stopping servers never delays the load.
  */
 import { randomBytes } from "node:crypto";
-import { Prng, slotOf, type Random } from "@kvorum/core";
+import { Prng, type Random } from "@kvorum/core";
 import { ClosedDriver, type ClosedReport } from "./closed-driver.ts";
-import { CqlChannel } from "./cql-channel.ts";
 import { Driver, type DriverChannel } from "./driver.ts";
 import { EtcdChannel } from "./etcd-channel.ts";
-import { keyChooser, keyName } from "./key-chooser.ts";
+import { keyChooser } from "./key-chooser.ts";
 import { drawKind, type RequestKind } from "./mix.ts";
 import type { ClosedMode, DriverLoad, DriverMark, DriverPlan, OpenMode } from "./plan.ts";
 import { GIVE_UP_MS, LatencyRecorder, type DriverReport } from "./recorder.ts";
@@ -32,37 +31,25 @@ interface Loop {
 class Channels {
   /** Called after replies have come in. */
   onInput: () => void = () => undefined;
-  readonly #byPort: ReadonlyMap<number, readonly DriverChannel[]>;
-  readonly #all: readonly DriverChannel[];
-  readonly #bySlot: readonly (readonly DriverChannel[])[];
+  readonly all: readonly DriverChannel[];
 
   constructor({ target, load, mode }: DriverPlan) {
     const value = randomBytes(load.valueBytes).toString("base64").slice(0, load.valueBytes);
     const onInput = () => this.onInput();
-    const { cqlHosts: hosts, connectionsOfEach } = target;
     const common = { value, timeoutMs: mode.kind === "open" ? GIVE_UP_MS : SATURATED_MS_MAX, onInput };
-    const make = (port: number): DriverChannel[] =>
-      Array.from({ length: connectionsOfEach }, () => {
-        if (hosts !== undefined)
-          return new CqlChannel({ ...common, port, hosts, table: target.cqlTable ?? "bench.pairs" });
-        if (target.isEtcd === true) return new EtcdChannel({ ...common, port });
-        return new RespChannel({ ...common, port, hasLongTimeout: mode.kind !== "open" });
-      });
-    this.#byPort = new Map(target.ports.map((port) => [port, make(port)]));
-    this.#all = interleaved([...this.#byPort.values()]);
-    const bySlot: (readonly DriverChannel[])[] = [];
-    for (const { from, to, port } of target.slots ?? [])
-      for (let slot = from; slot <= to; slot++) bySlot[slot] = this.#byPort.get(port) ?? [];
-    this.#bySlot = bySlot;
+    const resp = { hasLongTimeout: mode.kind !== "open", isSession: load.isSession === true };
+    const open = (port: number): DriverChannel =>
+      target.isEtcd === true
+        ? new EtcdChannel({ ...common, port })
+        : new RespChannel({ ...common, ...resp, port });
+    // The members alternate, so that round-robin sends consecutive requests to different ones.
+    this.all = Array.from({ length: target.connectionsOfEach }, () => target.ports.map(open)).flat();
   }
-
-  readonly forKey = (key: number): readonly DriverChannel[] =>
-    this.#bySlot.length === 0 ? this.#all : (this.#bySlot[slotOf(Buffer.from(keyName(key)))] ?? []);
 
   /** Resolves when all channels are connected. */
   async up(): Promise<void> {
     const untilMs = nowMs() + CONNECT_MS_MAX;
-    while (!this.#all.every(({ isUp }) => isUp)) {
+    while (!this.all.every(({ isUp }) => isUp)) {
       if (nowMs() > untilMs) throw new Error("not all connections of the driver came up");
       this.flush();
       await new Promise((resolve) => setTimeout(resolve, TICK_MS));
@@ -71,18 +58,12 @@ class Channels {
 
   flush(): void {
     const now = nowMs();
-    for (const channel of this.#all) channel.flush(now);
+    for (const channel of this.all) channel.flush(now);
   }
 
   close(): void {
-    for (const channel of this.#all) channel.close();
+    for (const channel of this.all) channel.close();
   }
-}
-
-/** Interleaves the members' channels, so that round-robin sends consecutive requests to different members. */
-function interleaved(groups: readonly (readonly DriverChannel[])[]): DriverChannel[] {
-  const [first = []] = groups;
-  return first.flatMap((_, index) => groups.flatMap((group) => group[index] ?? []));
 }
 
 /** Calls `loop.onTick` every millisecond and after replies arrive, until the loop is over. */
@@ -112,6 +93,7 @@ let onMark: ((mark: DriverMark) => void) | null = null;
 
 async function runOpen(load: DriverLoad, mode: OpenMode, channels: Channels): Promise<DriverReport> {
   const random = new Prng(mode.seed ?? 1);
+  const drawKey = keyChooser(load.distribution, load.keys, random.fork("keys"));
   const startMs = nowMs();
   let endMs = startMs + mode.seconds * 1000;
   const recorder = new LatencyRecorder(startMs, mode.phase);
@@ -125,10 +107,10 @@ async function runOpen(load: DriverLoad, mode: OpenMode, channels: Channels): Pr
   };
   const driver = new Driver({
     schedule,
-    drawKey: keyChooser(load.distribution, load.keys, random.fork("keys")),
+    drawKey,
     drawKind: () => drawKind(load.mix, random),
     recorder,
-    channelsFor: channels.forKey,
+    channels: channels.all,
     outstandingMax: OUTSTANDING_MAX,
   });
   process.send?.({ kind: "begun" });
@@ -141,7 +123,7 @@ async function runClosed(load: DriverLoad, mode: ClosedMode, channels: Channels)
   const next =
     mode.kind === "fill" ? allKeys(load.keys) : until(startMs + mode.seconds * 1000, load, new Prng(1));
   const driver = new ClosedDriver(
-    { channelsFor: channels.forKey, next, outstandingMax: mode.outstanding },
+    { channels: channels.all, next, outstandingMax: mode.outstanding },
     startMs,
   );
   await drive(driver, channels);

@@ -1,4 +1,4 @@
-/** Request mixes: reads, writes, half of each, and every kind of command. */
+/** Request mixes: reads, writes, two ratios of them, and every kind of command. */
 import type { Random } from "@kvorum/core";
 
 export type RequestKind =
@@ -13,12 +13,15 @@ export type RequestKind =
 
 /** The TTL that an `expire` request sets. Longer than any run, so no key expires. */
 export const TTL_SECONDS = 86_400;
+/** The fields of a session, as in a record of YCSB. */
+export const SESSION_FIELDS = Array.from({ length: 10 }, (_, index) => `field${index}`);
 /** Number of keys that a `scan` requests. */
 export const SCAN_COUNT = 10;
 
 /** Each entry of a mix is equally likely. */
 const MIXES = {
   "50/50": ["read", "write"],
+  "95/5": [...Array.from({ length: 19 }, () => "read" as const), "write"],
   reads: ["read"],
   writes: ["write"],
   commands: [

@@ -2,23 +2,9 @@
 import type { Distribution } from "./key-chooser.ts";
 import type { MixName } from "./mix.ts";
 
-/** A range of slots, and the port of the server that receives the requests for its keys. */
-export interface SlotRange {
-  readonly from: number;
-  /** Last slot of the range, inclusive. */
-  readonly to: number;
-  readonly port: number;
-}
-
 export interface DriverTarget {
   readonly ports: readonly number[];
-  /** Routing table by slot. Without it, any port serves any key. */
-  readonly slots?: readonly SlotRange[];
   readonly connectionsOfEach: number;
-  /** For Cassandra only: the addresses of the nodes to use. They all listen on `ports[0]`. */
-  readonly cqlHosts?: readonly string[];
-  /** For Cassandra only: the table to use instead of `bench.pairs`. */
-  readonly cqlTable?: string;
   /** True if the servers speak etcd's gRPC API instead of RESP. */
   readonly isEtcd?: boolean;
 }
@@ -28,6 +14,8 @@ export interface DriverLoad {
   readonly valueBytes: number;
   readonly distribution: Distribution;
   readonly mix: MixName;
+  /** Whether the keys are hashes. A read is then `HGETALL`, and a write is `HSET` of one field, pipelined with `EXPIRE`. */
+  readonly isSession?: boolean;
 }
 
 export interface OpenMode {
@@ -63,9 +51,7 @@ export function targetOf(ports: readonly number[]): DriverTarget {
   return { ports, connectionsOfEach: Math.ceil(CONNECTIONS / ports.length) };
 }
 
-/** Takes a member out of the clients' list. Clients of Redis Cluster have no choice: only one master serves a key. */
+/** Takes a member out of the clients' list. */
 export function without(target: DriverTarget, index: number): DriverTarget {
-  if (target.slots !== undefined) return target;
-  if (target.cqlHosts !== undefined) return { ...target, cqlHosts: target.cqlHosts.toSpliced(index, 1) };
   return { ...target, ports: target.ports.toSpliced(index, 1) };
 }

@@ -6,27 +6,28 @@ import { connect, type Socket } from "node:net";
 import { slotCursor, SLOTS } from "@kvorum/core";
 import type { Call, ChannelOptions, DriverChannel } from "./driver.ts";
 import { keyName } from "./key-chooser.ts";
-import { SCAN_COUNT, TTL_SECONDS } from "./mix.ts";
+import { SCAN_COUNT, SESSION_FIELDS, TTL_SECONDS } from "./mix.ts";
 import { ReplyReader } from "./reply-reader.ts";
 
 const DIAL_AGAIN_MS = 200;
 /** A read buffer shared by all channels, to save CPU: the driver competes with the servers for the same cores. */
 const READ_BUFFER = Buffer.alloc(64 * 1024);
 const PING = "*1\r\n$4\r\nPING\r\n";
-/**
- * Sets a 30 s timeout, so that kvorum queues requests instead of refusing them. Other stores reply with an error, which
- * also marks the connection as up.
- */
+/** Sets a 30 s timeout, so that kvorum queues requests instead of refusing them. */
 const LONG_TIMEOUT = "*3\r\n$11\r\nKV.DEFAULTS\r\n$7\r\nTIMEOUT\r\n$5\r\n30000\r\n";
 
 interface RespOptions extends ChannelOptions {
   /** True for closed loops and fills. The connection then starts with `LONG_TIMEOUT` instead of a PING. */
   readonly hasLongTimeout: boolean;
+  readonly isSession: boolean;
 }
 
 interface Waiting {
   readonly call: Call;
   readonly sentMs: number;
+  /** The replies that are still to come, and the first error among the others. */
+  replies: number;
+  error: string | null;
 }
 
 function wordsOf({ kind, key: index }: Pick<Call, "kind" | "key">, value: string): string[] {
@@ -49,6 +50,16 @@ function wordsOf({ kind, key: index }: Pick<Call, "kind" | "key">, value: string
     default:
       return ["GET", key];
   }
+}
+
+function sessionCommandsOf({ kind, key: index }: Call, value: string): string[][] {
+  const key = keyName(index);
+  if (kind === "read") return [["HGETALL", key]];
+  const field = SESSION_FIELDS[index % SESSION_FIELDS.length] ?? "";
+  return [
+    ["HSET", key, field, value.slice(0, value.length / SESSION_FIELDS.length)],
+    ["EXPIRE", key, String(TTL_SECONDS)],
+  ];
 }
 
 /** Encodes a request in RESP. */
@@ -83,13 +94,15 @@ export class RespChannel implements DriverChannel {
   }
 
   send(call: Call, nowMs: number): void {
-    this.#waiting.push({ call, sentMs: nowMs });
+    const { value, isSession } = this.#options;
+    const commands = isSession ? sessionCommandsOf(call, value) : [wordsOf(call, value)];
+    this.#waiting.push({ call, sentMs: nowMs, replies: commands.length, error: null });
     if (!this.#isUp) {
       // Fail the call asynchronously: `onEnd` must never be called from within `send`.
       setImmediate(() => this.#failAll("DISCONNECTED"));
       return;
     }
-    this.#out += commandOf(call, this.#options.value);
+    for (const words of commands) this.#out += encodeCommand(words);
   }
 
   flush(nowMs: number): void {
@@ -137,12 +150,15 @@ export class RespChannel implements DriverChannel {
       this.#pingedMs = 0;
       return;
     }
-    const waiting = this.#waiting[this.#first++];
-    if (this.#first === this.#waiting.length) {
+    const waiting = this.#waiting[this.#first];
+    if (waiting === undefined) return;
+    waiting.error ??= error;
+    if (--waiting.replies > 0) return;
+    if (++this.#first === this.#waiting.length) {
       this.#waiting.length = 0;
       this.#first = 0;
     }
-    waiting?.call.handler.onEnd(waiting.call, error, performance.now());
+    waiting.call.handler.onEnd(waiting.call, waiting.error, performance.now());
   }
 
   #lose(code: string): void {

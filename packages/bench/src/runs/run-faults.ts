@@ -51,15 +51,10 @@ interface Suite extends Pick<FaultContext, "cluster" | "load" | "calmSeconds"> {
   readonly clients: Readonly<Record<string, DriverTarget>>;
 }
 
-const hooks = new URL("../faults/member-hooks.js", import.meta.url).href;
-
 /** Measures reads and writes at all members. */
 export async function runFaults(resources: RunResources, options: FaultsOptions): Promise<Faults> {
   const scenarios = chosen("scenario", SCENARIOS, options.only);
-  const cluster = await KvorumCluster.start(resources, {
-    flags: ["--import", hooks],
-    isSecure: options.tls === true,
-  });
+  const cluster = await KvorumCluster.start(resources, { isSecure: options.tls === true });
   const load = { keys: options.keys, valueBytes: 256, distribution: "zipfian", mix: "50/50" } as const;
   return runSuite(resources, { scenarios, cluster, load, clients: { pool: cluster.target } }, options);
 }

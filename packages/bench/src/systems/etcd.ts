@@ -1,13 +1,19 @@
 /** Starts an etcd cluster of three members. */
+import { connect } from "node:http2";
+import { putAll } from "../open-loop/etcd-channel.ts";
 import { BenchFailure } from "../processes/failure.ts";
 import type { RunResources } from "../processes/run-resources.ts";
 import { firstLineOf, requirePrograms, runProgram } from "../processes/run-program.ts";
 import type { ServerProcess } from "../processes/server-process.ts";
+import { until } from "../processes/waiting.ts";
 import type { System } from "./system.ts";
 
 const MEMBERS = 3;
 /** Raise etcd's storage quota: the default would be exhausted in the middle of a run. */
 const QUOTA_BYTES = 8 * 1024 ** 3;
+/** etcd's limit on the operations of a transaction. */
+const TXN_KEYS = 128;
+const TXNS_IN_FLIGHT = 8;
 
 export async function startEtcd(resources: RunResources): Promise<System> {
   requirePrograms("etcd-server etcd-client", "etcd", "etcdctl");
@@ -27,6 +33,19 @@ export async function startEtcd(resources: RunResources): Promise<System> {
     isFullyUp,
     leader: () => leaderOf(ports),
   };
+}
+
+/** Writes every key once, in transactions, which is several times as fast as single writes. */
+export async function fillEtcd({ target }: System, keys: number, value: string): Promise<void> {
+  const session = connect(url(target.ports[await leaderOf(target.ports)] ?? 0));
+  let next = 0;
+  const write = async (): Promise<void> => {
+    while (next < keys) {
+      const batch = Array.from({ length: Math.min(TXN_KEYS, keys - next) }, () => next++);
+      await until("etcd accepts a transaction", 60, () => putAll(session, batch, value));
+    }
+  };
+  await Promise.all(Array.from({ length: TXNS_IN_FLIGHT }, write)).finally(() => session.destroy());
 }
 
 function begin(
