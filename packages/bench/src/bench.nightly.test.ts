@@ -6,10 +6,11 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { HANG_MS, needs } from "@kvorum/testkit";
 import { afterAll, expect, it } from "vitest";
+import type { LoadResults } from "./report/load-results.ts";
 import type { Comparison } from "./runs/run-comparison.ts";
-import type { Evidence } from "./runs/run-evidence.ts";
 import type { Faults } from "./runs/run-faults.ts";
 import type { TailRow } from "./runs/run-tail.ts";
+import type { Changes } from "./scale/changes.ts";
 import type { CopyResult } from "./scale/copy.ts";
 
 const main = fileURLToPath(new URL("../dist/main.js", import.meta.url));
@@ -68,13 +69,10 @@ it("pairs heavy clients with a baseline under dilation", needs("cc"), () => {
   expect(stdout).not.toContain("not measured");
 });
 
-it.each(["restart", "recovery", "leave"])("measures latency during a member %s", needs("cc"), (name) => {
-  const { rows } = measure(`${TAIL} --dilation 1 --only ${name}`).run as { rows: TailRow[] };
-  expect(rows.at(-1)?.name).toBe(name);
-  for (const { turnMs, listenSeconds, speedOfIdle } of rows.flatMap(({ rounds }) => rounds)) {
-    expect(turnMs).toBeGreaterThan(0);
-    expect(listenSeconds ?? speedOfIdle).toBeGreaterThan(0);
-  }
+it("measures latency during a join, a removal and a restart", () => {
+  const { sides } = measure("changes --seconds 1 --rate 50").run as Changes;
+  const phases = sides.flatMap(({ rounds }) => rounds.flat()).filter(({ count }) => count > 0);
+  expect(phases.map(({ name }) => name)).toEqual(["busy loop", "join", "removal", "restart"]);
 });
 
 it("reports missing prerequisites for time dilation", needs("cc"), () => {
@@ -96,17 +94,13 @@ it("reports missing prerequisites for time dilation", needs("cc"), () => {
   expect(unbuilt.stderr).toContain("is not a built checkout");
 });
 
-it("compares kvorum with etcd and measures it under overload", needs("etcd"), () => {
-  const { stdout, run } = measure("evidence --only etcd --rounds 1 --seconds 0.6");
-  expect(stdout).toMatch(/\| leader hangs +\| etcd/);
-  const { stores, overloads } = run as Evidence;
-  expect(stores.map(({ name, turns }) => [name, turns.length])).toEqual([
-    ["kvorum", 1],
-    ["etcd", 1],
-  ]);
-  for (const { reads, writes } of stores.flatMap(({ turns }) => turns))
-    expect(reads.failed + writes.failed).toBe(0);
-  expect(overloads.waiting[0]?.sentPerSecond).toBeGreaterThan(0);
+it("measures p99 against load for kvorum and etcd", needs("etcd", "memory-cgroup"), () => {
+  const { stdout, run } = measure(`load --keys 5000 --seconds 1 --journal-dir ${dir}`);
+  const { curves, compactions } = run as LoadResults;
+  expect(curves).toHaveLength(8);
+  for (const { points } of curves) expect(points[0]?.failed).toBeLessThan(points[0]?.perSecond ?? 0);
+  expect(compactions.map(({ points }) => points.length)).toEqual([3, 3]);
+  expect(stdout).toContain("| the leader of etcd ");
 });
 
 it("copies a data set in a recovery, a join and a leave", () => {
@@ -120,7 +114,7 @@ it("explains why a command line is invalid", () => {
   const { status, stderr } = bench("--rounds", "none");
   expect(status).toBe(2);
   expect(stderr).toContain("Expected a positive integer.");
-  expect(bench("evidence", "--only", "mongo").stderr).toContain('no store has "mongo" in its name');
+  expect(bench("load", "--only", "mongo").stderr).toContain('no store has "mongo" in its name');
   const nowhere = bench("faults", "--dir", join(dir, "nowhere"));
   expect(nowhere.status).toBe(2);
   expect(nowhere.stderr).toMatch(

@@ -1,10 +1,11 @@
 /** The command line of the benchmarks. */
 import { Command, CommanderError } from "commander";
 import { another, seconds, wholeNumber } from "./commands/common-flags.ts";
+import { addChanges } from "./commands/changes.ts";
 import { addCompare } from "./commands/compare.ts";
 import { addCopy } from "./commands/copy.ts";
-import { addEvidence } from "./commands/evidence.ts";
 import { addFaults } from "./commands/faults.ts";
+import { addLoad } from "./commands/load.ts";
 import { addAvailability, addHotKey, addMembers } from "./commands/members.ts";
 import { addScale } from "./commands/scale.ts";
 import { BenchFailure, EXIT } from "./processes/failure.ts";
@@ -39,7 +40,8 @@ const program = new Command("npm run bench --")
   .addHelpText("after", afterHelp)
   .exitOverride();
 addCompare(program);
-addEvidence(program);
+addLoad(program);
+addChanges(program);
 addFaults(program);
 addScale(program);
 addCopy(program);

@@ -56,6 +56,12 @@ const REQUIREMENTS = {
     needsRoot: true,
   },
   kubernetes: programs(condaForge("kubernetes-server and kubernetes-client"), "kube-apiserver", "kubectl"),
+  "memory-cgroup": {
+    probe:
+      "test -w /sys/fs/cgroup/memory/cgroup.procs || grep -w memory /sys/fs/cgroup$(sed -n s/^0:://p /proc/self/cgroup)/cgroup.subtree_control",
+    advice: "be root, in a control group whose children can limit memory",
+    needsRoot: true,
+  },
   memtier: programs(
     "install a release of memtier_benchmark, as docs/guides/benchmark.md says",
     "memtier_benchmark",

@@ -1,17 +1,15 @@
 import { expect, it } from "vitest";
 import { withTable } from "./page.ts";
 
-const page = "before\n\n<!-- bench:evidence -->\n\nold\n\n<!-- /bench:evidence -->\n\nafter\n";
+const page = "before\n\n<!-- bench:load -->\n\nold\n\n<!-- /bench:load -->\n\nafter\n";
 
 it("replaces only the text between the markers", () => {
-  const written = withTable(page, "evidence", "new\n");
+  const written = withTable(page, "load", "new\n");
   expect(written).toBe(page.replace("old", "new"));
-  expect(withTable(written, "evidence", "old")).toBe(page);
+  expect(withTable(written, "load", "old")).toBe(page);
 });
 
 it("rejects a page whose markers are missing or reversed", () => {
-  expect(() => withTable(page, "overview", "new")).toThrow(/bench:overview/);
-  expect(() => withTable("<!-- /bench:evidence --> <!-- bench:evidence -->", "evidence", "new")).toThrow(
-    /missing/,
-  );
+  expect(() => withTable(page, "outages", "new")).toThrow(/bench:outages/);
+  expect(() => withTable("<!-- /bench:load --> <!-- bench:load -->", "load", "new")).toThrow(/missing/);
 });

@@ -6,10 +6,10 @@ const ROOT = new URL("../../../../", import.meta.url);
 
 /** The page of each table. */
 const PAGES = {
-  evidence: "docs/contributing/benchmarks.md",
+  load: "docs/contributing/benchmarks.md",
   "own-cores": "docs/contributing/benchmarks.md",
   "shared-cores": "docs/contributing/benchmarks.md",
-  overview: "README.md",
+  "single-digit": "docs/concepts/performance.md",
   availability: "docs/contributing/benchmarks.md",
   "hot-key": "docs/concepts/dynamo.md",
   outages: "docs/contributing/benchmarks.md",

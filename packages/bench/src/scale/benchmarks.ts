@@ -13,7 +13,6 @@ import { grouped } from "../report/markdown.ts";
 import { allAnswer, askAdmin, haveMetAll } from "../systems/ask.ts";
 import { backupCost, backupMemory, backupWorkers } from "./backup.ts";
 import { hoursFrom, loadOf, MB, PER_SECOND, rowBytes, type ScaleBenchmark } from "./cost.ts";
-import { large } from "./large.ts";
 import { STRINGS, hashesUnder, restoreWithWorkers } from "./restore.ts";
 import { ScaleCluster } from "./scale-cluster.ts";
 
@@ -133,7 +132,6 @@ export const SCALE_BENCHMARKS: Readonly<Record<string, ScaleBenchmark>> = {
   "copy-1000": copy(1.5e6, 1_000),
   "catch-up": catchUp,
   region,
-  large,
   "backup-cost": backupCost,
   "backup-workers": backupWorkers,
   "backup-memory": backupMemory,

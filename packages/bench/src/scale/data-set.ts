@@ -4,12 +4,12 @@
  */
 import { copyFileSync, existsSync, linkSync, mkdirSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { treeSpace, type Bytes } from "@kvorum/core";
+import { treeSpace } from "@kvorum/core";
 import { progress } from "../processes/progress.ts";
 import { until } from "../processes/waiting.ts";
 import { askAdmin } from "../systems/ask.ts";
 import type { KvorumCluster } from "../systems/kvorum.ts";
-import { atAll, fillEngines, withEngines, type Fill } from "./fill-engines.ts";
+import { atAll, fillEngines, readRows, withEngines, type Fill } from "./fill-engines.ts";
 
 /** The rows after the hash trees belong to one member, such as its topology and its position in the journal. */
 const OWN_ROWS = [treeSpace().to, Uint8Array.of(0xff)] as const;
@@ -53,16 +53,7 @@ function compact(dir: string): Promise<void> {
 }
 
 async function replaceRecords(engineDir: string, dataSet: string): Promise<void> {
-  let own: [keys: readonly Bytes[], values: readonly (Bytes | null)[]] = [[], []];
-  await withEngines([engineDir], (engines) =>
-    atAll(engines, (engine, handler) => {
-      const onRows: typeof handler.onRows = (tag, error, keys, values) => {
-        own = [keys, values];
-        handler.onEngine(tag, error);
-      };
-      engine.range(...OWN_ROWS, 100_000, 2 ** 26, { ...handler, onRows }, 0);
-    }),
-  );
+  const own = await readRows(engineDir, ...OWN_ROWS);
   linkEngine(dataSet, engineDir);
   await withEngines([engineDir], (engines) =>
     atAll(engines, (engine, handler) => engine.write(...own, handler, 0)),

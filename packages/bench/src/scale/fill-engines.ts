@@ -14,7 +14,11 @@ export interface Fill {
   readonly tagged?: number;
   /** Whether each key gets its own `distinctValue`. Otherwise, all values are equal. */
   readonly areDistinct?: boolean;
+  /** The record of every key, instead of a generated string. */
+  readonly record?: Bytes;
 }
+
+type Rows = [keys: readonly Bytes[], values: readonly (Bytes | null)[]];
 
 const TAG = "{large}";
 const BATCH_ROWS = 4_096;
@@ -54,10 +58,25 @@ export function atAll(
   return Promise.all(engines.map(callOne));
 }
 
+/** Reads a small range of rows from the engine of a stopped member. */
+export async function readRows(engineDir: string, from: Bytes, to: Bytes): Promise<Rows> {
+  let rows: Rows = [[], []];
+  await withEngines([engineDir], (engines) =>
+    atAll(engines, (engine, handler) => {
+      const onRows: typeof handler.onRows = (tag, error, keys, values) => {
+        rows = [keys, values];
+        handler.onEngine(tag, error);
+      };
+      engine.range(from, to, 100_000, 2 ** 26, { ...handler, onRows }, 0);
+    }),
+  );
+  return rows;
+}
+
 /** Deletes the members' hash trees too, so that their next start builds them from the records. */
 export function fillEngines(
   dirs: readonly string[],
-  { keys, valueBytes, tagged = 0, areDistinct = false }: Fill,
+  { keys, valueBytes, tagged = 0, areDistinct = false, record: given }: Fill,
 ): Promise<void> {
   const nameOf = (index: number): Bytes =>
     Buffer.from(index < keys - tagged ? keyName(index) : `${TAG}${index}`);
@@ -71,7 +90,7 @@ export function fillEngines(
     for (const batch of batchesOf(keys, Math.min(BATCH_ROWS, BATCH_BYTES / valueBytes), nameOf)) {
       // The keys of a batch share one record, which halves the CPU time. A dot needs to be unique only within its key.
       const [first = 0] = batch;
-      const { record } = filledRow(nameOf(first), first, value);
+      const record = given ?? filledRow(nameOf(first), first, value).record;
       const names = Array.from(batch, (index) => keyOfName(nameOf(index)));
       const records = Array.from(batch, (index) =>
         areDistinct ? filledRow(nameOf(index), index, distinctValue(index, valueBytes)).record : record,

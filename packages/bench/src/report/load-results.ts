@@ -1,0 +1,123 @@
+/** The results of `npm run bench -- load`, and their tables. */
+import { GIVE_UP_MS } from "../open-loop/recorder.ts";
+import { runLine, type BenchRun } from "../rounds/machine.ts";
+import { grouped, markdownTable, percent, rounded } from "./markdown.ts";
+
+/** YCSB's core workloads (B. Cooper et al., "Benchmarking Cloud Serving Systems with YCSB", 2010). */
+export const WORKLOADS = [
+  { name: "A", mix: "50/50", text: "50% writes" },
+  { name: "B", mix: "95/5", text: "5% writes" },
+] as const;
+
+/** One measurement at a constant rate. In the percentiles, a failed request counts as `GIVE_UP_MS`. */
+export interface Point {
+  readonly perSecond: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+  readonly failed: number;
+  /** Of all servers together: MB per second from and to disks, and the cores that RocksDB's compactions used. */
+  readonly readMb: number;
+  readonly writtenMb: number;
+  readonly compactionCores: number;
+}
+
+export interface Curve {
+  readonly store: string;
+  readonly workload: (typeof WORKLOADS)[number]["name"];
+  /** By rising rate. */
+  readonly points: readonly Point[];
+}
+
+export interface Hang {
+  /** Who hung, such as "etcd's leader". */
+  readonly name: string;
+  /** The p99 of each second. The member hangs from a third of the time until two thirds. */
+  readonly p99sMs: readonly number[];
+  readonly requests: number;
+  readonly failed: number;
+}
+
+export interface Compactions {
+  /** Where the journals were, such as "on the same device". */
+  readonly journal: string;
+  /** One for each entry of `COMPACTING`. */
+  readonly points: readonly Point[];
+}
+
+/** The indexes of the members that are made to compact all their data, over and over. */
+export const COMPACTING = { none: [], one: [2], all: [0, 1, 2] } as const;
+
+export interface LoadResults extends BenchRun {
+  readonly keys: number;
+  readonly valueBytes: number;
+  readonly memoryBytes: number;
+  /** The length of a point. */
+  readonly seconds: number;
+  /** The rate during hangs and forced compactions. */
+  readonly rate: number;
+  readonly versions: string[];
+  readonly curves: Curve[];
+  readonly hangs: Hang[];
+  readonly compactions: Compactions[];
+}
+
+const POINT_HEAD = ["p50 ms", "p99 ms", "failed", "read MB/s", "written MB/s", "compaction CPU"];
+
+/** The highest rate up to which every p99 was below 10 ms. Null if not even the first one was. */
+export function singleDigitRate({ points }: Curve): number | null {
+  const end = points.findIndex(({ p99Ms }) => p99Ms >= 10);
+  return (end < 0 ? points : points.slice(0, end)).at(-1)?.perSecond ?? null;
+}
+
+function cellsOf({ p50Ms, p99Ms, failed, readMb, writtenMb, compactionCores }: Point): string[] {
+  const latencies = [p50Ms, p99Ms].map((ms) => (ms < GIVE_UP_MS ? rounded(ms) : "timeout"));
+  return [...latencies, grouped(failed), readMb.toFixed(1), writtenMb.toFixed(1), percent(compactionCores)];
+}
+
+/** The highest rate with a single-digit p99, for each store and workload. */
+export function summaryTable({ curves }: LoadResults): string {
+  const rows = [...new Set(curves.map(({ store }) => store))].map((store) => [
+    store,
+    ...curves
+      .filter((curve) => curve.store === store)
+      .map((curve) => {
+        const rate = singleDigitRate(curve);
+        return rate === null ? `below ${grouped(curve.points[0]?.perSecond ?? 0)}` : grouped(rate);
+      }),
+  ]);
+  const workloads = WORKLOADS.map(({ name, text }) => `Workload ${name} (${text})`);
+  return markdownTable(["Requests per second with a p99 below 10 ms", ...workloads], 1, rows);
+}
+
+export function loadText(run: LoadResults): string {
+  const { keys, valueBytes, memoryBytes, seconds, rate, curves, hangs, compactions } = run;
+  const blocks = [
+    `${[runLine(run), ...run.versions].join("; ")}. ${grouped(keys)} keys of ${grouped(valueBytes)} bytes, ${memoryBytes / 2 ** 20} MiB of memory for each kvorum member, ${seconds} seconds for each row.`,
+    markdownTable(
+      ["store", "workload", "requests/s", ...POINT_HEAD],
+      2,
+      curves.flatMap(({ store, workload, points }) =>
+        points.map((point) => [store, workload, grouped(point.perSecond), ...cellsOf(point)]),
+      ),
+    ),
+    summaryTable(run),
+    `The next tables are for workload A at ${grouped(rate)} requests per second, with plain writes.`,
+    markdownTable(
+      ["hung member", "p99 of the worst second, ms", "failed"],
+      1,
+      hangs.map(({ name, p99sMs, requests, failed }) => [
+        name,
+        Math.max(...p99sMs) < GIVE_UP_MS ? rounded(Math.max(...p99sMs)) : "timeout",
+        `${grouped(failed)} of ${grouped(requests)}`,
+      ]),
+    ),
+    markdownTable(
+      ["journals", "members forced to compact", ...POINT_HEAD],
+      2,
+      compactions.flatMap(({ journal, points }) =>
+        points.map((point, index) => [journal, Object.keys(COMPACTING)[index] ?? "", ...cellsOf(point)]),
+      ),
+    ),
+  ];
+  return `${blocks.join("\n\n")}\n`;
+}

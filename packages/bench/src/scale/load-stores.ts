@@ -1,0 +1,112 @@
+/** Starts and fills the stores of `npm run bench -- load`. */
+import { randomBytes } from "node:crypto";
+import { successorOf, type Bytes } from "@kvorum/core";
+import { keyName } from "../open-loop/key-chooser.ts";
+import { SESSION_FIELDS, TTL_SECONDS } from "../open-loop/mix.ts";
+import { BenchFailure } from "../processes/failure.ts";
+import type { RunResources } from "../processes/run-resources.ts";
+import { until } from "../processes/waiting.ts";
+import { ask } from "../systems/ask.ts";
+import { fillEtcd, startEtcd } from "../systems/etcd.ts";
+import type { KvorumCluster } from "../systems/kvorum.ts";
+import type { System } from "../systems/system.ts";
+import { readRows } from "./fill-engines.ts";
+import { keyOfName } from "./filled-rows.ts";
+import { MemoryLimit } from "./memory-limit.ts";
+import { ScaleCluster } from "./scale-cluster.ts";
+
+export interface DataSize {
+  readonly keys: number;
+  readonly valueBytes: number;
+  /** The limit for each kvorum member, including its page cache. */
+  readonly memoryBytes: number;
+}
+
+export interface LoadStore {
+  readonly name: string;
+  /** Whether a read is `HGETALL`, and a write `HSET` of one field with `EXPIRE`. */
+  readonly isSession?: true;
+  readonly start: (resources: RunResources, size: DataSize) => Promise<System>;
+}
+
+const hooks = new URL("../faults/member-hooks.js", import.meta.url).href;
+const FIRST_KEY = keyName(0);
+
+export const PLAIN = "kvorum, plain writes";
+
+export const LOAD_STORES: readonly LoadStore[] = [
+  { name: PLAIN, start: (resources, size) => startKvorum(resources, size, "siblings", asString) },
+  { name: "kvorum, merge", start: (resources, size) => startKvorum(resources, size, "merge", asString) },
+  {
+    name: "kvorum, sessions",
+    isSession: true,
+    start: (resources, size) => startKvorum(resources, size, "siblings", asSession),
+  },
+  {
+    // etcd keeps an index of all keys in its heap, and that alone would exceed the limit of a kvorum member.
+    name: "etcd",
+    start: async (resources, { keys, valueBytes }) => {
+      const etcd = await startEtcd(resources);
+      await fillEtcd(etcd, keys, randomValue(valueBytes));
+      return etcd;
+    },
+  },
+];
+
+function randomValue(bytes: number): string {
+  return randomBytes(bytes).toString("base64").slice(0, bytes);
+}
+
+function asString(bytes: number): string[][] {
+  return [["SET", FIRST_KEY, randomValue(bytes)]];
+}
+
+function asSession(bytes: number): string[][] {
+  const fields = SESSION_FIELDS.flatMap((field) => [field, randomValue(bytes / SESSION_FIELDS.length)]);
+  return [
+    ["HSET", FIRST_KEY, ...fields],
+    ["EXPIRE", FIRST_KEY, String(TTL_SECONDS)],
+  ];
+}
+
+/** A client writes only the first key. Its record is then copied to all others within the engines, which takes seconds instead of an hour. */
+async function startKvorum(
+  resources: RunResources,
+  { keys, valueBytes, memoryBytes }: DataSize,
+  policy: "siblings" | "merge",
+  commandsOf: (bytes: number) => string[][],
+): Promise<KvorumCluster> {
+  const limit = new MemoryLimit(memoryBytes);
+  resources.defer(() => limit.remove());
+  const stage = await ScaleCluster.start(resources, {
+    memoryBytes,
+    namespaces: [{ name: "default", policy }],
+    flags: ["--import", hooks],
+    onSpawned: (index, pid) => limit.add(index, pid),
+  });
+  const { cluster } = stage;
+  for (const [command = "", ...words] of commandsOf(valueBytes))
+    await until(
+      `${command} succeeds`,
+      60,
+      async () => (await ask(cluster.port(0), command, ...words)) !== null,
+    );
+  await stage.rest();
+  await cluster.member(0).stop();
+  await stage.populate({ keys, valueBytes, record: await firstRecord(cluster.engineDir(0)) }, true);
+  const found = await until(
+    "DBSIZE answers",
+    60,
+    async () => (await ask(cluster.port(0), "DBSIZE")) ?? false,
+  );
+  if (found !== keys)
+    throw new BenchFailure("KEYS", `the cluster has ${Number(found)} keys instead of ${keys}`);
+  return cluster;
+}
+
+async function firstRecord(engineDir: string): Promise<Bytes> {
+  const key = keyOfName(Buffer.from(FIRST_KEY));
+  const [, [record]] = await readRows(engineDir, key, successorOf(key));
+  if (record == null) throw new BenchFailure("KEYS", `${engineDir} lacks the key that was just written`);
+  return record;
+}

@@ -1,0 +1,190 @@
+/** `npm run bench -- load`: p99 against load, with a hung member, and during compactions. All of it runs in real time, on data that exceeds the memory. */
+import { cpSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
+import { FAULTY_MEMBER } from "../faults/scenario.ts";
+import { DriverProcess } from "../open-loop/driver-process.ts";
+import { without, type DriverLoad } from "../open-loop/plan.ts";
+import { GIVE_UP_MS } from "../open-loop/recorder.ts";
+import { cpuUsOf, diskBytesOf, threadsCpuUsOf } from "../processes/cpu-time.ts";
+import { BenchFailure } from "../processes/failure.ts";
+import { progress } from "../processes/progress.ts";
+import { RunResources } from "../processes/run-resources.ts";
+import { untilIdle } from "../processes/waiting.ts";
+import {
+  COMPACTING,
+  WORKLOADS,
+  type Compactions,
+  type Hang,
+  type LoadResults,
+  type Point,
+} from "../report/load-results.ts";
+import { chosen } from "../rounds/chosen.ts";
+import { describeRun } from "../rounds/machine.ts";
+import { KvorumCluster } from "../systems/kvorum.ts";
+import { pidsOf, type System } from "../systems/system.ts";
+import { MB } from "./cost.ts";
+import { LOAD_STORES, PLAIN, type DataSize } from "./load-stores.ts";
+
+export interface LoadOptions extends DataSize {
+  /** The length of a point. */
+  readonly seconds: number;
+  readonly only?: readonly string[];
+  readonly dir?: string;
+  /** A directory on another device. Compactions are then measured a second time, with the journals in it. */
+  readonly journalDir?: string;
+}
+
+/** A curve begins at this rate, which doubles until the p99 exceeds `LAST_P99_MS`. */
+const FIRST_RATE = 125;
+const LAST_P99_MS = 50;
+/** The rate during hangs and forced compactions. */
+const FAULT_RATE = 500;
+/** As shares of a point's length: the load before a point, and a hang. */
+const SETTLE_SHARE = 1 / 20;
+const HANG_SHARE = 1 / 6;
+const COMPACTION_THREADS = /\(rocksdb:low/;
+
+export async function runLoad(options: LoadOptions): Promise<LoadResults> {
+  const { keys, valueBytes, memoryBytes, seconds, dir, journalDir } = options;
+  const described = await RunResources.use(dir, async (resources) => describeRun(resources));
+  const method = { ...described, keys, valueBytes, memoryBytes, seconds, rate: FAULT_RATE };
+  const run: LoadResults = { ...method, versions: [], curves: [], hangs: [], compactions: [] };
+  for (const { name, isSession = false, start } of chosen("store", LOAD_STORES, options.only))
+    await RunResources.use(dir, async (resources) => {
+      progress(`${name}: loading ${keys} keys`);
+      const system = await start(resources, options);
+      const load = { keys, valueBytes, distribution: "zipfian", mix: "50/50", isSession } as const;
+      const stage = new LoadStage(system, await DriverProcess.start(resources), load, seconds);
+      await stage.warmUp();
+      for (const { name: workload, mix } of WORKLOADS)
+        run.curves.push({ store: name, workload, points: await stage.curve(mix) });
+      if (system.leader !== undefined) {
+        run.versions.push(system.version);
+        run.hangs.push(await stage.hang("a follower of etcd", ((await system.leader()) + 1) % 3));
+        run.hangs.push(await stage.hang("the leader of etcd", await system.leader()));
+      } else if (name === PLAIN && system instanceof KvorumCluster) {
+        run.hangs.push(await stage.hang("a member of kvorum", FAULTY_MEMBER));
+        run.compactions.push(await stage.compactions("on the same device"));
+        if (journalDir === undefined) return;
+        await moveJournals(resources, system, journalDir);
+        await stage.warmUp();
+        run.compactions.push(await stage.compactions("on another device"));
+      }
+    });
+  return run;
+}
+
+/** Restarts the members, which also ends their forced compactions. */
+async function moveJournals(resources: RunResources, cluster: KvorumCluster, parent: string): Promise<void> {
+  const dir = mkdtempSync(join(parent, "kvorum-bench-"));
+  resources.defer(() => rmSync(dir, { recursive: true }));
+  await Promise.all(cluster.processes.map((member) => member.kill()));
+  for (const [index, { name }] of cluster.processes.entries()) {
+    // The journal's files lie in the data directory itself. So that directory moves, and the engine stays behind.
+    const [data, engine] = [resources.make(name), join(resources.root, `${name}-engine`)];
+    renameSync(cluster.engineDir(index), engine);
+    cpSync(data, join(dir, name), { recursive: true });
+    rmSync(data, { recursive: true });
+    symlinkSync(join(dir, name), data);
+    symlinkSync(engine, cluster.engineDir(index));
+    cluster.spawnAgain(index);
+  }
+  await cluster.isFullyUp();
+}
+
+class LoadStage {
+  readonly #system: System;
+  readonly #driver: DriverProcess;
+  readonly #load: DriverLoad;
+  readonly #seconds: number;
+  /** Each measurement draws other keys, because those of the last one are still cached. */
+  #seed = 1;
+
+  constructor(system: System, driver: DriverProcess, load: DriverLoad, seconds: number) {
+    this.#system = system;
+    this.#driver = driver;
+    this.#load = load;
+    this.#seconds = seconds;
+  }
+
+  /** Full load has the servers' code compiled, fills their caches, and gives them files to compact. */
+  async warmUp(): Promise<void> {
+    await this.#driver.closed(this.#system.target, this.#load, this.#seconds);
+  }
+
+  async curve(mix: DriverLoad["mix"]): Promise<Point[]> {
+    await this.#rest();
+    const points: Point[] = [];
+    for (let rate = FIRST_RATE; (points.at(-1)?.p99Ms ?? 0) <= LAST_P99_MS; rate *= 2)
+      points.push(await this.#point(mix, rate));
+    return points;
+  }
+
+  /** Freezes a member for the middle third of the time. The clients use the other two. */
+  async hang(name: string, index: number): Promise<Hang> {
+    await this.#rest();
+    const { processes, target } = this.#system;
+    const third = Math.ceil(HANG_SHARE * this.#seconds);
+    const mode = { perSecond: FAULT_RATE, seconds: 3 * third, phase: "", seed: ++this.#seed };
+    const running = this.#driver.open(without(target, index), this.#load, mode);
+    await this.#driver.hasBegun();
+    for (const signal of ["SIGSTOP", "SIGCONT"] as const) {
+      await pause(1000 * third);
+      processes[index]?.signal(signal);
+    }
+    const { seconds } = await running;
+    await this.#system.isFullyUp();
+    return {
+      name,
+      p99sMs: seconds.map(({ answered, errors, p99Ms }) => (errors > answered / 99 ? GIVE_UP_MS : p99Ms)),
+      requests: seconds.reduce((sum, { answered, errors }) => sum + answered + errors, 0),
+      failed: seconds.reduce((sum, { errors }) => sum + errors, 0),
+    };
+  }
+
+  /** The compactions go on until the members stop. */
+  async compactions(journal: string): Promise<Compactions> {
+    await this.#rest();
+    const points: Point[] = [];
+    for (const members of Object.values(COMPACTING)) {
+      for (const index of members) this.#system.processes[index]?.notify({ kind: "compact" });
+      points.push(await this.#point("50/50", FAULT_RATE));
+    }
+    return { journal, points };
+  }
+
+  async #point(mix: DriverLoad["mix"], perSecond: number): Promise<Point> {
+    const seconds = this.#seconds;
+    const mode = { perSecond, seconds: (1 + SETTLE_SHARE) * seconds, phase: "settling", seed: ++this.#seed };
+    const running = this.#driver.open(this.#system.target, { ...this.#load, mix }, mode);
+    await this.#driver.hasBegun();
+    await pause(1000 * SETTLE_SHARE * seconds);
+    this.#driver.mark("measured");
+    const before = this.#usage();
+    const [, phase] = (await running).phases;
+    if (phase === undefined) throw new BenchFailure("LOAD", "the driver's report lacks the measured phase");
+    const [readMb = 0, writtenMb = 0, compactionCores = 0] = this.#usage().map(
+      (total, index) => Math.round((1000 * (total - (before[index] ?? 0))) / seconds) / 1000,
+    );
+    const point = { perSecond, ...phase.ofAll, failed: phase.errors, readMb, writtenMb, compactionCores };
+    progress(`  ${mix}: ${JSON.stringify({ ...point, ...phase.codes })}`);
+    return point;
+  }
+
+  /** The servers' totals so far: MB read, MB written, and CPU seconds of compactions. */
+  #usage(): number[] {
+    const pids = pidsOf(this.#system);
+    return [
+      diskBytesOf(pids, "read") / MB,
+      diskBytesOf(pids, "write") / MB,
+      threadsCpuUsOf(pids, COMPACTION_THREADS) / 1e6,
+    ];
+  }
+
+  /** Lets the servers work off the backlog of an overload. */
+  #rest(): Promise<void> {
+    const pids = pidsOf(this.#system);
+    return untilIdle(() => cpuUsOf(pids) / pids.length, { mostMs: (1000 * this.#seconds) / 2 });
+  }
+}
