@@ -1,11 +1,9 @@
 /** `npm run bench -- copy`: the speed and cost of copying data between members, and its effect on clients. */
 import type { Command } from "commander";
-import { dilatedClock } from "../dilation/dilation.ts";
 import { errorCounts } from "../open-loop/recorder.ts";
 import { progress } from "../processes/progress.ts";
 import { RunResources } from "../processes/run-resources.ts";
 import { grouped, markdownTable } from "../report/markdown.ts";
-import { figuresText } from "../report/tail.ts";
 import { chosen } from "../rounds/chosen.ts";
 import type { Usage } from "../scale/copy-usage.ts";
 import { COPY_STEPS, CopyRun, type CopyOptions, type CopyResult } from "../scale/copy.ts";
@@ -36,14 +34,12 @@ export function addCopy(program: Command): void {
     .option("--value-bytes <n>", "size of a value, which consists of padding", wholeNumber, 1_000)
     .option("--cache <dir>", "keep data sets here for later runs; must be on the file system of --dir")
     .option("--rate <n>", "requests per second, half of them writes (default: no clients)", wholeNumber)
-    .option(
-      "--dilation <n>",
-      "slow time down by this factor to emulate a core for each thread",
-      wholeNumber,
-      1,
-    )
     .option("--memory <mb>", "limit each member's memory, including its page cache (needs root)", wholeNumber)
-    .option("--copy-rate <mb>", "set limits.minRecoveryBytesPerSec, in MB per second", wholeNumber)
+    .option(
+      "--copy-rate <mb>",
+      "the minimum speed of a recovery (limits.minRecoveryBytesPerSec), in MB per second",
+      wholeNumber,
+    )
     .addHelpText("after", HELP)
     .action((_own: unknown, command: Command) =>
       copy({
@@ -62,16 +58,14 @@ async function copy(options: CommonFlags & CopyOptions): Promise<void> {
     ).map(({ name }) => name),
   );
   if (steps.has("leave")) steps.add("join");
-  const clock = options.dilation > 1 ? await dilatedClock(true) : null;
-  if (options.dilation > 1 && clock === null) return;
   const results: CopyResult[] = [];
   try {
     await RunResources.use(options.dir, async (resources) => {
-      const run = await CopyRun.start(resources, options, clock);
+      const run = await CopyRun.start(resources, options);
       for (const step of COPY_STEPS.filter((each) => steps.has(each))) {
         const result = await run[step]();
         results.push(result);
-        progress(`${cellsOf(result).join(" | ")}\n  ${figuresText([result.figures])}`);
+        progress(cellsOf(result).join(" | "));
       }
       await run.checkKeys();
     });
@@ -81,7 +75,7 @@ async function copy(options: CommonFlags & CopyOptions): Promise<void> {
   }
 }
 
-function cellsOf({ step, bytes, figures: { seconds = 0 }, member, others, phases }: CopyResult): string[] {
+function cellsOf({ step, bytes, seconds, member, others, phases }: CopyResult): string[] {
   const sides = step === "leave" ? [member, others] : [others, member];
   const perGb = (cpuSeconds: number): string => ((cpuSeconds * GB) / bytes).toFixed(1);
   const cost = ({ cpuSeconds, loopSeconds }: Usage): string => `${perGb(cpuSeconds)} (${perGb(loopSeconds)})`;

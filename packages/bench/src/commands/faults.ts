@@ -80,9 +80,9 @@ async function measureTail(flags: Flags): Promise<void> {
   try {
     await runTail(clock, options, {
       onRound: (title, figures) => progress(`${title}: ${figuresText([figures])}`),
-      onRows: (measured) => {
-        rows.push(...measured);
-        if (flags.write === true) writeRows(isDilated ? "own-cores" : "shared-cores", measured);
+      onRow: (row) => {
+        rows.push(row);
+        if (flags.write === true) writeRows(isDilated ? "own-cores" : "shared-cores", [row]);
       },
     });
   } finally {

@@ -8,7 +8,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { encodeCommand } from "../open-loop/resp-channel.ts";
 import { BenchFailure } from "../processes/failure.ts";
-import { secondsOf, single, type TailScenario } from "./tail.ts";
+import { secondsOf, scenarioOf, type TailScenario } from "./tail.ts";
 
 const DATA = { keys: 10_000, valueBytes: 256 };
 const PIPE_KEYS = 200_000;
@@ -17,7 +17,7 @@ const CHUNK = 500;
 
 /** `load` resolves to the number of requests that failed. */
 function loader(name: string, load: (port: number) => Promise<number>): TailScenario {
-  const scenario = single(`loader: ${name}`, { atMost: { failed: 0 } }, async ({ cluster, probe }) => {
+  const scenario = scenarioOf(`loader: ${name}`, { atMost: { failed: 0 } }, async ({ cluster, probe }) => {
     let failed = 0;
     const [seconds, stalls] = await probe.beside(() =>
       secondsOf(async () => (failed = await load(cluster.port(0)))),

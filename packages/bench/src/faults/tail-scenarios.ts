@@ -14,7 +14,7 @@ import {
   dilated,
   observed,
   SETTLE_SECONDS,
-  single,
+  scenarioOf,
   withLightClients,
   type TailScenario,
   type TailStage,
@@ -44,7 +44,7 @@ function beside(
   shape: FloodShape,
   prepare: (stage: TailStage) => Flood | Promise<Flood>,
 ): TailScenario {
-  return single(
+  return scenarioOf(
     name,
     { ...targets, atMost: { failed: 0, heavyRefused: 0, ...targets.atMost } },
     async (stage) => {
@@ -86,7 +86,7 @@ function overload(connections: number, data: typeof SMALL_VALUES, factor = 2): T
   const kind = factor === 2 ? "overload" : `${factor} times the capacity`;
   const name = `${kind}: ${data.valueBytes} B, ${connections} connections`;
   const targets = factor === 2 ? { atLeast: { goodputPercent: 75 } } : { atMost: { latePercent: 0 } };
-  const scenario = single(name, targets, (stage) => {
+  const scenario = scenarioOf(name, targets, (stage) => {
     const { cluster, load, seconds } = stage;
     const flood = Flood.of(load);
     return dilated(stage, async () => {
@@ -112,7 +112,7 @@ function overload(connections: number, data: typeof SMALL_VALUES, factor = 2): T
 
 /** CPU time is measured without dilation, whose sleeps would add to it. */
 function cpuOf(command: string, mix: "reads" | "writes"): TailScenario {
-  return single(`CPU of ${command}`, { ofBaseline: { cpuUs: 1 } }, async (stage) => {
+  return scenarioOf(`CPU of ${command}`, { ofBaseline: { cpuUs: 1 } }, async (stage) => {
     const { cluster, driver, probe, load, seconds } = stage;
     const beforeUs = cpuUsOf(pidsOf(cluster));
     const [{ answered, errors }, stalls] = await probe.beside(() =>
@@ -124,7 +124,7 @@ function cpuOf(command: string, mix: "reads" | "writes"): TailScenario {
 
 /** Scenarios that add data come after those whose figures depend on its amount. */
 export const TAIL_SCENARIOS: readonly TailScenario[] = [
-  single("steady", { atMost: { p99Ms: 6, failed: 0 } }, (stage) =>
+  scenarioOf("steady", { atMost: { p99Ms: 6, failed: 0 } }, (stage) =>
     dilated(stage, () => withLightClients(stage, () => pause(1000 * stage.seconds, {}))),
   ),
   cpuOf("GET", "reads"),

@@ -12,7 +12,6 @@ export const FIGURES = {
   p99Ms: "p99 ms",
   failed: "failed",
   turnMs: "longest event-loop iteration, CPU ms",
-  othersTurnMs: "longest iteration on the first two members",
   roundKb: "largest commit group, kB",
   syncWaitMs: "p99 wait for fsync, ms",
   heavyPerSecond: "heavy-client requests/s",
@@ -32,7 +31,7 @@ export const FIGURES = {
 export type Figure = keyof typeof FIGURES;
 export type Figures = Readonly<Partial<Record<Figure, number>>>;
 
-/** The targets of one row. Those in `ofBaseline` are upper bounds of the ratio to 1.0.0-beta.1. */
+/** The targets of one scenario. Those in `ofBaseline` are upper bounds of the ratio to 1.0.0-beta.1. */
 export type Targets = Readonly<Partial<Record<"atMost" | "atLeast" | "ofBaseline", Figures>>>;
 
 export interface TailStage extends Omit<FaultContext, "note"> {
@@ -48,22 +47,16 @@ export interface TailScenario {
   readonly name: string;
   /** The keys that the cluster holds, if they are not the usual ones. Scenarios that share this object share a cluster. */
   readonly data?: Pick<DriverLoad, "keys" | "valueBytes">;
-  /** The rows that the scenario adds to the report, by name. */
-  readonly rows: Readonly<Record<string, Targets>>;
-  /** Runs one round, and resolves to the measurements for each row. */
-  readonly play: (stage: TailStage) => Promise<Figures[]>;
+  readonly targets: Targets;
+  /** Runs one round. */
+  readonly play: (stage: TailStage) => Promise<Figures>;
 }
 
 /** New connections and a disturbance that has just begun get this long to settle. */
 export const SETTLE_SECONDS = 0.4;
 
-/** A scenario with a single row. */
-export function single(
-  name: string,
-  targets: Targets,
-  play: (stage: TailStage) => Promise<Figures>,
-): TailScenario {
-  return { name, rows: { [name]: targets }, play: async (stage) => [await play(stage)] };
+export function scenarioOf(name: string, targets: Targets, play: TailScenario["play"]): TailScenario {
+  return { name, targets, play };
 }
 
 export function dilated<T>({ clock, dilation }: TailStage, run: () => Promise<T>): Promise<T> {
@@ -78,26 +71,18 @@ export async function observed(
   for (const trace of traces) trace.begin();
   const [figures, stalls] = await probe.beside(run);
   const reports = traces.map((trace) => trace.end());
-  const worst = (figure: "turnMs" | "roundKb" | "syncWaitMs", members = reports): number =>
-    Math.max(...members.map((report) => report[figure]));
+  const worst = (figure: "turnMs" | "roundKb" | "syncWaitMs"): number =>
+    Math.max(...reports.map((report) => report[figure]));
   // A member whose system calls the library does not see must show as not measured, rather than as perfect.
-  const iterations = worst("turnMs") > 0 && {
-    turnMs: worst("turnMs"),
-    othersTurnMs: worst("turnMs", reports.slice(0, 2)),
-  };
+  const iterations = worst("turnMs") > 0 && { turnMs: worst("turnMs") };
   const syncs = worst("roundKb") > 0 && { roundKb: worst("roundKb"), syncWaitMs: worst("syncWaitMs") };
   return { ...figures, ...iterations, ...syncs, ...stalls };
 }
 
-/** Measures the light clients while `during` runs. They start earlier, and also run throughout `before`. */
-export async function withLightClients(
-  stage: TailStage,
-  during: () => Promise<Figures>,
-  before: () => Promise<void> = () => Promise.resolve(),
-): Promise<Figures> {
+/** Measures the light clients while `during` runs. They start a little earlier. */
+export async function withLightClients(stage: TailStage, during: () => Promise<Figures>): Promise<Figures> {
   let figures: Figures = {};
   const scenario = {
-    before,
     inject: async () => void (figures = await observed(stage, during)),
   };
   const times = { calmSeconds: SETTLE_SECONDS, gapMs: 0, seconds: 0, afterSeconds: 0 };
@@ -106,7 +91,7 @@ export async function withLightClients(
 }
 
 /** The p99 of the phase "during", and the failures of all phases. */
-export function lightFigures(phases: readonly PhaseReport[]): Figures {
+function lightFigures(phases: readonly PhaseReport[]): Figures {
   const failed = phases.reduce((sum, { errors }) => sum + errors, 0);
   if (failed > 0) progress(`  failed requests: ${JSON.stringify(errorCounts(phases))}`);
   const during = phases.find(({ name, count, errors }) => name === "during" && count + errors > 0);

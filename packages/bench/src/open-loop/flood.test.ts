@@ -20,9 +20,8 @@ async function received(shape: FloodShape, count: number, answers: number): Prom
   return all;
 }
 
-it("a closed loop replaces answered requests, in whole batches", async () => {
+it("a closed loop replaces answered requests", async () => {
   expect(await received({ connections: 1, depth: 4 }, 7, 3)).toBe("abcabca");
-  expect(await received({ connections: 1, depth: 4, batch: 2 }, 6, 3)).toBe("abcabc");
 });
 
 it("an open loop keeps sending without replies, and never exceeds its rate", async () => {

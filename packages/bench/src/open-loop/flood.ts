@@ -22,8 +22,6 @@ const READ_BUFFER = Buffer.alloc(64 * 1024);
 export type FloodShape = ({ readonly perSecond: number } | { readonly depth: number }) & {
   /** The number of connections to all ports together. */
   readonly connections: number;
-  /** A connection sends requests in multiples of this number. Default: 1. */
-  readonly batch?: number;
 };
 
 export interface FloodReport {
@@ -34,8 +32,6 @@ export interface FloodReport {
   readonly latePerSecond: number;
   /** Error replies, such as `OVERLOADED`. */
   readonly refusedPerSecond: number;
-  /** CPU time of the generator, as a fraction of one core. */
-  readonly generatorCores: number;
 }
 
 interface FloodConnection {
@@ -82,15 +78,15 @@ export class Flood {
 
   /** Floods until `use` has ended. */
   async during<T>(ports: readonly number[], shape: FloodShape, use: () => Promise<T>): Promise<T> {
-    const { connections, batch = 1 } = shape;
+    const { connections } = shape;
     const depth = "depth" in shape ? shape.depth : 0;
     const lines = Array.from({ length: connections }, (_, index) =>
-      this.#dial(ports[index % ports.length] ?? 0, depth, batch),
+      this.#dial(ports[index % ports.length] ?? 0, depth),
     );
     let timer: NodeJS.Timeout | undefined;
     try {
       await Promise.all(lines.map(({ socket }) => once(socket, "connect")));
-      if ("perSecond" in shape) timer = sendAtRate(lines, shape.perSecond, batch);
+      if ("perSecond" in shape) timer = sendAtRate(lines, shape.perSecond);
       else for (const line of lines) line.send(depth, performance.now());
       return await use();
     } finally {
@@ -105,20 +101,17 @@ export class Flood {
   async count(secondsMin: number): Promise<FloodReport> {
     this.#counts = noCounts();
     const fromMs = performance.now();
-    const fromCpu = process.cpuUsage();
     await pause(1000 * secondsMin);
     // On a busy machine, a short window may end before its first reply.
     const isSilent = (): boolean => this.#counts.good + this.#counts.late + this.#counts.refused === 0;
     while (isSilent() && performance.now() - fromMs < SILENCE_MS_MAX) await pause(1000 * secondsMin);
     const seconds = (performance.now() - fromMs) / 1000;
-    const { user, system } = process.cpuUsage(fromCpu);
     const { sent, good, late, refused } = this.#counts;
     return {
       sentPerSecond: sent / seconds,
       goodPerSecond: good / seconds,
       latePerSecond: late / seconds,
       refusedPerSecond: refused / seconds,
-      generatorCores: (user + system) / 1e6 / seconds,
     };
   }
 
@@ -132,7 +125,7 @@ export class Flood {
     }
   }
 
-  #dial(port: number, depth: number, batch: number): FloodConnection {
+  #dial(port: number, depth: number): FloodConnection {
     /** When each request of this connection was due. */
     const duesMs: number[] = [];
     let replies = 0;
@@ -151,7 +144,7 @@ export class Flood {
       nowMs = performance.now();
       reader.push(READ_BUFFER.subarray(0, count));
       const room = depth - (duesMs.length - replies);
-      if (room >= batch) send(room - (room % batch), nowMs);
+      if (room > 0) send(room, nowMs);
       return true;
     };
     const socket = connect({
@@ -166,18 +159,15 @@ export class Flood {
   }
 }
 
-/** Assigns batches to connections round-robin. All batches for one connection in one tick are sent in a single write. */
-function sendAtRate(lines: readonly FloodConnection[], perSecond: number, batch: number): NodeJS.Timeout {
+/** Assigns requests to connections round-robin. All requests for one connection in one tick are sent in a single write. */
+function sendAtRate(lines: readonly FloodConnection[], perSecond: number): NodeJS.Timeout {
   const startMs = performance.now();
-  const everyMs = (1000 * batch) / perSecond;
+  const everyMs = 1000 / perSecond;
   let sent = 0;
   return setInterval(() => {
     const due = Math.ceil((performance.now() - startMs) / everyMs);
     for (let next = sent; next < Math.min(due, sent + lines.length); next++)
-      lines[next % lines.length]?.send(
-        batch * Math.ceil((due - next) / lines.length),
-        startMs + next * everyMs,
-      );
+      lines[next % lines.length]?.send(Math.ceil((due - next) / lines.length), startMs + next * everyMs);
     sent = due;
   }, TICK_MS);
 }

@@ -7,7 +7,7 @@ import type { TailRow } from "../runs/run-tail.ts";
 import { grouped, markdownTable, rounded } from "./markdown.ts";
 
 const ALL = Object.keys(FIGURES) as Figure[];
-const TARGETS = new Map(TAIL_SCENARIOS.flatMap(({ rows }) => Object.entries(rows)));
+const TARGETS = new Map(TAIL_SCENARIOS.map(({ name, targets }) => [name, targets]));
 const STALLS: readonly Figure[] = ["stalledPercent", "stallMs"];
 
 /** A row goes into the first table whose first figure it has. Its figures in `also` share one column. */

@@ -1,5 +1,4 @@
 /** `npm run bench -- faults --tail`: runs each scenario in rounds, alternating between this commit and a baseline. */
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Dilation } from "../dilation/dilation.ts";
 import { Trace } from "../dilation/trace.ts";
@@ -7,7 +6,6 @@ import { TAIL_SCENARIOS } from "../faults/tail-scenarios.ts";
 import type { Figures, TailScenario, TailStage } from "../faults/tail.ts";
 import { DriverProcess } from "../open-loop/driver-process.ts";
 import { cpuUsOf } from "../processes/cpu-time.ts";
-import { BenchFailure, EXIT } from "../processes/failure.ts";
 import { RunResources } from "../processes/run-resources.ts";
 import { progress } from "../processes/progress.ts";
 import { firstLineOf, requirePrograms } from "../processes/run-program.ts";
@@ -36,7 +34,7 @@ export interface TailRow extends BenchRun, Pick<TailOptions, "dilation" | "rate"
 export interface TailListener {
   readonly onRound: (title: string, figures: Figures) => void;
   /** Called after each scenario, so that a long run that is interrupted loses little. */
-  readonly onRows: (rows: readonly TailRow[]) => void;
+  readonly onRow: (row: TailRow) => void;
 }
 
 const MEMBERS = 3;
@@ -46,7 +44,10 @@ export async function runTail(clock: Dilation, options: TailOptions, listener: T
   const { baseline, dilation, rate, seconds } = options;
   const scenarios = chosen("scenario", TAIL_SCENARIOS, options.only);
   if (scenarios.some(({ name }) => name.includes("redis-cli"))) requirePrograms("redis-tools", "redis-cli");
-  const commit = baseline === undefined ? "" : commitOf(baseline);
+  const commit =
+    baseline === undefined
+      ? ""
+      : (firstLineOf("git", ["-C", baseline, "rev-parse", "--short", "HEAD"]) ?? "");
   const timed = async <T>(what: string, run: () => Promise<T>): Promise<T> => {
     const startSeconds = clock.realSeconds();
     const result = await run();
@@ -63,29 +64,10 @@ export async function runTail(clock: Dilation, options: TailOptions, listener: T
         const [own = [], other] = await timed(scenario.name, () =>
           runRounds(scenario, stages, options, listener),
         );
-        listener.onRows(
-          Object.keys(scenario.rows).map((name, row) => {
-            const roundsOf = (rounds: Figures[][]): Figures[] => rounds.map((rows) => rows[row] ?? {});
-            return {
-              name,
-              ...method,
-              rounds: roundsOf(own),
-              ...(other && { baseline: { commit, rounds: roundsOf(other) } }),
-            };
-          }),
-        );
+        const paired = other && { baseline: { commit, rounds: other } };
+        listener.onRow({ name: scenario.name, ...method, rounds: own, ...paired });
       }
     });
-}
-
-function commitOf(checkout: string): string {
-  if (!existsSync(join(checkout, "packages/server/dist/main.js")))
-    throw new BenchFailure(
-      "USAGE",
-      `${checkout} is not a built checkout; run npm ci and npm run build there`,
-      EXIT.usage,
-    );
-  return firstLineOf("git", ["-C", checkout, "rev-parse", "--short", "HEAD"]) ?? "";
 }
 
 /** Starts a cluster with default settings, and another one for the baseline. */
@@ -132,16 +114,16 @@ async function warmUp({ driver, target, load, perSecond }: TailStage, seconds: n
   await driver.open(target, load, { perSecond, seconds: 0.3 * seconds, phase: "warm-up" });
 }
 
-/** Resolves to the figures by stage, round and row. */
+/** Resolves to the figures by stage and round. */
 async function runRounds(
   scenario: TailScenario,
   stages: readonly TailStage[],
   options: TailOptions,
   { onRound }: TailListener,
-): Promise<Figures[][][]> {
+): Promise<Figures[][]> {
   const sides = stages.map((stage) => ({
     stage,
-    rounds: new Array<Figures[]>(),
+    rounds: new Array<Figures>(),
   }));
   for (let round = 1; round <= options.rounds; round++)
     // The order alternates, so that a drift of the machine's speed favors neither side.
@@ -149,10 +131,12 @@ async function runRounds(
       const pids = stages.flatMap(({ cluster }) => pidsOf(cluster));
       await untilIdle(() => cpuUsOf(pids) / pids.length, { pollMs: 300, mostMs: 15_000 });
       // Each round requests different keys, because the previous round's keys are still cached.
-      const rows = await scenario.play({ ...stage, seed: 1_000 * round + TAIL_SCENARIOS.indexOf(scenario) });
-      rounds.push(rows);
-      for (const [row, name] of Object.keys(scenario.rows).entries())
-        onRound(`round ${round} of ${options.rounds}: ${stage.cluster.name}: ${name}`, rows[row] ?? {});
+      const figures = await scenario.play({
+        ...stage,
+        seed: 1_000 * round + TAIL_SCENARIOS.indexOf(scenario),
+      });
+      rounds.push(figures);
+      onRound(`round ${round} of ${options.rounds}: ${stage.cluster.name}: ${scenario.name}`, figures);
       await stage.cluster.isFullyUp();
     }
   return sides.map(({ rounds }) => rounds);

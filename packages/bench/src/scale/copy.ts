@@ -1,17 +1,13 @@
 /** The steps of `npm run bench -- copy`: a restart, a lost disk, a join and a leave, in a cluster of three filled members. */
-import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import type { Dilation } from "../dilation/dilation.ts";
-import { Trace } from "../dilation/trace.ts";
 import { untilDelivered } from "../faults/in-sync.ts";
-import { observed, secondsOf, type Figures } from "../faults/tail.ts";
+import { secondsOf } from "../faults/tail.ts";
 import { DriverProcess } from "../open-loop/driver-process.ts";
 import type { PhaseReport } from "../open-loop/recorder.ts";
 import { cpuUsOf } from "../processes/cpu-time.ts";
 import { BenchFailure } from "../processes/failure.ts";
 import { progress } from "../processes/progress.ts";
 import type { RunResources } from "../processes/run-resources.ts";
-import { StallProbe } from "../processes/stall-probe.ts";
 import { until, untilIdle } from "../processes/waiting.ts";
 import { ask, askAdmin } from "../systems/ask.ts";
 import { KvorumCluster } from "../systems/kvorum.ts";
@@ -30,7 +26,6 @@ export interface CopyOptions {
   readonly megabytes: number;
   readonly valueBytes: number;
   readonly seconds: number;
-  readonly dilation: number;
   readonly rate?: number;
   readonly checkout?: string;
   readonly cache?: string;
@@ -42,7 +37,7 @@ export interface CopyResult {
   readonly step: Step;
   /** The size of the records that had to be copied. */
   readonly bytes: number;
-  readonly figures: Figures;
+  readonly seconds: number;
   /** The member that restarts, recovers, joins or leaves, and the other members together. */
   readonly member: Usage;
   readonly others: Usage;
@@ -53,9 +48,6 @@ export interface CopyResult {
 interface Parts {
   readonly cluster: KvorumCluster;
   readonly driver: DriverProcess;
-  readonly probe: StallProbe | null;
-  readonly traces: readonly Trace[];
-  readonly clock: Dilation | null;
   readonly keys: number;
 }
 
@@ -73,23 +65,17 @@ export class CopyRun {
   /** Each step requests other keys, because those of the previous step are still cached. */
   #seed = 1;
 
-  static async start(
-    resources: RunResources,
-    options: CopyOptions,
-    clock: Dilation | null,
-  ): Promise<CopyRun> {
+  static async start(resources: RunResources, options: CopyOptions): Promise<CopyRun> {
     const { checkout, valueBytes, rate, memory, copyRate, cache = resources.make("cache") } = options;
     const keys = Math.ceil((options.megabytes * MB) / rowBytes(valueBytes));
     const limit = memory === undefined ? null : new MemoryLimit(memory * MB);
     resources.defer(() => limit?.remove());
-    const traces =
-      clock === null ? [] : [1, 2, 3, 4].map((id) => new Trace(join(resources.root, `${id}.trace`)));
     let warmUp = "off";
     const cluster = await KvorumCluster.start(resources, {
       checkout,
       log: { level: "info" },
       limits: copyRate === undefined ? {} : { minRecoveryBytesPerSec: copyRate * MB },
-      environmentOf: (index) => ({ KVORUM_WARM_UP: warmUp, ...traces[index]?.environment }),
+      environmentOf: () => ({ KVORUM_WARM_UP: warmUp }),
       onSpawned: (index, pid) => limit?.add(index, pid),
     });
     await installDataSet(cluster, cache, { keys, valueBytes });
@@ -99,14 +85,13 @@ export class CopyRun {
     // Without clients, the warm-up's requests would only add to the CPU time of the copy.
     warmUp = process.env["KVORUM_WARM_UP"] ?? (rate === undefined ? "off" : "on");
     const driver = await DriverProcess.start(resources);
-    const probe = rate === undefined ? null : await StallProbe.start(resources);
     if (rate !== undefined)
       await driver.closed(
         cluster.target,
         loadOf(Math.min(keys, 1_000), Math.min(valueBytes, 1_000)),
         WARM_UP_SECONDS,
       );
-    return new CopyRun({ cluster, driver, probe, traces, clock, keys }, options);
+    return new CopyRun({ cluster, driver, keys }, options);
   }
 
   private constructor(parts: Parts, options: CopyOptions) {
@@ -168,28 +153,24 @@ export class CopyRun {
 
   /** Measures `copy`. `fault` comes before it, and counts only toward the failed requests. */
   async #measure(step: Step, copy: () => Promise<unknown>, fault?: () => Promise<void>): Promise<CopyResult> {
-    const { cluster, driver, probe, traces, clock, keys } = this.#parts;
-    const { rate, valueBytes, dilation } = this.#options;
+    const { cluster, driver, keys } = this.#parts;
+    const { rate, valueBytes } = this.#options;
     const [index, share] = SHAPES[step];
     await Promise.all([
       untilIdle(() => cpuUsOf(pidsOf(cluster)) / cluster.ports.length),
       pause(rate === undefined ? IDLE_AFTER_MS : 0),
     ]);
-    const timed = async (): Promise<Figures> => ({ seconds: await secondsOf(copy) });
-    const run = async (): Promise<CopyResult> => {
-      const stopClients = await this.#startClients();
-      driver.mark("fault");
-      await fault?.();
-      progress(`${step} has begun`);
-      const pids = pidsOf(cluster);
-      const member = watchUsage(pids.slice(index, index + 1));
-      const others = watchUsage(pids.toSpliced(index, 1));
-      driver.mark("during");
-      const figures = await (probe === null ? timed() : observed({ probe, traces }, timed));
-      const bytes = share * keys * rowBytes(valueBytes);
-      return { step, bytes, figures, member: member(), others: others(), phases: await stopClients() };
-    };
-    return clock === null ? run() : clock.during(dilation, run);
+    const stopClients = await this.#startClients();
+    driver.mark("fault");
+    await fault?.();
+    progress(`${step} has begun`);
+    const pids = pidsOf(cluster);
+    const member = watchUsage(pids.slice(index, index + 1));
+    const others = watchUsage(pids.toSpliced(index, 1));
+    driver.mark("during");
+    const seconds = await secondsOf(copy);
+    const bytes = share * keys * rowBytes(valueBytes);
+    return { step, bytes, seconds, member: member(), others: others(), phases: await stopClients() };
   }
 
   /** Throws unless the cluster still counts all keys of the data set. */

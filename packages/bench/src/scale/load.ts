@@ -6,11 +6,10 @@ import { FAULTY_MEMBER } from "../faults/scenario.ts";
 import { DriverProcess } from "../open-loop/driver-process.ts";
 import { without, type DriverLoad } from "../open-loop/plan.ts";
 import { GIVE_UP_MS } from "../open-loop/recorder.ts";
-import { cpuUsOf, diskBytesOf, threadsCpuUsOf } from "../processes/cpu-time.ts";
+import { diskBytesOf, threadsCpuUsOf } from "../processes/cpu-time.ts";
 import { BenchFailure } from "../processes/failure.ts";
 import { progress } from "../processes/progress.ts";
 import { RunResources } from "../processes/run-resources.ts";
-import { untilIdle } from "../processes/waiting.ts";
 import {
   COMPACTING,
   WORKLOADS,
@@ -35,9 +34,9 @@ export interface LoadOptions extends DataSize {
   readonly journalDir?: string;
 }
 
-/** A curve begins at this rate, which doubles until the p99 exceeds `LAST_P99_MS`. */
-const FIRST_RATE = 125;
-const LAST_P99_MS = 50;
+/** A curve begins at this rate, which doubles until the median exceeds `SATURATED_MS`. A high p99 may only be due to a compaction. */
+const FIRST_RATE = 250;
+const SATURATED_MS = 8;
 /** The rate during hangs and forced compactions. */
 const FAULT_RATE = 500;
 /** As shares of a point's length: the load before a point, and a hang. */
@@ -116,7 +115,7 @@ class LoadStage {
   async curve(mix: DriverLoad["mix"]): Promise<Point[]> {
     await this.#rest();
     const points: Point[] = [];
-    for (let rate = FIRST_RATE; (points.at(-1)?.p99Ms ?? 0) <= LAST_P99_MS; rate *= 2)
+    for (let rate = FIRST_RATE; (points.at(-1)?.p50Ms ?? 0) <= SATURATED_MS; rate *= 2)
       points.push(await this.#point(mix, rate));
     return points;
   }
@@ -182,9 +181,16 @@ class LoadStage {
     ];
   }
 
-  /** Lets the servers work off the backlog of an overload. */
-  #rest(): Promise<void> {
-    const pids = pidsOf(this.#system);
-    return untilIdle(() => cpuUsOf(pids) / pids.length, { mostMs: (1000 * this.#seconds) / 2 });
+  /** Waits for the compactions that a full load has left behind, because a lower rate would not have caused them. */
+  async #rest(): Promise<void> {
+    const writtenMb = (): number => diskBytesOf(pidsOf(this.#system), "write") / MB;
+    for (
+      let waited = 0, before = -Infinity;
+      writtenMb() - before > 1 && waited < 2 * this.#seconds;
+      waited++
+    ) {
+      before = writtenMb();
+      await pause(1000);
+    }
   }
 }
