@@ -5,6 +5,7 @@
 import {
   bootMember,
   loadStartDelay,
+  localMembers,
   type Address,
   type Member,
   type MemberId,
@@ -39,6 +40,7 @@ import {
   fitConnections,
   openFilesWarning,
 } from "./storage/open-files.ts";
+import { isTurnToCompact } from "./storage/compaction-turns.ts";
 import { SpaceReclaimer } from "./storage/space-reclaimer.ts";
 import { NameLookup } from "./transport/name-lookup.ts";
 import { TCP_LIMITS, TcpTransport } from "./transport/tcp-transport.ts";
@@ -283,6 +285,8 @@ function reclaimerOf(
       "memory-low": memoryWarning(await engine.indexBytes(), engineSizesOf(memoryBytes).indexBytesMax),
     }),
     trimmer: member.trimmer,
+    mayCompact: () =>
+      member.status().disk.isLow || isTurnToCompact(localMembers(member.topology), member.id, Date.now()),
     recordBytes: (slots) => member.slotCounts.bytesOf(slots),
     otherBytes: () => {
       const { hints, conflicts, maintenance } = member.status();

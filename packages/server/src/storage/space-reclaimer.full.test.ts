@@ -25,6 +25,7 @@ function reclaimerOf(deps: Pick<Parts, "engine" | "recordBytes"> & Partial<Parts
   const trimmer = { trimmedBytes: 0, trimNow: (ended: () => void) => ended() };
   const made = new SpaceReclaimer({
     trimmer,
+    mayCompact: () => true,
     ...deps,
     events,
     otherBytes: () => 0,
@@ -105,6 +106,33 @@ test("live records are never compacted", async () => {
 test("live rows that the member does not count are compacted once, not at every check", async () => {
   const others = KEYS.map((key) => Uint8Array.of(0x38, ...key));
   expect((await afterChecks(others, keep, () => false)).compactions).toBe(1);
+});
+
+/** An engine of 2,560 MB whose first `deadRanges` ranges of 10 MB are dead. Returns the steps so far after each of three checks. */
+async function stepsOfChecks(deadRanges: number, mayCompact: (steps: number) => boolean): Promise<number[]> {
+  let steps = 0;
+  const reclaimer = reclaimerOf({
+    engine: {
+      ...ROOMY,
+      fileBytes: async (from, to) => (to[0] !== 0xff ? 10 * MB : from[0] === 0 ? 2_560 * MB : 0),
+      compact: async () => void steps++,
+    },
+    recordBytes: ({ first }) => (first < 64 * deadRanges ? 0 : 10 * MB),
+    mayCompact: () => mayCompact(steps),
+  });
+  const counts: number[] = [];
+  for (let check = 0; check < 3; check++) counts.push(await reclaimer.check().then(() => steps));
+  return counts;
+}
+
+test("a large engine at rest is not compacted for a few dead megabytes", async () => {
+  expect(await stepsOfChecks(15, () => true)).toEqual([0, 0, 0]);
+  expect(await stepsOfChecks(17, () => true)).toEqual([0, 1, 1]);
+});
+
+test("a large engine begins no step outside its turn", async () => {
+  expect(await stepsOfChecks(100, () => true)).toEqual([4, 4, 4]);
+  expect(await stepsOfChecks(100, (steps) => steps < 2)).toEqual([2, 2, 2]);
 });
 
 test("in a terabyte of data, only the dead ranges are rewritten, each in a separate step", async () => {

@@ -22,6 +22,8 @@ export interface ReclaimerDeps {
   /** Returns the bytes of live rows other than records: hints, the backlog for other regions, and the conflict ledger. */
   readonly otherBytes: () => number;
   readonly trimmer: MemberApi["trimmer"];
+  /** Whether a large compaction may begin now, unasked. Replicas take turns. */
+  readonly mayCompact: () => boolean;
   /** Returns, by event name, a warning for each resource that an engine of this size is short of. Each is logged once. */
   readonly warnings: (engineBytes: number) => Promise<Readonly<Record<string, string | null>>>;
   readonly events: Events;
@@ -59,6 +61,8 @@ const SPACE_POLL_MS = 200;
 
 /** Dead bytes that justify a compaction while the engine is idle, that is, while its size is unchanged since the last check. */
 const DEAD_BYTES_AT_REST = 4 * MIB;
+/** They must also be this share of the engine, because compacting a small range rewrites all files that overlap it. */
+const DEAD_SHARE_AT_REST = 1 / 16;
 /** Dead bytes that justify a compaction while writes continue. RocksDB's own compactions soon remove smaller amounts. */
 const DEAD_BYTES_BUSY = 512 * MIB;
 /** Neighboring ranges share files, so they are compacted together in steps of up to this size. A shutdown waits for one step. */
@@ -147,15 +151,18 @@ export class SpaceReclaimer {
 
   async #reclaim(): Promise<void> {
     const bytes = await this.#engineBytes();
-    const worthBytes = bytes === this.#lastBytes ? DEAD_BYTES_AT_REST : DEAD_BYTES_BUSY;
+    const atRest = Math.max(DEAD_BYTES_AT_REST, DEAD_SHARE_AT_REST * bytes);
+    const worthBytes = Math.min(DEAD_BYTES_BUSY, bytes === this.#lastBytes ? atRest : Infinity);
+    // A small engine is compacted too quickly to be worth waiting for a turn.
+    const mayContinue = (): boolean => bytes <= STEP_BYTES || this.#deps.mayCompact();
     this.#lastBytes = bytes;
     await this.#warn(bytes);
     this.#deductTrimmed();
-    if (bytes < worthBytes) return;
+    if (bytes < worthBytes || !mayContinue()) return;
     await this.#measure(this.#ranges);
     const wasteful = this.#ranges.filter((range) => deadBytesOf(range) > 0);
     if (wasteful.reduce((sum, range) => sum + deadBytesOf(range), 0) >= worthBytes)
-      await this.#compact(wasteful);
+      await this.#compact(wasteful, mayContinue);
   }
 
   /** Acceptor rows count as overhead of the last range, which is therefore lower once they have been trimmed. */
@@ -166,10 +173,11 @@ export class SpaceReclaimer {
     this.#trimmedBytes = trimmedBytes;
   }
 
-  /** Compacts `ranges` step by step. They must be in key order and freshly measured. */
-  async #compact(ranges: readonly Range[]): Promise<void> {
+  /** Compacts `ranges` step by step, while `mayContinue`. They must be in key order and freshly measured. */
+  async #compact(ranges: readonly Range[], mayContinue = () => true): Promise<void> {
     for (const step of stepsOf(this.#ranges, ranges)) {
       if (this.#isStopped) throw new Error("the member is stopping");
+      if (!mayContinue()) return;
       const neededBytes = await this.#missingSpace();
       if (neededBytes !== null) return this.#compactAtOnce(neededBytes);
       await this.#compactStep(step);
