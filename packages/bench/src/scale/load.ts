@@ -1,5 +1,5 @@
 /** `npm run bench -- load`: p99 against load, with a hung member, and during compactions. All of it runs in real time, on data that exceeds the memory. */
-import { cpSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
+import { cpSync, mkdtempSync, renameSync, rmSync, statfsSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { FAULTY_MEMBER } from "../faults/scenario.ts";
@@ -7,7 +7,7 @@ import { DriverProcess } from "../open-loop/driver-process.ts";
 import { without, type DriverLoad } from "../open-loop/plan.ts";
 import { GIVE_UP_MS } from "../open-loop/recorder.ts";
 import { diskBytesOf, threadsCpuUsOf } from "../processes/cpu-time.ts";
-import { BenchFailure } from "../processes/failure.ts";
+import { BenchFailure, EXIT } from "../processes/failure.ts";
 import { progress } from "../processes/progress.ts";
 import { RunResources } from "../processes/run-resources.ts";
 import {
@@ -22,7 +22,7 @@ import { chosen } from "../rounds/chosen.ts";
 import { describeRun } from "../rounds/machine.ts";
 import { KvorumCluster } from "../systems/kvorum.ts";
 import { pidsOf, type System } from "../systems/system.ts";
-import { MB } from "./cost.ts";
+import { GB, MB } from "./cost.ts";
 import { LOAD_STORES, PLAIN, type DataSize } from "./load-stores.ts";
 
 export interface LoadOptions extends DataSize {
@@ -42,10 +42,15 @@ const FAULT_RATE = 500;
 /** As shares of a point's length: the load before a point, and a hang. */
 const SETTLE_SHARE = 1 / 20;
 const HANG_SHARE = 1 / 6;
+/** A member refuses writes unless its data directory has room for a compaction, even if its engine is elsewhere. */
+const JOURNAL_DIR_GB_MIN = 6;
 const COMPACTION_THREADS = /\(rocksdb:low/;
 
 export async function runLoad(options: LoadOptions): Promise<LoadResults> {
   const { keys, valueBytes, memoryBytes, seconds, dir, journalDir } = options;
+  const space = journalDir === undefined ? null : statfsSync(journalDir);
+  if (space !== null && space.bavail * space.bsize < JOURNAL_DIR_GB_MIN * GB)
+    throw new BenchFailure("USAGE", `--journal-dir needs ${JOURNAL_DIR_GB_MIN} GB of free space`, EXIT.usage);
   const described = await RunResources.use(dir, async (resources) => describeRun(resources));
   const method = { ...described, keys, valueBytes, memoryBytes, seconds, rate: FAULT_RATE };
   const run: LoadResults = { ...method, versions: [], curves: [], hangs: [], compactions: [] };
