@@ -100,13 +100,12 @@ test("the path to production has fewer than 6,000 words, including code and tabl
   expect(path.flatMap((page) => read(page).trim().split(/\s+/)).length).toBeLessThan(6_000);
 });
 
-test("the README stays short, and quotes the p99 of the last benchmark", () => {
+test("the README stays short, and quotes the last benchmark", () => {
   const readme = read("README.md");
   expect(readme.trim().split(/\s+/).length).toBeLessThanOrEqual(1_070);
-  const [, p99, interval] =
-    /^\| steady +\| kvorum [^|]*\|[^|]+\| +(\S+) \((\S+)\)/m.exec(read("docs/contributing/benchmarks.md")) ??
-    [];
-  expect(readme).toContain(`${p99} ms (95% confidence: ${interval})`);
+  const [, inA, inB] =
+    /^\| kvorum, plain writes +\| +(\S+) \| +(\S+) \|$/m.exec(read("docs/concepts/performance.md")) ?? [];
+  expect(readme).toContain(`up to ${inA} requests per second in YCSB A and ${inB} in B`);
 });
 
 test("a command next to the directory of kvorum setup says how to reach the cluster", () => {
