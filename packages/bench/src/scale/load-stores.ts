@@ -106,7 +106,7 @@ async function startKvorum(
 
 async function firstRecord(engineDir: string): Promise<Bytes> {
   const key = keyOfName(Buffer.from(FIRST_KEY));
-  const [, [record]] = await readRows(engineDir, key, successorOf(key));
-  if (record == null) throw new BenchFailure("KEYS", `${engineDir} lacks the key that was just written`);
+  const [, [record = null]] = await readRows(engineDir, key, successorOf(key));
+  if (record === null) throw new BenchFailure("KEYS", `${engineDir} lacks the key that was just written`);
   return record;
 }
