@@ -9,13 +9,13 @@ export const WORKLOADS = [
   { name: "B", mix: "95/5", text: "5% writes" },
 ] as const;
 
-/** One measurement at a constant rate. In the percentiles, a failed request counts as `GIVE_UP_MS`. */
+/** A measurement at a constant rate. In the percentiles, a failed request counts as `GIVE_UP_MS`. */
 export interface Point {
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly failed: number;
-  /** Of all servers together: MB per second from and to disks, and the cores that RocksDB's compactions used. */
+  /** The usage of all servers together: MB per second from and to disks, and cores for RocksDB's compactions. */
   readonly readMb: number;
   readonly writtenMb: number;
   readonly compactionCores: number;
@@ -29,7 +29,7 @@ export interface Curve {
 }
 
 export interface Hang {
-  /** Who hung, such as "etcd's leader". */
+  /** The member that hung, such as "etcd's leader". */
   readonly name: string;
   /** The p99 of each second. The member hangs from a third of the time until two thirds. */
   readonly p99sMs: readonly number[];
@@ -40,7 +40,7 @@ export interface Hang {
 export interface Compactions {
   /** Where the journals were, such as "on the same device". */
   readonly journal: string;
-  /** One for each entry of `COMPACTING`. */
+  /** A point for each entry of `COMPACTING`. */
   readonly points: readonly Point[];
 }
 

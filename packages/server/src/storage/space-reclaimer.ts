@@ -61,7 +61,7 @@ const SPACE_POLL_MS = 200;
 
 /** Dead bytes that justify a compaction while the engine is idle, that is, while its size is unchanged since the last check. */
 const DEAD_BYTES_AT_REST = 4 * MIB;
-/** They must also be this share of the engine, because compacting a small range rewrites all files that overlap it. */
+/** The least share of dead bytes in an idle engine. Compacting a small range rewrites all files that overlap it. */
 const DEAD_SHARE_AT_REST = 1 / 16;
 /** Dead bytes that justify a compaction while writes continue. RocksDB's own compactions soon remove smaller amounts. */
 const DEAD_BYTES_BUSY = 512 * MIB;
