@@ -64,7 +64,7 @@ export interface LoadResults extends BenchRun {
 const POINT_HEAD = ["p50 ms", "p99 ms", "failed", "read MB/s", "written MB/s", "compaction CPU"];
 
 /** The highest rate up to which every p99 was below 10 ms. Null if not even the first one was. */
-export function singleDigitRate({ points }: Curve): number | null {
+function singleDigitRate({ points }: Curve): number | null {
   const end = points.findIndex(({ p99Ms }) => p99Ms >= 10);
   return (end < 0 ? points : points.slice(0, end)).at(-1)?.perSecond ?? null;
 }

@@ -40,7 +40,7 @@ export function arithmeticMean(numbers: readonly number[]): Estimate {
 }
 
 /** The geometric mean of positive numbers, with Student's t interval of their logarithms. */
-export function geometricMean(numbers: readonly number[]): Estimate {
+function geometricMean(numbers: readonly number[]): Estimate {
   const { mean, interval } = arithmeticMean(numbers.map(Math.log));
   return {
     mean: Math.exp(mean),

@@ -10,7 +10,8 @@ export type CostReporter = (what: string, size: string, measured: string, forTer
 /** `share` scales the number of keys down, for a quick run. */
 export type ScaleBenchmark = (resources: RunResources, share: number, report: CostReporter) => Promise<void>;
 
-export const [KB, MB, GB, TB] = [1e3, 1e6, 1e9, 1e12];
+export const [MB, GB] = [1e6, 1e9];
+const TB = 1e12;
 export const PER_SECOND = 500;
 
 export function rowBytes(valueBytes: number): number {

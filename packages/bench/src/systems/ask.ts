@@ -1,20 +1,8 @@
 /** Sends a single command to a RESP server, on a new connection. */
-import { once } from "node:events";
-import { connect } from "node:net";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { Redis } from "ioredis";
 
 const ASK_MS_MAX = 2_000;
-
-export function isListening(port: number): Promise<boolean> {
-  const socket = connect(port, "127.0.0.1");
-  return once(socket, "connect")
-    .then(
-      () => true,
-      () => false,
-    )
-    .finally(() => socket.destroy());
-}
 
 /** Returns the reply, or null if the server is unreachable or replies with an error. */
 export async function ask(port: number, command: string, ...words: readonly string[]): Promise<unknown> {
