@@ -71,6 +71,10 @@ const STEPS = 160;
 const COPYING_GROWTH = 17 / 16;
 /** The floor of moves, as a share of that of repair. It is 320 KiB/s by default. */
 const MOVE_FLOOR_SHARE = 1 / 16;
+/** A move begins at this share, because the first complaint about its rate arrives only after half a second. */
+const MOVE_START_SHARE = 1 / 4;
+/** This many operations share frames and journal writes. One by one, small ones cost several times as much. */
+const BATCH_OPERATIONS = 20;
 /** In a large cluster some member is always slow, for reasons of its own. So copying ignores up to this share of the uninvolved members. */
 const IGNORED_SHARE = 1 / 16;
 /** The status reports a yielding move for this long. */
@@ -110,6 +114,9 @@ export class Budget {
       moves: this.#newThrottle("moves", {
         ...copying,
         floor: () => MOVE_FLOOR_SHARE * limits.backgroundOpsMin,
+        initialRate: MOVE_START_SHARE * limits.backgroundOpsMin,
+        // Each operation is a whole page, so a batch would save nothing, and would hold the event loops for many ms.
+        batch: 1,
       }),
     };
     this.#of("hints").account.floor = limits.backgroundHintsMin;
@@ -224,11 +231,20 @@ export class Budget {
     };
   }
 
-  #newThrottle(name: ThrottleName, rules: Pick<ThrottleDeps, "floor" | "increased" | "assess">): Throttle {
+  #newThrottle(
+    name: ThrottleName,
+    rules: Pick<ThrottleDeps, "floor" | "increased" | "assess"> & Partial<ThrottleDeps>,
+  ): Throttle {
     const { timers, limits } = this.#deps;
     const accounts = new Map(CLASSES[name].map((workClass) => [workClass, new Account()]));
-    const deps = { ...rules, timers, max: () => this.#max };
-    const throttle = new Throttle(deps, [...accounts.values()], limits.backgroundOpsMin);
+    const deps = {
+      timers,
+      max: () => this.#max,
+      initialRate: limits.backgroundOpsMin,
+      batch: BATCH_OPERATIONS,
+      ...rules,
+    };
+    const throttle = new Throttle(deps, [...accounts.values()]);
     for (const [workClass, account] of accounts) this.#classes.set(workClass, { account, throttle });
     return throttle;
   }

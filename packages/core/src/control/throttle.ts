@@ -3,9 +3,8 @@
  * down to a floor. It grows only while work is waiting for it (as in RFC 7661 for TCP), so that bursts stay small. Without clients it
  * doubles at each step, and their return restores the rate that they last had.
  *
- * Waiters are never rejected. They are released in batches, so that about twenty operations share frames and journal writes: one by one
- * they cost several times as much. Operations are charged before they begin, and bytes once their number is known. No timer runs while
- * the throttle is unused.
+ * Waiters are never rejected. Operations are charged before they begin, and bytes once their number is known. No timer runs while the
+ * throttle is unused.
  */
 import { assert } from "../base/assert.ts";
 import { Timer } from "../base/timer-wheel.ts";
@@ -24,6 +23,9 @@ export interface ThrottleDeps {
   readonly max: () => Rates;
   /** The lowest rate, in operations per second. */
   readonly floor: () => number;
+  readonly initialRate: number;
+  /** About this many operations are released together. */
+  readonly batch: number;
   /** The next higher rate while there are clients. */
   readonly increased: (rate: number) => number;
   /** Called once for each control interval, with the worst lateness of the throttle's timer in it. */
@@ -44,8 +46,7 @@ export class Account {
 export const CONTROL_MS = 250;
 /** Work counts as running for this long after the last control interval in which it asked for an operation. */
 const RUNNING_MS = 1_000;
-/** Waiters are released in batches of about this many operations, at intervals from `PACE_MS_MIN` to `PACE_MS_MAX`. */
-const STEP_OPERATIONS = 20;
+/** The bounds of the interval between two batches. */
 const PACE_MS_MIN = 10;
 const PACE_MS_MAX = 50;
 /** The waiting class of the lowest priority gets one grant out of this many, so that it never starves. */
@@ -71,11 +72,11 @@ export class Throttle extends Timer {
   #isUsed = false;
   #isSaturated = false;
 
-  constructor(deps: ThrottleDeps, accounts: readonly Account[], initialRate: number) {
+  constructor(deps: ThrottleDeps, accounts: readonly Account[]) {
     super();
     this.#deps = deps;
     this.#accounts = accounts;
-    this.#rate = this.#sharedRate = initialRate;
+    this.#rate = this.#sharedRate = deps.initialRate;
     this.#filledMs = deps.timers.nowMs();
   }
 
@@ -142,7 +143,7 @@ export class Throttle extends Timer {
 
   get #paceMs(): number {
     const rate = Math.max(...this.#accounts.map((account) => this.rateOf(account)));
-    return Math.min(PACE_MS_MAX, Math.max(PACE_MS_MIN, (1000 * STEP_OPERATIONS) / rate));
+    return Math.min(PACE_MS_MAX, Math.max(PACE_MS_MIN, (1000 * this.#deps.batch) / rate));
   }
 
   #waitingAccounts(): Account[] {
