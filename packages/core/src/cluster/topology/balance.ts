@@ -269,15 +269,15 @@ export function movePlan(
 }
 
 /** Returns the topology with the preference lists that all regions will have after their moves. It is only for calculations. */
-export function targetTopology(
+export function* targetTopology(
   topology: Topology,
   goalsOf: (region: RegionId) => PlacementTargets,
-): Topology {
+): Steps<Topology> {
   const whole = withAllReplicas(topology);
-  return {
-    ...whole,
-    ...listsOfAll(whole, (seen) => finished(goalsOf(seen.region).of(seen, settledLists(seen)))),
-  };
+  const targets = new Map<RegionId, readonly PreferenceList[]>();
+  for (const seen of fromAll(whole))
+    targets.set(seen.region, yield* goalsOf(seen.region).of(seen, settledLists(seen)));
+  return { ...whole, ...listsOfAll(whole, ({ region }) => targets.get(region) ?? []) };
 }
 
 function withAllReplicas(topology: Topology): Topology {

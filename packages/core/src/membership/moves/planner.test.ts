@@ -2,6 +2,7 @@ import { expect, test, vi } from "vitest";
 import { OneReplica, callerWith } from "../../fixtures/repair/one-replica.fixture.ts";
 import { type States, withStates } from "../../fixtures/membership/placement.fixture.ts";
 import { row, topologyOf } from "../../fixtures/algorithms/cluster.fixture.ts";
+import { runTask } from "../../base/task.ts";
 import { Planner, reportReady } from "./planner.ts";
 import type { TopologyChanges } from "./topology-changes.ts";
 
@@ -50,6 +51,21 @@ test("planning spans several event-loop iterations, finishes even if they are sl
   const after = (epoch: number) =>
     proposeStep.mock.lastCall?.[0]({ ...harness.topology.current, epoch })?.epoch;
   expect([after(2), after(3)]).toEqual([3, undefined]);
+});
+
+test("a preview that takes time is interrupted, and has the same result", () => {
+  const change = { kind: "weigh", member: 2, weight: 200 } as const;
+  const [instant, slow] = [0, 0.1].map((msPerStep) => {
+    const { harness, planner, proposalsAt } = plannerOf(2);
+    const { timers, wall } = harness;
+    vi.spyOn(timers, "nowMs").mockImplementation(() => (wall.pass(msPerStep), wall.mono));
+    const results: unknown[] = [];
+    runTask(planner.targets(change), (targets) => results.push(targets));
+    expect(results).toHaveLength(msPerStep === 0 ? 1 : 0);
+    proposalsAt(1_000);
+    return results;
+  });
+  expect(slow).toEqual(instant);
 });
 
 test("a report of another epoch is refused, and one of this epoch waits for the proposal in flight", () => {

@@ -72,7 +72,7 @@ export interface SpaceForecasterDeps {
   readonly topology: Topology;
   readonly calls: Calls;
   readonly peers: Pick<Peers, "linked">;
-  readonly planner: Pick<Planner, "target">;
+  readonly planner: Pick<Planner, "targets">;
 }
 
 /** Bytes by member. */
@@ -89,11 +89,10 @@ export class SpaceForecaster {
 
   /** Forecasts the state after `change` and all pending moves. A change that is invalid or in effect already needs no space. */
   *ofChange(change: TopologyRequest): Task<SpaceForecast> {
-    const { planner } = this.#deps;
-    const after = mayCopy(change) ? planner.target(change) : null;
-    const before = after && planner.target(null);
-    if (before === null || after === null) return NO_SHORTAGE;
     const { regions } = this.#deps.topology;
+    const targets = mayCopy(change) ? yield* this.#deps.planner.targets(change) : null;
+    if (targets === null) return NO_SHORTAGE;
+    const { before, after } = targets;
     const [stored, held, heldBefore, heldAfter] = [amounts(), amounts(), amounts(), amounts()];
     for (const { ids, earlier, later } of groupsOf(before, after)) {
       const sizes = yield* this.#measure(ids, before, stored);
