@@ -5,6 +5,9 @@
  */
 import type { MemberInfo } from "@kvorum/core";
 
+/** An engine of up to this size is compacted too quickly to be worth waiting for a turn. */
+export const SMALL_ENGINE_BYTES = 256 * 1024 * 1024;
+
 const GROUPS = 3;
 const TURN_MS = 120_000;
 /** No compaction begins in the last part of a turn, so that the one in progress can end. */

@@ -13,6 +13,7 @@ import { ReadScheduler } from "./read-scheduler.ts";
 import { plainBytes, readPage } from "./rocks-page.ts";
 import { loadRocksLibrary } from "./rocks-library.ts";
 import { compactionSpaceNeeded } from "./compaction-space.ts";
+import { SMALL_ENGINE_BYTES } from "./compaction-turns.ts";
 
 /** Size limits of one native write batch, which is filled in one iteration. Further queued writes go into the next batch. */
 const BATCH_OPERATIONS_MAX = 1024;
@@ -324,7 +325,6 @@ const ROWS = 65_536;
 const ROWS_AT_REST = 1_024;
 const REST_MS = 30_000;
 const BYTES_OF_ROW = 4_096;
-const BYTES_MAX = 1024 * 1024 * 1024;
 
 const FIRST_KEY = new Uint8Array(1);
 const LAST_KEY = new Uint8Array([0xff]);
@@ -334,8 +334,7 @@ const LAST_KEY = new Uint8Array([0xff]);
  * until then a scan has to step over every deleted row.
  *
  * A compaction rewrites everything, so it runs only if that costs at most a few kilobytes per deleted row. Large
- * databases are left to RocksDB, which compacts them often enough. Freeing disk space is the job of
- * `space-reclaimer.ts`.
+ * databases are left to RocksDB and to `space-reclaimer.ts`, with which replicas take turns.
  */
 class DeletionCompaction {
   readonly #db: RocksDB;
@@ -383,7 +382,7 @@ class DeletionCompaction {
     const rows = this.#rows;
     const bytes = await this.#db.approximateSize(FIRST_KEY, LAST_KEY);
     if (
-      bytes > Math.min(BYTES_MAX, rows * BYTES_OF_ROW) ||
+      bytes > Math.min(SMALL_ENGINE_BYTES, rows * BYTES_OF_ROW) ||
       compactionSpaceNeeded(bytes) > (await this.#freeDiskBytes())
     ) {
       this.#enough = Math.max(ROWS, 2 * rows);

@@ -10,6 +10,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Bytes, type Events, type MemberApi, SLOTS, type SlotRange, slotStart } from "@kvorum/core";
 import { compactionSpaceNeeded } from "./compaction-space.ts";
+import { SMALL_ENGINE_BYTES } from "./compaction-turns.ts";
 import { type RocksEngine, errorOf } from "./rocks-engine.ts";
 
 export interface ReclaimerDeps {
@@ -153,8 +154,7 @@ export class SpaceReclaimer {
     const bytes = await this.#engineBytes();
     const atRest = Math.max(DEAD_BYTES_AT_REST, DEAD_SHARE_AT_REST * bytes);
     const worthBytes = Math.min(DEAD_BYTES_BUSY, bytes === this.#lastBytes ? atRest : Infinity);
-    // A small engine is compacted too quickly to be worth waiting for a turn.
-    const mayContinue = (): boolean => bytes <= STEP_BYTES || this.#deps.mayCompact();
+    const mayContinue = (): boolean => bytes <= SMALL_ENGINE_BYTES || this.#deps.mayCompact();
     this.#lastBytes = bytes;
     await this.#warn(bytes);
     this.#deductTrimmed();
