@@ -9,13 +9,13 @@ import type { FairShare, GroupMembership } from "./window.ts";
 const LATE_MS = 50;
 /** The backlog is sampled at this share of the grace period. A growing backlog is harmless if it can be answered in that time. */
 const SAMPLE_SHARE = 1 / 6;
-/** A backlog that gets no answer for this share of the grace period shows a fault or a slow command, not load. */
+/** A backlog that gets no answer for this share of the grace period shows a fault or a slow command, unless others are being shed. */
 const HANG_SHARE = 1 / 2;
 /** Growth for this share is enough while others are being shed, because a pool's connections fall behind one after another. */
 const OVERLOADED_SHARE = 1 / 3;
 /** The commands of an open loop are refused once its input has been waiting for this long. */
 const INPUT_WAIT_MS_MAX = LATE_MS / 2;
-/** An open loop is treated as a normal client again after this long without a refusal. */
+/** An open loop is treated as a normal client again once it has caught up, and has had no refusal for this long. */
 const CALM_MS = 500;
 /** For this long after its last refusal, a former open loop that is delayed again counts as an open loop immediately. */
 const RELAPSE_MS = 3_000;
@@ -31,6 +31,8 @@ export interface Backlog {
   readonly unanswered: number;
   /** Number of requests answered since the connection was opened. */
   readonly answered: number;
+  /** Whether no request is running, because other connections come first. */
+  readonly awaitsTurn: boolean;
   /** Start time of the oldest request in flight, or `Infinity`. */
   readonly oldestMs: number;
 }
@@ -79,10 +81,10 @@ export class Shedder {
     this.#readCredit = Math.max(0, Math.min(READ_CREDIT_MAX, credit));
   }
 
-  /** Updates the classification when input arrives. `isDrained` says that all earlier commands have been started or queued. */
+  /** Updates the classification when input arrives, or is left unread. `isDrained`: all earlier commands have been started or queued. */
   onInput(nowMs: number, isDrained: boolean): void {
     const isExempt = this.#backlog.graceMs === 0;
-    if (isExempt || nowMs - this.#refusedMs > CALM_MS) this.#isOpenLoop = false;
+    if (isExempt || (isDrained && nowMs - this.#refusedMs > CALM_MS)) this.#isOpenLoop = false;
     if (isDrained) this.#drainedMs = nowMs;
     if (isExempt || (isDrained && nowMs - this.#backlog.oldestMs < LATE_MS)) {
       this.#behindMs = 0;
@@ -105,17 +107,19 @@ export class Shedder {
   }
 
   #staysBehind(nowMs: number): boolean {
-    const { graceMs, timeoutMs, unanswered } = this.#backlog;
+    const { graceMs, timeoutMs, unanswered, awaitsTurn } = this.#backlog;
+    const isOverloaded = this.#window.openLoops.busy > 0;
     const ms = nowMs - this.#sample.ms;
     const answered = this.#backlog.answered - this.#sample.answered;
-    if (ms < graceMs * (answered === 0 ? HANG_SHARE : SAMPLE_SHARE)) return false;
+    const mayHang = answered === 0 && !awaitsTurn && !isOverloaded;
+    if (ms < graceMs * (mayHang ? HANG_SHARE : SAMPLE_SHARE)) return false;
     const growth = unanswered - this.#sample.unanswered;
     this.#takeSample(nowMs);
     // The wait follows from Little's law.
     const waitMs = this.isCapped ? Infinity : (unanswered * ms) / answered;
-    const isStanding = waitMs > timeoutMs / 2 && growth > -answered / 2;
-    this.#behindMs = answered > 0 && (growth > 0 || isStanding) ? this.#behindMs + ms : 0;
-    const isUrgent = growth > 0 && this.#window.openLoops.busy > 0;
+    const isStanding = waitMs > timeoutMs / 2 && (this.isCapped || growth > -answered / 2);
+    this.#behindMs = !mayHang && (growth > 0 || isStanding) ? this.#behindMs + ms : 0;
+    const isUrgent = growth > 0 && isOverloaded;
     return this.#behindMs >= graceMs * (isUrgent ? OVERLOADED_SHARE : 1) && waitMs >= graceMs * SAMPLE_SHARE;
   }
 

@@ -150,3 +150,11 @@ test("a connection is not light if it exceeds its share or its in-flight limit",
   }
   expect([pipeline.isHeavy, shares.hasLightClients(clock.nowMs)]).toEqual([false, true]);
 });
+
+test("slow refusals leave the rest of the connections to the next iteration", () => {
+  const { clock, shares } = setUp();
+  const { shedding } = shares.lanes;
+  for (let count = 0; count < 10; count++) shedding.push({ resume: () => (clock.nowMs += 20) });
+  shares.resumeSome();
+  expect(shedding).toHaveLength(7);
+});

@@ -42,6 +42,8 @@ const CREDIT_MAX = 32 * BURST_COST_ITERATIONS;
  * if that is much faster than their arrival.
  */
 const SHED_PER_ITERATION = 16_384;
+/** Refusals also end after this time, because a request that is already running needs about four iterations to finish. */
+const SHED_MS_MAX = 50;
 
 type Bounds = Pick<
   RespLimits,
@@ -95,8 +97,10 @@ export class IterationShares {
   #resume(lane: Resumable[], count: number): void {
     if (count === 0) return;
     let left = count;
+    const untilMs = this.nowMs() + SHED_MS_MAX;
+    const isShedding = lane === this.lanes.shedding;
     do lane.shift()?.resume();
-    while (--left > 0 && (lane === this.lanes.shedding ? this.sheddingLeft > 0 : !this.isLong()));
+    while (--left > 0 && (isShedding ? this.sheddingLeft > 0 && this.nowMs() < untilMs : !this.isLong()));
   }
 
   /** Moves a waiting connection to the `shedding` lane, unless it is there already. */

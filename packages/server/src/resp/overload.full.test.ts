@@ -111,6 +111,20 @@ test("no success is later than its timeout if the client's own queue stops its b
   expect([answered.length > 0.7 * PER_MS * SECOND, p99Ms < SECOND]).toEqual([true, true]);
 });
 
+test.each<[what: string, connections: number, iterationMs: number, value: string]>([
+  ["connections wait for seconds for their turn", 200, 250, "v"],
+  ["the member has no memory to read more input", 8, 25, LARGE],
+])("at 15 times the capacity, no success is later than its timeout if %s", (_, count, iterationMs, value) => {
+  const load = new VirtualLoad(2, LITTLE_MEMORY);
+  load.iterationMs = iterationMs;
+  load.connect(1, () => window(1));
+  let perMs = 1;
+  load.connect(count, (index) => openLoop(() => perMs / count, index / count), writes(value, 2));
+  load.run(4 * count);
+  perMs = 30;
+  expect(Math.max(...load.run(7 * SECOND).answered)).toBeLessThan(5 * SECOND);
+});
+
 test("a connection that sends faster than it can be refused is closed, and is told why", () => {
   const load = new VirtualLoad(PER_MS, { shedLoadAfterMs: 1_000 });
   load.iterationMs = 500;

@@ -169,6 +169,10 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     return this.#replies.ring.answered;
   }
 
+  get awaitsTurn(): boolean {
+    return (this.#state === "turn" || this.#state === "window") && this.#membership.inFlight === 0;
+  }
+
   get oldestMs(): number {
     return this.#replies.ring.first()?.startedMs ?? Infinity;
   }
@@ -185,12 +189,16 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
     const { isDrained } = this;
     if (isDrained && this.#replies.ring.length === 0) input.clock.onProgress(nowMs);
     input.push(chunk, nowMs);
+    this.#assessBacklog(nowMs, isDrained);
+    this.#isAlone = isDrained;
+    if (this.#state === "idle") this.#advance(false);
+  }
+
+  #assessBacklog(nowMs: number, isDrained: boolean): void {
     const wasShedding = this.shedder.isShedding;
     this.shedder.onInput(nowMs, isDrained);
     if (!wasShedding && this.shedder.isShedding) this.#beginShedding();
-    this.#isAlone = isDrained;
     if (this.shedder.isHopeless(nowMs)) this.#session.refuseUnfinished("overloaded", TOO_FAST);
-    if (this.#state === "idle") this.#advance(false);
   }
 
   /** Leaves the queues of the heavy connections. In a large pool they take seconds, and refusals need not wait for them. */
@@ -221,6 +229,8 @@ export class Pipeline implements SlotOwner, QueuedReader, Backlog {
 
   /** Called periodically. Waiting for a turn, for input, or for the client to read does not count toward a deadline. */
   sweep(nowMs: number): void {
+    // No input arrives from a paused socket, however far behind its client is.
+    if (this.shedder.isCapped && this.#session.input.state === "paused") this.#assessBacklog(nowMs, false);
     if (this.#state === "readBudget") this.#expireRead();
     else if (this.#membership.inFlight === 0 || this.#replies.output.unsent > 0)
       this.#session.input.clock.onProgress(nowMs);
