@@ -393,3 +393,15 @@ test("a stream with many pages in flight stays near its rate, and leaves no debt
   run(5_000);
   expect(granted).toContain("hints");
 });
+
+test.each([
+  ["keeps its rate between two stages", 2_000, true],
+  ["starts slowly, however fast the last one was", 10_000, false],
+])("a move %s", (_, pauseMs, isFaster) => {
+  const initial = budget.status().moveBytesRate;
+  want("moves", 500);
+  while (budget.waiting("moves") > 0) run(100);
+  run(pauseMs);
+  want("moves", 1);
+  expect(budget.status().moveBytesRate > initial).toBe(isFaster);
+});

@@ -72,7 +72,9 @@ const COPYING_GROWTH = 17 / 16;
 /** The floor of moves, as a share of that of repair. It is 320 KiB/s by default. */
 const MOVE_FLOOR_SHARE = 1 / 16;
 /** A move begins at this share, because the first complaint about its rate arrives only after half a second. */
-const MOVE_START_SHARE = 1 / 4;
+const MOVE_START_SHARE = 1 / 8;
+/** This is longer than the pause between two stages of a move. */
+const MOVE_RESTART_MS = 4_000;
 /** This many operations share frames and journal writes. One by one, small ones cost several times as much. */
 const BATCH_OPERATIONS = 20;
 /** In a large cluster some member is always slow, for reasons of its own. So copying ignores up to this share of the uninvolved members. */
@@ -115,6 +117,7 @@ export class Budget {
         ...copying,
         floor: () => MOVE_FLOOR_SHARE * limits.backgroundOpsMin,
         initialRate: MOVE_START_SHARE * limits.backgroundOpsMin,
+        restartAfterMs: MOVE_RESTART_MS,
         // Each operation is a whole page, so a batch would save nothing, and would hold the event loops for many ms.
         batch: 1,
       }),
@@ -241,6 +244,7 @@ export class Budget {
       timers,
       max: () => this.#max,
       initialRate: limits.backgroundOpsMin,
+      restartAfterMs: Infinity,
       batch: BATCH_OPERATIONS,
       ...rules,
     };

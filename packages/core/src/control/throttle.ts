@@ -24,6 +24,8 @@ export interface ThrottleDeps {
   /** The lowest rate, in operations per second. */
   readonly floor: () => number;
   readonly initialRate: number;
+  /** The rate is forgotten after this long without work, because the load may have changed (as in RFC 5681, section 4.1). */
+  readonly restartAfterMs: number;
   /** About this many operations are released together. */
   readonly batch: number;
   /** The next higher rate while there are clients. */
@@ -153,8 +155,9 @@ export class Throttle extends Timer {
   #wake(): void {
     this.#isUsed = true;
     if (this.scheduled) return;
-    const { timers } = this.#deps;
+    const { timers, initialRate, restartAfterMs } = this.#deps;
     const nowMs = timers.nowMs();
+    if (nowMs - this.#controlMs > restartAfterMs) this.#rate = this.#sharedRate = initialRate;
     // The work has had no effect on clients yet, so a full control interval passes before the rate changes.
     if (nowMs >= this.#controlMs) this.#controlMs = nowMs + CONTROL_MS;
     timers.at(this, Math.min(this.#controlMs, nowMs + this.#paceMs));
