@@ -2,7 +2,7 @@
 // total. CONTRIBUTING.md describes the sets.
 //     npm test                        the fast checks and the quick set
 //     npm run test:gate               all checks and the gate, which includes the quick set
-//     npm run test:nightly            the nightly set
+//     npm run test:nightly            the nightly set; add `-- --part NAME` for one of its parts
 //     npm test -- --only core         tests of all sets whose path contains "core"
 //     npm test -- --only core -t put  further arguments are passed to vitest unchanged
 import { fileURLToPath } from "node:url";
@@ -10,6 +10,7 @@ import { spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { constants, getPriority, setPriority, tmpdir } from "node:os";
 import { join } from "node:path";
+import { NIGHTLY_PARTS, filesOfPart } from "./lib/nightly-parts.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
@@ -114,6 +115,21 @@ async function runGate(counts) {
   await processes;
 }
 
+/** @param {readonly string[]} parts @param {Counts} counts */
+async function runNightly(parts, counts) {
+  if (parts.length === 0 || parts.some((part) => !NIGHTLY_PARTS.includes(part))) {
+    console.log(`FAILED --part takes one or more of: ${NIGHTLY_PARTS.join(" ")}`);
+    counts.failed += 1;
+    return;
+  }
+  for (const part of parts) {
+    const [fromMs, failedBefore] = [Date.now(), counts.failed];
+    await runTests(filesOfPart(root, part), counts, "nightly");
+    const minutes = ((Date.now() - fromMs) / 60_000).toFixed(1);
+    console.log(`${counts.failed === failedBefore ? "ok    " : "FAILED"} part ${part} (${minutes} minutes)`);
+  }
+}
+
 /** @param {string[]} words @param {Counts} counts */
 async function runAll(words, counts) {
   const [first = "", ...rest] = words;
@@ -121,9 +137,11 @@ async function runAll(words, counts) {
   if (first === "--only") return runTests(rest, counts);
   const [set, filters] =
     first === "--gate" || first === "--nightly" ? [first.slice(2), rest] : ["quick", words];
-  if (filters.length > 0) return runTests(filters, counts, set);
+  const hasParts = set === "nightly" && filters[0] === "--part";
+  if (filters.length > 0 && !hasParts) return runTests(filters, counts, set);
   if (set === "quick") await Promise.all([format, lint].map((check) => runCheck(check, counts)));
-  await (set === "gate" ? runGate(counts) : runTests([], counts, set));
+  if (set === "nightly") await runNightly(hasParts ? filters.slice(1) : NIGHTLY_PARTS, counts);
+  else await (set === "gate" ? runGate(counts) : runTests([], counts, set));
   if (counts.skipped > 0 && (process.env["KVORUM_TEST_WITHOUT"] ?? "") === "") {
     console.log("FAILED tests were skipped, although KVORUM_TEST_WITHOUT does not ask for that");
     counts.failed += 1;

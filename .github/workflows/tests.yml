@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        node: [22, 24]
+        node: ["20.19.0", "22", "24"]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     # The scripts install Debian's packages. The tests mount small disks, create network namespaces and trace system calls.
@@ -32,10 +32,27 @@ jobs:
 
   nightly:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    strategy:
+      fail-fast: false
+      matrix:
+        node: ["20.19.0", "24"]
+        part:
+          - seeds
+          - mutants
+          - backup-schedules
+          - schedules
+          - linearizability
+          - deployment
+          - manual
+          - clients
+          - backups
+          - processes
+          - tools
+          - components
     runs-on: ubuntu-latest
-    timeout-minutes: 360
+    timeout-minutes: 90
     container:
-      image: node:24-bookworm
+      image: node:${{ matrix.node }}-bookworm
       # Podman cannot keep its layers on the container's own overlay file system.
       options: --privileged --init --volume /var/lib/containers
     steps:
@@ -45,6 +62,6 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v2
-      - run: .ci/run nightly
-      - if: ${{ !cancelled() }}
+      - run: .ci/run nightly --part ${{ matrix.part }}
+      - if: ${{ !cancelled() && matrix.part == 'deployment' }}
         run: npm audit

@@ -31,6 +31,7 @@ function condaForge(packages: string): string {
 }
 
 const REQUIREMENTS = {
+  actionlint: programs(condaForge("actionlint"), "actionlint"),
   cc: programs(debian("gcc libc6-dev"), "cc"),
   chromium: programs(debian("chromium fonts-dejavu-core"), "chromium"),
   containers: {
