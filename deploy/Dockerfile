@@ -10,7 +10,7 @@ RUN if [ -d packages ]; then \
       npm ci --ignore-scripts --no-audit && npm run package && tar xzf kvorum-[0-9]*.tgz && cd package; \
     fi \
   && mkdir /kvorum \
-  && cp -R bin dist node_modules package.json LICENSE deploy/*.mjs /kvorum \
+  && cp -R bin dist node_modules package.json LICENSE THIRD-PARTY-NOTICES.txt sbom.cdx.json deploy/*.mjs /kvorum \
   && chmod 755 /kvorum/bin/kvorum.js
 
 FROM ${NODE_IMAGE}

@@ -16,13 +16,14 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join, relative, resolve } from "node:path";
+import { writeSbom } from "./lib/sbom.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
 /** Files and folders of dependencies that are not needed at run time, and are left out. Licenses are kept. */
 const UNUSED = [
   /\.([cm]?ts|map|tsbuildinfo|cc|bare)$/,
-  /^(?!licen[cs]e|notice|readme).*\.(md|markdown)$/i,
+  /^(?!licen[cs]e|notice|readme|third).*\.(md|markdown)$/i,
   /^(test|bench|benchmark)\.js$/,
   /^tsconfig.*\.json$/,
   /\.fixture\./,
@@ -89,6 +90,15 @@ function writeManifest(stage, version, places) {
   writeFileSync(join(stage, "package.json"), `${JSON.stringify(packed, null, 2)}\n`);
 }
 
+/** The copied libraries, and those in the console's bundle. @param {string} stage @param {readonly string[]} places */
+function thirdPartyFolders(stage, places) {
+  const ofConsole = Object.keys(manifestIn(join(root, "packages", "console"))["devDependencies"] ?? {});
+  return [
+    ...places.map((place) => join(stage, place)),
+    ...ofConsole.map((name) => join(root, "node_modules", name)),
+  ].filter((folder) => !/^@?kvorum\b/.test(String(manifestIn(folder)["name"])));
+}
+
 /** Removes the tarball and throws if it lacks one of the packages. @param {string} tarball @param {readonly string[]} places */
 function checkComplete(tarball, places) {
   const listing = execFileSync("tar", ["-tzf", tarball], { encoding: "utf8", maxBuffer: 1 << 26 });
@@ -141,6 +151,7 @@ try {
   const launcher = join(root, "packages", "cli", "bin", "kvorum.js");
   const version = execFileSync(process.execPath, [launcher, "--version"], { encoding: "utf8" }).trim();
   const places = copyPackages(stage);
+  writeSbom(stage, version, thirdPartyFolders(stage, places));
   copyPages(stage);
   // The chart links to the alerts in docs, and npm packs no links.
   execFileSync("cp", ["-RL", join(root, "deploy"), stage]);

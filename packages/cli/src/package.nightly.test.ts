@@ -48,10 +48,26 @@ test("all imports of every packaged module resolve", async () => {
 
 test("the package includes the user documentation and no test files", () => {
   const own =
-    "CHANGELOG.md LICENSE README.md SECURITY.md bin deploy dist docs node_modules package.json".split(" ");
+    "CHANGELOG.md LICENSE README.md SECURITY.md THIRD-PARTY-NOTICES.txt bin deploy dist docs node_modules package.json sbom.cdx.json".split(
+      " ",
+    );
   expect(readdirSync(folder).toSorted()).toEqual(own);
   expect(files).toContain("docs/examples/kvorum.service");
   expect(files.filter((name) => /\.(ts|map|test\.js|fixture\.js)$/.test(name))).toEqual([]);
+});
+
+test("the bill of materials and the notices name every library, also those inside the console and the binaries", () => {
+  const read = (name: string): string => readFileSync(join(folder, name), "utf8");
+  const installed = files.flatMap(
+    (path) => /node_modules\/(?!@kvorum)((?:@[^/]+\/)?[^/]+)\/package\.json$/.exec(path)?.[1] ?? [],
+  );
+  expect(installed).toContain("zod");
+  const [sbom, notices] = [read("sbom.cdx.json"), read("THIRD-PARTY-NOTICES.txt")];
+  const isNamed = (name: string) => sbom.includes(`"name": "${name}"`) && notices.includes(`${name} `);
+  expect([...installed, "preact", "RocksDB", "Lua", "mimalloc"].filter((name) => !isNamed(name))).toEqual([]);
+  const [, rocksVersion] = /contains RocksDB (\S+)/.exec(notices) ?? [];
+  const engine = read("node_modules/rocksdb-native/prebuilds/linux-x64/rocksdb-native.node");
+  expect(engine.includes(`rocksdb_build_git_tag:v${rocksVersion}\0`)).toBe(true);
 });
 
 test("the package includes the engine for Linux and macOS, and npm installs it on a Mac with Arm", async () => {

@@ -35,6 +35,7 @@ const INPUTS = [
   ...["core", "server", "cli"].flatMap((name) => [`packages/${name}/dist`, `packages/${name}/package.json`]),
   "packages/cli/bin",
   "scripts/package.mjs",
+  "scripts/lib",
   "package-lock.json",
   "docs",
   "deploy",
