@@ -2,14 +2,13 @@
  * Upgrades: this commit must start on the data directories of every frozen release, and restore its archives. Until a release is
  * frozen, the test records the current formats in a temporary folder and reads those.
  */
-import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { eventually, killNow, processesOf, untilTrue } from "@kvorum/testkit";
-import { beforeAll, expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { protocolLines } from "../../packages/core/src/fixtures/wire/fingerprint.fixture.ts";
 import { PROTOCOL_MAX } from "../../packages/core/src/model/protocol.ts";
 import { RELEASE } from "../../packages/server/src/release.ts";
@@ -99,13 +98,6 @@ async function record(folder: string): Promise<void> {
 }
 
 const isRecording = process.env["KVORUM_RECORD_RELEASE"] === "1";
-
-beforeAll(() => {
-  assert(
-    !isRecording || !existsSync(folderOf(RELEASE)),
-    `${RELEASE} is frozen; set a new version in release.ts first`,
-  );
-});
 
 async function fixturesOf(release: string): Promise<string> {
   if (releases.includes(release)) return folderOf(release);

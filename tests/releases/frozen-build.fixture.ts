@@ -27,7 +27,7 @@ async function freezeCommit(release: string): Promise<string> {
     "the upgrade test needs the Git history, but this clone is shallow; run: git fetch --unshallow",
   );
   const commit = await run(root, "git", "log", "-1", "--format=%h", "--", folderOf(release));
-  assert(commit !== "", `${release} has no committed fixtures; run npm run freeze, and commit the result`);
+  assert(commit !== "", `${release} has no committed fixtures; run npm run release, and commit the result`);
   return commit;
 }
 

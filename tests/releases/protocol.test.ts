@@ -8,7 +8,7 @@ import { RELEASE } from "../../packages/server/src/release.ts";
 import { read } from "../conventions/sources.ts";
 import { type ReleasedProtocol, folderOf, releases } from "./releases.fixture.ts";
 
-test("a version other than a development version has its fixtures (npm run freeze) and its entry in the changelog", () => {
+test("a version other than a development version has its fixtures (npm run release) and its entry in the changelog", () => {
   const isReleased = !RELEASE.endsWith("-dev");
   expect(releases.includes(RELEASE)).toBe(isReleased);
   expect(read("CHANGELOG.md")).toContain(`\n## ${isReleased ? RELEASE : "Unreleased"}`);

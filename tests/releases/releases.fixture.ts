@@ -1,5 +1,5 @@
 /**
- * Each folder that is named after a version holds what that release wrote, and is never changed. `npm run freeze` adds the folder
+ * Each folder that is named after a version holds what that release wrote, and is never changed. `npm run release` adds the folder
  * of the current version.
  *
  * - `protocol.json`: the number of its peer protocol, and its messages.

@@ -1,0 +1,93 @@
+// `npm run release -- VERSION`: sets the version, gives the changelog its heading, freezes the formats, and builds the packages with
+// their bill of materials. It commits and publishes nothing. CONTRIBUTING.md has the steps before and after it.
+import { execFileSync, spawnSync } from "node:child_process";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+
+/** The source of the version. */
+const SOURCE = "packages/server/src/release.ts";
+/** These files are used without a build, so they need a copy of the version. */
+const COPIES = [
+  "deploy/Dockerfile",
+  "deploy/compose/compose.yaml",
+  "deploy/helm/kvorum/Chart.yaml",
+  "docs/guides/containers.md",
+];
+const CHANGELOG = "CHANGELOG.md";
+const UNRELEASED = "\n## Unreleased\n";
+const VERSION = /^(0|[1-9]\d*)(\.(0|[1-9]\d*)){2}(-rc\.[1-9]\d*)?$/;
+
+/** @param {string[]} words */
+function git(...words) {
+  return execFileSync("git", words, { encoding: "utf8" }).trim();
+}
+
+/** @param {string} version */
+function fixturesOf(version) {
+  return `tests/releases/${version}`;
+}
+
+/** Returns the reason why this version cannot be prepared, or null. @param {string} version */
+function obstacleTo(version) {
+  if (!VERSION.test(version)) return "name one version, as in: npm run release -- 1.2.0-rc.1";
+  if (git("rev-parse", "--is-shallow-repository") === "true")
+    return "a shallow clone does not show which versions are frozen; run: git fetch --unshallow";
+  // The history counts too, so that deleting the fixtures does not allow a second freeze.
+  if (existsSync(fixturesOf(version)) || git("log", "--all", "-1", "--", fixturesOf(version)) !== "")
+    return `${version} is already frozen; choose the next version`;
+  if (git("status", "--porcelain") !== "") return "there are uncommitted changes; commit or discard them";
+  if (!readFileSync(CHANGELOG, "utf8").includes(UNRELEASED))
+    return `${CHANGELOG} has no section "## Unreleased"; describe the release there`;
+  return null;
+}
+
+/** @param {string} file @param {string} from @param {string} to */
+function replaceIn(file, from, to) {
+  const text = readFileSync(file, "utf8");
+  if (!text.includes(from)) throw new Error(`${file} does not contain ${from}`);
+  writeFileSync(file, text.replaceAll(from, to));
+}
+
+/** @param {string} step @param {string[]} words @param {NodeJS.ProcessEnv} env */
+function run(step, words, env = {}) {
+  const { status } = spawnSync(process.execPath, words, {
+    env: { ...process.env, ...env },
+    stdio: "inherit",
+  });
+  if (status !== 0) throw new Error(`${step} failed`);
+}
+
+/** @param {string} version */
+function prepare(version) {
+  const [, current] = /RELEASE = "(.+)"/.exec(readFileSync(SOURCE, "utf8")) ?? [];
+  if (current === undefined) throw new Error(`${SOURCE} does not contain a version`);
+  for (const file of [SOURCE, ...COPIES]) replaceIn(file, current, version);
+  replaceIn(CHANGELOG, UNRELEASED, `\n## ${version} (${new Date().toISOString().slice(0, 10)})\n`);
+  const record = ["scripts/test.mjs", "--only", "tests/releases/disk.process"];
+  run("freezing the formats", record, { KVORUM_RECORD_RELEASE: "1" });
+  run("packaging", ["scripts/package.mjs"]);
+}
+
+process.chdir(fileURLToPath(new URL("..", import.meta.url)));
+const wanted = process.argv.slice(2).join(" ");
+const obstacle = obstacleTo(wanted);
+if (obstacle !== null) {
+  console.error(`release: nothing was changed: ${obstacle}`);
+  process.exit(2);
+}
+// Ctrl-C then ends only the running step, so that the changes are undone below.
+process.on("SIGINT", () => {});
+try {
+  prepare(wanted);
+  console.log(
+    `${wanted} is prepared. Review it, and then run: git add -A && git commit -m "release: ${wanted}"`,
+  );
+} catch (error) {
+  git("restore", SOURCE, ...COPIES, CHANGELOG);
+  for (const path of [fixturesOf(wanted), `kvorum-${wanted}.tgz`])
+    rmSync(path, { recursive: true, force: true });
+  console.error(
+    `release: ${error instanceof Error ? error.message : String(error)}; all changes were undone`,
+  );
+  process.exitCode = 1;
+}
