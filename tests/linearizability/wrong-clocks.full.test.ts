@@ -26,6 +26,8 @@ const TWO_MEMBERS: Layout = { members: 2, regions: 2, policy: "merge", wrong: [2
 const DECIDER: Layout = { members: 2, regions: 2, wrong: [1] };
 const MAJORITY: Layout = { members: 3, regions: 3, policy: "strong", wrong: [1] };
 const HALF_A_REGION: Layout = { members: 4, wrong: [3, 4] };
+/** Some heartbeats are always in flight on this network. */
+const FREQUENT_HEARTBEATS = { delayUs: 20_000, limits: { pingEveryMs: 25 } };
 
 class Clocks extends VirtualCluster {
   readonly problems: string[] = [];
@@ -146,13 +148,13 @@ function order(
 }
 
 /** Healthy members have requests in flight while the others start with clocks that are ahead by less than the limit. */
-function inFlight(code: CoreCode, offsetMs: number): string[] {
-  const cluster = new Clocks(code, { ...TWO_REGIONS, delayUs: 5_000 });
+function inFlight(code: CoreCode, network: Partial<Layout> = FREQUENT_HEARTBEATS): string[] {
+  const cluster = new Clocks(code, { ...TWO_REGIONS, ...network });
   const { sim, wrong } = cluster;
   for (const id of wrong) sim.member(id).kill();
   // Even correct clocks differ a little, so members disagree on whether a clock near the limit is acceptable.
   for (const id of [2, 3]) sim.member(id).stepClock(300);
-  cluster.step(offsetMs);
+  cluster.step(10_250);
   for (const id of wrong) sim.member(id).boot();
   const requests = Array.from({ length: 500 }, (_, i) => [1 + (i % 3), `INCR n${i}`, i * 6_000] as const);
   return cluster.askConcurrently(requests).flatMap((reply) => (reply === 1 ? [] : JSON.stringify(reply)));
@@ -315,14 +317,28 @@ testPlanted([
   {
     bug: "adopting a clock that is ahead ends the requests in flight",
     patches: [patch(PEER_CLOCKS, "link.frameAheadMs > LEAP_MS_MIN", "false")],
-    run: (code) => inFlight(code, 8_000),
+    run: inFlight,
     problem: /TIMEOUT/,
   },
   {
     bug: "members reject each other for passing on a clock that is near the limit",
     patches: [patch(PEER_CLOCKS, "RELAY_SLACK_MS = 1_000", "RELAY_SLACK_MS = 0")],
-    run: (code) => inFlight(code, 10_250),
+    run: inFlight,
     problem: /QUORUM|UNKNOWN/,
+  },
+  {
+    bug: "a member stops writing because it has adopted a clock before its neighbors have",
+    patches: [patch(PEER_CLOCKS, "delayMs + this.#leapMs", "delayMs")],
+    run: inFlight,
+    problem: /CLOCK/,
+  },
+  {
+    bug: "a frame carries deadlines from before an adopted clock, and a header from after it",
+    patches: [patch("cluster/peers/links.ts", "link.frameAheadMs > LEAP_MS_MIN", "false")],
+    // On a slow network, one event-loop iteration often reads several frames.
+    run: (code) => inFlight(code, { delayUs: 60_000 }),
+    problem: /TIMEOUT/,
+    isNightly: true,
   },
   {
     bug: "a region that is ahead frees values that are live in another",

@@ -23,7 +23,7 @@ export const RELAY_SLACK_MS = 1_000;
 const TOLERANCE_MS = 500;
 
 /** Adopting a clock that is further ahead than this is a leap, which peers are given `LEAP_SPREAD_MS` to learn of. */
-const LEAP_MS_MIN = 500;
+export const LEAP_MS_MIN = 500;
 const LEAP_SPREAD_MS = 1_000;
 
 interface PeerClocksDeps {
@@ -146,7 +146,9 @@ export class PeerClocks {
   }
 
   #noteHybridClock({ peer, frameClock, frameAheadMs }: PeerLink, delayMs: number): void {
-    this.#watch.note(peer, msOfHlc(frameClock), frameAheadMs + delayMs, this.#deps.clock.monoMs());
+    // A peer that has not yet learned of our leap is not evidence that our clock is wrong.
+    const offsetMs = frameAheadMs + delayMs + this.#leapMs;
+    this.#watch.note(peer, msOfHlc(frameClock), offsetMs, this.#deps.clock.monoMs());
     this.#checkOwnClock();
   }
 
