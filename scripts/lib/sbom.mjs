@@ -7,7 +7,7 @@ import { EMBEDDED_CODE } from "./embedded-code.mjs";
 
 /**
  * @typedef {import("./embedded-code.mjs").Embedded} Embedded
- * @typedef {{ name: string, version: string, license: string, texts: string[], embedded: readonly Embedded[] }} Library
+ * @typedef {{ name: string, version: string, license: string, copyright?: string, texts: string[], embedded: readonly Embedded[] }} Library
  */
 
 /**
@@ -38,7 +38,7 @@ export function writeSbom(target, version, folders) {
 function libraryIn(folder) {
   /** @type {unknown} */
   const manifest = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
-  const { name, version, license } = /** @type {Library} */ (manifest);
+  const { name, version, license, author } = /** @type {Library & { author?: unknown }} */ (manifest);
   const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).toSorted();
   const texts = files
     .filter((file) => /^(licen[cs]e|notice)[^/]*$/i.test(file))
@@ -47,7 +47,9 @@ function libraryIn(folder) {
   const embedded = hasBinary ? EMBEDDED_CODE[`${name.replace(/-(linux|darwin)-.*/, "")}@${version}`] : [];
   if (embedded === undefined)
     throw new Error(`${name} ${version} has a binary; list the code in it in scripts/lib/embedded-code.mjs`);
-  return { name, version, license, texts, embedded };
+  // The standard text of a license does not name the copyright holder.
+  const holder = texts.length === 0 && typeof author === "string" ? { copyright: author } : {};
+  return { name, version, license, ...holder, texts, embedded };
 }
 
 /** @param {{ name: string, version: string }} library */
@@ -56,9 +58,9 @@ function purlOf({ name, version }) {
 }
 
 /** @param {Embedded} library */
-function componentOf({ name, version, license, copyright }) {
+function componentOf({ name, version, purl, license, copyright }) {
   if (!(license in licenses)) throw new Error(`the license of ${name} is not an SPDX identifier: ${license}`);
-  return { type: "library", name, version, copyright, licenses: [{ license: { id: license } }] };
+  return { type: "library", name, version, purl, copyright, licenses: [{ license: { id: license } }] };
 }
 
 /** @param {Embedded} library */
