@@ -18,7 +18,8 @@ const dir = mkdtempSync(join(tmpdir(), "kvorum-bench-test-"));
 afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
 function bench(...words: string[]) {
-  return spawnSync(process.execPath, [main, ...words], { encoding: "utf8", timeout: 2 * HANG_MS });
+  const env = { ...process.env, KVORUM_BENCH_YIELD: "off" };
+  return spawnSync(process.execPath, [main, ...words], { encoding: "utf8", env, timeout: 2 * HANG_MS });
 }
 
 /** Runs a command that must succeed and leave no data behind. Returns its report, and what it wrote with `--json`. */
