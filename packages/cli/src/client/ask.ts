@@ -50,8 +50,6 @@ export async function ask(servers: readonly string[], request: CommandRequest): 
 /** Thrown when no member answers. `cause` is the likely reason, so that a command can give advice that fits its own options. */
 export class Unreachable extends Failure {
   override readonly cause: keyof typeof NEXT;
-  /** Whether a member was silent, and so may just be slow. */
-  readonly hasTimedOut: boolean;
 
   /** `failures` says for each server why it did not answer. */
   constructor(failures: readonly (Unanswered | Failure)[]) {
@@ -66,7 +64,6 @@ export class Unreachable extends Failure {
       next,
     );
     this.cause = cause;
-    this.hasTimedOut = failures.some((each) => each instanceof Unanswered && each.isSilent);
   }
 }
 

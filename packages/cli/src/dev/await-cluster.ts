@@ -14,20 +14,19 @@ const BOOTSTRAP_TIMEOUT_MS = 120_000;
  * Bootstraps the cluster unless some member already belongs to one. In that case, members with empty directories have lost
  * their data and must not bootstrap a second cluster.
  */
-export async function bootstrapIfNew(servers: readonly string[]): Promise<void> {
-  const answers = await Promise.all(servers.map(isBootstrapped));
+export async function bootstrapIfNew(servers: readonly string[], givenUp: () => boolean): Promise<void> {
+  const answers = await Promise.all(servers.map((server) => isBootstrapped(server, givenUp)));
   if (!answers.includes(true)) await bootstrapCluster(servers, BOOTSTRAP_TIMEOUT_MS, 0);
 }
 
-/** Retries while a new process is slow or cannot check passwords yet. Fails immediately if the member has exited. */
-async function isBootstrapped(server: string): Promise<boolean> {
+/** Retries until `givenUp`: a new member may be slow, cannot check passwords yet, and closes connections while it lacks a quorum. */
+async function isBootstrapped(server: string, givenUp: () => boolean): Promise<boolean> {
   const untilMs = performance.now() + BOOTSTRAP_TIMEOUT_MS;
   for (;;) {
     try {
       return (await askAdmin([server], ADMIN_MS, "STATUS")).value.isBootstrapped;
     } catch (error) {
-      const isStarting = error instanceof Unreachable && (error.hasTimedOut || error.cause === "loading");
-      if (!isStarting || performance.now() >= untilMs) throw error;
+      if (!(error instanceof Unreachable) || givenUp() || performance.now() >= untilMs) throw error;
       await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
     }
   }

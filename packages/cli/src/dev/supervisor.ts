@@ -67,7 +67,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
     if (failed.length > 0) return failed.map(({ text }) => text).join("\n");
     const servers = this.servers();
     try {
-      await bootstrapIfNew(servers);
+      await bootstrapIfNew(servers, () => this.#stopping || this.running().length < servers.length);
     } catch (error) {
       return errorMessageOf(error);
     }
