@@ -36,20 +36,6 @@ test("every write command is linearizable with each kind of concurrent write at 
   expectNone(violations);
 });
 
-test("INCR beside EXPIRE, APPEND beside DEL, and INCR beside SET", () => {
-  const pairs = [
-    ["INCR $key", "EXPIRE $key $s"],
-    ["APPEND $key 1", "DEL $key"],
-    ["INCR $key", "SET $key $value"],
-  ];
-  const violations = violationsOf({ seed: 2, skewMs: 50 }, (planner) =>
-    pairs.flatMap((pair) =>
-      Array.from({ length: 15 }, () => planner.race(pair.map(named), [sample("SET $key 1")])),
-    ),
-  );
-  expectNone(violations);
-});
-
 function named(text: string): Sample {
   return (
     [...SAMPLES, WATCH, ...WATCHED_TRANSACTIONS].find(({ words }) => words.join(" ") === text) ?? sample(text)

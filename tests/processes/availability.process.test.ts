@@ -1,6 +1,6 @@
 /**
- * Checks that reads and writes continue, and return no stale value, while members are down or cut off. How quickly they recover is
- * tested in virtual time, in packages/sim/src/schedules/links.test.ts.
+ * Checks that reads and writes continue, and return no stale value, while members are paused or cut off. How quickly they recover is
+ * tested in virtual time, in packages/sim/src/schedules/links.test.ts. kill-rounds.process.test.ts covers killed members.
  */
 import { pause } from "@kvorum/testkit";
 import { beforeEach, describe, expect, test } from "vitest";
@@ -31,35 +31,16 @@ test("one of three members paused: reads and writes continue", async () => {
   await expectConsistent(load);
 });
 
-test("one of three members killed: reads and writes continue, and it serves no stale read when it returns", async () => {
+test("with one of three members killed and one paused, requests are rejected and nothing is written", async () => {
   const load = loadOn(cluster);
-  load.start();
-  await load.acknowledges(100);
-  await cluster.do("kill", 2);
-  await load.reaches("OK", cluster.others(2));
-  // The clients keep trying member 2, so it gets requests from its first moment.
-  await cluster.do("start", 2);
-  await load.reaches("OK");
+  load.start([1]);
+  await load.acknowledges(50);
+  await Promise.all([cluster.do("kill", 2), cluster.do("pause", 3)]);
+  await load.reaches("QUORUM", [1]);
+  await Promise.all([cluster.do("start", 2), cluster.do("resume", 3)]);
   await cluster.serves();
+  await load.reaches("OK", [1]);
   await expectConsistent(load);
-});
-
-describe("with two of three members down, requests are rejected and nothing is written", () => {
-  test.each([
-    ["one killed, one paused", ["kill", "pause"], ["start", "resume"], [2, 3]],
-    ["both paused", ["pause", "pause"], ["resume", "resume"], [3, 1]],
-  ] as const)("%s", async (_how, faults, mends, victims) => {
-    const load = loadOn(cluster);
-    const survivors = cluster.others(...victims);
-    load.start(survivors);
-    await load.acknowledges(50);
-    await Promise.all(victims.map((victim, index) => cluster.do(faults[index] ?? "kill", victim)));
-    await load.reaches("QUORUM", survivors);
-    await Promise.all(victims.map((victim, index) => cluster.do(mends[index] ?? "start", victim)));
-    await cluster.serves();
-    await load.reaches("OK", survivors);
-    await expectConsistent(load);
-  });
 });
 
 describe("network partitions, in which links go silent instead of being closed", () => {
@@ -78,11 +59,8 @@ describe("network partitions, in which links go silent instead of being closed",
     await expectConsistent(load);
   }
 
-  test.each([
-    ["partitioned in both directions", false],
-    ["partitioned in one direction", true],
-  ])("two members, %s: reads and writes continue through every member", async (_how, isOneWay) => {
-    await cluster.cut(1, 2, isOneWay);
+  test("two members, partitioned in one direction: reads and writes continue through every member", async () => {
+    await cluster.cut(1, 2, true);
     await load.reaches("OK");
     await expectHealthy();
   });

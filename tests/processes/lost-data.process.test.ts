@@ -18,18 +18,6 @@ async function own(member: number, keys: readonly string[]): Promise<unknown[]> 
   return (replies as [string, [string, string][]][]).map(([, versions]) => versions[0]?.[1]);
 }
 
-test("a member started with an empty directory catches up automatically", async () => {
-  const client = await cluster.connected(1);
-  for (const name of names) expect(await client.set(name, "before")).toBe("OK");
-  await cluster.do("kill", 3);
-  rmSync(cluster.dataOf(3), { recursive: true });
-  for (const name of names) expect(await client.set(name, "after")).toBe("OK");
-  await cluster.do("start", 3);
-  await cluster.serves();
-  expect(cluster.logOf(3, 100)).toContain("member-3 has a different data directory");
-  expect(await own(3, names)).toEqual(names.map(() => "after"));
-});
-
 test("a member started from an old copy is excluded from quorums, even if no peer remembers its newer state", async () => {
   const copy = join(cluster.root, "copy");
   const client = await cluster.connected(1);

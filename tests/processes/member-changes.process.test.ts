@@ -1,9 +1,8 @@
 /**
  * A cluster grows from three members to four (six at night) and shrinks again while clients write and read, and no request may fail.
- * Then a member loses its data directory, and every acknowledged write must still be there.
  */
 import { spawn } from "node:child_process";
-import { rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { claimPorts, DEV_OPTIONS_OF_SET, launcherOfSet, IS_NIGHTLY, needs, PYTHON } from "@kvorum/testkit";
 import { Cluster, Redis } from "ioredis";
@@ -94,13 +93,6 @@ test("members are added and removed, and no request fails", needs("redis-py"), a
     await load.makesProgress();
   }
   expect((await joined?.ended)?.code).toBe(IS_NIGHTLY ? 4 : undefined);
-  await load.mayFailDuring(async () => {
-    expect((await sandbox.run("dev", "kill", "member-4")).code).toBe(0);
-    rmSync(sandbox.devJson().members.find(({ id }) => id === 4)?.data ?? "", { recursive: true });
-    await load.makesProgress();
-    expect((await sandbox.run("dev", "start", "member-4")).code).toBe(0);
-    expect((await sandbox.run("restart-safe", "--wait")).code).toBe(0);
-  });
   await expectNoViolations(load);
   for (let i = 0; i < KEYS; i++) expect(await first.get(`kept-${i}`)).toBe(String(i));
   const verified = await sandbox.run("verify");

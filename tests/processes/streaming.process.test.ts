@@ -110,5 +110,6 @@ test("an empty member gets nearly all keys by streaming, and a start removes the
   rmSync(cluster.dataOf(3), { recursive: true });
   await cluster.do("start", 3);
   await cluster.serves();
+  expect(cluster.logOf(3, 100)).toContain("member-3 has a different data directory");
   expect((await maintenanceOf(3)).streamedKeys).toBeGreaterThan(0.9 * KEYS);
 });
