@@ -106,12 +106,11 @@ async function runTests(words, counts, set) {
  * @param {Counts} counts
  */
 async function runGate(counts) {
-  await runTests(["--project=unit", "--project=smoke"], counts, "gate");
-  const processes = runTests(["--project=processes"], counts, "gate");
+  const processes = runTests(["--project=smoke", "--project=processes"], counts, "gate");
   // Only the children that start from now on inherit this priority.
   setPriority(Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL));
   for (const check of [format, knip, typeAwareLint]) await runCheck(check, counts);
-  await runTests(["--project=full"], counts, "gate");
+  for (const project of ["unit", "full"]) await runTests([`--project=${project}`], counts, "gate");
   await processes;
 }
 
