@@ -44,6 +44,7 @@ jobs:
           - linearizability
           - deployment
           - manual
+          - client-failover
           - clients
           - backups
           - processes

@@ -11,7 +11,9 @@ const PATTERNS = {
   linearizability: /^tests\/linearizability\//,
   deployment: /^tests\/releases\/|\/(chart|containers|kubernetes|package)\.nightly/,
   manual: /-page\.nightly|\/operating-commands\./,
-  clients: /^tests\/processes\/.*(client|libraries|redis|http|sick-member)/,
+  // This file checks the timeouts of client libraries in real time, so nothing may run beside it.
+  "client-failover": /\/sick-member\.nightly/,
+  clients: /^tests\/processes\/.*(client|libraries|redis|http)/,
   backups: /^tests\/processes\/.*(archive|backup|import|restore|transfers|workers)/,
   processes: /^tests\/processes\//,
   tools: /^packages\/(bench|cli|sim)\//,
