@@ -1,4 +1,4 @@
-/** Scans all keys of a real cluster with popular clients, also while the member being asked dies and returns. */
+/** Scans all keys of a real cluster with popular clients. packages/core/src/scenarios/scan.test.ts covers members that fail. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { IS_NIGHTLY, needs } from "@kvorum/testkit";
@@ -53,37 +53,6 @@ test(
     expect(incluster.stdout.trim().split("\n")).toHaveLength(OTHERS);
   },
 );
-
-test("a scan continues on another member after a kill, and on the original member after its restart", async () => {
-  const found: string[] = [];
-  let cursor = "0";
-  let asked = await cluster.connected(3);
-  let pages = 0;
-  do {
-    if (pages === 10) {
-      await cluster.do("kill", 3);
-      asked = client;
-    }
-    if (pages === 40) {
-      await cluster.do("start", 3);
-      await cluster.serves();
-      asked = await cluster.connected(3);
-    }
-    const [next, keys] = await asked.scan(cursor, "MATCH", "user:*", "COUNT", KEYS / 100);
-    cursor = next;
-    found.push(...keys);
-    pages++;
-  } while (cursor !== "0");
-  expect(pages).toBeGreaterThan(60);
-  expectAllOnce(found);
-});
-
-test("without a majority of replicas, a scan is rejected immediately with the replica count", async () => {
-  await cluster.do("kill", 2, 3);
-  await expect(async () => {
-    for (;;) await client.scan(0);
-  }).rejects.toThrow(/^QUORUM only 1 of the 2 replicas/);
-});
 
 test("ioredis, on one member and through a cluster", async () => {
   expectAllOnce(await scanStream(await cluster.connected(2)));

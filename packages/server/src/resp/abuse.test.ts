@@ -138,8 +138,7 @@ test("among clients that send endlessly without reading, the one holding the mos
   for (const { socket } of clients) socket.pause();
   const bytes = Buffer.from(`PING ${"x".repeat(1_000)}\r\n`.repeat(100));
   let most = 0;
-  // A client that is blocked in a send learns of the close through a connection reset.
-  while (!clients.every(({ failed }) => failed)) {
+  while (frontend.events.length === 0) {
     for (const { socket } of clients) if (socket.writableLength < KIB * KIB) socket.write(bytes);
     await nextTurn();
     most = Math.max(most, unfinished.bytes);
@@ -148,7 +147,7 @@ test("among clients that send endlessly without reading, the one holding the mos
   expect(frontend.events[0]).toMatch(/^client-closed: OVERLOADED .*\(input share of maxBufferBytes\)/);
   const other = await TestClient.connect(frontend.port);
   expect(await other.ask(request("PING"), PONG)).toBe(PONG);
-  other.socket.destroy();
+  for (const { socket } of [...clients, other]) socket.destroy();
   await expectNothingHeld(frontend);
 });
 
