@@ -14,8 +14,10 @@ const conditions = ["@kvorum/source", ...defaultServerConditions];
 const HANG_MS = 2_400_000;
 
 const V8_FLAGS = [
-  // The simulator allocates much that dies young.
+  // The simulator allocates much that dies young, and growing the heap in small steps costs many garbage collections.
+  "--min-semi-space-size=32",
   "--max-semi-space-size=32",
+  "--initial-old-space-size=256",
   // Each test takes new paths, so by default a worker spends over a third of its CPU time in the optimizing compiler.
   "--max-inlined-bytecode-size-cumulative=200",
   process.version.startsWith("v20.") ? "--interrupt-budget=600000" : "--invocation-count-for-turbofan=30000",
