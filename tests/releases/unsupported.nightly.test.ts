@@ -38,6 +38,7 @@ async function expectRejected(sandbox: CliSandbox, command: string, directory: s
 
 test.each([
   ["an initial member", 1, {}],
+  ["a member that is told to join a new cluster", 1, { join: ["127.0.0.1:4"] }],
   ["a member that joined later", 4, { join: ["127.0.0.1:4"] }],
 ])("the data directory of %s is rejected and left unchanged", async (_, id, settings) => {
   const sandbox = unpacked();

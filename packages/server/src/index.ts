@@ -9,6 +9,7 @@ export type { ClientSettings } from "./client-settings.ts";
 export type { Joining } from "./joined.ts";
 export { parseAddress } from "./config/address.ts";
 export { ConfigError } from "./config/member-config.ts";
+export { StartRefusal } from "./start-refusal.ts";
 export { memberEntry } from "./member-entry.ts";
 export type { ConfigCheck, ConfigChoice } from "./config/load-config.ts";
 export type { SetDialAddress } from "./supervisor-messages.ts";

@@ -28,7 +28,7 @@ import { StartRefusal } from "./start-refusal.ts";
 import { makeDirectoryDurably, writeDurably } from "./files/durable.ts";
 import { JOINED_FILE } from "./storage/copy-marker.ts";
 import { freeBytesAfter } from "./storage/disk-reserve.ts";
-import { checkDirectoryFormat } from "./storage/directory-format.ts";
+import { checkNotForeign } from "./storage/foreign-directory.ts";
 
 type Joined = AdminAnswers["ADD-MEMBER"];
 
@@ -46,7 +46,7 @@ export interface Joining {
 
 /**
  * Prepares a join. The configuration must list only the joining member, with any ID. `servers` overrides `join` in the
- * configuration; returns null if both are empty. Throws `ConfigError`.
+ * configuration; returns null if both are empty. Throws `ConfigError`, or `StartRefusal` if the data directory cannot be used.
  */
 export async function joiningMember(
   choice: ConfigChoice,
@@ -58,6 +58,8 @@ export async function joiningMember(
   if (asked.length === 0) return null;
   const own = topology.members.find(({ id }) => id === self);
   if (own === undefined || topology.members.length > 1) throw problem(choice.config, JOIN_NEEDS_ONE_MEMBER);
+  const refusal = checkNotForeign(dir, topology.cluster);
+  if (refusal !== null) throw new StartRefusal(refusal.code, refusal.text);
   // Require the secret file: at startup a missing secret would be generated, and no other member would accept it.
   if (config.tls?.mode !== "require" && !existsSync(config.secretFile))
     throw problem(
@@ -109,8 +111,8 @@ function missingBytesFor(bytes: number, { dir, limits }: MemberConfig): number {
  * `config` unchanged, or throws `ConfigError` if `join` is set.
  */
 export function withJoined(source: string, config: MemberConfig): MemberConfig {
-  // A join saved in another format would look corrupt. Opening the storage reports the real cause.
-  if (checkDirectoryFormat(config.dir) !== null) return config;
+  // A join saved in another format or by another cluster must not be read. Opening the storage reports the cause.
+  if (checkNotForeign(config.dir, config.topology.cluster) !== null) return config;
   const joined = read(source, config.dir);
   if (joined === null && config.join.length > 0)
     throw problem(

@@ -1,5 +1,5 @@
 /** Errors of commands: a message, the next step and an exit code. */
-import { ConfigError } from "@kvorum/server";
+import { ConfigError, StartRefusal } from "@kvorum/server";
 
 /**
  * The exit codes of `kvorum`:
@@ -46,11 +46,12 @@ export function usage(message: string, next = ""): Failure {
   return new Failure(EXIT.usage, "USAGE", message, next);
 }
 
-/** Runs `work`, converting a `ConfigError` into a `Failure` with the usage exit code. */
+/** Runs `work`, converting a `ConfigError` or a `StartRefusal` into a `Failure`. */
 export async function withConfigErrors<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (error) {
+    if (error instanceof StartRefusal) throw new Failure(EXIT.refused, error.code, error.message);
     if (!(error instanceof ConfigError)) throw error;
     throw new Failure(EXIT.usage, "CONFIG", error.message);
   }

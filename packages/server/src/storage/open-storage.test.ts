@@ -183,7 +183,7 @@ describe("a storage directory", () => {
   it("replays its journal after a lost engine log even if the first start was rejected", async () => {
     const cut = await withoutOlderLog();
     // This refused start opens RocksDB, which merges the two logs into one.
-    await expect(opened(cut, { cluster: "elsewhere" })).rejects.toThrow(/^OTHER_CLUSTER: /);
+    await expect(opened(cut, { memberId: 2 })).rejects.toThrow(/^OTHER_MEMBER: /);
     const next = await opened(cut);
     expect(await next.asker.get("a")).toBe("1");
     expect(next.report.hasLostCommits).toBe(true);

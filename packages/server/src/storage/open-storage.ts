@@ -30,7 +30,7 @@ import {
 import { PROCESS_DIR } from "../config/processes.ts";
 import type { EngineSizes } from "../config/memory.ts";
 import { makeDirectoryDurably, writeDurably } from "../files/durable.ts";
-import { checkDirectoryFormat } from "./directory-format.ts";
+import { checkNotForeign } from "./foreign-directory.ts";
 import { REBUILD_FILES, noteCorruption, rebuildIfCorrupt } from "./engine-rebuild.ts";
 import type { EngineRefusal } from "./engine-refusal.ts";
 import { BALLAST_FILE, releaseBallastIfFull } from "./disk-reserve.ts";
@@ -100,8 +100,8 @@ export interface RefusedStorage {
 }
 
 export async function openStorage(options: OpenStorageOptions): Promise<OpenedStorage | RefusedStorage> {
-  // The format is checked first, because RocksDB rewrites its files as soon as it is opened.
-  const refusal = checkDirectoryFormat(options.dir);
+  // This check comes first, because RocksDB rewrites its files as soon as it is opened.
+  const refusal = checkNotForeign(options.dir, options.cluster);
   if (refusal !== null) return { kind: "refused", ...refusal };
   const opening = await tryOpen(options);
   // If recovery hit a corrupt block, open once more: the second attempt rebuilds the engine without that block.
