@@ -42,6 +42,7 @@ jobs:
           - backup-schedules
           - schedules
           - linearizability
+          - releases
           - deployment
           - manual
           - client-failover

@@ -9,7 +9,8 @@ const PATTERNS = {
   "backup-schedules": /^packages\/sim\/src\/schedules\/(backup|restore)/,
   schedules: /^packages\/sim\/src\/schedules\//,
   linearizability: /^tests\/linearizability\//,
-  deployment: /^tests\/releases\/|\/(chart|containers|kubernetes|package)\.nightly/,
+  releases: /^tests\/releases\//,
+  deployment: /\/(chart|containers|kubernetes|package)\.nightly/,
   manual: /-page\.nightly|\/operating-commands\./,
   // This file checks the timeouts of client libraries in real time, so nothing may run beside it.
   "client-failover": /\/sick-member\.nightly/,

@@ -12,7 +12,8 @@ const VERSION = "99.0.0-rc.1";
 test("a release is prepared completely or not at all, and only once", async () => {
   const cwd = mkdtempSync(join(tmpdir(), "kvorum-release-"));
   onTestFinished(() => rmSync(cwd, { recursive: true }));
-  const shell = (line: string) => output("sh", ["-c", line], { cwd, env: { KVORUM_TEST_SET: undefined } });
+  const env = { KVORUM_TEST_SET: undefined, KVORUM_TEST_RECORD: undefined };
+  const shell = (line: string) => output("sh", ["-c", line], { cwd, env });
   const commit = () => shell("git add -A && git -c user.name=a -c user.email=a@example.com commit -m step");
   const release = (version = VERSION) => shell(`npm run release -- ${version}`);
   await output("git", ["clone", root, cwd]);
