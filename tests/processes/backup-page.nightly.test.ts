@@ -16,6 +16,7 @@ const page = readPages(folder, [
 ]);
 const blocks = [...page.matchAll(/^```sh\n(.*?)\n```$/gms)].map(([, block = ""]) => block);
 const isOfS3 = (block: string): boolean => block.includes("s3://");
+const hasWorkers = (block: string): boolean => block.includes("--workers");
 
 async function bringBackNamespace(site: Site, reader: Reader): Promise<void> {
   const [admin, carts] = [await site.client(1), await site.client(2)];
@@ -36,7 +37,8 @@ test("backup, restore, undo, import, export and feed", needs("redis-server", "re
   const [store, old] = [await site.client(1), clientAt(redis.port)];
   const reader = new Reader(
     site,
-    blocks.filter((block) => !isOfS3(block)),
+    // The second backup starts last, so that the other steps see only one.
+    [...blocks.filter((block) => !isOfS3(block) && !hasWorkers(block)), ...blocks.filter(hasWorkers)],
     { KVORUM_USER: "keeper", KVORUM_PASSWORD: "keeps", KVORUM_IDENTITY: "backup.key" },
   );
   reader.substitutions.set("/mnt/backup", site.sandbox.path("archive"));
