@@ -44,6 +44,7 @@ jobs:
           - linearizability
           - releases
           - deployment
+          - runbooks
           - manual
           - client-failover
           - clients

@@ -11,7 +11,8 @@ const PATTERNS = {
   linearizability: /^tests\/linearizability\//,
   releases: /^tests\/releases\//,
   deployment: /\/(chart|containers|kubernetes|package)\.nightly/,
-  manual: /-page\.nightly|\/operating-commands\./,
+  runbooks: /\/operating-commands\./,
+  manual: /-page\.nightly/,
   // This file checks the timeouts of client libraries in real time, so nothing may run beside it.
   "client-failover": /\/sick-member\.nightly/,
   clients: /^tests\/processes\/.*(client|libraries|redis|http)/,
