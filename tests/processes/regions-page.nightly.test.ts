@@ -274,7 +274,7 @@ describe("two regions and a witness", NEEDS, () => {
     expect(await follow("cat orchard/certs/eu-1.pem")).toBe(revoked);
     await followSetup("au/au-1 au/au-2 au/au-3");
     await machines.output(block("default us,au"));
-    expect(await follow(block("backup/install.sh"))).toMatch(
+    expect(await follow("ssh root@tie sh < orchard/backup/install.sh")).toMatch(
       /stopped the backup of eu[^]*started the backup of us au/,
     );
     await untilReply("au", "get session:ann", "hello");
