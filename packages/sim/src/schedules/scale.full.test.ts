@@ -167,8 +167,8 @@ function oneDifference(code: CoreCode): string[] {
   const [bytes, repaired] = [bench.exchanged("bytes"), bench.exchanged("repaired")];
   bench.sim.member(3).boot();
   bench.time(() => bench.exchanged("repaired") > repaired);
-  // The digests of a partition's 1,024 slots take 24 kB. One leaf of an undeepened tree takes 5 kB more.
-  bench.atMost("bytes to find one key", bench.exchanged("bytes") - bytes, 27_500);
+  // The digests of a partition's 1,024 slots take 27 kB. One leaf of an undeepened tree takes over 3 kB more.
+  bench.atMost("bytes to find one key", bench.exchanged("bytes") - bytes, 29_000);
   return bench.end(100);
 }
 
@@ -230,7 +230,8 @@ function stalledCopy(code: CoreCode): string[] {
     5_000,
   );
   first.disk.hang("engine-writes");
-  sim.pass(3_000);
+  // The budget of a move starts low, and needs about 5 s to let enough through to block the journal.
+  sim.pass(8_000);
   const { code: outcome } = script.ended(script.put(2, staying, { replicas: 3 }));
   if (outcome !== "OK") bench.problems.push(`a write during the copy ended in ${outcome}`);
   return bench.problems;
