@@ -14,8 +14,8 @@ test("the README's examples do what their comments say", needs("redis-tools"), a
   expect(readme).toContain("`kvorum dev --demo`");
   const site = await Site.start("--demo");
 
-  const script = `cd ${root}; node --input-type=module <<'END'\n${program}store.disconnect();\nEND`;
-  expect(await runExample(site, script)).toEqual({ code: 0, output: "" });
+  const script = `cd ${root}; node --input-type=module <<'END'\n${program}END`;
+  expect(await runExample(site, script)).toEqual({ code: 0, output: "1\n" });
   expect(await (await site.client(3)).mget("user:42", "visits")).toEqual(["ann", "1"]);
 
   expect(shell).toMatch(/^redis-cli .* W 2 /);
