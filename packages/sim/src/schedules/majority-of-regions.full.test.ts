@@ -131,14 +131,21 @@ function holdCommit(code: CoreCode): Problems {
   return hasRecord(m, 2) || hasRecord(m, 3) ? [] : ["no surviving region has committed the lock"];
 }
 
-function acceptAfterTakeover(code: CoreCode): Problems {
+/** The end of a takeover is a fence too, so the ACCEPT arrives between the copy and that end. */
+function acceptDuringTakeover(code: CoreCode): Problems {
   const m = new MajorityFixture(code, singles(3)).decidedBy(ALL);
   m.separate([1], [3]);
   const isChosen = acceptLate(m, 1, 2, () => {
     m.request(3, { kind: "decide", namespace: 1, regions: ["region-3"] });
-    m.until("the takeover", () => m.decision?.regions.length === 1 && m.decision.from === undefined);
+    const end = m.holdWhen(
+      3,
+      [2],
+      (lines) => /ProposeTopology/.test(lines) && m.decision?.from !== undefined,
+    );
+    m.until("the copy", () => end.isHeld);
   });
-  m.sim.pass(100);
+  m.sim.network.hold(3, 2, null);
+  m.awaitTakeover();
   return m.lockAt([3]).filter(() => isChosen);
 }
 
@@ -342,7 +349,7 @@ testPlanted([
     bug: "a takeover has no fence",
     problem: GIVEN_AGAIN,
     patches: [patch(DECISIONS, "fencedIn(still, epoch)", "still")],
-    run: acceptAfterTakeover,
+    run: acceptDuringTakeover,
   },
   {
     bug: "a takeover copies one region",

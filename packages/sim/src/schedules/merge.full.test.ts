@@ -66,11 +66,10 @@ const countingConcurrently = schedule((regions) => {
   regions.sim.member(1).disk.slowness = 500;
   for (let i = 0; i < 12; i++) {
     regions.send(1, "key", { name: "INCR", field: "", ttlMs: 0 });
-    // Replication between regions is batched, so only a steady stream is sure to arrive during a round.
-    for (let j = 0; j < 4; j++) {
-      regions.send(2, "key", { name: "INCR", field: "", ttlMs: 0 });
-      regions.sim.pass(10 * i);
-    }
+    regions.sim.pass(20 * i);
+    regions.send(2, "key", { name: "INCR", field: "", ttlMs: 0 });
+    // A lost increment has to disappear from its own region before the next one, which would otherwise restore the count.
+    regions.sim.pass(2_000);
   }
   regions.converge();
 });
