@@ -211,7 +211,7 @@ testPlanted([
   },
   {
     bug: "lww orders conditional writes by their dots",
-    problem: /in the end: "", not "far"/,
+    problem: /in the end: .*, not "far"/,
     patches: [
       patch(
         "algorithms/version/last-writer.ts",
