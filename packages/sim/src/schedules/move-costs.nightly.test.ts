@@ -55,7 +55,7 @@ testPlanted([
   {
     bug: "large leaves are read although they differ only by writes in flight",
     problem: /rows read/,
-    patches: [patch("repair/antientropy/exchange.ts", "atMs <= untilMs", "false")],
+    patches: [patch("repair/antientropy/exchange.ts", "parent.rechecksLeft > 0", "false")],
     run: underPlainWrites,
   },
   {

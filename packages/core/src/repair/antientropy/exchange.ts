@@ -78,10 +78,10 @@ interface Suspect extends TreeNode, SlotRecords {
   readonly share: SharedScope;
   /** The lesser depth of the slot's two trees. */
   readonly depth: number;
-  /** For a recheck: a bit for each leaf that has differed every time, when to compare again, and when to stop waiting. */
-  readonly again?: { readonly leaves: number; readonly atMs: number; readonly untilMs: number };
-  /** How long the slot's differing leaves are compared again before they are read. */
-  readonly patienceMs: number;
+  /** For a recheck: a bit for each leaf that has differed every time, and when to compare again. */
+  readonly again?: { readonly leaves: number; readonly atMs: number };
+  /** How many more times the differing leaves are compared before they are read. */
+  readonly rechecksLeft: number;
 }
 
 /** Ranges that are worked on at a time. Each page waits for the network and two disks, and far longer between regions. */
@@ -253,11 +253,11 @@ export class Exchange extends Timer implements RangeSyncHost {
           if (2 * tree.records < theirs.records) hashTrees.expect(slot, theirs.depth);
           const depth = Math.min(tree.depth, theirs.depth);
           const records = Math.max(tree.records, theirs.records);
-          const patienceMs = share.region === topology.region ? patienceMsOf(tree, theirs) : 0;
+          const rechecksLeft = share.region === topology.region ? rechecksOf(tree, theirs) : 0;
           const namespaces = [...new Set([...tree.namespaces.keys(), ...theirs.namespaces])]
             .filter((namespace) => share.has(namespace))
             .sort((a, b) => a - b);
-          const root = { slot, level: 0, index: 0, share, depth, records, namespaces, patienceMs };
+          const root = { slot, level: 0, index: 0, share, depth, records, namespaces, rechecksLeft };
           differing.push({
             slot,
             share,
@@ -312,13 +312,11 @@ export class Exchange extends Timer implements RangeSyncHost {
         sameDigest(digest, other) || (again !== undefined && (again.leaves & (1 << child)) === 0);
       return isEqual ? [] : [{ child, isOneSided: isZero(digest) || isZero(other) }];
     });
-    const nowMs = this.#deps.timers.nowMs();
-    const atMs = nowMs + RECHECK_MS;
-    const untilMs = again?.untilMs ?? nowMs + parent.patienceMs;
-    const mayWait = atMs <= untilMs || (again === undefined && differing.length <= own.length / 2);
+    const atMs = this.#deps.timers.nowMs() + RECHECK_MS;
+    const mayWait = parent.rechecksLeft > 0 || (again === undefined && differing.length <= own.length / 2);
     if (level === parent.depth && differing.length > 0 && mayWait) {
       const leaves = differing.reduce((bits, { child }) => bits | (1 << child), 0);
-      this.#rechecks.push({ ...parent, again: { leaves, atMs, untilMs } });
+      this.#rechecks.push({ ...parent, rechecksLeft: parent.rechecksLeft - 1, again: { leaves, atMs } });
       this.#count(parent.share, 1);
       return;
     }
@@ -411,10 +409,10 @@ export class Exchange extends Timer implements RangeSyncHost {
   }
 }
 
-/** The time between two comparisons of a leaf. */
+/** The shortest time between two comparisons of a leaf. */
 const RECHECK_MS = 30;
-const PATIENCE_MS_PER_KEY = 2;
-const PATIENCE_MS_MAX = 2_000;
+const KEYS_PER_RECHECK = 15;
+const RECHECKS_MAX = 64;
 
 type SlotSize = Pick<SlotTree, "records" | "depth">;
 
@@ -423,11 +421,12 @@ type SlotSize = Pick<SlotTree, "records" | "depth">;
  * equal only once, and comparing costs 16 bytes, whereas reading costs up to thousands of rows at both members
  * (design/repair.md#anti-entropy).
  *
- * How long to keep comparing the leaves of a slot. 0 if one member lacks far more records than writes in flight can explain.
+ * Returns how often to compare the leaves of a slot again, or 0 if one member lacks far more records than writes in flight can explain.
+ * This is a count, because a throttled exchange would make hardly any comparison in a fixed time.
  */
-function patienceMsOf(own: SlotSize, theirs: SlotSize): number {
+function rechecksOf(own: SlotSize, theirs: SlotSize): number {
   const fewer = Math.min(own.records, theirs.records);
   const more = Math.max(own.records, theirs.records);
   const leafKeys = fewer / nodesAt(Math.min(own.depth, theirs.depth));
-  return 2 * fewer < more ? 0 : Math.min(PATIENCE_MS_MAX, PATIENCE_MS_PER_KEY * leafKeys);
+  return 2 * fewer < more ? 0 : Math.min(RECHECKS_MAX, Math.floor(leafKeys / KEYS_PER_RECHECK));
 }
