@@ -109,7 +109,9 @@ export class GrowingCluster {
 
 /** The duration in ms of each kind of change, in a cluster with 100 keys. The regions are 20 ms apart, there and back. */
 export function smallChangesMs(code: CoreCode): { join: number; leave: number; region: number } {
-  const small = new GrowingCluster(code, {}, { partitions: 256 });
+  // By default a move starts slowly, which takes a few seconds and would hide the needless waits.
+  const unthrottled = { backgroundOpsMin: 20_000 };
+  const small = new GrowingCluster(code, unthrottled, { partitions: 256 });
   small.fill(100, (i) => `key-${i}`);
   const join = small.join();
   small.sim
@@ -118,11 +120,12 @@ export function smallChangesMs(code: CoreCode): { join: number; leave: number; r
   const leave = small.time(() => !small.sim.memberIds.includes(4));
 
   const network = { ...CALM_NETWORK, farUs: 10_000 };
-  const wide = new GrowingCluster(
-    code,
-    {},
-    { members: 6, spares: 3, regionNumbers: [1, 1, 1, 2, 2, 2], network },
-  );
+  const wide = new GrowingCluster(code, unthrottled, {
+    members: 6,
+    spares: 3,
+    regionNumbers: [1, 1, 1, 2, 2, 2],
+    network,
+  });
   wide.fill(100, (i) => `key-${i}`);
   change(wide.script, 1, { kind: "add-region", region: "far" });
   for (const id of [4, 5, 6]) addMember(wide.script, id, { region: "far" });
