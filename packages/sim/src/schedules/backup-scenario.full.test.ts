@@ -26,7 +26,7 @@ testPlanted([
         "[this.covered(0), ...this.#complete.values()].flatMap(outside)",
       ),
     ],
-    run: (code) => backupScenario(6, code),
+    run: (code) => backupScenario(8, code),
     isNightly: true,
   },
 ]);
