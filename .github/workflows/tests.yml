@@ -38,6 +38,8 @@ jobs:
         node: ["20.19.0", "24"]
         part:
           - seeds
+          - scenarios
+          - simulator
           - mutants
           - backup-schedules
           - schedules

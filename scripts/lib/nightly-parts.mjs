@@ -4,7 +4,9 @@ import { join } from "node:path";
 
 /** A test file belongs to the first part that matches its path. The last part matches all, so no file is left out. */
 const PATTERNS = {
-  seeds: /^packages\/sim\/src\/runs\//,
+  seeds: /\/fresh-seeds\./,
+  scenarios: /\/fresh-scenarios\./,
+  simulator: /^packages\/sim\/src\/runs\//,
   mutants: /^packages\/sim\/src\/mutants\//,
   "backup-schedules": /^packages\/sim\/src\/schedules\/(backup|restore)/,
   schedules: /^packages\/sim\/src\/schedules\//,
