@@ -151,7 +151,9 @@ describe("commands that scan keys", () => {
     const [, late] = await clients(frontend, 2, "scan 0");
     clock.nowMs = frontend.member.limits.requestTimeoutMs;
     frontend.server.sweep();
-    expect(await late?.until((text) => text !== "")).toMatch(/^-TIMEOUT .* within 5000 ms; use SCAN\r\n$/);
+    expect(await late?.until((text) => text !== "")).toMatch(
+      /^-TIMEOUT .* within 5000 ms; retry with the same cursor\r\n$/,
+    );
     const [next] = await clients(frontend, 1, "scan 0");
     await releaseAll(frontend, () => next?.text !== "");
     expect(next?.text).toBe(PAGE);

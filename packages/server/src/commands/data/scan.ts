@@ -118,7 +118,7 @@ function scan(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
     session,
     slot,
     { cursor, slotEnd: SLOTS, count, type },
-    scanDeadline(session, frontend.member.limits.requestTimeoutMs),
+    scanDeadline(session, frontend.member.limits.requestTimeoutMs, "retry with the same cursor"),
     {
       take(live, after) {
         found = live.filter(matcher(pattern));

@@ -24,14 +24,20 @@ export type KeyScanRange = Pick<ScanRequest, "cursor" | "slotEnd" | "count" | "t
 export interface ScanDeadline {
   readonly scanTimeoutMs: number;
   readonly endMs: number;
+  /** What the error tells the client to do when the time is up. */
+  readonly advice: string;
 }
 
-export function scanDeadline({ frontend }: Pick<Scope, "frontend">, scanTimeoutMs: number): ScanDeadline {
-  return { scanTimeoutMs, endMs: frontend.nowMs() + scanTimeoutMs };
+export function scanDeadline(
+  { frontend }: Pick<Scope, "frontend">,
+  scanTimeoutMs: number,
+  advice = "use SCAN",
+): ScanDeadline {
+  return { scanTimeoutMs, endMs: frontend.nowMs() + scanTimeoutMs, advice };
 }
 
-export function lateText({ scanTimeoutMs }: ScanDeadline): string {
-  return `${OUTCOMES.TIMEOUT.resp} not all keys could be scanned within ${scanTimeoutMs} ms; use SCAN`;
+export function lateText({ scanTimeoutMs, advice }: ScanDeadline): string {
+  return `${OUTCOMES.TIMEOUT.resp} not all keys could be scanned within ${scanTimeoutMs} ms; ${advice}`;
 }
 
 export class PagedScan implements ScanHandler, ScanQueueJob {
