@@ -117,17 +117,23 @@ class Scenario {
       const problems = this.#subject === "topology" ? [] : this.#checkAppends();
       if (problems.length > 0) return problems;
     }
-    if (this.#trims) {
-      for (const member of sim.members) trimNow(member);
-      sim.pass(1_000);
-    }
+    const untrimmed = this.#trims ? this.#trimAndCheck() : [];
+    // Anti-entropy may bring a member its record just after a pass, so only what two passes have missed is a problem.
+    const missed =
+      untrimmed.length > 0 ? this.#trimAndCheck().filter((each) => untrimmed.includes(each)) : [];
     const isIdle = this.#subject === "topology" && sim.latestTopology.epoch === 1;
     return [
       ...forks,
-      ...(this.#trims ? checkSizeAtRest(sim, Infinity) : []),
+      ...missed,
       ...(isIdle ? ["no topology was chosen"] : []),
       ...sim.members.flatMap(({ fatals }) => fatals),
     ];
+  }
+
+  #trimAndCheck(): string[] {
+    for (const member of this.#sim.members) trimNow(member);
+    this.#sim.pass(1_000);
+    return checkSizeAtRest(this.#sim, Infinity);
   }
 
   #round(): void {
