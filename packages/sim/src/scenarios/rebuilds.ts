@@ -65,11 +65,12 @@ class Scenario {
   readonly #sim: SimCluster;
   readonly #client: RegionalClient;
   readonly #regionNumbers: number[];
-  readonly #backedUp: readonly string[];
+  #backedUp: readonly string[];
   readonly #checkpoints: Checkpoint[] = [];
   readonly #problems: string[] = [];
   /** The region that is cut off. */
   #isolated: string | null = null;
+  #hasStoppedBackup = false;
   #users = 0;
 
   constructor(seed: number, code: CoreCode) {
@@ -164,11 +165,24 @@ class Scenario {
 
   /** A region that is declared lost stays cut off, and keeps running together with its backup. */
   #endIsolation(region: string): void {
+    const isSelfSufficient = this.#topology.namespaces.every((info) =>
+      writesAlone(this.#topology, info, region),
+    );
     if (oneIn(this.#random, 2))
       this.#sim.healLinks(regionNames(this.#topology).flatMap((each) => this.#membersOf(each)));
-    else if (this.#request({ kind: "abandon", members: this.#membersOf(region) })) this.#users++;
-    else return;
+    else if (this.#request({ kind: "abandon", members: this.#membersOf(region) })) {
+      this.#users++;
+      if (isSelfSufficient && !this.#connected.some((each) => this.#backedUp.includes(each)))
+        this.#stopBackup(region);
+    } else return;
     this.#isolated = null;
+  }
+
+  /** The backup of a region that needs no other cannot tell that it was declared lost, so the operator has to stop it (guides/restore.md). */
+  #stopBackup(region: string): void {
+    this.#hasStoppedBackup = true;
+    this.#backedUp = this.#backedUp.filter((each) => each !== region);
+    for (const process of this.#cluster.processes) if (process.region === region) process.kill();
   }
 
   #addRegion(): void {
@@ -303,7 +317,8 @@ class Scenario {
     // A restore of the latest state may lack the last 15 seconds without a warning.
     if (!checkpoint.isHealthy) this.#sim.pass(10_000);
     const restored = this.#cluster.restored();
-    this.#check(restored, checkpoint, LATEST);
+    // The latest state of an archive that no backup writes to is simply old.
+    if (reporting.length > 0 || !this.#hasStoppedBackup) this.#check(restored, checkpoint, LATEST);
     const isReported = reporting.every(({ reportedMs }) => reportedMs >= checkpoint.atMs);
     if (topology.namespaces.every(isBackedUp) && isReported && !restored.vouchesFor(checkpoint.atMs))
       this.#problems.push(
@@ -390,6 +405,13 @@ class Scenario {
           this.#problems.push(`the rebuilt cluster has another value for ${key} in ${name}`);
     }
   }
+}
+
+/** Whether no region but `region` can acknowledge a write to the namespace. */
+function writesAlone(topology: Topology, info: NamespaceInfo, region: string): boolean {
+  const writers =
+    info.policy === "strong" ? namesOfRegions(topology, info.decision.regions) : regionsWith(topology, info);
+  return writers.every((each) => each === region);
 }
 
 function isSettled({ regions, namespaces, systemDecision }: Topology): boolean {
