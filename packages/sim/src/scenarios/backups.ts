@@ -345,12 +345,15 @@ class Scenario {
     sim.pass(300);
   }
 
-  /** A process sees the other streams only when it lists the archive, which it does less often as the archive grows. */
+  /**
+   * A process sees the other streams only when it lists the archive, which it does less often as the archive grows. And if a member
+   * returns from a wrong time in two steps, the archive is uncertain until the time that the member showed in between.
+   */
   #awaitCalmStatus(): string[] {
     for (let second = 0; ; second++) {
       const { sim, nowMs } = this.#backups;
       const problems = this.#restorable.checkCalm(this.#backups.restored(), nowMs - this.#keepMs);
-      if (problems.length === 0 || second === 40) return problems;
+      if (problems.length === 0 || second === 180) return problems;
       sim.pass(1_000);
     }
   }
