@@ -31,8 +31,10 @@ const GUESTS_PER_BURST = 40;
  */
 const NONCES_PER_BURST = 25;
 const NONCE_LENGTH = 600;
-/** After the load, all keys but one expire. The engine's files must then shrink to this size. */
-const EMPTY_ENGINE_MB = 12;
+/** After the load, all keys but one expire. Their tombstones must then be purged too. */
+const EMPTY_DATA_BYTES = 1_024;
+/** The engine keeps the Merkle trees, which take 5 MB, and the log of their changes, which is emptied when it reaches 32 MiB. */
+const EMPTY_ENGINE_MB = 40;
 const RECLAIM_MINUTES_MAX = 30;
 const UNLOCK = 'if redis.call("GET", KEYS[1]) == ARGV[1] then return redis.call("DEL", KEYS[1]) end return 0';
 
@@ -124,14 +126,20 @@ async function joinAndRemove(site: Site): Promise<void> {
   }
 }
 
-/** Returns the size of the engine in each minute, until it is empty or the time is up. */
-async function watchReclaiming(site: Site): Promise<number[]> {
-  const sizes: number[] = [];
-  while (sizes.length < RECLAIM_MINUTES_MAX && (sizes.at(-1) ?? Infinity) > EMPTY_ENGINE_MB) {
+/** Reports the sizes of the records and of the engine every minute. Returns whether both are minimal before the time is up. */
+async function isSpaceReclaimed(site: Site): Promise<boolean> {
+  for (let minute = 1; minute <= RECLAIM_MINUTES_MAX; minute++) {
     await sleep(60_000);
-    sizes.push(megabytesIn(join(measuredMember(site).data, "engine")));
+    const sizes = [...(await site.run("status --json")).matchAll(/"dataBytes": (\d+)/g)];
+    const dataBytes = Math.max(...sizes.map(([, bytes]) => Number(bytes)));
+    const engineMb = megabytesIn(join(measuredMember(site).data, "engine"));
+    appendFileSync(
+      REPORT,
+      `\nMinute ${minute} after the load: ${dataBytes} bytes of records, and an engine of ${engineMb} MB`,
+    );
+    if (sizes.length > 0 && dataBytes <= EMPTY_DATA_BYTES && engineMb <= EMPTY_ENGINE_MB) return true;
   }
-  return sizes;
+  return false;
 }
 
 const timeout = (MINUTES + RECLAIM_MINUTES_MAX + 15) * 60_000;
@@ -194,11 +202,7 @@ test("a member's resources level off under a steady load", { timeout }, async ()
   for (const { merge } of applications)
     await eventually(async () => expect(await merge.get("views")).toBe(String(views)));
   await site.backedUp(1);
-  const sizes = await watchReclaiming(site);
-  appendFileSync(REPORT, `\nThe engine's files in MB, in each minute after the load: ${sizes.join(", ")}\n`);
-  expect
-    .soft(sizes.at(-1), "MB in the engine after all keys have expired")
-    .toBeLessThanOrEqual(EMPTY_ENGINE_MB);
+  expect.soft(await isSpaceReclaimed(site), "the space of expired keys has returned").toBe(true);
   if (MINUTES < JUDGED_FROM_MINUTES) return;
   const quarter = Math.floor(MINUTES / 4);
   // Latency is only charted, because it depends on the machine's other work.
