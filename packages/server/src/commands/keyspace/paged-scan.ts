@@ -24,7 +24,7 @@ export type KeyScanRange = Pick<ScanRequest, "cursor" | "slotEnd" | "count" | "t
 export interface ScanDeadline {
   readonly scanTimeoutMs: number;
   readonly endMs: number;
-  /** What the error tells the client to do when the time is up. */
+  /** The next step that the timeout error recommends. */
   readonly advice: string;
 }
 
