@@ -22,6 +22,8 @@ const HANG_UP_ONE_IN = 300;
 export interface ClientDeps {
   readonly wire: Wire;
   readonly clock: RealClock;
+  /** Commands that configure a connection. They precede every request, because a connection can be replaced at any time. */
+  readonly setup: readonly Command[];
   /** Receives how each request ended, such as `ok` or `unknown TIMEOUT`. */
   readonly onEnded: (ending: string) => void;
 }
@@ -73,11 +75,11 @@ export class RedisTestClient {
   }
 
   async #request(key: Key, plan: PlannedRequest): Promise<boolean> {
-    const { clock, onEnded } = this.#deps;
+    const { clock, setup, onEnded } = this.#deps;
     const { form, commands } = plan;
     const request = { ...plan, client: this.#id, callUs: clock.nowUs };
     key.open++;
-    const reply = await this.#exchange(plan.member, wordsOf(key.key, plan));
+    const reply = await this.#exchange(plan.member, [...setup, ...wordsOf(key.key, plan)]);
     if (reply instanceof Error && !isReply(reply)) {
       const code = reply instanceof ErrorReply ? codeOf(reply.message.split(" ", 1)[0] ?? "") : null;
       const isDefinite = reply instanceof NotSent || (code !== null && OUTCOMES[code].definite);
