@@ -191,8 +191,10 @@ class GrayRun {
   /**
    * Describes the clients that a sick member has neither served nor turned away, and those that a healthy one has turned away. Call it
    * at the end of the fault. The clients of a sick region have no other member to use, so it is not checked.
+   *
+   * A slow disk can exceed `diskTimeoutMs` for the first time at any moment. The member then turns away the requests that are waiting.
    */
-  misroutedClients(): string[] {
+  misroutedClients(failure: GrayFailure): string[] {
     const late = this.load.requests.filter(({ sentUs }) => sentUs >= this.#beganUs + 1_000 * NOTICED_MS);
     const stranded = late.find(
       (request) =>
@@ -200,6 +202,7 @@ class GrayRun {
         request.wasWelcome &&
         request.code !== null &&
         request.failure !== "" &&
+        !(failure === "the disk is very slow" && request.code === "LOADING") &&
         !(this.sim.topology.regions.length > 1 && needsOneRegion(request)),
     );
     const expelled = late.find(({ member, wasWelcome }) => this.#healthy.includes(member) && !wasWelcome);
@@ -249,7 +252,7 @@ export function runGrayFailure(
 ): GrayResult {
   const run = new GrayRun(code, setup);
   run.runWith(GRAY_FAILURES[failure]);
-  const misrouted = setup.part === "region" ? [] : run.misroutedClients();
+  const misrouted = setup.part === "region" ? [] : run.misroutedClients(failure);
   run.sim.healAll();
   for (const member of run.sim.members) member.isAtReserve = false;
   const requests = run.finish();
