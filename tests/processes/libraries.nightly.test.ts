@@ -32,7 +32,11 @@ async function start(regions: number, ...namespaces: string[]): Promise<void> {
   await cluster.do("stop", ...cluster.members);
   await cluster.clearFaults();
   const client = await cluster.connected(1);
-  if (regions > 1) await eventually(() => client.call("KV.ADMIN", "SET-NAMESPACE", "locks", "DATABASE", "3"));
+  if (regions > 1) {
+    // The libraries use database 1, which is `strong` at first, and so unavailable in an isolated region.
+    await eventually(() => client.call("KV.ADMIN", "SET-NAMESPACE", "locks", "DATABASE", "3"));
+    await eventually(() => client.call("KV.ADMIN", "SET-NAMESPACE", "app", "DATABASE", "1"));
+  }
   await eventually(() =>
     client.call("KV.ADMIN", "SET-NAMESPACE", "cache", "MULTI-KEY", "batch", "DATABASE", BATCH_DATABASE),
   );
@@ -124,7 +128,7 @@ describe("in merge namespaces of three regions", () => {
   /** The first member of each region. */
   const FIRSTS = [1, 4, 7];
 
-  beforeAll(() => start(3, "default:merge", "cache:merge"));
+  beforeAll(() => start(3, "default:merge", "cache:merge", "app:merge"));
   afterAll(() => cluster.dispose());
 
   async function cutRegions(): Promise<void> {
