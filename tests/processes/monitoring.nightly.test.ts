@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { IS_NIGHTLY, needs } from "@kvorum/testkit";
+import { IS_NIGHTLY, eventually, needs } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
 import { readExposition } from "../../packages/server/src/fixtures/observability/exposition.fixture.ts";
@@ -36,23 +36,26 @@ test("a member exports every metric and label used by the alerts, dashboard, and
   // Provoke a failed request: `kvorum_request_failures_total` appears only after the first failure.
   await cluster.do("kill", 2, 3);
   await expect(client.set("watched", "w")).rejects.toThrow(/QUORUM|UNKNOWN|TIMEOUT/);
-  const response = await fetch(`http://127.0.0.1:${cluster.port(1) + 100}/metrics`);
-  const { types, series } = readExposition(await response.text());
-  const labelled = series.flatMap(({ name, labels }) => [
-    name,
-    ...Object.keys(labels).map((label) => `${name} ${label}`),
-  ]);
-  const offered = new Set([...types.keys(), ...labelled]);
-  for (const path of [...files, "docs/reference/status.md"]) {
-    const wanted = selected(read(path));
-    expect(wanted.length).toBeGreaterThan(15);
-    // Skip metrics of regions, their locks, and goals, which an idle single-region cluster lacks, and certificate metrics, which
-    // secure-advice.nightly.test.ts covers.
-    const missing = wanted.filter(
-      (name) => !offered.has(name) && !/^kvorum_(region|lock_conflict|certificate|sync_goal)_/.test(name),
-    );
-    expect({ path, missing }).toEqual({ path, missing: [] });
-  }
+  // Some metrics are sampled, and appear only a few seconds after the start.
+  await eventually(async () => {
+    const response = await fetch(`http://127.0.0.1:${cluster.port(1) + 100}/metrics`);
+    const { types, series } = readExposition(await response.text());
+    const labelled = series.flatMap(({ name, labels }) => [
+      name,
+      ...Object.keys(labels).map((label) => `${name} ${label}`),
+    ]);
+    const offered = new Set([...types.keys(), ...labelled]);
+    for (const path of [...files, "docs/reference/status.md"]) {
+      const wanted = selected(read(path));
+      expect(wanted.length).toBeGreaterThan(15);
+      // Skip metrics of regions, their locks, and goals, which an idle single-region cluster lacks, and certificate metrics, which
+      // secure-advice.nightly.test.ts covers.
+      const missing = wanted.filter(
+        (name) => !offered.has(name) && !/^kvorum_(region|lock_conflict|certificate|sync_goal)_/.test(name),
+      );
+      expect({ path, missing }).toEqual({ path, missing: [] });
+    }
+  });
 });
 
 test("every alert has a case in which it fires", () => {
