@@ -8,7 +8,7 @@ import { mkdirSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { HANG_MS, IS_NIGHTLY, eventually, launcherOfSet, orHang, processesOf, until } from "@kvorum/testkit";
 import { Redis } from "ioredis";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { CliSandbox, Running } from "../../packages/cli/src/fixtures/kvorum-process.fixture.ts";
 import { textLike } from "../../packages/cli/src/fixtures/matching.fixture.ts";
 
@@ -139,6 +139,15 @@ test("Ctrl-C leaves nothing behind while the members start", async () => {
     err: textLike(/^\nkvorum: the tour was interrupted;/),
     files: [],
   });
+});
+
+test("members that get the terminal's signal before the tour does are not reported as failed", async () => {
+  vi.stubEnv("NODE_OPTIONS", `--import=${new URL("early-signal.fixture.mjs", import.meta.url).href}`);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const tour = new Tour("--pause");
+  await tour.says("Enter continues.");
+  tour.child.kill("SIGINT");
+  expect(await tour.result()).toMatchObject({ code: 6, files: [] });
 });
 
 test("a tour that is killed leaves nothing behind", async () => {

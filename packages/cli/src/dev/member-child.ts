@@ -43,7 +43,8 @@ export class MemberChild {
   #abnormalExit = "";
   /** Whether the member has been removed from its cluster. */
   isRemoved = false;
-  #exitCode: number | null = null;
+  /** The exit code of the last process, or the signal that ended it. Null while a process runs. */
+  #exit: number | NodeJS.Signals | null = null;
   #ended: Promise<void> = Promise.resolve();
 
   constructor(spec: DevMemberSpec, { regions }: DevSettings, directory: DevDirectory, handler: ChildHandler) {
@@ -69,11 +70,14 @@ export class MemberChild {
 
   /**
    * Starts the member. Resolves when it is ready, or has exited before that. After a crash it is started once more, as
-   * a service manager would: it may have found a corrupt engine, which the next start rebuilds.
+   * a service manager would: it may have found a corrupt engine, which the next start rebuilds. The same goes for a
+   * terminal's signal, which a member can ignore only once it has loaded. This process may see that exit before its own
+   * signal, and must not report it as a failure.
    */
   async start(): Promise<ControlResult> {
     const result = await this.#startOnce();
-    return result.ok || this.#exitCode !== EXIT.crashed ? result : this.#startOnce();
+    const isInterrupted = this.#state === "died" && (this.#exit === "SIGINT" || this.#exit === "SIGHUP");
+    return isInterrupted || this.#exit === EXIT.crashed ? this.#startOnce() : result;
   }
 
   async #startOnce(): Promise<ControlResult> {
@@ -83,7 +87,7 @@ export class MemberChild {
     const child = this.#spawn();
     this.#process = child;
     this.#exitReason = "";
-    this.#exitCode = null;
+    this.#exit = null;
     this.#become("starting");
     this.#ended = this.#untilEnded(child);
     const readiness = new Promise<boolean>((resolve) => {
@@ -175,7 +179,7 @@ export class MemberChild {
         resolve();
       });
       child.once("exit", (code, signal) => {
-        this.#exitCode = code;
+        this.#exit = signal ?? code;
         this.#abnormalExit = abnormalExitOf(code, signal);
         this.#onEnd(child, this.#abnormalExit === "" ? "it exited normally" : this.#abnormalExit);
         resolve();

@@ -143,9 +143,6 @@ async function supervise(
     process.exit(EXIT.crashed);
   });
   const startError = await supervisor.start();
-  // Wait briefly before reporting a failed start: Ctrl-C also ends starting members, and their exit may be seen before
-  // our own signal.
-  if (startError !== null) await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
   if (startError !== null && !supervisor.stopping) {
     await stop();
     throw new Failure(EXIT.refused, "START", startError);
