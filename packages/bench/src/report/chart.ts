@@ -33,7 +33,7 @@ const LATENCY_AXIS: Axis = [
   [100, "100 ms"],
   [GIVE_UP_MS, "timeout"],
 ];
-const CPU_AXIS: Axis = [50, 100, 200, 400, 800, 1600, 3200].map((us) => [us, `${grouped(us)} µs`]);
+const CPU_AXIS: Axis = [100, 200, 400, 800, 1600, 3200, 6400].map((us) => [us, `${grouped(us)} µs`]);
 /** A line with more points than this has no dots. */
 const DOTS_MAX = 12;
 

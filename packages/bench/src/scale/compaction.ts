@@ -9,7 +9,7 @@ import { describeRun } from "../rounds/machine.ts";
 import type { KvorumCluster } from "../systems/kvorum.ts";
 import { mountCloudVolume } from "./cloud-volume.ts";
 import { GB } from "./cost.ts";
-import { FAULT_RATE, LoadStage, type LoadOptions } from "./load.ts";
+import { COMPACTION_RATE, LoadStage, type LoadOptions } from "./load.ts";
 import { startPlainKvorum } from "./load-stores.ts";
 
 /** Beside its data and the output of a compaction, a member needs room for its disk reserve. */
@@ -24,7 +24,14 @@ export function runCompaction(
 ): Promise<CompactionResults> {
   const { keys, valueBytes, memoryBytes, seconds, volumeSpeed } = options;
   return RunResources.use(options.dir, async (resources) => {
-    const method = { ...describeRun(resources), keys, valueBytes, memoryBytes, seconds, rate: FAULT_RATE };
+    const method = {
+      ...describeRun(resources),
+      keys,
+      valueBytes,
+      memoryBytes,
+      seconds,
+      rate: COMPACTION_RATE,
+    };
     const volumeBytes = 2 * keys * valueBytes + SPARE_BYTES;
     const mount: Mount = (dir, bytes) => mountCloudVolume(resources, dir, bytes, volumeSpeed);
     const throttles: (() => void)[] = [];

@@ -41,12 +41,11 @@ export interface LoadOptions extends DataSize {
 
 /**
  * A curve begins at this rate, which doubles until the median exceeds `SATURATED_MS`. A high p99 may only be
- * due to a compaction.
+ * due to a compaction. It is also the rate during a hang, where each store needs spare capacity to catch up.
  */
-const FIRST_RATE = 500;
+const FIRST_RATE = 250;
 const SATURATED_MS = 8;
-/** The rate during hangs and forced compactions. */
-export const FAULT_RATE = 500;
+export const COMPACTION_RATE = 500;
 /** The load before a measurement, as a share of its length. */
 const SETTLE_SHARE = 1 / 10;
 /** Few requests are in flight during the warm-up, so that the JIT compilers get their share of the cores. */
@@ -65,7 +64,7 @@ export async function runLoad(
 ): Promise<LoadResults> {
   const { keys, valueBytes, memoryBytes, seconds, rounds } = options;
   const stores: StoreResults[] = [];
-  const run = { method: { keys, valueBytes, memoryBytes, seconds, rounds, rate: FAULT_RATE }, stores };
+  const run = { method: { keys, valueBytes, memoryBytes, seconds, rounds, rate: FIRST_RATE }, stores };
   for (const store of chosen("store", LOAD_STORES, options.only)) {
     stores.push(await RunResources.use(options.dir, (resources) => measureStore(resources, store, options)));
     onProgress(run);
@@ -163,7 +162,7 @@ export class LoadStage {
     await this.#rest();
     const { processes, target } = this.#system;
     const quarter = Math.ceil(this.#seconds / 2);
-    const mode = { perSecond: FAULT_RATE, seconds: 4 * quarter, phase: "before", seed: ++this.#seed };
+    const mode = { perSecond: FIRST_RATE, seconds: 4 * quarter, phase: "before", seed: ++this.#seed };
     const running = this.#driver.open(without(target, index), this.#load, mode);
     await this.#driver.hasBegun();
     await pause(1000 * quarter);
@@ -210,7 +209,7 @@ export class LoadStage {
     for (const members of Object.values(COMPACTING)) {
       for (const index of members) this.#system.processes[index]?.notify({ kind: "compact" });
       const meter = this.#meter();
-      const sample = await this.#sample("50/50", FAULT_RATE);
+      const sample = await this.#sample("50/50", COMPACTION_RATE);
       const used = meter();
       samples.push({ ...sample, compactionCores: used.compactionUs / used.elapsedUs });
     }
