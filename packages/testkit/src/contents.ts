@@ -11,10 +11,7 @@ export async function contentsOf(client: Redis): Promise<Contents> {
     const [value, expiryMs] = await Promise.all([valueText(client, key), client.pexpiretime(key)]);
     return value === null ? [] : [[key.toString("latin1"), `${value} until ${expiryMs}`]];
   };
-  // Page by page: on a busy machine, KEYS and a burst of reads exceed their time limits.
-  const keys: Buffer[] = [];
-  for await (const page of client.scanBufferStream({ count: 200 }) as AsyncIterable<Buffer[]>)
-    keys.push(...page);
+  const keys = await keysOf(client);
   // A scan is in the order of slots. A client that reads in that order is treated as a cluster client, and
   // gets MOVED.
   keys.sort((one, other) => one.compare(other));
@@ -22,6 +19,22 @@ export async function contentsOf(client: Redis): Promise<Contents> {
   for (let at = 0; at < keys.length; at += 200)
     entries.push(...(await Promise.all(keys.slice(at, at + 200).map(entryOf))).flat());
   return Object.fromEntries(entries);
+}
+
+/** Reads page by page, because on a busy machine, KEYS and a burst of reads exceed their time limits. */
+async function keysOf(client: Redis): Promise<Buffer[]> {
+  const keys: Buffer[] = [];
+  for (let cursor: string | null = "0"; cursor !== null;) {
+    try {
+      const [next, page]: [Buffer, Buffer[]] = await client.scanBuffer(cursor, "COUNT", 200);
+      keys.push(...page);
+      cursor = String(next) === "0" ? null : String(next);
+    } catch (error) {
+      // A page can time out too, and its error advises this retry.
+      if (!String(error).includes("retry with the same cursor")) throw error;
+    }
+  }
+  return keys;
 }
 
 /** A string as it is, and a collection as its type and its sorted entries. Null if the key has gone. */
