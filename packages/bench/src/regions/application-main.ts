@@ -29,12 +29,13 @@ const streams = POLICIES.flatMap((policy) =>
   }),
 );
 
-function run({ perSecond, seconds }: Plan): Promise<Cell[]> {
-  const cells = streams.map(async ({ policy, command, client }, at) => {
+function run({ policy, perSecond, seconds, delayMs }: Plan): Promise<Cell[]> {
+  const own = streams.filter((stream) => stream.policy === policy);
+  const cells = own.map(async ({ command, client }, at) => {
     const latencies = new Latencies();
     let failed = 0;
     // The clients take turns, instead of all sending at the same moment.
-    await pause((1000 * at) / streams.length / perSecond);
+    await pause(delayMs + (1000 * at) / own.length / perSecond);
     await sendAtRate(perSecond, seconds, async (index, dueMs) => {
       const request =
         command === "SET"

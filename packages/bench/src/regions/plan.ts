@@ -5,9 +5,12 @@ export const POLICIES = ["siblings", "lww", "merge", "strong"] as const;
 export const COMMANDS = ["GET", "SET"] as const;
 
 export interface Plan {
-  /** The rate of each command under each policy. */
+  readonly policy: (typeof POLICIES)[number];
+  /** The rate of each command. */
   readonly perSecond: number;
   readonly seconds: number;
+  /** The time until the first request, so that the regions take turns on the cores that they share. */
+  readonly delayMs: number;
 }
 
 /** The latency of one command under one policy, for one region's clients, with failed requests. */

@@ -1,12 +1,13 @@
 /** Measures the latency of reads and writes under each policy, in a real cluster of three distant regions. */
 import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
+import { cpuUsOf } from "../processes/cpu-time.ts";
 import { progress } from "../processes/progress.ts";
 import { RunResources } from "../processes/run-resources.ts";
 import { describeRun, type BenchRun } from "../rounds/machine.ts";
 import { guideClientSource } from "../year/guide-client.ts";
 import { applicationHostOf, LabCluster } from "../year/lab-cluster.ts";
-import { POLICIES, type Cell, type Plan } from "./plan.ts";
+import { COMMANDS, POLICIES, type Cell, type Plan } from "./plan.ts";
 
 export interface RegionOptions {
   readonly seconds: number;
@@ -16,10 +17,13 @@ export interface RegionOptions {
 
 export interface RegionLatencies extends BenchRun, RegionOptions {
   readonly cells: readonly Cell[];
+  /** The cores that all members together used under each policy. Full cores would spoil the latencies. */
+  readonly cores: readonly number[];
 }
 
-/** Requests per second from each region, for each command and policy. */
+/** Requests per second from each region, for each command. */
 const RATE = 10;
+const WARM_UP_RATE = 30;
 const ROUND_TRIPS_MS: Readonly<Record<string, number>> = { "eu us": 70, "asia us": 110, "asia eu": 150 };
 const APPLICATION = fileURLToPath(new URL("application-main.js", import.meta.url));
 
@@ -39,14 +43,24 @@ export function runRegions(options: RegionOptions): Promise<RegionLatencies> {
       return resources.spawn(host, program, words, { hasIpc: true });
     });
     await Promise.all(applications.map((application) => application.nextMessage("started")));
-    const send = async (plan: Plan): Promise<Cell[]> => {
+    const send = async (policy: Plan["policy"], perSecond: number, seconds: number): Promise<Cell[]> => {
       const replies = applications.map((application) => application.nextMessage("cells"));
-      for (const application of applications) application.notify(plan);
+      const turnMs = 1000 / (perSecond * COMMANDS.length * applications.length);
+      for (const [at, application] of applications.entries())
+        application.notify({ policy, perSecond, seconds, delayMs: at * turnMs } satisfies Plan);
       return (await Promise.all(replies)).flat() as Cell[];
     };
     progress("warming up");
-    await send({ perSecond: 2 * RATE, seconds: options.warmUpSeconds });
-    progress("measuring");
-    return { ...run, ...options, cells: await send({ perSecond: RATE, seconds: options.seconds }) };
+    for (const policy of POLICIES) await send(policy, WARM_UP_RATE, options.warmUpSeconds);
+    const pids = cluster.members.map((name) => cluster.member(name).pid);
+    const [cells, cores]: [Cell[], number[]] = [[], []];
+    // The policies take turns, because together they would fill two cores.
+    for (const policy of POLICIES) {
+      progress(`measuring ${policy}`);
+      const [startMs, startUs] = [performance.now(), cpuUsOf(pids)];
+      cells.push(...(await send(policy, RATE, options.seconds)));
+      cores.push((cpuUsOf(pids) - startUs) / 1000 / (performance.now() - startMs));
+    }
+    return { ...run, ...options, cells, cores };
   });
 }

@@ -1,6 +1,5 @@
 /** An open loop for requests that are sent through a client library. */
 import { setTimeout as pause } from "node:timers/promises";
-import { ArrivalSchedule } from "../open-loop/schedule.ts";
 
 /**
  * Calls `send` at a constant rate, whether or not its earlier calls have finished, and waits for all.
@@ -11,12 +10,12 @@ export async function sendAtRate(
   seconds: number,
   send: (index: number, dueMs: number) => Promise<void>,
 ): Promise<void> {
-  const schedule = new ArrivalSchedule(performance.now(), perSecond, seconds);
+  const startMs = performance.now();
   const requests: Promise<void>[] = [];
-  while (!schedule.isOver) {
-    const dueMs = schedule.take(performance.now());
-    if (dueMs === null) await pause(1);
-    else requests.push(send(requests.length, dueMs));
+  for (let index = 0; index < Math.floor(perSecond * seconds); index++) {
+    const dueMs = startMs + (1000 * index) / perSecond;
+    while (performance.now() < dueMs) await pause(dueMs - performance.now());
+    requests.push(send(index, dueMs));
   }
   await Promise.all(requests);
 }
