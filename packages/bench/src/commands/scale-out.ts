@@ -7,7 +7,7 @@ import { runLine } from "../rounds/machine.ts";
 import { median } from "../rounds/statistics.ts";
 import { deliver, requireFullRun, type CommonFlags } from "./common-flags.ts";
 
-const FULL = { sizes: [6, 12, 24], rounds: 3, seconds: 5, warmUpSecondsPerMember: 2.5 };
+const FULL = { sizes: [6, 12, 24], rounds: 3, seconds: 8, warmUpSecondsPerMember: 3 };
 const QUICK = { sizes: [6], rounds: 1, seconds: 5, warmUpSecondsPerMember: 1 };
 const ROUTES = [
   ["anyMember", "any member"],
@@ -17,7 +17,7 @@ const ROUTES = [
 export function addScaleOut(program: Command): void {
   program
     .command("scale-out")
-    .description("measure the CPU time of a request at 3, 6, 12 and 24 members (takes six minutes)")
+    .description("measure the CPU time of a request at 3, 6, 12 and 24 members (takes seven minutes)")
     .option("--write", "write the tables into the documents")
     .action(async (_own: unknown, command: Command) => {
       const flags = command.optsWithGlobals<CommonFlags & { readonly write?: true }>();
@@ -57,7 +57,6 @@ function detailsText(run: ScaleOut): string {
     "CPU µs per request",
     "range of the ratio",
     "bytes per request",
-    "idle % of a core per member",
     "failed",
   ];
   const rows = ROUTES.flatMap(([route, name]) =>
@@ -73,11 +72,10 @@ function detailsText(run: ScaleOut): string {
       return [
         name,
         String(members),
-        rounded(medianOf(costs[route], ({ sent, seconds }) => sent / seconds / members)),
+        rounded(medianOf(costs[route], ({ sent, seconds }) => (sent * pair.dilation) / seconds / members)),
         cost("cpuUs"),
         `${Math.min(...ratios).toFixed(2)}–${Math.max(...ratios).toFixed(2)}`,
         cost("peerBytes"),
-        both((each) => medianOf(each.idle, ({ cpuUs }) => cpuUs / 10_000 / each.members)),
         `${total("failed")} of ${total("sent")}`,
       ];
     }),

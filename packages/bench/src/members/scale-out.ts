@@ -1,10 +1,11 @@
 /**
  * Measures the CPU time of a request in real clusters of several sizes. Each runs beside a control of three
  * members, and all members of both get the same request rate. They thus share the machine's speed and load,
- * are equally warm, and have equally little to batch, so that only the size differs.
+ * are equally warm, and have equally little to batch, so that only the size differs. Their clocks are slowed
+ * until each member appears to have a core, because otherwise heartbeats alone would fill a small machine.
  */
 import { randomBytes, randomInt } from "node:crypto";
-import { setTimeout as pause } from "node:timers/promises";
+import { availableParallelism } from "node:os";
 import { Cluster, Redis } from "ioredis";
 import { keyName } from "../open-loop/key-chooser.ts";
 import { cpuUsOf } from "../processes/cpu-time.ts";
@@ -23,14 +24,12 @@ export interface ScaleOutOptions {
   readonly dir?: string;
 }
 
-/** The CPU time of a cluster's members together, and the bytes on the connections between them. */
-interface Usage {
+/** The usage of all members for each request in one window, including their background work. */
+export interface RequestCost {
   readonly cpuUs: number;
+  /** The bytes on the connections between members. */
   readonly peerBytes: number;
-}
-
-/** The usage for each request in one window, beyond that of the idle cluster. */
-export interface RequestCost extends Usage {
+  /** The real length of the window. */
   readonly seconds: number;
   readonly sent: number;
   readonly failed: number;
@@ -41,12 +40,12 @@ export type Route = "anyMember" | "replica";
 /** The lists have an entry for each round. */
 interface ClusterCosts {
   readonly members: number;
-  /** The usage per second without requests. */
-  readonly idle: Usage[];
   readonly costs: Record<Route, RequestCost[]>;
 }
 
 export interface Pair {
+  /** The number of real seconds in each second of the members' clocks. */
+  readonly dilation: number;
   readonly control: ClusterCosts;
   readonly cluster: ClusterCosts;
 }
@@ -55,11 +54,9 @@ export interface ScaleOut extends BenchRun, ScaleOutOptions {
   readonly pairs: readonly Pair[];
 }
 
-/**
- * The requests in flight in both clusters together. Each is replaced when it is answered, so the load fills a
- * machine of any speed without overloading it.
- */
-const IN_FLIGHT = 32;
+/** Each request is replaced when it is answered, so the load fills a machine of any speed. */
+const IN_FLIGHT_PER_MEMBER = 8;
+const CONTROL_MEMBERS = 3;
 const KEYS_PER_MEMBER = 500;
 const VALUE = randomBytes(128).toString("hex");
 const ROUTES = ["anyMember", "replica"] as const;
@@ -79,21 +76,27 @@ async function measurePair(
   options: ScaleOutOptions,
 ): Promise<Pair> {
   progress(`starting ${members} members and their control`);
-  const small = await KvorumCluster.start(resources, { name: "control" });
-  const large = await KvorumCluster.start(resources, { members });
+  const dilation = Math.max(1, (CONTROL_MEMBERS + members) / availableParallelism());
+  const hook = new URL(`time-dilation.js?factor=${dilation}&sinceMs=${Date.now()}`, import.meta.url);
+  // A member's own warm-up would delay the start, and the one below follows in any case.
+  const shared = { flags: ["--import", hook.href], environmentOf: () => ({ KVORUM_WARM_UP: "off" }) };
+  const [small, large] = await Promise.all([
+    KvorumCluster.start(resources, { ...shared, members: CONTROL_MEMBERS, name: "control" }),
+    KvorumCluster.start(resources, { ...shared, members }),
+  ]);
   const both = [new LoadedCluster(small), new LoadedCluster(large)] as const;
   try {
     progress("warming up");
-    const warmUpSeconds = options.warmUpSecondsPerMember * (small.ports.length + members);
+    const warmUpSeconds = options.warmUpSecondsPerMember * (CONTROL_MEMBERS + members);
     await Promise.all(ROUTES.map((route) => sendFor(warmUpSeconds, both, route)));
     for (let round = 1; round <= options.rounds; round++) {
       progress(`round ${round} of ${options.rounds}`);
-      await measureRound(both, options.seconds);
+      for (const route of ROUTES) await measureWindow(both, route, options.seconds);
     }
   } finally {
     for (const cluster of both) cluster.disconnect();
   }
-  return { control: both[0].results, cluster: both[1].results };
+  return { dilation, control: both[0].results, cluster: both[1].results };
 }
 
 /** Sends each request to a random one of all members, so that all get as many, and as irregularly. */
@@ -105,41 +108,29 @@ async function sendFor(seconds: number, clusters: readonly LoadedCluster[], rout
   const client = async (): Promise<void> => {
     while (performance.now() < endMs) await shares[randomInt(shares.length)]?.send(route);
   };
-  await Promise.all(Array.from({ length: IN_FLIGHT }, client));
+  await Promise.all(Array.from({ length: IN_FLIGHT_PER_MEMBER * shares.length }, client));
 }
 
-async function measureRound(clusters: readonly LoadedCluster[], seconds: number): Promise<void> {
-  // Compilers and background repair are still busy just after a load.
-  await pause(500 * seconds);
-  for (const { cluster, used } of await windowsOf(clusters, () => pause(1000 * seconds)))
-    cluster.results.idle.push({ cpuUs: used.cpuUs / used.seconds, peerBytes: used.peerBytes / used.seconds });
-  for (const route of ROUTES)
-    for (const { cluster, used } of await windowsOf(clusters, () => sendFor(seconds, clusters, route))) {
-      const { idle, costs } = cluster.results;
-      const each = (what: keyof Usage): number =>
-        (used[what] - used.seconds * (idle.at(-1)?.[what] ?? NaN)) / used.sent;
-      costs[route].push({ ...used, cpuUs: each("cpuUs"), peerBytes: each("peerBytes") });
-    }
-}
-
-/** Returns what each cluster has used during `work`. Reading the metrics is left out of the CPU time. */
-async function windowsOf(clusters: readonly LoadedCluster[], work: () => Promise<void>) {
+/** Adds a result to each cluster. Reading the metrics is left out of the CPU time. */
+async function measureWindow(
+  clusters: readonly LoadedCluster[],
+  route: Route,
+  seconds: number,
+): Promise<void> {
   const bytes = await Promise.all(clusters.map((cluster) => cluster.peerBytes()));
   const starts = clusters.map((cluster) => ({ cluster, before: cluster.counters() }));
-  await work();
+  await sendFor(seconds, clusters, route);
   const ends = starts.map((start) => ({ ...start, after: start.cluster.counters() }));
-  return Promise.all(
-    ends.map(async ({ cluster, before, after }, at) => {
-      const used = {
-        seconds: after.seconds - before.seconds,
-        cpuUs: after.cpuUs - before.cpuUs,
-        peerBytes: (await cluster.peerBytes()) - (bytes[at] ?? NaN),
-        sent: after.sent - before.sent,
-        failed: after.failed - before.failed,
-      };
-      return { cluster, used };
-    }),
-  );
+  for (const [at, { cluster, before, after }] of ends.entries()) {
+    const sent = after.sent - before.sent;
+    cluster.results.costs[route].push({
+      cpuUs: (after.cpuUs - before.cpuUs) / sent,
+      peerBytes: ((await cluster.peerBytes()) - (bytes[at] ?? NaN)) / sent,
+      seconds: after.seconds - before.seconds,
+      sent,
+      failed: after.failed - before.failed,
+    });
+  }
 }
 
 /** A cluster with its clients: a standalone one for each member, and one in cluster mode. */
@@ -153,7 +144,7 @@ class LoadedCluster {
 
   constructor(cluster: KvorumCluster) {
     const costs = { anyMember: [], replica: [] };
-    this.results = { members: cluster.ports.length, idle: [], costs };
+    this.results = { members: cluster.ports.length, costs };
     this.#cluster = cluster;
     const addresses = cluster.ports.map((port) => ({ host: "127.0.0.1", port }));
     this.#standalone = addresses.map(({ host, port }) => new Redis(port, host));
