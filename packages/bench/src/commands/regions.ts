@@ -9,13 +9,13 @@ import { writeTable } from "../report/page.ts";
 import { runLine } from "../rounds/machine.ts";
 import { deliver, requireFullRun, type CommonFlags } from "./common-flags.ts";
 
-const FULL = { seconds: 50, warmUpSeconds: 15 };
+const FULL = { seconds: 60, warmUpSeconds: 15 };
 const QUICK = { seconds: 5, warmUpSeconds: 1 };
 
 export function addRegions(program: Command): void {
   program
     .command("regions")
-    .description("measure p50 and p99 by policy in three distant regions (needs root; takes five minutes)")
+    .description("measure p50 and p99 by policy in three distant regions (needs root; takes six minutes)")
     .option("--write", "write the table into the documents")
     .action(async (_own: unknown, command: Command) => {
       const flags = command.optsWithGlobals<CommonFlags & { readonly write?: true }>();
@@ -49,7 +49,7 @@ function latencyTable({ cells }: RegionLatencies): string {
 function runText(run: RegionLatencies): string {
   const total = (what: "count" | "failed"): string =>
     grouped(run.cells.reduce((sum, cell) => sum + cell[what], 0));
-  const cores = POLICIES.map((policy, at) => `${run.cores[at]?.toFixed(1)} under \`${policy}\``).join(", ");
+  const cores = Object.entries(run.cores).map(([phase, used]) => `${phase} ${used.toFixed(1)}`);
   const failures = `${total("failed")} of ${total("count")} requests failed`;
-  return `${runLine(run)}. ${failures}. Cores used by all members together: ${cores}.`;
+  return `${runLine(run)}. ${failures}. Cores used by all members together: ${cores.join(", ")}.`;
 }

@@ -1,5 +1,6 @@
 /** Measures the latency of reads and writes under each policy, in a real cluster of three distant regions. */
 import { writeFileSync } from "node:fs";
+import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { cpuUsOf } from "../processes/cpu-time.ts";
 import { progress } from "../processes/progress.ts";
@@ -17,14 +18,14 @@ export interface RegionOptions {
 
 export interface RegionLatencies extends BenchRun, RegionOptions {
   readonly cells: readonly Cell[];
-  /** The cores that all members together used under each policy. Full cores would spoil the latencies. */
-  readonly cores: readonly number[];
+  /** The cores that all members together used. The latencies include waiting for them. */
+  readonly cores: Readonly<Record<string, number>>;
 }
 
 /** Requests per second from each region, for each command. */
-const RATE = 10;
-const WARM_UP_RATE = 30;
-const ROUND_TRIPS_MS: Readonly<Record<string, number>> = { "eu us": 70, "asia us": 110, "asia eu": 150 };
+const RATE = 5;
+const WARM_UP_RATE = 20;
+const ROUND_TRIPS_MS: Readonly<Record<string, number>> = { "eu us": 70, "jp us": 110, "eu jp": 150 };
 const APPLICATION = fileURLToPath(new URL("application-main.js", import.meta.url));
 
 function roundTripMs(...regions: string[]): number {
@@ -53,13 +54,21 @@ export function runRegions(options: RegionOptions): Promise<RegionLatencies> {
     progress("warming up");
     for (const policy of POLICIES) await send(policy, WARM_UP_RATE, options.warmUpSeconds);
     const pids = cluster.members.map((name) => cluster.member(name).pid);
-    const [cells, cores]: [Cell[], number[]] = [[], []];
+    const coresDuring = async (work: Promise<unknown>): Promise<number> => {
+      const [startMs, startUs] = [performance.now(), cpuUsOf(pids)];
+      await work;
+      return (cpuUsOf(pids) - startUs) / 1000 / (performance.now() - startMs);
+    };
+    // Compilers and background repair are still busy just after a load.
+    await pause(1000 * options.warmUpSeconds);
+    const cores: Record<string, number> = { idle: await coresDuring(pause(500 * options.warmUpSeconds)) };
+    const cells: Cell[] = [];
     // The policies take turns, because together they would fill two cores.
     for (const policy of POLICIES) {
       progress(`measuring ${policy}`);
-      const [startMs, startUs] = [performance.now(), cpuUsOf(pids)];
-      cells.push(...(await send(policy, RATE, options.seconds)));
-      cores.push((cpuUsOf(pids) - startUs) / 1000 / (performance.now() - startMs));
+      const sent = send(policy, RATE, options.seconds);
+      cores[policy] = await coresDuring(sent);
+      cells.push(...(await sent));
     }
     return { ...run, ...options, cells, cores };
   });

@@ -13,8 +13,9 @@ import type { RunResources } from "../processes/run-resources.ts";
 import type { ServerProcess } from "../processes/server-process.ts";
 import { POLICIES } from "./outcomes.ts";
 
+/** This region coordinates the writes under `strong`, because its name is the first in alphabetical order. */
 export const FIRST_REGION = "eu";
-const REGIONS = [FIRST_REGION, "us", "asia"];
+const REGIONS = [FIRST_REGION, "us", "jp"];
 /** The machine that waits for a member to be added. */
 export const SPARE = `${FIRST_REGION}-4`;
 const COMMAND_SECONDS_MAX = 300;
