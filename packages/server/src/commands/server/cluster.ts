@@ -1,5 +1,5 @@
 /** CLUSTER: the topology in the form that Redis Cluster clients expect. */
-import { SLOTS, localMembers, slotOf, type MemberInfo } from "@kvorum/core";
+import { SLOTS, slotOf, type MemberInfo } from "@kvorum/core";
 import { argument } from "../../protocol/arguments.ts";
 import type { ClusterView } from "../session/cluster-view.ts";
 import { type Command, command } from "../session/command.ts";
@@ -114,7 +114,7 @@ function nodesText(session: Session): string {
   const { member } = session.frontend;
   const cluster = viewOf(session);
   const rangesOf = new Map(cluster.shards().map(({ members: [master], ranges }) => [master, ranges]));
-  const lines = localMembers(member.topology).map((info) => {
+  const lines = cluster.nodes().map((info) => {
     const address = `${info.resp.host}:${info.resp.port}@${info.peer.port}`;
     const reachable = cluster.isOnline(info.id);
     const role = info.id === member.id ? "myself,master" : reachable ? "master" : "master,fail";
@@ -137,7 +137,7 @@ function infoText({ member, cluster }: ServerContext): string {
     `cluster_slots_ok:${ok}`,
     "cluster_slots_pfail:0",
     `cluster_slots_fail:${SLOTS - ok}`,
-    `cluster_known_nodes:${localMembers(member.topology).length}`,
+    `cluster_known_nodes:${cluster.nodes().length}`,
     `cluster_size:${cluster.shards().length}`,
     `cluster_current_epoch:${member.topology.epoch}`,
     `cluster_my_epoch:${member.topology.epoch}`,

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { SLOTS, formTopology, type MemberId, type Topology } from "@kvorum/core";
+import { SLOTS, formTopology, seenFrom, type MemberId, type Topology } from "@kvorum/core";
 import { ClusterView } from "./cluster-view.ts";
 import { MemoryMember, testMember } from "../../fixtures/resp/memory-member.fixture.ts";
 
@@ -55,6 +55,39 @@ test("in any cluster, a slot's node list depends only on its master", () => {
       }
       expect(next).toBe(SLOTS);
       expect(view.shards()).toHaveLength(listed.size);
+    }),
+  );
+});
+
+/** Members 1 to 3 are in `eu`, and 4 to 6 in `us`. Member 7, which has no partitions, is given by the test. */
+const seventhMembers = fc.oneof(
+  fc.record({ region: fc.constantFrom("eu", "us"), state: fc.constantFrom("leaving", "left") }),
+  fc.record({ region: fc.constant("removed"), state: fc.constantFrom("leaving", "left") }),
+  fc.record({ region: fc.constant("announced") }),
+);
+
+test("a member names only its own region, because a client would not return from another", () => {
+  const regionOf = (id: MemberId): string => (id <= 3 ? "eu" : "us");
+  const formed = formTopology({
+    cluster: "test",
+    partitions: 16,
+    maxFallbacks: 2,
+    members: [1, 2, 3, 4, 5, 6].map((id) => ({ ...testMember(id), region: regionOf(id) })),
+    namespaces: [{ name: "default", policy: "merge", n: 3 }],
+  });
+  if (!formed.ok) throw new Error("the topology is invalid");
+  fc.assert(
+    fc.property(seventhMembers, fc.integer({ min: 1, max: 7 }), (seventh, id) => {
+      const members = [...formed.topology.members, { ...testMember(7), ...seventh }];
+      const own = id === 7 ? seventh.region : regionOf(id);
+      // The clients of a removed region have to go elsewhere.
+      fc.pre(own !== "removed");
+      const announced = { name: "announced", isWitness: false };
+      const topology = seenFrom({ ...formed.topology, members, announced }, own);
+      const view = new ClusterView(Object.assign(new MemoryMember(), { id, topology }));
+      const listed = view.ranges().flatMap((range) => range.members);
+      expect(new Set([...listed, ...view.nodes()].map(({ region }) => region))).toEqual(new Set([own]));
+      expect(listed.some((member) => member.id === 7)).toBe(seventh.region === own);
     }),
   );
 });

@@ -10,9 +10,13 @@
  *
  * A leaving member is listed until it stops, even when it has no keys left: node-redis drops its connections
  * to unlisted nodes, along with the requests in flight on them.
+ *
+ * A member lists only its own region, unless that has been removed. Clients ask any listed node for the next
+ * view, so one member of another region would make them move there for good.
  */
 import { createHash } from "node:crypto";
 import {
+  SLOTS,
   assert,
   localMembers,
   replicasOf,
@@ -85,10 +89,9 @@ export class ClusterView {
     return nodeId;
   }
 
-  self(): MemberInfo {
-    const found = this.#member.topology.members.find(({ id }) => id === this.#member.id);
-    assert(found !== undefined, "a member is in its own topology");
-    return found;
+  /** Undefined once this member has been removed. */
+  get #self(): MemberInfo | undefined {
+    return this.#member.topology.members.find(({ id }) => id === this.#member.id);
   }
 
   /** Whether cluster clients can use `member`: this member reaches it, or has named it as a master. */
@@ -101,10 +104,22 @@ export class ClusterView {
     return replicasOf(topology, defaultNamespace(topology).n, partition);
   }
 
+  /** The members that clients may learn of. */
+  nodes(): readonly MemberInfo[] {
+    const { topology } = this.#member;
+    if (!this.#isAnnounced) return localMembers(topology);
+    return topology.members.filter(({ region }) => region === topology.announced?.name);
+  }
+
+  /** Whether this member's region is still being added. The topology then shows it another region's ring. */
+  get #isAnnounced(): boolean {
+    const { announced } = this.#member.topology;
+    return announced !== null && announced.name === this.#self?.region;
+  }
+
   /** The other members of this region that accept clients. */
   alternatives(): readonly MemberInfo[] {
-    const { id: self, topology } = this.#member;
-    return localMembers(topology).filter(({ id }) => id !== self && this.#isOpen(id));
+    return this.nodes().filter(({ id }) => id !== this.#member.id && this.#isOpen(id));
   }
 
   #isOpen(id: MemberId): boolean {
@@ -129,15 +144,19 @@ export class ClusterView {
     this.#epoch = epoch;
     this.#members = members;
     this.#reached = reached;
-    this.#build(topology, destinations);
+    this.#ranges = this.#isAnnounced
+      ? [{ first: 0, last: SLOTS - 1, members: members.filter(({ id }) => id === this.#member.id) }]
+      : this.#build(topology, destinations);
   }
 
-  #build(topology: Topology, destinations: ReadonlySet<MemberId>): void {
+  #build(topology: Topology, destinations: ReadonlySet<MemberId>): MasterSlotRange[] {
     const partitions = topology.preferenceLists.length;
     const lists = topology.preferenceLists.map((_, partition) => this.replicas(partition));
     const shared = countShared(lists);
+    const own = this.#self?.region;
     const leavers = topology.members.filter(
-      ({ id, state }) => !shared.has(id) && isLeaver(state) && this.#member.reachable(id),
+      ({ id, region, state }) =>
+        region === own && !shared.has(id) && isLeaver(state) && this.#member.reachable(id),
     );
     const nodes = new Map<MemberId, readonly MemberInfo[]>();
     const ranges: MasterSlotRange[] = [];
@@ -155,7 +174,7 @@ export class ClusterView {
       if (before?.members === members) ranges[ranges.length - 1] = { ...before, last };
       else ranges.push({ first, last, members });
     }
-    this.#ranges = ranges;
+    return ranges;
   }
 }
 
