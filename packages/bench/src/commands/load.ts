@@ -12,6 +12,7 @@ import {
   type LoadResults,
 } from "../report/load-results.ts";
 import { readDocument, writeDocument, writeTable } from "../report/page.ts";
+import { runLine } from "../rounds/machine.ts";
 import { runCompaction } from "../scale/compaction.ts";
 import { runLoad, type LoadOptions } from "../scale/load.ts";
 import { settingsText } from "../systems/cassandra-settings.ts";
@@ -47,7 +48,7 @@ export function addLoad(program: Command): void {
   program
     .command("load")
     .description(
-      "measure p99 against load, with a hung member and in overload, beside Cassandra (needs root; takes 50 minutes, or ten with --quick)",
+      "measure p99 against load, with a hung member and in overload, beside Cassandra (needs root; takes 45 minutes, or ten with --quick)",
     )
     .option("--keys <n>", KEYS_HELP, wholeNumber)
     .option(
@@ -81,7 +82,7 @@ async function compaction(flags: LoadFlags): Promise<void> {
   const run = await runCompaction({ volumeSpeed: VOLUME_SPEED, ...optionsOf(flags, COMPACTION) });
   deliver(run, compactionText(run), flags);
   if (flags.write !== true) return;
-  writeTable("compaction", compactionText(run));
+  writeTable("compaction", `${runLine(run)}.`);
   writeTable("compaction-p99", compactionSummary(run));
 }
 

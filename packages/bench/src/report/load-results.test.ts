@@ -59,7 +59,6 @@ it("has published the settings that Cassandra gets, and the recorded results", (
   const recorded = JSON.parse(readDocument("docs/benchmark.json")) as LoadResults;
   const page = readDocument("docs/contributing/benchmarks.md");
   expect(page).toContain(settingsText(recorded.method.memoryBytes));
-  if (recorded.stores.length === 0) return;
   expect(page).toContain(loadText(recorded));
   expect(readDocument("docs/benchmark.svg")).toBe(loadChart(recorded));
 });

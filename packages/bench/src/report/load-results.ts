@@ -181,15 +181,7 @@ function storeText(store: StoreResults): string {
 }
 
 function curvesTable({ stores }: LoadResults): string {
-  const head = [
-    "p50 ms",
-    "p99 ms (range)",
-    "failed",
-    "CPU µs/request",
-    "client CPU",
-    "read MB/s",
-    "written MB/s",
-  ];
+  const head = ["p50 ms", "p99 ms (range)", "failed", "CPU µs/request"];
   const rows = WORKLOADS.flatMap(({ name: workload }) =>
     stores.flatMap(({ name, curves }) =>
       (curves.find((curve) => curve.workload === workload)?.points ?? []).map(({ perSecond, runs }) => [
@@ -200,9 +192,6 @@ function curvesTable({ stores }: LoadResults): string {
         rangeText(runs.map(({ p99Ms }) => p99Ms)),
         totalText(runs, "failed"),
         rounded(medianOf(runs, "cpuUs")),
-        percent(medianOf(runs, "clientCores")),
-        medianOf(runs, "readMb").toFixed(1),
-        medianOf(runs, "writtenMb").toFixed(1),
       ]),
     ),
   );
