@@ -3,7 +3,7 @@
  * writes and reads.
  */
 import { readFileSync, writeFileSync } from "node:fs";
-import { claimPorts, installedPackage, type Running, CliSandbox } from "@kvorum/testkit";
+import { claimPorts, installedPackage, pause, type Running, CliSandbox } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, expect, test } from "vitest";
 import { despiteStalls } from "../../../packages/sim/src/processes/stalls.ts";
@@ -44,6 +44,14 @@ function commands(): readonly string[][] {
     .map((line) => line.split(" ").slice(1));
 }
 
+/** A cluster client that is told of a member of another region can end up in that region for good. */
+async function expectOnlyNewcomersInSlotMap(): Promise<void> {
+  const client = new Redis(ports.base + 50, HOST);
+  const ranges = await client.cluster("SLOTS").finally(() => client.disconnect());
+  const named = ranges.flatMap(([, , ...nodes]) => nodes.map(([, port]) => port - ports.base));
+  expect(Math.min(...named)).toBe(50);
+}
+
 test("one region is added and another is removed without losing writes", async () => {
   const dev = await sandbox.dev(
     "--namespace",
@@ -66,6 +74,7 @@ test("one region is added and another is removed without losing writes", async (
       const member = sandbox.begin(words);
       newcomers.push(member);
       await member.says("is ready");
+      await expectOnlyNewcomersInSlotMap();
       continue;
     }
     if (isLast) first.disconnect();
@@ -75,6 +84,7 @@ test("one region is added and another is removed without losing writes", async (
     // Do not write during the removal: a leaving region refuses its own clients.
     while (!isOver && !isLast)
       await despiteStalls(sandbox.root, [`written-${writes++}`], (key) => first.set(key, "yes"));
+    while (!isOver) await Promise.all([expectOnlyNewcomersInSlotMap(), pause(100)]);
     const { code, out, err } = await running.ended;
     expect(code, `${words.join(" ")}: ${out}${err}`).toBe(0);
   }
