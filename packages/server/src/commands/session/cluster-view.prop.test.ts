@@ -59,7 +59,7 @@ test("in any cluster, a slot's node list depends only on its master", () => {
   );
 });
 
-/** Members 1 to 3 are in `eu`, and 4 to 6 in `us`. Member 7, which has no partitions, is given by the test. */
+/** Member 7 has no partitions. Members 1 to 3 are in `eu`, and 4 to 6 in `us`. */
 const seventhMembers = fc.oneof(
   fc.record({ region: fc.constantFrom("eu", "us"), state: fc.constantFrom("leaving", "left") }),
   fc.record({ region: fc.constant("removed"), state: fc.constantFrom("leaving", "left") }),
