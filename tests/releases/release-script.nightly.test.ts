@@ -44,7 +44,7 @@ test("a release is prepared completely or not at all, and only once", async () =
   await expect(release()).rejects.toThrow("already frozen");
   const commands = printed.match(/^ {2}git .+/gm) ?? [];
   await shell(["git config user.name a", "git config user.email a@example.com", ...commands].join(" && "));
-  expect(await shell("git describe --dirty")).toBe(`v${VERSION}`);
+  expect(await shell("git describe --dirty")).toBe(`v${VERSION}\n`);
   rmSync(join(cwd, "tests/releases", VERSION), { recursive: true });
   await commit();
   await expect(release()).rejects.toThrow("already frozen");
