@@ -13,6 +13,7 @@ const MEMORY_BYTES = 512 * 2 ** 20;
 const CLIENTS = 600;
 const BURSTS = 2;
 const VALUE = randomBytes(1e6);
+const HEADERS = "host: localhost\r\nconnection: close";
 const IDS = [1, 2, 3];
 /** The settings of the container image. */
 const TUNING =
@@ -29,8 +30,14 @@ function set(key: string, value = VALUE): Request {
 }
 
 function http(method: string, key: string, body: Buffer = Buffer.alloc(0)): Request {
-  const headers = `host: localhost\r\nconnection: close\r\ncontent-length: ${body.length}`;
+  const headers = `${HEADERS}\r\ncontent-length: ${body.length}`;
   return [`${method} /v1/kv/default/${key} HTTP/1.1\r\n${headers}\r\n\r\n`, body];
+}
+
+function batch(operation: object): Request {
+  const body = JSON.stringify({ operations: [operation] });
+  const headers = `${HEADERS}\r\ncontent-type: application/json\r\ncontent-length: ${body.length}`;
+  return [`POST /v1/kv/default HTTP/1.1\r\n${headers}\r\n\r\n`, body];
 }
 
 function send(port: number, request: Request): Socket {
@@ -115,6 +122,7 @@ describe("members stay within 512 MiB", needs("memory-cgroup", "open-files"), ()
       (client) => [httpPort(1), http("PUT", `http-${client}`, VALUE), "HTTP/1.1 20"],
     ],
     ["read 1 MB each over HTTP", () => [httpPort(1), http("GET", "large"), "HTTP/1.1 200"]],
+    ["read 1 MB each as JSON", () => [httpPort(1), batch({ op: "get", key: "large" }), "HTTP/1.1 200"]],
   ])(`while ${CLIENTS} clients %s`, async (_title, requestOf) => {
     for (let burst = 0; burst < BURSTS; burst++) {
       const requests = Array.from({ length: CLIENTS }, (_, client) => requestOf(client));

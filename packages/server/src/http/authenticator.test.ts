@@ -7,6 +7,7 @@ import { untilTrue } from "@kvorum/testkit";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { ReplyReader } from "../protocol/reply-reader.ts";
+import { ReplyWriter } from "../protocol/reply-writer.ts";
 import { TestClient, settle } from "../fixtures/resp/resp-server.fixture.ts";
 import { answerTo, get, head, problemOf, raw, startHttp } from "../fixtures/http/http-server.fixture.ts";
 import { HttpInputThrottle } from "./input-throttle.ts";
@@ -31,6 +32,19 @@ test("replies are parsed correctly wherever they are split", () => {
     const pieces = text.match(new RegExp(`.{1,${size}}`, "gs")) ?? [];
     expect(pieces.flatMap((piece) => reader.push(Buffer.from(piece)))).toEqual(wanted);
   }
+});
+
+test("a large value is copied only once on its way from a reply to an HTTP response", () => {
+  const value = Buffer.alloc(MIB, "v");
+  const writer = new ReplyWriter().begin(3);
+  writer.value({ value, context: "after the value" });
+  const reply = Buffer.from(writer.bytes.buffer, writer.from, writer.end - writer.from);
+  expect(reply.buffer.byteLength).toBeLessThan(1.1 * MIB);
+  const reader = new ReplyReader();
+  const pieces = [reply.subarray(0, 1_000), reply.subarray(1_000, MIB), reply.subarray(MIB)];
+  const [read] = pieces.flatMap((piece) => reader.push(piece)) as { value: Buffer }[];
+  expect(read?.value.equals(value)).toBe(true);
+  expect(read?.value.buffer === reply.buffer).toBe(true);
 });
 
 test("each request on a connection is checked as its own user", async () => {

@@ -14,6 +14,7 @@ import { BudgetAccounts, type MemoryBudgets, type BudgetHolder } from "../admiss
 import type { CloseReason } from "../admission/disconnects.ts";
 import { ByteCollector } from "../protocol/byte-collector.ts";
 import { ErrorReply, type ReadReply, ReplyReader } from "../protocol/reply-reader.ts";
+import { PAGE_BYTES } from "../protocol/reply-writer.ts";
 import { HttpProblem } from "./problem.ts";
 
 export interface Frontend {
@@ -80,8 +81,9 @@ export class HttpSession implements BudgetHolder {
     this.#pipe = new Duplex({
       read: () => undefined,
       write: (chunk: Buffer, _encoding, written) => {
-        // Copy the chunk, because the connection reuses its memory.
-        for (const reply of this.#reader.push(Buffer.from(chunk))) this.#waiting.shift()?.(reply);
+        // The connection reuses its small buffers, but never the page of a large reply.
+        const kept = chunk.buffer.byteLength > PAGE_BYTES ? chunk : Buffer.from(chunk);
+        for (const reply of this.#reader.push(kept)) this.#waiting.shift()?.(reply);
         written();
       },
       final: () => this.#pipe.destroy(),

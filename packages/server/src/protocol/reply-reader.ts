@@ -35,10 +35,10 @@ export class ReplyReader {
   /** Takes over `chunk`, and returns the replies that it completes. Their strings are views. */
   push(chunk: Buffer): ReadReply[] {
     const replies: ReadReply[] = [];
-    this.#chunks.push(chunk);
+    this.#append(chunk);
     this.#length += chunk.length;
     if (this.#length < this.#needed) return replies;
-    this.#bytes = this.#chunks.length === 1 ? chunk : Buffer.concat(this.#chunks);
+    this.#bytes = this.#chunks.length === 1 ? (this.#chunks[0] ?? NOTHING) : Buffer.concat(this.#chunks);
     this.#needed = 0;
     let start = (this.#at = 0);
     for (let reply = this.#read(); reply !== MORE; reply = this.#read()) {
@@ -50,6 +50,14 @@ export class ReplyReader {
     this.#chunks = this.#length === 0 ? [] : [this.#bytes.subarray(start)];
     this.#bytes = NOTHING;
     return replies;
+  }
+
+  /** A large reply arrives as consecutive views of one buffer, which are joined without a copy. */
+  #append(chunk: Buffer): void {
+    const last = this.#chunks.at(-1);
+    if (last?.buffer === chunk.buffer && last.byteOffset + last.length === chunk.byteOffset)
+      this.#chunks.splice(-1, 1, Buffer.from(last.buffer, last.byteOffset, last.length + chunk.length));
+    else this.#chunks.push(chunk);
   }
 
   #read(): ReadReply | typeof MORE {

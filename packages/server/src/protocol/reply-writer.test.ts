@@ -116,7 +116,7 @@ describe("pages", () => {
     writer.begin(2).array(40);
     writer.reserveBulks(40, 40 * PAGE_BYTES);
     const own = writer.bytes;
-    expect(own.length).toBeLessThan(40 * PAGE_BYTES + 1_000);
+    expect(own.length).toBeLessThan(40 * PAGE_BYTES + 5_000);
     for (let i = 0; i < 40; i++) writer.bulk(Buffer.alloc(PAGE_BYTES));
     expect(writer.bytes === own).toBe(true);
     writer.finish();

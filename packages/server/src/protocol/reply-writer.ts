@@ -36,6 +36,8 @@ export interface Page {
 /** Size of a shared page. A larger reply gets its own page, which is passed to the output without copying. */
 export const PAGE_BYTES = 64 * 1024;
 const SPARE_PAGES_MAX = 16;
+/** Space for the fields that follow a large value, so that they do not make its page grow and be copied. */
+const TRAILER_BYTES = 4 * 1024;
 /** Space reserved for one header: a type byte, a number and CR LF. */
 const HEADER_BYTES_MAX = 32;
 /** Upper bound on the framing bytes of a bulk string, for lengths of up to eight digits. */
@@ -331,7 +333,7 @@ export class ReplyWriter {
     const written = end - from;
     const needed = written + count;
     const left = this.#page;
-    const size = needed <= PAGE_BYTES ? PAGE_BYTES : Math.max(needed, 2 * written);
+    const size = needed <= PAGE_BYTES ? PAGE_BYTES : Math.max(needed + TRAILER_BYTES, 2 * written);
     this.#use(size === PAGE_BYTES ? (this.#spare.pop() ?? newPage(size)) : newPage(size));
     this.bytes.set(bytes.subarray(from, end), 0);
     this.from = 0;
