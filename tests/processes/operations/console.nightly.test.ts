@@ -378,10 +378,14 @@ describe("the console", needs("chromium"), () => {
     const page = await open(2);
     await page.getByLabel("Namespace", { exact: true }).selectOption("demo");
     await page.getByLabel("Key", { exact: true }).fill("profile");
-    await press(page, "Inspect");
+    // Each of the two connected replicas gets both siblings, but not at the same moment.
+    await eventually(async () => {
+      await press(page, "Inspect");
+      await card(page, "Merged value").waitFor();
+      expect(await card(page, "Replicas").getByText("value (sibling)").count()).toBe(4);
+    });
     for (const name of ["field-2 yes", "field-3 yes"])
       await card(page, "Merged value").getByRole("row", { name }).waitFor();
-    expect(await card(page, "Replicas").getByText("value (sibling)").count()).toBe(2);
     await expectAccessible(page);
   });
 
