@@ -1,6 +1,7 @@
 /** `kvorum tour`: runs the steps on temporary clusters, and removes these however the tour ends. */
 import { createInterface } from "node:readline";
 import { accessOf, useAccess } from "../client/access.ts";
+import { COMMAND } from "../dev/supervisor.ts";
 import { StopSignal } from "../shell/stop-signal.ts";
 import { wrapped } from "../output/wrap.ts";
 import { EXIT } from "../shell/failure.ts";
@@ -18,7 +19,7 @@ const INTRODUCTION = [
 
 const CONCLUSION = [
   "All claims held. The members have stopped, and their files are gone.",
-  "To try the same commands yourself, start a cluster with: kvorum dev",
+  `To try the same commands yourself, start a cluster with: ${COMMAND} dev`,
 ].join("\n");
 
 /** Rejects with `Failure` if a claim is false or the tour cannot go on. Exits when interrupted. */
