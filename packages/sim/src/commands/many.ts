@@ -65,6 +65,7 @@ export function runMany(from: number, count: number, untilMs: number): boolean {
 }
 
 function printTotals(totals: Totals, from: number, elapsed: number): void {
+  print("What happened in the simulations, including the errors that the injected faults caused:");
   printCounts(totals.happened, 9);
   const { seeds, events, operations, faults, faultClasses } = totals;
   const powerCuts = totals.happened.get("fault power-cut") ?? 0;
@@ -78,5 +79,5 @@ function printTotals(totals: Totals, from: number, elapsed: number): void {
   );
   const missing = totals.missing();
   if (missing.length > 0) print(`coverage targets not reached: ${missing.join("; ")}`);
-  print(`${totals.failed} failed`);
+  print(`${seeds - totals.failed} seeds passed all checks, ${totals.failed} failed`);
 }
