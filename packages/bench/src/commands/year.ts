@@ -53,17 +53,8 @@ async function year(flags: YearFlags): Promise<void> {
     rows = mergedRows(rows, [row]);
     if (flags.write === true) writeResults(rows);
   };
-  // The clusters are removed together, because removing one can stall the other for seconds.
-  const markDone: (() => void)[] = [];
-  const allDone = Promise.all(plans.map(() => new Promise<void>((resolve) => markDone.push(resolve))));
   const runs = await Promise.allSettled(
-    plans.map((plan, index) => {
-      const mayRemove = (): Promise<unknown> => {
-        markDone[index]?.();
-        return allDone;
-      };
-      return runYear(plan.regions, plan.events, options, onRow, mayRemove).finally(markDone[index]);
-    }),
+    plans.map((plan) => runYear(plan.regions, plan.events, options, onRow)),
   );
   deliver({ rows }, `${yearTable(rows)}\n\n${costsText(rows)}\n`, flags);
   const errors = runs.flatMap((run) => {

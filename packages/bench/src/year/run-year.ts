@@ -29,16 +29,12 @@ const CALM_MS = 3_000;
 const RECOVERY_SECONDS_MAX = 240;
 const APPLICATION = fileURLToPath(new URL("application-main.js", import.meta.url));
 
-/**
- * Passes each row to `onRow`, and returns the errors of the events that could not be measured. After the last
- * event, the cluster is removed only when `mayRemove` resolves.
- */
+/** Passes each row to `onRow`, and returns the errors of the events that could not be measured. */
 export async function runYear(
   regions: number,
   events: readonly YearEvent[],
   options: YearOptions,
   onRow: (row: YearRow) => void,
-  mayRemove: () => Promise<unknown>,
 ): Promise<string[]> {
   const waiting = [...events];
   const errors: string[] = [];
@@ -56,7 +52,6 @@ export async function runYear(
           progress(errors.at(-1) ?? "");
           return;
         }
-      await mayRemove();
     });
   return errors;
 }
