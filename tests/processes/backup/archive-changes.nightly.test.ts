@@ -36,7 +36,8 @@ test("an undo writes the newest value after each change of policy, and names nam
     6,
   );
   expect(undone).toMatch(/namespace gone was deleted.*namespace reused was deleted.*--into OTHER/s);
-  expect(undone).toMatch(/only the newest was copied \(2 in total\)/);
+  expect(undone).toMatch(/only the newest was copied \(1 in total\):\s+siblings-strong/);
+  expect(await site.run(`get ${KEY} --namespace siblings-merge`)).toContain("older");
   expect(await Promise.all(clients.map((client) => client.get(KEY)))).toEqual(names.map(() => "newer"));
   await site.run(`${RESTORE} --at ${from} --namespace gone`);
   expect(await site.contents(1, "gone")).toEqual({ [KEY]: "kept until -1" });
