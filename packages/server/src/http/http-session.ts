@@ -15,6 +15,7 @@ import type { CloseReason } from "../admission/disconnects.ts";
 import { ByteCollector } from "../protocol/byte-collector.ts";
 import { ErrorReply, type ReadReply, ReplyReader } from "../protocol/reply-reader.ts";
 import { PAGE_BYTES } from "../protocol/reply-writer.ts";
+import { queueLargeReply } from "./large-replies.ts";
 import { HttpProblem } from "./problem.ts";
 
 export interface Frontend {
@@ -81,9 +82,7 @@ export class HttpSession implements BudgetHolder {
     this.#pipe = new Duplex({
       read: () => undefined,
       write: (chunk: Buffer, _encoding, written) => {
-        // The connection reuses its small buffers, but never the page of a large reply.
-        const kept = chunk.buffer.byteLength > PAGE_BYTES ? chunk : Buffer.from(chunk);
-        for (const reply of this.#reader.push(kept)) this.#waiting.shift()?.(reply);
+        this.#onReplyBytes(chunk);
         written();
       },
       final: () => this.#pipe.destroy(),
@@ -212,6 +211,22 @@ export class HttpSession implements BudgetHolder {
     this.#isLeaving = true;
     if (this.#response?.headersSent === false) this.#response.setHeader("connection", "close");
     else if (this.#response === null && isAtRest) this.#socket.destroySoon();
+  }
+
+  #onReplyBytes(chunk: Buffer): void {
+    const bytes = chunk.buffer.byteLength;
+    const isLarge = bytes > PAGE_BYTES;
+    // The connection reuses its small buffers, but never the page of a large reply.
+    for (const reply of this.#reader.push(isLarge ? chunk : Buffer.from(chunk))) {
+      const resume = this.#waiting.shift();
+      if (!isLarge) resume?.(reply);
+      else
+        queueLargeReply(bytes, this.#frontend.budgets.reading, () => {
+          resume?.(reply);
+          // Reads that wait for the budget are woken at the end of an iteration.
+          this.#frontend.arm();
+        });
+    }
   }
 
   #onPipeClosed(): void {
