@@ -61,7 +61,7 @@ function remove(carts, item) {
   }));
 }
 
-/** @param {string} label @param {Carts} carts @param {"one" | "all" | "each_quorum"} r */
+/** @param {string} label @param {Carts} carts @param {"one" | "quorum" | "all" | "each_quorum"} r */
 async function show(label, carts, r) {
   const { value } = await carts.get(KEY, { resolve: merge, r, repair: "before" });
   console.log(`${label}: ${[...new Set(Object.values(value?.added ?? {}))].sort().join(", ")}`);
@@ -95,7 +95,8 @@ try {
   for (const link of hasRegions ? [last.region] : links) kvorum("dev", "partition", link);
   await remove(laptop, "apples");
   await add(laptop, "cheese");
-  await show("laptop", laptop, "one");
+  // A read of one replica could miss the last write, which has waited for only one replica.
+  await show("laptop", laptop, "quorum");
   try {
     await add(phone, "dates");
     await show("phone", phone, "one");
