@@ -153,6 +153,23 @@ describe("the scrub", () => {
     expect(scrub(cluster, 1)?.passes).toBe(3);
   });
 
+  test.each([
+    ["between two passes", 0],
+    ["in the middle of a pass", 1.01 * PASS_MS],
+  ])("keeps its interval if the data grows %s, and then shrinks", (_, growsAfterMs) => {
+    const cluster = scrubbing(0);
+    const writeAll = (value: string): void => {
+      for (let i = 0; i < 40; i++) cluster.set(1, `key-${i}`, value, { w: ALL });
+    };
+    writeAll("v".repeat(100));
+    cluster.run(growsAfterMs);
+    writeAll("v".repeat(10_000));
+    while (scrub(cluster, 1)?.passes !== 2) cluster.run(PASS_MS / 20);
+    writeAll("v");
+    cluster.run(3 * PASS_MS);
+    expect(scrub(cluster, 1)?.passes).toBeGreaterThanOrEqual(4);
+  });
+
   test("does nothing when it is disabled", () => {
     const cluster = scrubbing(5, { scrubIntervalMs: 0 });
     cluster.run(2 * PASS_MS);

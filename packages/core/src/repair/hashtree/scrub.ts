@@ -119,7 +119,11 @@ export class Scrub extends Timer implements StorageHandler {
   }
 
   #read(): void {
-    if (this.#isBetweenPasses) this.#passBeganMs = this.#deps.timers.nowMs();
+    if (this.#isBetweenPasses) {
+      this.#passBeganMs = this.#deps.timers.nowMs();
+      // The rate is reset only now, because at a lower rate the previous page could delay this pass for long.
+      this.#pacer.finish();
+    }
     const until = slotOfRecordKey(this.#from) < this.#firstSlot ? this.#firstSlot : SLOTS;
     this.#deps.builder.read(until, (page) => (page === null ? this.#onUnreadable() : this.#onPage(page)));
   }
@@ -178,6 +182,8 @@ export class Scrub extends Timer implements StorageHandler {
     this.#keys += rows;
     this.#bytes += bytes;
     this.#deps.budget.charge("housekeeping", bytes);
+    // The data may have grown since the rate was set, and no page may take longer than a whole pass.
+    this.#pacer.spread(bytes, this.#deps.limits.scrubIntervalMs);
     this.#pacer.charge(bytes);
     for (const key of corrupt) this.#found(copyBytes(key));
     this.#advance();
@@ -201,7 +207,6 @@ export class Scrub extends Timer implements StorageHandler {
     if (this.#isBetweenPasses) {
       this.#endedMs = Math.floor(clock.nowMs());
       this.#passes++;
-      this.#pacer.finish();
     }
     storage.append(
       SCRUB_KEY,
