@@ -121,7 +121,7 @@ export class Scrub extends Timer implements StorageHandler {
   #read(): void {
     if (this.#isBetweenPasses) {
       this.#passBeganMs = this.#deps.timers.nowMs();
-      // The rate is reset only now, because at a lower rate the previous page could delay this pass for long.
+      // The rate is reset only now, because a lower one would prolong the pause after the previous page.
       this.#pacer.finish();
     }
     const until = slotOfRecordKey(this.#from) < this.#firstSlot ? this.#firstSlot : SLOTS;
