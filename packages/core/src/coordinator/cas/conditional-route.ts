@@ -200,7 +200,7 @@ export class ConditionalRoute {
     const { namespace, timeoutMs } = request;
     const nowMs = deps.timers.nowMs();
     let { deadlineMs } = this.#asked;
-    if (this.failover !== null) deadlineMs = nowMs + survivorTimeoutMs(deps, deadlineMs - nowMs);
+    if (this.failover !== null) deadlineMs = nowMs + survivorTimeoutMs(deps, storageKey, deadlineMs - nowMs);
     const decided = { namespace, storageKey, record: copyBytes(outcome.record), w, timeoutMs, deadlineMs };
     // The write succeeds even if storing fails, unless its W requires these copies. The deciding region
     // delivers the record here later anyway.

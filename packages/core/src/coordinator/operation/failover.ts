@@ -192,10 +192,14 @@ export function survivorQuorum(deps: CoordinatorDeps, storageKey: Bytes): number
 
 /**
  * How long a request with `leftMs` left waits for the surviving local replicas. The wait is short, because
- * the request can succeed without them, and they may be failing too.
+ * the request can succeed without them, and they may be failing too. A write waits twice, to read and to
+ * store. A lossy link delays both without becoming suspect, so each wait is halved for an unsteady replica.
  */
-export function survivorTimeoutMs({ limits }: CoordinatorDeps, leftMs: number): number {
-  return Math.max(1, Math.min(leftMs / 2, limits.suspectAfterMs));
+export function survivorTimeoutMs(deps: CoordinatorDeps, storageKey: Bytes, leftMs: number): number {
+  const { limits, peers, placement } = deps;
+  const { members } = placement.electorateOfRecordKey(storageKey);
+  const isUnsteady = members.some((member) => peers.reachable(member) && peers.unsteady.includes(member));
+  return Math.max(1, Math.min(leftMs / 2, limits.suspectAfterMs / (isUnsteady ? 2 : 1)));
 }
 
 /** The name of the region of `member` if that is another region than this one, for receipts. */

@@ -138,7 +138,7 @@ export class RouteGet extends RegionsGet {
     this.left += sources.length;
     for (const region of sources) {
       const r = survivorQuorum(deps, this.storageKey) ?? QUORUM;
-      const timeoutMs = survivorTimeoutMs(deps, request.timeoutMs);
+      const timeoutMs = survivorTimeoutMs(deps, this.storageKey, request.timeoutMs);
       const isHere = region === deps.topology.region;
       // The read of all surviving replicas is likely to fail if one is unsteady. Also read a single one, so
       // that their writes are not missed entirely.
