@@ -125,6 +125,9 @@ function newcomerDies(
       sim.memberIds.includes(newcomer) &&
       sim.latestTopology.preferenceLists.some((list) => STAGES[stage](list, newcomer)),
   );
+  sim.member(newcomer).loseDisk();
+  // The loss of a replacement must not interrupt any key, not even until its move is canceled.
+  if (isReplacing) problems.push(...site.probe(1));
   site.lose(newcomer);
   problems.push(...site.probe(1));
   if (problems.length > 0) return problems;

@@ -51,10 +51,7 @@ testPlanted([
   {
     ...KEYS,
     bug: "a proposer adopts the value with the highest promise",
-    patches: [
-      patch(PROMISES, "compareBallots(accepted, this.#accepted)", "compareBallots(promised, this.#accepted)"),
-      patch(PROMISES, "this.#accepted = accepted", "this.#accepted = promised"),
-    ],
+    patches: [patch(PROMISES, "add({ accepted,", "add({ promised: accepted,")],
   },
   {
     ...KEYS,
