@@ -2,7 +2,7 @@
 name: kvorum
 
 x-container: &container
-  image: ${KVORUM_IMAGE:-kvorum:1.0.0-dev}
+  image: ${KVORUM_IMAGE:-kvorum:1.0.0-rc.3}
   pull_policy: never
   read_only: true
   cap_drop: [ALL]
