@@ -113,7 +113,8 @@ function restart(code: CoreCode): string[] {
   const bench = new Bench(code, { treeLogBytes: 1, scrubIntervalMs: 1_000, repairIntervalMs: 500 });
   const first = bench.sim.member(1);
   for (let round = 0; round < 6; round++) {
-    bench.write(300 + 7 * round, (i) => `{tag-${i % 2}}${i}`, 10, {
+    // Checkpoints are paced, so the writes must last a few hundred milliseconds to overlap one.
+    bench.write(600 + 7 * round, (i) => `{tag-${i % 2}}${i}`, 2, {
       durability: round % 3 === 0 ? "os" : "fsync",
     });
     if (round % 2 === 0) first.kill();
@@ -177,11 +178,15 @@ function oneDifference(code: CoreCode): string[] {
   bench.sim.pass(5_000);
   bench.sim.member(3).kill();
   bench.script.ok(bench.script.put(1, "{tag}missing"));
-  const [bytes, repaired] = [bench.exchanged("bytes"), bench.exchanged("repaired")];
+  const bytesOfPairs = (): number[] =>
+    bench.sim.ids.flatMap((id) => bench.status(id)?.maintenance.exchanges.map(({ bytes }) => bytes) ?? []);
+  const [before, repaired] = [bytesOfPairs(), bench.exchanged("repaired")];
   bench.sim.member(3).boot();
   bench.time(() => bench.exchanged("repaired") > repaired);
+  // Only the busiest pair counts, because other members may have a routine exchange at the same time.
+  const bytes = Math.max(...bytesOfPairs().map((after, pair) => after - (before[pair] ?? 0)));
   // The digests of a partition's 1,024 slots take 27 kB. One leaf of an undeepened tree takes over 3 kB more.
-  bench.atMost("bytes to find one key", bench.exchanged("bytes") - bytes, 29_000);
+  bench.atMost("bytes to find one key", bytes, 29_000);
   return bench.end(100);
 }
 
@@ -338,9 +343,10 @@ function regions(code: CoreCode, limits: Partial<Limits>): { bench: Bench; owed:
   };
 }
 
+/** An idle link has a small congestion window, so a backlog forms at first. It must be gone in 2.5 s. */
 function busyRegion(code: CoreCode): string[] {
   const { bench, owed } = regions(code, BUSY);
-  bench.write(10_000, (i) => `key-${i}`, 15);
+  bench.write(37_500, (i) => `key-${i}`, 15);
   bench.atMost("keys pending at 15,000 writes per second", owed(), 3_000);
   return bench.end(2_000);
 }
