@@ -62,16 +62,17 @@ function busyProposer(k: OneKey): readonly string[] {
 }
 
 /**
- * Disks and links are so slow that a round takes some 300 ms, and most requests are also sent to a second
- * proposer. The two preempt each other, and one must still finish before the deadline.
+ * Disks and links are so slow that a round takes some 400 ms. X cannot reach the first proposer, and asks the
+ * second. The two preempt each other, and both must still finish before the deadline.
  */
 function slowRounds(k: OneKey): readonly string[] {
+  k.sim.cut(X, A);
+  k.pass(2_000);
   for (let round = 0; round < 50; round++) {
-    for (const member of [X, Y, B, C]) {
-      const reply = k.conditional(member, "", { ...toyChange("increment"), timeoutMs: 10_000 });
-      while (reply.code === "") k.pass(5);
-      k.ok(reply);
-    }
+    const spec = { ...toyChange("increment"), timeoutMs: 10_000 };
+    const replies = [X, Y].map((member) => k.conditional(member, "", spec));
+    while (replies.some(({ code }) => code === "")) k.pass(5);
+    for (const reply of replies) k.ok(reply);
   }
   return k.wrong;
 }
@@ -101,7 +102,7 @@ testPlanted([
     patches: [patch("coordinator/cas/backoff.ts", "BACKOFF_ANSWERS_MAX = 16", "BACKOFF_ANSWERS_MAX = 0")],
     run: onOneKey(slowRounds, {
       disk: { writeUs: 20, readUs: 20, syncUs: 100_000 },
-      network: { ...CALM_NETWORK, delayUsMin: 10_000, delayUsMean: 20_000 },
+      network: { ...CALM_NETWORK, delayUsMin: 60_000, delayUsMean: 10_000 },
     }),
   },
 ]);

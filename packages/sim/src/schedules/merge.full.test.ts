@@ -96,7 +96,7 @@ const cartCarriedOver = schedule((regions) => {
  */
 const countingConcurrently = schedule((regions) => {
   regions.run(1, "INCR");
-  regions.sim.member(1).disk.slowness = 500;
+  regions.sim.member(1).disk.slowness = 1_000;
   for (let i = 0; i < 12; i++) {
     regions.send(1, "key", { name: "INCR", field: "", ttlMs: 0 });
     regions.sim.pass(20 * i);

@@ -3,7 +3,7 @@
  * in quorums again, every write that it acknowledged must be on as many replicas as was promised.
  */
 import * as core from "@kvorum/core";
-import { type Bytes, isAcceptorKey, isRecordKey } from "@kvorum/core";
+import { isRecordKey } from "@kvorum/core";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import type { CoreCode } from "../environment/core-code.ts";
@@ -19,19 +19,6 @@ function copied({ disk }: SimMember): void {
   disk.suspectedLoss = { text: "a copy", resolve: () => void (disk.suspectedLoss = null) };
 }
 
-/**
- * Returns a function that stops the member and takes away what it has stored since now. With an empty disk it
- * would have to copy records, and a peer sends none while its own appends are held back.
- */
-function lossFromNow(member: SimMember): () => void {
-  const copy = member.disk.copy();
-  return () => {
-    member.kill();
-    member.disk.restoreSnapshot(copy);
-    copied(member);
-  };
-}
-
 /** Reports a problem if both operations succeeded and `read` did not return `write`. */
 function missing(read: Operation, write: Operation): string[] {
   if (write.ending !== "ok" || read.ending !== "ok" || read.values.includes(write.id)) return [];
@@ -42,19 +29,13 @@ interface Lock {
   readonly code: string;
 }
 
-/** Takes a lock by creating the key if it is absent. With a null `value`, only reads the current holder. */
-function take({ script, key }: FormedCluster, member: number, value: string | null, timeoutMs: number): Lock {
+/** Takes a lock by creating the key if it is absent. */
+function take({ script, key }: FormedCluster, member: number, value: string, timeoutMs: number): Lock {
   const lock = { code: "" };
-  const creation = { condition: "absent", change: "put", value: keyBytes(value ?? "") } as const;
-  const spec = { ...(value === null ? {} : creation), want: "before", timeoutMs } as const;
+  const creation = { condition: "absent", change: "put", value: keyBytes(value) } as const;
+  const spec = { ...creation, want: "before", timeoutMs } as const;
   script.conditional(member, key, spec, ({ code }) => void (lock.code = code));
   return lock;
-}
-
-/** The first Paxos acceptor row on the member's disk; null if there is none. */
-function accepted({ disk }: SimMember): Bytes | null {
-  const [row] = disk.rows().filter(([key]) => isAcceptorKey(key));
-  return row?.[1] ?? null;
 }
 
 const schedules: readonly PlantedSchedule[] = [
@@ -71,59 +52,45 @@ const schedules: readonly PlantedSchedule[] = [
       const { script, sim } = all;
       const second = sim.member(2);
       sim.pass(1_000);
+      for (const other of [2, 3]) sim.network.hold(1, other, (chunk) => Buffer.from(chunk).includes("first"));
       const first = take(all, 1, "first", 30_000);
-      for (let i = 0; i < 5_000 && !(accepted(second) && accepted(sim.member(3))); i++) sim.pass(0.01);
-      for (const other of [2, 3]) sim.network.cut(1, other);
-      sim.pass(5);
+      sim.pass(20);
       for (const other of [2, 3]) sim.cut(1, other);
       sim.pass(1_000);
       const other = take(all, 2, "second", 10_000);
       sim.passUntil(10_000, () => other.code !== "");
-      second.kill();
-      second.boot();
-      sim.passUntil(10_000, () => second.process?.api?.reachable(3) === true);
+      expect(other.code).toBe("OK");
+      // Member 3 drops its accepted value when it commits the record.
       sim.pass(200);
-      const look = take(all, 2, null, 5_000);
-      sim.passUntil(10_000, () => look.code !== "");
-      // Make member 3 drop its accepted value: that value is in the record by now, so the next promise
-      // overwrites it.
-      const rowBytes = (): number => accepted(sim.member(3))?.length ?? 0;
-      const whole = rowBytes();
-      const spec = { condition: "present", change: "put", value: keyBytes("third") } as const;
-      script.conditional(2, all.key, spec, () => undefined);
-      for (let i = 0; i < 5_000 && rowBytes() >= whole; i++) sim.pass(0.01);
       second.loseDisk();
       second.bootEvenIfWiped();
+      sim.network.hold(1, 2, null);
       sim.network.heal(1, 2);
       sim.network.heal(2, 1);
       sim.passUntil(20_000, () => first.code !== "");
       expect(script.reported("recovered")).toBe(1);
-      return first.code === "OK" && other.code === "OK" ? ["the lock was granted twice"] : [];
+      return first.code === "OK" ? ["the lock was granted twice"] : [];
     },
   },
   {
-    // Member 3 acknowledges a write, loses its disk, and recovers from members that have not committed the
+    // Member 3 acknowledges a write, loses its disk, and recovers from members that have not received the
     // write yet.
     bug: "an acknowledgment still counts after its member has lost its disk",
     problem: /read \d+ does not return write \d+/,
     patches: [patch("member/member.ts", "operation.onPeerLostData(peer)", "void operation")],
     run: (code) => {
-      const { script, sim, key } = formed(code);
-      const [first, third] = [sim.member(1), sim.member(3)];
-      // The disk comes back without data: a copy with data would wait for member 1 to sync before it
-      // recovers.
-      const loseLater = lossFromNow(third);
+      const { script, sim, key } = formed(code, { members: 4 });
+      const third = sim.member(3);
       script.ok(script.put(1, script.keyAt(1, 3, 2), { replicas: 3 }));
-      sim.cut(1, 2);
-      first.disk.holdSyncs(true);
-      const write = script.put(1, key, { timeoutMs: 5_000 });
+      for (const id of [1, 2]) sim.network.hold(4, id, (chunk) => Buffer.from(chunk).includes(key));
+      const write = script.put(4, key, { timeoutMs: 5_000 });
       sim.pass(20);
-      loseLater();
+      third.loseDisk();
       third.bootEvenIfWiped();
-      sim.passUntil(4_000, () => third.events.get("recovered") === 1);
-      first.disk.holdSyncs(false);
-      script.ended(write);
-      first.kill();
+      expect(sim.passUntil(4_000, () => third.events.get("recovered") === 1)).toBe(true);
+      sim.network.hold(4, 1, null);
+      sim.pass(20);
+      for (const id of [1, 4]) sim.member(id).kill();
       sim.passUntil(5_000, () => sim.member(2).process?.api?.reachable(3) === true);
       return missing(script.ended(script.get(2, key)), write);
     },

@@ -197,7 +197,10 @@ function missedPurgeRequest(code: CoreCode): readonly string[] {
 }
 
 /** Trimming also removes accepted values, and would hide the bugs in which tombstone GC keeps them. */
-const NO_TRIMMING = patch("repair/trimming/acceptor-trimmer.ts", "<= TICKS) return;", "> 0) return;");
+const NO_TRIMMING = [
+  patch("repair/trimming/acceptor-trimmer.ts", "<= TICKS) return;", "> 0) return;"),
+  patch("storage/acceptor-store.ts", "!supersedes(record, state.record)", "true"),
+];
 
 testPlanted([
   {
@@ -235,14 +238,17 @@ testPlanted([
     patches: [
       patch("repair/tombstone-gc/gc-server.ts", "state.record.length > 0)", "false)"),
       patch("repair/tombstone-gc/gc-server.ts", "if (hasRow &&", "if (false &&"),
-      NO_TRIMMING,
+      ...NO_TRIMMING,
     ],
     run: firstAgain,
   },
   {
     bug: "acceptors keep their accepted values until the purge request arrives",
     problem: /the deleted value reappeared/,
-    patches: [patch("repair/tombstone-gc/gc-server.ts", "state.record.length > 0)", "false)"), NO_TRIMMING],
+    patches: [
+      patch("repair/tombstone-gc/gc-server.ts", "state.record.length > 0)", "false)"),
+      ...NO_TRIMMING,
+    ],
     run: missedPurgeRequest,
   },
 ]);
