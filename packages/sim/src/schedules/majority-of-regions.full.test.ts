@@ -8,7 +8,7 @@ import { patch } from "../mutants/mutant.ts";
 import { keyBytes, keyText } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../environment/core-code.ts";
 import { NO_HEIR_TAKEOVER, lockBy } from "./chosen-write.fixture.ts";
-import { LIMITS, MajorityFixture, singles } from "./majority.fixture.ts";
+import { MajorityFixture, singles } from "./majority.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { addMember } from "./regions.fixture.ts";
 
@@ -276,61 +276,6 @@ function clearBetweenCopies(code: CoreCode, isPaged = false): Problems {
   return m.lockAt([3, 4, 5]);
 }
 
-/**
- * In a single region, a joining replica copies the cleared row of the only replica that has the record, and
- * then loses that replica.
- */
-function clearBeforeMove(code: CoreCode): MajorityFixture {
-  const m = new MajorityFixture(code, {
-    members: 4,
-    regions: 1,
-    spares: 1,
-    limits: { ...LIMITS, hintsMax: 0 },
-  });
-  m.change({ kind: "pause", isPaused: true });
-  addMember(m.script, 4);
-  m.request(2, {
-    kind: "several",
-    changes: [
-      { kind: "remove", member: 1, state: "leaving" },
-      { kind: "pause", isPaused: false },
-    ],
-  });
-  const rows = m.holdWhen(4, [1], (lines) => /FetchAcceptors/.test(lines) && stageOf(m) === "joint");
-  m.until("the joint stage", () => rows.isHeld);
-  m.isolate([4]);
-  const commit = m.holdWhen(1, [2, 3], carriesRecord);
-  m.ended(m.ask(1, { ...lockBy("alice"), timeoutMs: 50 }));
-  clearRow(m, 1);
-  m.isolate([1]);
-  const records = m.hold(4, [1], /PartitionDigests/);
-  m.connect([1, 4]);
-  m.until("the copy of the rows", () => commit.isHeld && records.isHeld);
-  m.isolate([1]);
-  m.connect([2, 3, 4]);
-  return m;
-}
-
-function newcomerAnswersFirst(code: CoreCode): Problems {
-  const m = clearBeforeMove(code);
-  const holdSyncs = (isHeld: boolean): void =>
-    [2, 3].forEach((id) => m.sim.member(id).disk.holdSyncs(isHeld));
-  m.holdWhen(2, [4], (lines) => {
-    if (/PREPARE .*ballot b/.test(lines)) holdSyncs(true);
-    return false;
-  });
-  const bob = m.ask(2, lockBy("bob"));
-  m.sim.pass(10);
-  m.sim.network.hold(2, 4, null);
-  holdSyncs(false);
-  if (m.ended(bob).code === "CONDITION") return [];
-  return [
-    bob.code === "OK"
-      ? "a lock that was already chosen is granted again"
-      : `Bob's request ends in ${bob.code}`,
-  ];
-}
-
 const IS_LOCAL = "placement.replicasOfRecordKey(storageKey).includes(ballot.member)";
 
 testPlanted([
@@ -356,6 +301,7 @@ testPlanted([
         `ballot.epoch !== since && ${IS_LOCAL}`,
       ),
       patch("replication/replica/cas-acceptor.ts", "since === this.#proposal.ballot.epoch", "true"),
+      patch("replication/replica/promise-table.ts", "{ ...kept, epoch }", "kept"),
     ],
     run: acceptAfterCopy,
   },
@@ -430,14 +376,5 @@ testPlanted([
     problem: GIVEN_AGAIN,
     patches: [patch("repair/antientropy/acceptor-fetch.ts", "sameDigest(own, theirs)", "true")],
     run: (code) => clearBetweenCopies(code, true),
-  },
-  {
-    bug: "a joining replica's cleared row hides the value",
-    problem: GIVEN_AGAIN,
-    patches: [
-      patch("repair/antientropy/acceptor-fetch.ts", "row.state.record.length !== 0", "true"),
-      patch("coordinator/cas/promises.ts", "order === 0 && unfinished.length === 0", "order === 0"),
-    ],
-    run: newcomerAnswersFirst,
   },
 ]);

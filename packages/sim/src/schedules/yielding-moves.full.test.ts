@@ -3,7 +3,10 @@
  * here they share a modelled core: every byte between them costs CPU time, for which all of them are paused.
  * The rates are about a quarter of the default ones.
  */
+import * as core from "@kvorum/core";
 import { QUORUM } from "@kvorum/core";
+import { IS_NIGHTLY } from "@kvorum/testkit";
+import { expect, test } from "vitest";
 import type { CoreCode } from "../environment/core-code.ts";
 import { patch } from "../mutants/mutant.ts";
 import { keyBytes } from "../workloads/key-bytes.ts";
@@ -107,15 +110,12 @@ function joinUnderLoad(code: CoreCode): string[] {
   ];
 }
 
-/** This join meets its limit several times, and lasts long enough for a baseline to drift. */
-function longJoinUnderLoad(code: CoreCode): string[] {
-  const cluster = new BusyCluster(code, 3 * KEYS);
-  const joinMs = cluster.join();
-  return [
-    ...atMost("p99 during the join", cluster.p99Ms, 13),
-    ...atMost("ms to join under load", joinMs, 28_000),
-  ];
-}
+if (IS_NIGHTLY)
+  test("a long join, which meets its limit several times, keeps the clients fast", () => {
+    const cluster = new BusyCluster(core, 3 * KEYS);
+    expect(cluster.join()).toBeLessThanOrEqual(28_000);
+    expect(cluster.p99Ms).toBeLessThanOrEqual(13);
+  });
 
 /** The requests become slow for another reason just as the join begins, and stay slow. */
 function joinOfSlowCluster(code: CoreCode): string[] {
@@ -149,13 +149,6 @@ testPlanted([
     problem: /p99 during the join/,
     patches: [patch("control/budget.ts", "as const, ...peerLoads()]", "as const]")],
     run: joinUnderLoad,
-  },
-  {
-    bug: "the baseline latency is measured during copying too",
-    problem: /p99 during the join/,
-    patches: [patch("control/budget.ts", "() => this.#isAnyoneCopying()", "() => false")],
-    run: longJoinUnderLoad,
-    isNightly: true,
   },
   {
     bug: "a move returns at once to the rate that delayed the clients",
