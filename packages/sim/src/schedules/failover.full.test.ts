@@ -5,6 +5,7 @@
 import type { CoreCode } from "../environment/core-code.ts";
 import { type MergeCommand, type MergeOperation, indexesIn } from "../history/merge-history.ts";
 import { patch } from "../mutants/mutant.ts";
+import { unsteadyAccordingTo } from "../scenarios/gray-failures.ts";
 import { MERGE_LIMITS, MergeSteps } from "../scenarios/merge-steps.ts";
 import { mergeScenario } from "../scenarios/merge.ts";
 import { type PlantedSchedule, testPlanted } from "./planted.fixture.ts";
@@ -113,10 +114,11 @@ const flappingSurvivor = schedule((outage) => {
   outage.restarts++;
   for (let round = 0; round < 2; round++) {
     sim.isolate([2]);
-    sim.pass(1_500);
+    sim.pass(limits.suspectAfterMs + 1_000);
     for (const other of sim.ids) sim.healLinks([2, other]);
     sim.pass(3_000);
   }
+  if (unsteadyAccordingTo(sim, [3]).join() !== "2") throw new Error("member 2 does not count as unsteady");
   outage.run({ isLocal: true });
   sim.isolate([2]);
   outage.run({ name: "GET" });

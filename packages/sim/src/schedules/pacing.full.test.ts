@@ -134,7 +134,8 @@ function afterBurst(
       write(script, at);
       if (at % 10 === 9) sim.pass(1);
     }
-    sim.pass(500);
+    // Replication to another region is part of the burst, and takes longer because it starts slowly.
+    sim.pass(change.regions === undefined ? 500 : 1_500);
     for (let second = 0; second < WATCHED_SECONDS; second++) {
       watch.second = second;
       sim.pass(1_000);

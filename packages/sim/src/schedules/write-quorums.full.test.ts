@@ -84,6 +84,7 @@ function lostProposer(code: CoreCode): string[] {
   const stored = (): string =>
     String(sim.member(2).disk.latestValueOf(recordKey(slotOf(key), NAMESPACE, key)));
   const before = stored();
+  sim.network.hold(1, 4, () => true);
   const ended = writers.put(4, EACH_QUORUM);
   for (let steps = 0; steps < 1_000 && stored() === before; steps++) sim.pass(0.05);
   sim.member(1).kill();
