@@ -40,17 +40,21 @@ function check(
 }
 
 function threeMembers(code: CoreCode): string[] {
-  const script = start(code, 3);
-  const { sim } = script;
+  const { sim } = start(code, 3);
   sim.cut(1, 2);
   const problems = check(sim, "one link is cut", { 1: [1, 3], 2: [2, 3], 3: [1, 2, 3] });
   sim.cut(1, 3);
   problems.push(...check(sim, "a member that is cut off", { 1: [2, 3], 2: [2, 3] }));
   sim.healAll();
-  problems.push(...check(sim, "healed", { 1: [1, 2, 3], 2: [1, 2, 3] }));
-  sim.member(1).disk.hang("all");
+  return [...problems, ...check(sim, "healed", { 1: [1, 2, 3], 2: [1, 2, 3] })];
+}
+
+/** This needs a new cluster: after other faults, unsteady links would turn the clients away too. */
+function stalledDisk(code: CoreCode): string[] {
+  const script = start(code, 3);
+  script.sim.member(1).disk.hang("all");
   script.put(2, "key");
-  return [...problems, ...check(sim, "a stalled disk", { 1: [2, 3], 2: [2, 3] })];
+  return check(script.sim, "a stalled disk", { 1: [2, 3], 2: [2, 3] });
 }
 
 function sixMembers(code: CoreCode): string[] {
@@ -103,7 +107,7 @@ testPlanted([
   {
     bug: "a member with a stalled disk keeps its clients",
     patches: [{ file: FILE, find: "if (isRefusing() && reached.length > 0) return true;", replace: "" }],
-    run: threeMembers,
+    run: stalledDisk,
     problem: /^a stalled disk: member 1/,
   },
   {

@@ -19,9 +19,10 @@ import { testPlanted } from "./planted.fixture.ts";
 
 const READS_MAX = 1.5;
 
+/** A new region also waits 0.8 s for the congestion windows of its links to grow. */
 function smallChanges(code: CoreCode): string[] {
   return Object.entries(smallChangesMs(code)).flatMap(([what, ms]) =>
-    ms < 1_000 ? [] : `${what} took ${ms} ms`,
+    ms < (what === "region" ? 1_800 : 1_000) ? [] : `${what} took ${ms} ms`,
   );
 }
 
