@@ -344,7 +344,7 @@ testPlanted([
     bug: "a frame carries deadlines from before an adopted clock, and a header from after it",
     patches: [patch("cluster/peers/links.ts", "link.frameAheadMs > LEAP_MS_MIN", "false")],
     // On a slow network, one event-loop iteration often reads several frames.
-    run: (code) => inFlight(code, { delayUs: 60_000 }),
+    run: (code) => inFlight(code, { delayUs: 50_000 }),
     problem: /TIMEOUT/,
     isNightly: true,
   },
