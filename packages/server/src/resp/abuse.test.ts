@@ -47,13 +47,13 @@ describe("incomplete requests", () => {
     const frontend = await startFrontend({ resp });
     const light = await half(frontend, 100);
     const clients: TestClient[] = [];
-    let heavy: TestClient | undefined;
-    for (let i = 0; heavy === undefined; i++) {
+    // Ask the server, because the error may reach its client only after the next one has connected.
+    for (let i = 0; frontend.server.disconnects.count("totalInputBuffer") === 0; i++)
       clients.push(await half(frontend, 700 * KIB + i * KIB));
-      heavy = clients.find(({ text }) => text !== "");
-    }
     expect(clients.length).toBeGreaterThan(8);
-    const text = await heavy.untilEnd();
+    await untilTrue(() => clients.some(({ text }) => text !== ""));
+    const heavy = clients.find(({ text }) => text !== "");
+    const text = await heavy?.untilEnd();
     expect(text).toMatch(
       /^-OVERLOADED pending requests .* limit of 9437184 bytes \(input share of memoryBytes\)/,
     );
