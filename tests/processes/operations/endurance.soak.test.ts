@@ -9,6 +9,7 @@ import { appendFileSync, readFileSync, readdirSync, writeFileSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { DEFAULT_LIMITS } from "@kvorum/core";
 import { eventually, type DevJson, type LocalCluster } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
 import { expect, test } from "vitest";
@@ -31,11 +32,14 @@ const GROWTH_MAX = { memory: 1.02, heap: 1.1, descriptors: 1.1, disk: 1.1 };
 const VIEWS_PER_BURST = 2;
 const GUESTS_PER_BURST = 40;
 /**
- * A cache that is still filling looks like a leak. Conditional writes of long keys fill the caches of record
- * metadata and of Paxos state within half an hour, where the rest of the load would take hours.
+ * A cache that is still filling looks like a leak. Conditional writes of long keys fill the cache of Paxos
+ * state within half an hour, where the rest of the load would take hours.
  */
 const NONCES_PER_BURST = 25;
 const NONCE_LENGTH = 600;
+/** An upper bound for the space that the metadata cache sets aside for each of its entries. */
+const METADATA_ENTRY_BYTES = 128;
+const MISSING_KEY_LENGTH = 4_000;
 /** After the load, all keys but one expire. Their tombstones must then be purged too. */
 const EMPTY_DATA_BYTES = 1_024;
 /**
@@ -82,6 +86,17 @@ async function viewPage({ merge, strong }: Application): Promise<number> {
   ];
   for (const request of requests) await request();
   return requests.length;
+}
+
+/**
+ * Fills a member's cache of record metadata, which the load alone would take most of the run to do. The cache
+ * also remembers that a key is missing, so reads are enough, and nothing is stored.
+ */
+async function fillMetadataCache(client: Redis): Promise<void> {
+  const readMissingKey = () => client.get(`missing:${randomUUID()}`.padEnd(MISSING_KEY_LENGTH, "."));
+  const cacheBytes = DEFAULT_LIMITS.contextCacheEntriesMax * METADATA_ENTRY_BYTES;
+  for (let bytes = 0; bytes < cacheBytes; bytes += 100 * MISSING_KEY_LENGTH)
+    await Promise.all(Array.from({ length: 100 }, readMissingKey));
 }
 
 function measuredMember(site: LocalCluster): { pid: number; data: string } {
@@ -159,6 +174,7 @@ test("a member's resources level off under a steady load", { timeout }, async ()
   site.begin("backup run --to archive --workers 2");
   const applications = await Promise.all([1, 4, 7].map((member) => applicationAt(site, member)));
   const measured = await site.retryingClient(1);
+  await fillMetadataCache(measured);
   const stop = new AbortController();
   const failures: string[] = [];
   const heapBytes: number[] = [];
