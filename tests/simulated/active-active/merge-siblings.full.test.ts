@@ -196,6 +196,9 @@ test("FLUSHDB deletes keys with siblings in all regions", () => {
   diverge(["flushed"], "INCR $key", "INCR $key");
   expect(ask("FLUSHDB ; KEYS *")).toEqual([]);
   separate(shared, false);
+  // The flush also deletes the hundreds of keys of the earlier tests, and replication starts slowly on an
+  // idle link.
+  shared.sim.pass(500);
   expect(shared.ask(FAR, "KEYS *")).toEqual([]);
 });
 
