@@ -1,12 +1,11 @@
 import { describe, expect, test } from "vitest";
 import type { MemberRow } from "../client/each-member.ts";
 import { memberRow } from "../fixtures/member-row.fixture.ts";
+import { counted, GIB, healthy } from "../fixtures/status-row.fixture.ts";
 import { statusText } from "./status.ts";
 import { findingsOf } from "@kvorum/server/findings/findings";
 import { healthOf, type ObservedMember, type StatusRow } from "@kvorum/server/findings/health";
 import { unsteadyLinks } from "@kvorum/server/findings/unsteady";
-
-const NOW_MS = 1_700_000_000_000;
 
 type PeerRow = StatusRow["peers"][number];
 type ExchangeRow = StatusRow["maintenance"]["exchanges"][number];
@@ -16,8 +15,6 @@ const NO_PLACEMENT = {
   regions: [],
   deciders: { voters: [], system: { decides: [], before: [] } },
 };
-
-const GIB = 1024 ** 3;
 
 function peer(id: number, change: Partial<PeerRow> = {}): PeerRow {
   return {
@@ -31,65 +28,6 @@ function peer(id: number, change: Partial<PeerRow> = {}): PeerRow {
     ...change,
   };
 }
-
-function counted(name: string, underReplicated: number, withoutMajority: number) {
-  return { name, partitions: 256, underReplicated, withoutMajority };
-}
-
-const healthy: StatusRow = {
-  state: "serving",
-  cluster: "orchard",
-  isBootstrapped: true,
-  epoch: 1,
-  epochAgeMs: null,
-  topologyDigest: "aa",
-  peers: [],
-  storage: { journalBytes: 4096 },
-  counters: { gets: 500, puts: 20, deletes: 5, failures: { TIMEOUT: 1 }, corruptRecords: 0, readRepairs: 0 },
-  caches: { valueBytes: 0 },
-  conflicts: { overflowed: 0, doubleGrants: [] },
-  conditionalNamespaces: [],
-  flushes: [],
-  largeCollections: [],
-  tombstoneGc: { waiting: 0, waitingBytes: 0, blockedMs: 0, awaited: [] },
-  backups: [],
-  feeds: [],
-  clock: { suspended: false, nowMs: NOW_MS, aheadMs: 0, skews: [] },
-  recovery: "",
-  disk: { stall: "" },
-  maintenance: {
-    slotsUnknown: 0,
-    treeRecordsRead: 0,
-    repairIntervalMs: 1_000,
-    goals: [],
-    exchanges: [],
-    regions: [],
-  },
-  hints: { references: 0, copies: 0, bytes: 0, oldestMs: 0, written: 0, delivered: 0, refused: 0 },
-  replication: {
-    regions: [counted("eu", 0, 0)],
-    hintTargets: [],
-    comparedAgeMs: 0,
-    exchanges: 0,
-    repairedKeys: 0,
-  },
-  refused: [],
-  release: "0.1.0",
-  process: {
-    uptimeMs: 100_000,
-    pid: 1,
-    residentBytes: 120 * 1024 ** 2,
-    heapUsedBytes: 0,
-    usage: null,
-    diskFreeBytes: 50 * GIB,
-    diskTotalBytes: 100 * GIB,
-    dataBytes: 3 * GIB,
-    directoryBytes: 4 * GIB,
-    hasCorruptBlock: false,
-    insecure: false,
-    certificate: null,
-  },
-};
 
 function seen(id: number, change: Partial<StatusRow> = {}): ObservedMember {
   const peers = [1, 2, 3].filter((other) => other !== id).map((other) => peer(other));
