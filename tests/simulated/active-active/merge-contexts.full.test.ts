@@ -43,6 +43,15 @@ describe.each(["siblings", "merge"] as const)("in one region under %s", (policy)
     expect([values(1), cluster.ledger(1, "k")]).toEqual([["both"], []]);
   });
 
+  test("KV.EXPLAIN lists each sibling, even one that was written without a context", () => {
+    const { context } = read(1);
+    cluster.ask(1, "SET k plain");
+    put(1, "tea", context);
+    expect(values(1)).toEqual(["tea", "plain"]);
+    const explained = JSON.stringify(cluster.ask(1, "KV.EXPLAIN k"));
+    for (const { dot } of read(1).versions) expect(explained).toContain(`"dot":"${dot}"`);
+  });
+
   test("the context of a receipt covers the writer's own value, and no sibling", () => {
     const { context } = read(1);
     put(1, "theirs", context);

@@ -223,6 +223,17 @@ describe("the background budget", () => {
     },
   );
 
+  test("raises no alarm if requests were just as slow before the copying began", () => {
+    serve(12, 100);
+    peers.set(2, { clients: "none", isCopying: true });
+    const states = new Set<string>();
+    for (let step = 0; step < 40; step++) {
+      serve(12, 1);
+      states.add(budget.load.clients);
+    }
+    expect([...states]).toEqual(["fast"]);
+  });
+
   test("updates its baseline when all requests become slower", () => {
     serve(1, 100);
     keepQueued("regions");

@@ -205,7 +205,7 @@ test("a replica reports the size of each partition and the age of its last verif
     expect(verified.map(({ peer }) => peer)).toEqual([1, 3]);
     for (const { ageMs } of verified) expect(ageMs).toBeLessThan(1_000);
   }
-  expect(of(14, 10)).toHaveLength(2);
+  expect(of(14, 10)).toEqual(all.slice(14));
   expect(of(16, 10)).toEqual([]);
   cluster.remove(1, "key-1", { w: ALL });
   // The deleted key still counts, because its tombstone is a record.

@@ -40,6 +40,16 @@ test("the process count does not affect the topology", () => {
   expect(parse({ processes: 4 }, 1).topology).toEqual(parse({}, 1).topology);
 });
 
+test("a witness that is listed alone joins a running cluster, and so do its other processes", () => {
+  const witness = { witness: true, region: "third" };
+  const more = { join: ["127.0.0.1:8400"] };
+  expect(parse(witness, 1, more).topology.members).toMatchObject([{ name: "apple" }]);
+  expect(parse(witness, 2, more)).toMatchObject({
+    join: [{ port: 7400 }, { port: 8400 }],
+    topology: { members: [{ name: "apple.p2" }] },
+  });
+});
+
 test("a process that has a directory keeps running when the process count is lowered", () => {
   const dir = temporaryDirectory();
   mkdirSync(join(dir, "process-4"));

@@ -372,6 +372,17 @@ function reading(): MemberHarness {
   return harness;
 }
 
+test("the tree of a slot is rebuilt even if its records fill several pages", () => {
+  const names = Array.from({ length: 1_200 }, (_, i) => latin1Encode(`{large}${i}`));
+  const slot = slotOf(latin1Encode("large"));
+  const first = settled([]);
+  for (const name of names) first.storage.rows.set(latin1Decode(recordKey(slot, 1, name)), over(null, "v"));
+  first.storage.rows.delete(MARKER);
+  const harness = first.next();
+  harness.settle();
+  expect([harness.hashTrees.unknown, harness.hashTrees.trees.of(slot).records]).toEqual([0, names.length]);
+});
+
 test("a slot may hold a record that is corrupt while no other replica can be asked", () => {
   const first = settled();
   first.storage.rows.delete(MARKER);

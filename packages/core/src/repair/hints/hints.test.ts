@@ -65,6 +65,18 @@ test("a refused copy is kept however small the window is, until its namespace le
   expect(harness.rowOf(COPY)).toBeNull();
 });
 
+test("a refused copy is sent again about once a minute", () => {
+  let sent = 0;
+  const call: HintsDeps["calls"]["call"] = (_to, _call, _page, ended) => {
+    sent++;
+    ended({ code: "OK", reply: ["CLOCK"] } as never);
+  };
+  const { harness } = fallback({}, RECORD, { calls: { call } as HintsDeps["calls"] });
+  for (let minute = 0; minute < 10; minute++) harness.run(60_000);
+  expect(sent).toBeGreaterThan(7);
+  expect(sent).toBeLessThan(13);
+});
+
 test("a corrupt copy is not passed to a new replica, and does not stop the removal of copies", () => {
   const { harness, hints } = fallback({}, flipped(RECORD));
   harness.run(0);

@@ -109,6 +109,28 @@ test.each<[string, string, (harness: Harness) => unknown]>([
   expect(said).toEqual([code]);
 });
 
+test.each<[string, (harness: Harness, said: string[]) => void]>([
+  [
+    "confirms that it has no orphaned data",
+    ({ all, holdings }, said) =>
+      hasNoOrphanedData.serve({ ...all, holdings }, {}, { ...callerWith(said), epoch: 4 }),
+  ],
+  [
+    "reports that it has adopted a peer's history",
+    ({ all, server }, said) => copyGcHistory(all.calls, server, 2, (code) => said.push(code)),
+  ],
+])("a member %s only after a sync", (_, begin) => {
+  const [harness, said] = [new Harness().place({}).pass(0), new Array<string>()];
+  harness.answer = () => new GcHistory();
+  harness.storage.held = true;
+  begin(harness, said);
+  harness.pass(1);
+  expect(said).toEqual([]);
+  harness.storage.held = false;
+  harness.pass(0);
+  expect(said).toEqual(["OK"]);
+});
+
 test("a restored member blocks tombstone GC until it confirms that it has no orphaned data", () => {
   const harness = new Harness().place({});
   getGcHistory.serve(harness.stubs, { count: 16, kept: [1] }, callerWith([]));

@@ -2,6 +2,7 @@ import { assert, describe, expect, it, onTestFinished } from "vitest";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 import { EMPTY_DISK, StorageProcess, NOOP_HANDLER } from "../../fixtures/storage/journal-crash.fixture.ts";
 import { isMarkKey } from "./engine-marks.ts";
+import { spareName } from "./segment-header.ts";
 import { KEEP_EVERYTHING } from "../memory/memory-files.ts";
 
 const OPTIONS = { segmentBytesMax: 1 << 26, groupBytesMax: 1 << 22 };
@@ -150,4 +151,16 @@ describe("replaying the journal", () => {
       entries: 0,
     });
   });
+});
+
+it("syncs the name of a spare segment before reusing it, because the last process may not have", () => {
+  const image = new Session().image();
+  const spare = spareName(99);
+  const calls: string[] = [];
+  const files = new Map([...image.files, [spare, new Uint8Array(100)]]);
+  new StorageProcess({ ...image, files }, OPTIONS, ({ operation, name }) => {
+    if (operation === "syncDirectory" || name === spare) calls.push(operation);
+    return null;
+  }).settle();
+  expect(calls.slice(0, 2)).toEqual(["syncDirectory", "open"]);
 });
