@@ -3,6 +3,7 @@ import { HANG_MS } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { fake } from "../fixtures/fake-member.fixture.ts";
 import { healthy } from "../fixtures/status-row.fixture.ts";
+import { EXIT } from "../shell/failure.ts";
 import { bootstrapCluster } from "./bootstrap.ts";
 
 // Replies to STATUS.
@@ -46,8 +47,12 @@ test("the cluster is not new if a member refuses INIT and then meets the cluster
 });
 
 test("a refusal says that nothing was changed only if no member can have accepted INIT", async () => {
-  await expect(init(0, [EMPTY, REFUSED])).rejects.toThrow("nothing was changed: m2 is not responding");
-  await expect(init(0, [LOST, EMPTY, REFUSED], [EMPTY, ACCEPTED])).rejects.toThrow(
-    "the cluster may have been initialized (outcome unknown): m2 is not responding",
-  );
+  await expect(init(0, [EMPTY, REFUSED])).rejects.toMatchObject({
+    exitCode: EXIT.refused,
+    message: "nothing was changed: m2 is not responding",
+  });
+  await expect(init(0, [LOST, EMPTY, REFUSED], [EMPTY, ACCEPTED])).rejects.toMatchObject({
+    exitCode: EXIT.unknown,
+    message: "the cluster may have been initialized (outcome unknown): m2 is not responding",
+  });
 });
