@@ -17,6 +17,7 @@ function newcomerIn(dir: string) {
 
 test.each([
   ["NEWER_FORMAT", { format: PROTOCOL_MAX + 1 }],
+  ["OLDER_FORMAT", { format: 2 }],
   ["OTHER_CLUSTER", { cluster: "grove" }],
 ])("a directory that is refused with %s does not join, and is left unchanged", async (code, difference) => {
   const choice = newcomerIn(temporaryDirectory());

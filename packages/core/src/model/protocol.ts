@@ -6,7 +6,13 @@ import type { Topology } from "./topology.ts";
 
 /** The oldest and the newest protocol version that this release supports. */
 export const PROTOCOL_MIN = 19;
-export const PROTOCOL_MAX = 19;
+export const PROTOCOL_MAX = 20;
+
+/**
+ * The protocol version that a release needs in order to read what this one stores. Data directories and
+ * archives are marked with it before anything is written to them, so that older releases refuse them.
+ */
+export const PROTOCOL_STORED = 20;
 
 /** A feature that releases before `protocol` cannot handle. Its first use rules out a downgrade. */
 interface OneWayFeature {
@@ -25,4 +31,12 @@ export function requiredProtocol(topology: Omit<Topology, "digest">): number {
 
 export function isSupportedProtocol(protocol: number): boolean {
   return protocol >= PROTOCOL_MIN && protocol <= PROTOCOL_MAX;
+}
+
+/** The refusal of a data directory or an archive that is older than `PROTOCOL_MIN`. */
+export function olderFormatText(
+  path: string,
+  firstStep: "start the cluster" | "restore the archive",
+): string {
+  return `${path} was written by kvorum 1.0.0-rc.1 or earlier, in a format that this release cannot read, and was not modified; to move the data, ${firstStep} and run 'kvorum export' with that release, then run 'kvorum import' on a new cluster (see docs/guides/upgrade.md)`;
 }

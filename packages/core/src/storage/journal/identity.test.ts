@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
+import { PROTOCOL_STORED } from "../../model/protocol.ts";
 import { encodeIdentity, readIdentity } from "./identity.ts";
 import {
   EMPTY_DISK,
@@ -50,19 +51,29 @@ describe("a directory", () => {
   it("that is empty gets a durable identity file before any other write", () => {
     const instance = openWith(null);
     const identity = readIdentity(instance.files.remains(KEEP_NOTHING).get("identity") ?? new Uint8Array(0));
-    expect(identity).toEqual({ kind: "identity", identity: { ...own, createdBy: "lab" } });
+    expect(identity).toEqual({
+      kind: "identity",
+      identity: { ...own, format: PROTOCOL_STORED, createdBy: "lab" },
+    });
     expect([...instance.files.remains(KEEP_EVERYTHING).keys()]).not.toContain("identity.tmp");
   });
 
-  it("that belongs to this member is opened", () => {
-    expect(openWith(encodeIdentity({ ...own, createdBy: "an older release" })).storage).not.toBeNull();
+  it("of an older release is opened, and is durably marked so that this release's writes are not misread", () => {
+    const { storage, files } = openWith(encodeIdentity(own));
+    expect(storage).not.toBeNull();
+    const marked = encodeIdentity({ ...own, format: PROTOCOL_STORED });
+    expect(files.remains(KEEP_NOTHING).get("identity")).toEqual(marked);
   });
 
   it.each([
     [encodeIdentity({ ...own, member: 2 }), "OTHER_MEMBER", "data belongs to member 2 of the cluster 'lab'"],
     [encodeIdentity({ ...own, cluster: "prod" }), "OTHER_CLUSTER", "member 1 of the cluster 'prod'"],
     [latin1Encode("kvorum storage\nformat 900\n"), "NEWER_FORMAT", "start the newer release"],
-    [encodeIdentity({ ...own, format: 1 }), "IDENTITY_CORRUPT", "data/identity is corrupt"],
+    [
+      encodeIdentity({ ...own, format: 2 }),
+      "OLDER_FORMAT",
+      "data was written by kvorum 1.0.0-rc.1 or earlier",
+    ],
     [latin1Encode("gibberish"), "IDENTITY_CORRUPT", "data/identity is corrupt; restore it"],
   ] as const)("that this member cannot use is rejected and left unchanged: %#", (identity, code, words) => {
     const instance = openWith(identity);

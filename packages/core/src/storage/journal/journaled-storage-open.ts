@@ -1,7 +1,7 @@
 /** Opens a journaled storage: checks the directory's owner, replays the journal, and begins a segment. */
 import { assert } from "../../base/assert.ts";
 import { TaskError, runTask } from "../../base/task.ts";
-import { PROTOCOL_MIN } from "../../model/protocol.ts";
+import { PROTOCOL_STORED } from "../../model/protocol.ts";
 import type { Engine } from "../../ports/engine.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Files } from "../../ports/files.ts";
@@ -49,7 +49,7 @@ export function openJournaledStorage(options: StorageOpenOptions, handler: Stora
   assert(!options.createdBy.includes("\n"), "the creator name must be a single line");
   const { files, engine, events, cluster, member, createdBy, directoryPath } = options;
   const { limits = DEFAULT_JOURNAL_LIMITS, engineMayHaveGaps = false, awaitsReaders = false } = options;
-  const identity = { format: PROTOCOL_MIN, cluster, member, createdBy };
+  const identity = { format: PROTOCOL_STORED, cluster, member, createdBy };
   const disk = new DiskTasks(files, engine);
   runTask(recover(disk, { identity, directoryPath, mayHaveGaps: engineMayHaveGaps }), (outcome) => {
     if (outcome instanceof RefusalError) return handler.onStorageRefused(outcome.refusal);

@@ -5,6 +5,7 @@ export type StorageRefusalCode =
   | "OTHER_CLUSTER"
   | "OTHER_MEMBER"
   | "NEWER_FORMAT"
+  | "OLDER_FORMAT"
   | "IDENTITY_CORRUPT"
   | "IDENTITY_MISSING"
   | "JOURNAL_CORRUPT"

@@ -13,7 +13,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { Task } from "../../base/task.ts";
 import { freshStartAdvice } from "./fresh-start.ts";
 import { appliedKey, flushedKey, encodeMark, readMark } from "./engine-marks.ts";
-import { checkIdentity, type StorageIdentity } from "./identity.ts";
+import { checkIdentity, raiseFormat, type StorageIdentity } from "./identity.ts";
 import type { JournalStart } from "./journal.ts";
 import type { DiskTasks } from "./disk-tasks.ts";
 import { RefusalError } from "./recovery-refusal.ts";
@@ -89,7 +89,7 @@ interface CheckedSegment {
 
 export function* recover(disk: DiskTasks, options: RecoveryOptions): Task<Recovered> {
   const names = yield* disk.list();
-  const identity = yield* checkIdentity(disk, names, options.identity, options.directoryPath);
+  const owner = yield* checkIdentity(disk, names, options.identity, options.directoryPath);
   const spares = names.map(spareNumber).filter((number) => number >= 0);
   // The previous process may have died after renaming a segment to a spare, before syncing the directory.
   // Sync now: otherwise a power cut could bring an overwritten spare back under its old segment name.
@@ -99,6 +99,9 @@ export function* recover(disk: DiskTasks, options: RecoveryOptions): Task<Recove
   const checked = yield* checkSegments(disk, needed, options.directoryPath);
   const flushedThrough = highestFlushed(checked);
   checkBeginning(checked, flushedThrough, options.directoryPath);
+  // The format rises after the checks and before the first change: an older release can still open a
+  // directory that this one has refused, but none that it has written to.
+  const identity = yield* raiseFormat(disk, owner, options.identity.format);
   const last = checked.at(-1);
   const { member } = options.identity;
   const lastWritten = last?.scan.lastSequence ?? 0;
