@@ -43,7 +43,12 @@ test.each([
 );
 
 test("configuring the recommended amount of memory clears the warning", () => {
-  const warningAt = (memoryBytes: number) => memoryWarning(2.8e9, 1e12, memoryBytes);
+  const warningAt = (memoryBytes: number) => memoryWarning(2.8e9, 1e12, memoryBytes, Infinity);
   const advised = Number(/set memoryBytes to (\d+)/.exec(warningAt(GIB) ?? "")?.[1]);
   expect([advised / GIB, warningAt(advised)]).toEqual([23, null]);
+});
+
+test("memoryBytes above the limit of the machine or cgroup is reported", () => {
+  expect(memoryWarning(0, 0, 2 * GIB, GIB)).toMatch(/for 2048 MiB \(memoryBytes\), but .* only 1024 MiB/);
+  expect(memoryWarning(0, 0, GIB, GIB)).toBeNull();
 });

@@ -3,7 +3,7 @@
  * are full. What they do not use is left to the operating system's page cache, which holds the engine's
  * blocks: the engine's library fixes the size of its own block cache at 32 MB.
  */
-import { availableParallelism } from "node:os";
+import { availableParallelism, totalmem } from "node:os";
 import type { Limits } from "@kvorum/core";
 
 const MIB = 1024 * 1024;
@@ -66,8 +66,20 @@ function indexBytesOf(records: number, engineBytes: number): number {
   return FILTER_BYTES_PER_KEY * records + INDEX_BYTES_PER_BLOCK * blocks;
 }
 
-/** Warns if the engine's indexes and filters take more than a third of the member's memory. */
-export function memoryWarning(records: number, engineBytes: number, memoryBytes: number): string | null {
+/** The memory of this machine, or the limit of this process's cgroup if that is lower. */
+export function usableMemoryBytes(): number {
+  return Math.min(totalmem(), process.constrainedMemory() || Infinity);
+}
+
+/** Warns if the member may not use `memoryBytes`, or the engine's indexes and filters take a third of it. */
+export function memoryWarning(
+  records: number,
+  engineBytes: number,
+  memoryBytes: number,
+  usableBytes = usableMemoryBytes(),
+): string | null {
+  if (memoryBytes > usableBytes)
+    return `this member sizes its caches for ${Math.round(memoryBytes / MIB)} MiB (memoryBytes), but its machine, container or cgroup allows only ${Math.round(usableBytes / MIB)} MiB, so the kernel may kill it when they fill; raise that limit, or lower memoryBytes and restart the member`;
   const indexBytes = indexBytesOf(records, engineBytes);
   if (indexBytes <= memoryBytes / 3) return null;
   const needed = Math.ceil((4 * indexBytes) / GIB) * GIB;

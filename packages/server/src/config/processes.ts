@@ -7,11 +7,11 @@
  * one machine can hold all replicas of a region.
  */
 import { existsSync } from "node:fs";
-import { availableParallelism, totalmem } from "node:os";
+import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { type Address, PROCESSES_MAX, addressText, processName } from "@kvorum/core";
 import type { SettingProblem } from "./schema-errors.ts";
-import { MEMORY_BYTES } from "./memory.ts";
+import { MEMORY_BYTES, usableMemoryBytes } from "./memory.ts";
 import type { ConfigShape } from "./schema.ts";
 
 type MemberShape = ConfigShape["members"][number];
@@ -34,7 +34,7 @@ export interface Machine {
 export function thisMachine(): Machine {
   return {
     cores: availableParallelism(),
-    memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
+    memoryBytes: usableMemoryBytes(),
   };
 }
 

@@ -103,6 +103,7 @@ export class SpaceReclaimer {
     });
     const others = { from: slotStart(SLOTS), to: LAST_KEY, liveBytes: deps.otherBytes };
     this.#ranges = [...records, others].map((range) => ({ ...range, fileBytes: 0, overheadBytes: 0 }));
+    this.#warn(0);
     this.#timer = setInterval(() => void this.check(), POLL_INTERVAL_MS).unref();
   }
 
