@@ -27,13 +27,14 @@ function nextStep(text: string): string {
 
 /** Turns `text`, RocksDB's error from opening `path`, into a refusal with advice for the operator. */
 export function openRefusal(path: string, text: string): EngineRefusal {
-  if (text.includes("LOCK")) {
+  // RocksDB also names the file LOCK if it cannot open it, which has nothing to do with another process.
+  if (/While lock file|lock hold by current process/.test(text)) {
     return {
       code: "IN_USE",
       text: `${path} is in use by another process (or by another member in this process); stop that process or member first, or give this member its own directory (${text})`,
     };
   }
-  if (FIXABLE.test(text)) {
+  if (FIXABLE.test(text) || text.includes("/LOCK:")) {
     return {
       code: "ENGINE_CLOSED",
       text: `${path} cannot be opened: ${text}; the data may be intact: ${nextStep(text)}, then start again`,

@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { engineConformance } from "@kvorum/core/testing";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -41,6 +41,17 @@ describe("a directory in use", () => {
     await first.close();
     const second = await openEngine(path);
     await second.close();
+  });
+
+  it("is not what a lock file that cannot be opened is blamed on", async () => {
+    const path = join(temporaryDirectory(), "engine");
+    await (await openEngine(path)).close();
+    // Permissions do not bind root, but nobody can open a directory for writing.
+    rmSync(join(path, "LOCK"));
+    mkdirSync(join(path, "LOCK"));
+    await expect(openEngine(path)).rejects.toThrow(
+      /^ENGINE_CLOSED: .*LOCK: Is a directory; the data may be intact/,
+    );
   });
 
   it("cannot be opened by another process", async () => {
