@@ -100,14 +100,14 @@ describe("failure messages", () => {
 
   it("state what failed, why the member stops, and what to do", () => {
     expect(fatalOf("datasync", 3)).toBe(
-      "journal-failed: fsync failed: fsync journal-0000000000000001.log failed (EIO: i/o error); the member is stopping because the kernel may have discarded the data, and retrying the fsync would falsely report success; check the disk, then restart the member",
+      "journal-failed: fsync failed: fsync journal-0000000000000001.seg failed (EIO: i/o error); the member is stopping because the kernel may have discarded the data, and retrying the fsync would falsely report success; check the disk, then restart the member",
     );
     expect(fatalOf("write", 3)).toContain(
-      "write journal-0000000000000001.log failed (EIO: i/o error); the member is stopping",
+      "write journal-0000000000000001.seg failed (EIO: i/o error); the member is stopping",
     );
-    expect(fatalOf("rename", 2)).toContain("rename journal-0000000000000001.log failed");
+    expect(fatalOf("rename", 2)).toContain("rename journal-0000000000000001.seg failed");
     expect(fatalOf("syncDirectory", 3)).toContain(
-      "fsync of the directory of journal-0000000000000002.log failed",
+      "fsync of the directory of journal-0000000000000002.seg failed",
     );
     expect(fatalOf("syncDirectory", 1)).toContain(
       "fsync of the directory failed (EIO: i/o error); the member cannot start",

@@ -3,7 +3,11 @@ import { closeSync, fsyncSync, mkdirSync, openSync, renameSync, writeFileSync } 
 import { dirname, resolve } from "node:path";
 
 /** Replaces a file atomically and durably, by renaming a synced temporary file. */
-export function writeDurably(path: string, textOf: (descriptor: number) => string, mode = 0o600): void {
+export function writeDurably(
+  path: string,
+  textOf: (descriptor: number) => string | Uint8Array,
+  mode = 0o600,
+): void {
   const descriptor = openSync(`${path}.tmp`, "w", mode);
   try {
     writeFileSync(descriptor, textOf(descriptor));

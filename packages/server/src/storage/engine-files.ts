@@ -26,7 +26,10 @@ export interface KeyRange {
   readonly to: Bytes;
 }
 
-interface TableFile extends KeyRange {
+export const ENGINE_DIR = "engine";
+
+export interface TableFile extends KeyRange {
+  readonly bytes: number;
   readonly number: number;
   readonly level: number;
 }
@@ -40,6 +43,10 @@ const FIRST = 2;
 const MIDDLE = 3;
 const LAST = 4;
 const CRC_MASK = 0xa282ead8;
+
+export function tableFileName(number: number): string {
+  return `${String(number).padStart(6, "0")}.sst`;
+}
 
 export function filesNamedIn(text: string): number[] {
   return [...text.matchAll(/(\d+)\.sst/g)].map(([, number]) => Number(number));
@@ -95,18 +102,20 @@ function linkTables(from: string, to: string): void {
 
 /**
  * Lists the table files, newest level first, from a property with a heading for each level and a line for
- * each file. The call takes longer with every file, so a member makes it only before it serves.
+ * each file. The call takes longer with every file, so a member that serves makes it only after damage.
  */
 export async function tableFilesOf(db: RocksDB): Promise<TableFile[]> {
   const text = (await db.getProperty("rocksdb.sstables")) ?? "";
   let level = 0;
   return text.split("\n").flatMap((line) => {
     level = Number(/^--- level (\d+)/.exec(line)?.[1] ?? level);
-    const [, number, first = "", last = ""] = /^ *(\d+):\d+\[.*?\]\['(\w*)'.*? \.\. '(\w*)'/.exec(line) ?? [];
+    const [, number, bytes, first = "", last = ""] =
+      /^ *(\d+):(\d+)\[.*?\]\['(\w*)'.*? \.\. '(\w*)'/.exec(line) ?? [];
     if (number === undefined) return [];
     return [
       {
         number: Number(number),
+        bytes: Number(bytes),
         level,
         from: Buffer.from(first, "hex"),
         to: successorOf(Buffer.from(last, "hex")),

@@ -13,8 +13,9 @@ import { join } from "node:path";
 import { DEFAULT_JOURNAL_LIMITS, type Events } from "@kvorum/core";
 import { corruptBlock } from "@kvorum/testkit";
 import { autoIteration, AsyncStorage, storageConformance } from "@kvorum/core/testing";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { assert, describe, expect, it, onTestFinished } from "vitest";
 import { type OpenedStorage, openStorage, type OpenStorageOptions } from "./open-storage.ts";
+import { openRocksEngine } from "./rocks-engine.ts";
 import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
 
 const fatals: string[] = [];
@@ -158,15 +159,17 @@ describe("a storage directory", () => {
     await expect(opened(path)).rejects.toThrow(/^DIRECTORY: .*cannot be used/);
   });
 
-  it("is rejected if its engine, journal or identity file is missing", async () => {
+  it("is rejected after a crash if its engine, journal or identity file is missing", async () => {
     for (const [victim, code] of [
       ["engine", "ENGINE_MISSING"],
       ["journal", "JOURNAL_MISSING"],
       ["identity", "IDENTITY_MISSING"],
     ] as const) {
-      const dir = temporaryDirectory();
-      const { asker, close } = await opened(dir);
+      const [running, dir] = [temporaryDirectory(), temporaryDirectory()];
+      const { asker, close } = await opened(running);
       await asker.append("a", "1");
+      await asker.flush();
+      cpSync(running, dir, { recursive: true });
       await close();
       for (const name of readdirSync(dir)) {
         if (name.startsWith(victim)) rmSync(join(dir, name), { recursive: true });
@@ -210,18 +213,25 @@ describe("a storage directory", () => {
     await next.close();
   });
 
-  it("replays its journal if a power cut lost the older of the engine's two logs", async () => {
-    const cut = await withoutOlderLog();
-    const next = await opened(cut);
+  it("loses nothing if a power cut lost the older of the engine's two logs", async () => {
+    const next = await opened(await withoutOlderLog());
     expect(await next.asker.get("a")).toBe("1");
-    expect(next.report.hasLostCommits).toBe(true);
+    expect(next.report.hasLostCommits).toBe(false);
     await next.close();
   });
 
-  it("replays its journal after a lost engine log even if the first start was rejected", async () => {
+  it("replays its journal if an older release has merged such logs, and then did not start", async () => {
     const cut = await withoutOlderLog();
-    // This refused start opens RocksDB, which merges the two logs into one.
-    await expect(opened(cut, { memberId: 2 })).rejects.toThrow(/^OTHER_MEMBER: /);
+    writeFileSync(join(cut, "engine-gaps"), "000004.log 000099.log\n");
+    const [path, ignore] = [join(cut, "engine"), () => undefined];
+    const engine = await openRocksEngine({
+      path,
+      createIfMissing: false,
+      onAnswered: ignore,
+      onCorruption: ignore,
+    });
+    assert(!("code" in engine));
+    await engine.close();
     const next = await opened(cut);
     expect(await next.asker.get("a")).toBe("1");
     expect(next.report.hasLostCommits).toBe(true);
@@ -243,9 +253,6 @@ describe("a storage directory", () => {
     const killed = join(temporaryDirectory(), "data");
     cpSync(dir, killed, { recursive: true });
     await second.close();
-    // Delete RocksDB's write-ahead log, as a power cut might, so that recovery has to read the table files.
-    for (const name of readdirSync(join(killed, "engine")))
-      if (name.endsWith(".log")) rmSync(join(killed, "engine", name));
     const cut = join(temporaryDirectory(), "cut");
     cpSync(killed, cut, { recursive: true });
     const whole = await opened(cut, { limits });

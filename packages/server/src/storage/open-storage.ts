@@ -2,12 +2,12 @@
  * Opens a member's storage on a real disk: first the directory, then the engine and its lock, then core
  * checks the identity and recovers from the journal. The directory must not be used for anything else:
  *
- *     DIR/identity, DIR/journal-*.log   the journal
- *     DIR/spare-*.log                   the journal's next segments
+ *     DIR/identity, DIR/journal-*.seg   the journal
+ *     DIR/spare-*.seg                   the journal's next segments
  *     DIR/journal/                      optional: holds the files above instead, on a volume of their own
  *     DIR/engine/                       RocksDB
  *     DIR/engine-checkpoint/            hard links to RocksDB's table files, while the member streams
- *     DIR/engine-gaps                   marker: a power cut may have left gaps in the engine's writes
+ *     DIR/engine-gaps                   marker of an older release: the engine may have gaps in its writes
  *     DIR/ballast                       space that a start on a full disk frees
  *     DIR/copy-marker                   marker that distinguishes the original directory from a copy
  *     DIR/process-N/                    the directories of further members on this host
@@ -30,12 +30,14 @@ import {
 } from "@kvorum/core";
 import { PROCESS_DIR } from "../config/processes.ts";
 import type { EngineSizes } from "../config/memory.ts";
-import { makeDirectoryDurably, writeDurably } from "../files/durable.ts";
+import { makeDirectoryDurably } from "../files/durable.ts";
 import { checkNotForeign } from "./foreign-directory.ts";
 import { JOURNAL_DIR, checkJournalDir, journalDirOf } from "./journal-directory.ts";
 import { REBUILD_FILES, noteCorruption, rebuildIfCorrupt } from "./engine-rebuild.ts";
 import type { EngineRefusal } from "./engine-refusal.ts";
 import { BALLAST_FILE, releaseBallastIfFull } from "./disk-reserve.ts";
+import { DirectoryWatch, type WatchDeps } from "./directory-watch.ts";
+import { ENGINE_DIR } from "./engine-files.ts";
 import { NodeFiles } from "./node-files.ts";
 import {
   JOINED_FILE,
@@ -51,7 +53,7 @@ import { removeCheckpoint, CHECKPOINT_DIR } from "./checkpoint.ts";
 const GAPS_FILE = "engine-gaps";
 /** Names allowed, besides a secret file, in a directory that has no identity yet. */
 const UNCLAIMED = new Set([
-  "engine",
+  ENGINE_DIR,
   CHECKPOINT_DIR,
   JOURNAL_DIR,
   `${IDENTITY_FILE}.tmp`,
@@ -126,10 +128,11 @@ async function tryOpen(options: OpenStorageOptions): Promise<OpenedStorage | Ref
   if (typeof realDir !== "string") return realDir;
   releaseBallastIfFull(realDir, options.events);
   const { onInput, sizes, wrapFiles = sameFiles } = options;
-  const path = join(realDir, "engine");
+  const path = join(realDir, ENGINE_DIR);
   const journalDir = journalDirOf(realDir);
   const createIfMissing = !existsSync(join(journalDir, IDENTITY_FILE));
-  const mayHaveGaps = noteGaps(realDir, path);
+  const mayHaveGaps = existsSync(join(realDir, GAPS_FILE));
+  await removeLogs(path);
   const refusal = await rebuildIfCorrupt(realDir, options.events);
   if (refusal !== null) return { kind: "refused", ...refusal };
   let isCorrupt = false;
@@ -151,15 +154,11 @@ async function tryOpen(options: OpenStorageOptions): Promise<OpenedStorage | Ref
   });
   if ("code" in engine) return { kind: "refused", ...engine };
   removeCheckpoint(realDir);
-  await removeOldLogs(path);
   const files = new NodeFiles(journalDir, onInput);
-  const closeComponents = async () => {
-    await engine.close();
-    files.dispose();
-  };
   const opening = await openJournal(options, journalDir, wrapFiles(files), engine, mayHaveGaps);
   if (opening.kind === "refused") {
-    await closeComponents();
+    await engine.close();
+    files.dispose();
     if (opening.code === "IDENTITY_MISSING" && journalDir !== realDir) {
       const text = `${realDir} contains data, but ${journalDir} has no '${IDENTITY_FILE}' file; mount the journal's volume there. If that volume is lost, ${freshStartAdvice(realDir)}`;
       return { ...opening, text };
@@ -175,13 +174,26 @@ async function tryOpen(options: OpenStorageOptions): Promise<OpenedStorage | Ref
   // The gaps marker can go: the journal has been replayed, and any loss has been recorded above.
   if (mayHaveGaps) rmSync(join(realDir, GAPS_FILE), { force: true });
   const suspectedLoss = detectDataLoss(realDir);
-  const endRenewals = await keepRenewingMarker(realDir);
-  const close = async () => {
-    await closeJournal(storage);
-    await endRenewals();
-    await closeComponents();
-  };
+  const close = await keepWatch({ dir: realDir, journalDir, storage, engine, events: options.events }, files);
   return { kind: "opened", storage, engine, report, suspectedLoss, close };
+}
+
+/** Looks after the files of an open storage. Returns the function that closes it. */
+async function keepWatch(deps: Omit<WatchDeps, "onDamage">, files: NodeFiles): Promise<() => Promise<void>> {
+  const endRenewals = await keepRenewingMarker(deps.dir);
+  let closing: Promise<void> | null = null;
+  const close = (): Promise<void> =>
+    (closing ??= closeJournal(deps.storage)
+      .then(endRenewals)
+      .then(() => watch.close())
+      .then(() => files.dispose()));
+  const onDamage = (text: string, canSave: boolean): void => {
+    const stop = (): void => deps.events.fatal("files-removed", text);
+    if (canSave) void close().then(stop);
+    else stop();
+  };
+  const watch = new DirectoryWatch({ ...deps, onDamage });
+  return close;
 }
 
 /**
@@ -259,23 +271,16 @@ function closeJournal(storage: JournaledStorage): Promise<void> {
 }
 
 /**
- * Whether the engine may have a gap in its writes. RocksDB starts a second write-ahead log while it flushes
- * the first. Neither is fsynced, so a power cut can keep the second and lose the end of the first. RocksDB
- * notices that only if a write was torn, and it merges the logs when it opens. So a marker file records that
- * there were several logs, until a start has completed.
+ * Deletes RocksDB's write-ahead logs, so that the engine holds exactly what it has flushed, and the journal
+ * supplies the rest (design/storage.md#replay). Also deletes all but one of its old info logs: it starts one
+ * at each open, and would keep a thousand.
  */
-function noteGaps(realDir: string, path: string): boolean {
-  const file = join(realDir, GAPS_FILE);
-  if (existsSync(file)) return true;
-  const logs = existsSync(path) ? readdirSync(path).filter((name) => /^\d+\.log$/.test(name)) : [];
-  if (logs.length > 1) writeDurably(file, () => `${logs.join(" ")}\n`);
-  return logs.length > 1;
-}
-
-/** Deletes all but two of RocksDB's info logs. It starts one at each open, and would keep a thousand. */
-async function removeOldLogs(path: string): Promise<void> {
-  const old = readdirSync(path).filter((name) => name.startsWith("LOG.old."));
-  for (const name of old.sort().slice(0, -2)) await unlink(join(path, name));
+async function removeLogs(path: string): Promise<void> {
+  const names = existsSync(path) ? readdirSync(path).sort() : [];
+  const old = names.filter((name) => name.startsWith("LOG.old.")).slice(0, -1);
+  const logs = names.filter((name) => /^\d+\.log$/.test(name));
+  // Ignore a failure here: RocksDB cannot open such a directory either, and its error names the cause.
+  for (const name of [...old, ...logs]) await unlink(join(path, name)).catch(() => undefined);
 }
 
 function sameFiles(files: Files): Files {

@@ -1,7 +1,7 @@
 /**
  * Implements the `Engine` port with RocksDB. Native calls run in a thread pool and may be reordered, so only
- * one write batch is in flight at a time. RocksDB's write-ahead log is never fsynced, because the journal
- * provides durability.
+ * one write batch is in flight at a time. RocksDB's write-ahead log is neither fsynced nor replayed, because
+ * the journal provides durability.
  */
 import { statfs } from "node:fs/promises";
 import {
@@ -15,7 +15,7 @@ import {
 import type RocksDB from "rocksdb-native";
 import { type EngineSizes, MEMORY_BYTES, engineSizesOf } from "../config/memory.ts";
 import { lowerCompactionPriority } from "./compaction-priority.ts";
-import { tableFilesOf } from "./engine-files.ts";
+import { type TableFile, tableFilesOf } from "./engine-files.ts";
 import { type EngineRefusal, openRefusal } from "./engine-refusal.ts";
 import { engineFilesMax } from "./open-files.ts";
 import { ReadScheduler } from "./read-scheduler.ts";
@@ -30,6 +30,9 @@ const BATCH_BYTES_MAX = 16 * 1024 * 1024;
 /** The library reallocates whenever a batch grows, so batches start this large and are reused. */
 const WRITE_CAPACITY = 4096;
 const READ_CAPACITY = 256;
+
+/** The library's `bottommostLevelCompaction.FORCE`: rewrite files even if nothing can be dropped. */
+const FORCE = 2;
 
 const FIRST_KEY = new Uint8Array(1);
 const LAST_KEY = new Uint8Array([0xff]);
@@ -192,12 +195,16 @@ export class RocksEngine implements Engine {
    * before the member serves (see `tableFilesOf`). Resolves when the files are open, or the engine is closed.
    */
   async openTableFiles(): Promise<void> {
-    const files = await tableFilesOf(this.#db);
+    const files = await this.tableFiles();
     for (const { from } of files.slice(0, engineFilesMax())) {
       if (this.#isClosed) return;
       // To measure a range that ends inside a file, RocksDB opens that file, but reads none of its rows.
       await this.#scheduler.occupy(this.fileBytes(from, successorOf(from)));
     }
+  }
+
+  tableFiles(): Promise<TableFile[]> {
+    return tableFilesOf(this.#db);
   }
 
   /** Approximate bytes of table files for `from <= key < to`, including overwritten and deleted rows. */
@@ -217,6 +224,14 @@ export class RocksEngine implements Engine {
    */
   async bufferBytes(): Promise<number> {
     return (await this.#db.currentWalFile()).size;
+  }
+
+  /** Whether the write-ahead log of the current write buffer still has its name. */
+  hasLog(): Promise<boolean> {
+    return this.bufferBytes().then(
+      () => true,
+      (error: unknown) => errorOf(error).code !== "ENOENT",
+    );
   }
 
   async freeDiskBytes(): Promise<number> {
@@ -244,6 +259,11 @@ export class RocksEngine implements Engine {
   /** Compacts a key range, dropping overwritten and deleted rows. Reads and writes continue meanwhile. */
   compact(from: Bytes, to: Bytes): Promise<void> {
     return this.#scheduler.occupy(this.#db.compactRange(from, to));
+  }
+
+  /** Replaces every table file that has keys from `from` on. */
+  rewriteFrom(from: Bytes): Promise<void> {
+    return this.#scheduler.occupy(this.#db.compactRange(from, { bottommostLevelCompaction: FORCE }));
   }
 
   /** Runs one read less at a time until `work`, which uses the same thread pool, has ended. */

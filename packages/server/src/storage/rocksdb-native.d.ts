@@ -13,6 +13,8 @@ declare module "rocksdb-native" {
     approximateSize(from: Uint8Array, to: Uint8Array): Promise<number>;
     /** Compacts a key range, or the whole database unless both ends are given. */
     compactRange(from?: Uint8Array, to?: Uint8Array): Promise<void>;
+    /** Compacts from a key to the end of the database. */
+    compactRange(from: Uint8Array, options: { readonly bottommostLevelCompaction: number }): Promise<void>;
     /** The write-ahead log of the current write buffer. */
     currentWalFile(): Promise<{ readonly size: number }>;
     /** Runs on the calling thread, although it returns a promise. */

@@ -33,8 +33,8 @@ export const RULES = {
 
 export type Rule = keyof typeof RULES;
 
-const SEGMENT = /\/journal-[\da-f]+\.log$/;
-const SPARE = /\/spare-[\da-f]+\.log$/;
+const SEGMENT = /\/journal-[\da-f]+\.seg$/;
+const SPARE = /\/spare-[\da-f]+\.seg$/;
 /** RocksDB's logs, lock and settings, whose loss does no harm. */
 const DISPENSABLE = /\/engine(\.new|\.old)?\/(\d+\.log|LOG.*|LOCK|OPTIONS.*|IDENTITY|SESSION_ID)$/;
 

@@ -31,7 +31,7 @@ function frame(type: number, body: string): string {
 
 function betweenMembers(request: number, reply: number): string[] {
   const [asked, answered] = [frame(request, "id-1deadline\u0001 tag-1;"), frame(reply, "id-1\0")];
-  return [`receive s ${asked}`, "write journal-1.log tag-1;", "sync journal-1.log", `send s ${answered}`];
+  return [`receive s ${asked}`, "write journal-1.seg tag-1;", "sync journal-1.seg", `send s ${answered}`];
 }
 
 const position = { directory: 1, commit: 7, segment: 1, offset: 500 };
@@ -56,8 +56,8 @@ const release = latin1(encode(readJournal.request, { ...request, worker: WHOLE, 
 const RIGHT: Readonly<Record<Rule, readonly string[]>> = {
   client: [
     "receive s *3\r\n$3\r\nSET tag-1;",
-    "write journal-1.log tag-1;",
-    "sync journal-1.log",
+    "write journal-1.seg tag-1;",
+    "sync journal-1.seg",
     "send s +OK",
   ],
   replicate: betweenMembers(messages.encodeReplicate.type, messages.encodeReplicated.type),
@@ -66,31 +66,31 @@ const RIGHT: Readonly<Record<Rule, readonly string[]>> = {
   output: ["mkdir d", "sync .", "link secret d/a", "sync d", "send s ready"],
   exit: ["create a", "write a text", "sync a", "sync .", "exit ."],
   segmentUse: [
-    "create journal-1.log",
-    "write journal-1.log kvorumjl",
-    "sync journal-1.log",
+    "create journal-1.seg",
+    "write journal-1.seg kvorumjl",
+    "sync journal-1.seg",
     "sync .",
-    "write journal-1.log round",
+    "write journal-1.seg round",
   ],
   segmentStart: [
     "rename identity.tmp identity",
     "sync .",
-    "write journal-1.log round",
-    "sync journal-1.log",
-    "write journal-2.log kvorumjl",
+    "write journal-1.seg round",
+    "sync journal-1.seg",
+    "write journal-2.seg kvorumjl",
   ],
-  spare: ["sync .", "write spare-1.log kvorumjl"],
+  spare: ["sync .", "write spare-1.seg kvorumjl"],
   flush: [
-    "write journal-1.log tag-1;",
+    "write journal-1.seg tag-1;",
     "create engine/1.sst",
     "write engine/1.sst tag-1;",
     "sync engine/1.sst",
     "sync engine",
     "write engine/MANIFEST-1 edit",
     "sync engine/MANIFEST-1",
-    "rename journal-1.log spare-1.log",
+    "rename journal-1.seg spare-1.seg",
   ],
-  segmentOrder: ["remove journal-1.log", "sync .", "remove journal-2.log"],
+  segmentOrder: ["remove journal-1.seg", "sync .", "remove journal-2.seg"],
   rebuild: [
     "rename copy-marker.tmp copy-marker",
     "sync .",
@@ -164,14 +164,14 @@ test("a sync does not cover a write that had not returned when it began", () => 
 });
 
 test("a reply needs the write of its own request, and an error needs none", () => {
-  const earlier = ["write journal-1.log tag-1;", "sync journal-1.log"];
+  const earlier = ["write journal-1.seg tag-1;", "sync journal-1.seg"];
   expect(isBroken("client", callsOf(["receive s *3\r\n$3\r\nSET tag-1;", "send s +OK"]))).toBe(true);
   expect(isBroken("client", callsOf([...earlier, ...RIGHT.client.toSpliced(2, 1)]))).toBe(true);
   expect(isBroken("client", callsOf(["receive s *3\r\n$3\r\nSET tag-1;", "send s -TIMEOUT"]))).toBe(false);
 });
 
 test("a flush counts only for the writes that it holds", () => {
-  expect(isBroken("flush", callsOf(["write journal-1.log tag-2;", ...RIGHT.flush]))).toBe(true);
+  expect(isBroken("flush", callsOf(["write journal-1.seg tag-2;", ...RIGHT.flush]))).toBe(true);
 });
 
 test("what a killed process has not synced is still not durable in the next", () => {
@@ -180,7 +180,7 @@ test("what a killed process has not synced is still not durable in the next", ()
 
 test("the lines of interrupted calls are joined, and failed calls are left out", () => {
   const trace = String.raw`
-7 fdatasync(20</d/journal-1.log> <unfinished ...>
+7 fdatasync(20</d/journal-1.seg> <unfinished ...>
 8 writev(21<socket:[5]>, [{iov_base="a\"\r\n", iov_len=4}, {iov_base="\x00\xff", iov_len=2}], 2) = 6
 7 <... fdatasync resumed>)          = 0 (DELAYED)
 8 mkdir("/d", 0700)                 = -1 EEXIST (File exists)
@@ -189,7 +189,7 @@ test("the lines of interrupted calls are joined, and failed calls are left out",
 7 fsync(19</d> <unfinished ...>
 7 +++ killed by SIGKILL +++`;
   expect(parseTrace(trace)).toEqual([
-    { kind: "sync", thread: 7, path: "/d/journal-1.log", data: "", began: 1, ended: 3 },
+    { kind: "sync", thread: 7, path: "/d/journal-1.seg", data: "", began: 1, ended: 3 },
     { kind: "send", thread: 8, path: "socket:[5]", data: 'a"\r\n\0\u00FF', began: 2, ended: 2 },
     { kind: "rename", thread: 8, path: "/d/a", data: "/d/b", began: 6, ended: 6 },
   ]);

@@ -113,13 +113,13 @@ describe("the on-disk format", () => {
   });
 
   it("of a segment's name does not change", () => {
-    expect(segmentName(0xbeef)).toBe("journal-000000000000beef.log");
-    expect(segmentNumber("journal-000000000000beef.log")).toBe(0xbeef);
+    expect(segmentName(0xbeef)).toBe("journal-000000000000beef.seg");
+    expect(segmentNumber("journal-000000000000beef.seg")).toBe(0xbeef);
     for (const other of [
-      "journal-beef.log",
-      "journal-000000000000BEEF.log",
+      "journal-beef.seg",
+      "journal-000000000000BEEF.seg",
       "identity",
-      "journal-ffffffffffffffff.log",
+      "journal-ffffffffffffffff.seg",
     ]) {
       expect(segmentNumber(other)).toBe(-1);
     }

@@ -65,8 +65,12 @@ export class DiskTasks {
     yield* call(`writing ${draft}`, (handler) => files.write(file, bytes, bytes.length, handler, 0));
     yield* call(`fsync of ${draft}`, (handler) => files.datasync(file, handler, 0));
     yield* call(`closing ${draft}`, (handler) => files.close(file, handler, 0));
-    yield* call(`renaming ${draft} to ${name}`, (handler) => files.rename(draft, name, handler, 0));
+    yield* this.rename(draft, name);
     yield* this.syncDirectory();
+  }
+
+  *rename(from: string, to: string): Task {
+    yield* call(`renaming ${from} to ${to}`, (handler) => this.#files.rename(from, to, handler, 0));
   }
 
   *syncDirectory(): Task {

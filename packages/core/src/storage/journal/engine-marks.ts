@@ -1,5 +1,5 @@
 /**
- * Two marker rows in the engine record which commit groups it contains. Each holds a member ID and a commit
+ * Three marker rows in the engine record which commit groups it contains. Each holds a member ID and a commit
  * group's sequence.
  *
  * - *applied*: the last commit group applied. This mark is written with each batch, and the engine persists
@@ -9,6 +9,8 @@
  *   before each flush, and the journal records the same commit group (the *checkpoint*) after the flush. An
  *   engine whose mark is behind the checkpoint has lost commit groups that the journal no longer has: it was
  *   restored from a copy, or its files were truncated.
+ * - *closed*: the last commit group before a clean stop. This mark is written right before the final flush,
+ *   and removed at the next start. While it exists, the engine needs nothing from the journal.
  */
 import { ByteReader } from "../../base/byte-reader.ts";
 import { ByteWriter } from "../../base/byte-writer.ts";
@@ -25,6 +27,10 @@ export function flushedKey(): Bytes {
 
 export function appliedKey(): Bytes {
   return new Uint8Array([MARK_SPACE, 1]);
+}
+
+export function closedKey(): Bytes {
+  return new Uint8Array([MARK_SPACE, 2]);
 }
 
 export function isMarkKey(key: Bytes): boolean {

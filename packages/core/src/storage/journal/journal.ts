@@ -34,7 +34,13 @@ import {
   announcedLength,
   readCommitGroupHeader,
 } from "./commit-group-codec.ts";
-import { type Segment, SegmentLog, type SegmentLogHandler, type SegmentOwner } from "./segment-log.ts";
+import {
+  type NeededFile,
+  type Segment,
+  SegmentLog,
+  type SegmentLogHandler,
+  type SegmentOwner,
+} from "./segment-log.ts";
 import { SEGMENT_HEADER_BYTES, segmentName } from "./segment-header.ts";
 
 export interface JournalListener {
@@ -146,6 +152,10 @@ export class Journal implements SegmentLogHandler, JournalTail {
 
   get segments(): number {
     return this.#log.segments;
+  }
+
+  get neededFiles(): NeededFile[] {
+    return this.#log.neededFiles;
   }
 
   get commitGroups(): number {

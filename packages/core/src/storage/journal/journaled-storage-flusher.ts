@@ -6,7 +6,7 @@
 import type { Engine, EngineError, EngineHandler } from "../../ports/engine.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { StorageHandler } from "../../ports/storage.ts";
-import { flushedKey, encodeMark } from "./engine-marks.ts";
+import { closedKey, flushedKey, encodeMark } from "./engine-marks.ts";
 
 export interface FlushHost {
   readonly hasFailed: boolean;
@@ -89,7 +89,8 @@ export class Flusher implements EngineHandler {
     const isLast = this.#isClosing && this.#requests.every(({ sequence }) => sequence !== NOT_BEGUN);
     const isCheckpointed = isLast && endedSequence > this.#flushedThrough;
     const mark = encodeMark(this.#member, endedSequence + (isCheckpointed ? 1 : 0));
-    this.#engine.write([flushedKey()], [mark], this, MARK);
+    if (isLast) this.#engine.write([flushedKey(), closedKey()], [mark, mark], this, MARK);
+    else this.#engine.write([flushedKey()], [mark], this, MARK);
   }
 
   onEngine(tag: number, error: EngineError | null): void {

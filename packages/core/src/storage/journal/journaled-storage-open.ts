@@ -55,6 +55,10 @@ export function openJournaledStorage(options: StorageOpenOptions, handler: Stora
     if (outcome instanceof RefusalError) return handler.onStorageRefused(outcome.refusal);
     assert(!(outcome instanceof TaskError), "a recovery fails only with a refusal");
     const { identity: owner, start, report, isEmpty } = outcome;
+    if (report.isReplaced) {
+      const text = `the journal in ${directoryPath} was missing or corrupt, and has been replaced; no data is lost, because the storage engine had stored all of it when the member stopped; find out what changed the directory`;
+      events.event("warn", "journal-replaced", text, {});
+    }
     const storage: JournaledStorage = new JournaledStorage(
       { files, engine, events, owner, start, isEmpty, limits, awaitsReaders },
       {

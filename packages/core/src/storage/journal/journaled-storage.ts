@@ -29,6 +29,7 @@ import { KeyFilter } from "./key-filter.ts";
 import type { CommitGroup } from "./commit-group.ts";
 import type { CommitGroupContents } from "./commit-group-codec.ts";
 import { IDENTITY_FILE, type StorageIdentity, encodeIdentity } from "./identity.ts";
+import type { NeededFile } from "./segment-log.ts";
 import { DiskTasks } from "./disk-tasks.ts";
 
 export interface JournaledStorageDeps {
@@ -246,6 +247,11 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
 
   get tail(): JournalTail {
     return this.#journal;
+  }
+
+  /** The journal's files that a replay would read, for the host to watch. */
+  get neededFiles(): NeededFile[] {
+    return this.#journal.neededFiles;
   }
 
   get syncedCommit(): number {

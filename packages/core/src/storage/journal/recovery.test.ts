@@ -1,8 +1,13 @@
 import { assert, describe, expect, it, onTestFinished } from "vitest";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
-import { EMPTY_DISK, StorageProcess, NOOP_HANDLER } from "../../fixtures/storage/journal-crash.fixture.ts";
+import {
+  type DiskImage,
+  EMPTY_DISK,
+  StorageProcess,
+  NOOP_HANDLER,
+} from "../../fixtures/storage/journal-crash.fixture.ts";
 import { isMarkKey } from "./engine-marks.ts";
-import { spareName } from "./segment-header.ts";
+import { segmentNumber, spareName } from "./segment-header.ts";
 import { KEEP_EVERYTHING } from "../memory/memory-files.ts";
 
 const OPTIONS = { segmentBytesMax: 1 << 26, groupBytesMax: 1 << 22 };
@@ -163,4 +168,84 @@ it("syncs the name of a spare segment before reusing it, because the last proces
     return null;
   }).settle();
   expect(calls.slice(0, 2)).toEqual(["syncDirectory", "open"]);
+});
+
+it("begins a new file if a spare segment has been deleted", () => {
+  const image = new Session().image();
+  const files = new Map([...image.files, [spareName(99), new Uint8Array(100)]]);
+  const started = new StorageProcess({ ...image, files }, OPTIONS, ({ operation, name }) =>
+    operation === "open" && name === spareName(99) ? { code: "ENOENT", text: "no such file" } : null,
+  );
+  expect(started.open().refusal).toBeNull();
+});
+
+/** Interrupts a start at each step and in each way. The next start must find the value `x` of `a`. */
+function expectWholeAfterAnyCrash(image: DiskImage): void {
+  const first = new StorageProcess(image, OPTIONS);
+  do {
+    for (const [, left] of first.crashes()) {
+      const next = new Session(left);
+      expect([next.rows, next.report?.hasLostCommits]).toEqual([{ a: "x" }, false]);
+      expect([...next.image().files.keys()].filter((name) => name.endsWith(".log"))).toEqual([]);
+    }
+  } while (first.work.step());
+}
+
+/** The disk after a third run, which leaves spare segments too. */
+function written(isClosed: boolean): DiskImage {
+  const session = new Session(new Session(new Session().image()).image());
+  session.append("a", "x");
+  if (isClosed) session.opened().close(NOOP_HANDLER, 0);
+  session.work.drain();
+  return session.image();
+}
+
+describe("a journal with the file names of an older release", () => {
+  const renamed = ({ files }: DiskImage) =>
+    new Map([...files].map(([name, bytes]) => [name.replace(".seg", ".log"), bytes]));
+
+  it.each([false, true])("is renamed, even if the first start is interrupted (closed: %s)", (isClosed) => {
+    const image = written(isClosed);
+    expectWholeAfterAnyCrash({ ...image, files: renamed(image) });
+  });
+
+  it("is refused if it was copied over a renamed one", () => {
+    const image = written(true);
+    const files = new Map([...image.files, ...renamed(image)]);
+    expect(new StorageProcess({ ...image, files }, OPTIONS).open().refusal?.text).toContain("contains both");
+  });
+});
+
+describe.each([
+  ["deleted", () => null],
+  ["emptied", () => new Uint8Array(0)],
+  ["overwritten", () => new Uint8Array(500).fill(7)],
+])("a journal that was %s", (_, damage) => {
+  const damaged = (image: DiskImage): DiskImage => {
+    const files = [...image.files].flatMap(([name, bytes]) => {
+      const left = segmentNumber(name) < 0 ? bytes : damage();
+      return left === null ? [] : [[name, left] as const];
+    });
+    return { ...image, files: new Map(files) };
+  };
+  const refusalOf = (image: DiskImage) => new StorageProcess(image, OPTIONS).open().refusal?.code;
+
+  it("after a clean stop is replaced, even if that is interrupted", () => {
+    expectWholeAfterAnyCrash(damaged(written(true)));
+  });
+
+  it("after a crash is refused, although the run before it had a clean stop", () => {
+    const session = new Session(written(true));
+    session.append("a", "y");
+    expect(refusalOf(damaged(session.image()))).toMatch(/^JOURNAL_/);
+  });
+});
+
+it("does not take the clean stop of a restored engine as a reason to replace a later journal", () => {
+  const closed = written(true);
+  const session = new Session(closed);
+  for (const value of ["y", "z"]) session.append("a", value);
+  const files = new Map(session.image().files);
+  for (const [name, bytes] of files) if (segmentNumber(name) >= 0) files.set(name, bytes.with(140, 0xee));
+  expect(new StorageProcess({ ...closed, files }, OPTIONS).open().refusal?.code).toBe("JOURNAL_CORRUPT");
 });

@@ -7,12 +7,13 @@
  * replayed. Records from the two are never merged, because merging with an older record could bring back a
  * value that the newer one has purged (design/storage.md#replay).
  *
- * Recovery refuses to start when synced data is missing, and accepts the loss of unsynced data.
+ * Recovery refuses to start when synced data is missing, and accepts the loss of unsynced data. After a clean
+ * stop the engine has all data, so a damaged journal is then replaced.
  */
 import type { Bytes } from "../../base/bytes.ts";
-import type { Task } from "../../base/task.ts";
+import { type Task, TaskError, attempt } from "../../base/task.ts";
 import { freshStartAdvice } from "./fresh-start.ts";
-import { appliedKey, flushedKey, encodeMark, readMark } from "./engine-marks.ts";
+import { appliedKey, closedKey, flushedKey, encodeMark, readMark } from "./engine-marks.ts";
 import { checkIdentity, raiseFormat, type StorageIdentity } from "./identity.ts";
 import type { JournalStart } from "./journal.ts";
 import type { DiskTasks } from "./disk-tasks.ts";
@@ -26,6 +27,8 @@ import {
   GROUP_HEADER_BYTES,
 } from "./commit-group-codec.ts";
 import {
+  currentName,
+  encodeSegmentHeader,
   readSegmentHeader,
   SEGMENT_HEADER_BYTES,
   type SegmentHeader,
@@ -59,6 +62,8 @@ export interface RecoveryReport {
    * else: after the next flush the loss can no longer be detected.
    */
   readonly hasLostCommits: boolean;
+  /** True if the journal was missing or corrupt after a clean stop, and was replaced by an empty one. */
+  readonly isReplaced: boolean;
 }
 
 export interface Recovered {
@@ -88,12 +93,43 @@ interface CheckedSegment {
 }
 
 export function* recover(disk: DiskTasks, options: RecoveryOptions): Task<Recovered> {
+  const outcome = yield* attempt(replayJournal(disk, options, false));
+  if (!(outcome instanceof TaskError)) return outcome;
+  const isDamaged = outcome.code === "JOURNAL_MISSING" || outcome.code === "JOURNAL_CORRUPT";
+  if (!isDamaged || !(yield* replaceIfClosed(disk, options))) throw outcome;
+  return yield* replayJournal(disk, options, true);
+}
+
+/**
+ * Adds an empty segment that declares all earlier ones flushed, if the engine's *closed* mark proves that.
+ * Returns false if it does not.
+ */
+function* replaceIfClosed(disk: DiskTasks, options: RecoveryOptions): Task<boolean> {
+  const { cluster, member } = options.identity;
+  const [mark = null] = yield* disk.engineGet([closedKey()]);
+  const closedThrough = readMark(mark, member);
+  const names = yield* disk.list();
+  const found = yield* findSegments(disk, names, options);
+  // A segment of a later run shows that the engine was restored from a copy, whose mark is out of date.
+  const isOutdated = found.some(({ header }) => header !== null && header.firstSequence > closedThrough);
+  if (closedThrough === 0 || isOutdated) return false;
+  // The number exceeds those of the spares too, because a released segment keeps its number as a spare.
+  const number = Math.max(0, found.at(-1)?.number ?? 0, ...names.map(spareNumber)) + 1;
+  const sequences = {
+    firstSequence: closedThrough + 1,
+    flushedThrough: closedThrough,
+    previousSequence: closedThrough,
+  };
+  yield* disk.replaceFile(
+    segmentName(number),
+    encodeSegmentHeader({ cluster, member, number, ...sequences }),
+  );
+  return true;
+}
+
+function* replayJournal(disk: DiskTasks, options: RecoveryOptions, isReplaced: boolean): Task<Recovered> {
   const names = yield* disk.list();
   const owner = yield* checkIdentity(disk, names, options.identity, options.directoryPath);
-  const spares = names.map(spareNumber).filter((number) => number >= 0);
-  // The previous process may have died after renaming a segment to a spare, before syncing the directory.
-  // Sync now: otherwise a power cut could bring an overwritten spare back under its old segment name.
-  if (spares.length > 0) yield* disk.syncDirectory();
   const found = yield* findSegments(disk, names, options);
   const needed = yield* chooseNeeded(disk, found, options.directoryPath);
   const checked = yield* checkSegments(disk, needed, options.directoryPath);
@@ -105,7 +141,9 @@ export function* recover(disk: DiskTasks, options: RecoveryOptions): Task<Recove
   const last = checked.at(-1);
   const { member } = options.identity;
   const lastWritten = last?.scan.lastSequence ?? 0;
-  const [flushedMark = null, appliedMark = null] = yield* disk.engineGet([flushedKey(), appliedKey()]);
+  const marks = yield* disk.engineGet([flushedKey(), appliedKey(), closedKey()]);
+  const [flushedMark = null, appliedMark = null, closedMark = null] = marks;
+  if (closedMark !== null) yield* disk.engineWrite([closedKey()], [null]);
   const markedThrough = readMark(flushedMark, member);
   const appliedThrough = readMark(appliedMark, member);
   const hasMore = appliedThrough > lastWritten;
@@ -129,6 +167,7 @@ export function* recover(disk: DiskTasks, options: RecoveryOptions): Task<Recove
   if (last !== undefined && !hasLostCommits && markedThrough < lastSequence)
     yield* disk.engineWrite([flushedKey()], [mark]);
   yield* disk.engineFlush();
+  const spares = yield* settleNames(disk, names);
   const cutBytes = last?.scan.cutBytes ?? 0;
   const lastHeld = last?.scan.commitGroups === 0 ? last.segment.header.previousSequence : lastWritten;
   return {
@@ -139,10 +178,21 @@ export function* recover(disk: DiskTasks, options: RecoveryOptions): Task<Recove
       spares,
       segmentNumber: found.at(-1)?.number ?? 0,
     },
-    report: { segments: checked.length, ...replayed, cutBytes, hasLostCommits },
+    report: { segments: checked.length, ...replayed, cutBytes, hasLostCommits, isReplaced },
     isEmpty: needed.length === 0,
     identity,
   };
+}
+
+/** Renames the files of an older format, and makes all names durable. Returns the numbers of the spares. */
+function* settleNames(disk: DiskTasks, names: readonly string[]): Task<number[]> {
+  const outdated = names.filter((name) => name !== currentName(name));
+  for (const name of outdated) yield* disk.rename(name, currentName(name));
+  const spares = new Set(names.map(spareNumber).filter((number) => number >= 0));
+  // The previous process may have died after renaming a segment to a spare, before syncing the directory.
+  // Sync now: otherwise a power cut could bring an overwritten spare back under its old segment name.
+  if (spares.size > 0 || outdated.length > 0) yield* disk.syncDirectory();
+  return [...spares];
 }
 
 /** Describes the found segments. The engine now has their contents, so only journal readers need them. */
@@ -164,10 +214,16 @@ function* findSegments(
   names: readonly string[],
   { identity, directoryPath }: RecoveryOptions,
 ): Task<FoundSegment[]> {
-  const numbers = names.map(segmentNumber).filter((number) => number >= 0);
+  const segments = names.filter((name) => segmentNumber(name) >= 0);
   const found: FoundSegment[] = [];
-  for (const number of numbers.sort((a, b) => a - b)) {
-    const name = segmentName(number);
+  for (const name of segments.sort((a, b) => segmentNumber(a) - segmentNumber(b))) {
+    const number = segmentNumber(name);
+    if (found.at(-1)?.number === number) {
+      throw new RefusalError(
+        "JOURNAL_CORRUPT",
+        `${directoryPath} contains both ${found.at(-1)?.name} and ${name}, so one directory was copied over another; restore the copy into an empty directory instead`,
+      );
+    }
     const { bytes, size } = yield* disk.readFile(name, SEGMENT_HEADER_BYTES);
     const reading = readSegmentHeader(bytes);
     if (reading.kind === "newer") {
@@ -224,7 +280,7 @@ function* chooseNeeded(
   if (needed.length === 0 && (yield* disk.engineHasAnyRow())) {
     throw new RefusalError(
       "JOURNAL_MISSING",
-      `${directoryPath} contains data but no journal, so acknowledged writes may be missing; restore the journal-*.log files, or ${freshStartAdvice(directoryPath)}`,
+      `${directoryPath} contains data but no journal, so acknowledged writes may be missing; restore the journal-* files, or ${freshStartAdvice(directoryPath)}`,
     );
   }
   return needed;

@@ -22,7 +22,8 @@ const MAGIC = latin1Encode("kvorumjl");
 const FORMAT = 2;
 const CRC_AT = 124;
 const SPARE = "spare-";
-const NAME = /^journal-([0-9a-f]{16})\.log$/;
+/** Directories before format 20 use the suffix `.log`, by which cleanup jobs find files to delete. */
+const NAME = /^journal-([0-9a-f]{16})\.(?:seg|log)$/;
 
 /** Parses the number from a spare segment's file name; -1 for any other name. */
 export function spareNumber(name: string): number {
@@ -49,12 +50,18 @@ export type SegmentHeaderReading =
   | { readonly kind: "invalid" };
 
 export function segmentName(number: number): string {
-  return `journal-${number.toString(16).padStart(16, "0")}.log`;
+  return `journal-${number.toString(16).padStart(16, "0")}.seg`;
 }
 
 /** The file name of an obsolete segment that is kept for a new segment to overwrite. */
 export function spareName(number: number): string {
   return segmentName(number).replace("journal-", SPARE);
+}
+
+/** The name that a segment or spare has in the current format. Any other name is returned unchanged. */
+export function currentName(name: string): string {
+  if (segmentNumber(name) >= 0) return segmentName(segmentNumber(name));
+  return spareNumber(name) >= 0 ? spareName(spareNumber(name)) : name;
 }
 
 /** Parses the number from a segment's file name; -1 for any other name. */

@@ -48,6 +48,15 @@ export interface Segment extends Pick<SegmentHeader, "number" | "previousSequenc
   readonly seed: number;
 }
 
+/** A segment that a replay would read. */
+export interface NeededFile {
+  readonly name: string;
+  /** The least size that the file must have. */
+  readonly bytes: number;
+  /** Whether the first bytes of a file are the header of this segment. */
+  readonly isHeader: (start: Bytes) => boolean;
+}
+
 const SEAL_SYNC = 1;
 const SEAL_CLOSE = 2;
 const CREATE = 3;
@@ -103,6 +112,10 @@ export class SegmentLog implements FileHandler {
   /** The initial state of the active segment, before its first commit group. */
   #begun: Segment | null = null;
   #starting = { previousSequence: 0, firstSequence: 0 };
+  /** The flushed-through mark in the active segment's header. A replay reads the segments after it. */
+  #replayedAfter = 0;
+  /** The bytes of the active segment whose write has completed; 0 until the segment has its name. */
+  #writtenBytes = 0;
   /** See `JournalTail.keep`. */
   #kept = { commit: Infinity, bytesMax: 0 };
   #hasUnsynced = false;
@@ -144,6 +157,20 @@ export class SegmentLog implements FileHandler {
     return this.#sealed.length + (this.#file === NO_FILE ? 0 : 1);
   }
 
+  /** The files that a replay would read if the process died now. */
+  get neededFiles(): NeededFile[] {
+    const sealed = this.#sealed
+      .slice(this.#isRemoving ? 1 : 0)
+      .filter(({ lastSequence }) => lastSequence > this.#replayedAfter);
+    const active =
+      this.#begun === null || this.#writtenBytes === 0 ? [] : [{ ...this.#begun, bytes: this.#writtenBytes }];
+    return [...sealed, ...active].map(({ number, bytes, seed }) => ({
+      name: segmentName(number),
+      bytes,
+      isHeader: (start) => segmentSeed(start) === seed,
+    }));
+  }
+
   /** Whether `groupBytes` more would exceed `segmentBytesMax`. An empty segment takes a group of any size. */
   isFull(groupBytes: number, segmentBytesMax: number): boolean {
     return this.#bytes > SEGMENT_HEADER_BYTES && this.#bytes + groupBytes > segmentBytesMax;
@@ -152,6 +179,7 @@ export class SegmentLog implements FileHandler {
   /** Ends the current segment, if there is one, and begins the next; `onSegmentReady` follows. */
   begin(firstSequence: number, flushedThrough: number, previousSequence = firstSequence - 1): void {
     this.#starting = { previousSequence, firstSequence };
+    this.#replayedAfter = flushedThrough;
     this.#header = encodeSegmentHeader({
       ...this.#owner,
       number: this.#number + 1,
@@ -210,6 +238,8 @@ export class SegmentLog implements FileHandler {
 
   onFile(tag: number, error: FileError | null, result: number): void {
     if (this.#hasFailed) return;
+    // A spare holds no data, so it does not matter if something has deleted it.
+    if (tag === CREATE && this.#reused >= 0 && error?.code === "ENOENT") return this.#openFile();
     const isGone = (tag === REMOVE || tag === SPARE) && error?.code === "ENOENT";
     if (error !== null && !isGone) return this.#fail(tag, error);
     switch (tag) {
@@ -229,8 +259,10 @@ export class SegmentLog implements FileHandler {
         this.#reused = -1;
         return this.#name();
       case CREATED_SYNC:
+        this.#writtenBytes = this.#bytes;
         return this.#handler.onSegmentReady();
       case WRITE:
+        this.#writtenBytes = this.#bytes;
         return this.#handler.onBytesWritten();
       case SYNC:
         this.#hasUnsynced = false;
@@ -264,6 +296,7 @@ export class SegmentLog implements FileHandler {
 
   #create(): void {
     this.#number++;
+    this.#writtenBytes = 0;
     this.#bytes = SEGMENT_HEADER_BYTES;
     this.#begun = {
       ...this.#starting,
@@ -272,6 +305,10 @@ export class SegmentLog implements FileHandler {
       bytes: this.#bytes,
       seed: this.seed,
     };
+    this.#openFile();
+  }
+
+  #openFile(): void {
     this.#reused = this.#spares.shift() ?? -1;
     if (this.#reused < 0) this.#files.open(segmentName(this.#number), "create", this, CREATE);
     else this.#files.open(spareName(this.#reused), "overwrite", this, CREATE);
