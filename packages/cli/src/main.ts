@@ -1,16 +1,14 @@
 /** Entry point of the CLI, called by `bin/kvorum.js`. */
-import { getDefaultAutoSelectFamilyAttemptTimeout, setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
-import { ADDRESS_ATTEMPT_MS } from "@kvorum/core/terms";
+import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
+import { addressAttemptMs } from "@kvorum/client/name-lookup";
 import { EXIT, errorMessageOf } from "./shell/failure.ts";
 import { run } from "./program.ts";
 import { processTerminal } from "./shell/terminal.ts";
 
 /** Runs a command line and sets the process's exit code. `argv` excludes `node` and the script. */
 export async function main(argv: readonly string[]): Promise<void> {
-  // The default applies to all connections of the process. A higher one from NODE_OPTIONS is kept.
-  setDefaultAutoSelectFamilyAttemptTimeout(
-    Math.max(ADDRESS_ATTEMPT_MS, getDefaultAutoSelectFamilyAttemptTimeout()),
-  );
+  // Connections to S3 and to Redis do not use `NameLookup`, and get the limit from Node's default.
+  setDefaultAutoSelectFamilyAttemptTimeout(addressAttemptMs());
   const terminal = processTerminal();
   try {
     process.exitCode = await run(argv, terminal);

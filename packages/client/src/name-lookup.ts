@@ -5,7 +5,7 @@
  */
 import type { LookupAddress } from "node:dns";
 import { lookup } from "node:dns/promises";
-import type { LookupFunction } from "node:net";
+import { getDefaultAutoSelectFamilyAttemptTimeout, type LookupFunction } from "node:net";
 
 type Addresses = readonly LookupAddress[];
 
@@ -13,6 +13,20 @@ type Addresses = readonly LookupAddress[];
 export const FRESH_WAIT_MS = 100;
 /** A lookup that takes longer than this is reported. */
 export const SLOW_LOOKUP_MS = 1_000;
+
+/**
+ * How long a connection waits for one address of a host name before it tries the next. Node's default of
+ * 250 ms abandons the only working address of a distant host. A higher limit from `NODE_OPTIONS` is kept.
+ */
+export function addressAttemptMs(): number {
+  return Math.max(1_000, getDefaultAutoSelectFamilyAttemptTimeout());
+}
+
+/** The options of `net.connect` and `tls.connect` that decide how a host name is reached. */
+export interface NameOptions {
+  readonly lookup: LookupFunction;
+  readonly autoSelectFamilyAttemptTimeout: number;
+}
 
 export class NameLookup {
   readonly #onTrouble: (name: string, problem: string) => void;
@@ -46,8 +60,12 @@ export class NameLookup {
     return answer;
   }
 
-  /** `resolve`, adapted to the `lookup` option of `net.connect`. */
-  readonly lookup: LookupFunction = (name, { all }, callback) => {
+  /** The lookup is available only together with the limit, so that no connection can lack the limit. */
+  get connectOptions(): NameOptions {
+    return { lookup: this.#lookup, autoSelectFamilyAttemptTimeout: addressAttemptMs() };
+  }
+
+  readonly #lookup: LookupFunction = (name, { all }, callback) => {
     this.resolve(name).then(
       (addresses) => {
         const [first] = addresses;

@@ -1,11 +1,8 @@
 /** The ioredis connection beneath this client and the `kvorum` command. Not a public interface. */
-import { type Socket, connect, getDefaultAutoSelectFamilyAttemptTimeout, isIP } from "node:net";
+import { type Socket, connect, isIP } from "node:net";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
 import { AbstractConnector, Redis, type RedisOptions } from "ioredis";
 import { NameLookup } from "./name-lookup.ts";
-
-/** The wait for each address of a host name. Node's default of 250 ms is too short for distant members. */
-const ADDRESS_ATTEMPT_MS = 1_000;
 
 /** Remembers resolved addresses, so that a slow name server delays only the first connection. */
 export const names = new NameLookup();
@@ -44,8 +41,7 @@ function connectorTo(
   { host, port }: Address,
   tls: ConnectionOptions | undefined,
 ): new () => AbstractConnector {
-  const attemptMs = Math.max(ADDRESS_ATTEMPT_MS, getDefaultAutoSelectFamilyAttemptTimeout());
-  const options = { host, port, lookup: names.lookup, autoSelectFamilyAttemptTimeout: attemptMs };
+  const options = { host, port, ...names.connectOptions };
   // Node sends no server name (SNI) by default, but proxies route by it.
   const servername = isIP(host) === 0 ? host : "";
   return class extends AbstractConnector {

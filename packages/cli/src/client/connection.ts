@@ -2,7 +2,8 @@
 import { isIP } from "node:net";
 import { createSecureContext } from "node:tls";
 import type { SingleConnection } from "@kvorum/client/single-connection";
-import { ADDRESS_ATTEMPT_MS, OUTCOMES, errorCodeOf } from "@kvorum/core/terms";
+import { addressAttemptMs } from "@kvorum/client/name-lookup";
+import { OUTCOMES, errorCodeOf } from "@kvorum/core/terms";
 import { parseAddress } from "@kvorum/server";
 import { EXIT, Failure, errorMessageOf, type ExitCode, refusal } from "../shell/failure.ts";
 import { type Access, currentAccess, repairAccess } from "./access.ts";
@@ -94,7 +95,7 @@ export class Connection {
       // The resolver has its own timeouts. A slow name server must not make a member look unresponsive.
       if (isName) await names.resolve(address.host);
       // The first address of a name may be one that drops all packets.
-      await within(pingMs + (isName ? ADDRESS_ATTEMPT_MS : 0), redis.connect());
+      await within(pingMs + (isName ? addressAttemptMs() : 0), redis.connect());
       if (credentials !== null)
         await within(authTimeoutMs, redis.call("AUTH", credentials.user, credentials.password));
       await within(pingMs, redis.ping());

@@ -202,12 +202,6 @@ export function marginMsOf({ timeoutMsMax, maxClockDriftMs, recordAgeMsMax }: Li
   return timeoutMsMax + Math.min(maxClockDriftMs, Math.floor(recordAgeMsMax / 3));
 }
 
-/**
- * How long an outgoing connection waits for one address of a host name before it tries the next. Node's
- * default of 250 ms abandons the only working address of a host on another continent.
- */
-export const ADDRESS_ATTEMPT_MS = 1_000;
-
 /** Asserts the relations that the rest of the code relies on; call it wherever limits are put together. */
 export function checkLimits(limits: Limits): Limits {
   assert(limits.maxValueBytes <= VALUE_BYTES_CEILING, "maxValueBytes must be at most 8 MiB");

@@ -1,10 +1,10 @@
 /** Tests peer links that are authenticated by certificates, and the rejection of other connections. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { once } from "node:events";
-import { connect } from "node:net";
+import { connect, Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { eventually } from "@kvorum/testkit";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { TestClient } from "../fixtures/resp/resp-server.fixture.ts";
 import { TestAuthority } from "../fixtures/tls/certificates.fixture.ts";
 import { TEST_SECRET } from "../fixtures/transport/secret-proof.fixture.ts";
@@ -15,6 +15,22 @@ const NAMES = ["member-1", "member-2"];
 async function onlyTls(authority: TestAuthority, name: string) {
   return { certificates: await authority.of(name), secret: null };
 }
+
+test.each(["a secret", "certificates"])(
+  "a dial with %s gives each address of a name a second",
+  async (proof) => {
+    const dial = vi.spyOn(Socket.prototype, "connect");
+    onTestFinished(() => dial.mockRestore());
+    const authority = await TestAuthority.make(NAMES);
+    const optionsOf = async (name: string) =>
+      proof === "a secret" ? { secret: TEST_SECRET } : await onlyTls(authority, name);
+    await linkedPair(await optionsOf("member-1"), await optionsOf("member-2"));
+    // `net.connect` passes its arguments as a list, and `tls.connect` one by one.
+    const dialed = dial.mock.calls.map((call) => call.flat()[0]);
+    expect(dialed.length).toBeGreaterThan(0);
+    for (const options of dialed) expect(options).toMatchObject({ autoSelectFamilyAttemptTimeout: 1_000 });
+  },
+);
 
 test("members with certificates connect, and stay connected when their certificates change", async () => {
   const authority = await TestAuthority.make(NAMES);

@@ -3,10 +3,10 @@
  * unsent output. Core learns of a connection only after both ends have proven that they belong to the
  * cluster.
  */
-import { type Server, type Socket, connect, createServer, type LookupFunction } from "node:net";
+import { type Server, type Socket, connect, createServer } from "node:net";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import { getSystemErrorMap } from "node:util";
-import { NameLookup } from "@kvorum/client/name-lookup";
+import { NameLookup, type NameOptions } from "@kvorum/client/name-lookup";
 import {
   addressText,
   type Address,
@@ -238,7 +238,7 @@ export class TcpTransport implements Transport {
     const socket = dialTls({
       certificates,
       address,
-      lookup: this.#names.lookup,
+      names: this.#names.connectOptions,
       msMax: this.#limits.dialMsMax,
       onUp: (_socket, certificate) => {
         this.#dialing.delete(socket);
@@ -267,8 +267,12 @@ export class TcpTransport implements Transport {
       return true;
     };
     const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
-    const { lookup } = this.#names;
-    const socket = connect({ ...address, ...options, lookup, onread: { buffer, callback } });
+    const socket = connect({
+      ...address,
+      ...options,
+      ...this.#names.connectOptions,
+      onread: { buffer, callback },
+    });
     this.#dialing.set(socket, peer);
     let reason = "closed before the connection was established";
     const proof = new SecretProof(secret, "caller", (bytes) => socket.write(bytes));
@@ -404,7 +408,7 @@ export class TcpTransport implements Transport {
 interface TlsDialOptions {
   readonly certificates: Certificates;
   readonly address: Address;
-  readonly lookup: LookupFunction;
+  readonly names: NameOptions;
   readonly msMax: number;
   readonly onUp: (socket: TLSSocket, certificate: PeerCertificate) => void;
   /** Called once on failure. `isPlain` means that the peer reset the connection, as one without TLS does. */
@@ -426,7 +430,7 @@ function dialTls(options: TlsDialOptions): TLSSocket {
   let isUp = false;
   const socket = connectTls({
     ...address,
-    lookup: options.lookup,
+    ...options.names,
     secureContext: certificates.context,
     // Verify the member name in the certificate instead of the host name, because members can move between
     // machines (design/access.md#certificates).
