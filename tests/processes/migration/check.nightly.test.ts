@@ -266,15 +266,23 @@ test("a collection that passes the limit during the watch requires a setting", R
   expect(text).toMatch(/Requires configuration: - a hash is larger .* key c .*maxCollectionBytes: /);
 });
 
-test("standalone mode is advised if a client may switch to cluster mode", REDIS, async () => {
-  const port = await startRedis();
-  expect((await check(port, "INFO; MGET a b")).text).toContain("on every member: redisMode: standalone");
-  expect((await check(port, "MGET a b")).text).toMatch(/needs review: .* set redisMode: standalone/);
-  for (const lines of ["INFO memory; GET a", "SELECT 1; INFO; MGET a b"])
-    expect((await check(port, lines)).text).not.toContain("standalone");
-  const [master] = await startRedisCluster();
-  expect((await check(master, "INFO; MGET {b}1 {b}2")).text).not.toContain("standalone");
-});
+test(
+  "standalone mode is suggested, but not required, if a client may switch to cluster mode",
+  REDIS,
+  async () => {
+    const port = await startRedis();
+    // ioredis sends INFO on every connection, and works in cluster mode.
+    for (const lines of ["INFO; MGET a b", "INFO; GET a", "MGET a b"]) {
+      const { text } = await check(port, lines);
+      expect(text).toMatch(/needs review: .* set redisMode: standalone/);
+      expect(text).not.toMatch(/Requires configuration|on every member/);
+    }
+    for (const lines of ["INFO memory; GET a", "SELECT 1; INFO; MGET a b"])
+      expect((await check(port, lines)).text).not.toContain("standalone");
+    const [master] = await startRedisCluster();
+    expect((await check(master, "INFO; MGET {b}1 {b}2")).text).not.toContain("standalone");
+  },
+);
 
 test("the watch ends if Redis stays slow", REDIS, async () => {
   const port = await startRedis("--enable-debug-command", "yes");

@@ -51,7 +51,6 @@ export class CompatibilityReport {
       entry.examples.push(example);
     if (needs === "batch") this.#batches.add(database);
     else if (needs === "allowFlush") this.#switches.add("allowFlush: true");
-    else if (needs === "standalone") this.#switches.add("redisMode: standalone");
     else if (needs !== undefined) {
       // Leave room for the largest value to double.
       const bytes = Math.min(2 ** Math.ceil(Math.log2(2 * needs.bytes)), CEILINGS[needs.limit]);

@@ -28,8 +28,9 @@ const PROBE_EVERY_MS = 100;
 const SLOW_PROBES_MAX = 30;
 const NEAR_LIMIT =
   "Redis is close to its memory limit, and the output of MONITOR could exceed it; raise maxmemory, or check a test server";
-/** Commands that reveal whether a server is a cluster, and those that cluster clients limit to one slot. */
-const ASKS_FOR_MODE = /^(cluster .*|info (|all|cluster|default|everything|server))$/;
+/** Commands that reveal whether a server is a cluster. Many clients send `INFO` for other reasons. */
+const REVEALS_MODE = /^(cluster .*|info (|all|cluster|default|everything|server))$/;
+/** Commands that cluster clients limit to one slot. */
 const SPANS_SLOTS = /^(mget|mset|multi)$/;
 
 const SIGNS: readonly (readonly [inInfo: RegExp, level: CompatibilityFinding["level"], text: string])[] = [
@@ -60,10 +61,9 @@ export class ServerWatch {
   readonly #checker = new CompatibilityChecker();
   /** Commands that `MONITOR` has shown, named as in `INFO commandstats`. */
   readonly #seen = new Set<string>();
-  /** The clients that asked for the mode, the latest that used keys, and the latest that may span slots. */
+  /** The clients that asked for the mode, and the latest that then used keys, or that may span slots. */
   readonly #askedForMode = new Set<string>();
-  #detectingClient: string | null = null;
-  #multiKeyClient: string | null = null;
+  #clientAtRisk: string | null = null;
   #monitor: Monitor | null = null;
   #before = new Map<string, number>();
 
@@ -90,7 +90,7 @@ export class ServerWatch {
         isMissing(command.args) && !isMissing(command.args.slice(0, 1)) ? `${name}|${second}` : name,
       );
       if (database !== null && command.database !== database) return;
-      if (ASKS_FOR_MODE.test(`${name} ${second}`)) this.#askedForMode.add(command.client);
+      if (REVEALS_MODE.test(`${name} ${second}`)) this.#askedForMode.add(command.client);
       this.#sizes.observe(name, command);
       this.#add(name, command);
       onCommand();
@@ -139,10 +139,10 @@ export class ServerWatch {
         checker.script === undefined ? `client ${client}` : `script ${checker.script}`,
         database,
       );
-    if (database === 0 && SPANS_SLOTS.test(name)) this.#multiKeyClient = client;
+    if (database === 0 && SPANS_SLOTS.test(name)) this.#clientAtRisk = client;
     if (checker.commandsOnKeys === commandsOnKeys) return;
     report.databases.add(database);
-    if (database === 0 && this.#askedForMode.has(client)) this.#detectingClient = client;
+    if (database === 0 && this.#askedForMode.has(client)) this.#clientAtRisk = client;
   }
 
   /** Ends the watch if Redis gets close to its memory limit, or stays slow. */
@@ -160,18 +160,17 @@ export class ServerWatch {
     }
   }
 
-  /** Database 0 reports cluster mode. One sign is enough, because a client may have connected earlier. */
+  /**
+   * Database 0 reports cluster mode. One sign is enough, because a client may have connected earlier. Even
+   * both prove nothing: ioredis sends the same `INFO` as LangChain, and ignores the mode.
+   */
   #adviseMode(): void {
-    const client = this.#detectingClient ?? this.#multiKeyClient;
+    const client = this.#clientAtRisk;
     if (this.#node.isCluster || client === null) return;
     const risk =
       "kvorum reports cluster mode, in which libraries such as LangChain reject commands on several keys";
-    this.#report.add(
-      this.#detectingClient !== null && this.#multiKeyClient !== null
-        ? { level: "setting", text: `a client reads the server's mode, and ${risk}`, needs: "standalone" }
-        : { level: "warning", text: `${risk}; if your library detects the mode, set redisMode: standalone` },
-      `client ${client}`,
-    );
+    const text = `${risk}; if your library detects the mode, set redisMode: standalone`;
+    this.#report.add({ level: "warning", text }, `client ${client}`);
   }
 
   async #inspectChannels(info: string): Promise<void> {

@@ -33,11 +33,7 @@ export interface CompatibilityFinding {
   /** A `problem` needs an application change, a `setting` a configuration change, a `warning` a review. */
   readonly level: "problem" | "setting" | "warning";
   readonly text: string;
-  readonly needs?:
-    | "batch"
-    | "allowFlush"
-    | "standalone"
-    | { readonly limit: SizeLimit; readonly bytes: number };
+  readonly needs?: "batch" | "allowFlush" | { readonly limit: SizeLimit; readonly bytes: number };
 }
 
 export interface ObservedCommand {
