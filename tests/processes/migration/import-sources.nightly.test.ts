@@ -17,7 +17,13 @@ import {
 import { Cluster, type Redis } from "ioredis";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { read } from "../../conventions/sources.ts";
-import { atWork, send, startProgram, startRedisCluster } from "../../fixtures/redis-servers.fixture.ts";
+import {
+  atWork,
+  send,
+  startProgram,
+  startRedis,
+  startRedisCluster,
+} from "../../fixtures/redis-servers.fixture.ts";
 import { underLoad } from "../../fixtures/backups.fixture.ts";
 import { startCluster, clientAt, errorOutputOf } from "../../fixtures/local-cluster.fixture.ts";
 
@@ -228,4 +234,12 @@ describe.each([
       await redis.del("h");
       expect(await check()).toMatchObject({ code: 0 });
     });
+});
+
+test("a missing permission is reported with the documented permissions", needs("redis-server"), async () => {
+  const [site, port] = [await startSite(), await startRedis()];
+  await send(clientAt(port), `ACL SETUSER importer on >secret ${PERMISSIONS} -client|id`);
+  const ended = await site.begin(`import redis://importer:secret@127.0.0.1:${port}/0 --follow`).ended;
+  expect(errorOutputOf(ended, 4)).toContain("client|id");
+  expect(ended.err).toContain(`An import needs '${PERMISSIONS}'`);
 });

@@ -2,6 +2,7 @@
 import type { Duplex } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { SLOTS, type SlotRange, slotOf } from "@kvorum/core";
+import { errorCodeOf } from "@kvorum/core/terms";
 import * as z from "zod";
 import type { Words } from "../client/connection.ts";
 import { EXIT, Failure, usage, errorMessageOf, refusal } from "../shell/failure.ts";
@@ -44,6 +45,8 @@ export function parseRedisUrl(text: string, env: Terminal["env"]): RedisAddress 
 
 /** Errors of a Redis Cluster whose slots move, and of a server that is starting or failing over. */
 const TRANSIENT = /^(MOVED|ASK|TRYAGAIN|CLUSTERDOWN|LOADING|MASTERDOWN|BUSY) /;
+const GRANT =
+  "grant the Redis user the missing permission with ACL SETUSER. An import needs '~* &__redis__:invalidate +@read +@connection +info +subscribe +pubsub|numsub +cluster|slots +cluster|nodes', and a check needs '~* +@read +@connection +info +monitor +cluster|slots +pubsub|channels'";
 /** A scan begins with small pages, because the size of the keys is not known yet. */
 const SCAN_KEYS_FIRST = 4;
 const SCAN_KEYS_MAX = 1_000;
@@ -414,6 +417,7 @@ export class RedisNode {
     const text = errorMessageOf(error).replace(/, with args .*/s, "");
     const refused = refusal("REDIS", `Redis at ${this.title} returned an error: ${text}`);
     if (/^(NOAUTH|WRONGPASS)/.test(text)) return refused.withNext("set the Redis password in REDISCLI_AUTH");
+    if (errorCodeOf(text) === "NOPERM") return refused.withNext(GRANT);
     if (error instanceof ErrorReply && !TRANSIENT.test(text)) return refused;
     return unstable(`cannot read from Redis at ${this.title}: ${text}`);
   }
