@@ -114,6 +114,18 @@ test("the systemd unit uses only valid command-line options", () => {
   expect(unit).toMatch(/^RestrictAddressFamilies=.*AF_NETLINK/m);
 });
 
+test.each([
+  ["waits for the clock after a boot", 20, 2],
+  ["does not wait when a member restarts later", 300, 0],
+])("the systemd unit %s", (_, uptime, sleeps) => {
+  const [, script = ""] = /^ExecStartPre=-\/usr\/bin\/timeout 30 sh -c '(.+)'$/m.exec(unit) ?? [];
+  // The clock is synchronized after two sleeps.
+  const stubs = `slept=0; sleep() { slept=$((slept + 1)); }; cut() { echo ${uptime}; }
+    timedatectl() { [ $slept = 2 ] && echo NTPSynchronized=yes || echo NTPSynchronized=no; }`;
+  const { stdout } = spawnSync("sh", ["-c", `${stubs}; ${script.split("$$").join("$")}; echo $slept`]);
+  expect(String(stdout)).toBe(`${sleeps}\n`);
+});
+
 if (IS_NIGHTLY)
   test("the unit passes systemd's verification", needs("systemd"), () => {
     const verify = (text: string): string => {
