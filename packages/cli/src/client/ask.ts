@@ -11,9 +11,9 @@ const SLOW_PING_MS = 10_000;
 
 /** Timeout for `KV.ADMIN` commands. Longer than a member waits for its peers. */
 export const ADMIN_MS = 10_000;
-/** Timeout for the verbs that change the topology. The member's own is shorter, so it answers first. */
+/** Timeout for the verbs that change the cluster. The member's own is shorter, so it answers first. */
 const CHANGE_MS = 60_000;
-const CHANGE_VERB = /^(ABANDON|ADD|CANCEL|CREATE|DECIDE|DELETE|PAUSE|PLACE|REMOVE|RESUME|SET|SPLIT)-/;
+const CHANGE_VERB = /^(ABANDON|ADD|CANCEL|CREATE|DECIDE|DELETE|KEEP|PAUSE|PLACE|REMOVE|RESUME|SET|SPLIT)-/;
 
 export interface CommandRequest {
   readonly name: string;
@@ -24,6 +24,8 @@ export interface CommandRequest {
   readonly timeoutMs?: number;
   /** Whether the command is safe to send to the next member after one has received it and not replied. */
   readonly repeatable: boolean;
+  /** Whether a repeatable command changes the cluster, so that its outcome is unknown without a reply. */
+  readonly isChange?: boolean;
   /** Connections to use and to leave open, for a series of commands. */
   readonly failover?: Failover;
 }
@@ -48,8 +50,11 @@ export async function ask(servers: readonly string[], request: CommandRequest): 
   const answer = await failover
     .atFirst(servers, { timeoutsMs: [PING_MS, SLOW_PING_MS], onFailure }, send)
     .finally(() => failover === request.failover || failover.close());
-  if (answer === null) throw new Unreachable([...failures.values()]);
-  return answer;
+  if (answer !== null) return answer;
+  const lost = [...failures.values()].find((each) => each instanceof Unanswered && each.sent);
+  if (request.isChange === true && lost !== undefined)
+    throw unknownOutcome(lost, "check whether the change took effect, beginning with: kvorum status");
+  throw new Unreachable([...failures.values()]);
 }
 
 /** Thrown when no member answers. `cause` is the likely reason, so that a command can give advice. */
@@ -105,15 +110,17 @@ function likelyCause(failures: readonly (Unanswered | Failure)[]): keyof typeof 
 function retriableError(error: unknown, { repeatable }: CommandRequest): Unanswered | Failure {
   const isUnanswered = error instanceof Unanswered;
   if (!isUnanswered && !(error instanceof Failure && error.exitCode === EXIT.unreachable)) throw error;
-  if (isUnanswered && error.sent && !repeatable) {
-    throw new Failure(
-      EXIT.unknown,
-      "UNKNOWN",
-      `${errorMessageOf(error)}; the command may have been applied (outcome unknown)`,
+  if (isUnanswered && error.sent && !repeatable)
+    throw unknownOutcome(
+      error,
       "read the key to check the outcome; check cluster health with: kvorum status",
     );
-  }
   return error;
+}
+
+function unknownOutcome({ message }: Error, next: string): Failure {
+  const text = `${message}; the command may have been applied (outcome unknown)`;
+  return new Failure(EXIT.unknown, "UNKNOWN", text, next);
 }
 
 /** A reply to `KV.ADMIN`. `value` is validated against the schema; `json` is the reply as received. */
@@ -129,8 +136,16 @@ export async function askAdmin<V extends AdminVerb>(
   words: readonly string[] = [],
   options: Pick<CommandRequest, "namespace" | "timeoutMs" | "failover"> = {},
 ): Promise<AdminReply<V>> {
-  const timeoutMs = CHANGE_VERB.test(verb) ? CHANGE_MS : ADMIN_MS;
-  const request = { name: "KV.ADMIN", words: [verb, ...words], timeoutMs, repeatable: true, ...options };
+  const isChange = CHANGE_VERB.test(verb);
+  const timeoutMs = isChange ? CHANGE_MS : ADMIN_MS;
+  const request = {
+    name: "KV.ADMIN",
+    words: [verb, ...words],
+    timeoutMs,
+    repeatable: true,
+    isChange,
+    ...options,
+  };
   const { server, reply } = await ask(servers, request);
   if (!Buffer.isBuffer(reply)) throw refusal("REPLY", `${server} did not reply to ${verb} with JSON`);
   const json = parseJson(reply.toString("utf8"), `the reply from ${server}`);

@@ -56,3 +56,9 @@ test("a refusal says that nothing was changed only if no member can have accepte
     message: "the cluster may have been initialized (outcome unknown): m2 is not responding",
   });
 });
+
+test("the outcome is unknown if the members stop replying after INIT was sent, but not before", async () => {
+  await expect(init(0, [EMPTY, LOST])).rejects.toMatchObject({ exitCode: EXIT.unknown });
+  await expect(init(0, [EMPTY, ACCEPTED, LOST])).rejects.toMatchObject({ exitCode: EXIT.unknown });
+  await expect(init(0, [LOST])).rejects.toMatchObject({ exitCode: EXIT.unreachable });
+});
