@@ -1,5 +1,5 @@
-/** Bootstraps a new local cluster, and waits until its members are connected. */
-import { askAdmin, Unreachable } from "../client/ask.ts";
+/** Bootstraps a new local cluster, and waits until its members serve requests. */
+import { ask, askAdmin, Unreachable } from "../client/ask.ts";
 import { bootstrapCluster } from "../client/bootstrap.ts";
 
 const CONNECT_TIMEOUT_MS = 5000;
@@ -31,21 +31,31 @@ async function isBootstrapped(server: string, givenUp: () => boolean): Promise<b
   }
 }
 
-/** Resolves when all servers are connected to their peers, after `CONNECT_TIMEOUT_MS`, or on `givenUp`. */
-export async function untilConnected(servers: readonly string[], givenUp: () => boolean): Promise<void> {
-  const untilMs = performance.now() + CONNECT_TIMEOUT_MS;
-  while (performance.now() < untilMs && !givenUp()) {
-    const connected = await Promise.all(servers.map(isConnected));
-    if (connected.every((each) => each)) return;
+/**
+ * Waits until all servers accept requests, and for up to `CONNECT_TIMEOUT_MS` until they reach their peers.
+ * Resolves to those that still refuse requests after `BOOTSTRAP_TIMEOUT_MS`, or on `givenUp`.
+ */
+export async function untilServing(servers: readonly string[], givenUp: () => boolean): Promise<string[]> {
+  const startMs = performance.now();
+  for (;;) {
+    const stages = await Promise.all(servers.map(stageOf));
+    const loading = servers.filter((_, at) => stages[at] === "loading");
+    const limitMs = loading.length > 0 ? BOOTSTRAP_TIMEOUT_MS : CONNECT_TIMEOUT_MS;
+    const isLate = performance.now() - startMs >= limitMs;
+    if (stages.every((each) => each === "connected") || isLate || givenUp()) return loading;
     await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
   }
 }
 
-async function isConnected(server: string): Promise<boolean> {
+async function stageOf(server: string): Promise<"loading" | "serving" | "connected"> {
   try {
-    const { peers } = (await askAdmin([server], "STATUS", [], { timeoutMs: ANSWER_MS })).value;
-    return peers.every(({ state }) => state === "up");
-  } catch {
-    return false;
+    const { state, peers } = (await askAdmin([server], "STATUS", [], { timeoutMs: ANSWER_MS })).value;
+    if (state !== "serving") return "loading";
+    // Until a member has fetched the users, it answers `STATUS`, but refuses commands such as `TIME`.
+    await ask([server], { name: "TIME", words: [], timeoutMs: ANSWER_MS, repeatable: true });
+    return peers.every((peer) => peer.state === "up") ? "connected" : "serving";
+  } catch (error) {
+    // A denial comes from a member that knows the users, which may have changed since the last run.
+    return error instanceof Unreachable ? "loading" : "serving";
   }
 }

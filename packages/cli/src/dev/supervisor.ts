@@ -15,7 +15,7 @@ import type { DevDirectory } from "./dev-directory.ts";
 import { type Cut, type DevMemberState, removeDevFile, writeDevFile } from "./dev-file.ts";
 import { Guard } from "./guard.ts";
 import { MemberChild, type ChildHandler } from "./member-child.ts";
-import { bootstrapIfNew, untilConnected } from "./await-cluster.ts";
+import { bootstrapIfNew, untilServing } from "./await-cluster.ts";
 import { MemberLinks, type LinksHandler } from "./member-links.ts";
 import { memberSpecs, portsOf, writeConfig, type DevMemberSpec } from "./member-spec.ts";
 import type { ProxyAddress } from "./link-proxy.ts";
@@ -72,12 +72,15 @@ export class Supervisor implements ChildHandler, LinksHandler {
     const failed = outcomes.filter(({ ok }, i) => !ok && this.#children[i]?.isRemoved !== true);
     if (failed.length > 0) return failed.map(({ text }) => text).join("\n");
     const servers = this.servers();
+    const givenUp = (): boolean => this.#stopping || this.running().length < servers.length;
     try {
-      await bootstrapIfNew(servers, () => this.#stopping || this.running().length < servers.length);
+      await bootstrapIfNew(servers, givenUp);
     } catch (error) {
       return errorMessageOf(error);
     }
-    await untilConnected(servers, () => this.#stopping);
+    const loading = await untilServing(servers, givenUp);
+    if (loading.length > 0 && !this.#stopping)
+      this.#notify(`not serving requests yet: ${loading.join(", ")}; see: ${COMMAND} status`);
     return null;
   }
 
