@@ -225,3 +225,12 @@ describe("kvorum start", () => {
     expect(err).toContain("absent.yaml: does not exist");
   });
 });
+
+test.each([
+  ["dev", "--dir=~/data"],
+  ["start", "--config", "kvorum.yaml", "--dir", "$HOME/data"],
+  ["setup", "orchard", "db-1", "--dir=~/orchard"],
+  ["backup", "run", "--to=~/archive", ...nobody],
+])("a path that the shell has not expanded is refused: %s %s", async (...words) => {
+  expect(await kvorum(...words)).toMatchObject({ code: 2, err: textLike(/which kvorum does not expand/) });
+});

@@ -1,5 +1,6 @@
 /** The `kvorum` command with its subcommands and exit codes. */
 import { RELEASE } from "@kvorum/server";
+import { isForShell, NOT_EXPANDED } from "@kvorum/server/shell-word";
 import { Command, CommanderError } from "commander";
 import { addCompact } from "./commands/compact.ts";
 import { addBackup } from "./commands/backup.ts";
@@ -35,7 +36,7 @@ import { addUser } from "./commands/user.ts";
 import { addValues } from "./commands/values.ts";
 import { addVerify } from "./commands/verify.ts";
 import { accessOf, memberAccessOf, useAccess } from "./client/access.ts";
-import { EXIT, Failure, type ExitCode, withConfigErrors } from "./shell/failure.ts";
+import { EXIT, Failure, type ExitCode, usage, withConfigErrors } from "./shell/failure.ts";
 import type { CommonOptions } from "./shell/options.ts";
 import { explainErrors } from "./shell/suggestions.ts";
 import { printJson, type Terminal } from "./shell/terminal.ts";
@@ -87,6 +88,7 @@ async function execute(argv: readonly string[], terminal: Terminal): Promise<Exi
   const notice = new WaitingNotice(terminal);
   const program = commandTable(notice.terminal, (ended) => (code = ended));
   program.hook("preAction", async (_, command) => {
+    checkPaths(command);
     await withConfigErrors(() => chooseAccess(command, terminal.env));
     notice.begin(awaitedBy(command));
   });
@@ -100,6 +102,16 @@ async function execute(argv: readonly string[], terminal: Terminal): Promise<Exi
     return error;
   } finally {
     notice.end();
+  }
+}
+
+/** A shell leaves the `~` of `--dir=~/data` as it is, and systemd and Docker expand no `~` at all. */
+function checkPaths(command: Command): void {
+  const values = command.optsWithGlobals<Record<string, unknown>>();
+  for (const option of command.options) {
+    const value = values[option.attributeName()];
+    if (/<(file|dir|archive)>/.test(option.flags) && typeof value === "string" && isForShell(value))
+      throw usage(`the path '${value}' of ${option.long} ${NOT_EXPANDED}`);
   }
 }
 

@@ -1,10 +1,11 @@
 /** Client connection settings that the CLI derives from a member's configuration file. */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { clientConfigOf } from "./config/load-config.ts";
 import { ConfigError } from "./config/member-config.ts";
 import type { SelfChoice } from "./config/parse-config.ts";
 import { unreadableFile } from "./config/unreadable-file.ts";
 import { passwordOf } from "./credentials.ts";
+import { readText } from "./files/text.ts";
 
 /** The functions read files lazily, because options take precedence. They throw `ConfigError`. */
 export interface ClientSettings {
@@ -13,10 +14,10 @@ export interface ClientSettings {
   /** The address of the member whose private key is on this machine. Undefined without TLS. */
   readonly ownServer: string | undefined;
   /** Reads the CA certificates (PEM). Undefined if the configuration has no `tls` section. */
-  readonly ca: () => Buffer | undefined;
+  readonly ca: () => string | undefined;
   readonly needsCertificate: boolean;
   /** Reads a member's certificate and key (PEM), preferring those of `server`. Undefined without TLS. */
-  readonly identity: (server: string) => { readonly cert: Buffer; readonly key: Buffer } | undefined;
+  readonly identity: (server: string) => { readonly cert: string; readonly key: string } | undefined;
   readonly passwordFile: string | undefined;
   /** Reads the password of the user `default`. Undefined if none is configured. */
   readonly password: () => string | undefined;
@@ -26,9 +27,9 @@ export interface ClientSettings {
 export function clientSettingsOf(config: string, self: SelfChoice | null): ClientSettings {
   const { servers, tls, initialPassword } = clientConfigOf(config, self);
   const problem = (text: string): ConfigError => new ConfigError(config, [{ path: "", line: null, text }]);
-  const read = (path: string): Buffer => {
+  const read = (path: string): string => {
     try {
-      return readFileSync(path);
+      return readText(path);
     } catch (error) {
       throw problem(
         unreadableFile(path, error, "copy it from the machine where the cluster's certificates were created"),

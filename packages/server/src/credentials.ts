@@ -1,9 +1,10 @@
 /** Loads a member's credentials: the cluster secret, TLS certificates and the initial password. */
-import { readFileSync } from "node:fs";
 import { entryOf } from "@kvorum/core";
 import { readClusterSecret } from "./config/cluster-secret.ts";
 import type { MemberConfig } from "./config/member-config.ts";
 import { unreadableFile } from "./config/unreadable-file.ts";
+import { shellWord } from "./files/shell-word.ts";
+import { passwordIn, readPassword } from "./files/text.ts";
 import { StartRefusal } from "./start-refusal.ts";
 import { Certificates } from "./tls/certificates.ts";
 
@@ -37,13 +38,12 @@ const SAME_PASSWORD =
 /** Reads the initial password. Throws an `Error` with advice if it is unreadable or too short. */
 export function passwordOf(given: NonNullable<MemberConfig["initialPassword"]>): string {
   const where = "file" in given ? given.file : "KVORUM_FIRST_PASSWORD";
-  let text: string;
+  let password: string;
   try {
-    text = "file" in given ? readFileSync(given.file, "utf8") : given.text;
+    password = "file" in given ? readPassword(given.file) : passwordIn(Buffer.from(given.text), where);
   } catch (error) {
-    throw new Error(unreadableFile(where, error, `${SAME_PASSWORD} > ${where}`), { cause: error });
+    throw new Error(unreadableFile(where, error, `${SAME_PASSWORD} > ${shellWord(where)}`), { cause: error });
   }
-  const password = text.replace(/\r?\n$/, "");
   if (password.length >= PASSWORD_CHARS_MIN) return password;
   throw new Error(
     `the initial password in ${where} has ${password.length} characters, but at least ${PASSWORD_CHARS_MIN} are required; ${SAME_PASSWORD}`,

@@ -23,6 +23,7 @@ import { parseAddress } from "./config/address.ts";
 import { loadConfig, type ConfigChoice } from "./config/load-config.ts";
 import { ConfigError, type MemberConfig } from "./config/member-config.ts";
 import { JOIN_NEEDS_ONE_MEMBER } from "./config/parse-config.ts";
+import { shellWord } from "./files/shell-word.ts";
 import { credentialsOf } from "./credentials.ts";
 import { StartRefusal } from "./start-refusal.ts";
 import { makeDirectoryDurably, writeDurably } from "./files/durable.ts";
@@ -117,7 +118,7 @@ export function withJoined(source: string, config: MemberConfig): MemberConfig {
   if (joined === null && config.join.length > 0)
     throw problem(
       source,
-      `join: this member has not joined yet; to join, run: kvorum start --config ${source}`,
+      `join: this member has not joined yet; to join, run: kvorum start --config ${shellWord(source)}`,
     );
   if (joined === null) return config;
   const own = config.topology.members.find(({ id }) => id === config.self);

@@ -15,6 +15,7 @@ import { withJoined } from "./joined.ts";
 import { loadConfig, type ConfigChoice } from "./config/load-config.ts";
 import { ConfigError, type MemberConfig } from "./config/member-config.ts";
 import { reachOf } from "./config/reach.ts";
+import { shellWord } from "./files/shell-word.ts";
 import type { RunningMember } from "./member-process.ts";
 import { Log } from "./observability/log.ts";
 import { SupervisorMessages } from "./supervisor-messages.ts";
@@ -82,7 +83,7 @@ export async function runMember(choice: ConfigChoice): Promise<number> {
     // Clients cannot connect to a wildcard address such as 0.0.0.0, so print the announced address instead.
     const { host, port } = reachOf(listensAt.host) === "any" ? (info?.resp ?? listensAt) : listensAt;
     const where = host === "127.0.0.1" ? "" : `-h ${host} `;
-    const tls = config.tls?.mode === "require" ? `--tls --cacert ${config.tls.ca} ` : "";
+    const tls = config.tls?.mode === "require" ? `--tls --cacert ${shellWord(config.tls.ca)} ` : "";
     const login = config.initialPassword === null ? "" : "--askpass ";
     process.stdout.write(`${name} is ready: redis-cli ${tls}${login}${where}-p ${port}\n`);
   };

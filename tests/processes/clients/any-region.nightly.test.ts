@@ -4,10 +4,10 @@
  */
 import { appendFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { shellWord } from "@kvorum/server/shell-word";
 import { installedPackage, LocalCluster, needs, CliSandbox } from "@kvorum/testkit";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { parseAllDocuments } from "yaml";
-import { quoted } from "../../../packages/cli/src/setup/installer.ts";
 import { testAnyRegionCanFail } from "./any-region.fixture.ts";
 import { output } from "../../fixtures/containers.fixture.ts";
 import { Machines } from "../../fixtures/machines.fixture.ts";
@@ -128,10 +128,10 @@ describe(
         ({ name, value }) => `${name}=${value ?? (name === "POD_NAME" ? pod : seedOf(region))}`,
       );
       const line = ["env", ...variables, ...command, ...args]
-        .map(quoted)
+        .map(shellWord)
         .join(" ")
         .replace("/opt/kvorum/", `${folder}/deploy/`);
-      const member = `setsid sh -c ${quoted(`until ${line}; do sleep 5; done`)} >/var/lib/log 2>&1 </dev/null & echo $! >/var/lib/pid`;
+      const member = `setsid sh -c ${shellWord(`until ${line}; do sleep 5; done`)} >/var/lib/log 2>&1 </dev/null & echo $! >/var/lib/pid`;
       const script = sandbox.path(`${pod}-${wanted}.sh`);
       writeFileSync(
         script,

@@ -4,7 +4,7 @@
  * write and verify an archive, but cannot decrypt it.
  */
 import { createHash, hkdfSync } from "node:crypto";
-import { readFile } from "node:fs/promises";
+import { readText } from "@kvorum/server/text-files";
 import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { errorMessageOf, usage } from "../shell/failure.ts";
 
@@ -40,9 +40,12 @@ export async function generateKeys(): Promise<{ privateKey: string; writerKey: s
 /** Resolves to null if no path is given. Rejects with a `Failure`. */
 export async function readKeyFile(path = ""): Promise<KeyFile | null> {
   if (path === "") return null;
-  const text = await readFile(path, "utf8").catch((error: unknown) => {
+  let text: string;
+  try {
+    text = readText(path);
+  } catch (error) {
     throw usage(`cannot read ${path} (--identity): ${errorMessageOf(error)}`);
-  });
+  }
   // The parser's error is dropped, because it may quote the key.
   const keys = await parseKeys(text).catch(() => null);
   if (keys === null)

@@ -47,3 +47,9 @@ test("a member that answers a login with LOADING is skipped", async () => {
   expect(await ask([loading, ready], request)).toMatchObject({ server: ready });
   await expect(ask([loading], request)).rejects.toMatchObject({ cause: "loading" });
 });
+
+test("a password file with invisible characters is refused, and a CA file from Windows is read", () => {
+  expect(() => accessOf({ passwordFile: fileWith("secret \n") }, {})).toThrow("has a space");
+  const pem = "-----BEGIN CERTIFICATE-----\n";
+  expect(accessOf({ ca: fileWith(`\ufeff${pem.replace("\n", "\r\n")}`) }, {}).tls?.ca).toBe(pem);
+});

@@ -2,6 +2,7 @@
 import { readFileSync, statSync } from "node:fs";
 import type { ConnectionOptions } from "node:tls";
 import type { ClientSettings } from "@kvorum/server";
+import { passwordIn, TextError, textOf } from "@kvorum/server/text-files";
 import { usage, errorMessageOf } from "../shell/failure.ts";
 import type { AccessOptions } from "../shell/options.ts";
 
@@ -91,12 +92,13 @@ function readAccess(
   server: string,
   settings?: ClientSettings,
 ): Access {
-  const file = (option: "ca" | "cert" | "key" | "passwordFile", variable: string): Buffer | undefined => {
+  const file = (option: "ca" | "cert" | "key" | "passwordFile", variable: string): string | undefined => {
     const path = options[option] ?? env[variable] ?? "";
     if (path === "") return undefined;
     try {
-      return read(path);
+      return (option === "passwordFile" ? passwordIn : textOf)(read(path), path);
     } catch (error) {
+      if (error instanceof TextError) throw usage(error.message);
       throw usage(`cannot read ${path} (${variable}): ${errorMessageOf(error)}`);
     }
   };
@@ -113,9 +115,7 @@ function readAccess(
       ? (settings.identity(server) ?? named)
       : named;
   const isSecure = options.tls === true || (env["KVORUM_TLS"] ?? "") !== "" || ca !== undefined;
-  const given = file("passwordFile", "KVORUM_PASSWORD_FILE")
-    ?.toString()
-    .replace(/\r?\n$/, "");
+  const given = file("passwordFile", "KVORUM_PASSWORD_FILE");
   const user = options.user ?? env["KVORUM_USER"] ?? "default";
   // The configuration's password belongs to the user `default`, and must not be tried for another user.
   const password = (given ?? env["KVORUM_PASSWORD"]) || (user === "default" && settings?.password()) || "";

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, readdirSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { certificateNeeds, clientSettings } from "@kvorum/server";
+import { readPassword } from "@kvorum/server/text-files";
 import { type Command, Option } from "commander";
 import { currentAccess, memberAccessOf, useAccess } from "../client/access.ts";
 import { ask, askAdmin } from "../client/ask.ts";
@@ -85,7 +86,7 @@ async function setUser(name: string, options: SetOptions, terminal: Terminal): P
     ];
     return { effects, backup: NOT_IN_BACKUP };
   });
-  await applyRules(servers, name, ["reset", "on", `>${passwordIn(passwordFile)}`, ...rules]);
+  await applyRules(servers, name, ["reset", "on", `>${newPassword(passwordFile)}`, ...rules]);
   if (options.json === true) printJson(terminal, { user: name, rules, passwordFile });
   else
     terminal.out(`${name} has the ${role} role (${rules.join(" ")}), and the password in ${passwordFile}\n`);
@@ -113,8 +114,9 @@ async function changePassword(options: ChangeOptions, terminal: Terminal): Promi
     throw usage("--reset needs TLS, and applies only to the user default; nothing was changed");
   // Fail now if the file cannot be written.
   writeFileSync(passwordFile, "", { flag: "r+" });
+  const former = readPassword(passwordFile);
   const pending = `${passwordFile}.new`;
-  const password = passwordIn(pending);
+  const password = newPassword(pending);
   const change = (): Promise<void> => applyRules(servers, user, ["resetpass", `>${password}`]);
   if (options.reset === true) await resetPassword(servers, password, options, terminal);
   else
@@ -125,7 +127,7 @@ async function changePassword(options: ChangeOptions, terminal: Terminal): Promi
       return change();
     });
   // A cluster that is rebuilt from old copies of its data directories needs the password of that time.
-  writeFileSync(`${passwordFile}.old`, `${passwordIn(passwordFile)}\n`, {
+  writeFileSync(`${passwordFile}.old`, `${former}\n`, {
     flag: "a",
     mode: 0o600,
     flush: true,
@@ -163,6 +165,7 @@ async function resetPassword(
     name: "KV.ADMIN",
     words: ["RESET-PASSWORD", password],
     repeatable: true,
+    isChange: true,
   };
   const failures: Failure[] = [];
   for (const server of servers) {
@@ -221,9 +224,14 @@ async function updateInstallers(dir: string): Promise<string[]> {
 }
 
 /** Reads the password in a file, after generating the file if it does not exist. */
-function passwordIn(path: string): string {
+function newPassword(path: string): string {
   makePassword(path);
-  return readFileSync(path, "utf8").replace(/\r?\n$/, "");
+  const password = readPassword(path);
+  if (password !== "") return password;
+  throw usage(
+    `${path} is empty; nothing was changed`,
+    "write a password to it, or delete it to get a generated one",
+  );
 }
 
 async function applyRules(servers: readonly string[], name: string, rules: readonly string[]): Promise<void> {
@@ -232,6 +240,7 @@ async function applyRules(servers: readonly string[], name: string, rules: reado
       name: "ACL",
       words: ["SETUSER", name, ...rules],
       repeatable: true,
+      isChange: true,
     });
   } catch (error) {
     if (!(error instanceof Failure) || error.exitCode !== EXIT.unknown) throw error;

@@ -5,11 +5,11 @@
  */
 import { createHash, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import * as http from "node:http";
 import * as https from "node:https";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
+import { readPassword, readText } from "@kvorum/server/text-files";
 import { PROBLEM_TYPE, HttpProblem, isCrossOrigin, isOwnHost } from "@kvorum/server/http-checks";
 import * as z from "zod";
 import { errorMessageOf } from "../shell/failure.ts";
@@ -55,12 +55,12 @@ export class ConsoleServer {
         send(response, problem.status, PROBLEM_TYPE, problem);
       });
     };
-    const own = (ending: string): Buffer => readFileSync(join(certificatesDir, `member-1.${ending}`));
+    const own = (ending: string): string => readText(join(certificatesDir, `member-1.${ending}`));
     this.#server = deps.isSecure
       ? https.createServer({ cert: own("pem"), key: own("key") }, serve)
       : http.createServer(serve);
     this.#agent = deps.isSecure
-      ? new https.Agent({ keepAlive: true, ca: readFileSync(caFile) })
+      ? new https.Agent({ keepAlive: true, ca: readText(caFile) })
       : new http.Agent({ keepAlive: true });
   }
 
@@ -110,8 +110,13 @@ export class ConsoleServer {
   #checkOwner(authorization = ""): void {
     const { isSecure, directory } = this.#deps;
     if (!isSecure) return;
-    const credentials = `default:${readFileSync(directory.passwordFile, "utf8").trim()}`;
-    if (!timingSafeEqual(digestOf(authorization), digestOf(`Basic ${btoa(credentials)}`)))
+    const credentials = `default:${readPassword(directory.passwordFile)}`;
+    if (
+      !timingSafeEqual(
+        digestOf(authorization),
+        digestOf(`Basic ${Buffer.from(credentials).toString("base64")}`),
+      )
+    )
       throw HttpProblem.of(
         `${authorization === "" ? "NOAUTH" : "NOPERM"} these controls require the default user and the password from the cluster's 'password' file`,
       );

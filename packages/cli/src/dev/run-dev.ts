@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import { resolve as resolvePath } from "node:path";
 import { bytesText } from "@kvorum/server/findings/units";
+import { shellWord } from "@kvorum/server/shell-word";
 import { type ConfirmationOptions, confirm } from "../client/confirmation.ts";
 import { EXIT, type ExitCode, refusal } from "../shell/failure.ts";
 import { ConsoleServer } from "./console-server.ts";
@@ -164,15 +165,17 @@ function welcome(
     pid: ({ pid }) => pid,
   });
   const { root, caFile } = directory;
-  const where = root === resolvePath(".kvorum") ? "" : ` --dir ${root}`;
+  const where = root === resolvePath(".kvorum") ? "" : ` --dir ${shellWord(root)}`;
   const first = specs[0]?.respPort ?? 0;
   const last = specs.at(-1)?.respPort ?? 0;
   const victim = (specs[1] ?? specs[0])?.id ?? 1;
   const link = settings.regions > 1 ? "region-1" : `${specs[0]?.id ?? 1}:${victim}`;
   const cut = specs.length > 1 ? [`  ${COMMAND} dev partition ${link}${where}   # undo with dev heal`] : [];
-  const tls = settings.secure ? `--tls --cacert ${caFile} ` : "";
-  const credentials = settings.secure ? [`  export REDISCLI_AUTH=$(cat ${directory.passwordFile})`] : [];
-  const web = settings.secure ? `--cacert ${caFile} -u default:$REDISCLI_AUTH https` : "http";
+  const tls = settings.secure ? `--tls --cacert ${shellWord(caFile)} ` : "";
+  const credentials = settings.secure
+    ? [`  export REDISCLI_AUTH="$(cat ${shellWord(directory.passwordFile)})"`]
+    : [];
+  const web = settings.secure ? `--cacert ${shellWord(caFile)} -u "default:$REDISCLI_AUTH" https` : "http";
   const count = specs.length === 1 ? "1 member" : `${specs.length} members`;
   return [
     `kvorum: started ${count} of cluster ${settings.cluster}, with data in ${root}`,

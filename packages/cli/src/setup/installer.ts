@@ -2,6 +2,7 @@
  * The shell script that installs one member on its machine (design/operations.md#installation). The script
  * contains the member's files, and is piped through ssh, so no copy of a secret stays behind.
  */
+import { shellWord } from "@kvorum/server/shell-word";
 import { MEMORY_LINE, PROCESSES_LINE } from "./machines.ts";
 
 export interface MemberFiles {
@@ -105,7 +106,7 @@ export function installerText({
   cert,
   key,
 }: MemberFiles): string {
-  const authorities = signaturesOf(ca).map((line) => `-e ${quoted(line)}`);
+  const authorities = signaturesOf(ca).map((line) => `-e ${shellWord(line)}`);
   return `#!/bin/sh
 # Installs and starts the member ${name} of the kvorum cluster ${cluster}. ${INSTALLER_MARK}; run it as root.
 # Keep this file secret: it contains the password and the member's private key.
@@ -126,13 +127,13 @@ main() {
     fail "the storage engine needs libatomic1 (Fedora: libatomic) and glibc 2.34 or newer; install them, and run this again"
   id kvorum >/dev/null 2>&1 || useradd --system --user-group --home-dir /var/lib/kvorum --shell /usr/sbin/nologin kvorum
   mkdir -p $etc/certs
-  config=$(sized ${quoted(config)})
+  config=$(sized ${shellWord(config)})
   put $etc/kvorum.yaml root 644 "$config
 "
-  put $etc/password kvorum 600 ${quoted(password)}
-  put $etc/certs/${name}.key kvorum 600 ${quoted(key)}
-  put $etc/certs/${name}.pem root 644 ${quoted(cert)}
-  put $etc/certs/ca.pem root 644 ${quoted(ca)}
+  put $etc/password kvorum 600 ${shellWord(password)}
+  put $etc/certs/${name}.key kvorum 600 ${shellWord(key)}
+  put $etc/certs/${name}.pem root 644 ${shellWord(cert)}
+  put $etc/certs/ca.pem root 644 ${shellWord(ca)}
   install -m 644 $program/docs/examples/kvorum.service /etc/systemd/system/kvorum.service
 
   setpriv --reuid kvorum --regid kvorum --clear-groups /opt/kvorum/bin/kvorum config check $etc/kvorum.yaml
@@ -152,8 +153,4 @@ main </dev/null
 function signaturesOf(pem: string): string[] {
   const certificates = pem.match(/-----BEGIN CERTIFICATE-----[^-]+/g) ?? [];
   return certificates.flatMap((each) => each.trim().split(/\s+/).at(-2) ?? []);
-}
-
-export function quoted(text: string): string {
-  return `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }

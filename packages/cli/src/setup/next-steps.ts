@@ -1,6 +1,7 @@
 /** The commands that `kvorum setup` tells the operator to run next. */
 import { join } from "node:path";
 import { RELEASE } from "@kvorum/server";
+import { shellWord } from "@kvorum/server/shell-word";
 import { databaseLines, isRegionalPolicy, SECOND_DATABASE } from "../dev/databases.ts";
 import type { ClusterFilesOptions, SetUpCluster, SetUpMember } from "./cluster-files.ts";
 
@@ -9,8 +10,10 @@ export function nextSteps(options: ClusterFilesOptions, result: SetUpCluster): s
   const { cluster, dir, renew, archive, backupWorkers } = options;
   const { members, removed, isCurrent } = result;
   const added = members.filter(({ isNew }) => isNew);
+  const config = shellWord(join(dir, "kvorum.yaml"));
+  // The option goes before a comment at the end of the line.
   const withConfig = (line: string): string =>
-    line.startsWith("  kvorum ") ? `${line} --config ${join(dir, "kvorum.yaml")}` : line;
+    line.startsWith("  kvorum ") ? line.replace(/(?= {3}# [\w ,-]+$)|$/, () => ` --config ${config}`) : line;
   if (added.some(({ joins }) => !joins)) return firstSteps(options, members).map(withConfig);
   const regions = regionsOf(added).filter((name) =>
     members.every(({ region, isNew }) => isNew || region !== name),
@@ -73,10 +76,10 @@ function firstSteps(
     ...members.map(install),
     "  kvorum init",
     "To start the backup on a machine that has the package:",
-    `  kvorum user set backup --role backup --new-password-file ${join(dir, "backup", "password")}`,
-    `  ssh root@${members.find(({ isWitness }) => isWitness)?.address ?? "MACHINE"} sh < ${join(dir, "backup", "install.sh")}`,
+    `  kvorum user set backup --role backup --new-password-file ${shellWord(join(dir, "backup", "password"))}`,
+    `  ssh root@${members.find(({ isWitness }) => isWitness)?.address ?? "MACHINE"} sh < ${shellWord(join(dir, "backup", "install.sh"))}`,
     `To let Prometheus log in with the job in ${join(dir, "prometheus", "scrape.yaml")}:`,
-    `  kvorum user set monitor --role monitoring --new-password-file ${join(dir, "prometheus", "password")}`,
+    `  kvorum user set monitor --role monitoring --new-password-file ${shellWord(join(dir, "prometheus", "password"))}`,
   ];
 }
 
@@ -155,9 +158,9 @@ function namesOf(members: readonly SetUpMember[]): string {
 }
 
 function copy({ address }: SetUpMember): string {
-  return `  scp kvorum-${RELEASE}.tgz root@${address.includes(":") ? `[${address}]` : address}:`;
+  return `  scp kvorum-${RELEASE}.tgz ${shellWord(`root@${address.includes(":") ? `[${address}]` : address}:`)}`;
 }
 
 function install({ address, installer }: SetUpMember): string {
-  return `  ssh root@${address} sh < ${installer}`;
+  return `  ssh root@${address} sh < ${shellWord(installer)}`;
 }

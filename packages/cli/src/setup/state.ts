@@ -1,6 +1,7 @@
 /** `setup.json`: what `kvorum setup` remembers between runs, apart from the members' configuration. */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { readText } from "@kvorum/server/text-files";
 import { writeAtomically } from "../dev/dev-directory.ts";
 import { errorMessageOf, usage } from "../shell/failure.ts";
 import { listOf, numberOf, objectOf, parseJson, stringOf } from "../shell/json.ts";
@@ -26,7 +27,7 @@ export function readState(dir: string): SetupState {
   if (!existsSync(path))
     return { servers: [], removed: [], invited: [], archive: DEFAULT_ARCHIVE, backupWorkers: 1 };
   try {
-    const file = objectOf(parseJson(readFileSync(path, "utf8"), "the file"), "the file");
+    const file = objectOf(parseJson(readText(path), "the file"), "the file");
     return {
       servers: listOf(file["servers"], "servers", stringOf),
       removed: listOf(file["removed"], "removed", stringOf),

@@ -1,5 +1,6 @@
 /** Errors of commands: a message, the next step and an exit code. */
 import { ConfigError, StartRefusal } from "@kvorum/server";
+import { TextError } from "@kvorum/server/text-files";
 
 /**
  * The exit codes of `kvorum`:
@@ -59,6 +60,7 @@ export function refusal(code: string, message: string, next = ""): Failure {
 
 /** Converts an error of the file system into a `Failure`, and returns any other error as it is. */
 export function fileFailure(error: unknown, next: string): unknown {
+  if (error instanceof TextError) return usage(error.message);
   if (error instanceof Failure || systemCodeOf(error) === "") return error;
   return refusal("FILES", errorMessageOf(error), next);
 }

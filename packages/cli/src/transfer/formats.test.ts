@@ -1,7 +1,7 @@
 import { Readable } from "node:stream";
 import { encodeItems } from "@kvorum/core";
 import { expect, test } from "vitest";
-import { lineOf, markerOf, readStates, respOf } from "./formats.ts";
+import { lineOf, markerOf, readStates, respCommand, respOf } from "./formats.ts";
 import type { KeyState, Value } from "./key-writer.ts";
 
 const EVERY_BYTE = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
@@ -82,6 +82,45 @@ test("blank lines, CRLF and a last line without a newline are accepted", async (
   expect(states.map(({ key }) => key.toString())).toEqual(["a", "b"]);
 });
 
+const LINE = '{"key":"ä","value":"1"}';
+const COMMAND = "*3\r\n$3\r\nSET\r\n$2\r\nä\r\n$1\r\n1\r\n";
+
+test.each([
+  ["joined files with byte order marks", `\ufeff${LINE} \r\n\ufeff${LINE}\r\n \r\n`],
+  ["commands with blank lines", `${COMMAND}\r\n${COMMAND}\n`],
+  [
+    "an export that names version 1",
+    `{"export":"begin","version":1}\n${LINE}\n${LINE}\n{"export":"end","keys":2}`,
+  ],
+])("%s can be imported", async (_, text) => {
+  const state = { key: Buffer.from("ä"), values: [valueOf("1")] };
+  expect(await parsed(Buffer.from(text), 1)).toEqual([state, state]);
+});
+
+test.each([
+  ["UTF-16", Buffer.from(`\ufeff${LINE}\r\n`, "utf16le"), "is not UTF-8 text"],
+  ["UTF-16 without a mark", Buffer.from('{"key":"a","value":"1"}\n', "utf16le"), "is not UTF-8 text"],
+  ["Latin-1", Buffer.from(LINE, "latin1"), "is not UTF-8 text"],
+  ["RESP with a byte order mark", Buffer.from(`\ufeff${COMMAND}`), "no byte order mark"],
+  ["RESP with LF", Buffer.from(COMMAND.replaceAll("\r", "")), "needs CRLF"],
+])("%s is refused with the cause", async (_, bytes, cause) => {
+  await expect(parsed(bytes)).rejects.toThrow(new RegExp(`${cause}.*; nothing was written`));
+});
+
+const LATER = '{"export":"begin","version":2,"compressed":true}';
+
+test.each([
+  ["ndjson", `${LATER}\n${LINE}\n`],
+  ["resp", Buffer.concat(respCommand(["ECHO", LATER])).toString() + COMMAND],
+])("an export as %s of a later version is refused before its first key", async (_, text) => {
+  const states: KeyState[] = [];
+  await expect(parsed(Buffer.from(text), 1_000, states)).rejects.toMatchObject({
+    code: "FORMAT",
+    message: "the export has format version 2, but this release reads only version 1; nothing was written",
+  });
+  expect(states).toEqual([]);
+});
+
 async function expectRefusal(first: string, second: string, text: string): Promise<void> {
   const states: KeyState[] = [];
   await expect(parsed(Buffer.from(first + second, "latin1"), 1_000, states)).rejects.toThrow(text);
@@ -91,10 +130,17 @@ async function expectRefusal(first: string, second: string, text: string): Promi
 test.each([
   ['{"key":"b","val', "is not valid JSON"],
   ["REDIS0011", "looks like an RDB file"],
-  ['{"key":"b","value":"\xff"}', "is not valid UTF-8"],
+  ['{"key":"b","value":"\xff"}', "is not UTF-8 text"],
   ['{"key":"b","value":"\\ud800"}', "is invalid: value: contains an unpaired surrogate"],
   ['{"key":"b","value":"2","ttl":5}', 'is invalid: Unrecognized key: "ttl"'],
-  ['{"key":"b","value":2}', "is invalid: value"],
+  [
+    '{"key":"b","value":2}',
+    'is invalid: value: must be a string or a list of strings; write a number as "42"',
+  ],
+  ['{"key":"b","type":"zset","value":["a",1.5]}', "is invalid: value: must be a string or a list of strings"],
+  ['{"key":7,"value":"2"}', "is invalid: key: must be a string, in double quotes"],
+  ['{"key":"b","value":"2","expiryMs":"9"}', "is invalid: expiryMs: must be a Unix time in milliseconds"],
+  ['{"export":"begin","compressed":true}', "is invalid: Unrecognized keys"],
   ['{"key":"b","valueBase64":"?"}', "is invalid: valueBase64"],
   ['{"key":"b","value":"2","expiryMs":-1}', "is invalid: expiryMs"],
   ['{"key":"b","keyBase64":"Yg==","value":"2"}', "needs either a 'key' or a 'keyBase64' field"],

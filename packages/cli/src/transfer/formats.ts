@@ -4,10 +4,14 @@
  * the newest values: `SET` for a string, and `RESTORE` for a collection, which replaces a key and its expiry
  * in one step. An export begins and ends with a marker, so that an import can tell whether it is complete.
  * Other input, such as the output of a feed, has no markers.
+ *
+ * Input that names no version has version 1. An export in a later format must name its `version` in the
+ * first marker. Unknown fields are refused, so that no release imports only a part of what a line means.
  */
 import { VALUE_TYPES, encodeItems } from "@kvorum/core";
 import { VALUE_BYTES_CEILING } from "@kvorum/core/terms";
 import { decodePayload, encodePayload } from "@kvorum/server/dump-payload";
+import { TextError, textOf } from "@kvorum/server/text-files";
 import * as z from "zod";
 import { keyCount } from "../output/key-count.ts";
 import { jsonKey, jsonValue } from "../output/printable.ts";
@@ -27,8 +31,11 @@ export function lineOf({ key, values }: KeyState): string {
   return `${JSON.stringify({ ...jsonKey(key), ...rest })}\n`;
 }
 
+/** Exports do not name this version, so that the releases that know no versions can import them. */
+const VERSION = 1;
 const marker = z.union([
-  z.strictObject({ export: z.literal("begin") }),
+  z.strictObject({ export: z.literal("begin"), version: z.literal(VERSION).optional() }),
+  z.object({ export: z.literal("begin"), version: z.int().gt(VERSION) }),
   z.strictObject({ export: z.literal("end"), keys: z.int().min(0) }),
 ]);
 type Marker = z.infer<typeof marker>;
@@ -60,12 +67,19 @@ const CRLF = Buffer.from("\r\n");
 const ITEM_BYTES_MAX = 64 * 1024 * 1024;
 
 /** UTF-8 cannot encode half of a surrogate pair, so different keys could become one. */
-const unicode = z.string().refine((text) => !/\p{Cs}/u.test(text), "contains an unpaired surrogate");
+const unicode = z
+  .string("must be a string, in double quotes")
+  .refine((text) => !/\p{Cs}/u.test(text), "contains an unpaired surrogate");
 const valueFields = {
   type: z.enum(VALUE_TYPES).optional(),
-  value: z.union([unicode, z.array(unicode)]).optional(),
-  valueBase64: z.union([z.base64(), z.array(z.base64())]).optional(),
-  expiryMs: z.int().min(0).optional(),
+  // A number is not converted, because parsing it may already have changed it, as with 1.10 or a long ID.
+  value: z
+    .union([unicode, z.array(unicode)], 'must be a string or a list of strings; write a number as "42"')
+    .optional(),
+  valueBase64: z
+    .union([z.base64(), z.array(z.base64())], "must be a Base64 string or a list of them")
+    .optional(),
+  expiryMs: z.int("must be a Unix time in milliseconds, without quotes").min(0).optional(),
 };
 const line = z.strictObject({
   key: unicode.optional(),
@@ -92,10 +106,12 @@ export async function* readStates(
 ): AsyncGenerator<KeyState[]> {
   let [held, count]: [Buffer, number] = [Buffer.alloc(0), 0];
   let parse: Parser | null = null;
-  const markers = new ExportMarkers(outcome);
+  let hasKeys = false;
+  const outcomeNow = (): string => (hasKeys ? outcome : "nothing was written");
+  const markers = new ExportMarkers(outcomeNow);
   const refusal = (text: string) =>
     usage(
-      `${parse === parseCommand ? "command" : "line"} ${count + 1} ${text}; ${outcome}`,
+      `${parse === parseCommand ? "command" : "line"} ${count + 1} ${text}; ${outcomeNow()}`,
       "fix the entry and import the file again",
     );
   const lastNewline = Buffer.from("\n");
@@ -118,9 +134,10 @@ export async function* readStates(
       } else if (entry !== null) {
         states.push(entry);
         markers.keys++;
+        hasKeys = true;
       }
       at = item.end;
-      count = count + 1;
+      if (entry !== null || parse === parseLine) count++;
     }
     yield states;
     held = held.subarray(at);
@@ -146,13 +163,20 @@ class ExportMarkers {
   /** The number of keys since the last marker. */
   keys = 0;
   #isOpen = false;
-  readonly #outcome: string;
+  readonly #outcome: () => string;
 
-  constructor(outcome: string) {
+  constructor(outcome: () => string) {
     this.#outcome = outcome;
   }
 
   pass(next: Marker): void {
+    if (next.export === "begin" && (next.version ?? VERSION) > VERSION)
+      throw new Failure(
+        EXIT.refused,
+        "FORMAT",
+        `the export has format version ${next.version}, but this release reads only version ${VERSION}; ${this.#outcome()}`,
+        "import it with the kvorum release that wrote it, or a later one",
+      );
     if (next.export === "begin") this.mustHaveEnded();
     else if (next.keys !== this.keys)
       throw this.#failure(
@@ -168,7 +192,7 @@ class ExportMarkers {
   }
 
   #failure(text: string, next: string): Failure {
-    return new Failure(EXIT.incomplete, "TRUNCATED", `${text}; ${this.#outcome}`, next);
+    return new Failure(EXIT.incomplete, "TRUNCATED", `${text}; ${this.#outcome()}`, next);
   }
 }
 
@@ -184,14 +208,21 @@ function jsonOf(text: string): unknown {
 const parseLine: Parser = (bytes, at) => {
   const end = bytes.indexOf(0x0a, at) + 1;
   if (end === 0) return null;
-  const text = bytes.toString("utf8", at, end);
-  if (text.trim() === "") return { end, entry: null };
-  if (text.startsWith("REDIS"))
+  if (bytes.toString("latin1", at, at + "REDIS".length) === "REDIS")
     return "looks like an RDB file; load it into redis-server and import from redis://";
-  if (text.includes("\ufffd") && !Buffer.from(text).equals(bytes.subarray(at, end)))
-    return "is not valid UTF-8; use valueBase64 for binary data";
+  let text: string;
+  try {
+    text = textOf(bytes.subarray(at, end), "the line");
+  } catch (error) {
+    if (!(error instanceof TextError)) throw error;
+    return `${error.problem}, and use valueBase64 for binary data`;
+  }
+  if (text.trim() === "") return { end, entry: null };
   const json = jsonOf(text);
-  if (json === undefined) return "is not valid JSON";
+  if (json === undefined)
+    return /^\*\d+\n$/.test(text)
+      ? EDITED_RESP
+      : "is not valid JSON; each line must be one complete object, as jq -c prints it";
   const { data, error } = line.safeParse(json);
   if (data === undefined) {
     const entry = marker.safeParse(json).data;
@@ -239,17 +270,20 @@ function bytesOf(text: string | undefined, base64: string | undefined): Buffer |
 }
 
 const parseCommand: Parser = (bytes, from) => {
+  // Redis also skips blank lines between commands.
+  if (CRLF.includes(bytes[from] ?? 0)) return { end: from + 1, entry: null };
   let at = from;
   const lengthAfter = (mark: string): number | null => {
-    const end = bytes.indexOf(CRLF, at);
+    const end = bytes.indexOf(0x0a, at);
     if (end < 0) return null;
     const text = bytes.toString("latin1", at, end);
-    at = end + CRLF.length;
-    return text.startsWith(mark) && /^.\d{1,9}$/.test(text) ? Number(text.slice(1)) : NaN;
+    at = end + 1;
+    return text.startsWith(mark) && /^.\d{1,9}\r$/.test(text) ? Number(text.slice(1)) : NaN;
   };
   const words: Buffer[] = [];
   const count = lengthAfter("*");
   if (count === null) return null;
+  if (Number.isNaN(count)) return EDITED_RESP;
   while (words.length < count) {
     const length = lengthAfter("$");
     if (length === null || at + length + CRLF.length > bytes.length) return null;
@@ -265,6 +299,7 @@ const parseCommand: Parser = (bytes, from) => {
   return typeof value === "string" ? value : { end: at, entry: { key, values: [value] } };
 };
 
+const EDITED_RESP = "is not valid RESP, which needs CRLF line endings and no byte order mark";
 const OTHER_COMMAND =
   "is not supported: expected 'SET key value [PXAT ms]' or 'RESTORE key ms payload REPLACE ABSTTL'; send other commands with redis-cli --pipe";
 /** Only bounds the memory of this process. The cluster applies its own limits to each key. */

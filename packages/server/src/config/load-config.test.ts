@@ -28,6 +28,28 @@ test("a byte order mark is ignored", () => {
   expect(load(file("bom.yaml", `\uFEFF${good}`), folder).self).toBe(1);
 });
 
+test.each([
+  ["dir", "dir: ~/data"],
+  ["dir", "dir: $HOME/data"],
+  ["secretFile", "secretFile: ~ann/secret"],
+  ["passwordFile", "passwordFile: ~/password"],
+  ...["dir", "ca", "cert", "key"].map((key) => [`tls.${key}`, `tls: { ${key}: ~/certs }`]),
+])("%s is refused if only a shell could expand it", (setting, line) => {
+  expect(() => load(file("home.yaml", `${good}${line}\n`), folder)).toThrow(
+    new RegExp(`${setting}:? begins with ~ or \\$, which kvorum does not expand`),
+  );
+});
+
+test("a folder that is named ~ can still be used", () => {
+  expect(load(file("tilde.yaml", `${good}dir: ./~/data\n`), null).dir).toBe(join(folder, "~", "data"));
+});
+
+test("the error for a removed setting names its replacement", () => {
+  expect(() => load(file("old.yaml", `${good}clients: { maxBufferBytes: 1 }\n`), folder)).toThrow(
+    /clients.maxBufferBytes:? is no longer a setting; delete it, and set memoryBytes/,
+  );
+});
+
 describe("an unreadable file is rejected with the path and the reason", () => {
   test.each([
     [join(folder, "absent.yaml"), "does not exist; pass the path to kvorum.yaml with --config"],
@@ -35,7 +57,7 @@ describe("an unreadable file is rejected with the path and the reason", () => {
     [file("empty.yaml", ""), "is empty; the settings cluster and members are required"],
     [
       file("bytes.yaml", Uint8Array.of(0x63, 0xff, 0xfe)),
-      "is not UTF-8 text; check that this is the configuration file",
+      "is not UTF-8 text; save it as UTF-8, not as UTF-16 or Latin-1",
     ],
   ])("a path that is not a configuration file (%#)", (path, reason) => {
     expect(() => load(path, folder)).toThrow(`${path}: ${reason}`);

@@ -1,6 +1,7 @@
 /** Reads the configuration file of a member. */
 import { closeSync, constants, fstatSync, openSync, readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
+import { TextError, textOf } from "../files/text.ts";
 import { ConfigError, type ConfigProblem, type MemberConfig } from "./member-config.ts";
 import {
   type CertificateNeeds,
@@ -65,18 +66,17 @@ function inputOf({ config, dir, self, process: number = 1 }: ConfigChoice): Conf
     ...(initialPassword === "" ? {} : { initialPassword }),
     source: config,
     process: number,
-    text: readText(config),
+    text: readConfigFile(config),
     baseDir: dirname(resolve(config)),
     ...(dir === null ? {} : { dir: resolve(dir) }),
     ...(self === null ? {} : { self }),
   };
 }
 
-function readText(path: string): string {
+function readConfigFile(path: string): string {
   const reject = (text: string): never => {
     throw new ConfigError(path, [{ path: "", line: null, text }]);
   };
-  let bytes: Uint8Array;
   try {
     // Without O_NONBLOCK, opening a named pipe would wait for its writer.
     const file = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
@@ -87,7 +87,7 @@ function readText(path: string): string {
       if (!stats.isFile()) return reject("is not a regular file");
       if (stats.size > CONFIG_BYTES_MAX)
         return reject("is larger than 1 MiB; check that this is the configuration file");
-      bytes = readFileSync(file);
+      return textOf(readFileSync(file), path);
     } finally {
       closeSync(file);
     }
@@ -95,14 +95,10 @@ function readText(path: string): string {
     if (error instanceof ConfigError) throw error;
     return reject(unreadableText(error));
   }
-  try {
-    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
-  } catch {
-    return reject("is not UTF-8 text; check that this is the configuration file");
-  }
 }
 
 function unreadableText(error: unknown): string {
+  if (error instanceof TextError) return error.problem;
   const code = error instanceof Error && "code" in error ? error.code : null;
   if (code === "ENOENT") return "does not exist; pass the path to kvorum.yaml with --config";
   if (code === "EACCES" || code === "EPERM") return "is not readable by this user; check its permissions";

@@ -19,15 +19,22 @@ const kinds: Readonly<Record<string, string>> = {
   array: "a list",
 };
 
+/** Settings of earlier releases, and what replaces each. */
+const REMOVED_SETTINGS = new Map([
+  ["clients.maxBufferBytes", "set memoryBytes, which determines the size of the client buffers"],
+]);
+
 export function schemaProblems(issues: readonly z.core.$ZodIssue[]): SettingProblem[] {
   return issues.flatMap((issue) => {
     if (issue.code !== "unrecognized_keys") return [{ path: issue.path, text: issueText(issue) }];
-    const known = knownKeys(issue.path);
-    return issue.keys.map((key) => ({ path: [...issue.path, key], text: unknownKeyText(key, known) }));
+    return issue.keys.map((key) => ({ path: [...issue.path, key], text: unknownKeyText(issue.path, key) }));
   });
 }
 
-function unknownKeyText(key: string, known: readonly string[]): string {
+function unknownKeyText(section: readonly PropertyKey[], key: string): string {
+  const replacement = REMOVED_SETTINGS.get([...section, key].join("."));
+  if (replacement !== undefined) return `is no longer a setting; delete it, and ${replacement}`;
+  const known = knownKeys(section);
   const suggestion = nearest(key, known);
   if (suggestion !== null) return `is not a known setting; did you mean ${JSON.stringify(suggestion)}?`;
   return `is not a known setting; the valid settings in this section are: ${known.join(", ")}`;

@@ -11,6 +11,7 @@ import {
   mapSettings,
   type Setting,
 } from "@kvorum/core";
+import { isForShell, NOT_EXPANDED } from "../files/shell-word.ts";
 import { CLIENT_SETTINGS } from "./limits.ts";
 import { MEMORY_BYTES } from "./memory.ts";
 import { parseAddress } from "./address.ts";
@@ -18,6 +19,11 @@ import { parseAddress } from "./address.ts";
 const name = z
   .string()
   .regex(/^[A-Za-z0-9._-]{1,64}$/, "must be 1 to 64 letters, digits, dots, underscores or dashes");
+
+const filePath = z
+  .string()
+  .min(1)
+  .refine((text) => !isForShell(text), NOT_EXPANDED);
 
 const address = z.string().transform((text, context) => {
   const parsed = parseAddress(text);
@@ -127,17 +133,13 @@ export const configSchema = z.strictObject({
     .max(DEFAULT_LIMITS.maxFallbacks)
     .default(DEFAULT_LIMITS.maxFallbacks)
     .describe("Number of fallback members per partition, which accept writes for unavailable replicas."),
-  dir: z.string().min(1).optional().describe("Data directory."),
-  secretFile: z
-    .string()
-    .min(1)
+  dir: filePath.optional().describe("Data directory."),
+  secretFile: filePath
     .optional()
     .describe(
       "File containing the secret that members use to authenticate each other. Defaults to `CLUSTER.secret`.",
     ),
-  passwordFile: z
-    .string()
-    .min(1)
+  passwordFile: filePath
     .optional()
     .describe(
       "File containing the initial password of the `default` user. If set, clients must authenticate.",
@@ -156,22 +158,10 @@ export const configSchema = z.strictObject({
         .describe(
           "Whether clients must present a certificate. `optional` verifies a certificate only if one is presented.",
         ),
-      dir: z
-        .string()
-        .min(1)
-        .optional()
-        .describe("Directory containing the certificates. Defaults to `certs`."),
-      ca: z.string().min(1).optional().describe("CA certificate. Defaults to `ca.pem` in `tls.dir`."),
-      cert: z
-        .string()
-        .min(1)
-        .optional()
-        .describe("The member's certificate. Defaults to `NAME.pem` in `tls.dir`."),
-      key: z
-        .string()
-        .min(1)
-        .optional()
-        .describe("The member's private key. Defaults to `NAME.key` in `tls.dir`."),
+      dir: filePath.optional().describe("Directory containing the certificates. Defaults to `certs`."),
+      ca: filePath.optional().describe("CA certificate. Defaults to `ca.pem` in `tls.dir`."),
+      cert: filePath.optional().describe("The member's certificate. Defaults to `NAME.pem` in `tls.dir`."),
+      key: filePath.optional().describe("The member's private key. Defaults to `NAME.key` in `tls.dir`."),
     })
     .optional(),
   memoryBytes: z

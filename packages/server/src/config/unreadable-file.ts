@@ -2,6 +2,8 @@
 import { accessSync, constants } from "node:fs";
 import { userInfo } from "node:os";
 import { dirname } from "node:path";
+import { shellWord } from "../files/shell-word.ts";
+import { TextError } from "../files/text.ts";
 
 /**
  * Returns one sentence for the operator. `path` is absolute, `error` is the read error, and `ifMissing` is
@@ -9,12 +11,15 @@ import { dirname } from "node:path";
  * would replace a good key or password.
  */
 export function unreadableFile(path: string, error: unknown, ifMissing: string): string {
+  if (error instanceof TextError) return error.message;
   const code = error instanceof Error && "code" in error ? String(error.code) : String(error);
   if (code === "ENOENT") return `${path} does not exist; ${ifMissing}`;
   if (code !== "EACCES") return `${path} cannot be read (${code}); check the path in the configuration`;
   const user = userName();
   const closed = inaccessibleDirectory(path);
-  const command = closed === null ? `chown ${user} ${path} && chmod u+r ${path}` : `chmod a+x ${closed}`;
+  const word = shellWord(closed ?? path);
+  const command =
+    closed === null ? `chown ${shellWord(user)} ${word} && chmod u+r ${word}` : `chmod a+x ${word}`;
   return `user ${user} cannot read ${path} (EACCES); grant access with: ${command}`;
 }
 

@@ -1,6 +1,5 @@
 /** Reads the certificate files of a member, and checks that other members could accept them. */
 import { X509Certificate, constants } from "node:crypto";
-import { readFileSync } from "node:fs";
 import {
   createSecureContext,
   type SecureContext,
@@ -13,6 +12,7 @@ import {
 import { duplexPair } from "node:stream";
 import type { TlsConfig } from "../config/tls-config.ts";
 import { unreadableFile } from "../config/unreadable-file.ts";
+import { readText } from "../files/text.ts";
 import { certifiedNames, uriOf } from "./certified-name.ts";
 import { reasonOf } from "./reasons.ts";
 
@@ -37,9 +37,9 @@ export interface Identity {
 }
 
 export interface Pems {
-  readonly ca: Buffer;
-  readonly cert: Buffer;
-  readonly key: Buffer;
+  readonly ca: string;
+  readonly cert: string;
+  readonly key: string;
 }
 
 export interface Checked {
@@ -84,12 +84,12 @@ export async function checkPems(
 }
 
 /** Whether a member that trusts the CA certificates `ca` would accept the certificate in `pems`. */
-export async function isTrusted(pems: Pems, ca: Buffer): Promise<boolean> {
+export async function isTrusted(pems: Pems, ca: string): Promise<boolean> {
   return (await tryHandshake(optionsOf({ ...pems, ca }))).ok;
 }
 
-export function authoritiesIn(ca: Buffer): X509Certificate[] {
-  const pems = ca.toString().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
+export function authoritiesIn(ca: string): X509Certificate[] {
+  const pems = ca.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
   return pems.map((pem) => new X509Certificate(pem));
 }
 
@@ -137,9 +137,9 @@ function parse<T>(work: () => T, problem: string, next: string): T {
   }
 }
 
-function read(path: string): Buffer {
+function read(path: string): string {
   try {
-    return readFileSync(path);
+    return readText(path);
   } catch (error) {
     throw new Error(unreadableFile(path, error, COPY), { cause: error });
   }

@@ -1,10 +1,11 @@
 /** Writes a cluster's `ca.pem` and `ca.key`, and `NAME.pem` and `NAME.key` for each member. */
 import { X509Certificate } from "node:crypto";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { CA_FILE } from "../config/tls-config.ts";
 import { makeDirectoryDurably, writeDurably } from "../files/durable.ts";
+import { readText } from "../files/text.ts";
 import { type CertificateOptions, type KeyPair, makeAuthority, makeCertificate } from "./authority.ts";
 
 /** Lists the extra names, one per line, so that renewals and later members get them too. */
@@ -32,14 +33,14 @@ export async function makeCertificateFiles(options: CertificateFilesOptions): Pr
   const made: string[] = [];
   const caPath = join(dir, CA_FILE);
   const caKeyPath = join(dir, "ca.key");
-  const former = existsSync(caPath) ? readFileSync(caPath, "utf8") : "";
+  const former = existsSync(caPath) ? readText(caPath) : "";
   let authority: KeyPair;
   if (former === "" || newAuthority) {
     authority = await makeAuthority(cluster);
     writeDurably(caKeyPath, () => authority.key);
     writeDurably(caPath, () => authority.cert + former, 0o644);
     made.push("ca.key", CA_FILE);
-  } else authority = { cert: former, key: readFileSync(caKeyPath, "utf8") };
+  } else authority = { cert: former, key: readText(caKeyPath) };
   const extraNames = rememberNames(join(dir, EXTRA_NAMES_FILE), options.extraNames ?? []);
   for (const each of certificates) {
     const stem = fileStem(each);
@@ -55,7 +56,7 @@ export async function makeCertificateFiles(options: CertificateFilesOptions): Pr
 
 /** Adds names to the list in `path`, and returns the whole list. */
 function rememberNames(path: string, added: readonly string[]): string[] {
-  const kept = existsSync(path) ? (readFileSync(path, "utf8").match(/\S+/g) ?? []) : [];
+  const kept = existsSync(path) ? (readText(path).match(/\S+/g) ?? []) : [];
   const names = [...new Set([...kept, ...added])];
   if (added.length > 0) writeDurably(path, () => `${names.join("\n")}\n`, 0o644);
   return names;
@@ -63,7 +64,7 @@ function rememberNames(path: string, added: readonly string[]): string[] {
 
 function covers(path: string, names: readonly string[]): boolean {
   const has = (name: string): boolean => {
-    const certificate = new X509Certificate(readFileSync(path));
+    const certificate = new X509Certificate(readText(path));
     return (isIP(name) === 0 ? certificate.checkHost(name) : certificate.checkIP(name)) !== undefined;
   };
   return existsSync(path) && names.every(has);

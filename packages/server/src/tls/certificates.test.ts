@@ -114,8 +114,8 @@ test("valid files are loaded, even after invalid files", async () => {
   expect(await checked()).toContain("certificates-unusable");
   await authority.certify(["apple"]);
   expect(await checked()).toContain("certificates-reloaded");
-  expect(certificates.options.cert).toEqual(readFileSync(cert));
-  const expiresMs = Date.parse(new X509Certificate(readFileSync(cert)).validTo);
+  expect(certificates.options.cert).toEqual(readFileSync(cert, "utf8"));
+  const expiresMs = Date.parse(new X509Certificate(readFileSync(cert, "utf8")).validTo);
   expect(certificates.status()).toEqual({ expiresMs, problem: "", isUnchecked: false });
 });
 
@@ -126,7 +126,7 @@ test(
     const authority = await TestAuthority.make(["apple"]);
     const { certificates, checked } = await watched(authority);
     const { ca, cert } = authority.filesOf("apple");
-    const [formerCa, formerCert] = [readFileSync(ca), readFileSync(cert)];
+    const [formerCa, formerCert] = [readFileSync(ca, "utf8"), readFileSync(cert, "utf8")];
     issue(authority.dir, { stem: "ca", extensions: AUTHORITY });
     issue(authority.dir, { stem: "apple", by: "ca", extensions: APPLE });
     expect(await checked()).toContain("keep both CAs in the file");
@@ -134,10 +134,10 @@ test(
 
     appendFileSync(ca, formerCa);
     expect(await checked()).toContain(`run: touch ${cert}`);
-    expect(certificates.options).toMatchObject({ ca: readFileSync(ca), cert: formerCert });
+    expect(certificates.options).toMatchObject({ ca: readFileSync(ca, "utf8"), cert: formerCert });
 
     utimesSync(cert, new Date(), new Date());
     expect(await checked()).toContain("certificates-reloaded");
-    expect(certificates.options.cert).toEqual(readFileSync(cert));
+    expect(certificates.options.cert).toEqual(readFileSync(cert, "utf8"));
   },
 );

@@ -147,7 +147,7 @@ export class Certificates {
   }
 
   #use(checked: Checked): void {
-    const authorities = checked.pems.ca.equals(this.#inUse.pems.ca) ? null : authoritiesIn(checked.pems.ca);
+    const authorities = checked.pems.ca === this.#inUse.pems.ca ? null : authoritiesIn(checked.pems.ca);
     this.#inUse = checked;
     for (const listener of this.#onChanged) listener();
     if (authorities === null) return;
