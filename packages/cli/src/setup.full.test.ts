@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { parseConfigText } from "@kvorum/server";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { run } from "./program.ts";
+import { textLike } from "./fixtures/matching.fixture.ts";
 import { pipe } from "./fixtures/terminal.fixture.ts";
 
 let dir: string;
@@ -113,6 +114,8 @@ test.each([
   [["orchard", ...TWO_REGIONS, "--witness", "eu/tie"], "cannot share the region eu"],
   [["orchard", "db-1", "--extra-name", "lb:7401"], "without a port"],
   [["orchard", "db-1", "--backup-to", "/a;b"], "s3://BUCKET/PREFIX"],
+  [["orchard", "db-1", "--backup-to", "s3://bucket/env=prod"], "invalid S3 location"],
+  [["orchard", "db-1", "--backup-to", "s3://My_Bucket/prod"], "invalid S3 location"],
   [["orchard", "db-1", "--backup-workers", "257"], "256"],
   [["..", "db-1"], "is not a valid name for a cluster"],
   [["orchard", "root@db-1"], "without user or port"],
@@ -281,4 +284,35 @@ test("the documented rotation of the CA also covers a machine that was added lat
     expect(new X509Certificate(read(`certs/${name}.pem`)).verify(publicKey)).toBe(true);
     expect(read(`${name}.sh`)).not.toContain(oldCa);
   }
+});
+
+test("the printed commands name each file as one word of the shell", async () => {
+  const folder = join(dir, "Ann's files");
+  const commandsOf = async (...words: string[]): Promise<string[]> => {
+    let text = "";
+    await run(
+      ["setup", "orchard", ...words, "--dir", folder],
+      pipe({ out: (more) => (text += String(more)) }),
+    );
+    return text.split("\n").filter((line) => /^ {2}(kvorum|ssh) /.test(line));
+  };
+  const commands = [...(await commandsOf("db-1")), ...(await commandsOf("--policy", "merge"))];
+  expect(commands.join("\n")).toContain("# read the preview");
+  const stubs = `set -e; ssh() { :; }; kvorum() { for last; do case $last in */*) test -f "$last" ;; esac; done; echo "$last"; }`;
+  const lastWords = execFileSync("sh", ["-c", [stubs, ...commands].join("\n")], { encoding: "utf8" });
+  expect(new Set(lastWords.trim().split("\n"))).toEqual(new Set([join(folder, "kvorum.yaml")]));
+});
+
+test("files that were saved on Windows give the same installers", async () => {
+  await setup("orchard", "db-1");
+  writeFileSync(join(dir, "backup", "env"), "AWS_REGION=eu-west-1\nAWS_ACCESS_KEY_ID=key\n");
+  await setup("orchard");
+  const before = [read("db-1.sh"), read("backup/install.sh")];
+  for (const name of ["kvorum.yaml", "setup.json", "certs/ca.pem", "backup/env", "backup/backup.key"])
+    writeFileSync(join(dir, name), `\ufeff${read(name).replaceAll("\n", "\r\n")}`);
+  writeFileSync(join(dir, "password"), read("password").replace("\n", "\r\n"));
+  expect((await setup("orchard")).code).toBe(0);
+  expect([read("db-1.sh"), read("backup/install.sh")]).toEqual(before);
+  writeFileSync(join(dir, "password"), `${read("password")}\r\n`);
+  expect(await setup("orchard")).toMatchObject({ code: 2, text: textLike(/password has a blank line/) });
 });

@@ -4,6 +4,7 @@ import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { askAdmin } from "../client/ask.ts";
 import type { MemberRow } from "../client/each-member.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
+import { shownText } from "../output/printable.ts";
 import { ringPicture } from "../output/ring-picture.ts";
 import { tableOf } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
@@ -45,6 +46,6 @@ function keyPlacementText(placement: AdminAnswers["PLACE"], members: readonly Me
       reachable: ({ reachable }) => (reachable === true ? "yes" : "no"),
     },
   );
-  const title = `${placement.key}: slot ${placement.slot}, partition ${placement.partition}, epoch ${placement.epoch}`;
+  const title = `${shownText(placement.key)}: slot ${placement.slot}, partition ${placement.partition}, epoch ${placement.epoch}`;
   return `${title}\n\n${text}`;
 }

@@ -1,6 +1,7 @@
 /** `kvorum setup`: generates the files of a secure cluster, and an installer for each machine. */
 import { CONFLICT_POLICIES, type ConflictPolicy } from "@kvorum/core/terms";
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { parseS3Location } from "../archive/s3-location.ts";
 import { POLICY_SUMMARIES } from "../dev/databases.ts";
 import { checkName, type Machine, machineOf } from "../setup/machines.ts";
 import { nextSteps } from "../setup/next-steps.ts";
@@ -105,8 +106,10 @@ function witnessOf(word: string, before: Machine | undefined): Machine {
 
 /** The location appears unquoted in a shell script, and in a systemd unit that hides /tmp and /home. */
 function archiveOf(text: string): string {
-  if (/^(s3:\/)?\/\w[\w./=+-]*$/.test(text) && !/^\/(tmp|var\/tmp|home|root)(\/|$)/.test(text)) return text;
-  throw new InvalidArgumentError(
-    "Expected s3://BUCKET/PREFIX, or an absolute path outside temporary and home directories, without spaces or quotes.",
-  );
+  if (text.startsWith("s3://")) parseS3Location(text);
+  else if (!/^\/\w[\w./=+-]*$/.test(text) || /^\/(tmp|var\/tmp|home|root)(\/|$)/.test(text))
+    throw new InvalidArgumentError(
+      "Expected s3://BUCKET/PREFIX, or an absolute path outside temporary and home directories, without spaces or quotes.",
+    );
+  return text;
 }

@@ -1,11 +1,12 @@
 /** `kvorum get`, `put` and `delete`. */
 import { InvalidArgumentError, Option, type Command } from "commander";
 import { DEFAULT_LIMITS, VALUE_BYTES_CEILING } from "@kvorum/core/terms";
+import { shellWord } from "@kvorum/server/shell-word";
 import { ask } from "../client/ask.ts";
 import { EXIT, Failure, usage, type ExitCode, refusal } from "../shell/failure.ts";
 import { readInput } from "../shell/input.ts";
 import { replicasWanted, wholeNumber, withKeyOptions, type KeyOptions } from "../shell/options.ts";
-import { expiryText, jsonValue, shownValue } from "../output/printable.ts";
+import { expiryText, jsonValue, shownText, shownValue } from "../output/printable.ts";
 import { ReplyMap } from "../client/reply-map.ts";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
@@ -173,26 +174,28 @@ async function get(key: string, options: GetOptions, terminal: Terminal): Promis
   } else if (versions.length > 1 && options.raw === true) {
     throw refusal(
       "CONFLICT",
-      `${key} has ${versions.length} concurrent values, but --raw can print only one`,
+      `${shownText(key)} has ${versions.length} concurrent values, but --raw can print only one`,
       "omit --raw to see the values and how to resolve them",
     );
   } else if (versions.length > 1) {
     const where = options.namespace === undefined ? "" : ` --namespace ${options.namespace}`;
+    // A key that cannot be shown as it is, or that looks like an option, is left for the user to fill in.
+    const word = shownText(key) === key && !key.startsWith("-") ? shellWord(key) : "KEY";
     const rows = versions.map(({ value, type, expiryMs }) => [
       shownValue(value, type, 40),
       expiryText(expiryMs),
     ]);
     terminal.out(
-      `${key} has ${versions.length} concurrent values, newest first\n\n` +
+      `${shownText(key)} has ${versions.length} concurrent values, newest first\n\n` +
         `${table(["value", "expires"], rows)}\n` +
-        `Resolve them with:\n  kvorum put ${key} VALUE --context ${context}${where}\n` +
+        `Resolve them with:\n  kvorum put ${word} VALUE --context ${context}${where}\n` +
         (versions.some(({ type }) => type !== "string")
           ? "This command stores a string. To store a collection, use KV.PUT with TYPE and CONTEXT.\n"
           : ""),
     );
   } else {
     const [only] = versions;
-    if (only === undefined) terminal.err(`${key} does not exist\n`);
+    if (only === undefined) terminal.err(`${shownText(key)} does not exist\n`);
     else if (options.raw === true) terminal.out(only.value);
     else if (only.type !== "string") terminal.out(`${shownValue(only.value, only.type, Infinity)}\n`);
     else if (terminal.rows() === null) terminal.out(Buffer.concat([only.value, Buffer.from("\n")]));
@@ -230,7 +233,7 @@ async function put(
   const reply = new ReplyMap(await send(options, "KV.PUT", [key, value, ...words], false), "the receipt");
   const receipt = receiptOf(reply);
   if (options.json === true) printJson(terminal, { key, receipt });
-  else terminal.out(receiptText(`${key} is stored`, receipt));
+  else terminal.out(receiptText(`${shownText(key)} is stored`, receipt));
   return EXIT.yes;
 }
 
@@ -242,10 +245,13 @@ async function remove(key: string, options: WriteOptions, terminal: Terminal): P
   const existed = reply.number("existed") === 1;
   const receipt = reply.isNull("receipt") ? null : receiptOf(reply.map("receipt"));
   if (options.json === true) printJson(terminal, { key, existed, receipt });
-  else if (receipt === null) terminal.err(`${key} does not exist; nothing was written\n`);
+  else if (receipt === null) terminal.err(`${shownText(key)} does not exist; nothing was written\n`);
   else
     terminal.out(
-      receiptText(existed ? `${key} is deleted` : `${key} did not exist; a tombstone was written`, receipt),
+      receiptText(
+        existed ? `${shownText(key)} is deleted` : `${shownText(key)} did not exist; a tombstone was written`,
+        receipt,
+      ),
     );
   return existed ? EXIT.yes : EXIT.no;
 }

@@ -72,3 +72,9 @@ test("replicas in several regions are listed by region, and writes in flight are
   );
   expect(textOf(true, HELD, later)).toContain("are in sync, except for the newest writes.");
 });
+
+test("a key cannot add a line to the output", () => {
+  const place = { key: "", slot: 5, partition: 0, replicas: [], fallbacks: [], epoch: 1 };
+  const text = explanationText("a\nb", { ...place, equal: true, merged: false, views: [] });
+  expect(text).toMatch(/^a\\nb: slot 5/);
+});

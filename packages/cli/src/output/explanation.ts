@@ -1,6 +1,6 @@
 /** Formats what each replica holds of a key. Equal replicas are grouped, so a difference stands out. */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
-import { exactText, instantText, outcomeText } from "./printable.ts";
+import { exactText, instantText, outcomeText, shownText } from "./printable.ts";
 import { wrapped } from "./wrap.ts";
 import { groupBy } from "@kvorum/server/findings/group-by";
 
@@ -23,7 +23,7 @@ export function explanationText(key: string, explanation: Explanation): string {
     }),
     ...group.slice(0, 1).flatMap(linesOf),
   ]);
-  const title = `${key}: slot ${slot}, partition ${partition}, epoch ${epoch}`;
+  const title = `${shownText(key)}: slot ${slot}, partition ${partition}, epoch ${epoch}`;
   return [title, "", ...blocks, "", summaryOf(explanation) + (merged ? JOIN_NOTE : ""), ""].join("\n");
 }
 

@@ -18,6 +18,11 @@ export function shownBytes(bytes: Uint8Array, charsMax: number): string {
   return shown.length <= charsMax ? shown : `${shown.slice(0, charsMax)}... (${bytes.length} bytes)`;
 }
 
+/** Like `shownBytes`, for text that must be shown in full, such as a key from the command line. */
+export function shownText(text: string): string {
+  return shownBytes(Buffer.from(text), Infinity);
+}
+
 /** Like `shownBytes`, for a value of any type: `hash {"name": "ann"}`, `set {"a", "b"}`. */
 export function shownValue(bytes: Uint8Array, type: ValueType, charsMax: number): string {
   const items = type === "string" ? null : decodeItems(bytes);

@@ -42,7 +42,7 @@ import { type OpenArchive, mustBeReadable } from "../archive/open-archive.ts";
 import { choiceOf } from "../archive/periods.ts";
 import type { RegionLink } from "../client/region-link.ts";
 import { awaited, bufferOf, plainBytes, promised } from "../client/tasks.ts";
-import { exactText, shownBytes } from "../output/printable.ts";
+import { exactText, shownBytes, shownText } from "../output/printable.ts";
 import { EXIT, type ExitCode, Failure, usage, refusal } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { keyCount } from "../output/key-count.ts";
@@ -285,7 +285,7 @@ function treatmentOf({
 }
 
 export function noMatchText(prefix: string): string {
-  return `no key matched --prefix '${prefix}'; the prefix is literal text, not a pattern`;
+  return `no key matched --prefix '${shownText(prefix)}'; the prefix is literal text, not a pattern`;
 }
 
 /** `mayHaveWritten` is for several workers. A single one reports by itself whether it has written. */

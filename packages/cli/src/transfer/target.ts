@@ -3,6 +3,7 @@
  * import. A note in the cluster says what is filling it, so that the same command can resume after an
  * interruption, and several processes can share the work.
  */
+import { shellWord } from "@kvorum/server/shell-word";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import type { Words } from "../client/connection.ts";
 import { backupOutlook, keysOfNamespace } from "../client/previews.ts";
@@ -18,7 +19,10 @@ export async function namespaceNamed(link: RegionLink, name = "default"): Promis
   const all = await link.admin("NAMESPACES");
   const found = all.find((namespace) => namespace.name === name);
   if (found === undefined)
-    throw usage(`the cluster has no namespace ${name}`, `create it with: kvorum namespace create ${name}`);
+    throw usage(
+      `the cluster has no namespace ${name}`,
+      `create it with: kvorum namespace create ${shellWord(name)}`,
+    );
   return found;
 }
 
