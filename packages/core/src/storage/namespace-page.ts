@@ -45,7 +45,7 @@ export interface NamespacePage {
  * reading `ROWS_OF_SEEK` rows of other namespaces.
  */
 const SLOTS_OF_SEEK = 64;
-const ROWS_OF_SEEK = 16;
+export const ROWS_OF_SEEK = 16;
 /** Seeks run one at a time, so a page gets them in proportion to its rows, but at least this many. */
 const SEEKS_MIN = 8;
 

@@ -257,7 +257,7 @@ export const REPAIR_METRICS: readonly Metric<MemberStatus>[] = [
   ),
   gauge(
     "kvorum_tombstone_gc_blocked_seconds",
-    "How long an unavailable member has been blocking tombstone GC, or 0 if it is not blocked.",
+    "How long tombstone GC has purged nothing because of an unavailable or restarting member, or 0.",
     ({ tombstoneGc }) => tombstoneGc.blockedMs / 1000,
   ),
   counter(

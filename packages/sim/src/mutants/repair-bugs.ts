@@ -27,7 +27,13 @@ export const REPAIR_BUGS: readonly Mutant[] = [
   {
     name: "deleted keys are counted",
     description: "a key is counted when it gets a value, and remains counted after its deletion",
-    patches: [patch("repair/hashtree/slot-tree.ts", "if (untilMs === 0)", "if (untilMs === 0 || sign < 0)")],
+    patches: [
+      patch(
+        "repair/hashtree/record-counts.ts",
+        "this.#totals?.add(namespace, LIVE",
+        "sign > 0 && this.#totals?.add(namespace, LIVE",
+      ),
+    ],
     checkers: ["counts"],
     configSeed: 5,
   },

@@ -132,11 +132,6 @@ testPlanted([
     problem: /a value was freed on members/,
     patches: [
       patch("repair/tombstone-gc/expired-values.ts", "expiry.slowestRegionMs()", "expiry.wallMs()"),
-      patch(
-        "repair/tombstone-gc/expired-values.ts",
-        "const atMs = clock.nowMs()",
-        "const atMs = clock.expiry.wallMs()",
-      ),
       patch("repair/tombstone-gc/expired-server.ts", "Math.min(untilMs, clock.nowMs())", "untilMs"),
     ],
     run: ahead,

@@ -51,9 +51,9 @@ test("expired values are freed while a member is down, and the other replicas st
   expect(sim.member(1).process?.api?.status().tombstoneGc).toMatchObject({ waiting: 1, freedBytes: 1_000 });
 });
 
-/** Restarts a member ten times, at intervals that are shorter than a round. */
-function keepRestarting({ sim }: Script, id: MemberId): void {
-  for (let i = 0; i < 10; i++) {
+/** Restarts a member at intervals that are shorter than a round. */
+function keepRestarting({ sim }: Script, id: MemberId, times = 10): void {
+  for (let i = 0; i < times; i++) {
     sim.member(id).kill();
     sim.pass(1_000);
     sim.member(id).boot();
@@ -89,6 +89,18 @@ test("the status names the fallback that blocks tombstone GC, even if that membe
   expect(status()).toMatchObject({ waiting: 0, blockedMs: 0, awaited: [] });
 });
 
+test("a replica that keeps restarting is not reported as blocking tombstone GC, because purges continue", () => {
+  const { script, sim, key } = formed(core, { limits: FAST_GC });
+  let longestMs = 0;
+  for (let i = 0; i < 12; i++) {
+    script.ok(script.remove(1, `{${key}}-${i}`, { contextOf: script.ok(script.put(1, `{${key}}-${i}`)) }));
+    keepRestarting(script, 3, 1);
+    longestMs = Math.max(longestMs, sim.member(1).process?.api?.status().tombstoneGc.blockedMs ?? Infinity);
+  }
+  expect(sim.member(1).process?.api?.status().tombstoneGc.purged).toBeGreaterThan(6);
+  expect(longestMs).toBeLessThan(PURGED_MS);
+});
+
 test("keys are purged while fallbacks hold copies of other keys", () => {
   const { script, sim, key } = formed(core, { members: 4, replicas: 3, limits: FAST_GC });
   const other = script.keyAt(1, 3, 2);
@@ -104,20 +116,6 @@ test("keys are purged while fallbacks hold copies of other keys", () => {
   }
   expect(sim.member(4).process?.api?.status().hints.written).toBeGreaterThan(10);
   expect([...keysOnDisk(sim)]).toEqual([other]);
-});
-
-test("a large slot is scanned only once it has enough dead records", () => {
-  const { script, sim } = formed(core, { limits: FAST_GC });
-  const expire = (name: string, count: number): void => {
-    for (let i = 0; i < count; i++) script.ok(script.put(1, `{slot}${name}-${i}`, { ttlMs: 1_000 }));
-    sim.pass(PURGED_MS);
-  };
-  for (let i = 0; i < 600; i++) script.ok(script.put(1, `{slot}alive-${i}`));
-  const left = (): number => [...keysOnDisk(sim)].filter((key) => key.startsWith("{slot}")).length;
-  expire("few", 10);
-  expect(left()).toBe(610);
-  expire("more", 10);
-  expect(left()).toBe(600);
 });
 
 /**

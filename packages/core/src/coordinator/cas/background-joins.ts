@@ -63,16 +63,20 @@ export class BackgroundJoins extends Timer {
     this.#deps = deps;
     this.#trees = trees;
     this.#conditionals = conditionals;
-    this.#sweep = new SlotSweep(deps, trees, (slot) => this.#readerOf(slot));
+    this.#sweep = new SlotSweep(deps, (slot) => this.#readerOf(slot));
     this.#pacer = new Pacer(deps, "regions");
   }
 
   /** The number of keys with siblings to join, in the slots whose first reachable replica is this member. */
   get unjoinedKeys(): number {
-    if (!this.#deps.topology.namespaces.some(({ policy }) => POLICIES[policy].conflicts === "joined"))
-      return 0;
+    const { namespaces, preferenceLists } = this.#deps.topology;
+    if (!namespaces.some(({ policy }) => POLICIES[policy].conflicts === "joined")) return 0;
+    const { length } = preferenceLists;
     let keys = 0;
-    for (let slot = 0; slot < SLOTS; slot++) keys += this.#unjoinedIn(slot);
+    for (let partition = 0; partition < length; partition++) {
+      const { unjoined } = this.#trees.countsOf(partition);
+      if (unjoined > 0 && this.#isOwn((partition * SLOTS) / length)) keys += unjoined;
+    }
     return keys;
   }
 
@@ -106,7 +110,7 @@ export class BackgroundJoins extends Timer {
     this.#joinNext();
     const isDue = (slot: number): boolean =>
       this.#unjoinedIn(slot) > (this.#counts[slot] ?? 0) && nowMs >= (this.#sweep.restsUntil[slot] ?? 0);
-    this.#sweep.advance(isDue);
+    this.#sweep.advance((slot) => (isDue(slot) ? this.#trees.of(slot).records : 0));
   }
 
   #joinFirst(): void {

@@ -261,7 +261,7 @@ export class Exchange extends Timer implements RangeSyncHost {
           const depth = Math.min(tree.depth, theirs.depth);
           const records = Math.max(tree.records, theirs.records);
           const rechecksLeft = share.region === topology.region ? rechecksOf(tree, theirs) : 0;
-          const namespaces = [...new Set([...tree.namespaces.keys(), ...theirs.namespaces])]
+          const namespaces = [...new Set([...tree.counts.namespaces(), ...theirs.namespaces])]
             .filter((namespace) => share.has(namespace))
             .sort((a, b) => a - b);
           const root = { slot, level: 0, index: 0, share, depth, records, namespaces, rechecksLeft };

@@ -178,7 +178,7 @@ function describe({ ranks }: SlotTrees, tree: SlotTree): string[] {
     leaves.map((leaf) => tree.nodeDigest(ranks.shared(0, region), tree.depth, leaf).join()),
   );
   return [
-    `${tree.records} records, ${tree.bytes} bytes, ${tree.live.get(1)?.at(0) ?? 0} live`,
+    `${tree.records} records, ${tree.bytes} bytes, ${tree.counts.live("keys", 0)} live`,
     sums.join(" "),
   ];
 }

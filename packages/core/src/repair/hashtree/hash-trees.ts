@@ -46,9 +46,9 @@ export interface PartitionSize {
   readonly bytes: number;
 }
 
-/** Once a minute, each slot's expiry counts are compacted, and it is reread if a record was corrupt. */
-const TIDY_SLOTS = 2_048;
-const TIDY_EVERY_MS = (60_000 * TIDY_SLOTS) / SLOTS;
+/** Expired keys leave the counts at each tick. The rarer checks visit each slot about once a minute. */
+const TICK_MS = 500;
+const TIDY_SLOTS = 128;
 const LOG_EVERY_MS = 1_000;
 
 export class HashTrees extends Timer implements RecordWatcher {
@@ -76,13 +76,14 @@ export class HashTrees extends Timer implements RecordWatcher {
     this.counts = new SlotCounts(this.trees, deps.topology, deps.nowMs);
     this.#disk = new TreeStore(deps, this.trees);
     this.#disk.load(stored);
+    this.trees.advanceAll(deps.nowMs());
     const builder = this.newBuilder((records) => (this.recordsRead += records));
     this.#rebuild = new HashTreeRebuild(deps, this.trees, builder, () => this.#disk.mark());
   }
 
   start(): void {
     this.#rebuild.onTimer();
-    this.#deps.timers.after(this, TIDY_EVERY_MS);
+    this.#deps.timers.after(this, TICK_MS);
   }
 
   /** Number of slots whose digests have to be rebuilt. */
@@ -231,10 +232,10 @@ export class HashTrees extends Timer implements RecordWatcher {
   override onTimer(): void {
     const { timers, nowMs } = this.#deps;
     const atMs = nowMs();
-    timers.after(this, TIDY_EVERY_MS);
+    timers.after(this, TICK_MS);
+    this.trees.advance(atMs);
     for (let slot = this.#tidied; slot < this.#tidied + TIDY_SLOTS; slot++) {
-      if (this.#disk.changed[slot] === 1)
-        for (const keys of this.trees.of(slot).live.values()) keys.compact(atMs);
+      this.trees.of(slot).expiries?.checkClock(atMs);
       if (this.trees.incomplete[slot] === 1) this.#readAgain(slot);
     }
     this.#tidied = (this.#tidied + TIDY_SLOTS) % SLOTS;
@@ -274,9 +275,10 @@ export class HashTrees extends Timer implements RecordWatcher {
       this.#deps.events.event("error", "digest-mismatch", text, { slot });
     }
     // Keep a reliable tree over one that omits a corrupt record. The repair has the slot read again.
-    if (!wasReliable || (!hasCorruptRecord && !(isSame && (tree?.depth ?? 1) === old.depth))) {
+    if (!wasReliable || !hasCorruptRecord) {
+      // Even an equal tree is better, because it has narrower buckets and current expiry times.
       trees.install(slot, tree, hasCorruptRecord);
-      this.#disk.save(slot);
+      if (!wasReliable || !isSame || (tree?.depth ?? 1) !== old.depth) this.#disk.save(slot);
     }
     if (trees.of(slot).depth >= depth) this.#expected.delete(slot);
     else if (!hasCorruptRecord) this.#readAgain(slot);

@@ -1,10 +1,12 @@
 /**
- * The hash tree and the record counts of one slot. Its snapshot on disk has this layout:
+ * The hash tree, the record counts and the expiry times of one slot. Its snapshot on disk has this layout:
  *
- *     depth u8, records u64, their bytes u64, records that need a join u32
- *     records by namespace: count of namespaces u16, then namespace u16 and records u64 for each
- *     live keys: count of namespaces u16, then namespace u16 and `LiveKeys` for each
+ *     0x82 for layout 2, depth u8, records u64, their bytes u64, records that need a join u32
+ *     `RecordCounts`, then u8: 1 if `ExpiryTimes` follow
  *     for each rank with digests: its label u32, then the digests of the root and leaves (little-endian u32s)
+ *
+ * Layout 1, which 1.0.0-rc.2 and rc.3 wrote, begins with the depth, which is at most 5. It has its own form
+ * of the counts, and no expiry times.
  */
 import type { ByteReader } from "../../base/byte-reader.ts";
 import type { ByteWriter } from "../../base/byte-writer.ts";
@@ -20,12 +22,13 @@ import {
   nodesAt,
   sameDigest,
 } from "./tree-digests.ts";
-import { LiveKeys } from "./live-keys.ts";
-import type { NamespaceId } from "../../model/namespace.ts";
+import { ExpiryTimes } from "./expiry-times.ts";
+import { RecordCounts } from "./record-counts.ts";
 import type { Ranks } from "./ranks.ts";
-import type { TreeChange, RecordStats } from "./tree-change.ts";
+import type { TreeChange } from "./tree-change.ts";
 
 const ZERO_DIGEST = newDigest();
+const LAYOUT_2 = 0x82;
 
 export class SlotTree {
   /** The level of the leaves. Peers with different depths compare down to the lesser one. */
@@ -37,12 +40,20 @@ export class SlotTree {
   bytes = 0;
   /** The number of records whose siblings are still to be joined. */
   unjoined = 0;
-  /** The number of records of each namespace that has any, including tombstones. */
-  readonly namespaces = new Map<NamespaceId, number>();
-  readonly live = new Map<NamespaceId, LiveKeys>();
+  counts = new RecordCounts();
+  /** Null if no record expires. */
+  expiries: ExpiryTimes | null = null;
+  readonly #expectedRecords: number;
 
-  constructor(depth: number) {
+  /** `expectedRecords` is the likely size of a tree that is about to be built. */
+  constructor(depth: number, expectedRecords = 0) {
     this.depth = depth;
+    this.#expectedRecords = expectedRecords;
+  }
+
+  /** The memory of the counts and the expiry times, which is also about their size on disk. */
+  get countBytes(): number {
+    return this.counts.memoryBytes + (this.expiries?.memoryBytes ?? 0);
   }
 
   /** The memory of one rank's digests, which is also their size on disk. */
@@ -57,9 +68,13 @@ export class SlotTree {
     this.unjoined += Number(after.isUnjoined) - Number(before.isUnjoined);
     // Skip the counts if the overwrite leaves them unchanged, because touching them misses the CPU cache.
     if (before.bytes === after.bytes && before.untilMs === after.untilMs) return;
-    if (before.bytes === 0 || after.bytes === 0) this.#countRecord(namespace, after.bytes === 0 ? -1 : 1);
-    this.#count(namespace, before, -1);
-    this.#count(namespace, after, 1);
+    this.records += Math.sign(after.bytes) - Math.sign(before.bytes);
+    this.bytes += after.bytes - before.bytes;
+    // Adding comes first, so that an overwrite does not remove a row only to insert it again.
+    if (after.bytes > 0) this.counts.add(namespace, after.untilMs, 1, after.bytes);
+    if (before.bytes > 0) this.counts.add(namespace, before.untilMs, -1, before.bytes);
+    if (after.untilMs > 0 && after.untilMs < Infinity) this.#noteExpiry(hash, after.untilMs);
+    else if (this.counts.transient === 0) this.expiries = null;
   }
 
   /** The total digest of `ranks` for node `index` of a level, which must not be below the leaves. */
@@ -82,7 +97,7 @@ export class SlotTree {
     return (
       this.records === other.records &&
       this.bytes === other.bytes &&
-      [...this.namespaces].every(([namespace, records]) => other.namespaces.get(namespace) === records)
+      this.counts.namespaces().every((id) => this.counts.recordsOf(id) === other.counts.recordsOf(id))
     );
   }
 
@@ -93,8 +108,8 @@ export class SlotTree {
     folded.records = this.records;
     folded.bytes = this.bytes;
     folded.unjoined = this.unjoined;
-    for (const [namespace, records] of this.namespaces) folded.namespaces.set(namespace, records);
-    for (const [namespace, keys] of this.live) folded.live.set(namespace, keys);
+    folded.counts = this.counts;
+    folded.expiries = this.expiries;
     for (const [rank, digests] of this.digests.entries()) {
       if (digests === undefined) continue;
       const coarse = folded.#digestsOf(rank);
@@ -106,20 +121,14 @@ export class SlotTree {
   }
 
   write(out: ByteWriter, ranks: Ranks): void {
+    out.u8(LAYOUT_2);
     out.u8(this.depth);
     out.u64(this.records);
     out.u64(this.bytes);
     out.u32(Math.max(0, this.unjoined));
-    out.u16(this.namespaces.size);
-    for (const [namespace, records] of this.namespaces) {
-      out.u16(namespace);
-      out.u64(Math.max(0, records));
-    }
-    out.u16(this.live.size);
-    for (const [namespace, keys] of this.live) {
-      out.u16(namespace);
-      keys.write(out);
-    }
+    this.counts.write(out);
+    out.u8(Number(this.expiries !== null));
+    this.expiries?.write(out);
     for (const [rank, digests] of this.digests.entries()) {
       if (digests === undefined) continue;
       out.u32(ranks.labelOf(rank));
@@ -130,14 +139,19 @@ export class SlotTree {
 
   /** Decodes a snapshot. Null if it is malformed or has a rank that the topology does not have. */
   static read(from: ByteReader, ranks: Ranks): SlotTree | null {
-    const tree = new SlotTree(from.u8());
+    const first = from.u8();
+    const tree = new SlotTree(first === LAYOUT_2 ? from.u8() : first);
     if (tree.depth < DEPTH_MIN || tree.depth > DEPTH_MAX) return null;
     tree.records = from.u64();
     tree.bytes = from.u64();
     tree.unjoined = from.u32();
-    for (let left = from.u16(); left > 0 && !from.failed; left--) tree.namespaces.set(from.u16(), from.u64());
-    for (let left = from.u16(); left > 0 && !from.failed; left--)
-      tree.live.set(from.u16(), LiveKeys.read(from));
+    if (first === LAYOUT_2) {
+      tree.counts = RecordCounts.read(from);
+      if (from.u8() === 1) tree.expiries = ExpiryTimes.read(from);
+    } else {
+      tree.counts = RecordCounts.readLayout1(from);
+      tree.expiries = ExpiryTimes.notBefore(tree.counts.earliestExpiryMs);
+    }
     while (from.left > 0) {
       const rank = ranks.ofLabel(from.u32());
       const stored = new Int32Array(tree.rankBytes / 4);
@@ -155,20 +169,9 @@ export class SlotTree {
     return (this.digests[rank] ??= new Int32Array(this.rankBytes / 4));
   }
 
-  #countRecord(namespace: NamespaceId, sign: 1 | -1): void {
-    const records = (this.namespaces.get(namespace) ?? 0) + sign;
-    if (records === 0) this.namespaces.delete(namespace);
-    else this.namespaces.set(namespace, records);
-    this.records += sign;
-  }
-
-  #count(namespace: NamespaceId, { bytes, untilMs }: RecordStats, sign: 1 | -1): void {
-    if (bytes === 0) return;
-    this.bytes += sign * bytes;
-    if (untilMs === 0) return;
-    let keys = this.live.get(namespace);
-    if (keys === undefined) this.live.set(namespace, (keys = new LiveKeys()));
-    keys.add(untilMs, sign, sign * bytes);
-    keys.bound();
+  #noteExpiry(hash: number, untilMs: number): void {
+    this.expiries ??= new ExpiryTimes();
+    this.expiries.fit(Math.max(this.records, this.#expectedRecords));
+    this.expiries.note(hash, untilMs);
   }
 }

@@ -161,7 +161,8 @@ export class TreeBuilder {
     if (tree === undefined) {
       // Build a large slot of unknown size at full depth and fold it later, to avoid reading it twice.
       const isOpen = trees.counted[slot] === 0 && slot === large;
-      tree = new SlotTree(isOpen ? DEPTH_MAX : Math.max(DEPTH_MIN, depthOf(slot, trees.of(slot).records)));
+      const { records } = trees.of(slot);
+      tree = new SlotTree(isOpen ? DEPTH_MAX : Math.max(DEPTH_MIN, depthOf(slot, records)), records);
       this.#trees.set(slot, tree);
     }
     tree.apply(rank, change);

@@ -41,7 +41,7 @@ export interface TreeStoreDeps extends PacerDeps {
   readonly store: () => RecordStore;
 }
 
-/** Change this with the layout of rows or the computation of digests, so that stored ones are rebuilt. */
+/** Change this with the layout of the log or the computation of digests, so that stored trees are rebuilt. */
 const FORMAT = 6;
 /** Set in the slot number of a log entry that stands for a snapshot and has no further fields. */
 const SNAPSHOT = 0x8000;
@@ -72,7 +72,7 @@ export class TreeStore extends Timer implements Trailer {
   /** Per slot: 1 if a snapshot or a log entry may exist. */
   readonly #isStored = new Uint8Array(SLOTS);
   /** Per slot: 1 if it has log entries since the last checkpoint began. */
-  readonly changed = new Uint8Array(SLOTS);
+  readonly #changed = new Uint8Array(SLOTS);
   /** The cost of the snapshots of the changed slots, and the cost of their log entries. */
   #changedBytes = 0;
   #logBytes = 0;
@@ -162,7 +162,7 @@ export class TreeStore extends Timer implements Trailer {
     const isEmpty = isReliable && tree.records === 0 && tree.depth === DEPTH_MIN;
     if (isEmpty && this.#isStored[slot] === 0) return;
     this.#isStored[slot] = 1;
-    const out = new ByteWriter(ROW_BYTES + tree.rankBytes);
+    const out = new ByteWriter(ROW_BYTES + tree.countBytes + tree.rankBytes);
     if (isReliable) tree.write(out, trees.ranks);
     storage.append(treeSnapshotKey(slot), isEmpty ? null : sealed(out), "os", STORED, 0);
     this.#entries.u16(SNAPSHOT | slot);
@@ -189,10 +189,10 @@ export class TreeStore extends Timer implements Trailer {
 
   /** Begins a checkpoint. */
   override onTimer(nowMs: number): void {
-    const slots = [...this.changed.keys()].filter((slot) => this.changed[slot] === 1);
+    const slots = [...this.#changed.keys()].filter((slot) => this.#changed[slot] === 1);
     this.#pacer.spread(this.#changedBytes, this.#periodMs);
     this.#logSinceMs = nowMs;
-    this.changed.fill(0);
+    this.#changed.fill(0);
     this.#changedBytes = 0;
     this.#logBytes = 0;
     this.#saveAll(slots, this.#sequence);
@@ -238,15 +238,15 @@ export class TreeStore extends Timer implements Trailer {
   }
 
   #noteChanged(slot: number): void {
-    if (this.changed[slot] === 1) return;
-    this.changed[slot] = 1;
+    if (this.#changed[slot] === 1) return;
+    this.#changed[slot] = 1;
     this.#isStored[slot] = 1;
     this.#changedBytes += this.#snapshotBytes(slot);
   }
 
   #snapshotBytes(slot: number): number {
-    const { rankBytes, digests } = this.#trees.of(slot);
-    return 2 * ROW_BYTES + rankBytes * Math.max(1, digests.length);
+    const { countBytes, rankBytes, digests } = this.#trees.of(slot);
+    return 2 * ROW_BYTES + countBytes + rankBytes * Math.max(1, digests.length);
   }
 
   #markerOf(isComplete: boolean): Bytes {

@@ -20,11 +20,11 @@ import type { MemberId } from "../../model/member.ts";
 import { partitionOfSlot } from "../../algorithms/ring/placement.ts";
 import { regionOf } from "../../algorithms/ring/regions.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
-import { EXPIRED_BYTES_MIN, expiredBytes } from "../../algorithms/version/expired.ts";
+import { expiredBytes } from "../../algorithms/version/expired.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import { LaggedClock } from "../../algorithms/version/lagged-clock.ts";
-import { hasLive } from "../../algorithms/version/record.ts";
-import { recordLength } from "../../algorithms/version/record-layout.ts";
+import { lastExpiryMs } from "../../algorithms/version/record.ts";
+import { dueHashes, keySpacesOf, rowsIn } from "./expiry-read.ts";
 import { freeExpired } from "./expired-server.ts";
 import { RECORDS_MAX } from "./gc-calls.ts";
 import type { HashTrees } from "../hashtree/hash-trees.ts";
@@ -37,8 +37,6 @@ export interface ExpiredValuesDeps extends SlotSweepDeps, GcBlockersDeps {
   readonly calls: Calls;
 }
 
-/** A slot is read only if that can free at least this many bytes per row read. */
-const BYTES_PER_ROW = 8;
 /** Maximum number of expired keys collected in one read of a slot. */
 const KEYS_MAX = 10_000;
 
@@ -47,15 +45,15 @@ export class ExpiredValues extends Timer {
   readonly #trees: HashTrees;
   readonly #laggedClock: LaggedClock;
   readonly #sweep: SlotSweep;
-  /** Per slot: bytes of dead records that cannot be freed here, such as keys, as of the last read. */
-  readonly #kept = new Float64Array(SLOTS);
+  /** Per slot: the earliest expiry of a value that may be left to free, as of the last read. */
+  readonly #leftMs = new Float64Array(SLOTS);
   readonly #blockers: GcBlockers;
 
   constructor(deps: ExpiredValuesDeps, trees: HashTrees) {
     super();
     this.#deps = deps;
     this.#trees = trees;
-    this.#sweep = new SlotSweep(deps, trees.trees, (slot) => this.#readerOf(slot));
+    this.#sweep = new SlotSweep(deps, (slot) => this.#readerOf(slot));
     this.#blockers = new GcBlockers(deps, () => true);
     this.#laggedClock = new LaggedClock(deps.limits.expiredAgeMsMax);
   }
@@ -99,38 +97,39 @@ export class ExpiredValues extends Timer {
 
   #findDueSlots(nowMs: number): void {
     const { trees } = this.#trees;
-    const { self, clock } = this.#deps;
-    const atMs = clock.nowMs();
+    const { instantMs } = this.#laggedClock;
     this.#sweep.advance((slot) => {
-      const { records } = trees.of(slot);
-      if (records === 0 || trees.exact[slot] !== 1 || nowMs < (this.#sweep.restsUntil[slot] ?? 0))
-        return false;
-      if (!this.#isGcBlocked(slot, nowMs)) return false;
-      const dead = trees.deadBytes(slot, atMs);
-      const kept = Math.min(this.#kept[slot] ?? 0, dead);
-      this.#kept[slot] = kept;
-      return (
-        dead - kept >= Math.max(EXPIRED_BYTES_MIN, records * BYTES_PER_ROW) && this.#present(slot)[0] === self
-      );
+      const tree = trees.of(slot);
+      const { expiries } = tree;
+      if (expiries === null || !trees.isComparable(slot) || nowMs < (this.#sweep.restsUntil[slot] ?? 0))
+        return 0;
+      // The expiry times stay due until the purge, so they alone would cause the same reads again.
+      if (Math.min(this.#leftMs[slot] ?? 0, expiries.notedMs) > instantMs) return 0;
+      if (!this.#isGcBlocked(slot, nowMs) || this.#present(slot)[0] !== this.#deps.self) return 0;
+      return rowsIn(tree, dueHashes(tree, instantMs));
     });
   }
 
   /** Collects and frees a slot's long expired values. Null if that is no longer needed. */
   #readerOf(slot: number): SlotReader | null {
-    const { timers, limits, clock } = this.#deps;
-    if (!this.#isGcBlocked(slot, timers.nowMs())) return null;
+    const { timers, limits } = this.#deps;
+    const tree = this.#trees.trees.of(slot);
+    const { expiries } = tree;
+    if (expiries === null || !this.#isGcBlocked(slot, timers.nowMs())) return null;
     const untilMs = this.#laggedClock.instantMs;
-    const nowMs = clock.nowMs();
     const keys: Bytes[] = [];
-    let kept = 0;
+    let leftMs = expiries.earliestAfter(untilMs);
+    // If the read fails, the slot stays due.
+    this.#leftMs[slot] = 0;
+    expiries.notedMs = Infinity;
     return {
+      parts: keySpacesOf(slot, tree, dueHashes(tree, untilMs)),
       onMetadata: (storageKey, metadata) => {
-        if (!hasLive(metadata, nowMs))
-          kept += storageKey.length + recordLength(metadata) - expiredBytes(metadata, nowMs);
+        if (expiredBytes(metadata, Infinity) > 0) leftMs = Math.min(leftMs, lastExpiryMs(metadata));
         if (keys.length < KEYS_MAX && expiredBytes(metadata, untilMs) > 0) keys.push(copyBytes(storageKey));
       },
       onSlotRead: (next) => {
-        this.#kept[slot] = kept;
+        this.#leftMs[slot] = leftMs;
         // If the key limit was hit, more expired values remain, so the next pass reads the slot again.
         if (keys.length < KEYS_MAX) this.#sweep.restsUntil[slot] = timers.nowMs() + limits.expiredAgeMsMax;
         this.#free(slot, keys, untilMs, next);

@@ -24,14 +24,21 @@ export interface GcBlocker {
   /** When rounds were last blocked, and the members that were unavailable then. */
   blockedMs: number;
   absent: readonly MemberId[];
-  /** Since when rounds have been blocked too often for one to finish. 0 if they can finish. */
+  /** Since when rounds have been blocked so often that none may have finished. 0 if they can finish. */
   sinceMs: number;
+  /** When a round last purged records in spite of that, and when records were last seen waiting. */
+  purgedMs: number;
+  waitingMs: number;
+  /** Since when records have been waiting without a break. */
+  waitingSinceMs: number;
   /** The members that caused both of the last two blockages since `sinceMs`. */
   flapping: readonly MemberId[];
 }
 
 /** A round that is not blocked finishes within this many times `recordAgeMsMax`. */
 const ROUND_AGES = 2;
+/** Records count as waiting for this long after they were seen, which covers two passes over the slots. */
+const WAITING_MS = 10_000;
 
 export class GcBlockers {
   readonly #deps: GcBlockersDeps;
@@ -73,6 +80,32 @@ export class GcBlockers {
     return this.#byPartition.get(partitionOfSlot(slot, this.#count));
   }
 
+  /** Notes that a slot has records to purge. Call it at least every `WAITING_MS` while that is so. */
+  onWaiting(slot: number, nowMs: number): void {
+    const blocker = this.#byPartition.get(partitionOfSlot(slot, this.#count));
+    if (blocker === undefined) return;
+    if (nowMs - blocker.waitingMs > WAITING_MS) blocker.waitingSinceMs = nowMs;
+    blocker.waitingMs = nowMs;
+  }
+
+  /** Notes a purge. It shows that absent members do not block rounds only if it has `asked` them. */
+  onPurged(slot: number, asked: readonly MemberId[], nowMs: number): void {
+    const blocker = this.#byPartition.get(partitionOfSlot(slot, this.#count));
+    if (blocker?.absent.every((id) => asked.includes(id)) === true) blocker.purgedMs = nowMs;
+  }
+
+  /**
+   * The longest time for which records have waited behind absent members without any being purged. Absence
+   * alone does not tell, because a round survives the restarts of some members, but not of others.
+   */
+  blockedMs(nowMs: number): number {
+    let longestMs = 0;
+    for (const { sinceMs, purgedMs, waitingMs, waitingSinceMs } of this.#byMembers.values())
+      if (sinceMs > 0 && nowMs - waitingMs <= WAITING_MS)
+        longestMs = Math.max(longestMs, nowMs - Math.max(sinceMs, purgedMs, waitingSinceMs));
+    return longestMs;
+  }
+
   /** When the longest blockage began, or 0, and the members that block GC or last blocked it. */
   longest(): { readonly sinceMs: number; readonly names: readonly string[] } {
     const held = [...this.#byMembers.values()].filter(({ sinceMs }) => sinceMs > 0);
@@ -99,6 +132,9 @@ export class GcBlockers {
           blockedMs: 0,
           absent: [],
           sinceMs: 0,
+          purgedMs: 0,
+          waitingMs: -Infinity,
+          waitingSinceMs: 0,
           flapping: [],
         };
       byMembers.set(key, blocker);

@@ -56,8 +56,11 @@ const RECORD_OVERHEAD_BYTES = 40;
 /** Limit on rounds with a call in flight. One would be too few where calls cross to another region. */
 const ASKING_MAX = 8;
 
+type PurgeListener = (slot: number, asked: readonly MemberId[]) => void;
+
 export class GcQueue {
   readonly #deps: GcQueueDeps;
+  readonly #onPurged: PurgeListener;
   /** Open batches, by the name of their participant set. */
   readonly #batches = new Map<string, GcBatch>();
   /** The participant sets of this epoch, by namespace and partition. */
@@ -79,13 +82,21 @@ export class GcQueue {
   /** Number of records purged, or stripped of version vector entries, since the process started. */
   purged = 0;
 
-  constructor(deps: GcQueueDeps) {
+  /** `onPurged` is called for each slot of a successful round, with the members that it asked. */
+  constructor(deps: GcQueueDeps, onPurged: PurgeListener = () => undefined) {
     this.#deps = deps;
+    this.#onPurged = onPurged;
     this.#pacer = new Pacer(deps);
   }
 
   get isFull(): boolean {
     return this.#bytes >= this.#deps.limits.gcBytesMax;
+  }
+
+  /** The time in which a queued record is purged if nothing disturbs its round. */
+  get roundMs(): number {
+    const { limits } = this.#deps;
+    return GATHER_MS + cleanupPeriodMs(limits) + limits.recordAgeMsMax;
   }
 
   /** Number of records of `slot` that are in a batch or a running round. */
@@ -186,6 +197,7 @@ export class GcQueue {
     const ended = (purged: number): void => {
       this.#bytes -= memory;
       this.purged += purged;
+      if (purged > 0) for (const slot of slots) this.#onPurged(slot, members);
       for (const [at, slot] of slots.entries()) this.#hashes.get(slot)?.delete(hashes[at] ?? 0);
     };
     const takeTurn: TakeTurn = (step, ...turn) => this.#takeTurn(`${name} ${step}`, ...turn);

@@ -7,10 +7,10 @@ import { type Bytes, copyBytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { Pacer, type PacerDeps, cleanupPeriodMs } from "../../control/pacer.ts";
 import type { Limits } from "../../model/limits.ts";
-import type { SlotTrees } from "../hashtree/slot-trees.ts";
 import type { ScanServer } from "../../replication/replica/scan-server.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
-import { bucketStart, slotStart } from "../../storage/keyspace.ts";
+import { type KeySpace, bucketStart, slotStart } from "../../storage/keyspace.ts";
+import { ROWS_OF_SEEK } from "../../storage/namespace-page.ts";
 import { readScanRows } from "../../wire/scan-rows.ts";
 
 export interface SlotSweepDeps extends PacerDeps {
@@ -19,9 +19,11 @@ export interface SlotSweepDeps extends PacerDeps {
 }
 
 export interface SlotReader {
+  /** The parts of the slot to read. By default, it is read whole. */
+  readonly parts?: readonly KeySpace[];
   /** Called for each readable record, with buffers borrowed for the call. Corrupt records are skipped. */
   onMetadata(storageKey: Bytes, metadata: Bytes): void;
-  /** Called when the whole slot has been read. The sweep continues when `next` is called. */
+  /** Called when all parts have been read. The sweep continues when `next` is called. */
   onSlotRead(next: () => void): void;
 }
 
@@ -30,12 +32,15 @@ export const SWEEP_EVERY_MS = 500;
 const SLOTS_AT_ONCE = 2_048;
 export const SLOT_PAGE_ROWS = 512;
 
+export function wholeSlot(slot: number): KeySpace {
+  return { from: bucketStart(slot, 0, 0), to: slotStart(slot + 1) };
+}
+
 export class SlotSweep {
   readonly #deps: SlotSweepDeps;
-  readonly #trees: SlotTrees;
   readonly #readerOf: (slot: number) => SlotReader | null;
   readonly #pacer: Pacer;
-  /** The slots that wait to be read, oldest first, each with its number of records. `#backlog` is the sum. */
+  /** The slots that wait to be read, oldest first, each with its rows to read. `#backlog` is the sum. */
   readonly #due = new Map<number, number>();
   #backlog = 0;
   #isReading = false;
@@ -45,25 +50,26 @@ export class SlotSweep {
   slot = 0;
 
   /** `readerOf` is called just before a slot is read, and returns null while the owner is too busy. */
-  constructor(deps: SlotSweepDeps, trees: SlotTrees, readerOf: (slot: number) => SlotReader | null) {
+  constructor(deps: SlotSweepDeps, readerOf: (slot: number) => SlotReader | null) {
     this.#deps = deps;
-    this.#trees = trees;
     this.#readerOf = readerOf;
     this.#pacer = new Pacer(deps);
   }
 
-  /** Visits the next slots. One that is due is read within a period, unless it ceases to be due. */
-  advance(isDue: (slot: number) => boolean): void {
-    for (let slot = this.slot; slot < this.slot + SLOTS_AT_ONCE; slot++)
-      this.#setDue(slot, isDue(slot) ? this.#trees.of(slot).records : 0);
+  /**
+   * Visits the next slots. `rowsToRead` is 0 for a slot that is not due. One that is due is read within a
+   * period, unless it ceases to be due.
+   */
+  advance(rowsToRead: (slot: number) => number): void {
+    for (let slot = this.slot; slot < this.slot + SLOTS_AT_ONCE; slot++) this.#setDue(slot, rowsToRead(slot));
     this.slot = (this.slot + SLOTS_AT_ONCE) % SLOTS;
     this.#pacer.spread(this.#backlog, cleanupPeriodMs(this.#deps.limits));
     if (!this.#isReading) this.#readNext();
   }
 
-  #setDue(slot: number, records: number): void {
-    this.#backlog += records - (this.#due.get(slot) ?? 0);
-    if (records > 0) this.#due.set(slot, records);
+  #setDue(slot: number, rows: number): void {
+    this.#backlog += rows - (this.#due.get(slot) ?? 0);
+    if (rows > 0) this.#due.set(slot, rows);
     else this.#due.delete(slot);
   }
 
@@ -76,26 +82,30 @@ export class SlotSweep {
       const reader = slot < 0 ? null : this.#readerOf(slot);
       this.#setDue(slot, 0);
       this.#isReading = reader !== null;
-      if (reader !== null) this.#readPage(slot, bucketStart(slot, 0, 0), reader);
+      if (reader !== null) this.#readPage((reader.parts ?? [wholeSlot(slot)]).toReversed(), reader, 0);
     });
   }
 
-  #readPage(slot: number, from: Bytes, reader: SlotReader): void {
+  /** Reads from the last of `parts`. Short parts share a step of the pacer, which has cost `spent` rows. */
+  #readPage(parts: KeySpace[], reader: SlotReader, spent: number): void {
     const { budget, scans } = this.#deps;
+    const part = parts.pop();
+    if (part === undefined) return reader.onSlotRead(() => this.#readNext());
     const onScanPage = (_tag: number, code: OutcomeCode, rest: Bytes, bytes: Bytes): void => {
       budget.charge("housekeeping", bytes.length);
       const rows = code === "OK" ? readScanRows(bytes, SLOT_PAGE_ROWS) : null;
-      for (const { storageKey, metadata } of rows ?? [])
+      this.#isReading = rows !== null;
+      if (rows === null) return;
+      for (const { storageKey, metadata } of rows)
         if (metadata !== null) reader.onMetadata(storageKey, metadata);
-      this.#pacer.charge(rows?.length ?? 0);
-      if (rows !== null && rest.length > 0) {
-        const next = copyBytes(rest);
-        return this.#pacer.request(() => this.#readPage(slot, next, reader));
-      }
-      if (rows === null) this.#isReading = false;
-      else reader.onSlotRead(() => this.#readNext());
+      this.#pacer.charge(rows.length);
+      if (rest.length > 0) parts.push({ from: copyBytes(rest), to: part.to });
+      const cost = spent + ROWS_OF_SEEK + rows.length;
+      if (parts.length === 0 || (rest.length === 0 && cost < SLOT_PAGE_ROWS))
+        this.#readPage(parts, reader, cost);
+      else this.#pacer.request(() => this.#readPage(parts, reader, 0));
     };
-    const page = { namespace: null, from, to: slotStart(slot + 1), rows: SLOT_PAGE_ROWS };
+    const page = { namespace: null, ...part, rows: SLOT_PAGE_ROWS };
     if (scans.read(page, { onScanPage }, 0) !== "OK") this.#isReading = false;
   }
 }

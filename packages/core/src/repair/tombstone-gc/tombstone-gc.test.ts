@@ -8,8 +8,9 @@ import { type Bytes, EMPTY_BYTES, compareBytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { latin1Encode } from "../../base/utf8.ts";
 import type { HashTrees } from "../hashtree/hash-trees.ts";
+import { SlotTrees } from "../hashtree/slot-trees.ts";
 import type { ScanServer } from "../../replication/replica/scan-server.ts";
-import { SLOTS, slotOf } from "../../algorithms/ring/slot.ts";
+import { slotOf } from "../../algorithms/ring/slot.ts";
 import { recordKey, slotOfRecordKey } from "../../storage/keyspace.ts";
 import { contextWith } from "../../algorithms/version/causal-context.ts";
 import { contextOf, encodeSingle } from "../../algorithms/version/record.ts";
@@ -45,16 +46,9 @@ function clearing(region: number) {
 class Harness extends AmongPeers {
   records = [DEAD, LIVE];
   scanCode: OutcomeCode = "OK";
-  readonly #dead = () => this.records.filter((record) => record !== LIVE);
-  readonly trees = {
-    exact: new Uint8Array(SLOTS).fill(1),
-    of: (slot: number) => ({ records: slot === SLOT ? this.records.length : 0 }),
-    deadRecords: (slot: number) => (slot === SLOT ? this.#dead().length : 0),
-    deadBytes: (slot: number) =>
-      slot === SLOT ? this.#dead().reduce((sum, { length }) => sum + length + KEY.length, 0) : 0,
-  };
-  readonly read: ScanServer["read"] = ({ from, rows }, handler) => {
-    const keys = KEYS.slice(0, this.scanCode === "OK" ? this.records.length : 0);
+  readonly read: ScanServer["read"] = ({ from, to, rows }, handler) => {
+    const stored = KEYS.slice(0, this.scanCode === "OK" ? this.records.length : 0);
+    const keys = stored.filter((key) => compareBytes(key, to) < 0);
     const [first, out] = [keys.findIndex((key) => compareBytes(key, from) >= 0), new ByteWriter()];
     keys
       .slice(first, first + rows)
@@ -73,7 +67,11 @@ class Harness extends AmongPeers {
     away: number[] = [],
   ): Sweeper {
     const parts = this.depsWith<object>({ ...this.stubs, scans: this, expiredServer: {} });
-    const sweeper = new Class(parts as never, { trees: this.trees } as unknown as HashTrees);
+    const trees = new SlotTrees(this.topology, 1);
+    trees.install(SLOT, null);
+    for (const [at, record] of this.records.entries())
+      trees.apply(trees.describe(KEYS[at] ?? KEY, null, record));
+    const sweeper = new Class(parts as never, { trees } as unknown as HashTrees);
     [this.away, this.clock.expiry.clocks] = [away, 2];
     sweeper.start();
     return sweeper;
@@ -100,13 +98,22 @@ test("dead records are reported as waiting while they cannot be read, and are pu
   const tombstoneGc = harness.start(TombstoneGc);
   harness.scanCode = "CORRUPT";
   expect(harness.pass(30).calls).toEqual([]);
-  expect(tombstoneGc.status()).toMatchObject({ waiting: 1, waitingBytes: KEY.length + DEAD.length });
+  expect(tombstoneGc.status()).toMatchObject({
+    waiting: 1,
+    waitingBytes: (KEYS[0]?.length ?? 0) + DEAD.length,
+  });
   harness.scanCode = "OK";
   expect(harness.pass(60).calls).toContain("Purge");
 });
 
-test("a single dead record among many live ones is purged after a day", () => {
+test("a single expired value among many live ones is purged at once", () => {
   const harness = Object.assign(new Harness(), { records: [DEAD, ...times(600, () => LIVE)] });
+  harness.start(TombstoneGc);
+  expect(harness.pass(30).calls).toContain("Purge");
+});
+
+test("a single missed tombstone among many live records is purged after a day", () => {
+  const harness = Object.assign(new Harness(), { records: [DELETED, ...times(600, () => LIVE)] });
   harness.start(TombstoneGc);
   expect(harness.pass(60).calls).toEqual([]);
   harness.wall.pass(86_400_000);

@@ -3,8 +3,8 @@
  * that disk space and scan work depend only on live data. There is no grace period: each record needs proof
  * that no member can bring its old value back.
  *
- * A record's first replica queues it when it is committed. It finds expired and missed records by reading
- * slots that have dead records. Then it runs a round:
+ * A record's first replica queues it when it is committed. It finds expired records by reading where
+ * `ExpiryTimes` says, and missed tombstones by reading slots that have many. Then it runs a round:
  *
  * 1. It sends a *GC prepare* to the members of the partition's lists (`holdings.ts`), in each region that has
  *    the namespace: does your record have all these version vector entries and no live value under them, has
@@ -26,13 +26,18 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { Timer } from "../../base/timer-wheel.ts";
 import { partitionOfSlot } from "../../algorithms/ring/placement.ts";
-import { slotOfRecordKey } from "../../storage/keyspace.ts";
+import { cleanupPeriodMs } from "../../control/pacer.ts";
+import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
+import { SLOTS } from "../../algorithms/ring/slot.ts";
+import { hashOfRecordKey, namespaceOfRecordKey, slotOfRecordKey } from "../../storage/keyspace.ts";
 import { lastExpiryMs } from "../../algorithms/version/record.ts";
 import { contextCount } from "../../algorithms/version/record-layout.ts";
 import type { ExpiredServer } from "./expired-server.ts";
 import { VECTOR_ENTRIES_TOLERATED, GcQueue, type GcQueueDeps } from "./gc-queue.ts";
 import { isPurgedHere } from "./gc-scope.ts";
 import { GcBlockers } from "./gc-blockers.ts";
+import { ALL_HASHES, dueHashes, keySpacesOf, rowsIn } from "./expiry-read.ts";
+import type { HashRange } from "../hashtree/expiry-times.ts";
 import type { HashTrees } from "../hashtree/hash-trees.ts";
 import {
   SLOT_PAGE_ROWS,
@@ -51,7 +56,7 @@ export interface TombstoneGcStatus {
   /** Number of deleted and expired records in the partitions for which this member runs the rounds. */
   readonly waiting: number;
   readonly waitingBytes: number;
-  /** How long (ms) unreachable members have blocked waiting records, even intermittently; or 0. */
+  /** How long (ms) no waiting record was purged while members were unreachable, even intermittently; or 0. */
   readonly blockedMs: number;
   /** Names of the unreachable members that block tombstone GC, or that did so most recently. */
   readonly awaited: readonly string[];
@@ -62,8 +67,8 @@ export interface TombstoneGcStatus {
 }
 
 /**
- * Maximum number of rows worth reading to find one dead record. A slot with a lower share of dead records is
- * read only once a day, unless it fits in one page.
+ * Maximum number of rows worth reading to find one missed tombstone. A slot with a lower share of them is
+ * read whole only once a day, unless it fits in one page.
  */
 const ROWS_OF_DEAD = 32;
 const DAY_MS = 24 * 3600 * 1000;
@@ -73,6 +78,8 @@ export class TombstoneGc extends Timer {
   readonly #trees: HashTrees;
   readonly #queue: GcQueue;
   readonly #sweep: SlotSweep;
+  /** Per slot: the earliest time (monotonic ms) at which any part of it is read again. */
+  readonly #pausesUntil = new Float64Array(SLOTS);
   /** Dead records and their bytes: `#waiting` from the last complete pass, `#counted` from this one. */
   #waiting = { records: 0, bytes: 0 };
   #counted = { records: 0, bytes: 0 };
@@ -82,8 +89,10 @@ export class TombstoneGc extends Timer {
     super();
     this.#deps = deps;
     this.#trees = trees;
-    this.#sweep = new SlotSweep(deps, trees.trees, (slot) => this.#readerOf(slot));
-    this.#queue = new GcQueue(deps);
+    this.#sweep = new SlotSweep(deps, (slot) => this.#readerOf(slot));
+    this.#queue = new GcQueue(deps, (slot, asked) =>
+      this.#blockers.onPurged(slot, asked, deps.timers.nowMs()),
+    );
     this.#blockers = new GcBlockers(deps, (info) => isPurgedHere(deps.topology, info));
   }
 
@@ -111,12 +120,11 @@ export class TombstoneGc extends Timer {
 
   status(): TombstoneGcStatus {
     const { records, bytes } = this.#waiting;
-    const { sinceMs, names } = this.#blockers.longest();
     return {
       waiting: records,
       waitingBytes: bytes,
-      blockedMs: records > 0 && sinceMs > 0 ? this.#deps.timers.nowMs() - sinceMs : 0,
-      awaited: names,
+      blockedMs: records > 0 ? this.#blockers.blockedMs(this.#deps.timers.nowMs()) : 0,
+      awaited: this.#blockers.longest().names,
       purged: this.#queue.purged,
       freedBytes: this.#deps.expiredServer.freedBytes,
     };
@@ -145,22 +153,30 @@ export class TombstoneGc extends Timer {
     const { trees } = this.#trees;
     const atMs = this.#deps.clock.nowMs();
     this.#sweep.advance((slot) => {
-      const dead = trees.of(slot).records !== 0 && this.#isOwn(slot) ? trees.deadRecords(slot, atMs) : 0;
-      if (dead === 0) return false;
-      this.#counted.records += dead;
-      this.#counted.bytes += trees.deadBytes(slot, atMs);
-      const missed = dead - this.#queue.countOf(slot);
-      return (
-        missed > 0 &&
-        !this.#isBlocked(slot) &&
-        trees.exact[slot] === 1 &&
-        this.#isWorthReading(slot, missed, nowMs)
-      );
+      const tree = trees.of(slot);
+      if (tree.counts.transient === 0 || !this.#isOwn(slot)) return 0;
+      const dead = trees.deadRecords(slot, atMs);
+      const waiting = Math.max(dead, this.#queue.countOf(slot));
+      this.#counted.records += waiting;
+      if (waiting > 0) this.#blockers.onWaiting(slot, nowMs);
+      if (dead > 0) this.#counted.bytes += trees.deadBytes(slot, atMs);
+      return rowsIn(tree, this.#hashesToRead(slot, dead, nowMs, atMs));
     });
     if (this.#sweep.slot === 0) {
       this.#waiting = this.#counted;
       this.#counted = { records: 0, bytes: 0 };
     }
+  }
+
+  /** The hash ranges of a slot with `dead` records that are due. `atMs` is the time that values expire by. */
+  #hashesToRead(slot: number, dead: number, nowMs: number, atMs: number): readonly HashRange[] {
+    const { trees } = this.#trees;
+    // A read may overlook streamed records that are not ingested yet, and would forget when they expire.
+    if (this.#isBlocked(slot) || !trees.isComparable(slot)) return [];
+    if (nowMs < (this.#pausesUntil[slot] ?? 0)) return [];
+    const missed = dead - this.#queue.countOf(slot);
+    if (missed > 0 && this.#isWorthReading(slot, missed, nowMs)) return ALL_HASHES;
+    return dueHashes(trees.of(slot), atMs);
   }
 
   /** Weighs the cost of reading a slot's rows against the gain: `missed` dead records, not yet queued. */
@@ -171,11 +187,33 @@ export class TombstoneGc extends Timer {
     return rows <= Math.max(SLOT_PAGE_ROWS, missed * ROWS_OF_DEAD) || nowMs >= restsUntil + DAY_MS;
   }
 
-  /** Queues the dead records of a slot. Null while the queue is full. */
+  /** Queues the dead records of a slot, and notes when the others expire. Null if it cannot be read now. */
   #readerOf(slot: number): SlotReader | null {
-    const { timers, limits } = this.#deps;
+    const { timers, clock, limits } = this.#deps;
+    const { trees } = this.#trees;
     if (this.#queue.isFull) return null;
-    this.#sweep.restsUntil[slot] = timers.nowMs() + limits.recordAgeMsMax + SWEEP_EVERY_MS;
-    return { onMetadata: (key, metadata) => this.#queue.add(key, metadata), onSlotRead: (next) => next() };
+    const [nowMs, atMs] = [timers.nowMs(), clock.nowMs()];
+    const tree = trees.of(slot);
+    const { expiries } = tree;
+    expiries?.fit(tree.records);
+    const hashes = this.#hashesToRead(slot, trees.deadRecords(slot, atMs), nowMs, atMs);
+    if (hashes.length === 0) return null;
+    if (hashes === ALL_HASHES) this.#sweep.restsUntil[slot] = nowMs + limits.recordAgeMsMax + SWEEP_EVERY_MS;
+    this.#pausesUntil[slot] = nowMs + cleanupPeriodMs(limits) / 2;
+    expiries?.beginRead(hashes);
+    return {
+      parts: keySpacesOf(slot, tree, hashes),
+      onMetadata: (key, metadata) => {
+        this.#queue.add(key, metadata);
+        const untilMs = lastExpiryMs(metadata);
+        if (untilMs === Infinity || namespaceOfRecordKey(key) === SYSTEM_NAMESPACE) return;
+        if (untilMs > atMs) expiries?.note(hashOfRecordKey(key), untilMs);
+        else expiries?.postpone(hashOfRecordKey(key), atMs, this.#queue.roundMs);
+      },
+      onSlotRead: (next) => {
+        expiries?.endRead(tree.records);
+        next();
+      },
+    };
   }
 }
