@@ -100,6 +100,28 @@ export interface PutRequest extends FailoverOption {
   readonly timeoutMs: number;
   /** Whether to build `PutResult.receipt`. Plain writes skip that work. */
   readonly wantReceipt: boolean;
+  /**
+   * Set if the write is one of several that should have the same timestamp. Such a write is not ordered with
+   * unanswered writes of its key. A write with a context, or that Paxos decides, ignores the batch.
+   */
+  readonly batch?: WriteBatch | undefined;
+}
+
+/**
+ * The puts and deletes of one command on several keys (design/writes-and-reads.md#several-keys). The frontend
+ * supplies `keys` and the initial values, and the member updates the other fields.
+ */
+export interface WriteBatch {
+  readonly keys: readonly Bytes[];
+  /** Null until the first write arrives. */
+  timestamp: { whenIssued(then: (clock: number) => void): void } | null;
+  /** Whether any write of the batch has been sent with its timestamp. Initially false. */
+  hasWritten: boolean;
+  /**
+   * The deletes that found no value before `hasWritten` was set. If it is set in the end, the frontend sends
+   * them again, so that they also supersede the writes of an earlier batch that are still on their way.
+   */
+  readonly skipped: PutRequest[];
 }
 
 export interface PutHandler {

@@ -32,6 +32,8 @@ export interface CheckedWrite extends Shareable {
   readonly handler: WriteHandler;
   /** The shared round whose last overwrite this is. Null if the write shares no round. */
   readonly round: SharedRound<CheckedWrite> | null;
+  /** The timestamp of the write's batch, whose clock rounds are over. 0 if the write needs its own. */
+  readonly clock: number;
 }
 
 /**
@@ -71,6 +73,7 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
       this.#refuse({ ...HANDED_OVER, text: `${HANDED_OVER.text}; nothing was written` });
     else if (!isNeeded || this.#reachable < this.#needed) this.#end("alone");
     else if (this.#hasMoved || (request.kind === "delete" && seen === null)) this.#readMetadata();
+    else if (this.write.clock !== 0) this.#end("heard");
     else {
       for (let at = 0; at < place.replicas.length; at++) {
         const replica = place.replicas[at] ?? 0;

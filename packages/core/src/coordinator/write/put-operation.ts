@@ -9,10 +9,10 @@
 import { assert } from "../../base/assert.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
-import { contextMaxClock } from "../../algorithms/version/causal-context.ts";
+import { contextMaxClock, contextUnion, contextUpTo } from "../../algorithms/version/causal-context.ts";
 import { type Dot, type Version, sharedDot } from "../../algorithms/version/dot.ts";
 import { excludesPlainWrites } from "../../algorithms/version/record-layout.ts";
-import { hasLive, latestClock } from "../../algorithms/version/record.ts";
+import { contextOf, hasLive, latestClock } from "../../algorithms/version/record.ts";
 import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
@@ -35,6 +35,8 @@ export interface ReadyWrite {
    * majority in the clock round. Writes of this member's own actor can become siblings.
    */
   readonly actor: "shared" | "own";
+  /** The clock of the dot, if the write shares it with the others of a batch. Otherwise 0. */
+  readonly clock: number;
   /** For a delete: whether a majority had a live value, and the version vector to cover. Null if unread. */
   readonly found: { readonly isLive: boolean; readonly vectorEntries: Bytes } | null;
   /** The number of earlier overwrites in the same shared round. Each gets a dot, but none is stored. */
@@ -100,6 +102,7 @@ export class PutOperation extends ReplicatedWrite implements RecordHandler, Time
     if (clock.tooFarAhead(floor)) return this.refuse("CLOCK", CLOCKS_DIFFER);
     const dot = this.#issueDot(floor);
     if (dot === null) return issuer.wait(this);
+    if (dot.clock === this.ready.clock && dot.clock <= floor) return this.#writeOvertaken(held, dot);
     const written = this.build(held, versionOf(this.ready.request, dot));
     // The dot was never sent, so the next attempt may issue another one.
     if (written === null) return this.prepareWithValues();
@@ -155,6 +158,7 @@ export class PutOperation extends ReplicatedWrite implements RecordHandler, Time
   #issueDot(floor: number): Dot | null {
     const { issuer, self, topology } = this.deps;
     const { actor, replaces } = this.ready;
+    if (this.ready.clock !== 0) return sharedDot(topology.region, self, this.ready.clock);
     // A fallback may begin its actor now, and the actor's start must be below its first dot.
     const start = actor === "own" ? this.#ownCopy.actorId() : null;
     if (start === 0) return null;
@@ -186,6 +190,20 @@ export class PutOperation extends ReplicatedWrite implements RecordHandler, Time
     if (this.ready.actor === "own") this.refuse("EPOCH", "the key has moved to other members; retry");
     else if (this.isOverdue) this.onTimer();
     else this.write(null, null);
+  }
+
+  /**
+   * Sends a write of a batch whose key has been written since the batch got its timestamp. The record covers
+   * only older versions, and this member merges it as any other replica does.
+   */
+  #writeOvertaken(held: Bytes | null, dot: Dot): void {
+    const { request, found } = this.ready;
+    const known = contextUnion(contextOf(held), found?.vectorEntries ?? EMPTY_BYTES);
+    const older = contextUpTo(known, dot.clock - 1);
+    const written = writeOver(null, older, versionOf(request, dot), this.deps.clock.nowMs());
+    assert(written !== null, "a record that is built on nothing needs no stored values");
+    this.#written = written;
+    this.send(written.record);
   }
 
   protected prepareWithValues(): void {

@@ -23,6 +23,7 @@ import {
 } from "../operation/request-checks.ts";
 import type { GetOperation } from "../read/get-operation.ts";
 import type { PutRequest } from "../request/request.ts";
+import { BatchTimestamp } from "./batch-timestamp.ts";
 import { TtlUpdate } from "./ttl-update.ts";
 import { type CheckedWrite, ClockRound } from "./clock-round.ts";
 import { ForwardWrite } from "./forward-operation.ts";
@@ -101,8 +102,14 @@ export class Writes {
         mayForward,
         handler,
         round: null,
+        clock: 0,
       };
-      if (request.kind === "put" && seen === null && request.w !== EACH_QUORUM) this.#shared.begin(write);
+      const { batch } = request;
+      if (batch !== undefined && seen === null && writable === "OK") {
+        batch.timestamp ??= new BatchTimestamp(deps, this.#checks, write, batch.keys);
+        batch.timestamp.whenIssued((clock) => this.#enter({ ...write, clock }));
+      } else if (request.kind === "put" && seen === null && request.w !== EACH_QUORUM)
+        this.#shared.begin(write);
       else {
         // Start earlier overwrites that wait for a shared round, or they would later replace this write.
         this.#shared.flush(storageKey);
@@ -212,7 +219,8 @@ export class Writes {
     // may be being extended. A tombstone at only some of them may come from a failed delete, while others
     // still show the value. If W exceeds a majority, never skip it, because the other replicas were not read.
     const isSettled = !exceedsMajority(this.#deps, place.storageKey, request.w);
-    if (!hasLive(record, 0) && !read.isDivergent && isSettled) {
+    if (!hasLive(record, 0) && !read.isDivergent && isSettled && !this.#needsTombstone(write, place)) {
+      if (request.batch?.hasWritten === false) request.batch.skipped.push(request);
       handler.onWriteEnd({ code: "OK", text: "", existed: false, coordinator: 0, written: null });
       return;
     }
@@ -235,6 +243,13 @@ export class Writes {
     this.#decide({ ...request, timeoutMs: Math.max(1, deadlineMs - timers.nowMs()) }, { onWriteEnd });
   }
 
+  /** Whether the delete of an absent key must be stored for the sake of its batch, and there is space. */
+  #needsTombstone({ request, clock }: CheckedWrite, { replicas }: RequestPlacement): boolean {
+    return (
+      clock !== 0 && request.batch?.hasWritten === true && !replicas.some((id) => this.#deps.isDiskFull(id))
+    );
+  }
+
   /** Runs the write at this member. `hasMajority` is true if a majority answered its clock round. */
   #coordinate(
     write: CheckedWrite,
@@ -254,7 +269,9 @@ export class Writes {
     const handler = isReplica || !isShared ? write.handler : this.#viaReplicaIfCorrupt(write, place);
     const actor = isShared ? "shared" : "own";
     const replaces = (write.round?.asked.length ?? 1) - 1;
-    const ready: ReadyWrite = { request, place: where, actor, found, replaces, deadlineMs, handler };
+    const clock = isShared ? write.clock : 0;
+    if (clock !== 0 && request.batch !== undefined) request.batch.hasWritten = true;
+    const ready: ReadyWrite = { request, place: where, actor, clock, found, replaces, deadlineMs, handler };
     if (seen === null) new PutOperation(deps, ready).start();
     else new ContextPut(deps, ready, seen).start();
   }
@@ -363,6 +380,7 @@ class WriteRound extends SharedRound<CheckedWrite> implements WriteHandler {
       mayForward,
       handler: this,
       round: this,
+      clock: 0,
     });
   }
 

@@ -31,7 +31,7 @@ const exclusive = (): CommandAccess => "exclusive";
 const ROUTES: Readonly<Record<Extract<KeyCommand["plainWrite"], string>, PlainWrite>> = {
   set: { access: accessOfSet, run: set },
   setex: { access: overwrite, run: setex },
-  mset: { access: overwrite, run: mset },
+  mset: { access: (args) => (args.length > 3 ? "exclusive" : "overwrite"), run: mset },
   del: { access: exclusive, run: del },
   persist: { access: exclusive, run: (session, slot, args) => expire(session, slot, args, NO_EXPIRY) },
   getex: { access: exclusive, run: getex },
@@ -117,8 +117,8 @@ function del(session: Session, slot: ReplySlot, args: readonly Bytes[]): boolean
   // Deduplicate the keys, so that a key named twice is deleted and counted once.
   const requests = new Map<string, PutCall>();
   for (const key of args.slice(1)) requests.set(latin1(key), fillDelete(new PutCall(), session, key));
-  new WriteGather(session.frontend, slot, [...requests.values()], (asked, count) =>
-    asked.integer(count),
+  new WriteGather(session.frontend, slot, [...requests.values()], (asked, existed) =>
+    asked.integer(existed.filter(Boolean).length),
   ).start();
   return true;
 }

@@ -9,6 +9,7 @@ import {
   type OutcomeCode,
   type PutResult,
   type PutHandler,
+  type PutRequest,
 } from "@kvorum/core";
 import { countRead } from "../session/frontend-stats.ts";
 import { type PutCall, failureText, type ReplySlot } from "../session/reply-slot.ts";
@@ -20,7 +21,7 @@ import type { Resumable } from "../../admission/turns.ts";
 export abstract class KeyGather implements Resumable {
   protected readonly frontend: ServerContext;
   protected readonly slot: ReplySlot;
-  readonly #count: number;
+  #count: number;
   #next = 0;
   #running = 0;
   #waiting = false;
@@ -78,6 +79,11 @@ export abstract class KeyGather implements Resumable {
     this.#next = this.#count;
   }
 
+  /** Called when all requests are answered. A subclass may add more, and returns their number. */
+  protected extend(): number {
+    return 0;
+  }
+
   protected abstract ask(index: number): void;
 
   /** Called when all requests are answered. `failure` is the first failed key's error, or "". */
@@ -90,7 +96,8 @@ export abstract class KeyGather implements Resumable {
     }
     this.#running--;
     this.#counted.inFlight--;
-    if (this.#next < this.#count) {
+    if (!this.hasMore && this.#running === 0 && this.#failedAt < 0) this.#count += this.extend();
+    if (this.hasMore) {
       if (this.#waiting) return;
       this.#waiting = true;
       this.frontend.later(this);
@@ -152,25 +159,33 @@ export class ReadGather extends KeyGather implements GetHandler {
   }
 }
 
+/** Receives, for each write of a command, whether its key had a value. */
+type Written = (slot: ReplySlot, existed: readonly boolean[]) => void;
+
+/**
+ * Sends the writes of one command as a batch with one timestamp. The command's access must be `exclusive`,
+ * because core does not order a batch with other unanswered writes.
+ */
 export class WriteGather extends KeyGather implements PutHandler {
   readonly #requests: readonly PutCall[];
-  readonly #done: (slot: ReplySlot, existed: number) => void;
+  readonly #batch: NonNullable<PutRequest["batch"]>;
+  /** The indexes of the requests that are sent again, after all have been answered. */
+  #repeated: readonly number[] = [];
+  readonly #done: Written;
   /** Timeout shared by all writes of the command, counted from the command's start. */
   readonly #timeoutMs: number;
   readonly #endMs: number;
   #written = 0;
-  #existed = 0;
+  readonly #existed: boolean[];
   #indefinite = false;
 
-  /** `done` is called if all writes succeed, with the number of keys that existed. */
-  constructor(
-    frontend: ServerContext,
-    slot: ReplySlot,
-    requests: readonly PutCall[],
-    done: (slot: ReplySlot, existed: number) => void,
-  ) {
+  /** `done` is called if all writes succeed. Each request must have another key. */
+  constructor(frontend: ServerContext, slot: ReplySlot, requests: readonly PutCall[], done: Written) {
     super(frontend, slot, requests.length);
     this.#requests = requests;
+    this.#batch = { keys: requests.map(({ key }) => key), timestamp: null, hasWritten: false, skipped: [] };
+    if (requests.length > 1) for (const request of requests) request.batch = this.#batch;
+    this.#existed = requests.map(() => false);
     this.#done = done;
     this.#timeoutMs = requests[0]?.timeoutMs ?? 0;
     this.#endMs = frontend.nowMs() + this.#timeoutMs;
@@ -179,18 +194,25 @@ export class WriteGather extends KeyGather implements PutHandler {
   onPut(tag: number, result: PutResult): void {
     if (result.code === "OK") this.#written++;
     else if (!OUTCOMES[result.code].definite) this.#indefinite = true;
-    if (result.code === "OK" && result.existed) this.#existed++;
+    if (result.code === "OK" && result.existed) this.#existed[this.#indexOf(tag)] = true;
     this.answered(tag, result.code, result.text);
   }
 
-  override start(): void {
-    super.start();
-    // Make later commands on these keys wait, or they could overtake the unsent writes.
-    if (this.hasMore) this.slot.delay();
+  /** Repeats the deletes that were skipped, if the batch has written other keys (see `WriteBatch`). */
+  protected override extend(): number {
+    const skipped = new Set(this.#batch.hasWritten ? this.#batch.skipped.splice(0) : []);
+    if (skipped.size === 0) return 0;
+    this.#repeated = this.#requests.flatMap((request, at) => (skipped.has(request) ? [at] : []));
+    this.#written -= skipped.size;
+    return skipped.size;
+  }
+
+  #indexOf(tag: number): number {
+    return tag < this.#requests.length ? tag : (this.#repeated[tag - this.#requests.length] ?? -1);
   }
 
   protected override ask(index: number): void {
-    const request = this.#requests[index];
+    const request = this.#requests[this.#indexOf(index)];
     assert(request !== undefined, "every key has a request");
     const leftMs = this.#endMs - this.frontend.nowMs();
     if (leftMs > 0) {

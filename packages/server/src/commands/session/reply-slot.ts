@@ -91,6 +91,7 @@ export class PutCall implements PutRequest {
   fallbacks: FallbackUse = "allow";
   timeoutMs = 0;
   wantReceipt = false;
+  batch: PutRequest["batch"] = undefined;
 }
 
 export class ConditionalCall implements ConditionalRequest {
