@@ -38,6 +38,11 @@ export interface BatchRules extends MergeRules {
   readonly oldest: number;
   /** Whether too few acceptors have disk space. Writes may then only delete, shrink or expire a value. */
   readonly isDiskFull: boolean;
+  /**
+   * Whether the delete of an absent `merge` key is left out: it would use an acceptor's disk reserve, and
+   * there is no other region in which it could erase a write.
+   */
+  readonly skipsAbsentDeletes: boolean;
 }
 
 /** The rules for a proposal at `ballot`. `reportedFloor` is the acceptors' highest actor floor. */
@@ -67,6 +72,7 @@ export function batchRules(
     region: placement.hasChangedPolicy(namespace) ? NO_PLAIN_WRITES : topology.region,
     oldest: clock.reading() - limits.recordAgeMsMax * HLC_TICKS,
     isDiskFull: namespace !== SYSTEM_NAMESPACE && isQuorumOutOfSpace(deps, acceptors.regions),
+    skipsAbsentDeletes: topology.regions.length === 1 && acceptors.members.some((id) => deps.isDiskFull(id)),
     issue: (floor: number) => (clock.tooFarAhead(floor) ? 0 : issuer.issue(floor)),
   };
 }

@@ -29,6 +29,7 @@ import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
 import { rankedVersions } from "../../algorithms/version/last-writer.ts";
 import {
   contextOf,
+  hasLive,
   isLiveVersion,
   latestClock,
   versionsOf,
@@ -37,6 +38,7 @@ import {
 import { updateTtl } from "../../algorithms/version/ttl.ts";
 import { isAsSeen, seenOf } from "../../algorithms/version/seen-context.ts";
 import type { ForwardedConditional } from "../../wire/conditional.ts";
+import { FREES_NOTHING } from "../operation/disk-space.ts";
 import type { Refusal } from "../operation/request-checks.ts";
 import { liveVersionOf, shownVersions } from "../read/read-answer.ts";
 import { BuiltWrite, writeOver } from "../write/build-record.ts";
@@ -59,6 +61,8 @@ const OUT_OF_SPACE: Refusal = {
   code: "DISKFULL",
   text: "too few replicas of this key have free disk space; nothing was written; free up space or add capacity",
 };
+
+const NOTHING_TO_FREE: Refusal = { code: "DISKFULL", text: `${FREES_NOTHING}; nothing was written` };
 
 type Applied = Pick<ProgramResult, "reply" | "costUs">;
 
@@ -157,6 +161,10 @@ function changeUnderMerge(input: Input, holder: ActorHolder): ConditionalEvaluat
   const { record, live, request, rules } = input;
   const write = mergeChangeOf(request, live, rules.programs, rules.nowMs);
   if (!write.isChange && !hasEffects(write.effects)) return unchanged(input, write);
+  if (write.after === null && !hasLive(record, 0)) {
+    if (rules.skipsAbsentDeletes) return unchanged(input, write);
+    if (rules.isDiskFull) return refused(input, NOTHING_TO_FREE, write.costUs);
+  }
   const before = asMergeVersion(versionsOf(record), rules.nowMs);
   const token = hasContext(request) ? tokenOf(request, rules.scope) : null;
   const written =

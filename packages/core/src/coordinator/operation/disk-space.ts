@@ -26,3 +26,16 @@ export function isQuorumOutOfSpace(
     !hasQuorum(regions, (member) => !isDiskFull(member) && (member === self || peers.reachable(member)))
   );
 }
+
+/** Whether some of `replicas` have a full disk, and fewer than `w` have space. */
+export function lacksSpaceFor(
+  { isDiskFull }: CoordinatorDeps,
+  replicas: readonly MemberId[],
+  w: number,
+): boolean {
+  return replicas.filter((member) => !isDiskFull(member)).length < Math.min(w, replicas.length);
+}
+
+/** The reserve is for deletes that free space. One that finds no value would only add a tombstone. */
+export const FREES_NOTHING =
+  "too few replicas of this key have free disk space, and this delete would free none, because no value was found";

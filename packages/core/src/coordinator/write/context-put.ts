@@ -11,7 +11,7 @@ import { QUORUM } from "../../algorithms/quorum/needed.ts";
 import type { Version } from "../../algorithms/version/dot.ts";
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
 import { mergeRecords } from "../../algorithms/version/reconcile.ts";
-import { contextOf } from "../../algorithms/version/record.ts";
+import { contextOf, hasLive } from "../../algorithms/version/record.ts";
 import {
   type SeenContext,
   isPlausible,
@@ -20,6 +20,7 @@ import {
 } from "../../algorithms/version/seen-context.ts";
 import type { KeyEntry } from "../../storage/records/key-entry.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
+import { FREES_NOTHING, lacksSpaceFor } from "../operation/disk-space.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import { type BuiltWrite, writeWith } from "./build-record.ts";
 import { PutOperation, type ReadyWrite } from "./put-operation.ts";
@@ -54,8 +55,11 @@ export class ContextPut extends PutOperation {
   protected override write(entry: KeyEntry | null, held: Bytes | null): void {
     const known = contextOf(held);
     const isKnown = knowsSeen(known, this.#seen, this.#purgedBelow());
-    if (isKnown && isPlausible(known, this.#seen, this.deps.clock.reading())) super.write(entry, held);
-    else this.#readReplicas();
+    const freesNothing = this.ready.request.kind === "delete" && !hasLive(held, 0);
+    if (!isKnown || !isPlausible(known, this.#seen, this.deps.clock.reading())) this.#readReplicas();
+    else if (freesNothing && lacksSpaceFor(this.deps, this.where.replicas, this.where.w))
+      this.refuse("DISKFULL", FREES_NOTHING);
+    else super.write(entry, held);
   }
 
   protected override latestSeenClock(): number {

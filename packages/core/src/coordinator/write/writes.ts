@@ -15,6 +15,7 @@ import { decodeToken } from "../../algorithms/version/context-token.ts";
 import { hasLive, contextOf } from "../../algorithms/version/record.ts";
 import { versionCount } from "../../algorithms/version/record-layout.ts";
 import { type CoordinatorDeps, exceedsMajority } from "../operation/coordination.ts";
+import { FREES_NOTHING, lacksSpaceFor } from "../operation/disk-space.ts";
 import {
   NO_REPLICAS,
   type RequestPlacement,
@@ -222,6 +223,11 @@ export class Writes {
     if (!hasLive(record, 0) && !read.isDivergent && isSettled && !this.#needsTombstone(write, place)) {
       if (request.batch?.hasWritten === false) request.batch.skipped.push(request);
       handler.onWriteEnd({ code: "OK", text: "", existed: false, coordinator: 0, written: null });
+      return;
+    }
+    const w = replicasNeeded(request.w, place.replicas.length, place.extra);
+    if (!hasLive(record, 0) && !read.isDivergent && lacksSpaceFor(this.#deps, place.replicas, w)) {
+      refuse(handler, { code: "DISKFULL", text: `${FREES_NOTHING}; nothing was written` });
       return;
     }
     // If the key has siblings, leave them to the covering round. The replicas then report them, and log their

@@ -19,7 +19,7 @@ import {
   slotOfRecordKey,
 } from "../../storage/keyspace.ts";
 import type { RecordStore } from "../../storage/records/record-store.ts";
-import { hasLive, versionsOf } from "../../algorithms/version/record.ts";
+import { hasLive, isMergeRecord, versionsOf } from "../../algorithms/version/record.ts";
 import { metadataLength, recordLength } from "../../algorithms/version/record-layout.ts";
 
 export interface AdmissionDeps {
@@ -145,9 +145,9 @@ export class Admission {
     return (isRecovering() || isForMove || this.#isInTakeover(key)) && headroom.borrow(key.length + bytes);
   }
 
-  /** Whether the record is a tombstone, the cluster's own state, or no larger than the one it replaces. */
+  /** Whether the record deletes a value, is the cluster's own state, or is no larger than what it replaces. */
   #needsNoSpace(key: Bytes, record: Bytes): boolean {
-    if (!hasLive(record, 0)) return true;
+    if (!hasLive(record, 0) && !deletesNothing(record)) return true;
     if (!isRecordKey(key)) return false;
     // Stored scripts are the only system keys that clients can add freely. The few warm-up keys are accepted,
     // because a rejected write leaves a hint, and an undeliverable hint blocks a rolling restart.
@@ -181,6 +181,11 @@ export class Admission {
     const full = this.#store.pendingAppends >= operationsMax || this.#store.pendingBytes >= pendingBytesMax;
     return full ? "OVERLOADED" : "OK";
   }
+}
+
+/** Whether the tombstone comes from a `merge` key that had no value in the region that deleted it. */
+function deletesNothing(record: Bytes): boolean {
+  return isMergeRecord(record) && versionsOf(record).every(({ merge }) => merge?.changed === 0);
 }
 
 /** Whether `record` adds neither value bytes nor a new plain write to `held`. Both may be metadata only. */
