@@ -7,6 +7,7 @@ export const CLOSE_REASONS = [
   "protocol",
   "http",
   "kill",
+  "reset",
   "unauthenticated",
   "revoked",
   "unavailable",

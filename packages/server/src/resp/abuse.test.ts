@@ -243,6 +243,18 @@ describe("unread replies", () => {
     await expectNothingHeld(frontend);
   });
 
+  test("a reset that drops the rest of a pipeline is logged, but not that of an idle connection", async () => {
+    const frontend = await startFrontend();
+    frontend.member.addSibling("large", value);
+    const idle = await TestClient.connect(frontend.port);
+    await idle.ask("PING\r\n", "+PONG\r\n");
+    const client = await nonReading(frontend, 4_000);
+    await untilTrue(() => frontend.server.budgets.output.bytes > 0);
+    for (const { socket } of [idle, client]) socket.resetAndDestroy();
+    await expectNothingHeld(frontend);
+    expect(frontend.events).toEqual([expect.stringContaining("the rest of its pipeline was not run")]);
+  });
+
   test("a closing connection whose client reads nothing times out too", async () => {
     const clock = { nowMs: 0 };
     const frontend = await startFrontend({ resp: { sendTimeoutMs: 1000 }, nowMs: () => clock.nowMs });

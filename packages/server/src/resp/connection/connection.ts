@@ -108,7 +108,7 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
       (chunk) => this.#onChunk(chunk),
       () => this.#onInputEnd(),
     );
-    socket.on("close", () => this.destroy());
+    socket.on("close", () => this.#onSocketClosed());
     // Ignore socket errors: a "close" event always follows, and a disconnect is no error of the server.
     socket.on("error", () => undefined);
   }
@@ -178,6 +178,12 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
   #onInputEnd(): void {
     if (!this.#pipeline.isBlocked) this.closeAfterReplies();
     this.frontend.arm();
+  }
+
+  /** A client that closes without reading its replies resets the connection, and never learns what has run. */
+  #onSocketClosed(): void {
+    if (this.acceptsCommands && !this.#pipeline.isDrained) this.closeNow("reset", RESET);
+    else this.destroy();
   }
 
   #chargeInput(): void {
@@ -337,6 +343,9 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
     this.#onClosed(this);
   }
 }
+
+const RESET =
+  "the connection was reset, and the rest of its pipeline was not run; a client must read all replies before it closes its connection";
 
 /** Time that the client is given to move. */
 const MOVE_SECONDS = 1;
