@@ -111,6 +111,12 @@ describe("the chart", needs("helm"), () => {
     });
   });
 
+  test("confirms the replacement of the backup's user, which every pod but the first finds in the cluster", async () => {
+    expect(await render("Deployment", "backup.to=s3://b")).toMatchObject({
+      spec: { template: { spec: { initContainers: [{ args: including("--yes") }] } } },
+    });
+  });
+
   test("divides the backup's workers among pods, each with its own user and resources for its share", async () => {
     const pod = (component: string, workers: string, machine: string, requests: object) => ({
       metadata: { name: `kvorum-${component}` },

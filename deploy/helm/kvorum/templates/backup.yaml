@@ -34,7 +34,7 @@ spec:
       initContainers:
         - name: user
           {{- include "kvorum.container" $ | nindent 10 }}
-          args: [user, set, {{ $name }}, --role, backup, --new-password-file, /run/kvorum-user/password]
+          args: [user, set, {{ $name }}, --role, backup, --new-password-file, /run/kvorum-user/password, --yes]
           resources: {{ toJson $resources }}
           volumeMounts:
             - { name: secrets, mountPath: /run/kvorum, readOnly: true }
