@@ -6,7 +6,8 @@ import TestOrder from "./scripts/lib/test-order.mjs";
 
 // Tests read the packages' sources, never a dist that may be stale; real processes run the built command.
 // Nothing is ever retried: a test that fails once has found something. The time limit only ends a hang.
-const conditions = ["@kvorum/source", ...defaultServerConditions];
+// The condition "module" selects builds for bundlers, which Node.js cannot load.
+const conditions = ["@kvorum/source", ...defaultServerConditions.filter((each) => each !== "module")];
 /**
  * The limit of one test. The longest take six minutes on two fast cores, and more than twice that on slow
  * ones. A wait that hangs at their end needs ten more to report its condition.
