@@ -4,7 +4,7 @@ import { EMPTY_BYTES } from "../base/bytes.ts";
 import { latin1Decode } from "../base/utf8.ts";
 import { type JournalChange, readChanges, writeChange } from "./changes/journal-call.ts";
 import { SLOTS } from "../algorithms/ring/slot.ts";
-import { keyOfRecordKey } from "../storage/keyspace.ts";
+import { keyOfRecordKey, recordKey } from "../storage/keyspace.ts";
 import {
   STREAM,
   archiveOf,
@@ -91,16 +91,22 @@ test("a key's history lists each state once, and the log for a period contains o
 
 /**
  * Runs a restore test against a cluster that has `stored` at `ms`, and returns the number of keys that
- * differ.
+ * differ. After ten seconds, the cluster has `later`.
  */
-function restoreTested(archive: Archive, stored: readonly JournalChange[], ms = 5_000): number {
-  const rows = stored.map(({ storageKey: key, record: value }) => ({ key, value }));
-  const page = { rows, next: EMPTY_BYTES, namespaces: [1, 2], began: momentAt(ms), endedMs: ms, logFrom: 0 };
+function restoreTested(
+  archive: Archive,
+  stored: readonly JournalChange[],
+  ms = 5_000,
+  later = stored,
+): number {
   let nowMs = 0;
+  const rows = () =>
+    (nowMs < 10_000 ? stored : later).map(({ storageKey: key, record: value }) => ({ key, value }));
+  const page = { next: EMPTY_BYTES, namespaces: [1, 2, 3], began: momentAt(ms), endedMs: ms, logFrom: 0 };
   const sleep = (forMs: number) => atOnce(expect((nowMs += forMs)).toBeLessThan(100_000));
   const host = { nowMs: () => nowMs, sleep, random: { u32: () => 0 }, events: { event: () => undefined } };
   const deps = {
-    region: { export: () => atOnce(page) },
+    region: { export: () => atOnce({ ...page, rows: rows() }) },
     regionName: STREAM.region,
     listings: catalogOf(archive).streams,
     archive,
@@ -126,6 +132,21 @@ test.each([
     expect(namesIn(archive, RESTORE_TESTS)).toHaveLength(1 - different);
   },
 );
+
+test.each([
+  ["overwrite", [written(1_500, "a2", "old")], written(2_000, "a2", "new")],
+  ["delete", [written(1_500, "a2", "old")], written(2_000, "a2", "")],
+  ["key", [], written(2_000, "a2", "new")],
+])("an archived %s fails a restore test, unless the cluster turns out to have it too", (_, stored, extra) => {
+  const archive = archiveOf([...stored, extra]);
+  expect([restoreTested(archive, stored), restoreTested(archive, stored, 5_000, [extra])]).toEqual([1, 0]);
+});
+
+test("a restore test fails if the archive does not list a namespace that has keys", () => {
+  const stored = written(2_000, "a", "v");
+  const storageKey = recordKey(1, 3, keyOfRecordKey(stored.storageKey));
+  expect(restoreTested(archiveOf([]), [{ ...stored, storageKey }])).toBe(1);
+});
 
 test.each([1_500, 20_000])(
   "a restore test at %i ms fails because the backup does not cover that time",

@@ -10,6 +10,8 @@ import type { FollowedNamespace } from "./changes/coverage.ts";
 import type { ExportPage } from "./changes/export-page.ts";
 import { bytesOfRows } from "../repair/pages/record-page.ts";
 import type { NamespaceId } from "../model/namespace.ts";
+import type { Row } from "../ports/storage.ts";
+import type { Version } from "../algorithms/version/dot.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
 import { bucketStart, namespaceOfRecordKey, slotOfRecordKey, slotStart } from "../storage/keyspace.ts";
 import { mergeRecords, sameRecord } from "../algorithms/version/reconcile.ts";
@@ -67,6 +69,9 @@ const SAMPLE_BYTES = 16 * 1024 * 1024;
  */
 const SLACK_MS = 1_000;
 const WAIT_MS_MAX = 60_000;
+/** By default, anti-entropy takes a third of this time to spread a write that only one replica has. */
+const REPAIR_MS_MAX = 30_000;
+const REREAD_EVERY_MS = 5_000;
 /** A log of up to this many times `Spill.memoryBytes` is read whole. Of a larger one, only a sample is. */
 const WHOLE_LOG_MAX = 8;
 const EXCERPT_CHUNKS = 16;
@@ -81,12 +86,24 @@ interface Sample {
   readonly served: readonly number[];
 }
 
+interface Scope extends Sample {
+  readonly slots: SlotRange;
+  /** When the replicas should have all writes from before the sample, in monotonic ms. */
+  readonly repairedMs: number;
+}
+
 /** Compares keys from `slots.first` on, and records a success. Needs a running backup. Throws `TaskError`. */
 export function* runRestoreTest(deps: RestoreTestDeps, wanted: SlotRange): Task<RestoreTestResult> {
   const sample = yield* readSample(deps, wanted);
   const slots = { first: wanted.first, last: Math.min(wanted.last, slotOfRecordKey(sample.end)) };
   const [catalog, namespaces] = yield* completeFor(deps, slots, sample);
-  const result = { atMs: sample.toMs, slots, compared: 0, changed: 0, different: new Array<Bytes>() };
+  const scope = { ...sample, slots, repairedMs: deps.host.nowMs() + REPAIR_MS_MAX };
+  // The archive must not decide which namespaces are compared.
+  const unlisted = sample.served.filter((id) => !namespaces.some((each) => each.id === id));
+  const different = [...sample.records.values()].flatMap(({ key }) =>
+    unlisted.includes(namespaceOfRecordKey(key)) ? [key] : [],
+  );
+  const result = { atMs: sample.toMs, slots, compared: 0, changed: 0, different };
   for (const namespace of namespaces) {
     const period = { fromMs: sample.fromMs, toMs: sample.toMs };
     const plans = new Map(
@@ -97,10 +114,10 @@ export function* runRestoreTest(deps: RestoreTestDeps, wanted: SlotRange): Task<
     );
     const wholeLog = { plans, isCovered: () => true };
     const excerpt = yield* excerptOf(deps, plans, sample, namespace.id);
-    let found = yield* compare(deps, catalog, { ...sample, slots }, namespace, excerpt ?? wholeLog);
+    let found = yield* compare(deps, catalog, scope, namespace, excerpt ?? wholeLog);
     // A late write is not where its timestamp suggests, so only the whole log proves a difference.
     if (excerpt !== null && found.different.length > 0)
-      found = yield* compare(deps, catalog, { ...sample, slots }, namespace, wholeLog);
+      found = yield* compare(deps, catalog, scope, namespace, wholeLog);
     result.compared += found.compared;
     result.changed += found.changed;
     result.different = [...result.different, ...found.different];
@@ -168,31 +185,33 @@ function* excerptOf(
 }
 
 function* compare(
-  { archive, host, spill }: RestoreTestDeps,
+  deps: RestoreTestDeps,
   catalog: BackupCatalog,
-  sample: Sample & { readonly slots: SlotRange },
+  sample: Scope,
   { id: namespace, firstPolicy: policy }: FollowedNamespace,
   reading: Reading,
 ): Task<Pick<RestoreTestResult, "compared" | "changed" | "different">> {
+  const { archive, host, spill } = deps;
   const result = { compared: 0, changed: 0, different: new Array<Bytes>() };
+  const ahead: Row[] = [];
   const unseen = new Map(
     [...sample.records].filter(([, { key }]) => namespaceOfRecordKey(key) === namespace),
   );
+  const valuesOf = (record: Bytes | null): Version[] => liveValues(record, policy, sample.toMs);
   const compareKey = (key: Bytes, before: Bytes | null, after: Bytes | null): void => {
     const actual = unseen.get(latin1Decode(key))?.value ?? null;
     unseen.delete(latin1Decode(key));
-    // A journal may have a write without a majority, so the restore may be ahead for an existing key.
-    const restored = liveValues(after, policy, sample.toMs);
-    const expected = liveValues(actual === null ? null : mergeRecords(actual, after), policy, sample.toMs);
-    const isSame =
-      sameValues(restored, expected) &&
-      restored.every(
-        ({ type, value }, at) =>
-          type === expected[at]?.type && bytesEqual(value, expected[at]?.value ?? EMPTY_BYTES),
-      );
+    const restored = valuesOf(after);
+    const isSame = areEqual(restored, valuesOf(actual));
     if (!sameRecord(before, after) || !reading.isCovered(key, actual)) result.changed++;
-    else if (!isSame) result.different.push(key);
-    else if (restored.length > 0) result.compared++;
+    else if (isSame) result.compared += Math.min(1, restored.length);
+    else if (
+      after !== null &&
+      !includes(actual, after) &&
+      areEqual(restored, valuesOf(mergeRecords(actual, after)))
+    )
+      ahead.push({ key, value: after });
+    else result.different.push(key);
   };
   const options = {
     namespaces: [namespace],
@@ -208,7 +227,41 @@ function* compare(
     return compareBytes(end, sample.end) < 0;
   });
   for (const { key } of unseen.values()) compareKey(key, null, null);
-  return result;
+  const unknown = yield* unknownToCluster(deps, ahead, sample);
+  result.changed += ahead.length - unknown.length;
+  return { ...result, different: [...result.different, ...unknown.map(({ key }) => key)] };
+}
+
+function areEqual(restored: readonly Version[], expected: readonly Version[]): boolean {
+  return (
+    sameValues(restored, expected) &&
+    restored.every(
+      ({ type, value }, at) =>
+        type === expected[at]?.type && bytesEqual(value, expected[at]?.value ?? EMPTY_BYTES),
+    )
+  );
+}
+
+/** Whether `record` reflects all writes that `other` does. */
+function includes(record: Bytes | null, other: Bytes | null): boolean {
+  return sameRecord(mergeRecords(record, other), record);
+}
+
+/**
+ * The archive may be ahead of the sample, because a journal can have a write that no majority has yet. Only
+ * the cluster can confirm that, when its replicas have been repaired. Returns the rows that it has not.
+ */
+function* unknownToCluster(
+  deps: RestoreTestDeps,
+  ahead: readonly Row[],
+  { slots, end, repairedMs }: Scope,
+): Task<readonly Row[]> {
+  for (let left = ahead; ; yield* deps.host.sleep(REREAD_EVERY_MS)) {
+    if (left.length === 0) return left;
+    const { records } = yield* readSample(deps, slots, end);
+    left = left.filter(({ key, value }) => !includes(records.get(latin1Decode(key))?.value ?? null, value));
+    if (left.length === 0 || deps.host.nowMs() >= repairedMs) return left;
+  }
 }
 
 /** A test counts only for the streams that it has restored. */
@@ -227,7 +280,8 @@ function* recordSuccess(
   }
 }
 
-function* readSample({ region }: RestoreTestDeps, slots: SlotRange): Task<Sample> {
+/** Reads `SAMPLE_BYTES`, or with `end`, an earlier sample again. */
+function* readSample({ region }: RestoreTestDeps, slots: SlotRange, end: Bytes | null = null): Task<Sample> {
   const sample = {
     records: new Map<string, { key: Bytes; value: Bytes }>(),
     end: bucketStart(slots.first, 0, 0),
@@ -235,7 +289,7 @@ function* readSample({ region }: RestoreTestDeps, slots: SlotRange): Task<Sample
     toMs: 0,
     served: new Array<number>(),
   };
-  for (let size = 0; size < SAMPLE_BYTES;) {
+  for (let size = 0; end === null ? size < SAMPLE_BYTES : compareBytes(sample.end, end) < 0;) {
     const page: ExportPage = yield* region.export({ from: sample.end, lastSlot: slots.last, namespace: 0 });
     for (const row of page.rows) sample.records.set(latin1Decode(row.key), row);
     size += bytesOfRows(page.rows);
