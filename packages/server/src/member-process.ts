@@ -2,6 +2,7 @@
  * Wires a member to its environment: disk, peers, clients and clocks. Input is passed to core immediately;
  * output is sent at the end of the event-loop iteration.
  */
+import { createHash } from "node:crypto";
 import { NameLookup } from "@kvorum/client/name-lookup";
 import {
   bootMember,
@@ -163,13 +164,11 @@ function loggedLookup({ log }: StartDeps): NameLookup {
 async function assemble(deps: StartDeps): Promise<RunningMember> {
   const { config, log, iteration, opened, credentials } = deps;
   const { storage, engine } = opened;
-  const { certificates } = credentials;
   const disk = new FreeDisk(config.dir);
   const names = loggedLookup(deps);
   const reserve = new DiskReserve({ dir: config.dir, engine, disk, limits: config.limits, events: log });
   let member: Member | null = null;
   const isRemoteRegion = remoteRegionPredicate(config, () => member?.topology ?? config.topology);
-  const onRefused = refusals(log, "peers");
   const connections = connectionLimitsOf(config, log);
   const limits = { unauthenticatedMax: connections.unauthenticatedPeers };
   const transport = new TcpTransport({
@@ -177,7 +176,7 @@ async function assemble(deps: StartDeps): Promise<RunningMember> {
     iteration,
     overrides: config.peerOverrides,
     names,
-    onRefused,
+    onRefused: refusals(log, "peers"),
     isRemoteRegion,
     limits,
   });
@@ -197,6 +196,7 @@ async function assemble(deps: StartDeps): Promise<RunningMember> {
     self: config.self,
     topology: config.topology,
     contacts: config.contacts,
+    credentials: digestOf(credentials),
     limits: config.limits,
     clock: systemClock,
     alarm,
@@ -215,7 +215,8 @@ async function assemble(deps: StartDeps): Promise<RunningMember> {
   const space = reclaimerOf(booted, opened, log, config);
   const shared = { config, credentials, log, iteration, disk, space, programs, connections, engine };
   const frontends = new Frontends({ ...shared, member: booted, carried: () => transport.carried() });
-  const end = (): void => [alarm, disk, reserve, certificates, space].forEach((each) => each?.stop());
+  const end = (): void =>
+    [alarm, disk, reserve, credentials.certificates, space].forEach((each) => each?.stop());
   const leave = (): Promise<void> => leaveCluster({ opened, iteration, transport, booted, frontends, end });
   const missing = (): string[] => missingAtStart(booted).map(({ text }) => text);
   const stop = async (): Promise<void> => {
@@ -229,6 +230,14 @@ async function assemble(deps: StartDeps): Promise<RunningMember> {
     throw error;
   }
   return { missing, stop, setDialAddress: (peer, address) => transport.setDialAddress(peer, address) };
+}
+
+function digestOf({ secret, certificates }: Credentials): Uint8Array {
+  const authorities = certificates === null ? "" : String(certificates.options.ca);
+  return createHash("sha256")
+    .update(secret ?? "")
+    .update(authorities)
+    .digest();
 }
 
 async function openPorts(

@@ -30,6 +30,7 @@ export function regionOf(link: RegionLink): BackedUpRegion {
     topology: () => awaited(link.topology()),
     register: ({ name, region }) => awaited(link.admin("ADD-BACKUP", name, region).then(() => undefined)),
     journal: (member, request) => awaited(link.journal(member, request)),
+    origin: (member) => awaited(link.origin(member)),
     lag: () => awaited(link.lag()),
     export: (request) => awaited(link.export(request)),
     users: () => awaited(usersOf(link)),

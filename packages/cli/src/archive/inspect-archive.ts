@@ -41,7 +41,7 @@ import { EXIT, type ExitCode } from "../shell/failure.ts";
 import { type Terminal, printJson } from "../shell/terminal.ts";
 import { type OpenArchive, mustBeReadable, mustMatchCluster } from "./open-archive.ts";
 import { advised, chosenNamespaces, holdersOf, periodText } from "./periods.ts";
-import { testRestoreOnce, restoreTestText } from "./run-backup.ts";
+import { copyText, hasFollowedAnother, testRestoreOnce, restoreTestText } from "./run-backup.ts";
 import { listingStep, readCatalogWith } from "./team-catalog.ts";
 import { type OnProgress, type WorkerOptions, localWorkers, withWorkers } from "./worker-processes.ts";
 
@@ -93,12 +93,12 @@ export async function verifyArchive(
   const part = machine === undefined ? "" : ` (the share of machine ${machine.number} of ${machine.count})`;
   const scope = { namespace: options.namespace ?? null, slots: ALL_SLOTS };
   const allGaps = gapsOf(catalog, scope);
-  const periods = outside(allGaps);
-  const gaps = listedGaps(catalog, allGaps);
+  const [periods, gaps] = [outside(allGaps), listedGaps(catalog, allGaps)];
   const warnings = latestWarnings(catalog, scope.namespace);
   // A stream may be taking its first snapshots, which is no error if the archive is complete without it.
   const lacking = warnings.length === 0 ? [] : missingSnapshots(catalog);
-  const damage = [...objectErrors, ...absentOrForeign(archive, catalog, lacking)];
+  const ofCopy = link === null ? [] : await copyErrors(link, archive, catalog);
+  const damage = [...objectErrors, ...absentOrForeign(archive, catalog, lacking), ...ofCopy];
   const errors = [
     ...damage,
     ...(periods.length === 0 ? ["the archive contains no restorable period"] : []),
@@ -149,6 +149,19 @@ export async function verifyArchive(
     terminal.out(`${lines.join("\n")}\n`);
   }
   return errors.length === 0 ? EXIT.yes : EXIT.no;
+}
+
+/** A restore merges all forks of a log, so each of them counts. */
+async function copyErrors(
+  link: RegionLink,
+  archive: OpenArchive,
+  { streams }: BackupCatalog,
+): Promise<string[]> {
+  for (const { region, chains } of streams)
+    for (const { header } of chains)
+      if (await hasFollowedAnother(link, { ...header, isLocal: region === link.cluster.region }))
+        return [`${copyText(archive)}; back up this cluster to a new archive`];
+  return [];
 }
 
 /** The gaps since the first snapshot. Confirmations that are still outstanding at the end are no gap. */

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import {
   BACKUP_PREFIX,
   Backup,
+  type BackupCatalog,
   type BackupHost,
   type RestoreTestResult,
   type BackupDeps,
@@ -25,6 +26,11 @@ import {
   slotsOfShard,
   shardsIn,
   ALL_SLOTS,
+  type Followed,
+  TaskError,
+  attempt,
+  lastFollowed,
+  mustHaveFollowed,
 } from "@kvorum/core";
 import { durationText } from "@kvorum/server/findings/units";
 import { askAdmin } from "../client/ask.ts";
@@ -32,7 +38,7 @@ import type { RegionLink } from "../client/region-link.ts";
 import { awaited, promised } from "../client/tasks.ts";
 import { exactText, shownBytes } from "../output/printable.ts";
 import { type ConfirmationOptions, confirm } from "../client/confirmation.ts";
-import { EXIT, Failure, errorMessageOf } from "../shell/failure.ts";
+import { EXIT, Failure, errorMessageOf, refusal } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { blobsAt } from "./blobs.ts";
 import { hostOf, regionOf, withSpill } from "./host.ts";
@@ -94,7 +100,15 @@ export async function runBackup(link: RegionLink, options: RunOptions, terminal:
   await withWorkers(localWorkers({ ...options, workers: count }), jobOf, terminal, async ({ workers }) => {
     const event = loggerOf(terminal, options, WHOLE);
     const slots = slotsOfWorker(workers[0] ?? WHOLE, ALL_SLOTS, archive.shards);
-    const retention = await chooseRetention(archive, slots, options, link.nowMs());
+    const catalog = await promised(readCatalog(archive, (stream) => overlaps(stream.slots, slots)));
+    const followed = await promised(lastFollowed(archive, { region, slots }, catalog));
+    if (followed !== null && (await hasFollowedAnother(link, followed)))
+      throw refusal(
+        "FOREIGN",
+        `${copyText(archive)}; nothing was written`,
+        "back up this cluster to a new archive; see docs/runbooks/copied-data.md#backups-of-a-copy",
+      );
+    const retention = await chooseRetention(archive, catalog, options, link.nowMs());
     // Read a page and register first, so that a permission error ends the command without retries.
     await link.withRetries(() =>
       link.export({ from: bucketStart(slots.last, 0, 0), lastSlot: slots.last, namespace: 0 }),
@@ -111,6 +125,16 @@ export async function runBackup(link: RegionLink, options: RunOptions, terminal:
     if (workers.length === 1) return workers[0]?.call("backUp", retention);
     return Promise.race(workers.map((worker) => keepRunning(() => worker.call("backUp", retention), event)));
   });
+}
+
+/** False also if too few members answer. A backup then waits for them before it writes. */
+export async function hasFollowedAnother(link: RegionLink, followed: Followed): Promise<boolean> {
+  const outcome = await promised(attempt(mustHaveFollowed(regionOf(link), followed)));
+  return outcome instanceof TaskError && outcome.code === "FOREIGN";
+}
+
+export function copyText({ url }: OpenArchive): string {
+  return `${url} has the data of another cluster with the same identity: one of the two was started from copies of the other's data directories`;
 }
 
 /** Restarts a worker that has died or lost its connections. Any other failure ends the command. */
@@ -173,11 +197,10 @@ async function runWorker(
 /** The archive's retention period, or the one that replaces it. */
 async function chooseRetention(
   archive: OpenArchive,
-  slots: SlotRange,
+  catalog: BackupCatalog,
   options: RunOptions,
   nowMs: number,
 ): Promise<RetentionSetting> {
-  const catalog = await promised(readCatalog(archive, (stream) => overlaps(stream.slots, slots)));
   const current = retentionOf(catalog);
   const { keep: keepMs } = options;
   if (keepMs === undefined) return current;

@@ -55,9 +55,9 @@ test.each<[string, Setting, string]>([
   ["a silent member by its name", DOWN, "member member-1 is unavailable"],
   ["a removed member by its id", { ...following(9), ...DOWN }, "member 9 is unavailable"],
   [
-    "a member by its id without a topology",
+    "a cluster that cannot confirm the archive",
     { ...following(1), faults: { topology: "DOWN", ...DOWN.faults } },
-    "member 1 is unavailable",
+    "the cluster is unavailable",
   ],
 ])("a backup reports %s", (_, setting, text) => {
   expect(started(setting).pass(2_000).events).toContainEqual(expect.stringContaining(text));

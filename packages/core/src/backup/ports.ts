@@ -3,6 +3,7 @@ import type { Bytes } from "../base/bytes.ts";
 import type { Task } from "../base/task.ts";
 import type { ExportPage, ExportRequest } from "./changes/export-page.ts";
 import type { JournalPage, JournalRequest } from "./changes/journal-call.ts";
+import type { JournalOrigin } from "./changes/journal-identity.ts";
 import type { MemberId } from "../model/member.ts";
 import type { JournalReader, Topology } from "../model/topology.ts";
 import type { Events } from "../ports/events.ts";
@@ -15,6 +16,8 @@ export interface BackedUpRegion {
   topology(): Task<Topology>;
   register(reader: JournalReader): Task;
   journal(member: MemberId, request: JournalRequest): Task<JournalPage>;
+  /** Null if the member runs a release that cannot tell. */
+  origin(member: MemberId): Task<JournalOrigin | null>;
   lag(): Task<ReplicationLag>;
   export(request: ExportRequest): Task<ExportPage>;
   /** The cluster's users and their permissions, as a document that core does not interpret. */

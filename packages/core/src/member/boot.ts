@@ -16,6 +16,7 @@ import {
   decodeDirectoryState,
   loadAddresses,
   loadDirectoryState,
+  loadJournalIdentity,
   loadLatestTopologyText,
   loadTopologyText,
   saveDirectoryState,
@@ -36,7 +37,7 @@ import { REMOVED } from "../membership/moves/topology-changes.ts";
 
 export interface BootDeps extends Omit<
   MemberDeps,
-  "memory" | "session" | "topology" | "addresses" | "contacts" | "treeRows"
+  "memory" | "session" | "topology" | "addresses" | "journalIdentity" | "contacts" | "treeRows"
 > {
   /** By default, the peer addresses of the other members in `topology`. */
   readonly contacts?: MemberDeps["contacts"];
@@ -68,6 +69,7 @@ export function bootMember(deps: BootDeps, handler: BootHandler): void {
     loadTopologyText(deps.storage, boot, TOPOLOGY);
     loadLatestTopologyText(deps.storage, boot, LATEST);
     loadAddresses(deps.storage, boot, ADDRESSES);
+    loadJournalIdentity(deps.storage, boot, JOURNAL_IDENTITY);
   });
 }
 
@@ -92,6 +94,7 @@ const FLUSHED = 2;
 const LATEST = 3;
 const ADDRESSES = 4;
 const TREES = 5;
+const JOURNAL_IDENTITY = 6;
 
 /** Returns an equal topology with the same V8 hidden classes as all later ones (see `readTopology`). */
 function reparsed(topology: Topology): Topology {
@@ -117,6 +120,7 @@ class Boot implements StorageHandler {
   #topology: Topology | null = null;
   /** The stored address book. Null if it is missing or unreadable, undefined until it is read. */
   #addresses: Bytes | null | undefined;
+  #journalIdentity: Bytes | null | undefined;
   #treeRows: Row[] | null = null;
   /** True once the directory ID and this start are on disk. Peers must not learn what a crash could undo. */
   #isIdPersisted = false;
@@ -154,6 +158,7 @@ class Boot implements StorageHandler {
     const stored = values[0] ?? null;
     if (tag === DIRECTORY_STATE) this.#onDirectoryState(error, stored);
     else if (tag === ADDRESSES) this.#addresses = stored;
+    else if (tag === JOURNAL_IDENTITY) this.#journalIdentity = stored;
     else if (error !== null)
       this.#deps.events.fatal(
         "topology-unreadable",
@@ -181,7 +186,7 @@ class Boot implements StorageHandler {
     if (!this.#hasChosenTopology) this.#chooseTopology(isOpen ? null : this.#initialText, this.#latest);
     if (!this.#isIdPersisted || this.#topology === null || this.#addresses === undefined) return;
     const treeRows = this.#treeRows;
-    if (treeRows === null) return;
+    if (treeRows === null || this.#journalIdentity === undefined) return;
     this.#treeRows = null;
     const { self, contacts, topology: configured } = this.#deps;
     const topology = new LiveTopology(reparsed(this.#topology), self);
@@ -189,6 +194,7 @@ class Boot implements StorageHandler {
       topology,
       memory: this.#state,
       addresses: this.#addresses,
+      journalIdentity: this.#journalIdentity,
       contacts: contacts ?? configured.members.flatMap(({ id, peer }) => (id === self ? [] : peer)),
       session: this.#session,
       treeRows,

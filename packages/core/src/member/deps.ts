@@ -36,6 +36,10 @@ export interface MemberDeps {
    * moved from a copy that starts a second cluster (design/topology.md#addresses).
    */
   readonly contacts: readonly Address[];
+  /** The stored row of `JournalIdentity`. Null if there is none. */
+  readonly journalIdentity: Bytes | null;
+  /** A digest of the secret and the authorities by which members authenticate each other. */
+  readonly credentials?: Bytes;
   /** The stored hash trees: all rows of `treeSpace`. The member takes them out of this array. */
   readonly treeRows: Row[];
   /** Random ID of this process. */

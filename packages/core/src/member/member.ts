@@ -1,9 +1,11 @@
 /** Composition root of a member. Routes input to its parts and makes no decisions. */
 import type { SlotCounts } from "../repair/hashtree/slot-counts.ts";
-import type { Bytes } from "../base/bytes.ts";
+import { assert } from "../base/assert.ts";
+import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { SlotTable } from "../base/slot-table.ts";
 import type { Reports } from "../replication/calls/reports.ts";
 import { type Changes, changesOf } from "../backup/changes/changes.ts";
+import { JournalIdentity } from "../backup/changes/journal-identity.ts";
 import type { Limits } from "../model/limits.ts";
 import { Budget } from "../control/budget.ts";
 import { DiskHeadroom } from "../control/disk-headroom.ts";
@@ -53,7 +55,12 @@ import type { MovePlan } from "../cluster/topology/balance.ts";
 import type { LiveTopology } from "../cluster/topology/live-topology.ts";
 import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
 import type { TopologyRelation } from "../cluster/topology/succession.ts";
-import { type DirectoryState, abandonedRow, saveAddresses } from "../storage/metadata-store.ts";
+import {
+  type DirectoryState,
+  abandonedRow,
+  saveAddresses,
+  saveJournalIdentity,
+} from "../storage/metadata-store.ts";
 import { RecordStore } from "../storage/records/record-store.ts";
 import { HybridClock } from "../algorithms/version/hlc.ts";
 import { latestClock } from "../algorithms/version/record.ts";
@@ -113,9 +120,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
 
   constructor(deps: MemberDeps) {
     const { self, topology, limits, storage } = deps;
-    this.id = self;
-    this.topology = topology;
-    this.limits = limits;
+    [this.id, this.topology, this.limits] = [self, topology, limits];
     this.#deps = deps;
     this.#clock = new HybridClock(deps.clock, limits.maxClockDriftMs + RELAY_SLACK_MS, deps.memory.ceiling);
     this.#timers = new Timers(deps.clock, deps.alarm);
@@ -133,7 +138,9 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     }));
     this.#placement = new KeyPlacement(topology);
     this.routing = this.#newRouting();
-    this.#links = this.#newLinks();
+    const addresses = this.#newAddressBook();
+    this.#links = this.#newLinks(addresses);
+    const journalIdentity = this.#newJournalIdentity(addresses);
     this.#ledger = this.#newLedger();
     const onCommitted = (key: Bytes, record: Bytes): void => this.#onCommitted(key, record);
     const pacing = { timers: this.#timers, clock: this.#clock, budget: this.#budget };
@@ -173,13 +180,13 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     const onAdopted = (): void => this.#onAdopted();
     this.#changes = new TopologyChanges({ ...coordination, topology, links: this.#links, onAdopted });
     const shared = { ...coordination, changes: this.#changes, coordinator: this.#coordinator, topology };
-    this.#background = backgroundOf({ ...shared, links: this.#links, hashTrees }, () => {
+    this.#background = backgroundOf({ ...shared, links: this.#links, hashTrees, journalIdentity }, () => {
       deps.suspectedLoss?.resolve();
       coordination.hints.readdress();
       this.#serve();
     });
     this.#recovery = this.#background.recovery;
-    this.changes = changesOf(shared, () => this.#links.memory.clusterId);
+    this.changes = changesOf(shared, () => this.#links.memory.clusterId, journalIdentity);
   }
 
   #newLedger(): ConflictLedger {
@@ -216,17 +223,32 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     });
   }
 
-  #newLinks(): PeerLinks {
+  #newAddressBook(): AddressBook {
     const { self, topology, storage, contacts, events, addresses: stored } = this.#deps;
     const isCopy = this.#deps.suspectedLoss !== null;
     const save = (book: Bytes): void => saveAddresses(storage, book);
+    return new AddressBook({ self, topology, contacts, isCopy, events, stored, save });
+  }
+
+  #newJournalIdentity({ hasMoved, hasForgottenPeers }: AddressBook): JournalIdentity {
+    const { storage, memory, journalIdentity: stored, credentials = EMPTY_BYTES } = this.#deps;
+    const identity = new JournalIdentity(this.#links.memory, stored);
+    const start = memory.starts.at(-1);
+    assert(start !== undefined, "a start is recorded before the member is created");
+    const now = { stamp: this.#clock.reading(), ms: this.#clock.nowMs() };
+    const row = identity.onStart({ ...start, now, credentials, hasMoved, hasForgottenPeers });
+    if (row !== null) saveJournalIdentity(storage, row);
+    return identity;
+  }
+
+  #newLinks(addresses: AddressBook): PeerLinks {
     return new PeerLinks({
       ...this.#deps,
       starts: this.#deps.memory.starts,
       hlc: this.#clock,
       timers: this.#timers,
-      addresses: new AddressBook({ self, topology, contacts, isCopy, events, stored, save }),
-      abandoned: abandonedRow(storage),
+      addresses,
+      abandoned: abandonedRow(this.#deps.storage),
       syncedCommit: () => this.#deps.storage.syncedCommit,
       disk: this.#disk,
       routing: this.routing,

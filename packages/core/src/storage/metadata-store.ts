@@ -14,7 +14,10 @@ const CLOCK_KEY = metadataKey("clock");
 const TOPOLOGY_KEY = metadataKey("topology");
 const LATEST_TOPOLOGY_KEY = metadataKey("latest-topology");
 const ADDRESSES_KEY = metadataKey("addresses");
+const JOURNAL_IDENTITY_KEY = metadataKey("journal-identity");
 const ABANDONED_KEY = metadataKey("abandoned");
+
+const IGNORED: StorageHandler = { onStored: () => undefined, onRows: () => undefined };
 
 export const STARTS_MAX = 64;
 
@@ -142,7 +145,16 @@ export function loadAddresses(storage: Storage, handler: StorageHandler, tag: nu
 
 /** Stores the members' addresses without fsync: if a crash loses them, peers provide them again. */
 export function saveAddresses(storage: Storage, rows: Bytes): void {
-  storage.append(ADDRESSES_KEY, rows, "os", { onStored: () => undefined, onRows: () => undefined }, 0);
+  storage.append(ADDRESSES_KEY, rows, "os", IGNORED, 0);
+}
+
+/** Reads the row that `saveJournalIdentity` stored, which may be absent. */
+export function loadJournalIdentity(storage: Storage, handler: StorageHandler, tag: number): void {
+  storage.get(JOURNAL_IDENTITY_KEY, handler, tag);
+}
+
+export function saveJournalIdentity(storage: Storage, row: Bytes): void {
+  storage.append(JOURNAL_IDENTITY_KEY, row, "fsync", IGNORED, 0);
 }
 
 export interface StoredRow {
@@ -153,14 +165,13 @@ export interface StoredRow {
 
 /** The row that lists the members that were removed without a vote. */
 export function abandonedRow(storage: Storage): StoredRow {
-  const ignored: StorageHandler = { onStored: () => undefined, onRows: () => undefined };
   return {
     load(loaded) {
       const onRows: StorageHandler["onRows"] = (_tag, _error, _keys, [row = null]) => {
         if (row !== null) loaded(row);
       };
-      storage.get(ABANDONED_KEY, { ...ignored, onRows }, 0);
+      storage.get(ABANDONED_KEY, { ...IGNORED, onRows }, 0);
     },
-    save: (row) => storage.append(ABANDONED_KEY, row, "fsync", ignored, 0),
+    save: (row) => storage.append(ABANDONED_KEY, row, "fsync", IGNORED, 0),
   };
 }

@@ -10,6 +10,7 @@ import {
   decode,
   encode,
   exportFormat,
+  journalOrigin,
   readJournal,
   replicationLag,
   topologyText,
@@ -75,6 +76,8 @@ function pageCommand<Request, Reply>(
       // The lag is part of these commands, so that whoever may read pages can learn if they are complete.
       if (isWord(argument(args, 1), "lag"))
         return slot.task(member.changes.lag(), (lag) => slot.value(encode(replicationLag, lag)));
+      if (isWord(argument(args, 1), "origin"))
+        return slot.value(encode(journalOrigin, member.changes.origin()));
       const request = decode(format.request, Uint8Array.from(argument(args, 1)));
       const read = member.topology.namespaces.find(
         ({ id }) => request !== null && id === source.namespaceOf(request),

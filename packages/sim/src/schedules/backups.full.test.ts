@@ -9,6 +9,7 @@ import { BackupCluster } from "../scenarios/backups.ts";
 import { FAST_GC } from "../scenarios/tombstone-gc.ts";
 import { keysOnDisks } from "../scenarios/restore-steps.ts";
 import type { CoreCode } from "../environment/core-code.ts";
+import type { DiskCopy } from "../environment/disk.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
 const NO_REPAIR = { repairIntervalMs: 1e9, hintsMax: 0, readRepairsMax: 0 };
@@ -358,7 +359,52 @@ function unseenNamespace(code: CoreCode): readonly string[] {
     : ["the namespace is not named"];
 }
 
+/** All members start at new addresses, from their own disks or from earlier snapshots of them. */
+function moveCluster(scene: BackupFixture, snapshots: readonly DiskCopy[] = []): void {
+  const { members } = scene.sim;
+  scene.backup.kill();
+  for (const member of members) member.kill();
+  for (const [at, snapshot] of snapshots.entries()) members[at]?.disk.restoreSnapshot(snapshot);
+  for (const member of members) member.move();
+  for (const member of members) member.boot();
+  scene.script.awaitFullyUp();
+}
+
+function movedCluster(code: CoreCode): readonly string[] {
+  const scene = new BackupFixture(code).begin();
+  scene.put();
+  moveCluster(scene);
+  scene.put();
+  return scene.checkWithoutGap();
+}
+
+/** A copy is started from volume snapshots, after the backup has gone on with the original. */
+function copiedCluster(code: CoreCode): readonly string[] {
+  const scene = new BackupFixture(code).begin();
+  const snapshots = scene.sim.members.map(({ disk }) => disk.copy());
+  scene.fill();
+  moveCluster(scene.backUp(), snapshots);
+  const before = [...scene.archive.objects.keys()].join();
+  scene.backup.start();
+  scene.fill();
+  return [...scene.archive.objects.keys()].join() === before ? [] : ["the copy has written to the archive"];
+}
+
+const IDENTITY = "backup/changes/journal-identity.ts";
+
 testPlanted([
+  {
+    bug: "a journal keeps its ID at a new address",
+    problem: /the copy has written/,
+    patches: [patch(IDENTITY, "nextId: session", "nextId: directoryId")],
+    run: copiedCluster,
+  },
+  {
+    bug: "a journal with a new ID is not continued",
+    problem: /unnecessary gap/,
+    patches: [patch(IDENTITY, "commit <= each.commit", "false")],
+    run: movedCluster,
+  },
   {
     bug: "a backup knows only the namespaces that it has seen",
     problem: /the namespace is not named/,
@@ -496,7 +542,7 @@ testPlanted([
   {
     bug: "a restored directory continues its old journal",
     problem: /restored: a read missed an acknowledged write/,
-    patches: [patch("backup/changes/journal-server.ts", "directory === directoryId", "true")],
+    patches: [patch(IDENTITY, "id === this.id", "true")],
     run: directoryRestored,
   },
   {

@@ -6,6 +6,7 @@ import {
   type BackupCatalog,
   type BackupHost,
   type Bytes,
+  type JournalOrigin,
   type JournalPage,
   type MemberApi,
   type MemberId,
@@ -236,6 +237,8 @@ export class BackupProcess {
       },
       register: ({ name }) => remote.at(anyone(), (api) => list(api, name)),
       lag: () => remote.at(anyone(), ({ changes }) => changes.lag()),
+      origin: (member) =>
+        remote.at(member, ({ changes }) => wait<JournalOrigin>((resume) => resume(changes.origin()))),
       *journal(member, request) {
         if (blind.has(member)) yield* refuse();
         const page = yield* remote.at(member, ({ changes }) => changes.journal(request));

@@ -6,6 +6,7 @@ import { failure, readAgreed, replaceAgreed } from "./agreed.ts";
 import { type ExportPage, type ExportRequest, exportPage } from "./export-page.ts";
 import { Feeds, type FeedsDeps } from "./feeds.ts";
 import { type JournalPage, type JournalRequest, readJournal } from "./journal-call.ts";
+import type { JournalIdentity, JournalOrigin } from "./journal-identity.ts";
 import { type ReplicationLag, measureLag } from "./replication-lag.ts";
 
 /** Tasks throw `TaskError`, whose code is an `OutcomeCode` unless documented otherwise. */
@@ -14,6 +15,7 @@ export interface Changes {
   clusterId(): number;
   /** Reads this member's journal. `EPOCH` means that its topology does not list the reader. */
   journal(request: JournalRequest): Task<JournalPage>;
+  origin(): JournalOrigin;
   export(request: ExportRequest): Task<ExportPage>;
   /** Asks the other regions how far they have delivered their writes to this one. */
   lag(): Task<ReplicationLag>;
@@ -24,7 +26,7 @@ export interface Changes {
   replaceNote(name: string, before: Bytes | null, after: Bytes | null): Task<boolean>;
 }
 
-export function changesOf(deps: FeedsDeps, clusterId: () => number): Changes {
+export function changesOf(deps: FeedsDeps, clusterId: () => number, identity: JournalIdentity): Changes {
   const { self, calls, coordinator } = deps;
   return {
     clusterId,
@@ -36,6 +38,7 @@ export function changesOf(deps: FeedsDeps, clusterId: () => number): Changes {
         throw failure(code, code === "EPOCH" ? "the backup or feed is not registered with this member" : "");
       return reply;
     },
+    origin: () => identity.origin(),
     export: (request) => exportPage(deps, request),
     lag: () => measureLag(deps),
     feeds: new Feeds(deps),

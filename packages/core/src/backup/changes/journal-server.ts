@@ -25,13 +25,8 @@ import { isRecordKey, isWithin, namespaceOfRecordKey, parseHintKey } from "../..
 import type { RecordStore } from "../../storage/records/record-store.ts";
 import { ALL_SLOTS } from "../../algorithms/ring/slot.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
-import {
-  type JournalPage,
-  type JournalRequest,
-  type JournalCursor,
-  type ReaderReport,
-  writeChange,
-} from "./journal-call.ts";
+import { type JournalPage, type JournalRequest, type ReaderReport, writeChange } from "./journal-call.ts";
+import type { JournalIdentity } from "./journal-identity.ts";
 import { type BackupProgress, ReaderWorkers } from "./reader-workers.ts";
 import { PAGE_BYTES, SharedPages } from "./shared-pages.ts";
 
@@ -42,6 +37,7 @@ export interface JournalServerDeps {
   readonly timers: Timers;
   readonly clock: HybridClock;
   readonly links: PeerLinks;
+  readonly journalIdentity: JournalIdentity;
   readonly storage: Storage;
   readonly store: RecordStore;
   readonly freeDiskBytes: () => number;
@@ -128,13 +124,13 @@ export class JournalServer extends Timer {
   }
 
   serve(request: JournalRequest, caller: Caller<JournalPage>): void {
-    const { storage, timers } = this.#deps;
+    const { storage, timers, journalIdentity } = this.#deps;
     const { reader, worker, from, saved, slots, keysOf } = request;
     const { tail } = storage;
     const known = this.#readers.get(reader);
     if (known === undefined) return caller.refuse("EPOCH");
     if (tail === undefined || !this.#isTrusted()) return caller.refuse("LOADING");
-    known.onRequest(request, saved !== null && this.#isOwn(saved) ? saved.commit : 0);
+    known.onRequest(request, saved !== null && journalIdentity.continues(saved) ? saved.commit : 0);
     if (timers.nowMs() - this.#syncedMs >= POLL_EVERY_MS) {
       this.#syncedMs = timers.nowMs();
       tail.sync();
@@ -162,25 +158,20 @@ export class JournalServer extends Timer {
     return !isRecovering() && (isAlone || others.length === 0 || this.#hasMetPeer);
   }
 
-  #isOwn({ directory }: JournalCursor): boolean {
-    const { directoryId, formerDirectoryIds } = this.#deps.links.memory;
-    return directory === directoryId || (directory === 0 && formerDirectoryIds.length === 0);
-  }
-
   /** The page is null if the journal is busy. */
   #read(
     { from, slots, keysOf }: Pick<JournalRequest, "from" | "slots" | "keysOf">,
     bytesMax: number,
     reply: (page: JournalPage | null) => void,
   ): void {
-    const { topology, limits, links, storage } = this.#deps;
+    const { topology, limits, journalIdentity, storage } = this.#deps;
     const { tail } = storage;
     assert(tail !== undefined, "only a member with a journal serves readers");
     if (this.#reads >= READS_MAX) return reply(null);
     const now = this.#now();
     const { end } = tail;
     const isRetired = this.#isRetired();
-    const directory = links.memory.directoryId;
+    const directory = journalIdentity.id;
     const out = new ByteWriter();
     let written: JournalTime = { stamp: 0, ms: 0 };
     const onEntry = (key: Bytes, record: Bytes | null): void => {
@@ -212,7 +203,7 @@ export class JournalServer extends Timer {
       });
     };
     this.#reads++;
-    if (from === null || !this.#isOwn(from)) ended("lost");
+    if (from === null || !journalIdentity.continues(from)) ended("lost");
     else tail.read(from, bytesMax, { onCommitGroup: (moment) => (written = moment), onEntry }, ended);
   }
 

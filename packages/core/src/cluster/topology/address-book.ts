@@ -48,6 +48,10 @@ export class AddressBook {
   readonly #contacts: ReadonlySet<string>;
   readonly #located = new Map<MemberId, VersionedAddresses>();
   #isDirty = false;
+  /** Whether this member's addresses differ from those of its previous start. */
+  readonly hasMoved: boolean;
+  /** Whether it may also be part of a second cluster, and so dials none of the peers that it knew. */
+  readonly hasForgottenPeers: boolean;
 
   constructor(deps: AddressBookDeps) {
     const { self, topology, stored } = deps;
@@ -59,13 +63,15 @@ export class AddressBook {
     const { contacts = [], rows = [] } = (stored === null ? null : decode(storedBook, stored)) ?? {};
     for (const each of rows) this.#keep(each);
     const before = this.#located.get(self);
-    const hasMoved = before === undefined || !areSame(before, own);
+    this.hasMoved = before !== undefined && !areSame(before, own);
+    const isUnpublished = before === undefined || this.hasMoved;
     const hasNewContacts = [...this.#contacts].some((contact) => !contacts.includes(contact));
     const mayBeClone = this.#contacts.size === 0 ? deps.isCopy : hasNewContacts && !this.#listsKnownPeer();
-    if (before !== undefined && hasMoved && mayBeClone) this.#forgetPeers();
+    this.hasForgottenPeers = this.hasMoved && mayBeClone;
+    if (this.hasForgottenPeers) this.#forgetPeers();
     const { peer, resp, http } = own;
-    if (hasMoved) this.#keep({ member: self, version: (before?.version ?? 0) + 1, peer, resp, http });
-    if (hasMoved || hasNewContacts) this.#save();
+    if (isUnpublished) this.#keep({ member: self, version: (before?.version ?? 0) + 1, peer, resp, http });
+    if (isUnpublished || hasNewContacts) this.#save();
   }
 
   #listsKnownPeer(): boolean {
