@@ -1,7 +1,7 @@
 /** INFO: the sections that tools read, in Redis's form. */
 import { cpuUsage, memoryUsage, pid, platform, version } from "node:process";
 import { availableParallelism, arch } from "node:os";
-import { type Bytes, type NamespaceId, OUTCOMES } from "@kvorum/core";
+import { type Bytes, type MemberStatus, type NamespaceId, OUTCOMES } from "@kvorum/core";
 import { latin1 } from "../../protocol/arguments.ts";
 import { command, type Command } from "../session/command.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
@@ -11,7 +11,8 @@ import { REDIS_VERSION } from "../../protocol/redis-version.ts";
 import { BUCKET_SECONDS, type BucketCounts } from "../../observability/fixed-histogram.ts";
 import type { CommandCounts } from "../session/command-meter.ts";
 
-type Section = (frontend: ServerContext, session: Session) => readonly InfoLine[];
+/** `status` returns the member's status, which is built once for all sections that need it. */
+type Section = (frontend: ServerContext, session: Session, status: () => MemberStatus) => readonly InfoLine[];
 
 export const INFO_COMMAND: Command = command({
   name: "info",
@@ -47,10 +48,12 @@ function info(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const all = ALL_WORDS.some((word) => wanted.has(word));
   const usual = all || wanted.size === 0 || wanted.has("default");
   const texts: string[] = [];
+  let built: MemberStatus | undefined;
+  const status = (): MemberStatus => (built ??= session.frontend.member.status());
   for (const [name, section] of SECTIONS) {
     const isWanted = LONG.has(name) ? all : usual;
     if (isWanted || wanted.has(name.toLowerCase()))
-      texts.push(sectionText(name, section(session.frontend, session)));
+      texts.push(sectionText(name, section(session.frontend, session, status)));
   }
   if (!usual && !wanted.has("keyspace")) {
     replyTexts(slot, texts);
@@ -113,6 +116,9 @@ function replyTexts(slot: ReplySlot, texts: readonly string[]): void {
   slot.verbatim(texts.join("\r\n"));
 }
 
+/** Asking for this number reads several files. */
+const CPUS = availableParallelism();
+
 function server(frontend: ServerContext, session: Session): readonly InfoLine[] {
   const uptimeSeconds = Math.floor((Date.now() - frontend.startedMs) / 1000);
   return [
@@ -128,7 +134,7 @@ function server(frontend: ServerContext, session: Session): readonly InfoLine[] 
     ["tcp_port", frontend.port],
     ["uptime_in_seconds", uptimeSeconds],
     ["uptime_in_days", Math.floor(uptimeSeconds / 86_400)],
-    ["available_cpus", availableParallelism()],
+    ["available_cpus", CPUS],
   ];
 }
 
@@ -159,8 +165,12 @@ function memory(): readonly InfoLine[] {
 }
 
 /** Builds the Persistence section. Clients wait for `loading` to be 0 before they send commands. */
-function persistence({ member }: ServerContext): readonly InfoLine[] {
-  const { state, storage } = member.status();
+function persistence(
+  _frontend: ServerContext,
+  _session: Session,
+  status: () => MemberStatus,
+): readonly InfoLine[] {
+  const { state, storage } = status();
   return [
     ["loading", state === "starting" ? 1 : 0],
     ["aof_enabled", 1],
@@ -171,8 +181,12 @@ function persistence({ member }: ServerContext): readonly InfoLine[] {
   ];
 }
 
-function stats({ member, statistics }: ServerContext): readonly InfoLine[] {
-  const { counters, caches } = member.status();
+function stats(
+  { statistics }: ServerContext,
+  _session: Session,
+  status: () => MemberStatus,
+): readonly InfoLine[] {
+  const { counters, caches } = status();
   const counted = statistics.frontend();
   return [
     ["total_connections_received", counted.connectionsReceived],
@@ -212,8 +226,12 @@ function cpu(): readonly InfoLine[] {
   ];
 }
 
-function kvorum({ member }: ServerContext, { namespace }: Session): readonly InfoLine[] {
-  const status = member.status();
+function kvorum(
+  { member }: ServerContext,
+  { namespace }: Session,
+  statusOf: () => MemberStatus,
+): readonly InfoLine[] {
+  const status = statusOf();
   const { members, namespaces } = member.topology;
   return [
     ["cluster_name", status.cluster],
