@@ -140,7 +140,16 @@ testPlanted([
     bug: "a clock that jumped ahead is trusted immediately",
     problem: /a value was freed on members/,
     patches: [
-      patch("repair/tombstone-gc/expired-values.ts", "= this.#laggedClock.instantMs;", "= clock.nowMs();"),
+      patch(
+        "repair/tombstone-gc/expired-values.ts",
+        "= this.#laggedClock.instantMs;",
+        "= this.#deps.clock.nowMs();",
+      ),
+      patch(
+        "repair/tombstone-gc/expired-values.ts",
+        "{ instantMs } = this.#laggedClock;",
+        "instantMs = this.#deps.clock.nowMs();",
+      ),
     ],
     run: leapt,
   },
