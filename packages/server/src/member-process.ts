@@ -298,7 +298,7 @@ function reclaimerOf(
     events,
     warnings: (engineBytes) => ({
       "open-files-low": openFilesWarning(engineBytes, engineFilesMax()),
-      "memory-low": memoryWarning(member.slotCounts.records, engineBytes, memoryBytes),
+      "memory-low": memoryWarning(member.slotCounts, engineBytes, memoryBytes),
     }),
     trimmer: member.trimmer,
     mayCompact: () =>

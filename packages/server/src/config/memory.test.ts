@@ -42,13 +42,19 @@ test.each([
   },
 );
 
+test("the key counts are charged to memoryBytes", () => {
+  expect(memoryWarning({ records: 0, memoryBytes: GIB / 2 }, 0, GIB, Infinity)).toMatch(/use about 512 MiB/);
+});
+
 test("configuring the recommended amount of memory clears the warning", () => {
-  const warningAt = (memoryBytes: number) => memoryWarning(2.8e9, 1e12, memoryBytes, Infinity);
+  const warningAt = (memoryBytes: number) =>
+    memoryWarning({ records: 2.8e9, memoryBytes: 0 }, 1e12, memoryBytes, Infinity);
   const advised = Number(/set memoryBytes to (\d+)/.exec(warningAt(GIB) ?? "")?.[1]);
   expect([advised / GIB, warningAt(advised)]).toEqual([23, null]);
 });
 
 test("memoryBytes above the limit of the machine or cgroup is reported", () => {
-  expect(memoryWarning(0, 0, 2 * GIB, GIB)).toMatch(/for 2048 MiB \(memoryBytes\), but .* only 1024 MiB/);
-  expect(memoryWarning(0, 0, GIB, GIB)).toBeNull();
+  const empty = { records: 0, memoryBytes: 0 };
+  expect(memoryWarning(empty, 0, 2 * GIB, GIB)).toMatch(/for 2048 MiB \(memoryBytes\), but .* only 1024 MiB/);
+  expect(memoryWarning(empty, 0, GIB, GIB)).toBeNull();
 });

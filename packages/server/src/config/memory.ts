@@ -71,17 +71,17 @@ export function usableMemoryBytes(): number {
   return Math.min(totalmem(), process.constrainedMemory() || Infinity);
 }
 
-/** Warns if the member may not use `memoryBytes`, or the engine's indexes and filters take a third of it. */
+/** Warns if the member may not use `memoryBytes`, or its indexes, filters and key counts take a third of it. */
 export function memoryWarning(
-  records: number,
+  counts: { readonly records: number; readonly memoryBytes: number },
   engineBytes: number,
   memoryBytes: number,
   usableBytes = usableMemoryBytes(),
 ): string | null {
   if (memoryBytes > usableBytes)
     return `this member sizes its caches for ${Math.round(memoryBytes / MIB)} MiB (memoryBytes), but its machine, container or cgroup allows only ${Math.round(usableBytes / MIB)} MiB, so the kernel may kill it when they fill; raise that limit, or lower memoryBytes and restart the member`;
-  const indexBytes = indexBytesOf(records, engineBytes);
+  const indexBytes = indexBytesOf(counts.records, engineBytes) + counts.memoryBytes;
   if (indexBytes <= memoryBytes / 3) return null;
   const needed = Math.ceil((4 * indexBytes) / GIB) * GIB;
-  return `this member needs more memory: the storage engine's indexes and filters use about ${Math.round(indexBytes / MIB)} MiB, which is more than a third of memoryBytes. They grow with the number of keys. Give this member ${needed / GIB} GiB of memory, set memoryBytes to ${needed} and restart it`;
+  return `this member needs more memory: its indexes, filters and key counts use about ${Math.round(indexBytes / MIB)} MiB, which is more than a third of memoryBytes. They grow with the numbers of keys and namespaces. Give this member ${needed / GIB} GiB of memory, set memoryBytes to ${needed} and restart it`;
 }

@@ -44,7 +44,7 @@ testPlanted([
   {
     bug: "DBSIZE asks a slow replica",
     problem: /hangs: DBSIZE .* longer/,
-    patches: [patch("coordinator/scan/count-operation.ts", "=> !probes.isSlow(member)", "=> true")],
+    patches: [patch("coordinator/scan/count-operation.ts", "Number(probes.isSlow(member))", "0")],
     run: delayProblems("hangs", { shortMs: 300 }),
   },
   {
