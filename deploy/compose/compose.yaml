@@ -2,7 +2,7 @@
 name: kvorum
 
 x-container: &container
-  image: ${KVORUM_IMAGE:-kvorum:1.0.0-rc.3}
+  image: ${KVORUM_IMAGE:-kvorum:1.0.0-dev}
   pull_policy: never
   read_only: true
   cap_drop: [ALL]

@@ -1,2 +1,2 @@
 /** The version of all packages. Only `npm run release` changes it, together with its copies. */
-export const RELEASE = "1.0.0-rc.3";
+export const RELEASE = "1.0.0-dev";
