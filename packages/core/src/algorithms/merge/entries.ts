@@ -10,6 +10,9 @@
  *          0x1000 written with a context) and the index of the actor in `seen`
  *     u64  clock of the write; for a share, that of its first increment, followed by that of its last
  *     then its own value after the length (u32), only for a counter or an older sibling of a string
+ *
+ * 1.0.0-rc.2 wrote that length as a u16. One table can have both, because a write copies the entries of the
+ * fields that it does not change.
  */
 import { assert } from "../../base/assert.ts";
 import type { ByteWriter } from "../../base/byte-writer.ts";
@@ -95,6 +98,11 @@ export class FieldCursor {
     return this.#end <= bytes.length;
   }
 
+  /** Whether the fields so far make up the whole value. */
+  get isAtEnd(): boolean {
+    return this.#end === this.#bytes.length;
+  }
+
   get name(): Bytes {
     return this.#items === 0 ? EMPTY_BYTES : this.#bytes.subarray(this.#nameAt, this.#nameEnd);
   }
@@ -118,6 +126,7 @@ export function hashOfName(bytes: Bytes, from = 0, to = bytes.length): number {
 export class EntryCursor extends FieldCursor {
   readonly #table: Bytes;
   readonly #seen: readonly Dot[];
+  readonly #isString: boolean;
   /** Where the current field's entries begin and end in the table. */
   from = 0;
   to = 0;
@@ -126,6 +135,25 @@ export class EntryCursor extends FieldCursor {
     super(typeOf(version), version.value);
     this.#table = version.merge?.entryTable ?? EMPTY_BYTES;
     this.#seen = version.merge?.seen ?? [];
+    this.#isString = typeOf(version) === "string";
+  }
+
+  /**
+   * Consumes the cursor, and returns whether the table has valid entries for exactly the fields of the value.
+   * The other methods assert that.
+   */
+  isConsistent(): boolean {
+    const table = this.#table;
+    let at = 0;
+    while (super.next())
+      for (let hasNext = true; hasNext; at = this.#endOf(at)) {
+        const flags = readU16(table, at);
+        const last = readU64(table, at + ((flags & IS_SHARE) === 0 ? 2 : 10));
+        const seenClock = this.#seen[flags & ACTOR_MASK]?.clock ?? -1;
+        if (at >= table.length || readU64(table, at + 2) > last || last > seenClock) return false;
+        hasNext = (flags & HAS_NEXT) !== 0;
+      }
+    return this.isAtEnd && at === table.length;
   }
 
   override next(): boolean {
@@ -146,12 +174,13 @@ export class EntryCursor extends FieldCursor {
       assert(actor !== undefined, "a version must have seen the actors of its entries");
       const isShare = (flags & IS_SHARE) !== 0;
       const lastAt = at + (isShare ? 10 : 2);
+      const valueAt = lastAt + 8 + (this.#hasShortLength(lastAt + 8) ? 2 : 4);
       entries.push({
         dot: { member: actor.member, start: actor.start, clock: readU64(table, at + 2) },
         isShare,
         hasContext: (flags & HAS_CONTEXT) !== 0,
         last: readU64(table, lastAt),
-        value: (flags & HAS_VALUE) === 0 ? this.value : table.subarray(lastAt + 12, this.#endOf(at)),
+        value: (flags & HAS_VALUE) === 0 ? this.value : table.subarray(valueAt, this.#endOf(at)),
       });
     }
     return entries;
@@ -160,7 +189,17 @@ export class EntryCursor extends FieldCursor {
   #endOf(at: number): number {
     const flags = readU16(this.#table, at);
     const end = at + ((flags & IS_SHARE) === 0 ? 10 : 18);
-    return (flags & HAS_VALUE) === 0 ? end : end + 4 + readU32(this.#table, end);
+    if ((flags & HAS_VALUE) === 0) return end;
+    return end + (this.#hasShortLength(end) ? 2 + readU16(this.#table, end) : 4 + readU32(this.#table, end));
+  }
+
+  /**
+   * Whether the length at `at` is a u16 of 1.0.0-rc.2. That release stored only numbers here, so its length is
+   * never 0. A u32 begins with 0, except for a string's sibling of 64 KiB or more, which then fits the table.
+   */
+  #hasShortLength(at: number): boolean {
+    const table = this.#table;
+    return readU16(table, at) !== 0 && (!this.#isString || at + 4 + readU32(table, at) > table.length);
   }
 }
 

@@ -12,6 +12,7 @@ import { type Dot, type Version, compareStamps, issuerOf, sameDot, typeOf } from
 import { fingerprintOf } from "../version/fingerprint.ts";
 import { isLiveVersion, versionsOf } from "../version/record.ts";
 import { type SeenContext, hasSeen, seenWith } from "../version/seen-context.ts";
+import { isDecodable } from "./decodable.ts";
 import {
   type Entry,
   EntryCursor,
@@ -56,7 +57,7 @@ export function siblingsOf(version: Version): Version[] {
  */
 export function explainedVersions(record: Bytes | null): Version[] {
   const versions = versionsOf(record);
-  const values = versions.flatMap(stringValuesOf);
+  const values = isDecodable(record) ? versions.flatMap(stringValuesOf) : [];
   if (values.length < 2 || !values.flat().some(({ hasContext }) => hasContext)) return versions.toReversed();
   return versions
     .flatMap((version) => {
@@ -93,6 +94,17 @@ export function seenOfWriter(context: SeenContext, dot: Dot, after: LiveValue | 
 /** The dot under `merge` of a write from before a change of policy. It is the only dot of its actor. */
 export function convertedDot(dot: Dot): Dot {
   return { member: issuerOf(dot), start: dot.clock, clock: dot.clock };
+}
+
+/**
+ * Completes a context that names its values only by their fingerprint, as those of 1.0.0-rc.2 do. Returns null
+ * if the `live` version has changed since, because it is then unknown which of its values the client has seen.
+ */
+export function withVector(context: SeenContext, live: Version | null): SeenContext | null {
+  const { fingerprint, vectorEntries, dots } = context;
+  if (live === null || fingerprint === undefined || vectorEntries.length + dots.length > 0) return context;
+  const isCurrent = bytesEqual(fingerprint, fingerprintOf(siblingsOf(live), 0));
+  return isCurrent ? { ...context, vectorEntries: vectorOf(live) } : null;
 }
 
 /** Translates a client's context into the actors of `merge`, because it may predate a change of policy. */

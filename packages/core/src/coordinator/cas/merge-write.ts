@@ -18,6 +18,7 @@ import {
   stringValuesOf,
   vectorOf,
   versionWithContext,
+  withVector,
 } from "../../algorithms/merge/siblings.ts";
 import type { LiveValue } from "../../ports/programs.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -127,10 +128,11 @@ export function writeWithToken(
   holder: ActorHolder,
 ): BuiltWrite | Refusal | null {
   const { nowMs } = rules;
-  const context = asMergeContext(token);
   if (after !== null && after.type !== "string") return COLLECTION_WITH_CONTEXT;
-  if (before !== null && isLiveVersion(before, nowMs) && isUnseenCollection(before, context))
-    return COLLECTION_CHANGED;
+  const live = before !== null && isLiveVersion(before, nowMs) ? before : null;
+  const context = withVector(asMergeContext(token), live);
+  if (context === null) return { code: "CONFLICT", text: "" };
+  if (live !== null && isUnseenCollection(live, context)) return COLLECTION_CHANGED;
   const dot = nextDot(record, rules, holder);
   if (dot === null) return null;
   const known = vectorOf(before);

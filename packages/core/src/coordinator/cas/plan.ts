@@ -6,6 +6,7 @@ import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { isCreatedTwice } from "../../algorithms/merge/double-grant.ts";
 import { needsJoin } from "../../algorithms/merge/join.ts";
+import { UNDECODABLE_TEXT, isDecodable, withoutValues } from "../../algorithms/merge/decodable.ts";
 import { asMergeContext, seenOfWriter } from "../../algorithms/merge/siblings.ts";
 import { type RecordedOutcome, Outcomes } from "../../algorithms/paxos/outcomes.ts";
 import { NO_BALLOT } from "../../algorithms/paxos/ballot.ts";
@@ -66,6 +67,7 @@ const BATCH_US_MAX = 10_000;
 const OVER = unwritten("UNKNOWN", "");
 /** The result for a request whose predecessor is undecided. It is sent again after that one. */
 const EARLY = unwritten("QUORUM", "");
+const UNDECODABLE = unwritten("CORRUPT", UNDECODABLE_TEXT);
 const OTHER_REGION = unwritten(
   "EPOCH",
   "another region has taken over conditional writes; nothing was written; retry",
@@ -97,7 +99,7 @@ export function planOf(
     if (carried.length > 0) record = mergeRecords(record, carried);
     // Store the join even if the write changes nothing. The reply is computed from the join, and a sibling
     // that arrives later must not contradict that reply.
-    if (!job.isRead && needsJoin(record)) {
+    if (!job.isRead && needsJoin(record) && isDecodable(record)) {
       const joined = writeJoin(record, atRequestTime(rules, job.requester, record, outcomes), outcomes);
       if (joined === null) break;
       losers = losersOf(record, joined);
@@ -113,7 +115,7 @@ export function planOf(
     const evaluation =
       known === REFUSAL_NOT_RECORDED
         ? reevaluate(record, job, outcomes, timed)
-        : (known ?? evaluate(record, job.request, timed, outcomes));
+        : (known ?? evaluateIfDecodable(record, job.request, timed, outcomes));
     if (evaluation === null) break;
     evaluations.push(evaluation);
     timesMs.push(timed.nowMs);
@@ -126,6 +128,28 @@ export function planOf(
   needsRound ||= record !== base;
   outcomes.actorClock = actorClockIn(record, outcomes);
   return { jobs, evaluations, isFull, record, outcomes, losers, needsRound, nowMs: rules.nowMs, timesMs };
+}
+
+/** Like `evaluate`, but a record that cannot be decoded accepts only a write that replaces the whole key. */
+function evaluateIfDecodable(
+  record: Bytes | null,
+  request: ConditionalJob["request"],
+  rules: BatchRules,
+  outcomes: Outcomes,
+): ConditionalEvaluation | null {
+  if (record === null || isDecodable(record)) return evaluate(record, request, rules, outcomes);
+  const { condition, change, want } = request;
+  const isBlind = condition === "none" && !hasContext(request) && want === "nothing";
+  if (!isBlind || (change !== "put" && change !== "delete")) return UNDECODABLE;
+  // A put that names its type resets the key, as a delete does, so that no other region's copy survives.
+  const evaluation = evaluate(
+    withoutValues(record),
+    { ...request, type: request.type ?? "string" },
+    rules,
+    outcomes,
+  );
+  if (evaluation?.code !== "OK") return evaluation;
+  return evaluation.written === null ? UNDECODABLE : { ...evaluation, existed: true };
 }
 
 /**
@@ -181,7 +205,7 @@ function reevaluate(
 ): ConditionalEvaluation {
   const evaluation = outcomes.hasWriteAfter(requester, envelope.id)
     ? null
-    : evaluate(record, request, rules, outcomes);
+    : evaluateIfDecodable(record, request, rules, outcomes);
   return evaluation?.clock === 0 ? evaluation : REFUSAL_NOT_RECORDED;
 }
 

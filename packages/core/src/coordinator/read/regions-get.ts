@@ -18,6 +18,7 @@ import { liveVersionOf, readToken, shownVersions } from "./read-answer.ts";
 abstract class RegionsGet implements GetHandler, GetResult {
   code: OutcomeCode = "OK";
   text = "";
+  isUndecodable = false;
   r = 0;
   nowMs = 0;
   readonly answered: MemberId[] = [];
@@ -91,8 +92,9 @@ abstract class RegionsGet implements GetHandler, GetResult {
     this.nowMs = Math.max(this.nowMs, result.nowMs);
   }
 
-  protected fail(region: RegionId, { code, text }: GetResult): void {
+  protected fail(region: RegionId, { code, text, isUndecodable = false }: GetResult): void {
     if (this.code !== "OK") return;
+    this.isUndecodable = isUndecodable;
     this.code = code;
     this.text = `${namesOfRegions(this.deps.topology, [region]).join()}: ${text}`;
   }

@@ -59,6 +59,8 @@ export interface GetResult {
   readonly code: OutcomeCode;
   /** Specific error text. Empty if the default text of `code` in `OUTCOMES` is enough. */
   readonly text: string;
+  /** True if `code` is `CORRUPT` because the record cannot be decoded, so that a retry cannot succeed. */
+  readonly isUndecodable?: boolean;
   /** Number of replicas that had to answer, and the replicas that did. */
   readonly r: number;
   readonly answered: readonly MemberId[];

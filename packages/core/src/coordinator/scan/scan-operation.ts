@@ -184,7 +184,9 @@ export class ScanOperation extends PagedOperation implements GetHandler {
   onGet(at: number, result: GetResult): void {
     if (this.#done) return;
     const { code, text } = result;
-    this.#reads.set(at, { code, text, isWanted: code === "OK" && this.#isWanted(result.newestLive()) });
+    // A key that cannot be decoded is listed, so that it neither stops the scan nor survives a flush.
+    if (result.isUndecodable === true) this.#reads.set(at, { code: "OK", text: "", isWanted: true });
+    else this.#reads.set(at, { code, text, isWanted: code === "OK" && this.#isWanted(result.newestLive()) });
     if (--this.#reading === 0) this.#decide();
   }
 

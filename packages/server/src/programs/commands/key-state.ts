@@ -103,7 +103,9 @@ export class KeyState {
     this.#expect(type);
     if (this.#held === null) return new Map();
     if (this.#decoded instanceof Map) return this.#decoded;
-    const entries = entriesOf(this.#decode(this.#held), ITEMS_PER_FIELD[type]);
+    const items = this.#decode(this.#held);
+    const entries = entriesOf(items, ITEMS_PER_FIELD[type]);
+    if (entries.size * ITEMS_PER_FIELD[type] !== items.length) throw malformed(type);
     this.#decoded = entries;
     return entries;
   }
@@ -231,8 +233,7 @@ export class KeyState {
   #decode({ type, value }: LiveValue): Bytes[] {
     const items = decodeItems(value);
     const width = Math.max(1, ITEMS_PER_FIELD[type]);
-    if (items === null || items.length % width !== 0)
-      throw new CommandError(`ERR the value of this key is not a well-formed ${type}; delete it`);
+    if (items === null || items.length % width !== 0) throw malformed(type);
     const passUs = (items.length / width) * ENTRY_US;
     // The join of several regions' values can be very large, and it must remain possible to list it or to
     // shrink it. A sorted set must be sorted for that too.
@@ -287,4 +288,8 @@ function entriesOf(items: readonly Bytes[], width: number): Entries {
   for (let i = 0; i < items.length; i += width)
     entries.set(latin1(items[i] ?? EMPTY_BYTES), items.slice(i, i + width));
   return entries;
+}
+
+function malformed(type: ValueType): CommandError {
+  return new CommandError(`ERR the value of this key is not a well-formed ${type}; delete it`);
 }
