@@ -3,8 +3,9 @@ import { usesTls } from "./access.ts";
 import { type Connection, PING_MS, Unanswered, UnusableFile, type Reply } from "./connection.ts";
 import { Failover } from "./failover.ts";
 import { EXIT, Failure, errorMessageOf, refusal } from "../shell/failure.ts";
+import { PROTOCOL_MAX, RUNS_RC2_TEXT } from "@kvorum/core/terms";
 import type { AdminAnswers, AdminVerb } from "@kvorum/server/admin-answers";
-import { parseJson } from "../shell/json.ts";
+import { objectOf, parseJson } from "../shell/json.ts";
 
 /** Ping timeout of the second pass, which retries the members that were too slow in the first. */
 const SLOW_PING_MS = 10_000;
@@ -155,7 +156,24 @@ export async function askAdmin<V extends AdminVerb>(
   if (!parsed.success) {
     const [issue] = parsed.error.issues;
     const text = `${server} sent an unexpected reply to ${verb}: ${issue?.path.join(".")}: ${issue?.message}`;
+    if (((await protocolOf([server])) ?? 0) > PROTOCOL_MAX)
+      throw refusal("RELEASE", `${server} runs a newer release of kvorum`, "upgrade this command");
     throw refusal("REPLY", text, "use the same kvorum version as the members");
   }
   return { server, value: parsed.data as AdminAnswers[V], json };
+}
+
+/**
+ * Returns the protocol version of a member, or null if it is 19. Rejects if the member runs 1.0.0-rc.2, which
+ * has that version too, but other messages and replies. Every release names itself in its reply to `STATUS`.
+ */
+export async function protocolOf(servers: readonly string[]): Promise<number | null> {
+  const { server, reply } = await ask(servers, { name: "KV.ADMIN", words: ["STATUS"], repeatable: true });
+  const what = `the reply from ${server}`;
+  const { release, protocol } = objectOf(
+    parseJson(Buffer.isBuffer(reply) ? reply.toString() : "", what),
+    what,
+  );
+  if (release === "1.0.0-rc.2") throw refusal("RELEASE", `${server} ${RUNS_RC2_TEXT}`);
+  return typeof protocol === "number" ? protocol : null;
 }

@@ -6,7 +6,7 @@ import { bytesText } from "@kvorum/server/findings/units";
 import { Failure, withConfigErrors, usage, refusal } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { accessOf, memberAccessOf, usesTls, useAccess } from "./access.ts";
-import { askAdmin, Unreachable, type AdminReply } from "./ask.ts";
+import { askAdmin, protocolOf, Unreachable, type AdminReply } from "./ask.ts";
 
 export interface JoinOptions {
   /** Addresses of any running members. If empty, `join` from the configuration is used. */
@@ -27,12 +27,20 @@ export async function joinCluster(choice: ConfigChoice, options: JoinOptions): P
     if (joining === null || joining.words === null) return;
     const args = [...joining.words, ...replacing(options)];
     const added = await asMember(choice, options, async () => {
+      await mustNotRunRc2(joining.servers);
       await options.replace?.confirm(joining.servers);
       // A replacement is never refused: even a part of the data restores some of the lost replicas.
       if (options.replace === undefined) await mustHaveSpace(joining, args);
       return addMember(joining.servers, args);
     });
     joining.keep(added.value);
+  });
+}
+
+/** A cluster of 1.0.0-rc.2 would add this member, but never connect to it. Later steps report other errors. */
+async function mustNotRunRc2(servers: readonly string[]): Promise<void> {
+  await protocolOf(servers).catch((error: unknown) => {
+    if (error instanceof Failure && error.code === "RELEASE") throw error;
   });
 }
 

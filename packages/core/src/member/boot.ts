@@ -6,6 +6,7 @@ import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { utf8Decode } from "../base/utf8.ts";
 import { memberOf, unknownAddresses } from "../model/member.ts";
+import { PROTOCOL_AFTER_RC2 } from "../model/protocol.ts";
 import type { Topology } from "../model/topology.ts";
 import type { Row, StorageError, StorageHandler } from "../ports/storage.ts";
 import { describeDifference, topologyText } from "../algorithms/ring/topology-text.ts";
@@ -14,17 +15,21 @@ import {
   NEW_DIRECTORY_STATE,
   STARTS_MAX,
   decodeDirectoryState,
+  decodeProtocolMin,
   loadAddresses,
   loadDirectoryState,
   loadJournalIdentity,
   loadLatestTopologyText,
+  loadProtocolMin,
   loadTopologyText,
   saveDirectoryState,
+  saveProtocolMin,
   saveTopologyText,
 } from "../storage/metadata-store.ts";
 import { freshStartAdvice } from "../storage/journal/fresh-start.ts";
 import { treeSpace } from "../storage/keyspace.ts";
 import { RowScan } from "../storage/row-scan.ts";
+import { isBookOfRc2 } from "../cluster/topology/address-book.ts";
 import { LiveTopology } from "../cluster/topology/live-topology.ts";
 import { isGone, relationOf } from "../cluster/topology/succession.ts";
 import { randomId } from "../cluster/peers/random-id.ts";
@@ -37,7 +42,14 @@ import { REMOVED } from "../membership/moves/topology-changes.ts";
 
 export interface BootDeps extends Omit<
   MemberDeps,
-  "memory" | "session" | "topology" | "addresses" | "journalIdentity" | "contacts" | "treeRows"
+  | "memory"
+  | "session"
+  | "topology"
+  | "addresses"
+  | "journalIdentity"
+  | "contacts"
+  | "treeRows"
+  | "protocolMin"
 > {
   /** By default, the peer addresses of the other members in `topology`. */
   readonly contacts?: MemberDeps["contacts"];
@@ -70,6 +82,7 @@ export function bootMember(deps: BootDeps, handler: BootHandler): void {
     loadLatestTopologyText(deps.storage, boot, LATEST);
     loadAddresses(deps.storage, boot, ADDRESSES);
     loadJournalIdentity(deps.storage, boot, JOURNAL_IDENTITY);
+    loadProtocolMin(deps.storage, boot, PROTOCOL);
   });
 }
 
@@ -95,6 +108,7 @@ const LATEST = 3;
 const ADDRESSES = 4;
 const TREES = 5;
 const JOURNAL_IDENTITY = 6;
+const PROTOCOL = 7;
 
 /** Returns an equal topology with the same V8 hidden classes as all later ones (see `readTopology`). */
 function reparsed(topology: Topology): Topology {
@@ -121,6 +135,8 @@ class Boot implements StorageHandler {
   /** The stored address book. Null if it is missing or unreadable, undefined until it is read. */
   #addresses: Bytes | null | undefined;
   #journalIdentity: Bytes | null | undefined;
+  /** See `MemberDeps.protocolMin`. Undefined until it is read. */
+  #protocolMin: number | undefined;
   #treeRows: Row[] | null = null;
   /** True once the directory ID and this start are on disk. Peers must not learn what a crash could undo. */
   #isIdPersisted = false;
@@ -159,6 +175,7 @@ class Boot implements StorageHandler {
     if (tag === DIRECTORY_STATE) this.#onDirectoryState(error, stored);
     else if (tag === ADDRESSES) this.#addresses = stored;
     else if (tag === JOURNAL_IDENTITY) this.#journalIdentity = stored;
+    else if (tag === PROTOCOL) this.#protocolMin = decodeProtocolMin(stored);
     else if (error !== null)
       this.#deps.events.fatal(
         "topology-unreadable",
@@ -186,8 +203,14 @@ class Boot implements StorageHandler {
     if (!this.#hasChosenTopology) this.#chooseTopology(isOpen ? null : this.#initialText, this.#latest);
     if (!this.#isIdPersisted || this.#topology === null || this.#addresses === undefined) return;
     const treeRows = this.#treeRows;
-    if (treeRows === null || this.#journalIdentity === undefined) return;
+    if (treeRows === null || this.#journalIdentity === undefined || this.#protocolMin === undefined) return;
     this.#treeRows = null;
+    // The peers of a member that has last run 1.0.0-rc.2 run it too, unless they announce a newer protocol.
+    // Nothing else tells them from 1.0.0-rc.3, which has the same number but other messages.
+    if (this.#addresses !== null && isBookOfRc2(this.#addresses)) {
+      this.#protocolMin = PROTOCOL_AFTER_RC2;
+      saveProtocolMin(this.#deps.storage, this.#protocolMin);
+    }
     const { self, contacts, topology: configured } = this.#deps;
     const topology = new LiveTopology(reparsed(this.#topology), self);
     const known = {
@@ -197,6 +220,7 @@ class Boot implements StorageHandler {
       journalIdentity: this.#journalIdentity,
       contacts: contacts ?? configured.members.flatMap(({ id, peer }) => (id === self ? [] : peer)),
       session: this.#session,
+      protocolMin: this.#protocolMin,
       treeRows,
     };
     this.#handler.onBooted(new Member({ ...this.#deps, ...known }));

@@ -31,6 +31,8 @@ export interface MemberDeps {
   readonly memory: DirectoryState;
   /** The members' last known addresses from storage (`loadAddresses`). Null if none are stored. */
   readonly addresses: Bytes | null;
+  /** The oldest protocol version that a peer may have, if that is newer than the topology's. */
+  readonly protocolMin?: number;
   /**
    * The addresses of other machines that the configuration lists, of any kind. They tell a member that has
    * moved from a copy that starts a second cluster (design/topology.md#addresses).

@@ -14,6 +14,13 @@ export const PROTOCOL_MAX = 20;
  */
 export const PROTOCOL_STORED = 20;
 
+/** The first version that rules out 1.0.0-rc.2, which shares version 19 with 1.0.0-rc.3. */
+export const PROTOCOL_AFTER_RC2 = 20;
+
+/** The refusal of a member that runs 1.0.0-rc.2. It follows the member's name. */
+export const RUNS_RC2_TEXT =
+  "runs kvorum 1.0.0-rc.2, which cannot share a cluster with a later release; stop all members, upgrade all of them, and start them again, and leave their data directories unchanged";
+
 /** A feature that releases before `protocol` cannot handle. Its first use rules out a downgrade. */
 interface OneWayFeature {
   readonly protocol: number;

@@ -7,7 +7,7 @@ import { type Bytes, bytesEqual } from "../base/bytes.ts";
 import type { SeenCommit, MemberId } from "../model/member.ts";
 import type { Storage, StorageHandler } from "../ports/storage.ts";
 import { utf8Encode } from "../base/utf8.ts";
-import { type Codec, bool, decode, encode, fields, list, mapped, u32, u64 } from "../wire/codec.ts";
+import { type Codec, bool, decode, encode, fields, list, mapped, u16, u32, u64 } from "../wire/codec.ts";
 import { metadataKey } from "./keyspace.ts";
 
 const CLOCK_KEY = metadataKey("clock");
@@ -15,6 +15,7 @@ const TOPOLOGY_KEY = metadataKey("topology");
 const LATEST_TOPOLOGY_KEY = metadataKey("latest-topology");
 const ADDRESSES_KEY = metadataKey("addresses");
 const JOURNAL_IDENTITY_KEY = metadataKey("journal-identity");
+const PROTOCOL_MIN_KEY = metadataKey("protocol-min");
 const ABANDONED_KEY = metadataKey("abandoned");
 
 const IGNORED: StorageHandler = { onStored: () => undefined, onRows: () => undefined };
@@ -155,6 +156,20 @@ export function loadJournalIdentity(storage: Storage, handler: StorageHandler, t
 
 export function saveJournalIdentity(storage: Storage, row: Bytes): void {
   storage.append(JOURNAL_IDENTITY_KEY, row, "fsync", IGNORED, 0);
+}
+
+/** Reads the row of `saveProtocolMin`, which may be absent, for `decodeProtocolMin`. */
+export function loadProtocolMin(storage: Storage, handler: StorageHandler, tag: number): void {
+  storage.get(PROTOCOL_MIN_KEY, handler, tag);
+}
+
+export function decodeProtocolMin(row: Bytes | null): number {
+  return (row === null ? null : decode(u16, row)) ?? 0;
+}
+
+/** Stores the oldest protocol version that this member accepts from a peer, whatever the topology allows. */
+export function saveProtocolMin(storage: Storage, protocol: number): void {
+  storage.append(PROTOCOL_MIN_KEY, encode(u16, protocol), "fsync", IGNORED, 0);
 }
 
 export interface StoredRow {

@@ -10,6 +10,7 @@ import {
   replicasOf,
   partitionOfSlot,
   slotOf,
+  PROTOCOL_MAX,
   slotsOfPartition,
   type Bytes,
   type Explanation,
@@ -50,6 +51,7 @@ import { exchangesOf, hintsOf, replyAnswer, replyPartitions, replyVerified } fro
 import type { User } from "../access/users.ts";
 
 type AdminStatus = ReportedStatus & {
+  readonly protocol: number;
   readonly release: string;
   readonly replication: ReplicationStatus;
   readonly process: HostStatus;
@@ -226,6 +228,7 @@ export function statusOf(
   return {
     ...reportedStatus(status, member.topology.members, wanted),
     release,
+    protocol: PROTOCOL_MAX,
     replication: replicationStatus(member.topology, status),
     process: host(),
     clients: stats,

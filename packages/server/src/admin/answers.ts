@@ -298,6 +298,8 @@ const status = z.object({
   /** Recently refused commands (`observability/refused.ts`). A newer release may have more reasons. */
   refused: list(z.object({ reason: text, subject: text, count: number, ageMs: number })),
   release: text,
+  /** The protocol version, which also numbers these replies. 1.0.0-rc.3 leaves it out. */
+  protocol: number.optional(),
   process: z.object({
     pid: number,
     uptimeMs: number,

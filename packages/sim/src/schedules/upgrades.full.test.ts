@@ -99,7 +99,7 @@ test.each<[RegExp, ...Patch[]]>([
   [
     /passed the check/,
     patch("cluster/peers/hello-check.ts", "hello.protocolMax < topology.protocol", "false"),
-    patch("cluster/peers/hello-check.ts", "protocolMin: topology.protocol", "protocolMin: 1"),
+    patch("cluster/peers/hello-check.ts", "Math.max(this.#deps.topology.protocol,", "Math.max(1,"),
   ],
 ])("planted: %s", async (problem, ...bug) => {
   const patches = [...NEXT_RELEASE, ...bug];

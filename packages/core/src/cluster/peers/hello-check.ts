@@ -5,7 +5,7 @@
  */
 import { type Bytes, bytesEqual } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
-import { PROTOCOL_MAX } from "../../model/protocol.ts";
+import { PROTOCOL_MAX, RUNS_RC2_TEXT } from "../../model/protocol.ts";
 import type { Topology } from "../../model/topology.ts";
 import type { LinkChannel } from "../../ports/transport.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
@@ -53,6 +53,8 @@ export interface HelloCheckDeps {
   readonly topology: Topology;
   /** Returns this member's addresses, as encoded by `AddressBook`. */
   readonly addresses: () => Bytes;
+  /** See `MemberDeps.protocolMin`. */
+  readonly protocolMin?: number;
   readonly hlc: HybridClock;
   /** Random ID of this process, generated at startup. */
   readonly session: number;
@@ -72,10 +74,14 @@ export class HelloCheck {
     this.#boot = deps.hlc.reading();
   }
 
+  get #protocolMin(): number {
+    return Math.max(this.#deps.topology.protocol, this.#deps.protocolMin ?? 0);
+  }
+
   hello(channel: LinkChannel, peer: MemberId): Hello {
     const { self, topology, addresses, session, memory } = this.#deps;
     return {
-      protocolMin: topology.protocol,
+      protocolMin: this.#protocolMin,
       protocolMax: PROTOCOL_MAX,
       cluster: topology.cluster,
       clusterId: memory.clusterId,
@@ -119,6 +125,8 @@ export class HelloCheck {
     if (hello.protocolMax < topology.protocol || hello.protocolMin > PROTOCOL_MAX) {
       return refused("PROTOCOL", otherProtocolText(hello.protocolMax));
     }
+    if (hello.protocolMax < this.#protocolMin)
+      return refused("PROTOCOL", `${this.#nameOf(hello.member)} ${RUNS_RC2_TEXT}`);
     if (hello.clusterId !== 0 && memory.clusterId !== 0 && hello.clusterId !== memory.clusterId)
       return refused("CLUSTER", this.#twoClustersText(self, hello.member));
     if (hello.member === self) {

@@ -44,6 +44,8 @@ export interface PeerLinksDeps {
   readonly random: Random;
   readonly transport: Transport;
   readonly addresses: AddressBook;
+  /** See `MemberDeps.protocolMin`. */
+  readonly protocolMin?: number;
   /** The members that were removed without a vote, as `SplitWatch` encodes them. */
   readonly abandoned: StoredRow;
   readonly events: Events;

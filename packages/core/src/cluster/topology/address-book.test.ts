@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 import { topologyOf } from "../../fixtures/cluster/topology.fixture.ts";
-import { AddressBook } from "./address-book.ts";
+import { AddressBook, isBookOfRc2 } from "./address-book.ts";
 import { LiveTopology } from "./live-topology.ts";
 
 /**
@@ -154,4 +154,13 @@ describe("malformed address rows are rejected entirely", () => {
     expect(other.learn(damaged)).toBeNull();
     expect(live.members).toBe(before);
   });
+});
+
+test("the address book of 1.0.0-rc.2, which has only the rows, is read and then replaced", () => {
+  const [first, moved] = [bookOf(1), bookOf(2, { 2: "elsewhere" })];
+  gossip(first, moved);
+  const old = first.book.all();
+  const { hostOf, saved } = bookOf(1, {}, old);
+  expect(hostOf(2)).toBe("elsewhere");
+  expect([old, ...saved].map(isBookOfRc2)).toEqual([true, false]);
 });

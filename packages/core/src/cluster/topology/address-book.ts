@@ -60,7 +60,7 @@ export class AddressBook {
     const own = topology.members.find(({ id }) => id === self);
     assert(own !== undefined, "a member must be in its own topology");
     this.#contacts = new Set(deps.contacts.map(addressText));
-    const { contacts = [], rows = [] } = (stored === null ? null : decode(storedBook, stored)) ?? {};
+    const { contacts = [], rows = [] } = (stored === null ? null : decodeBook(stored)) ?? {};
     for (const each of rows) this.#keep(each);
     const before = this.#located.get(self);
     this.hasMoved = before !== undefined && !areSame(before, own);
@@ -200,3 +200,13 @@ const addressRows = list(
   0xffff,
 );
 const storedBook = fields({ contacts: list(shortText(), 0xffff), rows: addressRows });
+
+/** 1.0.0-rc.2 stored only the rows. */
+function decodeBook(stored: Bytes): { contacts: readonly string[]; rows: readonly VersionedAddresses[] } {
+  return decode(storedBook, stored) ?? { contacts: [], rows: decode(addressRows, stored) ?? [] };
+}
+
+/** Whether 1.0.0-rc.2 wrote the stored address book. Later releases replace it at their first start. */
+export function isBookOfRc2(stored: Bytes): boolean {
+  return decode(storedBook, stored) === null && decode(addressRows, stored) !== null;
+}

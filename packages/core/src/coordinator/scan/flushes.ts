@@ -16,6 +16,7 @@ import { EACH_QUORUM, QUORUM } from "../../algorithms/quorum/needed.ts";
 import { hasQuorum } from "../../algorithms/quorum/regions.ts";
 import { slotsOfPartition } from "../../algorithms/ring/placement.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
+import { msOfHlc } from "../../algorithms/version/hlc.ts";
 import { bool, decode, encode, fields, list, u16, u64 } from "../../wire/codec.ts";
 import { metadataKey, recordKey } from "../../storage/keyspace.ts";
 import { type CoordinatorDeps, exceedsMajority } from "../operation/coordination.ts";
@@ -63,6 +64,17 @@ interface LatestFlush {
 
 const FLUSHES_KEY = metadataKey("flushes");
 const flushesRow = list(fields<LatestFlush>({ namespace: u16, startedMs: u64, isFinished: bool }), 0xffff);
+/** 1.0.0-rc.2 listed only unfinished flushes, each with the timestamp of its start. Its rows are longer. */
+const flushesRowOfRc2 = list(fields({ namespace: u16, cursor: u64, cutoff: u64 }), 0xffff);
+
+function decodeFlushes(row: Bytes): readonly LatestFlush[] {
+  const unfinished = (decode(flushesRowOfRc2, row) ?? []).map(({ namespace, cutoff }) => ({
+    namespace,
+    startedMs: msOfHlc(cutoff),
+    isFinished: false,
+  }));
+  return decode(flushesRow, row) ?? unfinished;
+}
 
 const OK: Outcome = { code: "OK", text: "" };
 const PAGE_KEYS = 1_000;
@@ -91,7 +103,7 @@ export class Flushes {
   /** Loads what the member knew about its flushes before it restarted. */
   start(): void {
     const onRows: StorageHandler["onRows"] = (_tag, _error, _keys, [row]) => {
-      for (const stored of decode(flushesRow, row ?? EMPTY_BYTES) ?? [])
+      for (const stored of decodeFlushes(row ?? EMPTY_BYTES))
         if (!this.#latest.has(stored.namespace)) this.#latest.set(stored.namespace, stored);
     };
     this.#deps.storage.get(FLUSHES_KEY, { onRows, onStored: () => undefined }, 0);
