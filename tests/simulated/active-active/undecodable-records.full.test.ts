@@ -1,6 +1,6 @@
 /**
- * A record that passes its checksum but cannot be decoded fails only its own key. A failed assertion would end
- * a simulated member, and with it the test.
+ * A record that passes its checksum but cannot be decoded fails only its own key. A failed assertion would
+ * end a simulated member, and with it the test.
  */
 import { encodeRecord, contextOf, isRecordKey, keyOfRecordKey, versionsOf } from "@kvorum/core";
 import { beforeAll, expect, test } from "vitest";
@@ -51,10 +51,9 @@ beforeAll(() => {
 });
 
 test.each(["counter", "hash", "siblings"])("commands that look inside the key %s fail as corrupt", (key) => {
-  for (const command of ["GET", "KV.GET", "INCR", "HGETALL", "GETDEL"])
-    expect(ask(`${command} ${key}`), command).toEqual(CORRUPT);
-  for (const options of ["R each_quorum", "SERIAL"])
-    expect(ask(`KV.GET ${key} ${options}`), options).toEqual(CORRUPT);
+  const reads = ["GET $", "KV.GET $", "KV.GET $ R each_quorum", "KV.GET $ SERIAL", "HGETALL $"];
+  for (const command of [...reads, "INCR $", "GETDEL $"])
+    expect([command, ask(command.replace("$", key))]).toEqual([command, CORRUPT]);
   expect(ask(`KV.EXPLAIN ${key}`)).toHaveProperty("views");
   expect(ask("INCRBY intact 0")).toBe(1);
 });

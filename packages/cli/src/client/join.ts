@@ -37,7 +37,9 @@ export async function joinCluster(choice: ConfigChoice, options: JoinOptions): P
   });
 }
 
-/** A cluster of 1.0.0-rc.2 would add this member, but never connect to it. Later steps report other errors. */
+/**
+ * A cluster of 1.0.0-rc.2 would add this member, but never connect to it. Later steps report other errors.
+ */
 async function mustNotRunRc2(servers: readonly string[]): Promise<void> {
   await protocolOf(servers).catch((error: unknown) => {
     if (error instanceof Failure && error.code === "RELEASE") throw error;

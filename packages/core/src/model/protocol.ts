@@ -45,5 +45,5 @@ export function olderFormatText(
   path: string,
   firstStep: "start the cluster" | "restore the archive",
 ): string {
-  return `${path} was written by kvorum 1.0.0-rc.1 or earlier, in a format that this release cannot read, and was not modified; to move the data, ${firstStep} and run 'kvorum export' with that release, then run 'kvorum import' on a new cluster (see docs/guides/upgrade.md)`;
+  return `${path} was written by kvorum 1.0.0-rc.1 or earlier, in a format that this release cannot read, and was not modified; to keep the data, ${firstStep} and run 'kvorum export' with that release, then run 'kvorum import' on a new cluster (see docs/guides/upgrade.md)`;
 }

@@ -194,8 +194,9 @@ export class EntryCursor extends FieldCursor {
   }
 
   /**
-   * Whether the length at `at` is a u16 of 1.0.0-rc.2. That release stored only numbers here, so its length is
-   * never 0. A u32 begins with 0, except for a string's sibling of 64 KiB or more, which then fits the table.
+   * Whether the length at `at` is a u16 of 1.0.0-rc.2. That release stored only numbers here, so its length
+   * is never 0. A u32 begins with 0, except for a string's sibling of 64 KiB or more, which then fits the
+   * table.
    */
   #hasShortLength(at: number): boolean {
     const table = this.#table;

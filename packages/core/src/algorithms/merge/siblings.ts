@@ -97,8 +97,9 @@ export function convertedDot(dot: Dot): Dot {
 }
 
 /**
- * Completes a context that names its values only by their fingerprint, as those of 1.0.0-rc.2 do. Returns null
- * if the `live` version has changed since, because it is then unknown which of its values the client has seen.
+ * Completes a context that names its values only by their fingerprint, as those of 1.0.0-rc.2 do. Returns
+ * null if the `live` version has changed since, because it is then unknown which of its values the client has
+ * seen.
  */
 export function withVector(context: SeenContext, live: Version | null): SeenContext | null {
   const { fingerprint, vectorEntries, dots } = context;
