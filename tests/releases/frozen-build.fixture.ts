@@ -23,6 +23,13 @@ async function run(cwd: string, program: string, ...args: string[]): Promise<str
   return (await promisify(execFile)(program, args, { cwd })).stdout.trim();
 }
 
+/** The last commits of the first releases. A later one is the commit that added its fixtures. */
+const COMMITS: Readonly<Record<string, string>> = {
+  "1.0.0-rc.1": "b8795523",
+  "1.0.0-rc.2": "23c43ac9",
+  "1.0.0-rc.3": "ff18b7ec",
+};
+
 async function freezeCommit(release: string): Promise<string> {
   // In a shallow clone, the oldest commit appears to have added every file, so the wrong commit would be
   // built.
@@ -30,26 +37,21 @@ async function freezeCommit(release: string): Promise<string> {
     (await run(root, "git", "rev-parse", "--is-shallow-repository")) === "false",
     "the upgrade test needs the Git history, but this clone is shallow; run: git fetch --unshallow",
   );
-  const commit = await run(root, "git", "log", "-1", "--format=%h", "--", folderOf(release));
+  const commit =
+    COMMITS[release] ?? (await run(root, "git", "log", "-1", "--format=%h", "--", folderOf(release)));
   assert(commit !== "", `${release} has no committed fixtures; run npm run release, and commit the result`);
   return commit;
 }
 
-/**
- * The build uses the dependencies in that commit's lock file. Its only modification is the commit hash that
- * is appended to its version, so that a test can check which build a member runs.
- */
+/** Builds a release as it was, with the dependencies in its lock file. */
 export async function frozenBuild(release: string, folder: string): Promise<Build> {
   const commit = await freezeCommit(release);
   mkdirSync(folder, { recursive: true });
   await run(root, "git", "archive", "--output", join(folder, "source.tar"), commit);
   await run(folder, "tar", "-xf", "source.tar");
-  const version = `${release}+${commit}`;
-  const versionFile = join(folder, "packages/server/src/release.ts");
-  writeFileSync(versionFile, readFileSync(versionFile, "utf8").replace(release, version));
   await run(folder, "npm", "ci", "--prefer-offline", "--ignore-scripts", "--no-audit");
   await run(folder, process.execPath, "scripts/build.mjs", "--noCheck", "packages/cli");
-  return { launcher: join(folder, "packages/cli/bin/kvorum.js"), version };
+  return { launcher: join(folder, "packages/cli/bin/kvorum.js"), version: release };
 }
 
 /**

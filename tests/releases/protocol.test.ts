@@ -9,7 +9,7 @@ import { protocolLines } from "../../packages/core/src/fixtures/wire/fingerprint
 import { PROTOCOL_MAX, PROTOCOL_MIN } from "../../packages/core/src/model/protocol.ts";
 import { RELEASE } from "../../packages/server/src/release.ts";
 import { read } from "../conventions/sources.ts";
-import { type ReleasedProtocol, folderOf, releases } from "./releases.fixture.ts";
+import { type ReleasedProtocol, folderOf, releases, rollingReleases } from "./releases.fixture.ts";
 
 test("a version other than a development version has its fixtures (npm run release) and its entry in the changelog", () => {
   const isReleased = !RELEASE.endsWith("-dev");
@@ -17,7 +17,7 @@ test("a version other than a development version has its fixtures (npm run relea
   expect(read("CHANGELOG.md")).toContain(`\n## ${isReleased ? RELEASE : "Unreleased"}`);
 });
 
-test.each(releases)("the protocol of %s is still supported, and has only been extended", (release) => {
+test.each(rollingReleases)("the protocol of %s is still supported, and has only been extended", (release) => {
   const text = readFileSync(join(folderOf(release), "protocol.json"), "utf8");
   const { protocol, lines } = JSON.parse(text) as ReleasedProtocol;
   expect(PROTOCOL_MIN).toBeLessThanOrEqual(protocol);

@@ -1,5 +1,5 @@
 /**
- * Follows the rolling upgrade in docs/guides/upgrade.md with real builds: from each frozen release to this
+ * Follows the procedures in docs/guides/upgrade.md with real builds: from each earlier release to this
  * checkout, and from this checkout to an imitation of the next release.
  */
 import assert from "node:assert/strict";
@@ -20,8 +20,8 @@ import {
 } from "../fixtures/load.fixture.ts";
 import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
 import { type Build, frozenBuild, nextBuild } from "./frozen-build.fixture.ts";
-import { releases } from "./releases.fixture.ts";
-import { clientAt } from "../fixtures/local-cluster.fixture.ts";
+import { folderOf, rollingReleases } from "./releases.fixture.ts";
+import { clientAt, startCluster, startClusterWith } from "../fixtures/local-cluster.fixture.ts";
 
 const MEMBERS = [1, 2, 3];
 /** The region of each member. */
@@ -35,7 +35,7 @@ afterAll(() => rmSync(builds, { recursive: true, force: true }));
 const current: Build = { launcher: CHECKOUT_LAUNCHER, version: RELEASE };
 const next = nextBuild(join(builds, "next"));
 const upgrades: { older: Build; newer: Build }[] = [];
-for (const release of releases)
+for (const release of rollingReleases)
   upgrades.push({ older: await frozenBuild(release, join(builds, release)), newer: current });
 upgrades.push({ older: current, newer: next });
 
@@ -73,6 +73,20 @@ class MixedCluster {
     return member;
   }
 
+  /** Starts a further member, which asks the first one to add it. */
+  newcomer({ launcher }: Build): Running {
+    const [resp, http, peer] = [50, 150, 250].map((offset) => `127.0.0.1:${this.#portBase + offset}`);
+    const members = [{ id: 1, name: "new", host: "new", region: "region-1", resp, http, peer }];
+    const config = {
+      cluster: "upgrade",
+      secretFile: this.sandbox.path("upgrade.secret"),
+      join: [`127.0.0.1:${this.#portBase + 1}`],
+      members,
+    };
+    writeFileSync(this.sandbox.path("new.yaml"), JSON.stringify(config));
+    return this.sandbox.begin(["start", "--config", "new.yaml", "--dir", "data-new"], { launcher });
+  }
+
   async stop(build: Build, id: number): Promise<void> {
     await this.run(build, "restart-safe", `m${id}`, "--wait");
     assert.equal((await this.#processes.get(id)?.stop("SIGTERM"))?.code, 0);
@@ -81,6 +95,20 @@ class MixedCluster {
   async restart(build: Build, id: number): Promise<void> {
     await this.stop(build, id);
     await this.start(build, id).says(`m${id} is ready`);
+  }
+
+  /** Goes back to an older release, with an empty directory if that release refuses the current one. */
+  async rollBack(build: Build, id: number): Promise<void> {
+    await this.stop(build, id);
+    const member = this.start(build, id);
+    await eventually(() =>
+      assert.match(member.out + member.err, /is ready|not modified; start the newer release/),
+    );
+    if (!(member.out + member.err).includes("is ready")) await this.replaceDisk(build, id);
+  }
+
+  async stopAll(): Promise<void> {
+    await Promise.all([...this.#processes.values()].map((member) => member.stop("SIGTERM")));
   }
 
   async replaceDisk(build: Build, id: number): Promise<void> {
@@ -137,7 +165,7 @@ test.each([
     await load.makesProgress();
     for (const build of [newer, older]) {
       for (const id of cluster.ids) {
-        await cluster.restart(build, id);
+        await (build === newer ? cluster.restart(build, id) : cluster.rollBack(build, id));
         versions[id - 1] = build.version;
         expect(await cluster.versions()).toEqual(versions);
         await load.makesProgress();
@@ -167,7 +195,7 @@ test.each(upgrades)(
     const metrics = await fetch(`http://127.0.0.1:${ports.base + 103}/metrics`);
     expect(await metrics.text()).toMatch(/^kvorum_streamed_keys_total 2\d{3}$/m);
     await cluster.replaceDisk(older, 1);
-    await cluster.restart(older, 3);
+    await cluster.rollBack(older, 3);
     await eventually(() => cluster.run(older, "verify"));
     const reader = clientAt(ports.base + 3);
     onTestFinished(() => reader.disconnect());
@@ -191,4 +219,51 @@ test("a one-way feature is refused until all members are upgraded, and then the 
   expect([code, out + err]).toEqual([4, expect.stringMatching(/not modified; start the newer release/)]);
   await cluster.start(next, 3).says("is ready");
   await eventually(() => cluster.run(next, "verify"));
+});
+
+test("1.0.0-rc.2 is refused by a single upgraded member, and is upgraded with a full stop", async () => {
+  const older = await frozenBuild("1.0.0-rc.2", join(builds, "rc.2"));
+  const ports = await claimPorts();
+  onTestFinished(() => ports.release());
+  const cluster = new MixedCluster(ports.base);
+  const members = MEMBERS.map((id) => cluster.start(older, id));
+  await Promise.all([
+    cluster.run(older, "init", "--wait-seconds", "600"),
+    ...members.map((each) => each.says("is ready")),
+  ]);
+  const counters = clientAt(ports.base + 1, { db: POLICIES.indexOf("merge") });
+  await despiteStalls(cluster.sandbox.root, ["n"], (key) => counters.multi().del(key).incrby(key, 41).exec());
+
+  const step = "stop all members, upgrade all of them";
+  await cluster.stop(older, 3);
+  await cluster.start(current, 3).says(step);
+  await members[0]?.says(step);
+  await expect(cluster.run(current, "status")).rejects.toThrow(/runs kvorum 1.0.0-rc.2/);
+  const newcomer = cluster.newcomer(current);
+  expect(await newcomer.ended).toMatchObject({
+    code: 4,
+    err: expect.stringContaining("1.0.0-rc.2") as unknown,
+  });
+
+  await cluster.stopAll();
+  await Promise.all(MEMBERS.map((id) => cluster.start(current, id).says("is ready")));
+  await eventually(() => cluster.run(current, "verify"));
+  expect(await counters.incr("n")).toBe(42);
+  await cluster.stopAll();
+  expect((await cluster.start(older, 1).ended).err).toMatch(/not modified;\s+start the newer release/);
+});
+
+test("the data of 1.0.0-rc.1 is moved with its own export", async () => {
+  const { launcher } = await frozenBuild("1.0.0-rc.1", join(builds, "rc.1"));
+  const old = await startClusterWith({ launcher, tarball: join(folderOf("unsupported"), "disk.tar.gz") });
+  const namespaces = JSON.parse(await old.run("namespace list --json")) as { name: string; policy: string }[];
+  const site = await startCluster(
+    ...namespaces.flatMap(({ name, policy }) => ["--namespace", `${name}:${policy}`]),
+  );
+  expect(namespaces.length).toBeGreaterThan(1);
+  for (const { name } of namespaces) {
+    writeFileSync(site.sandbox.path("keys.ndjson"), await old.run(`export --namespace ${name}`));
+    await site.run(`import --namespace ${name} keys.ndjson`);
+    expect(await site.contents(1, name)).toEqual(await old.contents(1, name));
+  }
 });

@@ -90,7 +90,9 @@ export class LocalCluster {
     this.clock = settings.clock ?? new TestClock();
     this.sandbox = new CliSandbox(settings.launcher, this.clock);
     this.root = this.sandbox.path(".kvorum");
-    if (tarball !== undefined) execFileSync("tar", ["-xzf", tarball, "-C", this.sandbox.root]);
+    // With their markers, the directories would count as copies, and members would rebuild what they store.
+    if (tarball !== undefined)
+      execFileSync("tar", ["-xzf", tarball, "--exclude=copy-marker", "-C", this.sandbox.root]);
     const words = ["dev", "--dir", this.root, "--port-base", String(ports.base)];
     if (tarball === undefined) words.push(...DEV_OPTIONS_OF_SET);
     if (members !== undefined) words.push("--members", String(members));
