@@ -141,6 +141,7 @@ test.each([
   ['{"key":7,"value":"2"}', "is invalid: key: must be a string, in double quotes"],
   ['{"key":"b","value":"2","expiryMs":"9"}', "is invalid: expiryMs: must be a Unix time in milliseconds"],
   ['{"export":"begin","compressed":true}', "is invalid: Unrecognized keys"],
+  ['{"key":"b","value":"2","a\\nb":5}', 'is invalid: Unrecognized key: "a\\nb"'],
   ['{"key":"b","valueBase64":"?"}', "is invalid: valueBase64"],
   ['{"key":"b","value":"2","expiryMs":-1}', "is invalid: expiryMs"],
   ['{"key":"b","keyBase64":"Yg==","value":"2"}', "needs either a 'key' or a 'keyBase64' field"],

@@ -14,7 +14,7 @@ import { decodePayload, encodePayload } from "@kvorum/server/dump-payload";
 import { TextError, textOf } from "@kvorum/server/text-files";
 import * as z from "zod";
 import { keyCount } from "../output/key-count.ts";
-import { jsonKey, jsonValue } from "../output/printable.ts";
+import { jsonKey, jsonValue, shownText } from "../output/printable.ts";
 import { EXIT, Failure, usage, errorMessageOf } from "../shell/failure.ts";
 import { type KeyState, type Value, setCommand } from "./key-writer.ts";
 
@@ -227,7 +227,7 @@ const parseLine: Parser = (bytes, at) => {
   if (data === undefined) {
     const entry = marker.safeParse(json).data;
     if (entry !== undefined) return { end, entry };
-    return `is invalid: ${error.issues.map(({ path, message }) => [...path, message].join(": ")).join("; ")}`;
+    return `is invalid: ${error.issues.map(({ path, message }) => shownText([...path, message].join(": "))).join("; ")}`;
   }
   const key = bytesOf(data.key, data.keyBase64);
   if (key === null) return "needs either a 'key' or a 'keyBase64' field";

@@ -9,6 +9,7 @@ import type { Words } from "../client/connection.ts";
 import { backupOutlook, keysOfNamespace } from "../client/previews.ts";
 import type { RegionLink } from "../client/region-link.ts";
 import { keyCount } from "../output/key-count.ts";
+import { shownText } from "../output/printable.ts";
 import type { Preview } from "../client/confirmation.ts";
 import { Failure, usage } from "../shell/failure.ts";
 import { callIn } from "./key-writer.ts";
@@ -20,7 +21,7 @@ export async function namespaceNamed(link: RegionLink, name = "default"): Promis
   const found = all.find((namespace) => namespace.name === name);
   if (found === undefined)
     throw usage(
-      `the cluster has no namespace ${name}`,
+      `the cluster has no namespace ${shownText(name)}`,
       `create it with: kvorum namespace create ${shellWord(name)}`,
     );
   return found;

@@ -8,8 +8,8 @@ const OTHER_ENCODINGS = [
   ["Latin-1", Buffer.from("sécret\n", "latin1")],
 ] as const;
 
-test("a byte order mark and CRLF are not part of the text", () => {
-  expect(textOf(Buffer.from("\ufeffä: 1\r\n\r\nb\n"), "file")).toBe("ä: 1\n\nb\n");
+test("a byte order mark is dropped, and all line endings become LF", () => {
+  expect(textOf(Buffer.from("\ufeffä: 1\r\n\r\nb\r"), "file")).toBe("ä: 1\n\nb\n");
 });
 
 test.each(OTHER_ENCODINGS)("%s is refused", (_, bytes) => {

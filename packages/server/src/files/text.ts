@@ -25,11 +25,11 @@ export function exactTextOf(bytes: Uint8Array, name: string): string {
   }
 }
 
-/** Decodes text without what editors add: a byte order mark, and the CR of each CRLF. Throws `TextError`. */
+/** Decodes text, drops its byte order mark, and makes each line ending a LF. Throws `TextError`. */
 export function textOf(bytes: Uint8Array, name: string): string {
   const text = exactTextOf(bytes, name);
   if (text.includes("\0")) throw new TextError(name, NOT_UTF8);
-  return text.replace(/^\ufeff/, "").replaceAll("\r\n", "\n");
+  return text.replace(/^\ufeff/, "").replaceAll(/\r\n?/g, "\n");
 }
 
 /** Throws `TextError`, or the error of the file system. */
