@@ -23,9 +23,9 @@ import { JOINED_FILE } from "./copy-marker.ts";
 import { ENGINE_DIR, type TableFile, tableFileName } from "./engine-files.ts";
 import { type RocksEngine, errorOf } from "./rocks-engine.ts";
 
-const EVERY_MS = 200;
+const EVERY_MS = 400;
 /** The pause between two passes over the table files, which grows with their number. */
-const TABLES_EVERY_MS = 500;
+const TABLES_EVERY_MS = 1_000;
 const MS_PER_TABLE = 2;
 
 /** Enough to hold the header of a segment. */
