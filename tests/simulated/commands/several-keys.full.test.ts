@@ -85,7 +85,8 @@ function lostWrites(code: CoreCode): string[] {
     cluster.ask(1 + (round % 7), `SET ${b} earlier`);
     cluster.ask(1 + ((round + 3) % 7), `MSET ${a} later ${b} later`);
     const piped = cluster.ask(2, `SET ${a} 1 ; MSET ${a} 2 c 2 ; SET c 3 ; MGET ${a} ${b} c`);
-    return String(piped) === "2,later,3" ? [] : [`a write was lost: ${String(piped)}`];
+    const values = JSON.stringify(piped);
+    return values === '["2","later","3"]' ? [] : [`a write was lost: ${values}`];
   }).flat();
 }
 

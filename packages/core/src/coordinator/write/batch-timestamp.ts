@@ -1,6 +1,6 @@
 /**
- * Issues the one timestamp of a batch of writes (design/writes-and-reads.md#several-keys), after a clock round
- * in each partition that the batch writes to.
+ * Issues the one timestamp of a batch of writes (design/writes-and-reads.md#several-keys), after a clock
+ * round in each partition that the batch writes to.
  */
 import type { Bytes } from "../../base/bytes.ts";
 import { partitionOfSlot } from "../../algorithms/ring/placement.ts";

@@ -145,7 +145,7 @@ export class Admission {
     return (isRecovering() || isForMove || this.#isInTakeover(key)) && headroom.borrow(key.length + bytes);
   }
 
-  /** Whether the record deletes a value, is the cluster's own state, or is no larger than what it replaces. */
+  /** Whether the record deletes a value, is the cluster's own state, or is no larger than the old one. */
   #needsNoSpace(key: Bytes, record: Bytes): boolean {
     if (!hasLive(record, 0) && !deletesNothing(record)) return true;
     if (!isRecordKey(key)) return false;

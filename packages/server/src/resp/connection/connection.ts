@@ -180,7 +180,7 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
     this.frontend.arm();
   }
 
-  /** A client that closes without reading its replies resets the connection, and never learns what has run. */
+  /** A client that closes without reading its replies resets the connection, and cannot know what ran. */
   #onSocketClosed(): void {
     if (this.acceptsCommands && !this.#pipeline.isDrained) this.closeNow("reset", RESET);
     else this.destroy();
