@@ -4,6 +4,8 @@ import {
   type ExportPage,
   LOST_SIBLINGS,
   Omissions,
+  UNDECODABLE,
+  isDecodable,
   SLOTS,
   bucketStart,
   hasPrefix,
@@ -47,8 +49,10 @@ export async function exportKeys(
     for (let from = bucketStart(first, 0, 0); from.length > 0;) {
       const request = { from, lastSlot: last, namespace: id };
       const page: ExportPage = await link.withRetries(() => link.export(request, name));
-      const states = page.rows
-        .filter(({ key }) => hasPrefix(key, prefix))
+      const rows = page.rows.filter(({ key }) => hasPrefix(key, prefix));
+      for (const { key, value } of rows)
+        if (!isDecodable(value)) omissions.addKey(UNDECODABLE, name, keyOfRecordKey(key));
+      const states = rows
         .map(({ key, value }) => ({
           key: bufferOf(keyOfRecordKey(key)),
           values: liveValues(value, formerPolicy ?? policy, page.endedMs).map(valueOf),

@@ -9,6 +9,8 @@ import {
   type FollowedNamespace,
   LOST_SIBLINGS,
   Omissions,
+  UNDECODABLE,
+  isDecodable,
   type Period,
   type Replayed,
   type Version,
@@ -299,7 +301,10 @@ class Undoer {
     for (const { id, name, policy, firstPolicy, link } of this.#sources) {
       const nowMs = link.nowMs();
       const changes = keys.flatMap(({ key, records }): Change[] => {
-        const change = namespaceOfRecordKey(key) === id ? undoOf(records, firstPolicy, nowMs) : null;
+        if (namespaceOfRecordKey(key) !== id) return [];
+        const isKnown = records.slice(0, 2).every(isDecodable);
+        if (!isKnown) this.#omissions.addKey(UNDECODABLE, name, keyOfRecordKey(key));
+        const change = isKnown ? undoOf(records, firstPolicy, nowMs) : null;
         if (change === null) return [];
         // The policy may have been changed since to one that has no siblings.
         const before = storableValues(change.before, policy);

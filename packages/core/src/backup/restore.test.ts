@@ -18,6 +18,7 @@ import { Omissions } from "./omissions.ts";
 import { LATEST } from "./plan.ts";
 import { type LeadDeps, leadRestore } from "./lead-restore.ts";
 import { Restore } from "./restore.ts";
+import { BLANK_STATE } from "../algorithms/merge/join.ts";
 import { SLOTS } from "../algorithms/ring/slot.ts";
 import { TargetReader } from "./target-reader.ts";
 import { undoOf } from "./values.ts";
@@ -91,6 +92,11 @@ test.each<[string, Setting, Partial<ReturnType<typeof restored>>]>([
   ["does not search a namespace that it has yet to create", { existing: [] }, { pages: 1 }],
   ["ignores keys outside its prefix", { stored: [B], prefix: latin1Encode("a") }, { writes: ["a"] }],
   ["names the keys that lose siblings", { existing: [namespace({ policy: "lww" })] }, { omitted: ["c"] }],
+  [
+    "names a key that cannot be decoded, and restores the others",
+    { archive: archiveOf([B, A, written(2_000, "c", "v", { merge: BLANK_STATE })]) },
+    { writes: ["b", "a"], omitted: ["c"] },
+  ],
   ["does not touch a client's copy of an expired value", { meanwhile: [EXPIRING] }, { omitted: ["e"] }],
   ["of the latest state ignores older bases", { archive: EMPTIED, instant: LATEST }, { writes: [] }],
   ["always records its start and its end", { noteEveryMs: 1_000 }, { shares: [0, 1] }],

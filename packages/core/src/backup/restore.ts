@@ -29,6 +29,7 @@ import type { Version } from "../algorithms/version/dot.ts";
 import type { Archive } from "./archive.ts";
 import { type BackupCatalog, endMsOf } from "./catalog.ts";
 import type { RestoreSelection } from "./restore-selection.ts";
+import { isDecodable } from "../algorithms/merge/decodable.ts";
 import type { Omissions } from "./omissions.ts";
 import { LATEST, groupsOf } from "./plan.ts";
 import { type KeyRecords, type Replayed, replay, shareBefore } from "./replay.ts";
@@ -297,7 +298,7 @@ export class Restore {
     isResumed: boolean,
     phase: "comparing" | "writing",
   ): Task<Pair[]> {
-    const { target, choice } = this.#deps;
+    const { target, choice, omissions } = this.#deps;
     const records = yield* this.#targetRows(readers, end);
     const nowMs = target.nowMs();
     const sources = new Map(choice.namespaces.map((source) => [source.id, source]));
@@ -312,6 +313,7 @@ export class Restore {
       const found = liveValues(records.get(name)?.value ?? null, namespace.policy, nowMs);
       records.delete(name);
       const newest = states.at(-1) ?? null;
+      if (phase === "writing" && !isDecodable(newest)) omissions.addKey(UNDECODABLE, namespace.name, key);
       const archived = liveValues(newest, policy, Math.max(nowMs, choice.atMs));
       if (phase === "writing" && archived.length === 0 && liveValues(newest, policy, choice.atMs).length > 0)
         this.counts.expired++;
@@ -420,6 +422,7 @@ function translated(end: Bytes, sourceId: number, targetId: number): Bytes {
 }
 
 /** The reason for keys whose siblings a target cannot hold. */
+export const UNDECODABLE = "were skipped, because their records are corrupt and cannot be decoded";
 export const LOST_SIBLINGS = "have siblings (concurrent values), of which only the newest was copied";
 
 export function hasPrefix(storageKey: Bytes, prefix: Bytes = EMPTY_BYTES): boolean {

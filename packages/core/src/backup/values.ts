@@ -1,5 +1,6 @@
 /** Decides what a restore writes for a key, given its records. */
 import { type Bytes, bytesEqual } from "../base/bytes.ts";
+import { isDecodable } from "../algorithms/merge/decodable.ts";
 import { joinedVersion } from "../algorithms/merge/join.ts";
 import { siblingsOf } from "../algorithms/merge/siblings.ts";
 import { type ConflictPolicy, POLICIES } from "../model/namespace.ts";
@@ -56,9 +57,11 @@ export function* combinationsOf(first: Bytes | null, later: readonly Bytes[]): G
 
 /**
  * The values that a read of the record would return at `nowMs`, oldest first. `policy` is the namespace's
- * first one, because a record from after a change of policy shows by itself how it is read.
+ * first one, because a record from after a change of policy shows by itself how it is read. A record
+ * that cannot be decoded has no values, so a caller that copies keys must report it as `UNDECODABLE`.
  */
 export function liveValues(record: Bytes | null, policy: ConflictPolicy, nowMs: number): Version[] {
+  if (!isDecodable(record)) return [];
   if (record !== null && isMergeRecord(record))
     return siblingsOf(joinedVersion(record, nowMs))
       .filter((version) => isLiveVersion(version, nowMs))
@@ -92,7 +95,8 @@ export function includes(versions: readonly Version[], version: Version): boolea
 /** Whether two records of a `merge` key differ at most in whether their join is stored. */
 export function sameJoin(one: Bytes | null, other: Bytes | null, nowMs: number): boolean {
   const stateOf = (record: Bytes): Bytes => fingerprintOf(siblingsOf(joinedVersion(record, nowMs)), nowMs);
-  return one !== null && other !== null && isMergeRecord(one) && bytesEqual(stateOf(one), stateOf(other));
+  if (one === null || other === null || !isDecodable(one) || !isDecodable(other)) return false;
+  return isMergeRecord(one) && bytesEqual(stateOf(one), stateOf(other));
 }
 
 /** Whether two lists have the same writes, with the same expiries. Joins are compared by content. */
