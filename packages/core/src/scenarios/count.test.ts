@@ -1,6 +1,7 @@
 /** Tests DBSIZE: each key is counted once, by one replica, and only if it is committed there. */
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { ALL } from "../algorithms/quorum/needed.ts";
+import { SlotTrees } from "../repair/hashtree/slot-trees.ts";
 import { TestCluster } from "./cluster.fixture.ts";
 
 function count(cluster: TestCluster, at: number): string {
@@ -15,6 +16,17 @@ it("counts each key once at any member", () => {
   cluster.at(2).crash();
   cluster.run(50);
   expect(count(cluster, 1)).toBe("OK 30");
+});
+
+it("visits no slot to count keys, or to report the status", () => {
+  const cluster = new TestCluster(1);
+  const { member } = cluster.at(1);
+  for (let i = 0; i < 10; i++)
+    cluster.set(1, `key-${i}`, "v", { w: ALL, expiryMs: (member?.nowMs() ?? 0) + 60_000 });
+  const visits = vi.spyOn(SlotTrees.prototype, "of");
+  member?.status();
+  expect([cluster.count(1).result, visits.mock.calls.length]).toEqual(["OK 10", 0]);
+  visits.mockRestore();
 });
 
 it("does not count uncommitted writes", () => {

@@ -184,10 +184,10 @@ function describe({ ranks }: SlotTrees, tree: SlotTree): string[] {
 }
 
 /**
- * Checks each exact tree against the stored records, and the cached digests of partitions against their
- * slots.
+ * Checks each exact tree against the stored records, and the digests and counts of partitions against
+ * their slots.
  */
-function expectRight({ hashTrees: { trees }, storage, removing }: MemberHarness): void {
+function expectRight({ hashTrees: { trees, counts }, storage, removing }: MemberHarness): void {
   const partitions = TOPOLOGY.preferenceLists.length;
   const fresh = new SlotTrees(TOPOLOGY, SEED);
   for (const slot of SLOTS_USED.filter((each) => trees.exact[each] === 1 && !removing.includes(each))) {
@@ -201,8 +201,11 @@ function expectRight({ hashTrees: { trees }, storage, removing }: MemberHarness)
     const { first, last } = slotsOfPartition(partition, partitions);
     const ranks = trees.ranks.shared(0, 1);
     const sum = newDigest();
-    for (const each of SLOTS_USED)
-      if (first <= each && each <= last) addTo(sum, 0, trees.of(each).nodeDigest(ranks));
+    const own = SLOTS_USED.filter((each) => first <= each && each <= last).map((each) => trees.of(each));
+    for (const tree of own) addTo(sum, 0, tree.nodeDigest(ranks));
+    expect(counts.liveKeys(partition, 1)).toBe(
+      own.reduce((keys, tree) => keys + tree.counts.recordsOf(1), 0),
+    );
     expect(trees.digestOfPartition(partition, ranks)).toEqual(sum);
     expect(trees.isPartitionExact(partition)).toBe(!trees.exact.subarray(first, last + 1).includes(0));
   }
