@@ -25,7 +25,7 @@ const EXPIRING = 3;
 const NEEDS_JOIN = 4;
 
 /** A record's contribution to the counts of its slot. */
-export class RecordStats {
+class RecordStats {
   /** Size of the record and its storage key; 0 if there is no record. */
   bytes = 0;
   /** When the record's last value expires: 0 if it has none, `Infinity` for never. */
