@@ -71,7 +71,7 @@ export function usableMemoryBytes(): number {
   return Math.min(totalmem(), process.constrainedMemory() || Infinity);
 }
 
-/** Warns if the member may not use `memoryBytes`, or its indexes, filters and key counts take a third of it. */
+/** Warns if the member may not use `memoryBytes`, or its indexes and key counts take a third of it. */
 export function memoryWarning(
   counts: { readonly records: number; readonly memoryBytes: number },
   engineBytes: number,
