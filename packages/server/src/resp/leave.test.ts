@@ -16,36 +16,49 @@ test("a client receives its reply before the connection is closed", async () => 
   await expect(TestClient.connect(port)).rejects.toThrow("ECONNREFUSED");
 });
 
-test.each([
-  ["internal-ip", "$14\r\n127.0.0.1:7403\r\n"],
-  ["none", "_\r\n"],
-])(
-  "a client with maintenance notifications gets MOVING for endpoint type %s, and is served until it disconnects",
-  async (type, place) => {
-    const { client, server } = await startWithClient();
-    await client.ask(request("hello", "3"), "\r\n");
-    const ask = request("client", "maint_notifications", "on", "moving-endpoint-type", type);
-    await client.until((text) => text.includes("modules"));
-    await client.ask(ask, OK);
-    const left = server.leave(LONG_MS);
-    await client.until((text) => text.endsWith(`>4\r\n$6\r\nMOVING\r\n:1\r\n:1\r\n${place}`));
-    for (let i = 0; i < 3; i++) await client.ask(request("ping"), "+PONG\r\n");
-    expect(client.ended).toBe(false);
-    client.socket.destroy();
-    await left;
-  },
-);
+async function startWithNotifications(...words: string[]) {
+  const started = await startWithClient();
+  await started.client.ask(request("hello", "3"), "\r\n");
+  await started.client.until((text) => text.includes("modules"));
+  await started.client.ask(request("client", "maint_notifications", "on", ...words), OK);
+  return started;
+}
 
-test("a client that requires an address gets no MOVING notice if no other member is available", async () => {
-  const frontend = await startFrontend();
-  for (const member of [2, 3]) frontend.member.unreachable.add(member);
-  const client = await TestClient.connect(frontend.port);
-  await client.ask(request("hello", "3"), "\r\n");
-  await client.until((text) => text.includes("modules"));
-  await client.ask(request("client", "maint_notifications", "on", "moving-endpoint-type", "internal-ip"), OK);
-  const left = frontend.server.leave(LONG_MS);
+test("a client that asks for MOVING without an address gets it, and is served until it disconnects", async () => {
+  const { client, server } = await startWithNotifications("moving-endpoint-type", "none");
+  const left = server.leave(LONG_MS);
+  await client.until((text) => text.endsWith(">4\r\n$6\r\nMOVING\r\n:1\r\n:1\r\n_\r\n"));
+  for (let i = 0; i < 3; i++) await client.ask(request("ping"), "+PONG\r\n");
+  expect(client.ended).toBe(false);
+  client.socket.destroy();
+  await left;
+});
+
+test.each(
+  [[], ["moving-endpoint-type", "internal-ip"], ["moving-endpoint-type", "external-fqdn"]].map((words) => ({
+    words,
+  })),
+)("a client that would replace its configured address gets no MOVING notice: $words", async ({ words }) => {
+  const { client, server } = await startWithNotifications(...words);
+  const left = server.leave(LONG_MS);
   await client.ask(request("ping"), "+PONG\r\n");
   expect(await client.untilEnd()).not.toContain("MOVING");
+  client.socket.destroy();
+  await left;
+});
+
+test("node-redis is told which other members take over the slots", async () => {
+  const { client, server } = await startWithNotifications("moving-endpoint-type", "internal-ip");
+  await client.ask(request("client", "setinfo", "lib-name", "node-redis"), OK);
+  const left = server.leave(LONG_MS);
+  const moves = [
+    ...(await client.untilEnd()).matchAll(/:(\d+)\r\n\$\d+\r\n[\d.]+:(\d+)\r\n\$\d+\r\n([\d,-]+)/g),
+  ];
+  expect(moves.map(([, from, to]) => `${from} ${to}`).sort()).toEqual(["7401 7402", "7401 7403"]);
+  const ranges = moves.flatMap(([, , , slots = ""]) =>
+    slots.split(",").map((range) => range.split("-").map(Number)),
+  );
+  expect(ranges.reduce((sum, [first = 0, last = 0]) => sum + last - first + 1, 0)).toBe(16_384);
   client.socket.destroy();
   await left;
 });
@@ -72,7 +85,7 @@ test("a partially received request is completed and answered", async () => {
 
 test("a client that does not move in time is disconnected, and an event is logged", async () => {
   const { client, events, server } = await startWithClient();
-  client.send("HELLO 3\r\nCLIENT MAINT_NOTIFICATIONS on moving-endpoint-type internal-ip\r\n");
+  client.send("HELLO 3\r\nCLIENT MAINT_NOTIFICATIONS on moving-endpoint-type none\r\n");
   await client.until((text) => text.endsWith(OK));
   await server.leave(1);
   expect(events).toEqual([expect.stringMatching(/^drain-timeout: 1 connections/)]);

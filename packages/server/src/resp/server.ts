@@ -4,7 +4,7 @@
  */
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import type { Events, MemberApi } from "@kvorum/core";
+import type { Bytes, Events, MemberApi } from "@kvorum/core";
 import { systemClock } from "../environment/system-clock.ts";
 import type { HostStatus } from "../observability/host-status.ts";
 import type { RecentEvent } from "../observability/recent-events.ts";
@@ -28,6 +28,7 @@ import { ClusterView, defaultNamespace } from "../commands/session/cluster-view.
 import { SlotMasters } from "../commands/session/slot-redirect.ts";
 import { CommandMeter } from "../commands/session/command-meter.ts";
 import { COMMANDS } from "../registry/table.ts";
+import { slotsMigratedNotice } from "./connection/stop-notices.ts";
 import { Connection } from "./connection/connection.ts";
 import { Dismissals } from "./dismissals.ts";
 import { FairShare } from "../admission/window.ts";
@@ -240,9 +241,10 @@ export class RespServer implements CommandContext {
    * two requests. Resolves when all have ended, or after `msMax`.
    */
   leave(msMax: number): Promise<void> {
-    const others = this.cluster.alternatives();
+    let notice: Bytes | null = null;
+    const slotsMigrated = (): Bytes | null => (notice ??= slotsMigratedNotice(this.cluster, this.member.id));
     for (const connection of this.#connections)
-      if (!this.#local.has(connection)) connection.leave(others[connection.id % others.length]?.resp ?? null);
+      if (!this.#local.has(connection)) connection.leave(slotsMigrated);
     return new Promise((resolve) => {
       const timer = setTimeout(() => {
         const { size } = this.#connections;

@@ -83,15 +83,16 @@ export const CLIENT_COMMAND: Command = container({
       name: "maint_notifications",
       arity: -3,
       since: "8.0.0",
-      summary: "Turn shutdown notices ON or OFF. They tell a RESP3 client to reconnect to another member",
+      summary: "Turn shutdown notices ON or OFF. They tell a RESP3 client to reconnect",
       run: maintenanceNotifications,
     },
   ],
 });
 
 /**
- * `CLIENT MAINT_NOTIFICATIONS ON [moving-endpoint-type TYPE]`, as in Redis Software. A client that enables it
- * is told to move before a planned stop, and loses no request.
+ * `CLIENT MAINT_NOTIFICATIONS ON [moving-endpoint-type TYPE]`, as in Redis Software. Only the type `none`
+ * gets a `MOVING` notice before a planned stop. The others ask for an address, which a client keeps in place
+ * of its configured one, and node-redis ends its whole process if their notice lacks it.
  */
 function maintenanceNotifications(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const isOn = isWord(argument(args, 2), "on");

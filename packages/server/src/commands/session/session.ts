@@ -57,7 +57,7 @@ export interface Session {
   name: string;
   libraryName: string;
   libraryVersion: string;
-  /** Which `MOVING` notice a RESP3 client wants before a stop: none, another address, or only the time. */
+  /** Which `MOVING` notice a RESP3 client has asked for: none, one with an address, or only the time. */
   wantsMoves: "no" | "address" | "moment";
   /** `host:port` of the client, and of the server's end of the connection. */
   readonly address: string;

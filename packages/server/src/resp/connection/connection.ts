@@ -4,7 +4,7 @@
  */
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { type Address, type NamespaceId, assert, addressText, type Bytes } from "@kvorum/core";
+import { type Bytes, type NamespaceId, assert } from "@kvorum/core";
 import type { User } from "../../access/users.ts";
 import { BudgetAccounts, type BudgetHolder } from "../../admission/memory.ts";
 import type { CloseReason } from "../../admission/disconnects.ts";
@@ -23,9 +23,12 @@ import { Input } from "./input.ts";
 import { Login } from "./login.ts";
 import { Pipeline, type PipelineHost } from "./pipeline.ts";
 import { Replies } from "./replies.ts";
+import { MOVING_NOTICE } from "./stop-notices.ts";
 
 /** A client that has sent nothing for this long is idle, and is closed at once before a planned stop. */
 const AT_REST_MS = 100;
+/** A cluster client disconnects within this time of a new slot map. One that stays is standalone. */
+const REROUTE_MS = 500;
 
 /** A client this new may still be logging in, so nothing is known about its commands yet. */
 const NEW_MS = 1_000;
@@ -275,16 +278,18 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
 
   /**
    * Prepares the connection for a planned stop. A busy connection is closed together with its next reply,
-   * because a later close could race with the next command. A client that supports `MOVING` is sent that
-   * notice instead, and disconnects by itself. If it wants an address and `other` is null, it gets no notice:
-   * node-redis treats a missing address as an internal error and ends its whole process.
+   * because a later close could race with the next command. A client that has asked for `MOVING` without an
+   * address is sent that notice instead, and disconnects by itself.
    */
-  leave(other: Address | null): void {
-    const isMoving = this.wantsMoves === "moment" || (this.wantsMoves === "address" && other !== null);
-    if (isMoving && this.protocol === 3) {
-      this.replies.push(movingNotice(this.wantsMoves === "address" ? other : null));
-      this.#scheduleFlush();
-    } else this.#closeBetweenRequests();
+  leave(slotsMigrated: () => Bytes | null): void {
+    const wanted = this.protocol === 3 ? this.wantsMoves : "no";
+    // In cluster mode, node-redis would fail the commands that wait for a connection to this member.
+    const needsSlots = wanted === "address" && this.libraryName.startsWith("node-redis");
+    const notice = wanted === "moment" ? MOVING_NOTICE : needsSlots ? slotsMigrated() : null;
+    if (notice === null) return this.#closeBetweenRequests();
+    this.replies.push(notice);
+    this.#scheduleFlush();
+    if (needsSlots) setTimeout(() => this.#closeBetweenRequests(), REROUTE_MS).unref();
   }
 
   /**
@@ -346,20 +351,3 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
 
 const RESET =
   "the connection was reset, and the rest of its pipeline was not run; a client must read all replies before it closes its connection";
-
-/** Time that the client is given to move. */
-const MOVE_SECONDS = 1;
-
-/**
- * The `MOVING` push message, with which Redis Software sends a client to another address before maintenance.
- * node-redis then connects to that address, waits for its last replies on the old connection, and loses no
- * request.
- *
- * Encodes the `MOVING` message. If `to` is null, the client reconnects to the address it already knows, after
- * half of `MOVE_SECONDS`.
- */
-function movingNotice(to: Address | null): Bytes {
-  const address = to === null ? "" : addressText(to);
-  const target = to === null ? "_" : `$${address.length}\r\n${address}`;
-  return Buffer.from(`>4\r\n$6\r\nMOVING\r\n:1\r\n:${MOVE_SECONDS}\r\n${target}\r\n`, "latin1");
-}
