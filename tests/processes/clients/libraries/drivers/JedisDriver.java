@@ -5,7 +5,6 @@ import java.util.*;
 import java.util.concurrent.*;
 import java.util.function.Function;
 import java.util.stream.Stream;
-import javax.net.ssl.SSLParameters;
 
 public class JedisDriver {
   record Store(Function<String, Object> set, Function<String, Object> incr, Runnable close) {}

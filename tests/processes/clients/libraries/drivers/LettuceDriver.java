@@ -1,6 +1,5 @@
 // Drives Lettuce; `../../client-drivers.fixture.ts` describes the protocol, and fills in the guide's code.
 import io.lettuce.core.*;
-import io.lettuce.core.api.StatefulRedisConnection;
 import io.lettuce.core.cluster.*;
 import io.lettuce.core.resource.*;
 import io.netty.channel.Channel;
