@@ -54,11 +54,9 @@ test("a copy is refused even if it comes first, and the original continues with 
   const staging = start(STAGING);
   await put(STAGING, "staged");
   const refused = await begin(STAGING, RUN).ended;
-  expect(refused).toMatchObject({ code: 4, err: expect.stringContaining("started from copies") });
-  expect(await begin(STAGING, "backup verify --from archive --test-restore").ended).toMatchObject({
-    code: 1,
-    out: expect.stringContaining("started from copies"),
-  });
+  const failed = await begin(STAGING, "backup verify --from archive --test-restore").ended;
+  expect([refused.code, failed.code]).toEqual([4, 1]);
+  for (const text of [refused.err, failed.out]) expect(text).toContain("started from copies");
   expect(archived()).toEqual(before);
   await stop(staging);
 
@@ -67,7 +65,8 @@ test("a copy is refused even if it comes first, and the original continues with 
   const second = begin(MOVED, RUN);
   await second.says(COMPLETE);
   const verified = await begin(MOVED, "backup verify --from archive --test-restore").ended;
-  expect(verified).toMatchObject({ code: 0, out: expect.stringContaining("1 keys match") });
+  expect(verified.out).toContain("1 keys match");
+  expect(verified.code).toBe(0);
   expect((await second.stop()).out).not.toMatch(/lost or dropped|has a gap/);
   await stop(moved);
 });
