@@ -12,7 +12,7 @@
     <dependency>
       <groupId>org.springframework.session</groupId>
       <artifactId>spring-session-data-redis</artifactId>
-      <version>3.5.2</version>
+      <version>4.2.0</version>
     </dependency>
     <dependency>
       <groupId>io.lettuce</groupId>
