@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { CHECKOUT_LAUNCHER, claimPorts, eventually, CliSandbox, type Running } from "@kvorum/testkit";
+import { claimPorts, eventually, installedPackage, CliSandbox, type Running } from "@kvorum/testkit";
 import { Cluster } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { afterAll, expect, onTestFinished, test } from "vitest";
@@ -18,6 +18,7 @@ import {
   NODE_REDIS_DEFAULTS,
   nodeRedis,
 } from "../fixtures/load.fixture.ts";
+import { startBalancer } from "../fixtures/balancer.fixture.ts";
 import { despiteStalls } from "../../packages/sim/src/processes/stalls.ts";
 import { type Build, frozenBuild, nextBuild } from "./frozen-build.fixture.ts";
 import { folderOf, rollingReleases } from "./releases.fixture.ts";
@@ -32,7 +33,7 @@ const POLICIES = ["siblings", "lww", "strong", "merge"];
 
 const builds = mkdtempSync(join(tmpdir(), "kvorum-frozen-"));
 afterAll(() => rmSync(builds, { recursive: true, force: true }));
-const current: Build = { launcher: CHECKOUT_LAUNCHER, version: RELEASE };
+const current: Build = { launcher: (await installedPackage()).launcher, version: RELEASE };
 const next = nextBuild(join(builds, "next"));
 const upgrades: { older: Build; newer: Build }[] = [];
 for (const release of rollingReleases)
@@ -71,6 +72,24 @@ class MixedCluster {
     const member = this.sandbox.begin(["start", "--self", `m${id}`, ...paths], { launcher });
     this.#processes.set(id, member);
     return member;
+  }
+
+  /** Starts a backup of the first region, and waits until the archive can restore the present. */
+  async backUp({ launcher }: Build): Promise<Running> {
+    const [server, fromMs] = [`127.0.0.1:${this.#portBase + 1}`, Date.now()];
+    const backup = this.sandbox.begin(["backup", "run", "--to", "archive", "--server", server], { launcher });
+    const admin = clientAt(this.#portBase + 1);
+    await eventually(async () => {
+      const { backups } = JSON.parse(String(await admin.call("KV.ADMIN", "STATUS"))) as {
+        backups: { completeMs: number }[];
+      };
+      assert(
+        backups.some(({ completeMs }) => completeMs > fromMs),
+        backup.out + backup.err,
+      );
+    });
+    admin.disconnect();
+    return backup;
   }
 
   /** Starts a further member, which asks the first one to add it. */
@@ -155,14 +174,19 @@ test.each([
     const socket = { host: "127.0.0.1", port: ports.base + 1 };
     const load = libraryLoad(cluster.sandbox.root);
     load.add("ioredis-cluster", ioredis(new Cluster([socket])));
-    load.add("node-redis", await nodeRedis(createClient({ socket })));
+    const balanced = { ...socket, port: await startBalancer(MEMBERS.map((id) => ports.base + id)) };
     load.add(
       "node-redis-cluster",
       await nodeRedis(createCluster({ rootNodes: [{ socket }], ...NODE_REDIS_DEFAULTS })),
     );
-    for (const [database, policy] of [...POLICIES.entries()].slice(1))
-      load.add(policy, await nodeRedis(createClient({ socket, database })), 1);
+    for (const [database, policy] of POLICIES.entries())
+      load.add(
+        policy,
+        await nodeRedis(createClient({ socket: { ...balanced }, database, maintEndpointType: "none" })),
+        1,
+      );
     await load.makesProgress();
+    const backup = await cluster.backUp(older);
     for (const build of [newer, older]) {
       for (const id of cluster.ids) {
         await (build === newer ? cluster.restart(build, id) : cluster.rollBack(build, id));
@@ -170,6 +194,11 @@ test.each([
         expect(await cluster.versions()).toEqual(versions);
         await load.makesProgress();
       }
+      if (build === older) continue;
+      await backup.stop();
+      await (await cluster.backUp(newer)).stop();
+      await cluster.run(newer, "backup", "verify", "--from", "archive");
+      await eventually(() => cluster.run(newer, "verify"));
     }
     await expectNoViolations(load);
     await eventually(() => cluster.run(older, "verify"));
