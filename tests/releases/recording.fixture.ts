@@ -17,7 +17,7 @@ import { expect } from "vitest";
 import { startClusterWith } from "../fixtures/local-cluster.fixture.ts";
 
 export const POLICIES = { default: "siblings", sessions: "lww", accounts: "strong", carts: "merge" };
-export const NAMESPACES = Object.keys(POLICIES);
+const NAMESPACES = Object.keys(POLICIES);
 /** The namespace whose flush was interrupted. It is in no archive and no export. */
 export const HALF_FLUSHED = "scratch";
 export const SCRIPT = "return redis.call('GET', KEYS[1])";

@@ -82,7 +82,7 @@ function byMember<Value>(value: Codec<Value>): Codec<ReadonlyMap<MemberId, Value
   );
 }
 
-const directoryState = fields<DirectoryState>({
+export const directoryState = fields<DirectoryState>({
   ceiling: u64,
   clusterId: u64,
   directoryId: u64,

@@ -49,7 +49,7 @@ interface Stored {
   readonly renames: readonly Rename[];
 }
 
-const storedIdentity = fields<Stored>({
+export const storedIdentity = fields<Stored>({
   credentials: bytes,
   copiedMs: u64,
   renames: list(

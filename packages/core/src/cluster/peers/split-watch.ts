@@ -144,7 +144,7 @@ export class SplitWatch {
   }
 }
 
-const abandonedList = list(
+export const abandonedList = list(
   fields<Abandoned>({ id: u32, atMs: u64, address: storedAddress, name: shortText() }),
   0xffff,
 );

@@ -199,7 +199,7 @@ const addressRows = list(
   }),
   0xffff,
 );
-const storedBook = fields({ contacts: list(shortText(), 0xffff), rows: addressRows });
+export const storedBook = fields({ contacts: list(shortText(), 0xffff), rows: addressRows });
 
 /** 1.0.0-rc.2 stored only the rows. */
 function decodeBook(stored: Bytes): { contacts: readonly string[]; rows: readonly VersionedAddresses[] } {

@@ -63,7 +63,10 @@ interface LatestFlush {
 }
 
 const FLUSHES_KEY = metadataKey("flushes");
-const flushesRow = list(fields<LatestFlush>({ namespace: u16, startedMs: u64, isFinished: bool }), 0xffff);
+export const flushesRow = list(
+  fields<LatestFlush>({ namespace: u16, startedMs: u64, isFinished: bool }),
+  0xffff,
+);
 /** 1.0.0-rc.2 listed only unfinished flushes, each with the timestamp of its start. Its rows are longer. */
 const flushesRowOfRc2 = list(fields({ namespace: u16, cursor: u64, cutoff: u64 }), 0xffff);
 

@@ -269,7 +269,7 @@ interface ScrubPosition {
   readonly endedMs: number;
 }
 
-const scrubPosition = checked(
+export const scrubPosition = checked(
   fields<ScrubPosition>({ endedMs: u64, from: mapped(shortBytes(), (key) => key, copyBytes) }),
   ({ from }) => compareBytes(from, slotStart(0)) >= 0 && compareBytes(from, slotStart(SLOTS)) < 0,
 );

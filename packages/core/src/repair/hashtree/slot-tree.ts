@@ -120,7 +120,7 @@ export class SlotTree {
     return folded;
   }
 
-  write(out: ByteWriter, ranks: Ranks): void {
+  write(out: ByteWriter, ranks: Pick<Ranks, "labelOf">): void {
     out.u8(LAYOUT_2);
     out.u8(this.depth);
     out.u64(this.records);

@@ -8,13 +8,14 @@
  * a row already looks like a new one.
  */
 import { assert } from "../../base/assert.ts";
-import { ByteReader } from "../../base/byte-reader.ts";
-import { ByteWriter } from "../../base/byte-writer.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Row, Storage, StorageHandler } from "../../ports/storage.ts";
 import { type KeySpace, hintKey, hintSpace, successorOf } from "../../storage/keyspace.ts";
 import { readU32 } from "../../algorithms/version/record-layout.ts";
+import { decode, encode, fields, u64 } from "../../wire/codec.ts";
+
+export const backlogSummary = fields<BacklogSize>({ keys: u64, bytes: u64, sinceMs: u64 });
 
 export type ReferenceKind = "reference" | "region";
 
@@ -75,21 +76,21 @@ export class SpilledReferences {
 
   /** Notes at startup that the target has rows. `summary` is null if they were too few to have one. */
   restore(summary: Bytes | null): void {
-    const reader = new ByteReader(summary ?? EMPTY_BYTES);
-    const backlogSize = { keys: reader.u64(), bytes: reader.u64(), sinceMs: reader.u64() };
     this.#hasSummary = summary !== null;
-    this.add(reader.complete ? backlogSize : emptyBacklogSize());
+    this.add(decode(backlogSummary, summary ?? EMPTY_BYTES) ?? emptyBacklogSize());
   }
 
   /** Stores the total of these references and those in the window, or deletes it if there are none. */
   summarize(window: BacklogSize, handler = STORED): void {
     const { keys, bytes, sinceMs } = added(this.backlogSize, window);
     if (keys === 0 && !this.#hasSummary) return;
-    const out = new ByteWriter(24);
-    for (const number of [keys, bytes, Math.min(sinceMs, Number.MAX_SAFE_INTEGER)])
-      out.u64(Math.floor(number));
+    const row = encode(backlogSummary, {
+      keys: Math.floor(keys),
+      bytes: Math.floor(bytes),
+      sinceMs: Math.floor(Math.min(sinceMs, Number.MAX_SAFE_INTEGER)),
+    });
     this.#hasSummary = keys > 0;
-    this.#storage.append(this.#space.from, keys > 0 ? out.view() : null, "os", handler, 0);
+    this.#storage.append(this.#space.from, keys > 0 ? row : null, "os", handler, 0);
   }
 
   /**

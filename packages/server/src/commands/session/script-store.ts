@@ -122,11 +122,11 @@ export class ScriptStore {
     const onGet = (_tag: number, read: GetResult): void => {
       if (read.code !== "OK") return done({ code: read.code, text: read.text }, new Map());
       const siblings = read.versions().map(({ value }) => value);
-      const scripts = decoded(Buffer.concat(siblings.toReversed()));
-      const stored = encoded(scripts);
+      const scripts = decodeBucket(Buffer.concat(siblings.toReversed()));
+      const stored = encodeBucket(scripts);
       if (batch.isFlush) scripts.clear();
       for (const [digest, script] of batch.added) insert(scripts, digest, script);
-      const wanted = encoded(scripts);
+      const wanted = encodeBucket(scripts);
       if (bytesEqual(wanted, stored)) return done(DONE, scripts);
       // Without an allowance, a flush still happens, but the scripts that were added after it are left out.
       const value = this.#mayWrite(wanted.length) ? wanted : batch.isFlush ? EMPTY_BYTES : null;
@@ -178,7 +178,7 @@ function insert(scripts: Scripts, digest: string, script: StoredScript): void {
   }
 }
 
-function encoded(scripts: Scripts): Bytes {
+export function encodeBucket(scripts: Scripts): Bytes {
   return Buffer.concat(
     [...scripts.values()].flatMap(({ text, isPinned }) => {
       const header = Buffer.alloc(HEADER_BYTES, Number(isPinned));
@@ -189,7 +189,7 @@ function encoded(scripts: Scripts): Bytes {
 }
 
 /** Parses a bucket, or several siblings of one that follow each other. */
-function decoded(bytes: Buffer): Scripts {
+function decodeBucket(bytes: Buffer): Scripts {
   const scripts: Scripts = new Map();
   for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
     const end = at + HEADER_BYTES + bytes.readUInt32BE(at + 1);
