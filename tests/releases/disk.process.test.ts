@@ -43,7 +43,7 @@ const LAYOUTS = [
 ] as const;
 
 /** Starts a recorded cluster, and returns it with its `answers.json`. */
-async function open<T>(tarball: string): Promise<{ site: LocalCluster; answers: T }> {
+async function open(tarball: string): Promise<{ site: LocalCluster; answers: unknown }> {
   // Occupy the recorded ports, so that all members start at new addresses. A port that is already in use has
   // the same effect.
   const settings = execFileSync("tar", ["-xzOf", tarball, ".kvorum/cluster.json"], { encoding: "utf8" });
@@ -51,7 +51,7 @@ async function open<T>(tarball: string): Promise<{ site: LocalCluster; answers: 
   claim.listen((JSON.parse(settings) as { portBase: number }).portBase, "127.0.0.1");
   onTestFinished(() => void claim.close());
   const site = await startClusterWith({ tarball, options: ["--allow-flush"] });
-  return { site, answers: JSON.parse(readFileSync(site.sandbox.path("answers.json"), "utf8")) as T };
+  return { site, answers: JSON.parse(readFileSync(site.sandbox.path("answers.json"), "utf8")) as unknown };
 }
 
 /** Changes a key with a command that builds on its value. Returns its new entry in `Contents`. */
@@ -143,7 +143,8 @@ if (process.env["KVORUM_RECORD_RELEASE"] === "1") {
 test.each(releases.flatMap((release) => LAYOUTS.map((layout) => ({ release, ...layout }))))(
   "everything that $release has stored in $name is usable",
   async ({ release, name, regions }) => {
-    const { site, answers } = await open<Answers>(join(folderOf(release), `${name}.tar.gz`));
+    const { site, answers: recorded } = await open(join(folderOf(release), `${name}.tar.gz`));
+    const answers = recorded as Answers;
     for (const member of [1, 2, 3]) {
       await eventually(async () => expect(await contentsIn(site, member)).toEqual(answers.stored));
       expect(site.logOf(member, 1_000)).not.toMatch(/"level":"(error|fatal)"|corrupt|unreadable/);
@@ -190,9 +191,10 @@ test.each(releases.flatMap((release) => LAYOUTS.map((layout) => ({ release, ...l
 const firstFixtures = releases.map((release) => join(folderOf(release), "disk.tar.gz")).filter(existsSync);
 
 test.each(IS_NIGHTLY ? firstFixtures : [])("the smaller cluster in %s is usable", async (tarball) => {
-  const { site, answers } = await open<{ namespaces: Namespaces }>(tarball);
-  expect(await contentsIn(site, 3)).toEqual(answers.namespaces);
+  const { site, answers } = await open(tarball);
+  const { namespaces } = answers as { namespaces: Namespaces };
+  expect(await contentsIn(site, 3)).toEqual(namespaces);
   await eventually(() => site.run("verify"));
   await updateAndDeleteEveryKey(site, 2);
-  await expectRestored(site.sandbox.path("archive"), answers.namespaces);
+  await expectRestored(site.sandbox.path("archive"), namespaces);
 });

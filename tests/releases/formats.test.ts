@@ -46,15 +46,10 @@ async function archiveSample(): Promise<string[]> {
   const object = readFileSync(join(blobs.url, "folder", name));
   const fields = [name, object.toString("latin1", 0, 8)];
   let at = 8;
-  for (const decode of [Buffer.from, Buffer.from, inflateRawSync, inflateRawSync] as ((
-    bytes: Buffer,
-  ) => Buffer)[]) {
+  for (const isCompressed of [false, false, true, true]) {
     const end = at + 4 + object.readUInt32BE(at);
-    fields.push(
-      decode(object.subarray(at + 4, end))
-        .toString()
-        .replace(archive.manifest.id, "ID"),
-    );
+    const field = object.subarray(at + 4, end);
+    fields.push(String(isCompressed ? inflateRawSync(field) : field).replace(archive.manifest.id, "ID"));
     at = end;
   }
   return [...fields, `${object.length - at} more bytes`];

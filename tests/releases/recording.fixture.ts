@@ -50,7 +50,9 @@ export async function contentsIn(site: LocalCluster, member: number): Promise<Na
 /** Converts a RESP2 list of names and values into an object. */
 export function fieldsOf(reply: unknown): Record<string, unknown> {
   const items = reply as unknown[];
-  return Object.fromEntries(items.flatMap((name, at) => (at % 2 === 0 ? [[name, items[at + 1]]] : [])));
+  return Object.fromEntries(
+    items.flatMap((name, at) => (at % 2 === 0 ? [[String(name), items[at + 1]] as const] : [])),
+  );
 }
 
 export async function read(store: Redis, key: string): Promise<{ values: string[]; context: string }> {
