@@ -219,14 +219,15 @@ export class Writes {
     // Skip the delete only if the replicas agree that there is no value, not even an expired one, whose TTL
     // may be being extended. A tombstone at only some of them may come from a failed delete, while others
     // still show the value. If W exceeds a majority, never skip it, because the other replicas were not read.
+    const isAbsent = !hasLive(record, 0) && !read.isDivergent;
     const isSettled = !exceedsMajority(this.#deps, place.storageKey, request.w);
-    if (!hasLive(record, 0) && !read.isDivergent && isSettled && !this.#needsTombstone(write, place)) {
+    if (isAbsent && isSettled && !this.#needsTombstone(write, place)) {
       if (request.batch?.hasWritten === false) request.batch.skipped.push(request);
       handler.onWriteEnd({ code: "OK", text: "", existed: false, coordinator: 0, written: null });
       return;
     }
     const w = replicasNeeded(request.w, place.replicas.length, place.extra);
-    if (!hasLive(record, 0) && !read.isDivergent && lacksSpaceFor(this.#deps, place.replicas, w)) {
+    if (isAbsent && lacksSpaceFor(this.#deps, place.replicas, w)) {
       refuse(handler, { code: "DISKFULL", text: `${FREES_NOTHING}; nothing was written` });
       return;
     }
