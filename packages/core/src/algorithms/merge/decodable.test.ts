@@ -4,6 +4,7 @@ import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { encodeItems } from "../../base/items.ts";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 import { unhex } from "../../fixtures/wire/hex.fixture.ts";
+import { CAS_MEMBER } from "../../model/member.ts";
 import type { ValueType } from "../../model/value-type.ts";
 import { contextWith } from "../version/causal-context.ts";
 import type { Version } from "../version/dot.ts";
@@ -50,6 +51,8 @@ const SAMPLES = [
   recordOf(created(1, "hash", ["a", "1", "b", "2"], "add"), created(2, "hash", ["b", "3"], "put")),
   recordOf(created(1, "set", ["a", "b"], "put"), created(2, "list", ["a"], "put")),
   recordOf(withSibling(created(1, "string", ["x"], "put"), "y", 11)),
+  // A key that a conditional write had written before its namespace changed to `merge`.
+  recordOf(withSibling(created(CAS_MEMBER, "string", ["x"], "put"), "y", 11)),
 ];
 
 test("a damaged record is either recognized, or can be read, joined and replaced", () => {

@@ -3,7 +3,7 @@
  * (design/storage.md#corruption). All code that looks inside such a record would fail an assertion.
  */
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
-import { SHARED_MEMBER } from "../../model/member.ts";
+import { CAS_MEMBER, SHARED_MEMBER } from "../../model/member.ts";
 import { isValidDot } from "../version/causal-context.ts";
 import { type Version, sameActor } from "../version/dot.ts";
 import { contextOf, encodeRecord, isMergeRecord, isMetadataOnly, versionsOf } from "../version/record.ts";
@@ -27,7 +27,8 @@ export function isDecodable(record: Bytes | null): boolean {
 function hasValidActors({ merge: { seen } = BLANK_STATE }: Version): boolean {
   return seen.every(
     (dot, at) =>
-      dot.member < SHARED_MEMBER &&
+      dot.member !== SHARED_MEMBER &&
+      dot.member <= CAS_MEMBER &&
       isValidDot(dot.member, dot.start, dot.clock) &&
       seen.findIndex((other) => sameActor(other, dot)) === at,
   );
