@@ -172,7 +172,7 @@ export class RestoreChecker {
     return this.#code.liveValues(record, this.#terms.policy, 0).flatMap((version) => {
       const { writer } = readValue(version.value);
       const found = typeOf(version);
-      const written = typeWrittenBy(writer);
+      const written = typeWrittenBy(writer, this.#terms.policy);
       return found === written ? [] : [`restored: ${key} has a ${found}, and #${writer} wrote a ${written}`];
     });
   }

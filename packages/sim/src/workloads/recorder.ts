@@ -292,6 +292,10 @@ class Call implements ScheduledTarget, GetHandler, PutHandler, ConditionalHandle
       return;
     }
     const operation = this.#operation;
+    const type = typeWrittenBy(
+      operation.id,
+      api.topology.namespaces.find(({ id }) => id === namespace)?.policy,
+    );
     if (kind === "put" && ttlMs > 0) operation.expiryMs = Math.ceil(api.nowMs()) + ttlMs;
     if (operation.isConditional) {
       const { id, expiryMs } = operation;
@@ -303,7 +307,7 @@ class Call implements ScheduledTarget, GetHandler, PutHandler, ConditionalHandle
           operand: NOTHING,
           change: "put",
           value: valueOf(id, valueBytes),
-          type: typeWrittenBy(id),
+          type,
           expiryMs,
           want: "nothing",
           wantReceipt: true,
@@ -318,7 +322,7 @@ class Call implements ScheduledTarget, GetHandler, PutHandler, ConditionalHandle
       ...terms,
       kind,
       value: kind === "put" ? valueOf(operation.id, valueBytes, operation.elements) : new Uint8Array(0),
-      type: kind === "put" ? typeWrittenBy(operation.id) : undefined,
+      type: kind === "put" ? type : undefined,
       context: context === null ? null : context.token,
       expiryMs: operation.expiryMs,
       wantReceipt: true,

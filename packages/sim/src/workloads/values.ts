@@ -3,7 +3,7 @@
  * elements of a set. Layout: id u32, count u16, checksum u32, one u32 per element, then filler derived from
  * the ID.
  */
-import { type Bytes, VALUE_TYPES, type ValueType } from "@kvorum/core";
+import { type Bytes, type ConflictPolicy, VALUE_TYPES, type ValueType } from "@kvorum/core";
 import type { OperationId } from "../history/history.ts";
 
 const FIXED_BYTES = 10;
@@ -31,9 +31,11 @@ export function valueOf(id: OperationId, length: number, elements: readonly numb
 }
 
 /**
- * The type that write `id` gives its value. Core never looks inside a value, so any bytes may have any type.
+ * The type that write `id` gives its value. Any bytes may have any type, except under `merge`, where core
+ * looks inside collections and reports a malformed one as corrupt.
  */
-export function typeWrittenBy(id: OperationId): ValueType {
+export function typeWrittenBy(id: OperationId, policy: ConflictPolicy | undefined): ValueType {
+  if (policy === "merge") return "string";
   return VALUE_TYPES[id % VALUE_TYPES.length] ?? "string";
 }
 
