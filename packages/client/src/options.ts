@@ -28,8 +28,8 @@ export interface CallOptions {
 }
 
 /**
- * A number of replicas. `each_quorum` is a majority in each region. Under `merge`, another region may serve a
- * `quorum`, which is the default, but never a `local_quorum`.
+ * A number of replicas. `each_quorum` is a majority in each region. The default is `quorum`, for which
+ * `local_quorum` is another name.
  */
 export type Quorum = "one" | "quorum" | "local_quorum" | "all" | "each_quorum" | number;
 

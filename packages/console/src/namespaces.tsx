@@ -1,5 +1,4 @@
 /** Namespaces: which requests work in each region now, and which failures each namespace survives. */
-import { FAILOVER_TEXT } from "@kvorum/server/findings/region-partitions";
 import { type Survival, SURVIVES_TEXTS, survivalOf } from "@kvorum/server/findings/survival";
 import type { JSX } from "preact";
 import type { Overview } from "./api.ts";
@@ -16,11 +15,6 @@ const CELLS: Readonly<Record<Availability, readonly [Severity | null, label: str
       "warning",
       "limited",
       "Reads, SET, and DEL work. Conditional writes, such as INCR, HSET, and SET NX, fail.",
-    ],
-    failover: [
-      "warning",
-      "failover",
-      `Some keys have no quorum here. Another region serves ${FAILOVER_TEXT}.`,
     ],
     full: ["error", "disks full", "Reads work, but some or all keys accept no new values."],
     none: ["error", "no quorum", "Requests fail for some or all keys."],

@@ -48,8 +48,6 @@ test.each<[string, (cluster: VirtualCluster) => void]>([
     (cluster) => {
       cluster.cutOff(REGION);
       cluster.restart(REGION);
-      // Members that return wait up to 1.6 s for the reports of other regions.
-      cluster.sim.pass(1_600);
     },
   ],
 ])("a region serves requests locally %s", (_when, disturb) => {

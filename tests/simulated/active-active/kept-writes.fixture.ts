@@ -21,8 +21,8 @@ import {
 } from "../../fixtures/samples.fixture.ts";
 import type { TestConnection } from "../../fixtures/test-connection.fixture.ts";
 
-/** The calls that need a majority in the client's region. All others must succeed without one. */
-export const NEEDS_MAJORITY = new RegExp(
+/** The calls that rewrite a value according to what they find, or that have a condition. */
+const REWRITES = new RegExp(
   [
     String.raw`^(MULTI ; )?(L[A-Z]+|R(PUSH|POP)[A-Z]*|APPEND|SETRANGE|SPOP|Z(M?POP[A-Z]*|REMRANGEBYRANK)) `,
     String.raw`^([HM]?SETNX|GETSET|GETDEL) |^(SET|ZADD) .* (NX|XX|GET|GT)\b| IF[A-Z]+`,
@@ -33,9 +33,7 @@ export const NEEDS_MAJORITY = new RegExp(
 /** The calls that set a field or a member, or increment a number. */
 const ADDS = /^(MULTI ; )?([HZ]?(IN|DE)CR|HM?SET|[SZ]ADD|KV\.(INCR|FIELDS))|\$(limit|rotate)/;
 
-/**
- * The calls that fail over, although what they overwrite the key or a field with depends on what they find.
- */
+/** The scripts that overwrite the key or a field with a value that depends on what they find. */
 const OVERWRITES = /\$(rotate|replace|copy-ttl)/;
 
 const REFUSED = /^-(QUORUM|LOADING|DISKFULL)|^-TIMEOUT .*nothing was written/;
@@ -48,16 +46,10 @@ export interface Turn {
   readonly member: number;
   /** Whether the client sends its first or its second write command, or reads the key. */
   readonly call: "first" | "second" | "read";
-  /**
-   * Which commands must succeed: by default `all`; exactly those that fail over (`failovers`); `at-least`
-   * those; or `none`, although any may.
-   */
-  readonly served?: "all" | "failovers" | "at-least" | "none";
-  /**
-   * Set if no copy of the last write can be reached from the region that serves this command. The client may
-   * be in the region of that write (`cut`), or in another one (`region`).
-   */
-  readonly hiddenBy?: "cut" | "region";
+  /** Which commands must succeed: by default `all`, `none`, or `any` number of them. */
+  readonly served?: "all" | "none" | "any";
+  /** Set if the last write was in another region, and has not reached that of this command. */
+  readonly isConcurrent?: boolean;
 }
 
 type Send = (commands: readonly (readonly string[])[], then: (lastReply: string) => void) => void;
@@ -88,9 +80,10 @@ abstract class Trial {
   protected hasFailed({ member, served = "all" }: Turn, text: string, reply: string): boolean {
     this.log.push(`${text} at ${member} → ${reply.replaceAll("\r\n", " ").trim().slice(0, 60)}`);
     this.isOver = UNKNOWN.test(reply) && !REFUSED.test(reply);
-    if (!this.isOver && !REFUSED.test(reply)) return false;
-    if (served === "all" || (served !== "none" && !NEEDS_MAJORITY.test(text))) this.problem ||= "failed";
-    return true;
+    const hasFailed = this.isOver || REFUSED.test(reply);
+    if (served === "all" && hasFailed) this.problem ||= "failed";
+    if (served === "none" && !REFUSED.test(reply)) this.problem ||= "not refused";
+    return hasFailed;
   }
 }
 
@@ -128,26 +121,18 @@ class CommandTrial extends Trial {
     });
   }
 
-  #onReply(asked: Call, { hiddenBy, served }: Turn, meaning: string): void {
-    const text = asked.sample.words.join(" ");
+  #onReply(asked: Call, { isConcurrent = false }: Turn, meaning: string): void {
     const choice = meaning.startsWith(ERROR) ? undefined : asked.sample.chosen?.(JSON.parse(meaning));
     const [command, expected = meaning] = choice ?? [];
     const call = command === undefined ? asked : { ...asked, sample: sample(command) };
     const steps = this.#states.map((state) => reference.step(state, call));
-    const mayMiss = hiddenBy === "region" || (hiddenBy === "cut" && !NEEDS_MAJORITY.test(text));
-    if (served === "failovers" && NEEDS_MAJORITY.test(text)) {
-      // A lock's script that does not find the lock has only read the key.
-      if (text.startsWith("EVAL") && meaning === "0") return;
-      this.problem ||= "failed over";
-    }
-    if (!mayMiss && steps.every(({ reply }) => reply !== expected)) this.problem ||= "stale";
+    if (!isConcurrent && steps.every(({ reply }) => reply !== expected)) this.problem ||= "stale";
     if (!asked.sample.isWrite) return;
     const before = this.#before;
     [this.#before = ABSENT] = this.#states;
     this.#states = steps.map(({ state }) => state);
-    if (hiddenBy !== undefined && this.#last !== null)
-      this.#states = mergedStates(before, this.#last, call, hiddenBy);
-    this.#mayBeLogged ||= hiddenBy === "region";
+    if (isConcurrent && this.#last !== null) this.#states = mergedStates(before, this.#last, call);
+    this.#mayBeLogged ||= isConcurrent;
     this.#last = call;
   }
 
@@ -167,7 +152,7 @@ class CommandTrial extends Trial {
  * merge table (docs/concepts/active-active.md#how-concurrent-commands-are-merged). Both have found the state
  * `before`.
  */
-function mergedStates(before: KeyState, first: Call, second: Call, hiddenBy: Turn["hiddenBy"]): KeyState[] {
+function mergedStates(before: KeyState, first: Call, second: Call): KeyState[] {
   const after = (state: KeyState, call: Call): KeyState => reference.step(state, call).state;
   const is = (kind: RegExp, call: Call): boolean => kind.test(call.sample.words.join(" "));
   const [onlyFirst, onlySecond] = [after(before, first), after(before, second)];
@@ -184,7 +169,7 @@ function mergedStates(before: KeyState, first: Call, second: Call, hiddenBy: Tur
     states.push(after(ABSENT, second));
   // Rewriting a whole string or list undoes a removal or an equal result, so the ledger has no value to
   // record.
-  if (hiddenBy === "region" && is(NEEDS_MAJORITY, second)) {
+  if (is(REWRITES, second)) {
     if (onlyFirst.value === null || onlyFirst.value === onlySecond.value) states.push(onlySecond);
     if (onlySecond.value === null) states.push(onlyFirst);
   }
@@ -234,7 +219,7 @@ class TtlTrial extends Trial {
       (value) =>
         send([["PTTL", key]], (left) => {
           const hasFailed = this.hasFailed(turn, "MGET", value) || this.hasFailed(turn, "PTTL", left);
-          const isCertain = !hasFailed && turn.hiddenBy === undefined && turn.served !== "none";
+          const isCertain = !hasFailed && turn.isConcurrent !== true && turn.served !== "any";
           if (isCertain && (JSON.stringify(readReply(value)) !== '["2"]' || Number(readReply(left)) > 7_500))
             this.problem ||= "wrong time";
           done();
@@ -247,7 +232,7 @@ class TtlTrial extends Trial {
   }
 }
 
-export interface KeptWritesOptions extends VirtualClusterOptions {
+interface KeptWritesOptions extends VirtualClusterOptions {
   /**
    * Whether each command is only paired with itself. Otherwise it also follows `DEL`, and meets a random
    * command.

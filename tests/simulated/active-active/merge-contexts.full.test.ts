@@ -314,15 +314,6 @@ describe("in three regions", () => {
     expect([A, B, C].map(values)).toEqual([expected, expected, expected]);
   });
 
-  test("a write that fails over becomes a sibling too", () => {
-    const { context } = read(A);
-    put(A, "eggs", context);
-    for (const member of [2, 3]) cluster.sim.member(member).kill();
-    cluster.sim.pass(5_000);
-    put(A, "tea", context);
-    expect(values(A)).toEqual(["tea", "eggs"]);
-  });
-
   test("a feed reports an older sibling that arrives", () => {
     cluster.ask(A, "KV.FEED CREATE carts");
     isolateC();

@@ -178,10 +178,8 @@ test("on a full disk, siblings can be read, expired, shrunk and deleted, and oth
   diverge(["n1", "n2"], "SET $key 1000", "INCR $key");
   ask("SET ten 10");
   for (const member of shared.sim.members) member.isAtReserve = true;
-  // Members report their full disks in their next heartbeats. Writes fail over until they also suspect the
-  // silent region, which they last saw with free space.
-  const { pingEveryMs, suspectAfterMs } = shared.sim.options.limits;
-  shared.sim.pass(suspectAfterMs + 2 * pingEveryMs);
+  // Members report their full disks in their next heartbeats.
+  shared.sim.pass(2 * shared.sim.options.limits.pingEveryMs);
   const allowed = ["SCARD s1", "EXPIRE s1 900", "SREM s2 a", "DEL s3", "EXPIRE n1 900"].map(ask);
   // The decrement shortens the value, but adds a share to the entry table.
   const refused = ["SADD s4 c", "INCR n2", "SET s4 v", "DECR ten"].map(ask);

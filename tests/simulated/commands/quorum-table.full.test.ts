@@ -21,7 +21,6 @@ type Fault = keyof typeof FAULTS;
 /** For each term of the table, the faults that make a request fail, also as part of a larger fault. */
 const FAILS_WITH: Readonly<Record<string, readonly string[]>> = {
   "one local": [],
-  "nearest majority": ["two in each other region"],
   "local majority": ["two local"],
   "all local": ["one local", "two local"],
   "deciding majority": ["the first region", "both other regions", "two in each other region"],

@@ -202,7 +202,7 @@ export async function inNamespace(
   namespace: string,
   commands: readonly Words[],
 ): Promise<(Reply | Failure)[]> {
-  // A transfer checks what clients wrote in this region, which others may not have received yet.
+  // A transfer checks what clients wrote in this region. With `quorum`, 1.0.0-rc.3 may ask another.
   const local: Words = ["KV.DEFAULTS", "R", "local_quorum", "W", "local_quorum"];
   const [used, , ...replies] = await connection.pipeline(CALL_MS, [
     ["KV.USE", namespace],

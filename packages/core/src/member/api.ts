@@ -236,8 +236,6 @@ export interface MemberCounters {
   readonly hedgedReads: number;
   /** Acknowledged writes that reached W only with fallbacks, so that reads may miss them for a while. */
   readonly fallbackWrites: number;
-  /** Requests for `merge` keys that were sent to another region, because this one had no majority. */
-  readonly failovers: number;
   readonly divergentReads: number;
   /** Read repairs that succeeded, that failed at some replica, and that were skipped for lack of capacity. */
   readonly readRepairs: number;

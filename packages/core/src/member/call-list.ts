@@ -22,7 +22,7 @@ import { voteOnTopology } from "../membership/voting/voter.ts";
 import { streamRecords } from "../repair/streaming/stream-sender.ts";
 import { pauseWrites } from "../coordinator/write/write-pause.ts";
 import { askForLag } from "../backup/changes/replication-lag.ts";
-import { reportForFailover } from "../coordinator/operation/failover-reports.ts";
+import { reportForFailover } from "../repair/hints/rc3-failover.ts";
 
 export const CALLS = [
   partitionDigests,

@@ -8,7 +8,6 @@ import { isServedIn, localMembers } from "../algorithms/ring/regions.ts";
 import { SLOTS } from "../algorithms/ring/slot.ts";
 import type { PeerTable } from "../cluster/peers/peer-table.ts";
 import type { KeyPlacement } from "../cluster/topology/key-placement.ts";
-import { type FailoverReports, majorityElsewhere } from "../coordinator/operation/failover-reports.ts";
 import type { Limits } from "../model/limits.ts";
 import type { MemberId } from "../model/member.ts";
 import { type NamespaceId, type NamespaceInfo, POLICIES } from "../model/namespace.ts";
@@ -21,7 +20,6 @@ interface ClientRoutingDeps {
   readonly placement: KeyPlacement;
   /** A function, because the links are built later: they call `onBeat`. */
   readonly peers: () => PeerTable;
-  readonly reports: Pick<FailoverReports, "disagreementAbout">;
   /** Whether this member refuses every request, because it is recovering or its disk has stalled. */
   readonly isRefusing: () => boolean;
   /** Whether this member often pauses, or waits for its disk. */
@@ -168,16 +166,13 @@ export class ClientRouting {
   }
 
   #refresh(): void {
-    const { topology, peers, reports } = this.#deps;
+    const { topology, peers } = this.#deps;
     let missing = "";
     for (const { id } of topology.members)
       if (!this.#isReached(id)) missing += `${peers().isSilent(id) ? "?" : "-"}${id}`;
       else if (this.#isUnsteady(id)) missing += `~${id}`;
     this.#reachesAll = missing === "";
-    const disagreements = this.#reachesAll
-      ? []
-      : localMembers(topology).map(({ id }) => reports.disagreementAbout(id));
-    const key = `${topology.epoch}${missing}${disagreements.join()}`;
+    const key = `${topology.epoch}${missing}`;
     if (key !== this.#cacheKey) this.#coverages.clear();
     this.#cacheKey = key;
   }
@@ -204,7 +199,7 @@ export class ClientRouting {
   }
 
   #hasQuorum(among: Among, info: NamespaceInfo, slot: number): boolean {
-    const { self, topology, placement, peers, reports } = this.#deps;
+    const { topology, placement, peers } = this.#deps;
     const needsSteady = among === "steady" || among === "steady here";
     const counts = (id: MemberId): boolean =>
       among === "silent"
@@ -215,13 +210,7 @@ export class ClientRouting {
       return replicas.filter(counts).length > replicas.length / 2;
     };
     const isLocal = among !== "reached" && among !== "steady";
-    if (isLocal || POLICIES[info.policy].hasPlainWrites) return hasMajority(topology.region);
-    if (POLICIES[info.policy].failsOver) {
-      const local = placement.replicasIn(topology.region, info.id, slot);
-      if (hasMajority(topology.region)) return true;
-      if (majorityElsewhere(reports, self, local, local.filter(counts)) === "lasting") return false;
-      return topology.regions.some(({ id }) => isServedIn(info, id) && hasMajority(id));
-    }
+    if (isLocal || POLICIES[info.policy].decidedBy !== "majority") return hasMajority(topology.region);
     const { regions } = placement.decisionOf(info.id);
     return regions.filter(hasMajority).length > regions.length / 2;
   }

@@ -11,7 +11,6 @@ import type { DiskWatch } from "../control/disk-watch.ts";
 import type { Timers } from "../control/timers.ts";
 import type { CoordinatorDeps, Counters, KeyCounts } from "../coordinator/operation/coordination.ts";
 import { ReadHedges } from "../control/read-hedges.ts";
-import { FailoverReports } from "../coordinator/operation/failover-reports.ts";
 import { HotRequests } from "../coordinator/operation/hot-requests.ts";
 import { ReadRepairs } from "../coordinator/read/read-repairs.ts";
 import { CorruptRecordRepair } from "../coordinator/read/corrupt-record-repair.ts";
@@ -167,7 +166,6 @@ export function coordinationOf(shared: SharedDeps): Coordination {
     ledger,
     hints,
     regions,
-    failoverReports: new FailoverReports({ ...shipping, self, topology, regions }),
     watching: { count: 0 },
     deciding: { count: 0 },
     placement,

@@ -216,7 +216,6 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       ...this.#deps,
       placement: this.#placement,
       peers: () => this.#links,
-      reports: { disagreementAbout: (member) => this.#background.failoverReports.disagreementAbout(member) },
       isRefusing: () => this.#disk.isStalled || this.#recovery.isActive,
       isOftenSlow: () => this.#links.steadiness.own.areFrequent,
       isWarmingUp: (member) => this.isWarmingUp(member),
@@ -512,7 +511,6 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
 
   onPeerDown(peer: MemberId): void {
     this.#probes.onPeerDown(peer);
-    this.#background.onPeerDown(peer);
     this.#background.planner.planSoon();
     this.#operations.forEach((operation) => operation.onPeerDown(peer));
   }

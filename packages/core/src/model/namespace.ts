@@ -41,16 +41,14 @@ export interface PolicyTraits {
   readonly decidedBy: "one" | "majority" | "each";
   /** Whether reads are serial (linearizable) by default. */
   readonly hasSerialReads: boolean;
-  /** Whether another region may serve a key that has no majority in this one (design/regions.md#failover). */
-  readonly failsOver: boolean;
 }
 
 // prettier-ignore
 export const POLICIES: Readonly<Record<ConflictPolicy, PolicyTraits>> = {
-  siblings: { hasPlainWrites: true,  conflicts: "kept",      decidedBy: "one",      hasSerialReads: false, failsOver: false },
-  lww:      { hasPlainWrites: true,  conflicts: "dropped",   decidedBy: "one",      hasSerialReads: false, failsOver: false },
-  strong:   { hasPlainWrites: false, conflicts: "prevented", decidedBy: "majority", hasSerialReads: true,  failsOver: false },
-  merge:    { hasPlainWrites: false, conflicts: "joined",    decidedBy: "each",     hasSerialReads: false, failsOver: true },
+  siblings: { hasPlainWrites: true,  conflicts: "kept",      decidedBy: "one",      hasSerialReads: false },
+  lww:      { hasPlainWrites: true,  conflicts: "dropped",   decidedBy: "one",      hasSerialReads: false },
+  strong:   { hasPlainWrites: false, conflicts: "prevented", decidedBy: "majority", hasSerialReads: true },
+  merge:    { hasPlainWrites: false, conflicts: "joined",    decidedBy: "each",     hasSerialReads: false },
 };
 
 /** Replaces a lost region among the deciding regions, so that a majority needs as many as before. */

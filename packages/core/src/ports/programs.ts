@@ -61,15 +61,6 @@ export interface Programs {
    * Runs `program` on the value of `key` (null if it has none) at `nowMs`, in ms since 1970. Must not throw,
    * and must have no side effects on data: a proposer may run a program several times, and discards all
    * results but the one that Paxos chooses. For the same reason, two runs need not give the same result.
-   *
-   * With `isFailover`, this region runs the program in place of the client's (design/regions.md#failover). If
-   * a join could lose its effect, it must then write nothing, and reply with an error.
    */
-  run(
-    program: Bytes,
-    key: Bytes,
-    before: LiveValue | null,
-    nowMs: number,
-    isFailover?: boolean,
-  ): ProgramResult;
+  run(program: Bytes, key: Bytes, before: LiveValue | null, nowMs: number): ProgramResult;
 }

@@ -34,7 +34,6 @@ interface Asking {
   readonly key: string;
   /** The context token of the write. */
   readonly token: string;
-  readonly mayFailOver: boolean;
 }
 
 /** Starts a request for a key whose value is 5. The result gives its outcome, or null while there is none. */
@@ -48,11 +47,10 @@ function outcomeOf(code: string, isFound: boolean): Outcome {
 }
 
 function get(fields: Partial<GetRequest>): Reader {
-  return ({ cluster, at, namespace, key, mayFailOver }) => {
+  return ({ cluster, at, namespace, key }) => {
     let outcome: Outcome | null = null;
     const request = {
       namespace,
-      mayFailOver,
       key: latin1Encode(key),
       r: QUORUM,
       metadataOnly: false,
@@ -71,22 +69,21 @@ function put(
   fields: (token: string) => Partial<PutRequest>,
   isFound: (result: PutResult) => boolean = ({ existed }) => existed,
 ): Reader {
-  return ({ cluster, at, namespace, key, token, mayFailOver }) => {
-    const answer = cluster.put(at, key, "7", { namespace, mayFailOver, ...fields(token) });
+  return ({ cluster, at, namespace, key, token }) => {
+    const answer = cluster.put(at, key, "7", { namespace, ...fields(token) });
     return () => answer.result && outcomeOf(answer.result.code, isFound(answer.result));
   };
 }
 
 function conditional(fields: ConditionalOptions, reply: string): Reader {
-  return ({ cluster, at, namespace, key, mayFailOver }) => {
-    const answer = propose(cluster, at, key, { namespace, mayFailOver, ...fields });
+  return ({ cluster, at, namespace, key }) => {
+    const answer = propose(cluster, at, key, { namespace, ...fields });
     return () => answer.result && (said(answer) === reply ? "found" : outcomeOf(answer.result.code, false));
   };
 }
 
-const scan: Reader = ({ cluster, at, namespace, key, mayFailOver }) => {
-  const ask = (cursor: number) =>
-    askPage(cluster, at, cursor, { namespace, mayFailOver, slotEnd: SLOT + 1, count: 100 });
+const scan: Reader = ({ cluster, at, namespace, key }) => {
+  const ask = (cursor: number) => askPage(cluster, at, cursor, { namespace, slotEnd: SLOT + 1, count: 100 });
   let page = ask(slotCursor(SLOT));
   return () => {
     if (page.result === null) return null;
@@ -164,8 +161,6 @@ export const ALL_READERS = Object.keys(READERS) as readonly ReaderName[];
 export class QuorumTrial {
   readonly cluster: TestCluster;
   namespace: NamespaceId = 1;
-  /** Whether readers may involve other regions under `merge`, as those of clients do by default. */
-  mayFailOver = false;
   #sources: readonly MemberId[] = [];
   readonly #tokens = new Map<string, string>();
 
@@ -246,10 +241,10 @@ export class QuorumTrial {
 
   /** Writes the keys of all readers at member `at`, while the members `away` are cut off. */
   write(at: MemberId, ...away: readonly MemberId[]): this {
-    const { cluster, namespace, mayFailOver } = this;
+    const { cluster, namespace } = this;
     this.without(...away);
     for (const key of KEYS) {
-      const { code, text, receipt } = cluster.set(at, key, "5", { namespace, mayFailOver });
+      const { code, text, receipt } = cluster.set(at, key, "5", { namespace });
       if (receipt === null) throw new Error(`the write has failed: ${code} ${text}`);
       this.#tokens.set(key, receipt.token);
     }
@@ -268,10 +263,10 @@ export class QuorumTrial {
    * another `outcome`.
    */
   ask(at: MemberId, names: readonly ReaderName[], outcome: Outcome): () => string[] {
-    const { cluster, namespace, mayFailOver } = this;
+    const { cluster, namespace } = this;
     const start = (name: ReaderName) => {
       const key = keyOf(name, outcome === "refused");
-      return READERS[name]({ cluster, at, namespace, key, mayFailOver, token: this.#tokens.get(key) ?? "" });
+      return READERS[name]({ cluster, at, namespace, key, token: this.#tokens.get(key) ?? "" });
     };
     const wait = (poll: () => Outcome | null): Outcome =>
       cluster.wait({

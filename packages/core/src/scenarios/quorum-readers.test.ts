@@ -8,7 +8,6 @@ import type { MemberId } from "../model/member.ts";
 import { CONFLICT_POLICIES, type ConflictPolicy } from "../model/namespace.ts";
 import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
 import { ALL_READERS, KEYS, QuorumTrial, type ReaderName } from "./quorum-readers.fixture.ts";
-import { deliverToRegion } from "../repair/hints/region-delivery.ts";
 
 const READ_ONLY: ReaderName[] = [
   "GET",
@@ -224,51 +223,11 @@ describe("members 1 to 3 are the deciding region, and 4 to 6 are another", () =>
   });
 });
 
-describe("under merge, members 4 to 6 serve in place of 1 and 2", () => {
-  const FAILS_OVER: ReaderName[] = [
-    "GET",
-    "EXISTS",
-    "GET with repair",
-    "serial read",
-    "SCAN",
-    "INCR",
-    "DEL",
-    "EXPIRE",
-  ];
-
-  /** Members 4 and 5 have the write. If `window` is 0, no region replicates its writes to the other. */
-  function failover(writer: MemberId, window: number): QuorumTrial {
-    const trial = new QuorumTrial(6, "merge", 2, window);
-    trial.mayFailOver = true;
-    return trial.write(writer, 1, 2, 6);
-  }
-
-  test("a reader needs a majority of the other region, and one with a condition is refused", () => {
-    const trial = failover(4, 0);
-    expectRefused(trial, { at: 3, away: [1, 2, 4, 5] }, FAILS_OVER);
-    expectRefused(trial, { at: 3, away: [1, 2] }, ["SET NX", "export", "FLUSHDB"]);
-    expectFound(trial, { at: 3, away: [1, 2, 4] }, FAILS_OVER);
-  });
-
-  test("a failure of the other region does not count as an absent key", () => {
-    const trial = failover(4, 0);
-    for (const key of KEYS) trial.cluster.at(5).corrupt(key);
-    expectRefused(trial, { at: 3, away: [1, 2, 4] }, FAILS_OVER);
-  });
-
-  test("members that return include the other region until it has delivered its writes", () => {
-    const trial = failover(3, 1_000);
-    for (const { id } of trial.cluster.members) trial.refuseAt(id, deliverToRegion.number);
-    expectFound(trial, { at: 1, away: [3, 4] }, [...FAILS_OVER, "SET NX"]);
-    expectRefused(trial, { at: 1, away: [3, 4] }, ["FLUSHDB"]);
-  });
-
-  test("a failure of the region that is ahead does not count as an absent key", () => {
-    const trial = failover(3, 1_000);
-    for (const { id } of trial.cluster.members) trial.refuseAt(id, deliverToRegion.number);
-    for (const key of KEYS) trial.cluster.at(5).corrupt(key);
-    expectRefused(trial, { at: 1, away: [3, 4] }, [...FAILS_OVER, "SET NX"]);
-  });
+test("under merge, another region's majority does not count, although it has the write", () => {
+  const trial = new QuorumTrial(6, "merge", 2, 1_000).write(1);
+  trial.cluster.run(1_000);
+  expectFound(trial, { at: 4, away: [1, 2, 3] }, ["GET"]);
+  expectRefused(trial, { at: 3, away: [1, 2] });
 });
 
 test("three regions decide a strong namespace, and a reader needs two", () => {

@@ -187,7 +187,6 @@ export class Transcript {
     },
     together: () => (this.#isHeld = true),
     go: () => (this.#isHeld = false),
-    reports: ({ subject }) => (this.#messages.showsReports = subject === "on"),
     links: ({ subject }) => (this.#messages.showsLinks = subject === "on"),
   };
 
@@ -268,10 +267,7 @@ export class Transcript {
   }
 
   #decide(command: Command, fields: ConditionalOptions): void {
-    const answer = propose(this.#cluster, atOf(command.options), keyOf(command), {
-      mayFailOver: command.options.has("failover"),
-      ...fields,
-    });
+    const answer = propose(this.#cluster, atOf(command.options), keyOf(command), fields);
     this.#wait(
       `${fields.change === "apply" ? "increment" : (fields.change ?? "serial read")} ${command.subject}`,
       () => decidedText(answer),

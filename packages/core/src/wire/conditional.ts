@@ -59,7 +59,7 @@ export interface ConditionalEnvelope {
   readonly mustRecord: boolean;
   /** The actor (`DecidingRegions.actorEpoch`) that the request is for. Outcomes end with their actor. */
   readonly run: Epoch;
-  /** True if the sender chose the proposer's region to serve a `merge` key, and asks no other. */
+  /** Set only by 1.0.0-rc.3, for a `merge` key that has no majority in the sender's region. It is refused. */
   readonly isFailover: boolean;
   /** A record that the proposer may lack, such as that of the asking region. Empty if there is none. */
   readonly carried: Bytes;

@@ -471,9 +471,7 @@ const overview = z.object({
   /** Null if no moves are pending. */
   moves: moves.nullable(),
   /** For each namespace, the requests that work in each of `regions` (`overview/availability.ts`). */
-  availability: list(
-    list(z.enum(["all", "plain", "failover", "full", "none", "moving", "absent", "unknown"])),
-  ),
+  availability: list(list(z.enum(["all", "plain", "full", "none", "moving", "absent", "unknown"]))),
   /** The link from each responding region to each other, with the writes that it has yet to deliver. */
   links: list(
     z.object({

@@ -135,7 +135,7 @@ test("regions are evaluated separately, and unreachable regions are skipped", ()
   };
   expect(said(topology, [1, 2, 3], { self: 4 })).toContain("Keys are readable and writable in us;");
   expect(detail(1, 4, 5, 6)).toContain(
-    "reads of these keys fail in that region, except in carts. There, another region serves reads, SET, DEL, increments, fields, members and TTLs, but lists,",
+    "reads of these keys fail in that region. All writes to carts also fail in that region.",
   );
 });
 

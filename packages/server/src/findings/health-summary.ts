@@ -7,7 +7,6 @@ import {
   electorateOf,
   fromAll,
   isIn,
-  isServedIn,
   localMembers,
   replicasNeeded,
   localRegion,
@@ -15,7 +14,7 @@ import {
 } from "@kvorum/core";
 import { holdsForMajority } from "@kvorum/core/terms";
 import type { AdminAnswers } from "../admin/answers.ts";
-import { FAILOVER_TEXT, decidedText, namesText } from "./region-partitions.ts";
+import { decidedText, namesText } from "./region-partitions.ts";
 
 type HealthSummary = AdminAnswers["OVERVIEW"]["health"];
 
@@ -115,7 +114,7 @@ function summaryOf(topology: Topology, known: ClusterObservation): HealthSummary
   if (reads.spare < 0)
     return failing(
       `${reads.share === 1 ? "Keys" : shareText(reads)}${reads.of}${reads.where} have no quorum${known.isMinority === true ? `, as seen from ${name}` : ""}.`,
-      `From the perspective of ${name}, ${lossText(reads.view, regions.length > 1, intact())}${majoritiesText(topology, intact())} With the 'siblings' and 'lww' policies, SET and DEL succeed only if other members can stand in for the missing replicas. For the next step, run: kvorum status`,
+      `From the perspective of ${name}, ${lossText(reads.view, regions.length > 1)}${majoritiesText(topology, intact())} With the 'siblings' and 'lww' policies, SET and DEL succeed only if other members can stand in for the missing replicas. For the next step, run: kvorum status`,
     );
   if (writes.spare < 0)
     return failing(
@@ -147,22 +146,17 @@ function summaryOf(topology: Topology, known: ClusterObservation): HealthSummary
 
 /**
  * Describes which requests fail while the region of `view` lacks a quorum. Conditional writes depend on the
- * region that decides, not on the client's. The `intact` regions have a quorum for every key.
+ * region that decides, not on the client's.
  */
-function lossText(view: Topology, hasOtherRegions: boolean, intact: readonly Topology[]): string {
+function lossText(view: Topology, hasOtherRegions: boolean): string {
   if (!hasOtherRegions)
     return "reads and conditional writes of these keys fail, and so do all writes with the 'strong' and 'merge' policies.";
-  const merged = view.namespaces.filter((info) => POLICIES[info.policy].failsOver && isIn(info, view.region));
+  const merged = view.namespaces.filter(
+    (info) => POLICIES[info.policy].decidedBy === "each" && isIn(info, view.region),
+  );
   const decided = decidedIn(view);
-  const served = merged.filter((info) => intact.some(({ region }) => isServedIn(info, region)));
-  const unserved = merged.filter((info) => !served.includes(info));
-  const local = [
-    "reads of these keys fail in that region",
-    served.length === 0
-      ? "."
-      : `, except in ${namesText(served)}. There, another region serves ${FAILOVER_TEXT}.`,
-    unserved.length === 0 ? "" : ` All writes to ${namesText(unserved)} also fail in that region.`,
-  ].join("");
+  const writes = merged.length === 0 ? "" : ` All writes to ${namesText(merged)} also fail in that region.`;
+  const local = `reads of these keys fail in that region.${writes}`;
   if (decided.length === 0)
     return merged.length === 0
       ? `${local} Conditional writes, such as INCR, are handled by another region.`

@@ -11,10 +11,6 @@ interface Namespace {
   readonly policy: ConflictPolicy;
 }
 
-/** What another region serves for a `merge` key without a majority (design/regions.md#failover). */
-export const FAILOVER_TEXT =
-  "reads, SET, DEL, increments, fields, members and TTLs, but lists, APPEND, SET NX, pops and WATCH fail";
-
 export const SYSTEM_REQUESTS = "user changes and feed reads";
 
 /** Describes all silent regions and broken links between regions in a single error, if there are any. */
@@ -87,7 +83,7 @@ export function servedIn(
   hasQuorum: (region: string) => boolean,
 ): "all" | "plain" | "none" {
   const isDecided = decides.length === 0 ? hasQuorum(region) : hasMajority(decides, hasQuorum);
-  // Only `strong` never needs a quorum in the client's region. Under `merge`, `local_quorum` does.
+  // Only `strong` never needs a quorum in the client's region.
   if (POLICIES[policy].decidedBy === "majority")
     return isDecided && (before.length === 0 || hasMajority(before, hasQuorum)) ? "all" : "none";
   if (!hasQuorum(region)) return "none";

@@ -132,11 +132,6 @@ export const MEMBER_METRICS: readonly Metric<MemberStatus>[] = [
     ({ counters }) => counters.fallbackWrites,
   ),
   counter(
-    "kvorum_region_failovers_total",
-    "Reads and writes in merge namespaces that were sent to another region, because this one had no majority for their key.",
-    ({ counters }) => counters.failovers,
-  ),
-  counter(
     "kvorum_write_second_rounds_total",
     "Writes that needed a second round trip to overwrite older versions found on other replicas.",
     ({ counters }) => counters.secondRounds,

@@ -12,7 +12,6 @@ type Overview = AdminAnswers["OVERVIEW"];
  *
  * - `all`: every command works.
  * - `plain`: reads and writes work, except for conditional writes.
- * - `failover`: some keys have no quorum here, and another region serves the commands that can fail over.
  * - `full`: some keys accept no new values, because too many of their replicas are among the members with a
  *   `full` disk.
  * - `none`: some or all keys have no quorum.
@@ -43,12 +42,6 @@ export function availabilityOf(
       if (state === "announced" || namespace.regions?.includes(name) === false) return "absent";
       if (!isHeard) return "unknown";
       if (state !== "serving" || change?.region === name) return "moving";
-      const standsIn = (other: Overview["regions"][number]): boolean =>
-        other.state === "serving" &&
-        namespace.regions?.includes(other.name) !== false &&
-        change?.region !== other.name &&
-        writes(other.name, n);
-      if (POLICIES[policy].failsOver && !reads(name, n) && regions.some(standsIn)) return "failover";
       const served = servedIn(name, namespace, (region) => reads(region, n));
       if (served !== servedIn(name, namespace, (region) => writes(region, n)))
         return POLICIES[policy].decidedBy !== "majority" && writes(name, n) ? "plain" : "full";

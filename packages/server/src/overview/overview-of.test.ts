@@ -197,8 +197,8 @@ test("a dead member does not break its region's links", () => {
   expect(findings.errors).toEqual([expect.stringMatching(/^member-1 is not responding/)]);
 });
 
-test("a merge namespace is not called available where another region serves only some of its commands", () => {
-  expect(consoleAt(4, isolating(1, 2)).table[2]).toBe("failover all absent");
+test("a merge namespace is not available in a region without a quorum", () => {
+  expect(consoleAt(4, isolating(1, 2)).table[2]).toBe("none all absent");
 });
 
 test("a region without a quorum, or with full disks, does not count toward a majority", () => {

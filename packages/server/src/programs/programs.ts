@@ -5,7 +5,6 @@ import {
   type LiveValue,
   type Limits,
   type Programs,
-  NO_FAILOVER,
   copyBytes,
   programBytesMax,
 } from "@kvorum/core";
@@ -14,7 +13,6 @@ import { argument } from "../protocol/arguments.ts";
 import { isWord } from "../protocol/command-table.ts";
 import { type Reply, isError, writeReply } from "../protocol/reply.ts";
 import { type Protocol, ReplyWriter } from "../protocol/reply-writer.ts";
-import { FailoverCheck } from "./commands/failover.ts";
 import { Abort, ENTRY_US, KeyState } from "./commands/key-state.ts";
 import { KEY_COMMANDS } from "./commands/table.ts";
 import { type Note, type Program, decodeProgram, encodeAbort, encodeAnswer } from "./program.ts";
@@ -29,24 +27,12 @@ export class RedisPrograms implements Programs {
     this.#limits = limits;
   }
 
-  run(
-    program: Bytes,
-    name: Bytes,
-    before: LiveValue | null,
-    nowMs: number,
-    isFailover = false,
-  ): ProgramResult {
-    return this.apply(decodeProgram(program), name, before, nowMs, isFailover ? new FailoverCheck() : null);
+  run(program: Bytes, name: Bytes, before: LiveValue | null, nowMs: number): ProgramResult {
+    return this.apply(decodeProgram(program), name, before, nowMs);
   }
 
   /** Like `run`, for a read-only program, which runs on the member that created it. */
-  apply(
-    program: Program,
-    name: Bytes,
-    before: LiveValue | null,
-    nowMs: number,
-    check: FailoverCheck | null = null,
-  ): ProgramResult {
+  apply(program: Program, name: Bytes, before: LiveValue | null, nowMs: number): ProgramResult {
     const { protocol, caller, abortsOnError, commands } = program;
     const key = new KeyState(before, nowMs, this.#limits);
     const most = programBytesMax(this.#limits);
@@ -58,10 +44,9 @@ export class RedisPrograms implements Programs {
         const word = argument(args, 0);
         const command = KEY_COMMANDS.find(word);
         let reply: Reply;
-        if (command !== null) check?.add(command, args, false);
         if (command !== null) reply = applyCommand(command, key, args);
         else if (caller !== null && (isWord(word, "eval") || isWord(word, "eval_ro")))
-          reply = this.scripts.run(key, name, args, { ...caller, notes, check });
+          reply = this.scripts.run(key, name, args, { ...caller, notes });
         else
           throw new Abort(
             "UNSUPPORTED the member that coordinates writes to this key does not support the command; upgrade that member",
@@ -75,7 +60,6 @@ export class RedisPrograms implements Programs {
         );
       });
       const applied = key.result(encodeAnswer(replies, notes));
-      if (check?.allowsResult(applied) === false) throw new Abort(`QUORUM ${NO_FAILOVER}`);
       if (applied.after === "same") return applied;
       const percent = this.#percentFull(applied.after);
       if (Math.max(percent, this.#percentFull(before)) < LARGE_PERCENT) return applied;

@@ -6,7 +6,6 @@ import { argument, latin1 } from "../protocol/arguments.ts";
 import { isWord } from "../protocol/command-table.ts";
 import { decimalOf } from "../protocol/decimal.ts";
 import { OK, type Reply } from "../protocol/reply.ts";
-import type { FailoverCheck } from "./commands/failover.ts";
 import { type KeyCommand, callsOf, fitsArity, wrongArity } from "./commands/key-command.ts";
 import { Abort, CommandError, type KeyState } from "./commands/key-state.ts";
 import { KEY_COMMANDS } from "./commands/table.ts";
@@ -48,10 +47,9 @@ export function applyCommand(command: KeyCommand, key: KeyState, args: readonly 
   }
 }
 
-/** The user for whom a script runs, and what observes its calls. `check` is null except in a failover. */
+/** The user for whom a script runs, and the notes that its calls leave. */
 interface ScriptCaller extends ProgramCaller {
   readonly notes: Set<Note>;
-  readonly check: FailoverCheck | null;
 }
 
 export class ScriptRunner {
@@ -118,7 +116,7 @@ function call(
   key: KeyState,
   name: Bytes | null,
   args: readonly Bytes[],
-  { denied, mayWrite, notes, check }: ScriptCaller & { readonly mayWrite: boolean },
+  { denied, mayWrite, notes }: ScriptCaller & { readonly mayWrite: boolean },
 ): Reply {
   const [word] = args;
   if (word === undefined)
@@ -152,7 +150,6 @@ function call(
     throw new Abort(
       `TOOLARGE value is ${large.length} bytes, the limit is ${most} (maxValueBytes); nothing was written`,
     );
-  check?.add(command, args, true);
   return applyCommand(command, key, args);
 }
 

@@ -9,7 +9,7 @@ export interface CartWrite {
   readonly seen: readonly string[];
   readonly w: number;
   readonly beganUs: number;
-  servedBy: string;
+  readonly region: string;
   dot: Dot | null;
   /** Whether the write was acknowledged, and has not been lost with all the disks that had it. */
   isCertain: boolean;

@@ -51,8 +51,6 @@ export interface MergeCommand {
   readonly ttlMs: number;
   /** The write quorum. A majority by default. */
   readonly w?: number;
-  /** Set for `local_quorum`, with which no other region may serve the command. */
-  readonly isLocal?: boolean;
 }
 
 /**
@@ -75,8 +73,6 @@ export const ABSENT: Content = { type: null, fields: new Map(), expiryMs: Infini
 export interface Execution {
   /** The time by the clock of the region. */
   readonly nowMs: number;
-  /** The region of the proposer. Absent for a read. */
-  readonly region?: string;
   readonly before: Content;
   readonly after: Content;
   readonly edit: "put" | "add" | "remove" | null;
@@ -98,11 +94,6 @@ export interface MergeOperation extends MergeCommand, RegionPeriod {
   readonly key: string;
   /** The position among the operations on its key. */
   readonly index: number;
-  /**
-   * The region that has served the operation. Until it is acknowledged, that of its client, which `region`
-   * always names.
-   */
-  servedBy: string;
   /**
    * The executions that may have taken effect: one after an acknowledgment, none after a refusal, and all if
    * the outcome is unknown.
@@ -130,8 +121,8 @@ export class MergeHistory {
     if (!earlier.isCertain || earlier.endedUs > later.beganUs) return false;
     if (this.convergedUs.some((us) => earlier.endedUs <= us && us <= later.beganUs)) return true;
     const isBetween = ({ region, beganUs, endedUs }: RegionPeriod): boolean =>
-      region === later.servedBy && earlier.beganUs <= endedUs && beganUs <= later.endedUs;
-    return later.servedBy === earlier.servedBy && !this.losses.some(isBetween);
+      region === later.region && earlier.beganUs <= endedUs && beganUs <= later.endedUs;
+    return later.region === earlier.region && !this.losses.some(isBetween);
   }
 
   /** Whether any message can have carried `earlier` to `later`. */

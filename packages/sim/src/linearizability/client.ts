@@ -7,7 +7,7 @@ import { codeOf, SLACK_MS } from "../processes/process-call.ts";
 import type { RealClock } from "../processes/real-clock.ts";
 import { ErrorReply, NotSent, type Wire } from "../processes/wire.ts";
 import { between, oneIn } from "../environment/draws.ts";
-import { drawCommand, drawRead, isReply, needsMajority, READ_ALL, replyText } from "./commands.ts";
+import { drawCommand, drawRead, isReply, READ_ALL, replyText } from "./commands.ts";
 import type { Command, RecordedRequest } from "./history.ts";
 import type { Key } from "./keys.ts";
 
@@ -28,8 +28,6 @@ const HANG_UP_ONE_IN = 300;
 export interface ClientDeps {
   readonly wire: Wire;
   readonly clock: RealClock;
-  /** Whether another region may serve a request, as under `merge`. */
-  readonly hasFailover: boolean;
   /** Receives how each request ended, such as `ok` or `unknown TIMEOUT`. */
   readonly onEnded: (ending: string) => void;
 }
@@ -84,12 +82,11 @@ export class RedisTestClient {
   }
 
   async #request(key: Key, plan: PlannedRequest): Promise<boolean> {
-    const { clock, hasFailover, onEnded } = this.#deps;
+    const { clock, onEnded } = this.#deps;
     const { form, commands } = plan;
     const request = { ...plan, client: this.#id, callUs: clock.nowUs };
-    const setup = hasFailover ? [quorumsOf(plan)] : [];
     key.open++;
-    const reply = await this.#exchange(plan.member, [...setup, ...wordsOf(key.key, plan)]);
+    const reply = await this.#exchange(plan.member, wordsOf(key.key, plan));
     if (reply instanceof Error && !isReply(reply)) {
       const code = reply instanceof ErrorReply ? codeOf(reply.message.split(" ", 1)[0] ?? "") : null;
       const isDefinite = reply instanceof NotSent || (code !== null && OUTCOMES[code].definite);
@@ -132,16 +129,6 @@ export class RedisTestClient {
       });
     });
   }
-}
-
-/**
- * A request that fails over is not linearizable, so it uses `local_quorum`. All others use the default
- * quorums, and must stay in their region by themselves. This precedes every request, because a connection can
- * be replaced at any time.
- */
-function quorumsOf({ form, commands, watch }: PlannedRequest): Command {
-  const staysInRegion = form === "watch" || watch !== 0 || commands.some(needsMajority);
-  return staysInRegion ? ["KV.DEFAULTS", "RESET"] : ["KV.DEFAULTS", "R", "local_quorum", "W", "local_quorum"];
 }
 
 function wordsOf(key: string, { form, commands }: PlannedRequest): Command[] {

@@ -62,12 +62,6 @@ export function drawRead(random: Prng, mix: Mix): Command {
   return [pick(random, [mix === "hash" ? "HGETALL" : mix === "set" ? "SMEMBERS" : "GET", "TTL"])];
 }
 
-/** Whether a command never fails over under `merge`. */
-export function needsMajority([name, , option]: Command): boolean {
-  if (name === "SET") return option === "NX" || option === "XX";
-  return ["APPEND", "GETSET", "GETDEL", "SPOP"].includes(name);
-}
-
 /**
  * Whether an error is a command's normal reply to the key's type or value, rather than a failure of the
  * request.

@@ -28,7 +28,7 @@ Exits with 1 if a history is not linearizable, a check is inconclusive, or a mem
   --minutes  how long the clients run
   --seed     determines the faults, but not the timing of the processes
   --policy   the namespace's conflict policy: ${CONFLICT_POLICIES.join(", ")}
-  --regions  1 to 3, of three members each. With --policy merge, the clients of each key use local_quorum in one region.
+  --regions  1 to 3, of three members each. With --policy merge, the clients of each key stay in one region.
              With --policy strong, a majority of three regions decides, and each key has clients in all of them
   --outages  instead of random faults for --minutes, isolates and then destroys each region in turn, while the others
              take locks and change members, namespaces and users; needs --policy strong --regions 3

@@ -148,7 +148,7 @@ async function replaceDisk(
 }
 
 async function runClients(
-  { seed, durationMs, policy, regions, hasOutages, signal }: RecordOptions,
+  { seed, durationMs, hasOutages, signal }: RecordOptions,
   clock: RealClock,
   { groups, portOf, disturb }: Target,
 ): Promise<Pick<Recording, "histories" | "endings">> {
@@ -156,8 +156,7 @@ async function runClients(
   const size = groups[0]?.length ?? 0;
   const keys = new KeyPool();
   const endings: string[] = [];
-  const hasFailover = policy === "merge" && regions > 1;
-  const deps = { wire, clock, hasFailover, onEnded: (ending: string) => void endings.push(ending) };
+  const deps = { wire, clock, onEnded: (ending: string) => void endings.push(ending) };
   const clients = Array.from({ length: CLIENTS }, (_, id) => {
     const random = new Prng(seed).fork(`client-${id}`);
     wire.open(id);

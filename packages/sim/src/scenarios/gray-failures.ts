@@ -155,8 +155,6 @@ export interface GraySetup {
    * `lww`.
    */
   readonly member: MemberId;
-  /** Members that are switched off in addition. */
-  readonly dead?: readonly MemberId[];
 }
 
 /** The clusters and failing parts with which the tests try every gray failure. */
@@ -208,10 +206,9 @@ class GrayRun {
   readonly load: MixedLoad;
   readonly #sick: readonly MemberId[];
   readonly #healthy: readonly MemberId[];
-  readonly #dead: readonly MemberId[];
   #beganUs = 0;
 
-  constructor(code: CoreCode, { seed, regions, membersPerRegion, part, member, dead = [] }: GraySetup) {
+  constructor(code: CoreCode, { seed, regions, membersPerRegion, part, member }: GraySetup) {
     const namespaces = POLICIES.slice(1).map((policy) => ({ name: policy, policy, n: 3 }));
     const network = { ...CALM_NETWORK, farUs: 20_000 };
     const change = {
@@ -230,8 +227,7 @@ class GrayRun {
     this.#sick = { member: [member], zone: region.filter((id) => zoneOf(id) === zoneOf(member)), region }[
       part
     ];
-    this.#healthy = sim.ids.filter((id) => !this.#sick.includes(id) && !dead.includes(id));
-    this.#dead = dead;
+    this.#healthy = sim.ids.filter((id) => !this.#sick.includes(id));
     this.sim = sim;
     this.load = new MixedLoad(sim, seed);
     script.form();
@@ -259,7 +255,6 @@ class GrayRun {
     load.writeAll(this.#sick);
     sim.pass(REPLICATION_MS);
     this.#beganUs = sim.scheduler.nowUs;
-    for (const id of this.#dead) sim.member(id).powerCut();
     for (const [member, snapshot] of snapshots) fault(member, { sim, healthy: this.#healthy, snapshot });
     load.run(forMs);
   }
@@ -415,12 +410,10 @@ export function unsteadyAccordingTo(sim: SimCluster, observers: readonly MemberI
 export function runRecurringFailure(code: CoreCode, setup: GraySetup, failure: RecurringFailure): string[] {
   const run = new GrayRun(code, setup);
   const { sim } = run;
-  const { part, regions, dead = [] } = setup;
+  const { part, regions } = setup;
   run.runWith(RECURRING_FAILURES[failure], RECURRING_MS);
   const isExcused = (request: LoadRequest, isAtSick: boolean): boolean => {
     const policy = POLICIES[request.namespace - 1];
-    // In a region without a majority, only the requests that fail over can succeed.
-    if (dead.length > 0) return policy !== "merge" || request.command === "SET NX" || needsOneRegion(request);
     // The clients of a sick region have nowhere to go, and without a third region, `strong` has no majority
     // that spares it.
     return (
@@ -429,7 +422,7 @@ export function runRecurringFailure(code: CoreCode, setup: GraySetup, failure: R
   };
   const problems = [...run.misreported(), ...run.runningCost(isExcused, part !== "region")];
   sim.healAll();
-  problems.push(...run.lostWrites(part === "region" || dead.length > 0));
+  problems.push(...run.lostWrites(part === "region"));
   const isWelcoming = (id: MemberId): boolean => sim.member(id).process?.api?.routing.turnsAway(1) === false;
   for (let ms = 0; unsteadyAccordingTo(sim, sim.ids).length > 0 || !sim.ids.every(isWelcoming); ms += 5_000) {
     if (ms >= FORGOTTEN_MS) return [...problems, "a member is still avoided long after its fault has ended"];

@@ -36,7 +36,6 @@ export class MergeCarts {
       r: QUORUM,
       metadataOnly: false,
       repair: "none",
-      mayFailOver: true,
       timeoutMs: TIMEOUT_MS,
     } as const;
     this.#apiOf(member)?.get(
@@ -61,10 +60,10 @@ export class MergeCarts {
     then?: (view: CartView) => void,
     w: number = QUORUM,
   ): void {
-    const { sim, history } = this.#steps;
+    const { sim } = this.#steps;
     const { key, context, values: seen } = view;
     const value = kind === "put" ? String(this.writes.length) : null;
-    const servedBy = this.#steps.regionOf(member);
+    const region = this.#steps.regionOf(member);
     const beganUs = sim.scheduler.nowUs;
     const write: CartWrite = {
       key,
@@ -72,7 +71,7 @@ export class MergeCarts {
       seen,
       w,
       beganUs,
-      servedBy,
+      region,
       dot: null,
       isCertain: false,
       isRefused: false,
@@ -85,11 +84,7 @@ export class MergeCarts {
         write.isRefused = code !== "OK" && isKnown(code, text);
         if (receipt === null) return;
         write.dot = receipt.dot;
-        write.servedBy = receipt.servedBy ?? servedBy;
-        // An answer can still be on its way when the region that has sent it is destroyed.
-        write.isCertain = !history.losses.some(
-          (loss) => loss.region === write.servedBy && loss.beganUs >= beganUs,
-        );
+        write.isCertain = true;
         then?.({ key, context: receipt.token, values: value === null ? [] : [value] });
       },
     );
@@ -138,7 +133,6 @@ export class MergeCarts {
       expiryMs: 0,
       fallbacks: "deny",
       durability: "fsync",
-      mayFailOver: true,
       wantReceipt: true,
     } as const;
     this.#apiOf(member)?.put(

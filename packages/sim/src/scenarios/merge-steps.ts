@@ -70,17 +70,10 @@ export class MergeSteps {
   /** The regions in which requests may fail. A partition between regions does not excuse a failure. */
   readonly impaired = new Set<string>();
   /**
-   * Requests that begin after this time must not fail even in an impaired region, if another region may serve
-   * them.
-   */
-  availableSinceUs = Infinity;
-  /**
    * The rare cases reached by the time the regions last converged, so that tests can check that the scenario
    * still covers them.
    */
-  readonly reached = new Set<
-    "purge" | "freeing" | "ledger" | "new actor" | "lost write" | "failover" | "siblings"
-  >();
+  readonly reached = new Set<"purge" | "freeing" | "ledger" | "new actor" | "lost write" | "siblings">();
   /** The rows of conflict ledgers that are in the history already. */
   readonly #ledgerRows = new Set<Bytes>();
   readonly #problems: string[] = [];
@@ -97,12 +90,7 @@ export class MergeSteps {
       network,
       ...change,
     } as const;
-    this.restores = new RestoreSteps(
-      code,
-      members,
-      options,
-      mergePrograms(this.history, () => this.regionOf(this.sim.current)),
-    );
+    this.restores = new RestoreSteps(code, members, options, mergePrograms(this.history));
     this.sim = this.restores.sim;
   }
 
@@ -123,7 +111,6 @@ export class MergeSteps {
       key,
       index: operations.length,
       region: this.regionOf(member),
-      servedBy: this.regionOf(member),
       beganUs: sim.scheduler.nowUs,
       endedUs: Infinity,
       executions: [],
@@ -189,7 +176,7 @@ export class MergeSteps {
     for (const operation of [...this.operations, ...this.carts.writes]) {
       const { key, dot, beganUs } = operation;
       if (operation.w === EACH_QUORUM) continue;
-      if (operation.servedBy !== region || dot === null || beganUs < (history.convergedUs.at(-1) ?? 0))
+      if (operation.region !== region || dot === null || beganUs < (history.convergedUs.at(-1) ?? 0))
         continue;
       operation.isCertain &&=
         left
@@ -275,14 +262,12 @@ export class MergeSteps {
         r: QUORUM,
         metadataOnly: false,
         repair: "none",
-        mayFailOver: operation.isLocal !== true,
         timeoutMs: TIMEOUT_MS,
       },
       {
         onGet: (_tag, result) => {
           if (result.code === "OK")
             operation.executions = [execute(operation, contentOf(heldOf(result.newestLive())), result.nowMs)];
-          operation.servedBy = result.servedBy ?? operation.region;
           this.#end(operation, result.code, result.text);
         },
       },
@@ -299,8 +284,6 @@ export class MergeSteps {
       value: keyBytes(String(index)),
       want: "nothing",
       w,
-      mayFailOver: operation.isLocal !== true,
-      needsOwnRegion: name === "SETNX",
       wantReceipt: true,
       timeoutMs: TIMEOUT_MS,
     } as const;
@@ -308,10 +291,11 @@ export class MergeSteps {
       const chosen = code === "OK" && bytes !== null ? Number(keyText(bytes)) : -1;
       if (isKnown(code, text)) operation.executions = operation.executions.filter((_, i) => i === chosen);
       operation.dot = receipt?.dot ?? null;
-      if (code === "OK") operation.servedBy = operation.executions[0]?.region ?? operation.region;
       if (receipt !== null) this.#problems.push(...checkReceipt(receipt));
-      if (receipt !== null && (receipt.servedBy ?? operation.region) !== operation.servedBy)
-        this.#problems.push(`receipt: in ${key}, that of ${operationText(operation)} names the wrong region`);
+      if (receipt?.servedBy !== undefined)
+        this.#problems.push(
+          `not local: in ${key}, ${operationText(operation)} is served by ${receipt.servedBy}`,
+        );
       this.#end(operation, code, text);
       if (code !== "OK" || siblings === "" || this.impaired.has(operation.region)) return;
       const onDue = (): void => {
@@ -324,20 +308,10 @@ export class MergeSteps {
   }
 
   #end(operation: MergeOperation, code: OutcomeCode, text: string): void {
-    const { key, region, servedBy, beganUs, w = QUORUM, isLocal = false } = operation;
-    // An answer can still be on its way when the region that has sent it is destroyed.
-    const isLost =
-      servedBy !== region &&
-      this.history.losses.some((loss) => loss.region === servedBy && loss.beganUs >= beganUs);
-    operation.isCertain = code === "OK" && !isLost;
+    operation.isCertain = code === "OK";
     if (isKnown(code, text)) operation.endedUs = this.sim.scheduler.nowUs;
-    const mayLeave = !isLocal && operation.name !== "SETNX";
-    const mayFailOver = mayLeave && (w === QUORUM || operation.name === "GET");
-    if (servedBy !== region) this.reached.add("failover");
-    if (servedBy !== region && !mayFailOver)
-      this.#problems.push(`not local: in ${key}, ${operationText(operation)} is served by ${servedBy}`);
-    const isCovered = mayLeave && w === QUORUM && beganUs >= this.availableSinceUs;
-    const mayFail = w === EACH_QUORUM ? this.impaired.size > 0 : this.impaired.has(region) && !isCovered;
+    const mayFail =
+      operation.w === EACH_QUORUM ? this.impaired.size > 0 : this.impaired.has(operation.region);
     if (code === "CONFLICT" || (code !== "OK" && !mayFail))
       this.#problems.push(
         `refused: in ${operation.key}, ${operationText(operation)} ends in ${code} ${text}`,

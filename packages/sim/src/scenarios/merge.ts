@@ -3,7 +3,7 @@
  * sessions, rate limiters and carts. In each round, regions are isolated, and the members of one region
  * crash, get wrong clocks and move partitions. Then that region suffers one of the `EVENTS`, while the
  * clients continue. Requests in the other regions must not fail, and after each round all must converge.
- * Before the rounds comes an outage of two members, in which the other regions serve their keys.
+ * Before the rounds comes an outage of two members, in which their region loses its majority.
  */
 import { ALL, EACH_QUORUM, type MemberId, Prng, QUORUM, regionNames } from "@kvorum/core";
 import type { MergeCommandName } from "../history/merge-history.ts";
@@ -31,7 +31,6 @@ const KEYS_PER_MIX = 2;
 /** The clients that write with a context, by their key. */
 const CART_CLIENTS = ["basket-0", "basket-0", "basket-0", "basket-1"];
 const FAULTS_PER_ROUND = 10;
-const DETECTION_MS = MERGE_LIMITS.suspectAfterMs + 2 * MERGE_LIMITS.pingEveryMs;
 
 /**
  * The cluster shapes, as members and replicas in each region. Partitions can move if there are more members
@@ -106,9 +105,7 @@ export class MergeScenario {
     const expires = name === "LIMIT" || (mix.includes("EXPIRE") && random.below(4) > 0);
     const ttlMs = expires ? between(random, 200, pickFrom(random, [3_000, 15_000])) : 0;
     const w = random.below(5) === 0 ? pickFrom(random, [ALL, EACH_QUORUM]) : QUORUM;
-    const isLocal = random.below(8) === 0;
-    if (this.#open.length > 0)
-      this.merges.send(pickFrom(random, this.#open), key, { name, field, ttlMs, w, isLocal });
+    if (this.#open.length > 0) this.merges.send(pickFrom(random, this.#open), key, { name, field, ttlMs, w });
     const { recordAgeMsMax } = MERGE_LIMITS;
     const pauseMs =
       random.below(10) === 0
@@ -144,9 +141,7 @@ export class MergeScenario {
     this.#sim.scheduler.after(1_000 * pauseMs, { onDue: () => this.#runCartClient(key, client) }, 0);
   }
 
-  /**
-   * Two members of one region fail. Once that is detected, no request may fail that another region can serve.
-   */
+  /** Two members of one region fail, while the clients of the others continue. */
   #outage(): void {
     const merges = this.merges;
     const sim = this.#sim;
@@ -170,10 +165,7 @@ export class MergeScenario {
       else sim.member(id)[how]();
     }
     merges.restarts += down.length;
-    sim.pass(DETECTION_MS);
-    merges.availableSinceUs = sim.scheduler.nowUs;
-    sim.pass(between(random, 4_000, 7_000));
-    merges.availableSinceUs = Infinity;
+    sim.pass(between(random, 6_500, 9_500));
     for (const id of down) sim.member(id).resume();
     for (const id of down) sim.member(id).isAtReserve = false;
     this.#endFaults();

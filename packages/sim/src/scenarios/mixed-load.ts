@@ -185,7 +185,6 @@ export class MixedLoad {
       durability: "fsync",
       timeoutMs,
       wantReceipt: false,
-      mayFailOver: true,
       ...spec,
     };
     const crashes = this.#crashes;
@@ -224,11 +223,7 @@ export class MixedLoad {
   ): void {
     const serial = command === "serial GET" || undefined;
     const read = { namespace, key: keyBytes(key), r: QUORUM, metadataOnly: false, serial, timeoutMs };
-    this.#api(member)?.get(
-      { ...read, repair: "after", mayFailOver: true },
-      { onGet: (_tag, result) => onRead(result) },
-      0,
-    );
+    this.#api(member)?.get({ ...read, repair: "after" }, { onGet: (_tag, result) => onRead(result) }, 0);
   }
 
   #increment(target: Target, key: string, depth: number): void {
@@ -248,7 +243,6 @@ export class MixedLoad {
       namespace,
       key: keyBytes(key),
       timeoutMs,
-      mayFailOver: true,
       ...spec,
     } as const;
     this.#api(member)?.conditional(sent, { onConditional: (_tag, result) => this.#end(request, result) }, 0);
@@ -258,7 +252,7 @@ export class MixedLoad {
   #scan(request: LoadRequest, cursor: number, found: string[]): void {
     const { member, namespace } = request;
     this.#api(member)?.scan(
-      { namespace, cursor, slotEnd: SLOTS, count: 100, timeoutMs, mayFailOver: true },
+      { namespace, cursor, slotEnd: SLOTS, count: 100, timeoutMs },
       {
         onScanned: (_tag, result) => {
           found.push(...result.keys.map((key) => keyText(key)));

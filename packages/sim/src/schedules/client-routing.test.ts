@@ -9,11 +9,14 @@ import { CALM_NETWORK, Script } from "../scenarios/script.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
 const FILE = "member/client-routing.ts";
-const [SIBLINGS, MERGE] = [1, 2];
+const [SIBLINGS, MERGE, STRONG] = [1, 2, 3];
 const NOTICED_MS = 3_500;
 
 function start(code: CoreCode, members: number, regions = 1): Script {
-  const namespaces = [{ name: "merge", policy: "merge", n: 3 }] as const;
+  const namespaces = [
+    { name: "merge", policy: "merge", n: 3 },
+    { name: "strong", policy: "strong", n: 3 },
+  ] as const;
   const change = { regions, replicas: 3, partitions: 16, namespaces, network: CALM_NETWORK };
   const script = new Script({ members, code, change });
   script.form();
@@ -78,10 +81,12 @@ function twoRegions(code: CoreCode): string[] {
   sim.isolate([1, 2, 3]);
   const problems = check(sim, "a region is cut off", { 1: [1, 2, 3], 4: [4, 5, 6] }, MERGE);
   sim.healAll();
-  for (const id of [2, 3]) sim.member(id).kill();
-  problems.push(...check(sim, "the last member of a region", { 1: [1] }, MERGE));
-  sim.isolate([1]);
-  return [...problems, ...check(sim, "that member is cut off", { 1: [2, 3] }, MERGE)];
+  // Only under `strong` does the first region serve the clients of the second.
+  for (const id of [5, 6]) sim.member(id).kill();
+  problems.push(...check(sim, "the last member of a region", { 4: [4] }, STRONG));
+  problems.push(...check(sim, "that member under merge", { 4: [5, 6] }, MERGE));
+  sim.isolate([4]);
+  return [...problems, ...check(sim, "that member is cut off", { 4: [5, 6] }, STRONG)];
 }
 
 const KEEPS_CLIENTS = {
@@ -132,7 +137,9 @@ testPlanted([
   },
   {
     bug: "the last member of a region turns away clients that other regions can serve",
-    patches: [{ file: FILE, find: "isLocal || POLICIES[info.policy].hasPlainWrites", replace: "true" }],
+    patches: [
+      { file: FILE, find: 'isLocal || POLICIES[info.policy].decidedBy !== "majority"', replace: "true" },
+    ],
     run: twoRegions,
     problem: /^the last member of a region/,
   },

@@ -17,7 +17,6 @@ test.each(SEEDS)("scenario %i violates no merge rule", (seed) => {
 if (IS_NIGHTLY)
   test("the scenarios above covered the rare cases", () => {
     expect([...reached].toSorted()).toEqual([
-      "failover",
       "freeing",
       "ledger",
       "lost write",

@@ -125,7 +125,6 @@ class Run {
     this.#repeat(["FreeExpired reply"], () => this.#expireDuringOutage());
     this.#repeat(["Purge reply"], () => this.#purge());
     this.#repeat(["PauseWrites reply"], () => this.#changePolicy());
-    this.#repeat(["KeepAfterFailover"], () => this.#failOver());
     this.#repeat(["MeasurePartitions reply", "AskForSpace reply"], () => this.#forecastSpace());
     if (this.problems.size > 0) return;
     this.#removeMember();
@@ -338,20 +337,6 @@ class Run {
     const namespace = this.#sim.latestTopology.namespaces.at(-1)?.id ?? 0;
     this.#api(1)?.changeMembers({ kind: "policy", namespace, policy: "merge" }, 1_000, ignore);
     this.#sim.pass(500);
-  }
-
-  /** A write under `merge` fails over to the first region, because the second one has lost its majority. */
-  #failOver(): void {
-    const sim = this.#sim;
-    const spec = { name: `shared-${this.#keys++}`, policy: "merge", n: 3, timeoutMs: 1_000 };
-    this.#api(1)?.createNamespace(spec, { onNamespaceCreated: ignore }, 0);
-    sim.pass(500);
-    const namespace = sim.latestTopology.namespaces.at(-1)?.id ?? 0;
-    for (const id of [7, 8]) sim.member(id).kill();
-    sim.pass(3_000);
-    attempt(this.#script, 6, "failed-over", "value", { namespace, mayFailOver: true });
-    sim.pass(1_000);
-    sim.healAll();
   }
 
   #removeMember(): void {

@@ -26,8 +26,6 @@ const COSTS = /requests failed or were slow/;
 
 const MEMBER = GRAY_SETUPS["a member"];
 const FIRST_REGION = GRAY_SETUPS["the deciding region of three"];
-const HALF_OF_THE_SURVIVORS: GraySetup = { ...MEMBER, regions: 2, member: 2, dead: [3] };
-const FAILOVER_REGION: GraySetup = { ...FIRST_REGION, member: 4, dead: [2, 3] };
 
 function recurring(setup: GraySetup, failure: RecurringFailure): (code: CoreCode) => string[] {
   return (code) => runRecurringFailure(code, setup, failure);
@@ -197,20 +195,6 @@ testPlanted([
       patch(ROUTING, "if (!this.#hasUnsteadyLinks) return members;", "return members;"),
     ],
     run: recurring(FIRST_REGION, "a third of the packets are lost"),
-    problem: COSTS,
-    isNightly: true,
-  },
-  {
-    bug: "requests return to a majority that comes and goes",
-    patches: [patch("coordinator/operation/failover.ts", "unsteady.length === 0 ||", "true ||")],
-    run: recurring(HALF_OF_THE_SURVIVORS, "a third of the packets are lost"),
-    problem: COSTS,
-    isNightly: true,
-  },
-  {
-    bug: "requests fail over to a region that comes and goes",
-    patches: [patch("coordinator/operation/failover.ts", "unsteady.length === 0 ||", "true ||")],
-    run: recurring(FAILOVER_REGION, FLAPS),
     problem: COSTS,
     isNightly: true,
   },

@@ -34,13 +34,12 @@ const EDITS: Partial<Record<MergeCommandName, readonly [ValueType, Execution["ed
   SREM: ["set", "remove"],
 };
 
-/** `currentRegion` names the region of the member whose code is running. */
-export function mergePrograms(history: MergeHistory, currentRegion: () => string): Programs {
+export function mergePrograms(history: MergeHistory): Programs {
   return {
     run(program, key, held, nowMs): ProgramResult {
       const operation = history.byKey.get(keyText(key))?.[Number(keyText(program))];
       assert(operation !== undefined, "a program must refer to an operation in the history");
-      const execution = { ...execute(operation, contentOf(held), nowMs), region: currentRegion() };
+      const execution = execute(operation, contentOf(held), nowMs);
       const reply = keyBytes(String(operation.executions.length));
       // A late copy of a request that has ended must have no effect, so it must not explain anything either.
       if (operation.endedUs === Infinity) operation.executions = [...operation.executions, execution];

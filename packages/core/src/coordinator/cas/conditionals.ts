@@ -7,7 +7,6 @@ import { isClusterState } from "../../replication/replica/admission.ts";
 import { regionOf } from "../../algorithms/ring/regions.ts";
 import { isRecord, latestClock } from "../../algorithms/version/record.ts";
 import type { ConditionalEnvelope, ForwardedConditional } from "../../wire/conditional.ts";
-import { encodeKeepAfterFailover } from "../../wire/data-messages.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
 import { isQuorumOutOfSpace } from "../operation/disk-space.ts";
 import { NO_REPLICAS, type Refusal, type RequestChecks } from "../operation/request-checks.ts";
@@ -22,7 +21,6 @@ import {
   failedOutcome,
   isFromClient,
 } from "./conditional-job.ts";
-import { isServedHere } from "./conditional-route.ts";
 import { takeoverText, unreachableText } from "./deciding-regions.ts";
 import { FastSerialRead } from "./fast-serial-read.ts";
 import type { PendingConditionals } from "./pipeline-order.ts";
@@ -41,6 +39,12 @@ const READ: ConditionalEnvelope = {
   isFailover: false,
   carried: EMPTY_BYTES,
   wantsRecord: false,
+};
+
+/** The answer to a member of 1.0.0-rc.3 that asks this region to serve a `merge` key in place of its own. */
+const NO_FAILOVER: Refusal = {
+  code: "QUORUM",
+  text: "the key has no majority in the client's region; nothing was written",
 };
 
 const QUEUE_FULL: Refusal = {
@@ -88,7 +92,7 @@ export class Conditionals implements ConditionalDispatchHost {
     else if (request.change !== "join") hotRequests.onWrite(storageKey);
     const deadlineMs = timers.nowMs() + request.timeoutMs;
     const asked = { request, storageKey, requester: self, envelope: READ, deadlineMs, handler };
-    if (request.change !== "none" || !isServedHere(this.#deps, request, storageKey)) this.#send(asked);
+    if (request.change !== "none") this.#send(asked);
     else this.#readOr(asked, () => this.#send(asked));
   }
 
@@ -105,10 +109,13 @@ export class Conditionals implements ConditionalDispatchHost {
   ): void {
     const { self, clock, timers, placement, topology } = this.#deps;
     const handler = new RemoteConditionalHandler(this.#deps, peer, id);
+    if (given.isFailover) {
+      this.#refuse(handler, NO_FAILOVER);
+      return;
+    }
     // Under `merge`, a request that reached two regions would take effect twice, because each records its own
     // outcomes. It can come from a joining region, whose members take the first region for their own.
     if (
-      !given.isFailover &&
       placement.traitsOf(borrowed.namespace).decidedBy === "each" &&
       regionOf(topology, peer) !== regionOf(topology, self)
     ) {
@@ -141,33 +148,11 @@ export class Conditionals implements ConditionalDispatchHost {
       requester: peer,
       envelope: { ...given, carried },
       deadlineMs,
-      handler:
-        given.isFailover && request.change !== "none" ? this.#keeping(peer, storageKey, handler) : handler,
+      handler,
     };
     this.#readOr(asked, () =>
       this.#isNearestRead(asked) ? this.#send(asked) : this.#reservations.submit(asked),
     );
-  }
-
-  /**
-   * Wraps the handler of a write that has failed over from the region of `peer`. After the write, each
-   * replica here queues the key for that region, so that the region gets the write even if this member fails.
-   */
-  #keeping(peer: MemberId, storageKey: Bytes, handler: ConditionalEndHandler): ConditionalEndHandler {
-    const { self, topology, placement, peers, failoverReports } = this.#deps;
-    const region = regionOf(topology, peer);
-    // The peer may have been removed, with its region, since it sent the request.
-    if (region < 0) return handler;
-    return {
-      onConditionalEnd(outcome, proposer) {
-        for (const replica of outcome.code === "OK" ? placement.replicasOfRecordKey(storageKey) : []) {
-          const writer = replica === self ? null : peers.replyWriter(replica, "foreground");
-          if (writer !== null) encodeKeepAfterFailover(writer, region, storageKey);
-          else if (replica === self) failoverReports.keep(region, storageKey);
-        }
-        handler.onConditionalEnd(outcome, proposer);
-      },
-    };
   }
 
   /**

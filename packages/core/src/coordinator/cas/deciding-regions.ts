@@ -2,7 +2,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
-import type { RegionId } from "../../model/topology.ts";
 import type { Peers } from "../../replication/replica/peers.ts";
 import { namesOfRegions, neededRegionsText } from "../../algorithms/ring/regions.ts";
 import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
@@ -11,17 +10,10 @@ import { fullDisksLast } from "../operation/disk-space.ts";
 
 /**
  * The members to ask, in order. Any acceptor can serve a read of an idle key, so a member that is not an
- * acceptor tries its own region first. `failover` is the region that serves a `merge` key in place of this
- * one, or null.
+ * acceptor tries its own region first.
  */
-export function proposersOf(
-  deps: CoordinatorDeps,
-  storageKey: Bytes,
-  isRead: boolean,
-  failover: RegionId | null,
-): readonly MemberId[] {
+export function proposersOf(deps: CoordinatorDeps, storageKey: Bytes, isRead: boolean): readonly MemberId[] {
   const { self, placement } = deps;
-  if (failover !== null) return fullDisksLast(deps, placement.electorateIn(failover, storageKey).members);
   const deciders = fullDisksLast(deps, placement.decidersOfRecordKey(storageKey));
   if (!isRead || placement.decisionOfRecordKey(storageKey).regions.length === 1 || deciders.includes(self))
     return deciders;

@@ -33,7 +33,6 @@ import { actorClockIn, writeJoin } from "./merge-write.ts";
 import type { BatchRules } from "./batch-rules.ts";
 import { type ConditionalEvaluation, evaluate } from "./evaluate.ts";
 import type { MemberId } from "../../model/member.ts";
-import type { Programs } from "../../ports/programs.ts";
 
 /** The results of a batch of jobs, valid if Paxos chooses `record` and `outcomes`. */
 export interface ProposalPlan {
@@ -100,18 +99,13 @@ export function planOf(
     // Store the join even if the write changes nothing. The reply is computed from the join, and a sibling
     // that arrives later must not contradict that reply.
     if (!job.isRead && needsJoin(record) && isDecodable(record)) {
-      const joined = writeJoin(record, atRequestTime(rules, job.requester, record, outcomes), outcomes);
+      const joined = writeJoin(record, rules, outcomes);
       if (joined === null) break;
       losers = losersOf(record, joined);
       record = joined.record;
     }
     const known = job.isRead ? null : knownResult(job, outcomes, rules);
-    const timed = atRequestTime(
-      job.envelope.isFailover ? forFailover(rules) : rules,
-      job.requester,
-      record,
-      outcomes,
-    );
+    const timed = atRequestTime(rules, job.requester, record, outcomes);
     const evaluation =
       known === REFUSAL_NOT_RECORDED
         ? reevaluate(record, job, outcomes, timed)
@@ -289,13 +283,6 @@ export function refuseAll(jobs: readonly ConditionalJob[], code: OutcomeCode, te
   }
 }
 
-/** Tells programs that they run in a failover, because a script's commands are known only as it runs. */
-function forFailover(rules: BatchRules): BatchRules {
-  const run: Programs["run"] = (program, key, before, nowMs) =>
-    rules.programs.run(program, key, before, nowMs, true);
-  return { ...rules, programs: { run } };
-}
-
 function losersOf(record: Bytes | null, joined: BuiltWrite): ProposalPlan["losers"] {
   return joined.overwritten.map((version) => ({
     version,
@@ -318,9 +305,10 @@ function atRequestTime(
   outcomes: Outcomes,
 ): BatchRules {
   const { nowMs, regionOffsetMs, policy, limits } = rules;
+  // Under `merge`, each region has its own locks, and its own proposers.
+  if (policy.decidedBy === "each") return rules;
   let requestMs = nowMs + regionOffsetMs(requester);
-  // Under `merge`, each region has its own locks.
-  for (const version of policy.decidedBy === "each" ? [] : versionsOf(record)) {
+  for (const version of versionsOf(record)) {
     const { kind, dot, expiryMs } = version;
     if (kind !== "value" || expiryMs === 0 || expiryMs > requestMs) continue;
     const { ttlUpdate } = ttlOriginOf(version);

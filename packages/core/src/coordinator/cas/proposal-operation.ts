@@ -128,10 +128,10 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     const { placement, disk, store } = this.deps;
     const { hasProposed } = this.#batch;
     this.#acceptors.renew();
-    const { shortage, namespace, failsFast } = this.#acceptors;
+    const { shortage, namespace } = this.#acceptors;
     if (!placement.decidesHere(namespace)) return this.#refuse("QUORUM", DECIDED_ELSEWHERE);
     if (disk.isStalled && !hasProposed) return this.#refuse(STALLED.code, STALLED.text);
-    if (shortage !== null && (!hasProposed || failsFast)) return this.#refuse("QUORUM", shortage);
+    if (shortage !== null && !hasProposed) return this.#refuse("QUORUM", shortage);
     this.#enter("opening");
     store.withEntry(this.#key, true, this, this.id);
   }
@@ -388,8 +388,8 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
 
   /** Fails requests immediately in an isolated region, instead of letting them wait for their deadlines. */
   override onPeerSilent(): void {
-    const { regions, failsFast, shortage } = this.#acceptors;
-    if ((regions.length > 1 || failsFast) && this.#batch.jobs.length > 0 && shortage !== null)
+    const { regions, shortage } = this.#acceptors;
+    if (regions.length > 1 && this.#batch.jobs.length > 0 && shortage !== null)
       this.#refuse("QUORUM", shortage);
   }
 

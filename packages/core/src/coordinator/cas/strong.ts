@@ -17,9 +17,8 @@ import {
 import type { GetRequest, GetResult, GetHandler, PutRequest } from "../request/request.ts";
 import type { Refusal } from "../operation/request-checks.ts";
 
-export function serialRead(request: GetRequest): ConditionalRequest {
-  const { namespace, key, mayFailOver, needsOwnRegion, timeoutMs } = request;
-  return { ...BLANK_CONDITIONAL, namespace, key, mayFailOver, needsOwnRegion, timeoutMs, want: "record" };
+export function serialRead({ namespace, key, timeoutMs }: GetRequest): ConditionalRequest {
+  return { ...BLANK_CONDITIONAL, namespace, key, timeoutMs, want: "record" };
 }
 
 /**
@@ -27,8 +26,7 @@ export function serialRead(request: GetRequest): ConditionalRequest {
  * `operand`. An `expire` that names a type, as GETEX does, returns the value.
  */
 export function conditionalPut(request: PutRequest): ConditionalRequest {
-  const { namespace, key, value, type, kind, context, expiryMs, w, mayFailOver, wantReceipt, timeoutMs } =
-    request;
+  const { namespace, key, value, type, kind, context, expiryMs, w, wantReceipt, timeoutMs } = request;
   if (kind === "expire") {
     const condition = expiryMs === 0 && type === undefined ? "has-expiry" : "present";
     return {
@@ -41,7 +39,6 @@ export function conditionalPut(request: PutRequest): ConditionalRequest {
       expiryMs,
       want: type === undefined ? "nothing" : "before",
       w,
-      mayFailOver,
       timeoutMs,
     };
   }
@@ -58,7 +55,6 @@ export function conditionalPut(request: PutRequest): ConditionalRequest {
     type,
     expiryMs,
     w,
-    mayFailOver,
     wantReceipt,
     timeoutMs,
   };

@@ -9,7 +9,6 @@ import type { MemberId } from "../../model/member.ts";
 import type { NamespaceId } from "../../model/namespace.ts";
 import type { Topology } from "../../model/topology.ts";
 import { ALL, EACH_QUORUM, QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
-import type { FailoverReports } from "./failover-reports.ts";
 import type { HotRequests } from "./hot-requests.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Storage } from "../../ports/storage.ts";
@@ -73,7 +72,6 @@ export interface CoordinatorDeps extends OperationDeps {
   readonly ledger: ConflictLedger;
   readonly hints: HintKeeper;
   readonly regions: RegionKeeper;
-  readonly failoverReports: FailoverReports;
   /** Writes that have been answered but still wait for their last replicas (`straggler-watch.ts`). */
   readonly watching: { count: number };
   /** Number of conditional writes and serial reads that are queued or being decided at this member. */
@@ -122,8 +120,6 @@ export interface Counters {
   sharedWrites: number;
   /** Acknowledged writes that reached W only with fallbacks, so that reads may miss them for a while. */
   fallbackWrites: number;
-  /** Requests for `merge` keys that were sent to another region, because this one had no majority. */
-  failovers: number;
   /** Reads that asked further replicas because one was slow. */
   hedgedReads: number;
   divergentReads: number;
@@ -147,7 +143,6 @@ export function newCounters(): Counters {
     sharedReads: 0,
     sharedWrites: 0,
     fallbackWrites: 0,
-    failovers: 0,
     hedgedReads: 0,
     divergentReads: 0,
     readRepairs: 0,

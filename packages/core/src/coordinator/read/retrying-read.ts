@@ -17,7 +17,6 @@ import { expiresWithin } from "../../algorithms/version/record.ts";
 import { slotOfRecordKey } from "../../storage/keyspace.ts";
 import type { KeyEntry } from "../../storage/records/key-entry.ts";
 import { type CoordinatorDeps, CoordinatorOperation, countFailure } from "../operation/coordination.ts";
-import { mayFailOver } from "../operation/failover.ts";
 import type { GetRequest } from "../request/request.ts";
 import { ReadQuorum, type ReplicaProgress } from "./read-quorum.ts";
 
@@ -156,13 +155,6 @@ export abstract class RetryingRead extends CoordinatorOperation {
     if (this.isDone || replica?.owesAnswer !== true) return;
     this.ask(replica, replica.isAskedForValues);
     this.settle();
-  }
-
-  /** Stops waiting for silent replicas if the read can continue in another region. */
-  override onPeerSilent(peer: MemberId): void {
-    const isAffected = this.quorum.find(peer) !== null && mayFailOver(this.deps, this.request);
-    if (isAffected && this.reachableReplicas().length < this.quorum.r)
-      this.finish("QUORUM", this.shortfall());
   }
 
   /** Replaces failed and busy replicas. Fails now, and not at the deadline, if R answers are out of reach. */

@@ -2,7 +2,7 @@
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { ForwardedConditional } from "../../wire/conditional.ts";
-import type { FailoverOption, GetResult, Receipt } from "./request.ts";
+import type { GetResult, Receipt } from "./request.ts";
 
 /**
  * Applies `change` if `condition` holds, and otherwise writes nothing. Linearizable per key among all
@@ -32,7 +32,7 @@ import type { FailoverOption, GetResult, Receipt } from "./request.ts";
  * Under the policy `siblings`, if the key has several live siblings, the request runs on the newest one, and
  * a new value replaces them all. Only the conditions `value` and `not-value` end in `CONFLICT`.
  */
-export interface ConditionalRequest extends ForwardedConditional, FailoverOption {
+export interface ConditionalRequest extends ForwardedConditional {
   readonly timeoutMs: number;
   /**
    * The write quorum, as in `PutRequest`. A majority decides in any case, and that is the default. With a

@@ -12,22 +12,7 @@ import type { Durability } from "../../ports/storage.ts";
 import type { Dot, Version } from "../../algorithms/version/dot.ts";
 import type { FallbackUse } from "../../wire/messages.ts";
 
-export interface FailoverOption {
-  /**
-   * Under `merge`, whether the request may involve other regions (design/regions.md#failover). If this region
-   * has no majority, another one then serves the request, unless its R or W exceeds a majority. After a
-   * failover, the request also sees the writes that other regions have served. Off by default, because
-   * backups, feeds and flushes must see every write of their own region.
-   */
-  readonly mayFailOver?: boolean | undefined;
-  /**
-   * Set for a conditional write or serial read that must not fail over, because a join could lose its effect,
-   * or because a later write depends on what it reads. A request with a condition never fails over.
-   */
-  readonly needsOwnRegion?: boolean | undefined;
-}
-
-export interface GetRequest extends FailoverOption {
+export interface GetRequest {
   readonly namespace: NamespaceId;
   readonly key: Bytes;
   /** Replicas that must answer: 1 .. n, `QUORUM` or `ALL`. */
@@ -77,7 +62,7 @@ export interface GetResult {
   token(): string;
 }
 
-export interface PutRequest extends FailoverOption {
+export interface PutRequest {
   /** `expire` changes only the expiry of the live values, and takes no context. */
   readonly kind: "put" | "delete" | "expire";
   readonly namespace: NamespaceId;
@@ -211,7 +196,7 @@ export interface CountHandler {
   onCounted(tag: number, code: OutcomeCode, keys: number): void;
 }
 
-export interface ScanRequest extends FailoverOption {
+export interface ScanRequest {
   readonly namespace: NamespaceId;
   /** Where to start: 0, a `slotCursor`, or the cursor of an earlier result. At most `SCAN_CURSOR_MAX`. */
   readonly cursor: number;

@@ -8,11 +8,10 @@
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../../base/outcome.ts";
 import { type Task, TaskError, attempt, inParallel, runTask, wait } from "../../base/task.ts";
-import { Delay } from "../../control/timers.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { NamespaceId } from "../../model/namespace.ts";
 import type { StorageHandler } from "../../ports/storage.ts";
-import { EACH_QUORUM, QUORUM } from "../../algorithms/quorum/needed.ts";
+import { EACH_QUORUM } from "../../algorithms/quorum/needed.ts";
 import { hasQuorum } from "../../algorithms/quorum/regions.ts";
 import { slotsOfPartition } from "../../algorithms/ring/placement.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
@@ -20,7 +19,6 @@ import { msOfHlc } from "../../algorithms/version/hlc.ts";
 import { bool, decode, encode, fields, list, u16, u64 } from "../../wire/codec.ts";
 import { metadataKey, recordKey } from "../../storage/keyspace.ts";
 import { type CoordinatorDeps, exceedsMajority } from "../operation/coordination.ts";
-import { awaitsReports, mayFailOver, routeOf } from "../operation/failover.ts";
 import { quorumRefusal } from "../operation/quorum-refusal.ts";
 import type {
   FlushEnded,
@@ -148,7 +146,6 @@ export class Flushes {
     const startedMs = this.#deps.clock.readingMs();
     flush.activeMs = this.#deps.timers.nowMs();
     yield* this.#remember({ namespace, startedMs, isFinished: false });
-    yield* this.#awaitFailoverWrites(flush);
     let cursor = 0;
     do {
       const page = yield* this.#scan(flush, cursor);
@@ -200,34 +197,6 @@ export class Flushes {
     return wait((resume) => {
       const handler = { onStored: () => resume(), onRows: () => undefined };
       this.#deps.storage.append(FLUSHES_KEY, row, "fsync", handler, 0);
-    });
-  }
-
-  /** Waits for the writes of a failover, because the scan reads only this region and would miss them. */
-  *#awaitFailoverWrites(flush: Flush): Task {
-    const { timers, limits } = this.#deps;
-    for (let waitedMs = 0; this.#isBehindFailover(flush.request.namespace); waitedMs += limits.pingEveryMs) {
-      if (waitedMs >= limits.requestTimeoutMs)
-        throw new TaskError(
-          "QUORUM",
-          "another region has not yet delivered the writes that it served during a failover",
-        );
-      this.#checkMayContinue(flush);
-      yield* wait<void>((resume) => void new Delay(timers, limits.pingEveryMs, resume));
-    }
-  }
-
-  /** Whether writes that another region served during a failover may be missing here. */
-  #isBehindFailover(namespace: NamespaceId): boolean {
-    const deps = this.#deps;
-    const { length } = deps.topology.preferenceLists;
-    if (!mayFailOver(deps, { namespace, mayFailOver: true })) return false;
-    return deps.topology.preferenceLists.some((_, partition) => {
-      const slot = slotsOfPartition(partition, length).first;
-      const asked = { namespace, slot, r: QUORUM, mayLeave: false, needsSpace: false, failed: [] };
-      const { sources, whyLocal } = routeOf(deps, asked);
-      // A partition without a majority is refused at once, by the scan.
-      return awaitsReports(deps, asked) || (whyLocal === undefined && sources.length > 0);
     });
   }
 

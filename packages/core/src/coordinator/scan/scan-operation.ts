@@ -5,15 +5,14 @@
  * replaced. If there is no replacement, the call returns the keys found so far, or fails.
  *
  * A `strong` namespace is scanned in its deciding regions, because the local replicas may lack acknowledged
- * writes (design/writes-and-reads.md#scans). Under `merge`, a partition without a majority here is scanned in
- * the region to which its keys fail over.
+ * writes (design/writes-and-reads.md#scans).
  */
 import { assert } from "../../base/assert.ts";
 import { type Bytes, compareBytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { needsJoin } from "../../algorithms/merge/join.ts";
 import type { MemberId } from "../../model/member.ts";
-import type { Electorate, RegionId } from "../../model/topology.ts";
+import type { Electorate } from "../../model/topology.ts";
 import { QUORUM } from "../../algorithms/quorum/needed.ts";
 import { isReadAcrossRegions, regionOf } from "../../algorithms/ring/regions.ts";
 import { WATCH_AFTER_MS } from "../../replication/replica/probes.ts";
@@ -24,7 +23,6 @@ import { hasLive, newestLive } from "../../algorithms/version/record.ts";
 import type { ScanRow } from "../../wire/scan-rows.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
-import { mayFailOver, routeOf } from "../operation/failover.ts";
 import type { GetRequest, GetResult, GetHandler, ScanRequest, ScanHandler } from "../request/request.ts";
 import { ScanCollector } from "./scan-collector.ts";
 import {
@@ -128,7 +126,7 @@ export class ScanOperation extends PagedOperation implements GetHandler {
     const { limits, timers } = deps;
     this.#request = request;
     this.#clientRead = clientRead;
-    this.#replicas = new ScanReplicas(deps, request);
+    this.#replicas = new ScanReplicas(deps, request.namespace);
     this.#handler = handler;
     this.#tag = tag;
     this.#deadlineMs = timers.nowMs() + request.timeoutMs;
@@ -207,7 +205,7 @@ export class ScanOperation extends PagedOperation implements GetHandler {
       return;
     }
     this.#planEpoch = this.deps.topology.epoch;
-    this.#isRemote = this.#replicas.isRemote(plan);
+    this.#isRemote = isReadAcrossRegions(this.deps.topology, this.#request.namespace);
     this.#distanceMs = this.#isRemote ? 2 * this.#replicas.farthestMs(plan) : 0;
     this.#askedMs = this.deps.timers.nowMs();
     this.slotEnd = plan.slotEnd;
@@ -323,7 +321,6 @@ export class ScanOperation extends PagedOperation implements GetHandler {
       r: QUORUM,
       metadataOnly: !needsJoin(metadata),
       repair: "none",
-      mayFailOver: this.#request.mayFailOver,
       timeoutMs: Math.max(1, this.#deadlineMs - this.deps.timers.nowMs()),
     } as const;
     if (this.#isRemote) this.#clientRead(request, this, at);
@@ -390,7 +387,6 @@ type Avoided = "all" | "slowest" | "none";
 class ScanReplicas {
   readonly #deps: CoordinatorDeps;
   readonly #namespace: NamespaceId;
-  readonly #mayFailOver: boolean;
   /** Replicas that have failed, and are not asked again in this call. */
   readonly lost = new Set<MemberId>();
   /** Replicas found slow in this call, which are asked only if there is no majority without them. */
@@ -398,10 +394,9 @@ class ScanReplicas {
   /** The replicas that were found slow last. */
   #slowest: readonly MemberId[] = [];
 
-  constructor(deps: CoordinatorDeps, request: ScanRequest) {
+  constructor(deps: CoordinatorDeps, namespace: NamespaceId) {
     this.#deps = deps;
-    this.#namespace = request.namespace;
-    this.#mayFailOver = mayFailOver(deps, request);
+    this.#namespace = namespace;
   }
 
   noteSlow(members: readonly MemberId[]): void {
@@ -411,56 +406,19 @@ class ScanReplicas {
 
   plan(slot: number, slotEnd: number, partitions: number, avoided: Avoided): ScanPlan {
     const { topology, placement, probes } = this.#deps;
-    const namespace = this.#namespace;
-    // In a failover, ask the surviving local replicas too: they may have keys that the other region lacks.
-    const survivors: MemberId[] = [];
-    const electoratesOf = (at: number): readonly Electorate[] => {
-      if (!this.#mayFailOver) return placement.readElectoratesOf(namespace, at);
-      const asked = {
-        namespace,
-        slot: at,
-        r: QUORUM,
-        mayLeave: true,
-        needsSpace: false,
-        failed: [...this.lost],
-      };
-      const { failover, sources } = routeOf(this.#deps, asked);
-      const electorateIn = (region: RegionId): Electorate => ({
-        members: placement.replicasIn(region, namespace, at),
-        extra: 0,
-      });
-      const ahead = sources.filter((region) => region !== topology.region).map(electorateIn);
-      if (failover === null) return [placement.electorateOf(namespace, at), ...ahead];
-      survivors.push(...placement.replicasOf(namespace, at));
-      return [electorateIn(failover), ...ahead];
-    };
+    const electoratesOf = (at: number): readonly Electorate[] =>
+      placement.readElectoratesOf(this.#namespace, at);
     const cost = (member: MemberId): number => {
       if (avoided === "slowest" && this.#slowest.includes(member)) return Infinity;
       if (avoided === "all" && (this.#slow.has(member) || probes.isSlow(member))) return Infinity;
       return this.#costOf(member);
     };
-    const plan = planScan(topology, electoratesOf, slot, slotEnd, partitions, cost);
-    return {
-      ...plan,
-      members: new Set([...plan.members, ...survivors.filter((member) => cost(member) < Infinity)]),
-    };
-  }
-
-  /** Whether a round may need other regions. */
-  isRemote({ members }: ScanPlan): boolean {
-    const { topology } = this.#deps;
-    if (!this.#mayFailOver) return isReadAcrossRegions(topology, this.#namespace);
-    return [...members].some((member) => regionOf(topology, member) !== topology.region);
+    return planScan(topology, electoratesOf, slot, slotEnd, partitions, cost);
   }
 
   /** The members whose copies of a key count. */
   of(storageKey: Bytes): readonly MemberId[] {
-    const { topology, placement } = this.#deps;
-    const regions = this.#mayFailOver
-      ? topology.regions.map(({ id }) =>
-          placement.electorateIn(id === topology.region ? null : id, storageKey),
-        )
-      : placement.readElectoratesOf(this.#namespace, slotOfRecordKey(storageKey));
+    const regions = this.#deps.placement.readElectoratesOf(this.#namespace, slotOfRecordKey(storageKey));
     return regions.length > 1 ? regions.flatMap(({ members }) => members) : (regions[0]?.members ?? []);
   }
 

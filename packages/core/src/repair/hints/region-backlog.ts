@@ -5,10 +5,6 @@
  * the others.
  *
  * References are stored on disk with the write, and only the disk limits their number (`backlog.ts`).
- *
- * A write that this region has served in a failover has a second reference, which stays until a majority of
- * the other region has the record. Until then, that region's requests include this region's record
- * (design/regions.md#failover).
  */
 import { Timer } from "../../base/timer-wheel.ts";
 import type { Bytes } from "../../base/bytes.ts";
@@ -23,7 +19,6 @@ import { isPlainSystemKey } from "../../replication/replica/admission.ts";
 import type { PeerTable } from "../../cluster/peers/peer-table.ts";
 import type { MergeDeps } from "../../replication/replica/record-merge.ts";
 import type { RegionWaiter, RegionKeeper } from "../../replication/replica/region-keeper.ts";
-import { partitionOfSlot } from "../../algorithms/ring/placement.ts";
 import { otherRegions } from "../../algorithms/ring/regions.ts";
 import { keyOfRecordKey, namespaceOfRecordKey, slotOfRecordKey } from "../../storage/keyspace.ts";
 import type { KeyPlacement } from "../../cluster/topology/key-placement.ts";
@@ -31,13 +26,14 @@ import { type Hint, HintIndex } from "./hint-index.ts";
 import { Backlog, type BacklogDeps, type BacklogRoute } from "./backlog.ts";
 import type { Delivered, HintPage } from "./hint-delivery.ts";
 import { REFUSALS } from "./hint-sender.ts";
+import { FAILOVER_TARGET, moveFailoverReferences } from "./rc3-failover.ts";
 import { deliverToRegion } from "./region-delivery.ts";
 import { STORED, SpilledReferences, findTargets } from "./spilled-references.ts";
 
 export interface RegionBacklogDeps extends Omit<BacklogDeps, "sources" | "index"> {
   readonly topology: Topology;
   readonly placement: KeyPlacement;
-  readonly peers: Pick<PeerTable, "reachable" | "isDiskFull">;
+  readonly peers: Pick<PeerTable, "reachable">;
   readonly calls: Calls;
   readonly records: Pick<MergeDeps, "store" | "repairer">;
   /** True while this member recovers. It then sends no records, which could bring back purged data. */
@@ -71,17 +67,12 @@ export const NORMAL_LAG_MS = 2_000;
 interface RegionQueue {
   readonly region: Region;
   readonly backlog: Backlog;
-  /** The keys that were written in a failover from that region, and the partitions in which they may be. */
-  readonly failovers: Backlog;
-  partitions: readonly number[];
   delivered: number;
   isBehind: boolean;
   /** When a write last arrived late, or else when the queue was created, in monotonic ms. */
   lateMs: number;
 }
 
-/** Added to the ID of a region, this is the target under which the references of its failovers are stored. */
-const FAILOVER_TARGET = 2 ** 24;
 /** A region is reported as behind when its oldest reference reaches this age. */
 const BEHIND_MS = 30_000;
 const CHECK_EVERY_MS = 10_000;
@@ -153,17 +144,20 @@ export class RegionBacklog extends Timer implements RegionKeeper {
     if (this.#isStarted || regionQueues.length === 0) return;
     this.#isStarted = true;
     this.#deps.timers.after(this, CHECK_EVERY_MS);
-    const { storage, topology } = this.#deps;
+    const { storage } = this.#deps;
+    let hasFailoverReferences = false;
     const onTarget = (target: RegionId, summary: Bytes | null): void => {
       const backlog = this.#backlogOf(target);
-      if (backlog === undefined) new SpilledReferences(storage, "region", target).clear();
+      if (target >= FAILOVER_TARGET) hasFailoverReferences = true;
+      else if (backlog === undefined) new SpilledReferences(storage, "region", target).clear();
       else backlog.restore(summary);
-      // The partitions of these references are known only when all of them have been read.
-      const regionQueue = this.#regionQueueOf(target - FAILOVER_TARGET);
-      if (regionQueue !== undefined) regionQueue.partitions = [...topology.preferenceLists.keys()];
     };
+    const onLoaded = (): void => void (this.#isLoaded = true);
     // References that cannot be read are left to anti-entropy.
-    findTargets(storage, "region", onTarget, () => (this.#isLoaded = true));
+    findTargets(storage, "region", onTarget, () => {
+      if (hasFailoverReferences) moveFailoverReferences(storage, (key) => this.enqueue(key), onLoaded);
+      else onLoaded();
+    });
   }
 
   onPeerUp(peer: MemberId): void {
@@ -171,7 +165,6 @@ export class RegionBacklog extends Timer implements RegionKeeper {
     const name = members.find(({ id }) => id === peer)?.region;
     const regionQueue = this.#currentQueues().find(({ region }) => region.name === name);
     regionQueue?.backlog.expedite();
-    regionQueue?.failovers.expedite();
     for (const [hint, awaited] of this.#awaited)
       if (awaited.some(({ waiter }) => !waiter.isOver)) this.#urgent.add(hint);
   }
@@ -184,22 +177,6 @@ export class RegionBacklog extends Timer implements RegionKeeper {
     for (const regionQueue of regionQueues)
       if (this.#deps.placement.isIn(regionQueue.region.id, namespace))
         this.#enqueueFor(regionQueue, storageKey, waiter);
-  }
-
-  enqueueAfterFailover(region: RegionId, storageKey: Bytes): void {
-    const regionQueue = this.#regionQueueOf(region);
-    if (regionQueue === undefined || this.#deps.limits.regionWindowMax === 0) return;
-    const partition = this.#partitionOf(storageKey);
-    regionQueue.failovers.refer(storageKey);
-    if (!regionQueue.partitions.includes(partition))
-      regionQueue.partitions = [...regionQueue.partitions, partition];
-  }
-
-  undeliveredFailovers(region: RegionId): readonly number[] | null {
-    const regionQueue = this.#regionQueueOf(region);
-    if (regionQueue === undefined || !this.#isLoaded) return null;
-    if (regionQueue.failovers.isEmpty && regionQueue.partitions.length > 0) regionQueue.partitions = [];
-    return regionQueue.partitions;
   }
 
   /** Removes a reference from the index and from disk. `key` is the hint's key, not the record's. */
@@ -239,24 +216,8 @@ export class RegionBacklog extends Timer implements RegionKeeper {
     for (const regionQueue of this.#currentQueues()) {
       this.#report(regionQueue);
       regionQueue.backlog.check();
-      this.#checkFailovers(regionQueue);
     }
     for (const hint of this.#awaited.keys()) this.#isAwaited(hint);
-  }
-
-  /** Retries the references of failovers, and stops reporting the partitions that have none left. */
-  #checkFailovers(regionQueue: RegionQueue): void {
-    const { failovers, partitions } = regionQueue;
-    failovers.check();
-    if (failovers.isEmpty || failovers.backlogSize.keys > failovers.hints.size) return;
-    const left = new Set(
-      this.#index.of(failovers.hints.target).map(({ storageKey }) => this.#partitionOf(storageKey)),
-    );
-    if (left.size < partitions.length) regionQueue.partitions = [...left];
-  }
-
-  #partitionOf(storageKey: Bytes): number {
-    return partitionOfSlot(slotOfRecordKey(storageKey), this.#deps.topology.preferenceLists.length);
   }
 
   /** Logs one event when a region falls behind, and one when it has caught up. */
@@ -307,7 +268,7 @@ export class RegionBacklog extends Timer implements RegionKeeper {
   }
 
   #backlogOf(target: number): Backlog | undefined {
-    return this.#regionQueueOf(target)?.backlog ?? this.#regionQueueOf(target - FAILOVER_TARGET)?.failovers;
+    return this.#regionQueueOf(target)?.backlog;
   }
 
   #regionQueueOf(id: RegionId): RegionQueue | undefined {
@@ -327,16 +288,14 @@ export class RegionBacklog extends Timer implements RegionKeeper {
       return known ?? this.#newRegionQueue(region);
     });
     // Retry soon, including stranded hints: their keys may have other replicas now.
-    for (const { backlog, failovers } of this.#regionQueues)
-      for (const each of [backlog, failovers]) each.expedite();
+    for (const { backlog } of this.#regionQueues) backlog.expedite();
     return this.#regionQueues;
   }
 
   /** Drops the backlog of a region that has left the topology, and releases the writes that wait for it. */
-  #release({ region, backlog, failovers }: RegionQueue): void {
+  #release({ region, backlog }: RegionQueue): void {
     for (const hint of this.#index.of(region.id)) this.#onArrived(region, hint, hint.revision, true);
     backlog.clear();
-    failovers.clear();
   }
 
   #newRegionQueue(region: Region): RegionQueue {
@@ -369,42 +328,8 @@ export class RegionBacklog extends Timer implements RegionKeeper {
       onLoaded: () => undefined,
     };
     const backlog: Backlog = new Backlog(this.#backlogDeps, route);
-    const failovers = this.#newFailoverBacklog(region, route);
-    const regionQueue = {
-      region,
-      backlog,
-      failovers,
-      partitions: [],
-      delivered: 0,
-      isBehind: false,
-      lateMs: timers.nowMs(),
-    };
+    const regionQueue = { region, backlog, delivered: 0, isBehind: false, lateMs: timers.nowMs() };
     return regionQueue;
-  }
-
-  /** A backlog that differs from the region's usual `route` in that only a majority counts as delivery. */
-  #newFailoverBacklog({ id }: Region, route: BacklogRoute): Backlog {
-    const { placement, peers } = this.#deps;
-    const backlog: Backlog = new Backlog(this.#backlogDeps, {
-      ...route,
-      target: id + FAILOVER_TARGET,
-      receiversOf: (hint) => {
-        const { storageKey } = hint;
-        const { length } = placement.electorateIn(id, storageKey).members;
-        const receivers = route.receiversOf(hint).filter((replica) => !peers.isDiskFull(replica));
-        return receivers.length > length / 2 ? receivers : [];
-      },
-      send: (receiver, page, ended) =>
-        route.send(receiver, page, ({ codes, atMajority }) =>
-          ended({
-            codes: codes.map((code, row) => (code === "OK" && atMajority[row] !== true ? "QUORUM" : code)),
-            atMajority,
-          }),
-        ),
-      onArrived: () => undefined,
-      onDelivered: (hint) => backlog.drop(hint),
-    });
-    return backlog;
   }
 
   #send(receiver: MemberId, page: HintPage, ended: (delivered: Delivered) => void): void {

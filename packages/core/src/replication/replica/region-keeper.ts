@@ -1,6 +1,5 @@
 /** Interface by which coordinators queue writes for replication to other regions. */
 import type { Bytes } from "../../base/bytes.ts";
-import type { RegionId } from "../../model/topology.ts";
 
 /** A write that waits for other regions (`W each_quorum`), and is told when each has received it. */
 export interface RegionWaiter {
@@ -22,11 +21,4 @@ export interface RegionKeeper {
    * region.
    */
   enqueue(storageKey: Bytes, regionWaiter: RegionWaiter | null): void;
-  /** Like `enqueue`, for a write served in place of `region`. It stays until a majority there has it. */
-  enqueueAfterFailover(region: RegionId, storageKey: Bytes): void;
-  /**
-   * The partitions that may have undelivered failover writes for `region`. The same array is returned until
-   * they change. Null until the queue has been read from disk.
-   */
-  undeliveredFailovers(region: RegionId): readonly number[] | null;
 }

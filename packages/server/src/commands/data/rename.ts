@@ -236,19 +236,9 @@ export function requesterOf(session: Session): SendStep {
     wait((resume) => {
       const timeoutMs = Math.ceil(endMs - frontend.nowMs());
       const onConditional = (_tag: number, result: ConditionalResult): void => resume(outcomeOf(result));
-      const mayFailOver = !(request.change === undefined ? defaults.isLocalRead : defaults.isLocalWrite);
-      // Each step depends on what an earlier one has read, so none may fail over to another region.
       if (timeoutMs > 0)
         frontend.member.conditional(
-          {
-            ...BLANK_CONDITIONAL,
-            namespace,
-            w: defaults.w,
-            mayFailOver,
-            needsOwnRegion: true,
-            timeoutMs,
-            ...request,
-          },
+          { ...BLANK_CONDITIONAL, namespace, w: defaults.w, timeoutMs, ...request },
           { onConditional },
           0,
         );

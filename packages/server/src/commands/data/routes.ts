@@ -36,10 +36,7 @@ function withFollowing(found: KeyCommand, route: Route): Route {
   return {
     ...route,
     mayFollow: (session) =>
-      session.defaults.r === QUORUM &&
-      session.defaults.isLocalRead === session.defaults.isLocalWrite &&
-      session.transaction.watched === null &&
-      usesPaxos(session),
+      session.defaults.r === QUORUM && session.transaction.watched === null && usesPaxos(session),
     run: (session, slot, args) =>
       (slot.access === "conditional" ? conditional : route.run)(session, slot, args),
   };

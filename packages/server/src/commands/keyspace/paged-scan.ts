@@ -65,7 +65,6 @@ export class PagedScan implements ScanHandler, ScanQueueJob {
       slotEnd: range.slotEnd,
       count: range.count,
       type: range.type,
-      mayFailOver: !scope.defaults.isLocalRead,
     };
     this.#cursor = range.cursor;
     this.#callbacks = callbacks;

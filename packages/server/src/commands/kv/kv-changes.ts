@@ -98,12 +98,7 @@ function changeFields(session: Session, slot: ReplySlot, args: readonly Bytes[])
 }
 
 function run(session: Session, slot: ReplySlot, args: readonly Bytes[], change: Change): void {
-  const { error, w, isLocalWrite, expiryMs, timeoutMs } = parseKvOptions(
-    session,
-    args,
-    change.optionsAt,
-    OPTIONS,
-  );
+  const { error, w, expiryMs, timeoutMs } = parseKvOptions(session, args, change.optionsAt, OPTIONS);
   if (error !== "") return slot.error(error);
   const key = argument(args, 1);
   const all = [...change.commands];
@@ -114,7 +109,6 @@ function run(session: Session, slot: ReplySlot, args: readonly Bytes[], change: 
   const program: Program = { protocol: 2, caller: null, abortsOnError: true, commands };
   const call = fillProgram(slot.conditionalCall, session, key, program, true);
   call.w = w;
-  call.mayFailOver = !isLocalWrite;
   call.timeoutMs = timeoutMs;
   slot.conditional(session.frontend.member, (asked, result) => {
     const replies = repliesOf(session, key, program, result);

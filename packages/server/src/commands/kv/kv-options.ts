@@ -43,9 +43,6 @@ export interface KvOptions {
   /** Whether R was given explicitly. The read is then a plain one, even under `strong`. */
   hasExplicitR: boolean;
   w: number;
-  /** See `RequestDefaults`. */
-  isLocalRead: boolean;
-  isLocalWrite: boolean;
   context: string | null;
   durability: Durability;
   fallbacks: FallbackUse;
@@ -93,8 +90,6 @@ export function parseKvOptions(
     r: defaults.r,
     hasExplicitR: false,
     w: defaults.w,
-    isLocalRead: defaults.isLocalRead,
-    isLocalWrite: defaults.isLocalWrite,
     context: null,
     durability: defaults.durability,
     fallbacks: defaults.fallbacks,
@@ -180,7 +175,6 @@ function readOption(
 function readReplicas(most: number, options: KvOptions, option: "r" | "w", value: Bytes): string {
   const replicas = replicasOf(value, most);
   options[option] = replicas;
-  options[option === "r" ? "isLocalRead" : "isLocalWrite"] = isWord(value, "local_quorum");
   if (!Number.isNaN(replicas)) return "";
   return `ERR ${option.toUpperCase()} must be 'one', 'quorum', 'local_quorum', 'each_quorum', 'all' or a number from 1 to ${most} (the replication factor)`;
 }

@@ -43,7 +43,7 @@ function defaults(session: Session, slot: ReplySlot, args: readonly Bytes[]): vo
     slot.ok();
     return;
   }
-  const { error, r, w, isLocalRead, isLocalWrite, durability, fallbacks, timeoutMs } = parseKvOptions(
+  const { error, r, w, durability, fallbacks, timeoutMs } = parseKvOptions(
     session,
     args,
     1,
@@ -53,19 +53,13 @@ function defaults(session: Session, slot: ReplySlot, args: readonly Bytes[]): vo
     slot.error(error);
     return;
   }
-  session.defaults = { r, w, isLocalRead, isLocalWrite, durability, fallbacks, timeoutMs };
+  session.defaults = { r, w, durability, fallbacks, timeoutMs };
   slot.ok();
 }
 
 function show(session: Session, slot: ReplySlot): void {
-  const { r, w, isLocalRead, isLocalWrite, durability, fallbacks, timeoutMs } = session.defaults;
-  slot.value({
-    r: replicasText(r, isLocalRead),
-    w: replicasText(w, isLocalWrite),
-    durability,
-    fallbacks,
-    timeout_ms: timeoutMs,
-  });
+  const { r, w, durability, fallbacks, timeoutMs } = session.defaults;
+  slot.value({ r: replicasText(r), w: replicasText(w), durability, fallbacks, timeout_ms: timeoutMs });
 }
 
 function use(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {

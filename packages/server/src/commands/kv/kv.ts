@@ -107,7 +107,6 @@ function get(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   }
   const call = fillRead(slot.getCall, session, argument(args, 1), false);
   call.r = options.r;
-  call.mayFailOver = !options.isLocalRead;
   if (options.hasExplicitR) call.serial = false;
   call.repair = options.repair;
   call.timeoutMs = options.timeoutMs;
@@ -172,7 +171,6 @@ function write(
   call.context = options.context;
   call.expiryMs = options.expiryMs;
   call.w = options.w;
-  call.mayFailOver = !options.isLocalWrite;
   call.durability = options.durability;
   call.fallbacks = options.fallbacks;
   call.timeoutMs = options.timeoutMs;
@@ -197,7 +195,6 @@ function writeIf(
   call.expiryMs = options.expiryMs;
   call.want = "record";
   call.w = options.w;
-  call.mayFailOver = !options.isLocalWrite;
   call.wantReceipt = true;
   call.timeoutMs = options.timeoutMs;
   slot.conditional(session.frontend.member, (asked, result) => {

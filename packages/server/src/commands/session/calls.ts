@@ -3,8 +3,7 @@ import { EMPTY_BYTES, type Bytes, bytesEqual } from "@kvorum/core";
 import type { GetCall, PutCall } from "./reply-slot.ts";
 import { type Scope, timeLeftMs } from "./session.ts";
 
-/** A watched key's requests never fail over: EXEC could succeed with a result from an older value. */
-export function isWatched({ transaction: { watched }, namespace }: Scope, key: Bytes): boolean {
+function isWatched({ transaction: { watched }, namespace }: Scope, key: Bytes): boolean {
   return watched?.namespace === namespace && bytesEqual(watched.key, key);
 }
 
@@ -12,12 +11,10 @@ export function fillRead(call: GetCall, session: Scope, key: Bytes, metadataOnly
   call.namespace = session.namespace;
   call.key = key;
   call.r = session.defaults.r;
-  call.mayFailOver = !session.defaults.isLocalRead;
   call.metadataOnly = metadataOnly;
   call.repair = "after";
   // A plain read could see a SET in flight that the proposer misses, and that would overwrite EXEC.
-  call.needsOwnRegion = isWatched(session, key);
-  call.serial = call.needsOwnRegion || undefined;
+  call.serial = isWatched(session, key) || undefined;
   call.timeoutMs = timeLeftMs(session);
   return call;
 }
@@ -31,7 +28,6 @@ export function fillPut(call: PutCall, session: Scope, key: Bytes, value: Bytes)
   call.context = null;
   call.expiryMs = 0;
   call.w = session.defaults.w;
-  call.mayFailOver = !session.defaults.isLocalWrite;
   call.durability = session.defaults.durability;
   call.fallbacks = session.defaults.fallbacks;
   call.timeoutMs = timeLeftMs(session);

@@ -1,15 +1,13 @@
 /** Builds conditional writes and serial reads, with or without a program, and reads their results. */
 import { EMPTY_BYTES, type Bytes, type ConditionalResult, heldOf } from "@kvorum/core";
 import type { Permissions } from "../../access/permissions.ts";
-import { FailoverCheck } from "../../programs/commands/failover.ts";
 import { KEY_COMMANDS } from "../../programs/commands/table.ts";
 import { type ProgramCaller, type Program, decodeAnswer, encodeProgram } from "../../programs/program.ts";
-import { argument, latin1 } from "../../protocol/arguments.ts";
-import { isWatched } from "./calls.ts";
+import { latin1 } from "../../protocol/arguments.ts";
 import type { ConditionalCall, ReplySlot } from "./reply-slot.ts";
 import { type Scope, type Session, timeLeftMs } from "./session.ts";
 
-/** Resets `call` to a serial read that returns nothing. A write then sets the change and `mayFailOver`. */
+/** Resets `call` to a serial read that returns nothing. A write then sets the change. */
 export function fillConditional(call: ConditionalCall, session: Scope, key: Bytes): ConditionalCall {
   call.namespace = session.namespace;
   call.key = key;
@@ -21,8 +19,6 @@ export function fillConditional(call: ConditionalCall, session: Scope, key: Byte
   call.expiryMs = 0;
   call.want = "nothing";
   call.w = session.defaults.w;
-  call.mayFailOver = !session.defaults.isLocalRead;
-  call.needsOwnRegion = isWatched(session, key);
   call.wantReceipt = false;
   call.timeoutMs = timeLeftMs(session);
   return call;
@@ -42,21 +38,9 @@ export function fillProgram(
   fillConditional(call, session, key);
   if (isWrite) {
     call.change = "apply";
-    call.mayFailOver = !session.defaults.isLocalWrite;
-    call.needsOwnRegion ||= session.frontend.member.topology.regions.length > 1 && !mayFailOver(program);
     call.value = encodeProgram(program);
   } else call.want = "record";
   return call;
-}
-
-/** The commands that a script calls are checked where it runs. */
-function mayFailOver({ commands }: Program): boolean {
-  const check = new FailoverCheck();
-  for (const args of commands) {
-    const command = KEY_COMMANDS.find(argument(args, 0));
-    if (command !== null) check.add(command, args, false);
-  }
-  return check.isAllowed;
 }
 
 type Origin = Pick<Scope, "frontend" | "address" | "namespace">;

@@ -69,8 +69,6 @@ export class GetCall implements GetRequest {
   namespace = 0;
   key: Bytes = EMPTY_BYTES;
   r = QUORUM;
-  mayFailOver = false;
-  needsOwnRegion = false;
   metadataOnly = false;
   repair: ReadRepair = "after";
   serial: boolean | undefined = undefined;
@@ -86,7 +84,6 @@ export class PutCall implements PutRequest {
   context: string | null = null;
   expiryMs = 0;
   w = QUORUM;
-  mayFailOver = false;
   durability: Durability = "fsync";
   fallbacks: FallbackUse = "allow";
   timeoutMs = 0;
@@ -105,8 +102,6 @@ export class ConditionalCall implements ConditionalRequest {
   expiryMs = 0;
   want: ReturnMode = "nothing";
   w = QUORUM;
-  mayFailOver = false;
-  needsOwnRegion = false;
   wantReceipt = false;
   timeoutMs = 0;
   follows: ConditionalRequest | null = null;

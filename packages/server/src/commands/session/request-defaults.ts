@@ -6,9 +6,6 @@ export interface RequestDefaults {
   readonly r: number;
   /** Replicas that must acknowledge a write: 1 or more, `QUORUM`, `EACH_QUORUM` or `ALL`. */
   readonly w: number;
-  /** Whether R and W are `local_quorum`, which keeps a request in this region even under `merge`. */
-  readonly isLocalRead: boolean;
-  readonly isLocalWrite: boolean;
   readonly durability: Durability;
   readonly fallbacks: FallbackUse;
   readonly timeoutMs: number;
@@ -18,17 +15,15 @@ export function initialDefaults(limits: Limits): RequestDefaults {
   return {
     r: QUORUM,
     w: QUORUM,
-    isLocalRead: false,
-    isLocalWrite: false,
     durability: "fsync",
     fallbacks: "allow",
     timeoutMs: limits.requestTimeoutMs,
   };
 }
 
-/** Formats R or W as command options spell it: `quorum`, `local_quorum`, `each_quorum`, `all` or a number. */
-export function replicasText(replicas: number, isLocal: boolean): string {
-  if (replicas === QUORUM) return isLocal ? "local_quorum" : "quorum";
+/** Formats R or W as command options spell it: `quorum`, `each_quorum`, `all` or a number. */
+export function replicasText(replicas: number): string {
+  if (replicas === QUORUM) return "quorum";
   if (replicas === EACH_QUORUM) return "each_quorum";
   return replicas === ALL ? "all" : String(replicas);
 }

@@ -18,7 +18,6 @@ export const DUMP_COMMANDS: readonly KeyCommand[] = keyCommands("generic", {
   },
   "restore -4 2.6.0 write denyoom": {
     summary: "Create a key from a DUMP payload",
-    failover: (args) => (args.slice(4).some((word) => isWord(word, "replace")) ? "overwrites" : "never"),
     apply(key, args) {
       const { replaces, isAbsolute } = optionsOf(args);
       if (key.exists && !replaces) fail("BUSYKEY Target key name already exists.");

@@ -35,19 +35,16 @@ export const HASH_COMMANDS: readonly KeyCommand[] = keyCommands("hash", {
   },
   "hlen 2 2.0.0 readonly fast": {
     summary: "Count the fields",
-    failover: "tests",
     apply: (key) => key.entries("hash").size,
     acl: { keyFlags: ["RO"] },
   },
   "hexists 3 2.0.0 readonly fast": {
     summary: "Check whether a field exists",
-    failover: "tests",
     apply: (key, args) => Number(valueOf(key, argument(args, 2)) !== null),
     acl: { keyFlags: ["RO"] },
   },
   "hstrlen 3 3.2.0 readonly fast": {
     summary: "Get the length of a field's value",
-    failover: "tests",
     apply: (key, args) => valueOf(key, argument(args, 2))?.length ?? 0,
     acl: { keyFlags: ["RO"] },
   },
@@ -63,13 +60,11 @@ export const HASH_COMMANDS: readonly KeyCommand[] = keyCommands("hash", {
   },
   "hset -4 2.0.0 write denyoom fast": {
     summary: "Set fields and return the number added",
-    failover: "adds",
     apply: (key, args) => setAll(key, args.slice(2), "hset"),
     acl: { keyFlags: ["RW", "update"] },
   },
   "hmset -4 2.0.0 write denyoom fast": {
     summary: "Set fields",
-    failover: "adds",
     apply(key, args) {
       setAll(key, args.slice(2), "hmset");
       return OK;
@@ -78,19 +73,16 @@ export const HASH_COMMANDS: readonly KeyCommand[] = keyCommands("hash", {
   },
   "hsetnx 4 2.0.0 write denyoom fast": {
     summary: "Set a field if it does not exist",
-    failover: "never",
     apply: (key, args) => (valueOf(key, argument(args, 2)) === null ? setAll(key, args.slice(2)) : 0),
     acl: { keyFlags: ["RW", "insert"] },
   },
   "hdel -3 2.0.0 write fast": {
     summary: "Delete fields; deletes the key if no fields remain",
-    failover: "overwrites",
     apply: (key, args) => removeAll(key, "hash", args.slice(2)),
     acl: { keyFlags: ["RW", "delete"] },
   },
   "hincrby 4 2.0.0 write denyoom fast": {
     summary: "Increment the integer value of a field",
-    failover: "adds",
     apply(key, args) {
       const field = argument(args, 2);
       const step = bigIntegerAt(args, 3);
@@ -101,7 +93,6 @@ export const HASH_COMMANDS: readonly KeyCommand[] = keyCommands("hash", {
   },
   "hincrbyfloat 4 2.6.0 write denyoom fast": {
     summary: "Increment the value of a field by a floating-point number",
-    failover: "adds",
     apply(key, args) {
       const field = argument(args, 2);
       const step = argument(args, 3);

@@ -1,15 +1,14 @@
 /** A Redis command as a function of one key's state, to run alone, in a transaction or in a script. */
-import { type Bytes, assert, parseInt64, errorCodeOf } from "@kvorum/core";
+import { type Bytes, parseInt64, errorCodeOf } from "@kvorum/core";
 import type { CommandAcl } from "../../access/command-acl.ts";
 import type { KeyPositions } from "../../access/key-flags.ts";
 import { argument } from "../../protocol/arguments.ts";
 import { decimalOf } from "../../protocol/decimal.ts";
 import type { Reply } from "../../protocol/reply.ts";
 import { type ExpiryUnit, NOT_AN_INTEGER } from "./expiry-time.ts";
-import type { HasFailoverTrait } from "./failover.ts";
 import { Abort, CommandError, type Entries, type KeyState } from "./key-state.ts";
 
-export interface KeyCommand extends KeyPositions, HasFailoverTrait {
+export interface KeyCommand extends KeyPositions {
   /** These are as in Redis's `COMMAND`, and described in `CommandInfo`. */
   readonly name: string;
   readonly arity: number;
@@ -19,6 +18,8 @@ export interface KeyCommand extends KeyPositions, HasFailoverTrait {
   readonly summary: string;
   readonly acl: CommandAcl;
   readonly effect: "none" | "read" | "write";
+  /** Whether the reply contains stored values. */
+  readonly carriesValues: boolean;
   /** Whether the command looks only at the type and the expiry, so that a read need not fetch the value. */
   readonly isMetadataOnly: boolean;
   /**
@@ -45,17 +46,12 @@ export type Definition = Pick<KeyCommand, "summary" | "apply"> & Partial<KeyComm
 
 /**
  * Defines the commands of one group. Each is named by `name arity since flags…`, such as
- * `hget 3 2.0.0 readonly fast`. By default, the first argument is the only key. A write must declare its
- * `failover` trait.
+ * `hget 3 2.0.0 readonly fast`. By default, the first argument is the only key.
  */
 export function keyCommands(group: string, definitions: Readonly<Record<string, Definition>>): KeyCommand[] {
   return Object.entries(definitions).map(([signature, definition]) => {
     const [name = "", arity, since = "", ...flags] = signature.split(" ");
     const effect = flags.includes("write") ? "write" : flags.includes("readonly") ? "read" : "none";
-    assert(
-      effect !== "write" || definition.failover !== undefined,
-      `${name} must declare whether it may fail over`,
-    );
     const firstKey = effect === "none" ? 0 : 1;
     const keys = { firstKey, lastKey: firstKey, step: firstKey, keyCountAt: 0 };
     return {
@@ -69,7 +65,6 @@ export function keyCommands(group: string, definitions: Readonly<Record<string, 
       acl: {},
       carriesValues: false,
       isMetadataOnly: false,
-      failover: effect === "read" ? "reads" : "none",
       ...definition,
     };
   });

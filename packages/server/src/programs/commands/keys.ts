@@ -14,7 +14,6 @@ const DELETE = {
   lastKey: -1,
   eachKey: "sum",
   apply: remove,
-  failover: "overwrites",
   acl: { keyFlags: ["RM", "delete"] },
   plainWrite: "del",
 } as const;
@@ -22,7 +21,6 @@ const COUNT = {
   lastKey: -1,
   eachKey: "sum",
   isMetadataOnly: true,
-  failover: "tests",
   apply: (key: KeyState) => Number(key.exists),
   acl: { keyFlags: ["RO"] },
 } as const;
@@ -40,7 +38,6 @@ export const GENERIC_COMMANDS: readonly KeyCommand[] = keyCommands("generic", {
   },
   "type 2 1.0.0 readonly fast": {
     summary: "Get the type of a key: string, hash, set, zset, list, or none",
-    failover: "tests",
     isMetadataOnly: true,
     apply: (key) => ({ status: key.type ?? "none" }),
     acl: { keyFlags: ["RO"] },
@@ -67,7 +64,6 @@ export const GENERIC_COMMANDS: readonly KeyCommand[] = keyCommands("generic", {
   ),
   "persist 2 2.2.0 write fast": {
     summary: "Remove the expiration time of a key",
-    failover: "expires",
     apply(key) {
       if (key.expiryMs === 0) return 0;
       key.persist();
@@ -89,7 +85,6 @@ function expiryQuery(unit: ExpiryUnit, summary: string): Definition {
   return {
     summary,
     isMetadataOnly: true,
-    failover: "reads-ttl",
     apply({ exists, expiryMs, nowMs }) {
       if (expiryMs === 0) return exists ? WITHOUT_TTL : ABSENT;
       const ms = unit.endsWith("at") ? expiryMs : Math.max(0, expiryMs - nowMs);
@@ -101,7 +96,6 @@ function expiryQuery(unit: ExpiryUnit, summary: string): Definition {
 function expiring(name: keyof typeof EXPIRE_UNITS, summary: string): Definition {
   return {
     summary,
-    failover: "expires",
     apply(key, args) {
       const { nx, xx, gt, lt } = conditionsOf(args);
       const { error, expiryMs } = expiryTime(key, EXPIRE_UNITS[name], argument(args, 2), name, "allowed");

@@ -53,13 +53,11 @@ export const LIST_COMMANDS: readonly KeyCommand[] = keyCommands("list", {
   "rpop -2 1.0.0 write fast": popping("Remove and return the last elements", "right"),
   "lmpop -4 7.0.0 write movablekeys": {
     summary: "Remove and return elements from either end of a single list",
-    failover: "never",
     ...multiPop(ENDS, pop),
     acl: { keyFlags: ["RW", "access", "delete"] },
   },
   "lset 4 1.0.0 write denyoom": {
     summary: "Replace the element at an index",
-    failover: "never",
     apply(key, args) {
       if (!key.exists) fail("ERR no such key");
       const list = key.list();
@@ -72,7 +70,6 @@ export const LIST_COMMANDS: readonly KeyCommand[] = keyCommands("list", {
   },
   "linsert 5 2.2.0 write denyoom": {
     summary: "Insert an element before or after another",
-    failover: "never",
     apply(key, args) {
       const side = wordAt(args, 2, ["before", "after"]) ?? fail(SYNTAX_ERROR);
       const [at] = indexesOf(key, argument(args, 3), false);
@@ -84,7 +81,6 @@ export const LIST_COMMANDS: readonly KeyCommand[] = keyCommands("list", {
   },
   "lrem 4 1.0.0 write": {
     summary: "Remove occurrences of an element",
-    failover: "never",
     apply(key, args) {
       const count = integerAt(args, 2);
       const found = new Set(
@@ -97,7 +93,6 @@ export const LIST_COMMANDS: readonly KeyCommand[] = keyCommands("list", {
   },
   "ltrim 4 1.0.0 write": {
     summary: "Keep only a range of elements",
-    failover: "never",
     apply(key, args) {
       const kept = rangeOf(key, args);
       // Writing an unchanged list would override another region's changes in a `merge` namespace.
@@ -109,7 +104,6 @@ export const LIST_COMMANDS: readonly KeyCommand[] = keyCommands("list", {
   },
   "lmove 5 6.2.0 write denyoom": {
     summary: "Move an element from one end of a list to an end of the same list",
-    failover: "never",
     lastKey: 2,
     carriesValues: true,
     apply: (key, args) =>
@@ -118,7 +112,6 @@ export const LIST_COMMANDS: readonly KeyCommand[] = keyCommands("list", {
   },
   "rpoplpush 3 1.2.0 write denyoom": {
     summary: "Move the last element of a list to the front of the same list",
-    failover: "never",
     lastKey: 2,
     carriesValues: true,
     apply: (key) => rotate(key, "right", "left"),
@@ -172,7 +165,6 @@ function push(key: KeyState, end: End, elements: readonly Bytes[]): number {
 function pushing(summary: string, end: End, creates: boolean): Definition {
   return {
     summary,
-    failover: "never",
     apply: (key, args) => (creates || key.exists ? push(key, end, args.slice(2)) : 0),
     acl: { keyFlags: ["RW", "insert"] },
   };
@@ -195,7 +187,6 @@ function popping(summary: string, end: End): Definition {
   return {
     summary,
     carriesValues: true,
-    failover: "never",
     apply,
     acl: { keyFlags: ["RW", "access", "delete"] },
   };

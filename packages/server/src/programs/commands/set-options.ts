@@ -4,7 +4,6 @@ import type { KeyFlags } from "../../access/command-acl.ts";
 import { argument } from "../../protocol/arguments.ts";
 import { isWord } from "../../protocol/command-table.ts";
 import { EXPIRY_UNITS, type ExpiryClock, expiryTime, type ExpiryUnit } from "./expiry-time.ts";
-import type { FailoverTrait } from "./failover.ts";
 
 export type SetCondition = "none" | "absent" | "present" | "value" | "not-value" | "digest" | "not-digest";
 
@@ -96,13 +95,6 @@ export function hasCondition(args: readonly Bytes[]): boolean {
   return args
     .slice(3)
     .some((word) => isWord(word, "nx") || isWord(word, "xx") || comparisonOf(word) !== null);
-}
-
-export function failoverOfSet(args: readonly Bytes[]): FailoverTrait {
-  const has = (option: string): boolean => args.some((word, at) => at >= 3 && isWord(word, option));
-  if (has("get")) return "never";
-  if (has("nx") && isWord(argument(args, 2), "0")) return "initializes";
-  return hasCondition(args) ? "never" : "overwrites";
 }
 
 /** SET requires read permission only with an option that returns the old value or compares with it. */

@@ -31,13 +31,11 @@ export const SET_COMMANDS: readonly KeyCommand[] = keyCommands("set", {
   },
   "sismember 3 1.0.0 readonly fast": {
     summary: "Check whether a member exists",
-    failover: "tests",
     apply: (key, args) => has(key, argument(args, 2)),
     acl: { keyFlags: ["RO"] },
   },
   "smismember -3 6.2.0 readonly fast": {
     summary: "Check whether each of the given members exists",
-    failover: "tests",
     apply: (key, args) => args.slice(2).map((member) => has(key, member)),
   },
   "smembers 2 1.0.0 readonly": {
@@ -61,19 +59,16 @@ export const SET_COMMANDS: readonly KeyCommand[] = keyCommands("set", {
   },
   "sadd -3 1.0.0 write denyoom fast": {
     summary: "Add members and return the number added",
-    failover: "adds",
     apply: (key, args) => args.slice(2).filter((member) => key.put("set", [member])).length,
     acl: { keyFlags: ["RW", "insert"] },
   },
   "srem -3 1.0.0 write fast": {
     summary: "Remove members; deletes the key if no members remain",
-    failover: "overwrites",
     apply: (key, args) => removeAll(key, "set", args.slice(2)),
     acl: { keyFlags: ["RW", "delete"] },
   },
   "spop -2 1.0.0 write fast": {
     summary: "Remove and return random members",
-    failover: "never",
     carriesValues: true,
     apply: pop,
     acl: { keyFlags: ["RW", "access", "delete"] },

@@ -72,18 +72,15 @@ export const SORTED_SET_COMMANDS: readonly KeyCommand[] = keyCommands("sorted-se
   },
   "zadd -4 1.2.0 write denyoom fast": {
     summary: "Add members, or change their scores",
-    failover: (args) => (hasCondition(args) ? "never" : "adds"),
     apply: (key, args) => add(key, args, {}),
     acl: { keyFlags: ["RW", "update"] },
   },
   "zincrby 4 1.2.0 write denyoom fast": {
     summary: "Increment the score of a member",
-    failover: "adds",
     apply: (key, args) => add(key, args, { incr: true }),
   },
   "zrem -3 1.2.0 write fast": {
     summary: "Remove members; deletes the key if no members remain",
-    failover: "overwrites",
     apply: (key, args) => removeAll(key, "zset", args.slice(2)),
     acl: { keyFlags: ["RW", "delete"] },
   },
@@ -94,7 +91,6 @@ export const SORTED_SET_COMMANDS: readonly KeyCommand[] = keyCommands("sorted-se
   "zpopmax -2 5.0.0 write fast": popping("Remove and return the members with the highest scores", "max"),
   "zmpop -4 7.0.0 write movablekeys": {
     summary: "Remove and return members from either end of a single sorted set",
-    failover: "never",
     ...multiPop(["min", "max"], pop),
     acl: { keyFlags: ["RW", "access", "delete"] },
   },
@@ -164,8 +160,6 @@ function listing(summary: string, fixedKind?: RangeKind, isAlwaysReverse?: boole
 function removing(summary: string, kind: RangeKind): Definition {
   return {
     summary,
-    // Which members have a rank depends on all the others.
-    failover: kind === "rank" ? "never" : "overwrites",
     apply: (key, args) => removeAll(key, "zset", membersOf(inRange(key, args, kind))),
     acl: { keyFlags: ["RW", "delete"] },
   };
@@ -185,17 +179,9 @@ function popping(summary: string, end: "min" | "max"): Definition {
   return {
     summary,
     carriesValues: true,
-    failover: "never",
     apply,
     acl: { keyFlags: ["RW", "access", "delete"] },
   };
-}
-
-/** Whether ZADD with these arguments depends on the score that it finds. */
-function hasCondition(args: readonly Bytes[]): boolean {
-  for (let at = 2, option; (option = wordAt(args, at, ADD_OPTIONS)) !== undefined; at++)
-    if (option !== "ch" && option !== "incr") return true;
-  return false;
 }
 
 /** Parses the arguments of ZADD. Returns the members with their scores, and adds the options to `options`. */

@@ -29,13 +29,7 @@ import {
   wrongArity,
 } from "./key-command.ts";
 import { Abort, type KeyState } from "./key-state.ts";
-import {
-  type SetCondition,
-  comparisonOf,
-  failoverOfSet,
-  keyFlagsOfSet,
-  parseSetOptions,
-} from "./set-options.ts";
+import { type SetCondition, comparisonOf, keyFlagsOfSet, parseSetOptions } from "./set-options.ts";
 
 const ZERO = Buffer.from("0");
 const ONE = Buffer.from("1");
@@ -75,14 +69,12 @@ export const STRING_COMMANDS: readonly KeyCommand[] = keyCommands("string", {
   },
   "set -3 1.0.0 write denyoom": {
     summary: "Set the value of a key, optionally with a time to live or a condition",
-    failover: failoverOfSet,
     apply: set,
     acl: { keyFlags: keyFlagsOfSet },
     plainWrite: "set",
   },
   "mset -3 1.0.1 write denyoom": {
     summary: "Set several keys; not atomic, so some writes may fail while others succeed",
-    failover: "overwrites",
     lastKey: -1,
     step: 2,
     eachKey: "ok",
@@ -92,27 +84,23 @@ export const STRING_COMMANDS: readonly KeyCommand[] = keyCommands("string", {
   },
   "setex 4 2.0.0 write denyoom": {
     summary: "Set the value of a key with a time to live in seconds",
-    failover: "overwrites",
     apply: setExpiring,
     acl: { keyFlags: ["OW", "update"] },
     plainWrite: "setex",
   },
   "psetex 4 2.6.0 write denyoom": {
     summary: "Set the value of a key with a time to live in milliseconds",
-    failover: "overwrites",
     apply: setExpiring,
     acl: { keyFlags: ["OW", "update"] },
     plainWrite: "setex",
   },
   "setnx 3 1.0.0 write denyoom fast": {
     summary: "Set the value of a key if it does not exist",
-    failover: "never",
     apply: setIfAbsent,
     acl: { keyFlags: ["OW", "insert"] },
   },
   "msetnx -3 1.0.1 write denyoom": {
     summary: "Set a key if it does not exist; only one key is supported",
-    failover: "never",
     lastKey: -1,
     step: 2,
     apply: (key, args) => (args.length % 2 === 0 ? fail(wrongArity("msetnx")) : setIfAbsent(key, args)),
@@ -120,7 +108,6 @@ export const STRING_COMMANDS: readonly KeyCommand[] = keyCommands("string", {
   },
   "getset 3 1.0.0 write denyoom fast": {
     summary: "Set the value of a key and return the previous value",
-    failover: "never",
     carriesValues: true,
     apply(key, args) {
       const before = key.string();
@@ -130,7 +117,6 @@ export const STRING_COMMANDS: readonly KeyCommand[] = keyCommands("string", {
   },
   "getdel 2 6.2.0 write fast": {
     summary: "Delete a key and get its value",
-    failover: "never",
     carriesValues: true,
     apply(key) {
       const before = key.string();
@@ -142,34 +128,28 @@ export const STRING_COMMANDS: readonly KeyCommand[] = keyCommands("string", {
   },
   "getex -2 6.2.0 write fast": {
     summary: "Get the value of a key and set its expiration time",
-    failover: "expires",
     carriesValues: true,
     apply: getex,
     plainWrite: "getex",
   },
   "delex -2 8.4.0 write fast": {
     summary: "Delete a key conditionally, by comparing its value or digest",
-    failover: (args) => (args.length === 2 ? "overwrites" : "never"),
     apply: delex,
   },
   "incr 2 1.0.0 write denyoom fast": {
     summary: "Increment the integer value of a key by one",
-    failover: "adds",
     apply: (key) => increment(key, 1n),
   },
   "decr 2 1.0.0 write denyoom fast": {
     summary: "Decrement the integer value of a key by one",
-    failover: "adds",
     apply: (key) => increment(key, -1n),
   },
   "incrby 3 1.0.0 write denyoom fast": {
     summary: "Increment the integer value of a key by a number",
-    failover: "adds",
     apply: (key, args) => increment(key, bigIntegerAt(args, 2)),
   },
   "decrby 3 1.0.0 write denyoom fast": {
     summary: "Decrement the integer value of a key by a number",
-    failover: "adds",
     apply(key, args) {
       const step = -bigIntegerAt(args, 2);
       return isInt64(step) ? increment(key, step) : fail("ERR decrement would overflow");
@@ -177,7 +157,6 @@ export const STRING_COMMANDS: readonly KeyCommand[] = keyCommands("string", {
   },
   "incrbyfloat 3 2.6.0 write denyoom fast": {
     summary: "Increment the value of a key by a floating-point number",
-    failover: "adds",
     apply(key, args) {
       const { sum, amount } = decimalSum(
         key,
@@ -191,7 +170,6 @@ export const STRING_COMMANDS: readonly KeyCommand[] = keyCommands("string", {
   },
   "append 3 2.0.0 write denyoom fast": {
     summary: "Append bytes to a value and return the new length",
-    failover: "never",
     apply(key, args) {
       const value = argument(args, 2);
       const offset = key.string()?.length ?? 0;
@@ -204,7 +182,6 @@ export const STRING_COMMANDS: readonly KeyCommand[] = keyCommands("string", {
   },
   "setrange 4 2.2.0 write denyoom": {
     summary: "Overwrite part of a value at an offset and return the new length",
-    failover: "never",
     apply: setRange,
     acl: { keyFlags: ["RW", "update"] },
   },
