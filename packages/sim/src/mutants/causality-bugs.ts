@@ -21,9 +21,9 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     description: "a write with a context supersedes versions that its client had not seen",
     patches: [
       patch(
-        "coordinator/write/context-put.ts",
-        "writeWith(held, this.#seen, version, this.deps.clock.nowMs())",
-        "super.build(held, version)",
+        "coordinator/write/put-operation.ts",
+        "if (seen !== null) return writeWith(held, seen, version, nowMs);",
+        "",
       ),
     ],
     checkers: SAFETY,

@@ -292,7 +292,7 @@ testPlanted([
       patch(
         "coordinator/write/clock-round.ts",
         "if (!isNeeded || this.#reachable < this.#needed)",
-        'if (isNeeded) this.#end("heard"); else if (!isNeeded)',
+        "if (isNeeded) this.#end(true); else if (!isNeeded)",
       ),
     ],
     run: onOneKey(laterSetAtStaleClock, { ahead: X }),
@@ -385,13 +385,13 @@ testPlanted([
   {
     bug: "the second round is not enqueued for other regions",
     problem: /the other region: "new \| old", not "new"/,
-    patches: [patch(PUT, "this.isEnqueued = false;", "")],
+    patches: [patch("coordinator/write/replicated-write.ts", "this.#isEnqueued = false;", "")],
     run: onOneKey(secondRoundCrosses, { regions: 2 }),
   },
   {
     bug: "a write overtakes one that waits for a shared round",
     problem: /A and B: "second", not "third"/,
-    patches: [patch(WRITES, "this.#shared.flush(storageKey);", "")],
+    patches: [patch(WRITES, "this.#groups.flush(storageKey);", "")],
     run: onOneKey(unsharedBehindSets),
   },
   {
@@ -410,7 +410,7 @@ testPlanted([
     bug: "writes that have shared a clock round are not all forwarded",
     problem: /answers: "OK,OK,", not "OK,OK,OK"/,
     patches: [
-      patch(WRITES, "one of write.round?.asked ?? [write]", "one of [write.round?.asked[0] ?? write]"),
+      patch(WRITES, "one of write.group?.asked ?? [write]", "one of [write.group?.asked[0] ?? write]"),
     ],
     run: onOneKey(pipelineLosesReplica, { limits: { maxFallbacks: 2, hintsMax: DEFAULT_LIMITS.hintsMax } }),
   },
@@ -420,8 +420,8 @@ testPlanted([
     patches: [
       patch(
         "coordinator/write/replicated-write.ts",
-        "(this.#regionWaiter === null || !this.isEnqueued)",
-        "!this.isEnqueued",
+        "(this.#regionWaiter === null || !this.#isEnqueued)",
+        "!this.#isEnqueued",
       ),
     ],
     run: onOneKey(coordinatorBecomesReplica, { regions: 2 }),

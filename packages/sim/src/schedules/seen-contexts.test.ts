@@ -109,7 +109,7 @@ testPlanted([
     patches: [
       patch(
         "coordinator/write/context-put.ts",
-        "this.#replicasRead < this.where.replicas.length ||",
+        "this.#replicasRead < this.#write.where.replicas.length ||",
         "this.#replicasRead === 0 ||",
       ),
     ],

@@ -12,8 +12,15 @@ import type { ConditionalOutcome } from "../../wire/conditional.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
 import type { Refusal } from "../operation/request-checks.ts";
 import { EachRegion, awaitRegions } from "../write/each-region.ts";
-import { ReplicatedWrite, type WriteDetails, type WriteSettings } from "../write/replicated-write.ts";
-import type { WriteOutcome } from "../write/write-outcome.ts";
+import {
+  type RecordBuilder,
+  ReplicatedWrite,
+  type WriteDetails,
+  type WriteSettings,
+} from "../write/replicated-write.ts";
+import type { WriteHandler, WriteOutcome } from "../write/write-outcome.ts";
+import { WriteProgress } from "../write/write-phases.ts";
+import type { WritePlacement } from "../write/write-placement.ts";
 import { failedOutcome } from "./conditional-job.ts";
 
 /** A record that Paxos has chosen, and the quorum `w` of this region's replicas that is to store it. */
@@ -40,7 +47,7 @@ export function storeDecided(
   decided: DecidedRecord,
   ended: (stored: Stored) => void,
 ): void {
-  const { storageKey, record, deadlineMs } = decided;
+  const { storageKey, record } = decided;
   const { members: replicas, extra } = deps.placement.electorateOfRecordKey(storageKey);
   if (replicas.length === 0 || !isRecord(record) || !deps.clock.observe(latestClock(record))) {
     const text = "the write was decided, but could not be stored in this region (outcome unknown)";
@@ -49,12 +56,7 @@ export function storeDecided(
   }
   const w = replicasNeeded(decided.w, replicas.length, extra);
   const place = { storageKey, replicas, fallbacks: [], w, extra, epoch: deps.topology.epoch };
-  const onWriteEnd = (end: WriteOutcome): void => write.report(end, ended);
-  const write = new DecidedWrite(deps, { ...decided, durability: "fsync" }, place, deadlineMs, {
-    onWriteEnd,
-  });
-  write.decided = decided;
-  write.start();
+  new DecidedWrite(deps, decided, place, ended).start();
 }
 
 /** The answer to a request whose write quorum is larger than a majority, given the proposer's `outcome`. */
@@ -69,39 +71,62 @@ export function outcomeAfter(
   return { ...outcome, receipt: { ...outcome.receipt, w: stored.w, replicas, fsynced: replicas.length } };
 }
 
-class DecidedWrite extends ReplicatedWrite {
-  decided: DecidedRecord | null = null;
-  protected override readonly isPlain = false;
-  /** The proposer has queued the key for the other regions. */
-  protected override isEnqueued = true;
+class DecidedWrite implements RecordBuilder, WriteHandler {
+  readonly isPlain = false;
+  readonly #decided: DecidedRecord;
+  readonly #ended: (stored: Stored) => void;
+  readonly #write: ReplicatedWrite;
 
-  protected override prepare(): void {
-    if (this.decided !== null) this.send(this.decided.record);
+  constructor(
+    deps: CoordinatorDeps,
+    decided: DecidedRecord,
+    place: WritePlacement,
+    ended: (stored: Stored) => void,
+  ) {
+    const { deadlineMs } = decided;
+    const request = { ...decided, durability: "fsync" } as const;
+    this.#decided = decided;
+    this.#ended = ended;
+    this.#write = new ReplicatedWrite(
+      deps,
+      { request, place, progress: new WriteProgress(), deadlineMs, handler: this },
+      this,
+    );
   }
 
-  protected override onReached(): void {
-    this.finish("OK", "");
+  start(): void {
+    this.#write.start();
   }
 
-  protected override detailsOf(): WriteDetails {
+  prepare(): void {
+    this.#write.send(this.#decided.record);
+  }
+
+  onReached(): void {
+    this.#write.finish("OK", "");
+  }
+
+  detailsOf(): WriteDetails {
     return { existed: false, written: null };
   }
 
   /** Reports the write's `end` in this region, after waiting for the others if the quorum includes them. */
-  report(end: WriteOutcome, ended: (stored: Stored) => void): void {
-    const { deps, replication, deadlineMs } = this;
-    const { w, storageKey } = this.where;
+  onWriteEnd(end: WriteOutcome): void {
+    const { deps, replication, deadlineMs, where } = this.#write;
+    const { w, storageKey } = where;
     const { replicas } = replication;
-    const handler = { onWriteEnd: ({ code, text }: Refusal): void => ended({ code, text, replicas, w }) };
+    const handler = {
+      onWriteEnd: ({ code, text }: Refusal): void => this.#ended({ code, text, replicas, w }),
+    };
     if (end.code !== "OK") {
       const code: OutcomeCode = end.code === "TIMEOUT" ? "TIMEOUT" : "UNKNOWN";
       const text = `the write was decided, but fewer than the ${w} replicas required have acknowledged it (outcome unknown)`;
       handler.onWriteEnd({ code, text });
-    } else if (this.decided?.w !== EACH_QUORUM) handler.onWriteEnd(end);
+    } else if (this.#decided.w !== EACH_QUORUM) handler.onWriteEnd(end);
     // The cross-region backlog sends a member's own copy, so a member without one must ask a replica.
     else if (!replicas.includes(deps.self)) awaitRegions(deps, replication, deadlineMs, end, handler);
     else {
-      const waiter = new EachRegion(deps.timers, Math.round(this.decided.timeoutMs), deadlineMs, handler);
+      const waiter = new EachRegion(deps.timers, Math.round(this.#decided.timeoutMs), deadlineMs, handler);
       deps.regions.enqueue(storageKey, waiter);
       waiter.onWriteEnd(end);
     }

@@ -8,7 +8,9 @@ import { slotOf } from "../../algorithms/ring/slot.ts";
 import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer.ts";
 import { type CoordinatorDeps, CoordinatorOperation } from "../operation/coordination.ts";
 import type { RequestChecks } from "../operation/request-checks.ts";
-import { type CheckedWrite, ClockRound } from "./clock-round.ts";
+import type { CheckedWrite } from "./checked-write.ts";
+import { ClockRound } from "./clock-round.ts";
+import { WriteProgress } from "./write-phases.ts";
 
 /** A round that fails is not reported. Each write then runs its own, which reports the same failure. */
 const UNREPORTED = { onWriteEnd: () => undefined };
@@ -34,10 +36,11 @@ export class BatchTimestamp extends CoordinatorOperation implements TimestampWai
       // A key without replicas is refused, so its timestamp does not matter.
       if (place === null) continue;
       const request = { ...first.request, kind: "put", key } as const;
-      const write = { ...first, storageKey: place.storageKey, request, place, handler: UNREPORTED };
+      const progress = new WriteProgress();
+      const write = { ...first, storageKey: place.storageKey, request, progress, place, handler: UNREPORTED };
       const round: ClockRound = new ClockRound(deps, write, () => {
         round.leave();
-        if (round.state === "heard") this.#onHeard();
+        if (progress.phase === "queued" && round.hasMajority) this.#onHeard();
         else this.#end(0);
       });
       this.#open++;

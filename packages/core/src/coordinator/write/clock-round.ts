@@ -9,42 +9,17 @@
  */
 import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
-import type { Epoch } from "../../model/topology.ts";
 import { QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
 import type { ProbeWaiter } from "../../replication/replica/probes.ts";
-import type { SeenContext } from "../../algorithms/version/seen-context.ts";
 import { type CoordinatorDeps, CoordinatorOperation } from "../operation/coordination.ts";
-import { HANDED_OVER, type RequestPlacement, type Refusal, STALLED } from "../operation/request-checks.ts";
-import type { SharedRound, Shareable } from "../operation/shared-rounds.ts";
+import { HANDED_OVER, type Refusal, STALLED } from "../operation/request-checks.ts";
 import { GetOperation } from "../read/get-operation.ts";
-import type { PutRequest } from "../request/request.ts";
-import type { WriteHandler } from "./write-outcome.ts";
-
-/** A put or delete that has passed its checks. */
-export interface CheckedWrite extends Shareable {
-  readonly request: PutRequest;
-  readonly seen: SeenContext | null;
-  readonly place: RequestPlacement;
-  /** Topology epoch in which `place` was computed. */
-  readonly placed: Epoch;
-  /** True if the write comes from a client of this member. A write from a peer is never forwarded again. */
-  readonly mayForward: boolean;
-  readonly handler: WriteHandler;
-  /** The shared round whose last overwrite this is. Null if the write shares no round. */
-  readonly round: SharedRound<CheckedWrite> | null;
-  /** The timestamp of the write's batch, whose clock rounds are over. 0 if the write needs its own. */
-  readonly clock: number;
-}
-
-/**
- * `heard`: a majority has answered. `alone`: no majority can answer, or the round was skipped. `refused`: the
- * write has already been answered with an error.
- */
-export type ClockRoundState = "asking" | "heard" | "alone" | "refused";
+import { type CheckedWrite, refuseWrite } from "./checked-write.ts";
 
 export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
   readonly write: CheckedWrite;
-  state: ClockRoundState = "asking";
+  /** From the phase `queued` on: whether a majority has answered. Otherwise none can, or none was asked. */
+  hasMajority = false;
   /** The read of metadata that served as the clock round, or null if probes did. */
   read: GetOperation | null = null;
   /** The first replica that answered a probe, or 0 if none has. */
@@ -56,24 +31,28 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
   #isReading = false;
   #isLinkFull = false;
 
-  /** `onEnded` is called when `state` changes, possibly inside `start`. The timer runs until `leave`. */
+  /**
+   * `onEnded` is called when the write's phase changes, possibly inside `start`. The timer runs until
+   * `leave`.
+   */
   constructor(deps: CoordinatorDeps, write: CheckedWrite, onEnded: (storageKey: Bytes) => void) {
     super(deps);
     this.write = write;
     this.#onEnded = onEnded;
   }
 
-  /** Starts the round. If this member can only forward the write (not `isNeeded`), it ends as `alone`. */
+  /** Starts the round. If this member can only forward the write (not `isNeeded`), it asks nobody. */
   start(isNeeded: boolean): void {
     const { self, peers, probes, timers } = this.deps;
     const { request, seen, place, deadlineMs } = this.write;
+    this.write.progress.enter("clocking");
     this.register();
     timers.at(this, deadlineMs);
     if (this.deps.placement.isHandedOver(request.namespace))
       this.#refuse({ ...HANDED_OVER, text: `${HANDED_OVER.text}; nothing was written` });
-    else if (!isNeeded || this.#reachable < this.#needed) this.#end("alone");
+    else if (!isNeeded || this.#reachable < this.#needed) this.#end(false);
     else if (this.#hasMoved || (request.kind === "delete" && seen === null)) this.#readMetadata();
-    else if (this.write.clock !== 0) this.#end("heard");
+    else if (this.write.clock !== 0) this.#end(true);
     else {
       for (let at = 0; at < place.replicas.length; at++) {
         const replica = place.replicas[at] ?? 0;
@@ -93,7 +72,7 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
 
   onProbed(peer: MemberId, counts: boolean): void {
     const { peers, topology } = this.deps;
-    if (this.state !== "asking" || this.#isReading) return;
+    if (!this.#isAsking || this.#isReading) return;
     this.#awaited &= ~this.#bitOf(peer);
     if (peers.frameEpoch > topology.epoch) {
       this.#readMetadata();
@@ -107,9 +86,9 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
   }
 
   onGet(_tag: number, result: GetOperation): void {
-    if (this.state !== "asking" || result.code === "TIMEOUT") return;
+    if (!this.#isAsking || result.code === "TIMEOUT") return;
     if (result.code === "OK") this.read = result;
-    this.#end(result.code === "OK" ? "heard" : "alone");
+    this.#end(result.code === "OK");
   }
 
   override onPeerDown(peer: MemberId): void {
@@ -122,7 +101,7 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
   }
 
   override onTopology(): void {
-    if (this.#hasMoved && this.state === "asking" && !this.#isReading) this.#readMetadata();
+    if (this.#hasMoved && this.#isAsking && !this.#isReading) this.#readMetadata();
   }
 
   override onDiskStalled(): void {
@@ -131,8 +110,7 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
 
   override onTimer(): void {
     const within = `within ${Math.round(this.write.request.timeoutMs)} ms`;
-    const what =
-      this.state === "asking" ? "a majority of the replicas did not respond" : "the write could not begin";
+    const what = this.#isAsking ? "a majority of the replicas did not respond" : "the write could not begin";
     this.#refuse({ code: "TIMEOUT", text: `${what} ${within}; nothing was written` });
   }
 
@@ -142,19 +120,19 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
     this.#isReading = true;
     const timeoutMs = Math.max(1, deadlineMs - this.deps.timers.nowMs());
     const read = { namespace, key, r: QUORUM, metadataOnly: true, repair: "none", timeoutMs } as const;
-    if (this.deps.placement.replicasOf(namespace, place.slot).length === 0) this.#end("alone");
+    if (this.deps.placement.replicasOf(namespace, place.slot).length === 0) this.#end(false);
     else new GetOperation(this.deps, read, place.storageKey, this, 0).start();
   }
 
   #settle(): void {
-    if (this.state !== "asking") return;
+    if (!this.#isAsking) return;
     const needed = this.#needed;
     if (this.#isReading) {
-      if (this.#reachable < needed) this.#end("alone");
+      if (this.#reachable < needed) this.#end(false);
       return;
     }
     if (this.#heard >= needed) {
-      this.#end("heard");
+      this.#end(true);
       return;
     }
     const { replicas } = this.write.place;
@@ -167,7 +145,11 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
     if (this.#isLinkFull) this.#refuse({ code: "OVERLOADED", text: "" });
     // A replica has become reachable since the probes were sent, so try again with a read of metadata.
     else if (this.#reachable >= needed) this.#readMetadata();
-    else this.#end("alone");
+    else this.#end(false);
+  }
+
+  get #isAsking(): boolean {
+    return this.write.progress.phase === "clocking";
   }
 
   get #hasMoved(): boolean {
@@ -195,13 +177,13 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
 
   #refuse(refusal: Refusal): void {
     this.retire();
-    this.state = "refused";
-    this.write.handler.onWriteEnd({ ...refusal, existed: false, coordinator: 0, written: null });
+    refuseWrite(this.write, refusal);
     this.#onEnded(this.write.place.storageKey);
   }
 
-  #end(state: "heard" | "alone"): void {
-    this.state = state;
+  #end(hasMajority: boolean): void {
+    this.hasMajority = hasMajority;
+    this.write.progress.enter("queued");
     this.#onEnded(this.write.place.storageKey);
   }
 }

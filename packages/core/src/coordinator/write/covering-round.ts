@@ -13,7 +13,7 @@ import { contextMaxClock, contextUnion, isContext } from "../../algorithms/versi
 export class CoveringRound {
   /** Whether the reports since the last `begin` call for another round. */
   isNeeded = false;
-  hasBegun = false;
+  #hasBegun = false;
   /** The union of all reported entries. Null until the first report. */
   #reported: Bytes | null = null;
 
@@ -25,7 +25,7 @@ export class CoveringRound {
     const known = this.#reported ?? EMPTY_BYTES;
     const all = contextUnion(known, isEmpty ? entries : copyBytes(entries));
     // Each further round must add an entry, so that the rounds end.
-    if (this.hasBegun) this.isNeeded ||= isSibling && !bytesEqual(known, all);
+    if (this.#hasBegun) this.isNeeded ||= isSibling && !bytesEqual(known, all);
     // If reports differ, one replica's entry may cover a version that another replica still shows.
     else this.isNeeded ||= isSibling || (this.#reported !== null && !bytesEqual(known, entries));
     this.#reported = all;
@@ -35,7 +35,7 @@ export class CoveringRound {
   begin(): Bytes {
     assert(this.isNeeded && this.#reported !== null, "only a replica's report leads to another round");
     this.isNeeded = false;
-    this.hasBegun = true;
+    this.#hasBegun = true;
     return this.#reported;
   }
 }

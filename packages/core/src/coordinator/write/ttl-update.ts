@@ -13,59 +13,65 @@ import { updateTtl } from "../../algorithms/version/ttl.ts";
 import { type CoordinatorDeps, exceedsMajority } from "../operation/coordination.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import type { PutRequest } from "../request/request.ts";
-import { ReplicatedWrite, type WriteDetails, POLICY_CHANGED } from "./replicated-write.ts";
-import type { WriteHandler } from "./write-outcome.ts";
-import type { WritePlacement } from "./write-placement.ts";
+import {
+  POLICY_CHANGED,
+  type PlacedWrite,
+  type RecordBuilder,
+  ReplicatedWrite,
+  type WriteDetails,
+} from "./replicated-write.ts";
 import { excludesPlainWrites } from "../../algorithms/version/record-layout.ts";
 
-export class TtlUpdate extends ReplicatedWrite implements TimestampWaiter {
+export class TtlUpdate implements RecordBuilder, TimestampWaiter {
+  readonly isPlain = true;
+  readonly #deps: CoordinatorDeps;
   readonly #request: PutRequest;
+  readonly #write: ReplicatedWrite;
   /** The live version that the read found before the change, or null if there was none. */
   #before: Version | null = null;
   #isUpdated = false;
 
-  constructor(
-    deps: CoordinatorDeps,
-    request: PutRequest,
-    place: WritePlacement,
-    deadlineMs: number,
-    handler: WriteHandler,
-  ) {
-    super(deps, request, place, deadlineMs, handler);
-    this.#request = request;
+  constructor(deps: CoordinatorDeps, placed: PlacedWrite & { readonly request: PutRequest }) {
+    this.#deps = deps;
+    this.#request = placed.request;
+    this.#write = new ReplicatedWrite(deps, placed, this);
   }
 
-  protected override prepare(): void {
-    if (this.isDone || this.record !== null) return;
+  start(): void {
+    this.#write.start();
+  }
+
+  prepare(): void {
+    if (!this.#write.isBuilding()) return;
     const { namespace, key } = this.#request;
-    const { storageKey, replicas, w, extra } = this.where;
+    const { storageKey, replicas, w, extra } = this.#write.where;
     // If W is below a majority, read only W replicas, so that the client can still write on the minority side
     // of a network partition.
     const r = w < replicasNeeded(QUORUM, replicas.length, extra) ? w - extra : QUORUM;
-    const timeoutMs = Math.max(1, this.deadlineMs - this.deps.timers.nowMs());
+    const timeoutMs = Math.max(1, this.#write.deadlineMs - this.#deps.timers.nowMs());
     const request = { namespace, key, r, metadataOnly: false, repair: "none", timeoutMs } as const;
-    new GetOperation(this.deps, request, storageKey, this, this.round).start();
+    new GetOperation(this.#deps, request, storageKey, this, this.#write.attempt).start();
   }
 
   onCeilingRaised(): void {
     this.prepare();
   }
 
-  onGet(round: number, result: GetOperation): void {
-    if (this.isDone || this.record !== null || round !== this.round) return;
-    if (result.code !== "OK") this.refuse(result.code, result.text);
-    else if (this.isOverdue) this.onTimer();
-    else if (result.record === null) this.finish("OK", "");
-    else if (excludesPlainWrites(result.record)) this.refuse("EPOCH", POLICY_CHANGED);
+  onGet(attempt: number, result: GetOperation): void {
+    if (!this.#write.isBuilding(attempt)) return;
+    if (result.code !== "OK") this.#write.refuse(result.code, result.text);
+    else if (this.#write.isOverdue) this.#write.onTimer();
+    else if (result.record === null) this.#write.finish("OK", "");
+    else if (excludesPlainWrites(result.record)) this.#write.refuse("EPOCH", POLICY_CHANGED);
     else this.#onFound(result, result.record);
   }
 
   #onFound(read: GetOperation, record: Bytes): void {
-    const { clock, issuer, self } = this.deps;
+    const { clock, issuer, self } = this.#deps;
     const { expiryMs, type } = this.#request;
     this.#before = read.newestLive();
     if (type !== undefined && this.#before !== null && typeOf(this.#before) !== type) {
-      this.refuse("WRONGTYPE", "");
+      this.#write.refuse("WRONGTYPE", "");
       return;
     }
     const differs = (version: Version): boolean =>
@@ -74,18 +80,18 @@ export class TtlUpdate extends ReplicatedWrite implements TimestampWaiter {
       // The expiry needs no change, but the reply depends on this record. If replicas differ, replicate it
       // first so that the next reader sees it too. A larger quorum includes members that were not read, and
       // they may differ.
-      if (read.isDivergent || exceedsMajority(this.deps, this.where.storageKey, this.#request.w))
-        this.send(record);
-      else this.finish("OK", "");
+      if (read.isDivergent || exceedsMajority(this.#deps, this.#write.where.storageKey, this.#request.w))
+        this.#write.send(record);
+      else this.#write.finish("OK", "");
       return;
     }
     const floor = latestClock(record);
     const issued = clock.tooFarAhead(floor) ? null : issuer.issue(floor);
-    if (issued === null) this.refuse("CLOCK", "");
+    if (issued === null) this.#write.refuse("CLOCK", "");
     else if (issued === 0) issuer.wait(this);
     else {
       this.#isUpdated = true;
-      this.send(updateTtl(record, read.nowMs, expiryMs, { clock: issued, member: self }));
+      this.#write.send(updateTtl(record, read.nowMs, expiryMs, { clock: issued, member: self }));
     }
   }
 
@@ -93,17 +99,17 @@ export class TtlUpdate extends ReplicatedWrite implements TimestampWaiter {
    * Fails with `UNKNOWN` if the old expiry has passed by now: a lock may have been given to another client.
    * Acknowledgments carry their senders' expiry clocks, so this member's clock is at least as late as theirs.
    */
-  protected override onReached(): void {
+  onReached(): void {
     const before = this.#before;
-    if (this.#isUpdated && before !== null && !isLiveVersion(before, this.deps.clock.nowMs()))
-      this.refuse(
+    if (this.#isUpdated && before !== null && !isLiveVersion(before, this.#deps.clock.nowMs()))
+      this.#write.refuse(
         "UNKNOWN",
         "the key expired while its TTL was being updated, and another client may have written it since",
       );
-    else this.finish("OK", "");
+    else this.#write.finish("OK", "");
   }
 
-  protected override detailsOf(): WriteDetails {
+  detailsOf(): WriteDetails {
     const before = this.#before;
     const existed = before !== null && (this.#request.expiryMs !== 0 || before.expiryMs !== 0);
     return { existed, value: before?.value ?? null, written: null };

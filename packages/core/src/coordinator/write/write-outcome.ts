@@ -21,7 +21,7 @@ export interface WriteOutcome {
   readonly coordinator: MemberId;
   /** The write's receipt. Null if nothing was written, or no receipt was requested. */
   readonly written: RemoteReceipt | null;
-  /** Receipts for the earlier writes of a shared round, if this one replaced any before they were stored. */
+  /** Receipts for the earlier writes of a group, if this one replaced any before they were stored. */
   readonly replaced?: readonly RemoteReceipt[];
 }
 

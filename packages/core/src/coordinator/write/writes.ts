@@ -1,11 +1,12 @@
 /**
  * Entry point of puts, deletes and expiry changes: runs their clock rounds, and then coordinates them here or
- * forwards them (design/writes-and-reads.md#write-path).
+ * forwards them. `write-phases.ts` lists all phases of a write.
  *
  * Writes of one key start in arrival order, because a client that pipelines two SETs expects the second to
  * win. A forwarded write gets its timestamp later and elsewhere, so writes that are timestamped here wait
  * until it has ended.
  */
+import { assert } from "../../base/assert.ts";
 import { ByteMap, type ByteKeyed, keyHash } from "../../base/byte-map.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { OUTCOMES } from "../../base/outcome.ts";
@@ -16,23 +17,19 @@ import { hasLive, contextOf } from "../../algorithms/version/record.ts";
 import { versionCount } from "../../algorithms/version/record-layout.ts";
 import { type CoordinatorDeps, exceedsMajority } from "../operation/coordination.ts";
 import { FREES_NOTHING, lacksSpaceFor } from "../operation/disk-space.ts";
-import {
-  NO_REPLICAS,
-  type RequestPlacement,
-  type Refusal,
-  type RequestChecks,
-} from "../operation/request-checks.ts";
+import { NO_REPLICAS, type RequestPlacement, type RequestChecks } from "../operation/request-checks.ts";
 import type { GetOperation } from "../read/get-operation.ts";
 import type { PutRequest } from "../request/request.ts";
 import { BatchTimestamp } from "./batch-timestamp.ts";
 import { TtlUpdate } from "./ttl-update.ts";
-import { type CheckedWrite, ClockRound } from "./clock-round.ts";
+import { type CheckedWrite, endWrite, refuse, refuseWrite } from "./checked-write.ts";
+import { ClockRound } from "./clock-round.ts";
 import { ForwardWrite } from "./forward-operation.ts";
-import { ContextPut } from "./context-put.ts";
+import { OverwriteGroups } from "./overwrite-groups.ts";
 import { PutOperation, type ReadyWrite } from "./put-operation.ts";
 import type { WriteOutcome, WriteHandler } from "./write-outcome.ts";
 import type { WritePlacement } from "./write-placement.ts";
-import { SharedRound, SharedRounds } from "../operation/shared-rounds.ts";
+import { WriteProgress } from "./write-phases.ts";
 
 /** Queue of the writes of one key that have not yet been coordinated or forwarded, in arrival order. */
 interface WriteQueue extends ByteKeyed {
@@ -45,7 +42,7 @@ interface WriteQueue extends ByteKeyed {
 export class Writes {
   readonly #deps: CoordinatorDeps;
   readonly #checks: RequestChecks;
-  readonly #shared: SharedWrites;
+  readonly #groups: OverwriteGroups;
   readonly #queues = new ByteMap<WriteQueue>();
   readonly #decide: (request: PutRequest, handler: WriteHandler) => void;
   readonly #onRoundEnded = (storageKey: Bytes): void => {
@@ -61,7 +58,7 @@ export class Writes {
   ) {
     this.#deps = deps;
     this.#checks = checks;
-    this.#shared = new SharedWrites(deps, (write) => this.#enter(write));
+    this.#groups = new OverwriteGroups(deps, (write) => this.#startClockRound(write));
     this.#decide = decide;
   }
 
@@ -85,41 +82,57 @@ export class Writes {
       context === null ? null : decodeToken({ cluster: deps.clusterHash, namespace }, key, context);
     const deadlineMs = deps.timers.nowMs() + request.timeoutMs;
     const writable = deps.writable(request.kind !== "put");
+    const progress = new WriteProgress();
     if (context !== null && seen === null) refuse(handler, { code: "BADCONTEXT", text: "" });
     else if (writable !== "OK" && (!mayForward || request.kind === "expire"))
       refuse(handler, { code: writable, text: "" });
     else if (request.kind === "expire")
-      new TtlUpdate(deps, request, this.#placementOf(request, place, false), deadlineMs, handler).start();
+      new TtlUpdate(deps, {
+        request,
+        place: this.#placementOf(request, place, false),
+        progress,
+        deadlineMs,
+        handler,
+      }).start();
     else {
       const { storageKey } = place;
       const placed = deps.topology.epoch;
       const write = {
         storageKey,
         request,
+        progress,
         seen,
         place,
         placed,
         deadlineMs,
         mayForward,
         handler,
-        round: null,
+        group: null,
         clock: 0,
       };
-      const { batch } = request;
-      if (batch !== undefined && seen === null && writable === "OK") {
-        batch.timestamp ??= new BatchTimestamp(deps, this.#checks, write, batch.keys);
-        batch.timestamp.whenIssued((clock) => this.#enter({ ...write, clock }));
-      } else if (request.kind === "put" && seen === null && request.w !== EACH_QUORUM)
-        this.#shared.begin(write);
-      else {
-        // Start earlier overwrites that wait for a shared round, or they would later replace this write.
-        this.#shared.flush(storageKey);
-        this.#enter(write);
-      }
+      this.#share(write, writable === "OK");
     }
   }
 
-  #enter(write: CheckedWrite): void {
+  /** Lets a write share its clock round with others if it can, and otherwise starts its own. */
+  #share(write: CheckedWrite, isWritable: boolean): void {
+    const { request, seen, progress, storageKey } = write;
+    const { batch } = request;
+    if (batch !== undefined && seen === null && isWritable) {
+      progress.enter("sharing");
+      batch.timestamp ??= new BatchTimestamp(this.#deps, this.#checks, write, batch.keys);
+      batch.timestamp.whenIssued((clock) => this.#startClockRound({ ...write, clock }));
+    } else if (request.kind === "put" && seen === null && request.w !== EACH_QUORUM) {
+      progress.enter("sharing");
+      this.#groups.begin(write);
+    } else {
+      // Start earlier overwrites that wait in a group, or they would later replace this write.
+      this.#groups.flush(storageKey);
+      this.#startClockRound(write);
+    }
+  }
+
+  #startClockRound(write: CheckedWrite): void {
     const key = write.place.storageKey;
     const hash = keyHash(key);
     const round = new ClockRound(this.#deps, write, this.#onRoundEnded);
@@ -145,36 +158,41 @@ export class Writes {
 
   /** Coordinates or forwards the write of `round`. Returns false if the write has to keep waiting. */
   #tryStart(queue: WriteQueue, round: ClockRound): boolean {
-    if (round.state === "asking") return false;
-    if (round.state === "refused") return true;
-    const { write, read } = round;
+    const { write, read, hasMajority } = round;
+    const { phase } = write.progress;
+    if (phase === "clocking") return false;
+    if (phase === "ended") return true;
+    assert(phase === "queued", "a write leaves its key's queue only once");
     const isCurrent = write.placed === this.#deps.topology.epoch;
     const place = isCurrent ? write.place : this.#checks.place(write.request.namespace, write.request.key);
     const candidates = place === null ? null : this.#candidatesOf(round, place);
     // Wait for earlier forwarded writes, to keep the order. Writes without a majority need not wait: they all
     // go to the first reachable candidate, in order.
-    if (queue.forwarded > 0 && write.mayForward && round.state === "heard") return false;
+    if (queue.forwarded > 0 && write.mayForward && hasMajority) return false;
     round.leave();
-    if (place === null) refuse(write.handler, NO_REPLICAS);
+    if (place === null) refuseWrite(write, NO_REPLICAS);
     else if (candidates !== null) this.#forwardEach(queue, write, candidates);
     else if (read !== null && write.request.kind === "delete" && write.seen === null)
       this.#delete(write, place, read);
-    else this.#coordinate(write, place, round.state === "heard", null);
+    else this.#coordinate(write, place, hasMajority, null);
     return true;
   }
 
   /** The members to forward a write to, the preferred first. Null if this member coordinates it. */
-  #candidatesOf({ write, state, fastest }: ClockRound, place: RequestPlacement): readonly MemberId[] | null {
+  #candidatesOf(
+    { write, hasMajority, fastest }: ClockRound,
+    place: RequestPlacement,
+  ): readonly MemberId[] | null {
     const { self, peers, routing } = this.#deps;
     const { request, seen, mayForward } = write;
     const { replicas, extra } = place;
-    if (!mayForward || (state === "heard" && replicas.includes(self))) return null;
+    if (!mayForward || (hasMajority && replicas.includes(self))) return null;
     const present = replicas.filter((replica) => replica === self || peers.reachable(replica)).length;
     // A member that is not a replica may coordinate an overwrite if W replicas are reachable. Other writes go
     // to a replica, because they need its own actor for their dot, or need fallbacks.
-    if (state === "heard" && seen === null && present >= replicasNeeded(request.w, replicas.length, extra))
+    if (hasMajority && seen === null && present >= replicasNeeded(request.w, replicas.length, extra))
       return null;
-    const prompt = state === "heard" && replicas.includes(fastest) ? firstOf(replicas, fastest) : replicas;
+    const prompt = hasMajority && replicas.includes(fastest) ? firstOf(replicas, fastest) : replicas;
     // Try members with unsteady links last. A forwarded write cannot be repeated, so it fails if its
     // coordinator does.
     const ordered = prompt.toSorted((a, b) => Number(routing.avoids(a)) - Number(routing.avoids(b)));
@@ -183,26 +201,27 @@ export class Writes {
     return present < replicas.length ? ordered.concat(this.#fallbacksOf(request, place)) : ordered;
   }
 
-  /** Forwards the overwrites of a shared round one by one, because a forwarded write gets only one dot. */
+  /** Forwards the overwrites of a group one by one, because a forwarded write gets only one dot. */
   #forwardEach(queue: WriteQueue, write: CheckedWrite, candidates: readonly MemberId[]): void {
-    for (const one of write.round?.asked ?? [write]) this.#forward(queue, one, candidates);
-    write.round?.end();
+    for (const one of write.group?.asked ?? [write]) this.#forward(queue, one, candidates);
+    write.group?.end();
   }
 
   #forward(queue: WriteQueue, write: CheckedWrite, candidates: readonly MemberId[]): void {
-    const { request, deadlineMs, handler } = write;
+    const { request, deadlineMs, progress } = write;
+    progress.enter("forwarding");
     const ended = (): void => {
       queue.forwarded--;
       this.#drain(queue);
     };
     const onWriteEnd = (end: WriteOutcome): void => {
-      handler.onWriteEnd(end);
+      endWrite(write, end);
       ended();
     };
     const here = (): void => {
       // Look the replicas up again: they may have changed while other candidates were tried.
       const place = this.#checks.place(request.namespace, request.key);
-      if (place === null) refuse(handler, NO_REPLICAS);
+      if (place === null) refuseWrite(write, NO_REPLICAS);
       else this.#coordinate(write, place, false, null);
       ended();
     };
@@ -212,7 +231,7 @@ export class Writes {
 
   /** Runs a delete without a context. `read` holds the record metadata of a majority. */
   #delete(write: CheckedWrite, place: RequestPlacement, read: GetOperation): void {
-    const { request, handler, deadlineMs } = write;
+    const { request, progress, deadlineMs } = write;
     const { placement, timers } = this.#deps;
     const { record } = read;
     const live = read.newestLive();
@@ -223,12 +242,12 @@ export class Writes {
     const isSettled = !exceedsMajority(this.#deps, place.storageKey, request.w);
     if (isAbsent && isSettled && !this.#needsTombstone(write, place)) {
       if (request.batch?.hasWritten === false) request.batch.skipped.push(request);
-      handler.onWriteEnd({ code: "OK", text: "", existed: false, coordinator: 0, written: null });
+      endWrite(write, { code: "OK", text: "", existed: false, coordinator: 0, written: null });
       return;
     }
     const w = replicasNeeded(request.w, place.replicas.length, place.extra);
     if (isAbsent && lacksSpaceFor(this.#deps, place.replicas, w)) {
-      refuse(handler, { code: "DISKFULL", text: `${FREES_NOTHING}; nothing was written` });
+      refuseWrite(write, { code: "DISKFULL", text: `${FREES_NOTHING}; nothing was written` });
       return;
     }
     // If the key has siblings, leave them to the covering round. The replicas then report them, and log their
@@ -244,9 +263,10 @@ export class Writes {
     // would leave those later versions alive, so try a conditional delete first.
     const onWriteEnd = (end: WriteOutcome): void => {
       const now = this.#checks.place(request.namespace, request.key);
-      if (end.code === "OK" || !OUTCOMES[end.code].definite || now === null) handler.onWriteEnd(end);
+      if (end.code === "OK" || !OUTCOMES[end.code].definite || now === null) endWrite(write, end);
       else this.#coordinate(write, now, true, found);
     };
+    progress.enter("deciding");
     this.#decide({ ...request, timeoutMs: Math.max(1, deadlineMs - timers.nowMs()) }, { onWriteEnd });
   }
 
@@ -265,22 +285,32 @@ export class Writes {
     found: ReadyWrite["found"],
   ): void {
     const deps = this.#deps;
-    const { request, seen, deadlineMs } = write;
+    const { request, progress, seen, deadlineMs } = write;
     const isShared = hasMajority && seen === null;
     const isReplica = place.replicas.includes(deps.self);
     if (!isReplica && !isShared && !this.#fallbacksOf(request, place).includes(deps.self)) {
-      refuse(write.handler, { code: "EPOCH", text: "" });
+      refuseWrite(write, { code: "EPOCH", text: "" });
       return;
     }
     const where = this.#placementOf(request, place, !isReplica && !isShared);
     const handler = isReplica || !isShared ? write.handler : this.#viaReplicaIfCorrupt(write, place);
     const actor = isShared ? "shared" : "own";
-    const replaces = (write.round?.asked.length ?? 1) - 1;
+    const replaces = (write.group?.asked.length ?? 1) - 1;
     const clock = isShared ? write.clock : 0;
     if (clock !== 0 && request.batch !== undefined) request.batch.hasWritten = true;
-    const ready: ReadyWrite = { request, place: where, actor, clock, found, replaces, deadlineMs, handler };
-    if (seen === null) new PutOperation(deps, ready).start();
-    else new ContextPut(deps, ready, seen).start();
+    const ready = {
+      request,
+      progress,
+      seen,
+      place: where,
+      actor,
+      clock,
+      found,
+      replaces,
+      deadlineMs,
+      handler,
+    } as const;
+    new PutOperation(deps, ready).start();
   }
 
   /**
@@ -290,9 +320,9 @@ export class Writes {
   #viaReplicaIfCorrupt(write: CheckedWrite, { replicas }: RequestPlacement): WriteHandler {
     const onWriteEnd = (end: WriteOutcome): void => {
       if (end.code !== "CORRUPT" || !write.mayForward) return write.handler.onWriteEnd(end);
-      for (const { request, deadlineMs, handler } of write.round?.asked ?? [write])
+      for (const { request, deadlineMs, handler } of write.group?.asked ?? [write])
         new ForwardWrite(this.#deps, request, deadlineMs, replicas, () => undefined, handler).start();
-      write.round?.end();
+      write.group?.end();
     };
     return { onWriteEnd };
   }
@@ -321,83 +351,4 @@ export class Writes {
 
 function firstOf(members: readonly MemberId[], first: MemberId): readonly MemberId[] {
   return [first, ...members.filter((member) => member !== first)];
-}
-
-export function refuse(handler: WriteHandler, refusal: Refusal): void {
-  handler.onWriteEnd({ ...refusal, existed: false, coordinator: 0, written: null });
-}
-
-/**
- * Batches overwrites of one key: those that arrive while one is in flight share the next clock round, and
- * only the last of them is stored. The others count as overwritten before anyone could read them, as if all
- * had run in sequence. Each still gets its own dot.
- */
-class SharedWrites extends SharedRounds<CheckedWrite> {
-  readonly #deps: CoordinatorDeps;
-  readonly #enter: (write: CheckedWrite) => void;
-
-  /** `enter` runs one write, which may represent a whole batch. */
-  constructor(deps: CoordinatorDeps, enter: (write: CheckedWrite) => void) {
-    super(deps.timers, true);
-    this.#deps = deps;
-    this.#enter = enter;
-  }
-
-  protected override newRound(asked: readonly [CheckedWrite, ...CheckedWrite[]]): SharedRound<CheckedWrite> {
-    return new WriteRound(this, asked, this.#deps, this.#enter);
-  }
-
-  protected override areAlike(a: CheckedWrite, b: CheckedWrite): boolean {
-    return (
-      a.request.durability === b.request.durability &&
-      a.request.fallbacks === b.request.fallbacks &&
-      a.request.w === b.request.w &&
-      a.mayForward === b.mayForward
-    );
-  }
-}
-
-class WriteRound extends SharedRound<CheckedWrite> implements WriteHandler {
-  readonly #deps: CoordinatorDeps;
-  readonly #enter: (write: CheckedWrite) => void;
-
-  constructor(
-    rounds: SharedWrites,
-    asked: readonly [CheckedWrite, ...CheckedWrite[]],
-    deps: CoordinatorDeps,
-    enter: (write: CheckedWrite) => void,
-  ) {
-    super(rounds, asked);
-    this.#deps = deps;
-    this.#enter = enter;
-  }
-
-  override begin(): void {
-    const { asked, deadlineMs } = this;
-    const { request: last, storageKey, place, placed, mayForward } = asked.at(-1) ?? asked[0];
-    const request =
-      asked.length === 1 ? last : { ...last, wantReceipt: asked.some((write) => write.request.wantReceipt) };
-    this.#enter({
-      storageKey,
-      request,
-      seen: null,
-      place,
-      placed,
-      deadlineMs,
-      mayForward,
-      handler: this,
-      round: this,
-      clock: 0,
-    });
-  }
-
-  onWriteEnd(end: WriteOutcome): void {
-    this.end();
-    if (this.asked.length === 1) return this.asked[0].handler.onWriteEnd(end);
-    this.#deps.counters.sharedWrites += this.asked.length - 1;
-    for (const [at, { handler }] of this.asked.entries()) {
-      const written = end.replaced?.[at];
-      handler.onWriteEnd(written === undefined ? end : { ...end, written });
-    }
-  }
 }
