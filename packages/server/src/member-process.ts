@@ -13,6 +13,7 @@ import {
   type MemberId,
   type BootDeps,
   type Topology,
+  isAsConfigured,
 } from "@kvorum/core";
 import type { MemberConfig } from "./config/member-config.ts";
 import { credentialsOf, type Credentials } from "./credentials.ts";
@@ -142,7 +143,7 @@ interface StartDeps {
 
 /** Whether the member waits for `kvorum init`, for which it opens its client port without a quorum. */
 function awaitsInit(member: Member): boolean {
-  return !member.status().isBootstrapped && member.topology.epoch === 1;
+  return !member.status().isBootstrapped && isAsConfigured(member.topology);
 }
 
 /** `peerOverrides` are checked against the stored topology, because later members are in no file. */

@@ -16,7 +16,7 @@ import {
 import { type Task, TaskError } from "../base/task.ts";
 import type { RegionalNamespaceSpec } from "../cluster/topology/namespace-regions.ts";
 import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
-import { type ConflictPolicy, type NamespaceInfo, POLICIES } from "../model/namespace.ts";
+import { type ConflictPolicy, type NamespaceInfo, POLICIES, decidesByMajority } from "../model/namespace.ts";
 import type { Topology } from "../model/topology.ts";
 import { settingsOf, type ArchivedSettings } from "./history.ts";
 import type { Omissions } from "./omissions.ts";
@@ -267,7 +267,7 @@ function placementStep(topology: Topology, info: NamespaceInfo, goal: Goal): Nam
     return {
       kind: "decide",
       namespace,
-      regions: POLICIES[info.policy].decidedBy === "majority" ? null : heirs.slice(0, 1),
+      regions: decidesByMajority(info) ? null : heirs.slice(0, 1),
     };
   }
   return { kind: "place", namespace, regions: stored.filter((region) => region !== surplus) };

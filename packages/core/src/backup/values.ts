@@ -7,7 +7,8 @@ import { type ConflictPolicy, POLICIES } from "../model/namespace.ts";
 import { contextDots, entriesWhere } from "../algorithms/version/causal-context.ts";
 import { type Version, sameDot, typeOf } from "../algorithms/version/dot.ts";
 import { fingerprintOf } from "../algorithms/version/fingerprint.ts";
-import { rankedVersions } from "../algorithms/version/last-writer.ts";
+import { versionsByPrecedence } from "../algorithms/version/global-keys.ts";
+import { winnerAmong } from "../algorithms/version/last-writer.ts";
 import { mergeRecords, sameRecord } from "../algorithms/version/reconcile.ts";
 import {
   contextOf,
@@ -67,7 +68,9 @@ export function liveValues(record: Bytes | null, policy: ConflictPolicy, nowMs: 
       .filter((version) => isLiveVersion(version, nowMs))
       .toReversed();
   const shown =
-    POLICIES[policy].conflicts === "dropped" ? rankedVersions(record).slice(-1) : versionsOf(record);
+    POLICIES[policy].conflicts === "dropped"
+      ? winnerAmong(record, nowMs)
+      : versionsByPrecedence(record, nowMs);
   return shown.filter((version) => isLiveVersion(version, nowMs));
 }
 

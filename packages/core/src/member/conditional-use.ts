@@ -26,8 +26,12 @@ export class ConditionalUse {
   /** The names of the namespaces with one deciding region that have had such a write in the last hour. */
   get namespaces(): string[] {
     const sinceMs = this.#timers.nowMs() - REMEMBERED_MS;
-    return this.#topology.namespaces.flatMap(({ id, name, policy }) =>
-      POLICIES[policy].decidedBy === "one" && (this.#lastMs.get(id) ?? -Infinity) > sinceMs ? name : [],
+    return this.#topology.namespaces.flatMap(({ id, name, policy, decision }) =>
+      POLICIES[policy].hasPlainWrites &&
+      decision.regions.length === 1 &&
+      (this.#lastMs.get(id) ?? -Infinity) > sinceMs
+        ? name
+        : [],
     );
   }
 }

@@ -36,20 +36,29 @@ export interface PolicyTraits {
   readonly conflicts: "kept" | "dropped" | "joined" | "prevented";
   /**
    * Which regions decide conditional writes (design/regions.md#deciding-regions). A `majority` is one region
-   * while there are fewer than three, and keeps deciding during a takeover.
+   * while there are fewer than three.
    */
-  readonly decidedBy: "one" | "majority" | "each";
+  readonly decidedBy: "majority" | "each";
   /** Whether reads are serial (linearizable) by default. */
   readonly hasSerialReads: boolean;
 }
 
 // prettier-ignore
 export const POLICIES: Readonly<Record<ConflictPolicy, PolicyTraits>> = {
-  siblings: { hasPlainWrites: true,  conflicts: "kept",      decidedBy: "one",      hasSerialReads: false },
-  lww:      { hasPlainWrites: true,  conflicts: "dropped",   decidedBy: "one",      hasSerialReads: false },
+  siblings: { hasPlainWrites: true,  conflicts: "kept",      decidedBy: "majority", hasSerialReads: false },
+  lww:      { hasPlainWrites: true,  conflicts: "dropped",   decidedBy: "majority", hasSerialReads: false },
   strong:   { hasPlainWrites: false, conflicts: "prevented", decidedBy: "majority", hasSerialReads: true },
   merge:    { hasPlainWrites: false, conflicts: "joined",    decidedBy: "each",     hasSerialReads: false },
 };
+
+/**
+ * Whether a majority of regions may decide a namespace, and keeps deciding during a takeover. A namespace
+ * with plain writes needs global keys for that. Without them, it is stored in one region, or an upgrade from
+ * 1.0.0-rc.3 is in progress, and that release lets only a single region decide.
+ */
+export function decidesByMajority({ policy, hasGlobalKeys }: NamespaceInfo): boolean {
+  return POLICIES[policy].hasSerialReads || hasGlobalKeys === true;
+}
 
 /** Replaces a lost region among the deciding regions, so that a majority needs as many as before. */
 export const LOST_REGION = 0;
@@ -68,7 +77,7 @@ export interface DecidingRegions {
   readonly actorEpoch: number;
   /**
    * Set during a takeover: the regions that decided before or, if those are lost, all that may have their
-   * writes. Under `strong`, quorums of both lists decide meanwhile; otherwise no region does.
+   * writes. Quorums of both lists decide meanwhile if `decidesByMajority`; otherwise no region does.
    */
   readonly from?: readonly number[];
   /** During a takeover: regions that have lost most replicas of a partition, and perhaps their votes. */
@@ -115,8 +124,10 @@ export interface NamespaceInfo {
   readonly database?: number | undefined;
   /** The regions that decide conditional writes. */
   readonly decision: DecidingRegions;
-  /** Set if an operator chose a `strong` namespace's deciding regions, so that they stay as they are. */
+  /** Set if the deciding regions stay as they are, because an operator or an older release chose them. */
   readonly isPinned?: true | undefined;
+  /** Set while several regions store a namespace with plain writes (`cluster/topology/global-keys.ts`). */
+  readonly hasGlobalKeys?: true | undefined;
   /** Set if the namespace has returned to all regions, because a backup may have missed its absence. */
   readonly wasRestricted?: true | undefined;
   /**

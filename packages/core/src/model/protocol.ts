@@ -6,7 +6,7 @@ import type { Topology } from "./topology.ts";
 
 /** The oldest and the newest protocol version that this release supports. */
 export const PROTOCOL_MIN = 19;
-export const PROTOCOL_MAX = 20;
+export const PROTOCOL_MAX = 21;
 
 /**
  * The protocol version that a release needs in order to read what this one stores. Data directories and
@@ -16,6 +16,9 @@ export const PROTOCOL_STORED = 20;
 
 /** The first version that rules out 1.0.0-rc.2, which shares version 19 with 1.0.0-rc.3. */
 export const PROTOCOL_AFTER_RC2 = 20;
+
+/** The first version in which plain writes respect global keys (design/upgrades.md#global-keys). */
+export const PROTOCOL_GLOBAL_KEYS = 21;
 
 /** The refusal of a member that runs 1.0.0-rc.2. It follows the member's name. */
 export const RUNS_RC2_TEXT =
@@ -28,7 +31,12 @@ interface OneWayFeature {
 }
 
 /** The one-way features that were added after `PROTOCOL_MIN`. A new one needs only its entry here. */
-const ONE_WAY_FEATURES: readonly OneWayFeature[] = [];
+const ONE_WAY_FEATURES: readonly OneWayFeature[] = [
+  {
+    protocol: PROTOCOL_GLOBAL_KEYS,
+    isUsedBy: ({ namespaces }) => namespaces.some(({ hasGlobalKeys }) => hasGlobalKeys === true),
+  },
+];
 
 /** The protocol version that `topology` needs. It never falls, as a feature's data can outlast its use. */
 export function requiredProtocol(topology: Omit<Topology, "digest">): number {

@@ -255,7 +255,7 @@ function marginOf(view: Topology, counting: ReadonlySet<MemberId>): Margin {
 /** Null unless a takeover suspends the conditional writes of some namespace. */
 function takeoverSummary(topology: Topology): HealthSummary | null {
   const paused = topology.namespaces.filter(
-    ({ policy, decision }) => POLICIES[policy].decidedBy !== "majority" && decision.from !== undefined,
+    ({ policy, decision }) => !POLICIES[policy].hasSerialReads && decision.from !== undefined,
   );
   if (paused.length === 0) return null;
   return {

@@ -84,7 +84,7 @@ export function servedIn(
 ): "all" | "plain" | "none" {
   const isDecided = decides.length === 0 ? hasQuorum(region) : hasMajority(decides, hasQuorum);
   // Only `strong` never needs a quorum in the client's region.
-  if (POLICIES[policy].decidedBy === "majority")
+  if (POLICIES[policy].hasSerialReads)
     return isDecided && (before.length === 0 || hasMajority(before, hasQuorum)) ? "all" : "none";
   if (!hasQuorum(region)) return "none";
   return isDecided && before.length === 0 ? "all" : "plain";
@@ -123,9 +123,7 @@ function rejectedIn(
   const failing = namespaces
     .filter(({ regions, change }) => (regions?.includes(region) ?? true) && change?.region !== region)
     .filter((each) => servedIn(region, each, hasQuorum) !== "all");
-  const local = failing.filter(
-    ({ policy }) => POLICIES[policy].decidedBy !== "majority" && !hasQuorum(region),
-  );
+  const local = failing.filter(({ policy }) => !POLICIES[policy].hasSerialReads && !hasQuorum(region));
   const { decides, before } = deciders.system;
   return [
     decidedText(failing.filter((each) => !local.includes(each))),
@@ -137,8 +135,8 @@ function rejectedIn(
 
 /** Names the requests in `namespaces` that need the deciding regions. */
 export function decidedText(namespaces: readonly Namespace[]): string {
-  const strong = namespaces.filter(({ policy }) => POLICIES[policy].decidedBy === "majority");
-  const others = namespaces.filter(({ policy }) => POLICIES[policy].decidedBy !== "majority");
+  const strong = namespaces.filter(({ policy }) => POLICIES[policy].hasSerialReads);
+  const others = namespaces.filter(({ policy }) => !POLICIES[policy].hasSerialReads);
   const conditional = "conditional writes (such as INCR, HSET, SADD, SET NX and scripts)";
   return [
     ...(others.length === 0 ? [] : [`${conditional} in ${namespacesText(others)}`]),

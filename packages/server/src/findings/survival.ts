@@ -112,7 +112,7 @@ export function survivalTexts(
 
 /** Whether one region executes all the namespace's conditional writes, however many regions store it. */
 export function hasSingleRegionPolicy({ policy }: Namespace): boolean {
-  return POLICIES[policy].decidedBy === "one";
+  return POLICIES[policy].hasPlainWrites;
 }
 
 /** The commands that give a namespace the `merge` policy, after reducing `stored` to one region. */
@@ -193,8 +193,7 @@ function regionLimit(
   // A witness is too small for anything but the votes of strong namespaces.
   const [spare] = serving
     .filter(
-      (region) =>
-        !stored.includes(region.name) && (POLICIES[policy].decidedBy === "majority" || !region.isWitness),
+      (region) => !stored.includes(region.name) && (POLICIES[policy].hasSerialReads || !region.isWitness),
     )
     .toSorted((a, b) => Number(a.isWitness) - Number(b.isWitness));
   if (spare === undefined)

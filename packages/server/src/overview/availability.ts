@@ -44,7 +44,7 @@ export function availabilityOf(
       if (state !== "serving" || change?.region === name) return "moving";
       const served = servedIn(name, namespace, (region) => reads(region, n));
       if (served !== servedIn(name, namespace, (region) => writes(region, n)))
-        return POLICIES[policy].decidedBy !== "majority" && writes(name, n) ? "plain" : "full";
+        return !POLICIES[policy].hasSerialReads && writes(name, n) ? "plain" : "full";
       return served;
     }),
   );

@@ -179,6 +179,7 @@ function readNamespace([
     multiKey: optional.has("multiKey") ? "batch" : undefined,
     database: optional.has("database") ? Number(optional.get("database")) : undefined,
     isPinned: optional.has("isPinned") || undefined,
+    hasGlobalKeys: optional.has("hasGlobalKeys") || undefined,
     wasRestricted: optional.has("wasRestricted") || undefined,
     regions: optional.has("regions") ? readIds(optional.get("regions")) : undefined,
     change: readNamespaceRegionChange(optional.get("change") ?? ""),

@@ -7,7 +7,13 @@
  */
 import type { Limits } from "../../model/limits.ts";
 import { SHARED_MEMBER, type MemberId, unknownAddresses } from "../../model/member.ts";
-import { LOST_REGION, type NamespaceInfo, SYSTEM_NAMESPACE, POLICIES } from "../../model/namespace.ts";
+import {
+  LOST_REGION,
+  type NamespaceInfo,
+  SYSTEM_NAMESPACE,
+  POLICIES,
+  decidesByMajority,
+} from "../../model/namespace.ts";
 import type { JournalReader, PreferenceList, Region, Topology } from "../../model/topology.ts";
 import { holdersOf } from "./placement.ts";
 import { fromAll, localMembers, systemNamespaceOf, replacementOfLoneWitness } from "./regions.ts";
@@ -83,6 +89,8 @@ function namespaceViolation({ epoch, regions: all }: Topology, info: NamespaceIn
     (POLICIES[info.policy].hasPlainWrites || !POLICIES[formerPolicy].hasPlainWrites)
   )
     return `namespace ${name} cannot have changed its policy from '${formerPolicy}' to '${info.policy}'`;
+  if (info.hasGlobalKeys === true && !POLICIES[info.policy].hasPlainWrites)
+    return `namespace ${name} cannot have global keys under the '${info.policy}' policy`;
   const { regions: deciding, from = deciding, damaged = [] } = decision;
   // A removed region may still be named as a source of data.
   const named = [...regions, ...deciding, ...from, ...damaged, change?.region, change?.other];
@@ -95,9 +103,7 @@ function namespaceViolation({ epoch, regions: all }: Topology, info: NamespaceIn
   };
   const needsDeciders = POLICIES[info.policy].decidedBy !== "each" && info.regions?.length !== 0;
   const isDecided = needsDeciders
-    ? hasMajority(deciding) &&
-      hasMajority(from) &&
-      (deciding.length === 1 || POLICIES[info.policy].decidedBy === "majority")
+    ? hasMajority(deciding) && hasMajority(from) && (deciding.length === 1 || decidesByMajority(info))
     : deciding.length + from.length === 0;
   const isValid =
     named.every((region = 0) => isIntegerInRange(region, 0, REGION_ID_MAX)) &&

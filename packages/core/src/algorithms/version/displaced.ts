@@ -6,7 +6,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { SHARED_MEMBER } from "../../model/member.ts";
 import { covers, vectorEntryForActorOf } from "./causal-context.ts";
-import { type Dot, type Version, regionOfStart, sameDot, sharedDot, ttlOriginOf } from "./dot.ts";
+import { type Dot, type Version, regionOfStart, sameActor, sameDot, sharedDot, ttlOriginOf } from "./dot.ts";
 import { msOfHlc } from "./hlc.ts";
 import { contextOf, hasDot, isLiveVersion, isMergeRecord, isOvertaken, versionsOf } from "./record.ts";
 import { excludesPlainWrites, extensionLength, versionCount } from "./record-layout.ts";
@@ -89,8 +89,11 @@ export function forkedIn(merged: Bytes, side: Bytes | null): Displaced[] {
   const newest = versionsOf(merged).at(-1);
   if (newest?.base === undefined || newest.kind !== "value" || covers(contextOf(side), newest.dot)) return [];
   const { region } = newest.base;
+  // Two conditional writes of one actor are siblings only if the later one has kept the other on purpose.
   const isOrdered = ({ dot, base }: Version): boolean =>
-    base !== undefined || (dot.member === SHARED_MEMBER && regionOfStart(dot.start) === region);
+    base === undefined
+      ? dot.member === SHARED_MEMBER && regionOfStart(dot.start) === region
+      : !sameActor(dot, newest.dot);
   return versionsOf(side)
     .filter((version) => isOrdered(version) && isLiveVersion(version, msOfHlc(newest.dot.clock)))
     .filter(({ dot }) => hasDot(merged, dot))

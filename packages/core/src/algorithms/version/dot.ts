@@ -95,6 +95,16 @@ export interface ConditionalBase extends Stamp {
 /** The `region` in the base of each write since the policy changed to `strong`. No region has this ID. */
 export const NO_PLAIN_WRITES: RegionId = 0x1_0000;
 
+/**
+ * The `region` in the base of a conditional write in a namespace with global keys. No region has this ID, so
+ * no plain write overtakes such a version (design/regions.md#global-keys).
+ */
+export const ALL_REGIONS: RegionId = 0x1_0001;
+
+export function isGlobalVersion({ base }: Version): boolean {
+  return base?.region === ALL_REGIONS;
+}
+
 /** The metadata for joining the versions of a `merge` key (design/regions.md#active-active). */
 export interface MergeState {
   /** The latest dot of each actor that this version includes. The record's context covers siblings too. */

@@ -3,11 +3,13 @@ import { expect, it } from "vitest";
 import { type Bytes } from "../../base/bytes.ts";
 import { contextWith } from "./causal-context.ts";
 import { type Dot, dotText } from "./dot.ts";
-import { keepWinner, losersOf, seenOfWinner, winnerOf } from "./last-writer.ts";
+import { losersOf, seenOfWinner, winnerAmong, withoutLosers } from "./last-writer.ts";
 import { mergeRecords } from "./reconcile.ts";
 import { liveDots, NOTHING, Writer } from "../../fixtures/algorithms/record.fixture.ts";
 import { contextOf, encodeRecord, versionsOf } from "./record.ts";
 import { type SeenContext, knowsSeen, seenWith } from "./seen-context.ts";
+
+const winnerOf = (record: Bytes | null) => winnerAmong(record, 0)[0] ?? null;
 
 /**
  * Model of one key's replicas under `lww`: a replica merges each incoming record, keeps the winner, and logs
@@ -27,8 +29,8 @@ class Replicas {
   store(at: number, incoming: Bytes | null): void {
     const merged = mergeRecords(this.records[at] ?? null, incoming);
     if (merged === null) return;
-    for (const loser of losersOf(merged)) this.ledgers.add(dotText(loser.dot));
-    this.records[at] = keepWinner(merged);
+    for (const { loser } of losersOf(merged)) this.ledgers.add(dotText(loser.dot));
+    this.records[at] = withoutLosers(merged);
     this.all.push(this.records[at]);
   }
 
@@ -121,7 +123,7 @@ const reached = fc.array(step, { maxLength: 40 }).map((steps) => {
 
 function lww(a: Bytes | null, b: Bytes | null): Bytes | null {
   const merged = mergeRecords(a, b);
-  return merged === null ? null : keepWinner(merged);
+  return merged === null ? null : withoutLosers(merged);
 }
 
 it("every version is visible, superseded by one that had seen it, or in some replica's ledger", () => {

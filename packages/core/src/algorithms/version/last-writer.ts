@@ -6,37 +6,53 @@
  * Plain writes are ordered by their clocks, and a conditional write sorts directly after its base. The result
  * does not depend on the order of merges: a write sorts after everything that its writer had seen, so the
  * last of all versions that two records cover is never superseded.
+ *
+ * Global versions compete only with each other, so a record may keep two versions. Which of them is shown
+ * depends on the time. If a merge dropped the other one, two replicas could each drop the other's winner.
  */
 import type { Bytes } from "../../base/bytes.ts";
 import { contextDots } from "./causal-context.ts";
-import { type Version, compareStamps, stampOf } from "./dot.ts";
+import { type Version, compareStamps, isGlobalVersion, sameDot, stampOf } from "./dot.ts";
 import { contextOf, encodeRecord, isLiveVersion, versionsOf } from "./record.ts";
 import { ENTRY_BYTES, writeEntry } from "./record-layout.ts";
 import { type SeenContext, seenOf } from "./seen-context.ts";
 
-/** The versions of a record or its metadata in `lww` order, the winner last. Ties are ordered by dot. */
-export function rankedVersions(record: Bytes | null): Version[] {
-  return versionsOf(record).sort((a, b) => compareStamps(a.base ?? stampOf(a.dot), b.base ?? stampOf(b.dot)));
+/**
+ * The global and the other versions of a record or its metadata, each in `lww` order with the winner last.
+ */
+function rankings(record: Bytes | null): [global: Version[], others: Version[]] {
+  const versions = versionsOf(record);
+  const others = versions
+    .filter((version) => !isGlobalVersion(version))
+    .sort((a, b) => compareStamps(a.base ?? stampOf(a.dot), b.base ?? stampOf(b.dot)));
+  return [versions.filter(isGlobalVersion), others];
 }
 
-/** Returns the `lww` winner of a record (or its metadata), or null if it has no versions. */
-export function winnerOf(record: Bytes | null): Version | null {
-  return rankedVersions(record).at(-1) ?? null;
+/** The one version of a record (or its metadata) that a reader is shown, or none if it has no versions. */
+export function winnerAmong(record: Bytes | null, nowMs: number): Version[] {
+  const [global, others] = rankings(record);
+  const last = global.at(-1);
+  const hidesOthers = last !== undefined && (others.length === 0 || isLiveVersion(last, nowMs));
+  return hidesOthers ? [last] : others.slice(-1);
 }
 
 /** The `lww` winner of a record or its metadata; null if the winner is a tombstone or has expired. */
 export function liveWinnerOf(record: Bytes | null, nowMs: number): Version | null {
-  const winner = winnerOf(record);
-  return winner !== null && isLiveVersion(winner, nowMs) ? winner : null;
+  return winnerAmong(record, nowMs).find((winner) => isLiveVersion(winner, nowMs)) ?? null;
 }
 
-export function losersOf(record: Bytes): Version[] {
-  return rankedVersions(record).slice(0, -1);
+/** The versions that `withoutLosers` drops, each with the version that it has lost to. */
+export function losersOf(record: Bytes): { readonly loser: Version; readonly winner: Version }[] {
+  return rankings(record).flatMap((ranked) => {
+    const winner = ranked.pop();
+    return winner === undefined ? [] : ranked.map((loser) => ({ loser, winner }));
+  });
 }
 
-/** Returns `record` with only its `lww` winner. The context is unchanged, so it still covers the losers. */
-export function keepWinner(record: Bytes): Bytes {
-  return encodeRecord(contextOf(record), rankedVersions(record).slice(-1));
+/** Returns `record` without its `lww` losers. The context is unchanged, so it still covers them. */
+export function withoutLosers(record: Bytes): Bytes {
+  const winners = rankings(record).flatMap((ranked) => ranked.slice(-1));
+  return encodeRecord(contextOf(record), winners);
 }
 
 /**
@@ -45,10 +61,10 @@ export function keepWinner(record: Bytes): Bytes {
  * for each loser's actor is cut off below the loser's dot.
  */
 export function seenOfWinner(record: Bytes | null, nowMs = 0): SeenContext {
-  const versions = rankedVersions(record);
+  const versions = versionsOf(record);
   if (record === null || versions.length < 2) return seenOf(record, nowMs);
-  const winner = versions.slice(-1);
-  const losers = versions.slice(0, -1);
+  const winner = winnerAmong(record, nowMs);
+  const losers = versions.filter(({ dot }) => !winner.some((shown) => sameDot(shown.dot, dot)));
   const entries = contextDots(contextOf(record)).flatMap(({ member, start, clock }) => {
     let seen = clock;
     for (const { dot } of losers)

@@ -15,6 +15,7 @@ import {
   type Stamp,
   type Version,
   compareStamps,
+  isGlobalVersion,
   sameDot,
   sharedDot,
   stampOf,
@@ -420,10 +421,13 @@ export function expiresWithin(record: Bytes | null, fromMs: number, toMs: number
   return false;
 }
 
-/** The newest version by dot that is live at `nowMs`, or null. */
+/** The newest version by dot that is live at `nowMs`, or null. A global value hides newer plain ones. */
 export function newestLive(record: Bytes | null, nowMs: number): Version | null {
   if (record === null) return null;
-  if (isMergeRecord(record)) return versionsOf(record).findLast((each) => isLiveVersion(each, nowMs)) ?? null;
+  if (isMergeRecord(record) || (versionCount(record) > 1 && extensionLength(record) > 0)) {
+    const live = versionsOf(record).filter((each) => isLiveVersion(each, nowMs));
+    return live.findLast(isGlobalVersion) ?? live.at(-1) ?? null;
+  }
   const metadataOnly = isMetadataOnly(record);
   let end = record.length;
   let extensionAt = metadataLength(record);

@@ -11,6 +11,7 @@ import {
   contextDots,
   contextMaxClock,
   contextUnion,
+  entriesWhere,
   isValidDot,
 } from "./causal-context.ts";
 import { type Dot, type Version, sameDot } from "./dot.ts";
@@ -101,6 +102,22 @@ export function isPlausible(context: Bytes, seen: SeenContext, clock: number): b
   const unconfirmed = contextBeyond(seen.vectorEntries, context);
   const bytesMax = Math.max(context.length, UNCONFIRMED_ACTORS_MAX * ENTRY_BYTES);
   return contextMaxClock(unconfirmed) <= clock && contextUnion(context, unconfirmed).length <= bytesMax;
+}
+
+/**
+ * Returns `seen` without the version vector entries that a record's `context` does not cover, so that a write
+ * cannot supersede versions that its coordinator has not examined. `isChecked` selects the actors.
+ */
+export function seenWithin(
+  seen: SeenContext,
+  context: Bytes,
+  isChecked: (member: number) => boolean = () => true,
+): SeenContext {
+  const vectorEntries = entriesWhere(
+    seen.vectorEntries,
+    (member, start, clock) => !isChecked(member) || coveredClockOf(context, member, start) >= clock,
+  );
+  return { ...seen, vectorEntries };
 }
 
 export function seenMaxClock(seen: SeenContext): number {

@@ -10,7 +10,7 @@ import { casDot } from "./cas-actor.ts";
 import { contextDots, contextWith } from "./causal-context.ts";
 import { type Dot, type Version, compareStamps, sharedDot, stampOf, ttlOriginOf } from "./dot.ts";
 import { EXPIRED_BYTES_MIN, withoutExpired } from "./expired.ts";
-import { keepWinner } from "./last-writer.ts";
+import { withoutLosers } from "./last-writer.ts";
 import { mergeIntoMetadata, mergeRecords, sameRecord, supersedes, writeWithContext } from "./reconcile.ts";
 import {
   contextOf,
@@ -154,7 +154,7 @@ test("with siblings, different merge orders converge after one more exchange", (
 });
 
 test("under lww, every merge order picks the same winner", () => {
-  const last = (a: Bytes, b: Bytes): Bytes => keepWinner(merged(keepWinner(a), keepWinner(b)));
+  const last = (a: Bytes, b: Bytes): Bytes => withoutLosers(merged(withoutLosers(a), withoutLosers(b)));
   const dotsOf = (record: Bytes): Dot[] => versionsOf(record).map(({ dot }) => dot);
   holds(ALL, (a, b, c) => {
     expect(dotsOf(last(last(a, b), c))).toHaveLength(1);

@@ -9,7 +9,7 @@ import {
   type DecidingRegions,
   type NamespaceId,
   type NamespaceInfo,
-  POLICIES,
+  decidesByMajority,
 } from "../../model/namespace.ts";
 import type { Epoch, Region, RegionChange, RegionId, Topology } from "../../model/topology.ts";
 import { holdsForMajority } from "../../algorithms/quorum/regions.ts";
@@ -226,8 +226,7 @@ export function withReady(topology: Topology, member: MemberId, names: readonly 
   const after = { ...topology, regions: regions.map((region) => regionAfter(region, progressOf(region))) };
   // In joint quorums, ballots carry the highest fencing epoch of all regions. It must not fall afterward.
   const endsJointQuorums = [...topology.namespaces, systemNamespaceOf(topology)].some(
-    ({ id, policy, decision }) =>
-      POLICIES[policy].decidedBy === "majority" && progress.get(nameOf("decision", id, decision)) === null,
+    (info) => decidesByMajority(info) && progress.get(nameOf("decision", info.id, info.decision)) === null,
   );
   const lists = listsOfAll(after, ({ preferenceLists }) =>
     endsJointQuorums ? fencedIn(preferenceLists, epoch + 1) : preferenceLists,

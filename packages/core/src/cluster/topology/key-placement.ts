@@ -9,6 +9,7 @@ import {
   type NamespaceInfo,
   SYSTEM_NAMESPACE,
   POLICIES,
+  decidesByMajority,
 } from "../../model/namespace.ts";
 import {
   type Electorate,
@@ -65,6 +66,17 @@ export class KeyPlacement {
   isLww(namespace: NamespaceId): boolean {
     const info = this.#current().get(namespace);
     return (info?.formerPolicy ?? info?.policy) === "lww";
+  }
+
+  /** Whether a conditional write makes a key of the namespace global (design/regions.md#global-keys). */
+  hasGlobalKeys(namespace: NamespaceId): boolean {
+    return this.#current().get(namespace)?.hasGlobalKeys === true;
+  }
+
+  /** See `decidesByMajority`. */
+  hasJointQuorums(namespace: NamespaceId): boolean {
+    const info = this.#current().get(namespace);
+    return info !== undefined && decidesByMajority(info);
   }
 
   hasChangedPolicy(namespace: NamespaceId): boolean {
@@ -148,12 +160,9 @@ export class KeyPlacement {
     return this.decisionOfRecordKey(storageKey).from !== undefined;
   }
 
-  /**
-   * Whether a takeover suspends a namespace's conditional writes. A `strong` namespace uses joint quorums
-   * instead (design/regions.md#takeovers).
-   */
+  /** Whether a takeover suspends a namespace's conditional writes (design/regions.md#takeovers). */
   isSuspended(namespace: NamespaceId): boolean {
-    return this.decisionOf(namespace).from !== undefined && this.traitsOf(namespace).decidedBy !== "majority";
+    return this.decisionOf(namespace).from !== undefined && !this.hasJointQuorums(namespace);
   }
 
   /** Whether the quorums of a namespace's conditional writes consist of several regions. */

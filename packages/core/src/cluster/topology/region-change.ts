@@ -84,8 +84,8 @@ export function withRegion(topology: Topology, spec: RegionSpec, limits: Limits)
 }
 
 /**
- * Restricts the namespaces that need no votes from a new witness to the regions that store them now. Returns
- * an error text if that is not possible.
+ * Keeps all but the `strong` namespaces off a new witness, by restricting them to the regions that store them
+ * now. Returns an error text if that is not possible.
  */
 function keptOffNewRegion({ regions, namespaces }: Topology): readonly NamespaceInfo[] | string {
   // A region that is being added must not enter a list: if its source is lost, it may continue with one that
@@ -96,7 +96,7 @@ function keptOffNewRegion({ regions, namespaces }: Topology): readonly Namespace
   const all = regions.map(({ id }) => id);
   let restricted = namespaces;
   for (const info of namespaces) {
-    if (POLICIES[info.policy].decidedBy === "majority" || info.regions !== undefined) continue;
+    if (POLICIES[info.policy].hasSerialReads || info.regions !== undefined) continue;
     const problem = listProblem(restricted, info.n, all);
     if (problem !== null) return problem;
     restricted = withInfo(restricted, { ...info, regions: all });

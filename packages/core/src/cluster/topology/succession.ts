@@ -39,6 +39,7 @@ import {
 import { topologyViolation } from "../../algorithms/ring/topology-violation.ts";
 import { policyNamed, topologyProblems } from "../../algorithms/ring/topology-problems.ts";
 import { automaticDatabaseProblem, retiredAfter } from "./databases.ts";
+import { namespacesAfter } from "./global-keys.ts";
 import { type RegionalNamespaceSpec, listProblem, regionIdsOf, withInfo } from "./namespace-regions.ts";
 import { printable, topologyDigest, withDigest } from "../../algorithms/ring/topology-text.ts";
 
@@ -88,6 +89,7 @@ export function followedBy(topology: Topology, changes: Changes, epoch = topolog
   const merged = {
     ...topology,
     ...changes,
+    namespaces: namespacesAfter(topology, { ...topology, ...changes }),
     epoch,
     origin: originOf(topology),
     retiredDatabases,
@@ -238,7 +240,7 @@ function withFirstDecision(
   isUp: (region: string) => boolean,
 ): NamespaceInfo {
   if (POLICIES[info.policy].decidedBy === "each") return info;
-  const majority = POLICIES[info.policy].decidedBy === "majority" ? automaticDeciders(topology, info) : [];
+  const majority = automaticDeciders(topology, info);
   if (majority.length > 1)
     return { ...info, decision: { ...firstDecision(majority), since: topology.epoch + 1 } };
   const serving = regionsServing(topology, info);

@@ -1,13 +1,13 @@
 /** Collects what the decision of a batch depends on, apart from the key's record and recorded outcomes. */
 import type { Limits } from "../../model/limits.ts";
 import type { MemberId } from "../../model/member.ts";
-import { type PolicyTraits, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
+import { type NamespaceId, type PolicyTraits, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import type { Epoch, RegionId } from "../../model/topology.ts";
 import type { Programs } from "../../ports/programs.ts";
 import { type Ballot, NO_BALLOT } from "../../algorithms/paxos/ballot.ts";
 import { hasQuorum } from "../../algorithms/quorum/regions.ts";
 import type { TokenScope } from "../../algorithms/version/context-token.ts";
-import { NO_PLAIN_WRITES } from "../../algorithms/version/dot.ts";
+import { ALL_REGIONS, NO_PLAIN_WRITES } from "../../algorithms/version/dot.ts";
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
 import { isQuorumOutOfSpace } from "../operation/disk-space.ts";
@@ -22,6 +22,7 @@ export interface BatchRules extends MergeRules {
   readonly policy: PolicyTraits;
   /** See `KeyPlacement.isLww`. */
   readonly isLww: boolean;
+  readonly hasGlobalKeys: boolean;
   readonly scope: TokenScope;
   /** How far the time in a member's region is ahead of `nowMs`. */
   readonly regionOffsetMs: (member: MemberId) => number;
@@ -32,7 +33,7 @@ export interface BatchRules extends MergeRules {
    * floor is raised only by a loss of data, not by a restart.
    */
   readonly outcomesFloor: number;
-  /** The deciding region, or `NO_PLAIN_WRITES`. */
+  /** The region whose plain writes may overtake these writes, or `NO_PLAIN_WRITES`, or `ALL_REGIONS`. */
   readonly region: RegionId;
   /** Requests with an ID (a hybrid clock value) below this are too old to be decided. */
   readonly oldest: number;
@@ -62,6 +63,7 @@ export function batchRules(
     programs,
     policy: placement.traitsOf(namespace),
     isLww: placement.isLww(namespace),
+    hasGlobalKeys: placement.hasGlobalKeys(namespace),
     scope: { cluster: clusterHash, namespace },
     // No replica that answered has a later time, because clocks are adopted from incoming frames.
     nowMs: clock.nowMs(),
@@ -69,12 +71,17 @@ export function batchRules(
     actorEpoch,
     actorFloor: actorFloorOf(deps, acceptors, reportedFloor),
     outcomesFloor: reportedFloor,
-    region: placement.hasChangedPolicy(namespace) ? NO_PLAIN_WRITES : topology.region,
+    region: baseRegionOf(deps, namespace),
     oldest: clock.reading() - limits.recordAgeMsMax * HLC_TICKS,
     isDiskFull: namespace !== SYSTEM_NAMESPACE && isQuorumOutOfSpace(deps, acceptors.regions),
     skipsAbsentDeletes: topology.regions.length === 1 && acceptors.members.some((id) => deps.isDiskFull(id)),
     issue: (floor: number) => (clock.tooFarAhead(floor) ? 0 : issuer.issue(floor)),
   };
+}
+
+function baseRegionOf({ placement, topology }: CoordinatorDeps, namespace: NamespaceId): RegionId {
+  if (placement.hasGlobalKeys(namespace)) return ALL_REGIONS;
+  return placement.hasChangedPolicy(namespace) ? NO_PLAIN_WRITES : topology.region;
 }
 
 /**

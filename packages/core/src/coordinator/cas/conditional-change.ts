@@ -5,6 +5,7 @@ import { type MergeWrite, NO_EFFECTS, overwriteEffects } from "../../algorithms/
 import type { ProgramResult, LiveValue, Programs } from "../../ports/programs.ts";
 import { type TokenScope, decodeToken } from "../../algorithms/version/context-token.ts";
 import { type Version, typeOf } from "../../algorithms/version/dot.ts";
+import { isRecord, versionsOf } from "../../algorithms/version/record.ts";
 import type { SeenContext } from "../../algorithms/version/seen-context.ts";
 import type { ForwardedConditional } from "../../wire/conditional.ts";
 
@@ -16,6 +17,12 @@ export function hasContext({ condition, operand }: ForwardedConditional): boolea
 /** Decodes the token in the request's `operand`. Returns null if it is not valid for the key. */
 export function tokenOf({ key, operand }: ForwardedConditional, scope: TokenScope): SeenContext | null {
   return decodeToken(scope, key, latin1Decode(operand));
+}
+
+/** The tombstone that a delete of a batch has in its `operand`, or null for any other request. */
+export function tombstoneOf({ change, condition, operand }: ForwardedConditional): Version | null {
+  const hasOne = change === "delete" && condition === "present" && isRecord(operand);
+  return hasOne ? (versionsOf(operand).find(({ kind }) => kind === "tombstone") ?? null) : null;
 }
 
 /**

@@ -4,10 +4,11 @@
  *
  * | The request is decided                | It carries the record of  | Its result is also stored at |
  * | ------------------------------------- | ------------------------- | ---------------------------- |
- * | in this region                        | -                         | the replicas of a large W    |
- * | in the deciding region of a namespace | a majority of this region | a majority of this region    |
+ * | in this region alone                  | -                         | the replicas of a large W    |
+ * | in another region, or in several      | a majority of this region | a majority of this region    |
  *
- * That way a client sees its own writes in order, in every region. A large W is one above a majority.
+ * That way a client sees its plain and its conditional writes in order, in every region. A namespace without
+ * plain writes needs neither step. A large W is one above a majority.
  */
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -69,13 +70,14 @@ export class ConditionalRoute {
     return this.#largeW !== null || this.#read !== null;
   }
 
-  /** Reads the record to carry, if another region decides the request. */
+  /** Reads the record to carry, if the request may be decided without this region. */
   prepare(): void {
     const deps = this.#deps;
     const { request, storageKey, deadlineMs } = this.#asked;
     const { namespace, key } = request;
-    if (!deps.placement.traitsOf(namespace).hasPlainWrites || deps.placement.decidesHere(namespace))
-      return this.#asked.onRouted(null);
+    const { placement } = deps;
+    const isLocal = placement.decidesHere(namespace) && !placement.spansRegions(namespace);
+    if (isLocal || !placement.traitsOf(namespace).hasPlainWrites) return this.#asked.onRouted(null);
     const timeoutMs = Math.max(1, deadlineMs - deps.timers.nowMs());
     const read = { namespace, key, r: QUORUM, metadataOnly: false, repair: "none", timeoutMs } as const;
     new GetOperation(deps, read, storageKey, this, 0).start();

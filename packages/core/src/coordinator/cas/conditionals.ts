@@ -157,12 +157,14 @@ export class Conditionals implements ConditionalDispatchHost {
 
   /**
    * Whether a serial read was sent here only because this member is the nearest acceptor. Such a read is
-   * passed on to the key's usual proposer, because proposing it here would make the two compete.
+   * passed on to the key's usual proposer, because proposing it here would make the two compete. A read that
+   * carries the record of another region is not, because it would lose that record.
    */
-  #isNearestRead({ request, storageKey, requester }: Proposable): boolean {
-    const { self, placement } = this.#deps;
+  #isNearestRead({ request, storageKey, requester, envelope }: Proposable): boolean {
+    const { self, placement, topology } = this.#deps;
     if (request.change !== "none" || placement.decisionOfRecordKey(storageKey).regions.length === 1)
       return false;
+    if (envelope.carried.length > 0 && regionOf(topology, requester) !== topology.region) return false;
     const deciders = placement.decidersOfRecordKey(storageKey);
     return deciders.includes(self) && !deciders.includes(requester);
   }

@@ -3,10 +3,12 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import type { Peers } from "../../replication/replica/peers.ts";
+import { hasQuorum } from "../../algorithms/quorum/regions.ts";
 import { namesOfRegions, neededRegionsText } from "../../algorithms/ring/regions.ts";
 import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
 import { fullDisksLast } from "../operation/disk-space.ts";
+import type { Refusal } from "../operation/request-checks.ts";
 
 /**
  * The members to ask, in order. Any acceptor can serve a read of an idle key, so a member that is not an
@@ -41,10 +43,15 @@ export function unreachableText({ topology, placement }: CoordinatorDeps, storag
     namespace === SYSTEM_NAMESPACE ? "changes to users and feeds" : `${requests} in this namespace`;
   if (placement.spansRegions(namespace))
     return `too few regions are reachable: ${what} need ${neededRegionsText(topology, decision)}; nothing was written`;
-  // A `strong` namespace needs one order for all regions, so `merge` would be bad advice.
-  const hint =
-    placement.traitsOf(namespace).decidedBy === "majority"
-      ? ""
-      : "; namespaces with the 'merge' policy do not depend on a deciding region";
-  return `${what} are failing because their deciding region, ${names}, cannot be reached; nothing was written${hint}`;
+  return `${what} are failing because their deciding region, ${names}, cannot be reached; nothing was written`;
+}
+
+/** The refusal that a conditional write of the key is known to get from here, or null. */
+export function decidersRefusal(deps: CoordinatorDeps, storageKey: Bytes): Refusal | null {
+  const { self, peers, placement } = deps;
+  const acceptors = placement.spansRegions(namespaceOfRecordKey(storageKey))
+    ? placement.acceptorsOf(storageKey)
+    : [{ members: placement.decidersOfRecordKey(storageKey), extra: 0 as const }];
+  if (hasQuorum(acceptors, (member) => member === self || peers.reachable(member))) return null;
+  return { code: "QUORUM", text: unreachableText(deps, storageKey) };
 }

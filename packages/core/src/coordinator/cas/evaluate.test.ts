@@ -36,7 +36,7 @@ const NEWER_EXPIRED = encodeRecord(
 );
 const operand = latin1Encode(readToken(ONE, false, scope, key, 5));
 const plain = (fields: Partial<PutRequest>) =>
-  conditionalPut({ key, context: null, expiryMs: 0, ...fields } as PutRequest);
+  conditionalPut({ key, context: null, expiryMs: 0, ...fields } as PutRequest, null);
 
 test.each<[string, string, string, Uint8Array, Partial<ConditionalRequest>]>([
   ["a live value alongside a newer expired one", "OK", "CONDITION", NEWER_EXPIRED, { condition: "present" }],

@@ -12,7 +12,7 @@ import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import type { RecordedOutcome } from "../../algorithms/paxos/outcomes.ts";
 import type { LiveValue, ProgramResult } from "../../ports/programs.ts";
 import { casDot } from "../../algorithms/version/cas-actor.ts";
-import { contextDots } from "../../algorithms/version/causal-context.ts";
+import { contextDots, contextUpTo } from "../../algorithms/version/causal-context.ts";
 import { isTokenOfJoin } from "../../algorithms/version/context-token.ts";
 import {
   type ConditionalBase,
@@ -20,15 +20,19 @@ import {
   type Stamp,
   type Version,
   compareStamps,
+  isGlobalVersion,
   stampOf,
   ttlOriginOf,
   typeOf,
 } from "../../algorithms/version/dot.ts";
 import { fingerprintOf } from "../../algorithms/version/fingerprint.ts";
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
-import { rankedVersions } from "../../algorithms/version/last-writer.ts";
+import { unhiddenValues } from "../../algorithms/version/global-keys.ts";
+import { winnerAmong } from "../../algorithms/version/last-writer.ts";
+import { mergeRecords } from "../../algorithms/version/reconcile.ts";
 import {
   contextOf,
+  hasDot,
   hasLive,
   isLiveVersion,
   latestClock,
@@ -36,14 +40,21 @@ import {
   isMergeRecord,
 } from "../../algorithms/version/record.ts";
 import { updateTtl } from "../../algorithms/version/ttl.ts";
-import { isAsSeen, seenOf } from "../../algorithms/version/seen-context.ts";
+import { isAsSeen, seenOf, seenWithin } from "../../algorithms/version/seen-context.ts";
 import type { ForwardedConditional } from "../../wire/conditional.ts";
 import { FREES_NOTHING } from "../operation/disk-space.ts";
 import type { Refusal } from "../operation/request-checks.ts";
 import { liveVersionOf, shownVersions } from "../read/read-answer.ts";
-import { BuiltWrite, writeOver } from "../write/build-record.ts";
+import { BuiltWrite, severalLive, writeOver, writeWith } from "../write/build-record.ts";
 import type { BatchRules } from "./batch-rules.ts";
-import { changeOf, conditionHolds, hasContext, mergeChangeOf, tokenOf } from "./conditional-change.ts";
+import {
+  changeOf,
+  conditionHolds,
+  hasContext,
+  mergeChangeOf,
+  tokenOf,
+  tombstoneOf,
+} from "./conditional-change.ts";
 import { type ActorHolder, writeEffects, writeWithToken } from "./merge-write.ts";
 
 /** The outcome that a request has if the proposal is chosen. */
@@ -90,11 +101,30 @@ export function evaluate(
   holder: ActorHolder = { actor: null },
 ): ConditionalEvaluation | null {
   const input = { record, live: liveVersionOf(record, rules.isLww, rules.nowMs), request, rules };
+  const inBatch = deleteInBatch(input);
+  if (inBatch !== null) return inBatch;
   const refusal = checkCondition(input);
   if (refusal !== null) return refusal;
   if (rules.policy.conflicts === "joined") return changeUnderMerge(input, holder);
   if (request.change === "touch") return changeTtl(input, request.expiryMs, result(input, found(input)));
   return changeValue(input);
+}
+
+/**
+ * Decides a delete that brings its own tombstone, which has the timestamp of its batch. It is ordered among
+ * plain writes like the batch's other writes, and Paxos only decides which client has deleted the value.
+ * Returns null for other requests, and if a later conditional write would survive that tombstone.
+ */
+function deleteInBatch(input: Input): ConditionalEvaluation | null {
+  const { record, request, rules } = input;
+  const tombstone = tombstoneOf(request);
+  if (tombstone === null || !rules.policy.hasPlainWrites || rules.hasGlobalKeys) return null;
+  const { clock } = tombstone.dot;
+  const own = writeOver(null, contextUpTo(contextOf(record), clock - 1), tombstone, rules.nowMs);
+  const merged = own && mergeRecords(record, own.record);
+  if (merged === null || liveVersionOf(merged, rules.isLww, rules.nowMs)?.base !== undefined) return null;
+  const overwritten = severalLive(record, rules.nowMs).filter(({ dot }) => !hasDot(merged, dot));
+  return { ...result(input, null), clock, written: new BuiltWrite(tombstone, merged, null, overwritten) };
 }
 
 /** Returns the result of a request that must not run on this state of the key, or null if it may. */
@@ -108,7 +138,7 @@ function checkCondition(input: Input): ConditionalEvaluation | null {
     !rules.isLww &&
     namespace !== SYSTEM_NAMESPACE
   ) {
-    const siblings = (live?.merge === undefined ? liveVersions(record, rules.nowMs) : siblingsOf(live))
+    const siblings = (live?.merge === undefined ? unhiddenValues(record, rules.nowMs) : siblingsOf(live))
       .length;
     if (siblings > 1) return refused(input, { code: "CONFLICT", text: siblingsText(siblings) });
   }
@@ -130,9 +160,21 @@ function changeValue(input: Input): ConditionalEvaluation | null {
   if (clock === 0) return null;
   // A fingerprint includes the expiry, so this write has read it, and must not undo a concurrent TTL update.
   const keepsTtl = applied.keepsTtl || request.condition === "fingerprint";
+  // A key's first global value is a new TTL origin, so that plain TTL updates of the old value never reach
+  // it.
+  const isFirstGlobal = rules.hasGlobalKeys && live !== null && !isGlobalVersion(live);
   const dot = casDot(clock, rules.actorEpoch, rules.actorFloor);
-  const version = versionOf(after, keepsTtl ? live : null, dot, baseOf(record, clock, rules));
-  const written = writeOver(record, EMPTY_BYTES, version, rules.nowMs);
+  const version = versionOf(
+    after,
+    keepsTtl && !isFirstGlobal ? live : null,
+    dot,
+    baseOf(record, clock, rules),
+  );
+  const seen = hasContext(request) && rules.policy.hasPlainWrites ? tokenOf(request, rules.scope) : null;
+  const written =
+    seen === null
+      ? writeOver(record, EMPTY_BYTES, version, rules.nowMs)
+      : writeWith(record, seenWithin(seen, contextOf(record)), version, rules.nowMs);
   if (written === null) return refused(input, { code: "CORRUPT", text: "" });
   const limitError = written.limitError(rules.limits);
   return limitError === null ? changed(input, applied, written) : refused(input, limitError, costUs);
@@ -240,8 +282,8 @@ function liveVersions(record: Bytes | null, nowMs: number): Version[] {
 
 function holds(input: Input): boolean {
   const { record, live, request, rules } = input;
-  // Only under `merge` can a decided write leave siblings. Elsewhere, its context acts as a condition.
-  if (request.condition === "context" || (hasContext(request) && rules.policy.conflicts !== "joined"))
+  // Under `strong` a write cannot leave siblings, so its context acts as a condition.
+  if (request.condition === "context" || (hasContext(request) && rules.policy.conflicts === "prevented"))
     return matchesContext(input);
   if (request.condition !== "fingerprint") return conditionHolds(request, live);
   return bytesEqual(
@@ -295,5 +337,5 @@ function matchesContext({ record, live, request, rules }: Input): boolean {
       seen !== null && isTokenOfJoin(latin1Decode(request.operand), live === null ? [] : siblingsOf(live))
     );
   // Under `lww` a reader sees only the winning version, so compare only that one.
-  return seen !== null && isAsSeen(rankedVersions(record).slice(isLww ? -1 : 0), seen, nowMs);
+  return seen !== null && isAsSeen(isLww ? winnerAmong(record, nowMs) : versionsOf(record), seen, nowMs);
 }

@@ -57,7 +57,8 @@ export class FastSerialRead extends CoordinatorOperation implements RecordHandle
       return;
     }
     this.#own = entry.committed;
-    this.#askMajority();
+    if (this.#acceptors.needsRoundFor(this.#own)) this.#giveUp();
+    else this.#askMajority();
   }
 
   /**
@@ -175,8 +176,9 @@ export class FastSerialRead extends CoordinatorOperation implements RecordHandle
   #answer(): void {
     for (const replica of this.#first)
       if (this.#acceptors.poll.isAwaited(replica)) this.deps.probes.onOvertaken(replica, this.#askedMs);
-    const plan = planOf(this.#own, EMPTY_BYTES, [this.#job], batchRules(this.deps, this.#acceptors));
-    if (plan.needsRound) this.#giveUp();
+    const rules = batchRules(this.deps, this.#acceptors);
+    const plan = planOf(this.#own, EMPTY_BYTES, [this.#job], rules);
+    if (plan.needsRound || (rules.hasGlobalKeys && !this.#acceptors.hasHeardOwnRegion)) this.#giveUp();
     else if (!this.#acceptors.agreeOnExpiry(this.#own, plan)) this.#askMajority();
     else {
       this.#end();

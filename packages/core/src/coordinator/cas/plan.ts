@@ -19,6 +19,7 @@ import {
   sameDot,
 } from "../../algorithms/version/dot.ts";
 import { casActorAt } from "../../algorithms/version/cas-actor.ts";
+import { hasPlainVersion } from "../../algorithms/version/global-keys.ts";
 import { contextOf, versionsOf } from "../../algorithms/version/record.ts";
 import { mergeRecords } from "../../algorithms/version/reconcile.ts";
 import { seenOf, seenWith } from "../../algorithms/version/seen-context.ts";
@@ -119,7 +120,9 @@ export function planOf(
     outcomes.add(job.requester, job.envelope.id, evaluation);
     record = evaluation.written?.record ?? record;
   }
-  needsRound ||= record !== base;
+  // An unfinished proposal may have missed a plain write of another region. Only a round keeps it from being
+  // chosen after an answer that rests on that write.
+  needsRound ||= record !== base || (rules.hasGlobalKeys && hasPlainVersion(record));
   outcomes.actorClock = actorClockIn(record, outcomes);
   return { jobs, evaluations, isFull, record, outcomes, losers, needsRound, nowMs: rules.nowMs, timesMs };
 }

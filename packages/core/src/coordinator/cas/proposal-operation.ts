@@ -139,7 +139,8 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
   onEntry(tag: number, entry: KeyEntry): void {
     if (tag !== this.id) return;
     if (entry.corrupt) this.deps.repairer.repair(entry, null);
-    this.#prepare(entry.corrupt ? null : entry.committed, !this.#batch.isRead);
+    const own = entry.corrupt ? null : entry.committed;
+    this.#prepare(own, !this.#batch.isRead || this.#acceptors.needsRoundFor(own));
   }
 
   onCommitted(): void {
@@ -441,6 +442,6 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     const { placement } = this.deps;
     const { namespace } = this.#acceptors;
     const decision = placement.decisionOf(namespace);
-    return placement.traitsOf(namespace).decidedBy === "majority" ? decision.actorEpoch : decision.since;
+    return placement.hasJointQuorums(namespace) ? decision.actorEpoch : decision.since;
   }
 }

@@ -1,8 +1,9 @@
 /**
  * Turns plain requests into conditional writes and serial reads: all of them in a namespace with the policy
- * `strong`, all writes under `merge`, and elsewhere TTL updates and reads that ask for it.
+ * `strong`, all writes under `merge`, and elsewhere the writes of global keys, TTL updates,
+ * deletes that are counted, and reads that ask for it.
  */
-import { EMPTY_BYTES } from "../../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { latin1Encode } from "../../base/utf8.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { ConditionalOutcome } from "../../wire/conditional.ts";
@@ -23,10 +24,15 @@ export function serialRead({ namespace, key, timeoutMs }: GetRequest): Condition
 
 /**
  * Converts a plain write into a conditional one. A write with a context carries it in
- * `operand`. An `expire` that names a type, as GETEX does, returns the value.
+ * `operand`. An `expire` that names a type, as GETEX does, returns the value. A delete of a batch brings the
+ * record with its `tombstone`.
  */
-export function conditionalPut(request: PutRequest): ConditionalRequest {
+export function conditionalPut(request: PutRequest, tombstone: Bytes | null): ConditionalRequest {
   const { namespace, key, value, type, kind, context, expiryMs, w, wantReceipt, timeoutMs } = request;
+  if (tombstone !== null) {
+    const deleting = { change: "delete", condition: "present", operand: tombstone } as const;
+    return { ...BLANK_CONDITIONAL, ...deleting, namespace, key, w, timeoutMs };
+  }
   if (kind === "expire") {
     const condition = expiryMs === 0 && type === undefined ? "has-expiry" : "present";
     return {
@@ -75,11 +81,12 @@ export class SerialGet implements ConditionalHandler {
 }
 
 export class ConditionalPut implements ConditionalEndHandler {
-  readonly #isExpire: boolean;
+  /** Whether a false condition only means that the key has no value. */
+  readonly #needsValue: boolean;
   readonly #handler: WriteHandler;
 
-  constructor({ kind }: PutRequest, handler: WriteHandler) {
-    this.#isExpire = kind === "expire";
+  constructor({ kind, context }: PutRequest, handler: WriteHandler) {
+    this.#needsValue = kind === "expire" || context === null;
     this.#handler = handler;
   }
 
@@ -88,7 +95,7 @@ export class ConditionalPut implements ConditionalEndHandler {
     if (code !== "CONDITION") this.#handler.onWriteEnd(end);
     else
       this.#handler.onWriteEnd(
-        this.#isExpire ? { ...end, code: "OK", existed: false } : { ...end, code: "CONFLICT" },
+        this.#needsValue ? { ...end, code: "OK", existed: false } : { ...end, code: "CONFLICT" },
       );
   }
 }

@@ -4,14 +4,9 @@ import { joinedVersion, needsJoin } from "../../algorithms/merge/join.ts";
 import { seenOfJoin, siblingsOf } from "../../algorithms/merge/siblings.ts";
 import { type TokenScope, encodeToken } from "../../algorithms/version/context-token.ts";
 import type { Version } from "../../algorithms/version/dot.ts";
-import { liveWinnerOf, rankedVersions, seenOfWinner } from "../../algorithms/version/last-writer.ts";
-import {
-  isMetadataOnly,
-  isLiveVersion,
-  isMergeRecord,
-  newestLive,
-  versionsOf,
-} from "../../algorithms/version/record.ts";
+import { versionsByPrecedence } from "../../algorithms/version/global-keys.ts";
+import { liveWinnerOf, seenOfWinner, winnerAmong } from "../../algorithms/version/last-writer.ts";
+import { isMetadataOnly, isLiveVersion, isMergeRecord, newestLive } from "../../algorithms/version/record.ts";
 import { seenOf } from "../../algorithms/version/seen-context.ts";
 
 /** The newest live version, or under `merge` the join of all versions. Null if the key has no value. */
@@ -24,16 +19,16 @@ export function liveVersionOf(record: Bytes | null, lww: boolean, nowMs: number)
 }
 
 /**
- * The versions shown to a reader, newest first; under `lww` only the winner, and under `merge` the values of
- * the join. Versions with equal kind, type, value and expiry are shown once, unless only the record's
- * metadata is available.
+ * The versions shown to a reader, global values and then the newest first; under `lww` only the winner, and
+ * under `merge` the values of the join. Versions with equal kind, type, value and expiry are shown once,
+ * unless only the record's metadata is available.
  */
 export function shownVersions(record: Bytes | null, lww: boolean, nowMs: number): Version[] {
   if (record !== null && isMergeRecord(record)) return siblingsOf(joinedVersion(record, nowMs));
-  if (lww) return rankedVersions(record).slice(-1);
+  if (lww) return winnerAmong(record, nowMs);
   const metadataOnly = record !== null && isMetadataOnly(record);
   const shown: Version[] = [];
-  for (const version of versionsOf(record).toReversed()) {
+  for (const version of versionsByPrecedence(record, nowMs).toReversed()) {
     if (metadataOnly || !shown.some((other) => looksEqual(other, version))) shown.push(version);
   }
   return shown;

@@ -10,10 +10,10 @@ import type { GetResult, Receipt } from "./request.ts";
  *
  * Conditions:
  *
- * - `none` always holds. A put or delete may have a context token in `operand`. Under `merge` it then
- *   replaces only the values that the token has seen, and under other policies it has the condition
- *   `context`.
- * - `absent`, `present`: the key has no live value, or has one.
+ * - `none` always holds. A put or delete may have a context token in `operand`. It then replaces only the
+ *   values that the token has seen, except under `strong`, where it has the condition `context`.
+ * - `absent`, `present`: the key has no live value, or has one. With `present`, a delete of a batch has a
+ *   record with the batch's tombstone in `operand`, and stores that tombstone in any case.
  * - `context`: the key's values are exactly those that the token in `operand` names.
  * - `fingerprint`: the key's versions have the fingerprint in `operand` (`fingerprintOf`).
  * - `value`: the live value equals `operand`. `not-value`: it differs, or there is none.

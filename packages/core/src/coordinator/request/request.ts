@@ -11,6 +11,7 @@ import type { ValueType } from "../../model/value-type.ts";
 import type { Durability } from "../../ports/storage.ts";
 import type { Dot, Version } from "../../algorithms/version/dot.ts";
 import type { FallbackUse } from "../../wire/messages.ts";
+import type { Refusal } from "../operation/request-checks.ts";
 
 export interface GetRequest {
   readonly namespace: NamespaceId;
@@ -88,8 +89,13 @@ export interface PutRequest {
   /** Whether to build `PutResult.receipt`. Plain writes skip that work. */
   readonly wantReceipt: boolean;
   /**
+   * Set for a delete whose `existed` the client gets as a count. In one region, Paxos then decides which of
+   * several concurrent deletes has removed the value (design/writes-and-reads.md#deletes).
+   */
+  readonly isCounted?: boolean | undefined;
+  /**
    * Set if the write is one of several that should have the same timestamp. Such a write is not ordered with
-   * unanswered writes of its key. A write with a context, or that Paxos decides, ignores the batch.
+   * unanswered writes of its key. A write with a context, or of a global key, ignores the batch.
    */
   readonly batch?: WriteBatch | undefined;
 }
@@ -101,7 +107,7 @@ export interface PutRequest {
 export interface WriteBatch {
   readonly keys: readonly Bytes[];
   /** Null until the first write arrives. */
-  timestamp: { whenIssued(then: (clock: number) => void): void } | null;
+  timestamp: { whenIssued(then: (clock: number, refusal: Refusal | null) => void): void } | null;
   /** Whether any write of the batch has been sent with its timestamp. Initially false. */
   hasWritten: boolean;
   /**

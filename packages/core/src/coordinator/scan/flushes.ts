@@ -18,6 +18,7 @@ import { SLOTS } from "../../algorithms/ring/slot.ts";
 import { msOfHlc } from "../../algorithms/version/hlc.ts";
 import { bool, decode, encode, fields, list, u16, u64 } from "../../wire/codec.ts";
 import { metadataKey, recordKey } from "../../storage/keyspace.ts";
+import { decidersRefusal } from "../cas/deciding-regions.ts";
 import { type CoordinatorDeps, exceedsMajority } from "../operation/coordination.ts";
 import { quorumRefusal } from "../operation/quorum-refusal.ts";
 import type {
@@ -214,6 +215,8 @@ export class Flushes {
         return { code: "QUORUM", text };
       }
       const key = recordKey(slot, namespace, EMPTY_BYTES);
+      const undecided = placement.hasGlobalKeys(namespace) ? decidersRefusal(deps, key) : null;
+      if (undecided !== null) return { ...undecided, text: `some keys may be global, and ${undecided.text}` };
       if (!exceedsMajority(deps, key, w)) continue;
       const refusal = quorumRefusal(deps, key, w, isSloppy ? placement.fallbacksOf(slot) : []);
       if (refusal !== null) return refusal;

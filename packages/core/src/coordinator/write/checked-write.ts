@@ -23,7 +23,10 @@ export interface CheckedWrite extends Shareable {
   readonly clock: number;
 }
 
-export function endWrite({ progress, handler }: CheckedWrite, end: WriteOutcome): void {
+export function endWrite(
+  { progress, handler }: Pick<CheckedWrite, "progress" | "handler">,
+  end: WriteOutcome,
+): void {
   progress.enter("ended");
   handler.onWriteEnd(end);
 }

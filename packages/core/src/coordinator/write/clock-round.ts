@@ -4,8 +4,9 @@
  * (Attiya, Bar-Noy and Dolev, "Sharing Memory Robustly in Message-Passing Systems", 1995).
  *
  * The messages are usually probes. A delete reads record metadata instead, because it must know whether the
- * key has a value. A write whose partition may have moved also reads metadata: a probe names no key, so only
- * a read is refused by replicas that know a later placement.
+ * key has a value, and so does every write whose key may be global. A write whose partition may have moved
+ * also reads metadata: a probe names no key, so only a read is refused by replicas that know a later
+ * placement.
  */
 import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -44,14 +45,14 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
   /** Starts the round. If this member can only forward the write (not `isNeeded`), it asks nobody. */
   start(isNeeded: boolean): void {
     const { self, peers, probes, timers } = this.deps;
-    const { request, seen, place, deadlineMs } = this.write;
+    const { request, place, deadlineMs } = this.write;
     this.write.progress.enter("clocking");
     this.register();
     timers.at(this, deadlineMs);
     if (this.deps.placement.isHandedOver(request.namespace))
       this.#refuse({ ...HANDED_OVER, text: `${HANDED_OVER.text}; nothing was written` });
     else if (!isNeeded || this.#reachable < this.#needed) this.#end(false);
-    else if (this.#hasMoved || (request.kind === "delete" && seen === null)) this.#readMetadata();
+    else if (this.#hasMoved || this.#dependsOnRecord) this.#readMetadata();
     else if (this.write.clock !== 0) this.#end(true);
     else {
       for (let at = 0; at < place.replicas.length; at++) {
@@ -150,6 +151,13 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
 
   get #isAsking(): boolean {
     return this.write.progress.phase === "clocking";
+  }
+
+  get #dependsOnRecord(): boolean {
+    const { request, seen } = this.write;
+    return (
+      (request.kind === "delete" && seen === null) || this.deps.placement.hasGlobalKeys(request.namespace)
+    );
   }
 
   get #hasMoved(): boolean {

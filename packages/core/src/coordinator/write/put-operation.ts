@@ -9,11 +9,13 @@
 import { assert } from "../../base/assert.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
+import { CAS_MEMBER } from "../../model/member.ts";
 import { contextMaxClock, contextUnion, contextUpTo } from "../../algorithms/version/causal-context.ts";
 import { type Dot, type Version, sharedDot } from "../../algorithms/version/dot.ts";
+import { hasSeenUnknownGlobalValue, isGlobalKey } from "../../algorithms/version/global-keys.ts";
 import { excludesPlainWrites } from "../../algorithms/version/record-layout.ts";
 import { contextOf, hasLive, latestClock } from "../../algorithms/version/record.ts";
-import { type SeenContext, seenMaxClock } from "../../algorithms/version/seen-context.ts";
+import { type SeenContext, seenMaxClock, seenWithin } from "../../algorithms/version/seen-context.ts";
 import type { Durability } from "../../ports/storage.ts";
 import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
@@ -46,7 +48,7 @@ export interface ReadyWrite extends PlacedWrite {
   readonly actor: "shared" | "own";
   /** The clock of the dot, if the write shares it with the others of a batch. Otherwise 0. */
   readonly clock: number;
-  /** For a delete: whether a majority had a live value, and the version vector to cover. Null if unread. */
+  /** Whether a majority had a live value, and for a delete the version vector to cover. Null if unread. */
   readonly found: { readonly isLive: boolean; readonly vectorEntries: Bytes } | null;
   /** The number of earlier overwrites in the same group. Each gets a dot, but none is stored. */
   readonly replaces: number;
@@ -105,7 +107,9 @@ export class PutOperation implements RecordBuilder, RecordHandler, TimestampWait
 
   /** Step 2: checks that the write may follow `held`, the key's current record. */
   #onLoaded(entry: KeyEntry, held: Bytes | null): void {
-    const { request, found } = this.#ready;
+    const { request, seen, found } = this.#ready;
+    const isGlobal = isGlobalKey(held) || (seen !== null && hasSeenUnknownGlobalValue(seen, held));
+    if (this.#write.leavesToPaxos(isGlobal)) return;
     if (found === null) this.#existed = hasLive(held, this.#deps.clock.nowMs());
     const isBlindDelete = request.kind === "delete" && this.isOverwrite && found === null && !this.#existed;
     // A record of a new policy can reach this member before the topology does.
@@ -171,10 +175,14 @@ export class PutOperation implements RecordBuilder, RecordHandler, TimestampWait
 
   /** Builds the record. Returns null if that takes the values of `held`, and only its metadata is loaded. */
   #build(held: Bytes | null, version: Version): BuiltWrite | null {
-    const { seen, found } = this.#ready;
+    const { request, seen, found } = this.#ready;
     const nowMs = this.#deps.clock.nowMs();
-    if (seen !== null) return writeWith(held, seen, version, nowMs);
-    return writeOver(held, found?.vectorEntries ?? EMPTY_BYTES, version, nowMs);
+    if (seen === null) return writeOver(held, found?.vectorEntries ?? EMPTY_BYTES, version, nowMs);
+    if (!this.#deps.placement.hasGlobalKeys(request.namespace)) return writeWith(held, seen, version, nowMs);
+    // The client may have seen an expired global value that has not arrived here, and has been extended
+    // since.
+    const known = seenWithin(seen, contextOf(held), (member) => member === CAS_MEMBER);
+    return writeWith(held, known, version, nowMs);
   }
 
   /** Returns a dot above `floor`, or null if the clock's persisted ceiling must be raised first. */

@@ -55,6 +55,8 @@ export interface PlacedWrite {
   /** Deadline, on the monotonic clock of `Timers`. */
   readonly deadlineMs: number;
   readonly handler: WriteHandler;
+  /** Takes a plain write over if its key turns out to be global. */
+  readonly onGlobal?: () => void;
 }
 
 export class ReplicatedWrite extends CoordinatorOperation {
@@ -69,6 +71,7 @@ export class ReplicatedWrite extends CoordinatorOperation {
   readonly #settings: WriteSettings;
   readonly #builder: RecordBuilder;
   readonly #handler: WriteHandler;
+  readonly #onGlobal: PlacedWrite["onGlobal"];
   readonly #regionWaiter: EachRegion | null;
   /** The record that was sent last. Empty until the phase `replicating`. */
   #record: Bytes = EMPTY_BYTES;
@@ -90,6 +93,7 @@ export class ReplicatedWrite extends CoordinatorOperation {
     this.#placementEpoch = place.epoch;
     this.deadlineMs = deadlineMs;
     this.#handler = handler;
+    this.#onGlobal = write.onGlobal;
     this.copy = copyOf(deps, place);
     const isLocal = place.awaitsRegions === true && this.copy !== null;
     this.#regionWaiter = isLocal
@@ -122,6 +126,19 @@ export class ReplicatedWrite extends CoordinatorOperation {
     this.register();
     this.deps.timers.at(this, this.deadlineMs);
     this.#builder.prepare();
+  }
+
+  /** Gives the write to Paxos instead of building a record. Returns false if the key may be written here. */
+  leavesToPaxos(isGlobal: boolean): boolean {
+    if (!isGlobal || !this.deps.placement.hasGlobalKeys(this.#settings.namespace)) return false;
+    assert(
+      this.#onGlobal !== undefined && this.isBuilding(),
+      "only a plain write that is unsent goes to Paxos",
+    );
+    this.retire();
+    this.#onGlobal();
+    assert(!this.isBuilding(), "a write of a global key is not built here");
+    return true;
   }
 
   /** Replicates `record`, and merges it into the local copy. */

@@ -1,13 +1,15 @@
 /**
- * EXPIRE, PERSIST and GETEX without Paxos, used outside the deciding regions or if the client has chosen a W
- * (design/conditional-writes.md#ttl-updates). Reads a majority, gives the live values a new expiry, and
- * replicates the record. No dot is issued, so a TTL update creates no sibling and undoes no delete. A
- * concurrent INCR keeps the new expiry, and a concurrent SET replaces it (`algorithms/version/ttl.ts`).
+ * EXPIRE, PERSIST and GETEX without Paxos, used for plain keys in several regions, or if the client has
+ * chosen a W (design/conditional-writes.md#ttl-updates). Reads a majority, gives the live values a new
+ * expiry, and replicates the record. No dot is issued, so a TTL update creates no sibling and undoes no
+ * delete. A concurrent INCR keeps the new expiry, and a concurrent SET replaces it
+ * (`algorithms/version/ttl.ts`).
  */
 import type { Bytes } from "../../base/bytes.ts";
 import { QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
 import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer.ts";
 import { type Version, typeOf } from "../../algorithms/version/dot.ts";
+import { isGlobalKey } from "../../algorithms/version/global-keys.ts";
 import { isLiveVersion, latestClock, versionsOf } from "../../algorithms/version/record.ts";
 import { updateTtl } from "../../algorithms/version/ttl.ts";
 import { type CoordinatorDeps, exceedsMajority } from "../operation/coordination.ts";
@@ -63,7 +65,7 @@ export class TtlUpdate implements RecordBuilder, TimestampWaiter {
     else if (this.#write.isOverdue) this.#write.onTimer();
     else if (result.record === null) this.#write.finish("OK", "");
     else if (excludesPlainWrites(result.record)) this.#write.refuse("EPOCH", POLICY_CHANGED);
-    else this.#onFound(result, result.record);
+    else if (!this.#write.leavesToPaxos(isGlobalKey(result.record))) this.#onFound(result, result.record);
   }
 
   #onFound(read: GetOperation, record: Bytes): void {

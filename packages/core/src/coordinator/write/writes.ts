@@ -3,8 +3,8 @@
  * forwards them. `write-phases.ts` lists all phases of a write.
  *
  * Writes of one key start in arrival order, because a client that pipelines two SETs expects the second to
- * win. A forwarded write gets its timestamp later and elsewhere, so writes that are timestamped here wait
- * until it has ended.
+ * win. A write that is forwarded, or that Paxos decides, gets its timestamp later and elsewhere, so writes
+ * that are timestamped here wait until it has ended.
  */
 import { assert } from "../../base/assert.ts";
 import { ByteMap, type ByteKeyed, keyHash } from "../../base/byte-map.ts";
@@ -13,6 +13,8 @@ import { OUTCOMES } from "../../base/outcome.ts";
 import { CAS_MEMBER, type MemberId } from "../../model/member.ts";
 import { EACH_QUORUM, QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
 import { decodeToken } from "../../algorithms/version/context-token.ts";
+import { type Version, sharedDot } from "../../algorithms/version/dot.ts";
+import { isGlobalKey } from "../../algorithms/version/global-keys.ts";
 import { hasLive, contextOf } from "../../algorithms/version/record.ts";
 import { versionCount } from "../../algorithms/version/record-layout.ts";
 import { type CoordinatorDeps, exceedsMajority } from "../operation/coordination.ts";
@@ -21,6 +23,7 @@ import { NO_REPLICAS, type RequestPlacement, type RequestChecks } from "../opera
 import type { GetOperation } from "../read/get-operation.ts";
 import type { PutRequest } from "../request/request.ts";
 import { BatchTimestamp } from "./batch-timestamp.ts";
+import { versionOf, writeOver } from "./build-record.ts";
 import { TtlUpdate } from "./ttl-update.ts";
 import { type CheckedWrite, endWrite, refuse, refuseWrite } from "./checked-write.ts";
 import { ClockRound } from "./clock-round.ts";
@@ -36,26 +39,28 @@ interface WriteQueue extends ByteKeyed {
   readonly rounds: ClockRound[];
   /** Number of forwarded writes of the key that are still in flight. */
   forwarded: number;
+  /** Number of writes of a global key that are still in flight. Paxos keeps these in order. */
+  deciding: number;
   isDraining: boolean;
 }
+
+/** Runs a request as a conditional write (`conditionalPut`). */
+type Decide = (request: PutRequest, handler: WriteHandler, tombstone?: Bytes | null) => void;
+
+type Undecided = Pick<CheckedWrite, "request" | "progress" | "deadlineMs" | "handler">;
 
 export class Writes {
   readonly #deps: CoordinatorDeps;
   readonly #checks: RequestChecks;
   readonly #groups: OverwriteGroups;
   readonly #queues = new ByteMap<WriteQueue>();
-  readonly #decide: (request: PutRequest, handler: WriteHandler) => void;
+  readonly #decide: Decide;
   readonly #onRoundEnded = (storageKey: Bytes): void => {
     const queue = this.#queues.get(storageKey, keyHash(storageKey));
     if (queue !== null) this.#drain(queue);
   };
 
-  /** `decide` runs a request as a conditional write. */
-  constructor(
-    deps: CoordinatorDeps,
-    checks: RequestChecks,
-    decide: (request: PutRequest, handler: WriteHandler) => void,
-  ) {
+  constructor(deps: CoordinatorDeps, checks: RequestChecks, decide: Decide) {
     this.#deps = deps;
     this.#checks = checks;
     this.#groups = new OverwriteGroups(deps, (write) => this.#startClockRound(write));
@@ -86,15 +91,11 @@ export class Writes {
     if (context !== null && seen === null) refuse(handler, { code: "BADCONTEXT", text: "" });
     else if (writable !== "OK" && (!mayForward || request.kind === "expire"))
       refuse(handler, { code: writable, text: "" });
-    else if (request.kind === "expire")
-      new TtlUpdate(deps, {
-        request,
-        place: this.#placementOf(request, place, false),
-        progress,
-        deadlineMs,
-        handler,
-      }).start();
-    else {
+    else if (request.kind === "expire") {
+      const update = { request, progress, deadlineMs, handler };
+      const onGlobal = (): void => this.#decideGlobal(update);
+      new TtlUpdate(deps, { ...update, place: this.#placementOf(request, place, false), onGlobal }).start();
+    } else {
       const { storageKey } = place;
       const placed = deps.topology.epoch;
       const write = {
@@ -121,7 +122,9 @@ export class Writes {
     if (batch !== undefined && seen === null && isWritable) {
       progress.enter("sharing");
       batch.timestamp ??= new BatchTimestamp(this.#deps, this.#checks, write, batch.keys);
-      batch.timestamp.whenIssued((clock) => this.#startClockRound({ ...write, clock }));
+      batch.timestamp.whenIssued((clock, refusal) =>
+        refusal === null ? this.#startClockRound({ ...write, clock }) : refuseWrite(write, refusal),
+      );
     } else if (request.kind === "put" && seen === null && request.w !== EACH_QUORUM) {
       progress.enter("sharing");
       this.#groups.begin(write);
@@ -137,7 +140,8 @@ export class Writes {
     const hash = keyHash(key);
     const round = new ClockRound(this.#deps, write, this.#onRoundEnded);
     const queue = this.#queues.get(key, hash);
-    if (queue === null) this.#queues.set({ key, hash, rounds: [round], forwarded: 0, isDraining: false });
+    if (queue === null)
+      this.#queues.set({ key, hash, rounds: [round], forwarded: 0, deciding: 0, isDraining: false });
     else queue.rounds.push(round);
     round.start(this.#deps.writable(write.request.kind !== "put") === "OK");
   }
@@ -153,7 +157,8 @@ export class Writes {
     )
       queue.rounds.shift();
     queue.isDraining = false;
-    if (queue.rounds.length === 0 && queue.forwarded === 0) this.#queues.delete(queue.key, queue.hash);
+    if (queue.rounds.length === 0 && queue.forwarded + queue.deciding === 0)
+      this.#queues.delete(queue.key, queue.hash);
   }
 
   /** Coordinates or forwards the write of `round`. Returns false if the write has to keep waiting. */
@@ -169,13 +174,49 @@ export class Writes {
     // Wait for earlier forwarded writes, to keep the order. Writes without a majority need not wait: they all
     // go to the first reachable candidate, in order.
     if (queue.forwarded > 0 && write.mayForward && hasMajority) return false;
+    const isGlobal =
+      this.#deps.placement.hasGlobalKeys(write.request.namespace) && isGlobalKey(read?.record ?? null);
+    if (queue.deciding > 0 && write.mayForward && !isGlobal) return false;
     round.leave();
     if (place === null) refuseWrite(write, NO_REPLICAS);
+    else if (isGlobal) this.#decideEach(write, queue);
     else if (candidates !== null) this.#forwardEach(queue, write, candidates);
     else if (read !== null && write.request.kind === "delete" && write.seen === null)
       this.#delete(write, place, read);
-    else this.#coordinate(write, place, hasMajority, null);
+    else {
+      const found = read && { isLive: read.newestLive() !== null, vectorEntries: EMPTY_BYTES };
+      this.#coordinate(write, place, hasMajority, write.seen === null ? found : null);
+    }
     return true;
+  }
+
+  /** Gives the overwrites of a group to Paxos one by one, because each needs its own dot. */
+  #decideEach(write: CheckedWrite, queue: WriteQueue | null): void {
+    const ended = (): void => {
+      if (queue === null) return;
+      queue.deciding--;
+      this.#drain(queue);
+    };
+    if (write.group !== null) write.progress.enter("deciding");
+    const writes = write.group?.asked ?? [write];
+    if (queue !== null) queue.deciding += writes.length;
+    for (const one of writes) this.#decideGlobal(one, ended);
+    write.group?.end();
+  }
+
+  /** Runs a write of a global key. It never falls back to a plain write, which could break a lock. */
+  #decideGlobal(write: Undecided, ended = (): void => undefined): void {
+    this.#askPaxos(write, null, (end) => {
+      const isRefused = end.code === "QUORUM" && end.text !== "";
+      endWrite(write, isRefused ? { ...end, text: `the key is global, and ${end.text}` } : end);
+      ended();
+    });
+  }
+
+  #askPaxos(write: Undecided, tombstone: Bytes | null, onWriteEnd: WriteHandler["onWriteEnd"]): void {
+    const timeoutMs = Math.max(1, write.deadlineMs - this.#deps.timers.nowMs());
+    write.progress.enter("deciding");
+    this.#decide({ ...write.request, timeoutMs }, { onWriteEnd }, tombstone);
   }
 
   /** The members to forward a write to, the preferred first. Null if this member coordinates it. */
@@ -231,8 +272,7 @@ export class Writes {
 
   /** Runs a delete without a context. `read` holds the record metadata of a majority. */
   #delete(write: CheckedWrite, place: RequestPlacement, read: GetOperation): void {
-    const { request, progress, deadlineMs } = write;
-    const { placement, timers } = this.#deps;
+    const { request } = write;
     const { record } = read;
     const live = read.newestLive();
     // Skip the delete only if the replicas agree that there is no value, not even an expired one, whose TTL
@@ -254,20 +294,42 @@ export class Writes {
     // values in the conflict ledger, which this metadata lacks.
     const vectorEntries = record === null || versionCount(record) > 1 ? EMPTY_BYTES : contextOf(record);
     const found = { isLive: live !== null, vectorEntries };
-    const isDecidedElsewhere = live?.dot.member === CAS_MEMBER && !placement.decidesHere(request.namespace);
-    if (!isDecidedElsewhere || request.w !== QUORUM) {
+    if (live === null || !this.#triesPaxos(request, place, live)) {
       this.#coordinate(write, place, true, found);
       return;
     }
-    // The value is a conditional write of another region, which may have changed it since. A plain delete
-    // would leave those later versions alive, so try a conditional delete first.
-    const onWriteEnd = (end: WriteOutcome): void => {
+    if (write.clock !== 0 && request.batch !== undefined) request.batch.hasWritten = true;
+    // A plain key must stay deletable without Paxos, so a definite failure leads to a plain delete.
+    this.#askPaxos(write, this.#tombstoneOfBatch(write), (end) => {
       const now = this.#checks.place(request.namespace, request.key);
       if (end.code === "OK" || !OUTCOMES[end.code].definite || now === null) endWrite(write, end);
       else this.#coordinate(write, now, true, found);
-    };
-    progress.enter("deciding");
-    this.#decide({ ...request, timeoutMs: Math.max(1, deadlineMs - timers.nowMs()) }, { onWriteEnd });
+    });
+  }
+
+  /** Whether the delete of the `live` value of a key that is not global should go through Paxos first. */
+  #triesPaxos(
+    { namespace, w, isCounted }: PutRequest,
+    { replicas, extra }: RequestPlacement,
+    live: Version,
+  ): boolean {
+    const { placement } = this.#deps;
+    const isMajority =
+      replicasNeeded(w, replicas.length, extra) >= replicasNeeded(QUORUM, replicas.length, extra);
+    if (!isMajority || placement.hasGlobalKeys(namespace)) return false;
+    // Another region decides only during an upgrade from 1.0.0-rc.3. It may have changed its conditional
+    // write since, and a plain delete would leave those later versions alive.
+    return placement.decidesHere(namespace) ? isCounted === true : live.dot.member === CAS_MEMBER;
+  }
+
+  /** The record with which a delete of a batch is stored. Null if the delete has no timestamp yet. */
+  #tombstoneOfBatch({ request, clock }: CheckedWrite): Bytes | null {
+    const { self, topology } = this.#deps;
+    if (clock === 0) return null;
+    return (
+      writeOver(null, EMPTY_BYTES, versionOf(request, sharedDot(topology.region, self, clock)), 0)?.record ??
+      null
+    );
   }
 
   /** Whether the delete of an absent key must be stored for the sake of its batch, and there is space. */
@@ -309,6 +371,7 @@ export class Writes {
       replaces,
       deadlineMs,
       handler,
+      onGlobal: () => this.#decideEach(write, null),
     } as const;
     new PutOperation(deps, ready).start();
   }

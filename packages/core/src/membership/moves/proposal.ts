@@ -126,7 +126,7 @@ export class TopologyProposal extends Timer {
 
   /** An epoch is decided only once, so a topology that some member would not adopt must never be proposed. */
   #checked(next: Topology): NextTopology {
-    const { self, topology, links } = this.#deps;
+    const { topology } = this.#deps;
     const fault = successorViolation(topology, next);
     if (fault !== null)
       return {
@@ -135,11 +135,7 @@ export class TopologyProposal extends Timer {
       };
     if (next.protocol === topology.protocol) return { ok: true, topology: next };
     // The gate of all one-way features (design/upgrades.md#one-way-features).
-    const older = next.members
-      .filter(
-        (member) => member.id !== self && isActive(member) && links.protocolOf(member.id) < next.protocol,
-      )
-      .map(({ name }) => name);
+    const older = membersWithout(next.protocol, next, this.#deps);
     if (older.length === 0) return { ok: true, topology: next };
     const text = `this change needs protocol version ${next.protocol} on all members, but these run an older release or are not connected: ${older.join(", ")}; nothing was changed; upgrade or start them, and retry`;
     return { ok: false, text };
@@ -187,6 +183,17 @@ export class TopologyProposal extends Timer {
     this.#deps.timers.cancel(this);
     this.#ended(code, text);
   }
+}
+
+/** The names of the other members of `topology` that are not connected, or do not support `protocol`. */
+export function membersWithout(
+  protocol: number,
+  { members }: Topology,
+  { self, links }: Pick<ProposalDeps, "self" | "links">,
+): string[] {
+  return members
+    .filter((member) => member.id !== self && isActive(member) && links.protocolOf(member.id) < protocol)
+    .map(({ name }) => name);
 }
 
 export function noQuorumText(topology: Topology): string {

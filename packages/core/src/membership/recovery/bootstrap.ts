@@ -13,6 +13,8 @@ import type { MemberId } from "../../model/member.ts";
 import type { Topology } from "../../model/topology.ts";
 import type { PersistedPeerState } from "../../cluster/peers/peer-state-store.ts";
 import { localRegion } from "../../algorithms/ring/regions.ts";
+import { initialNamespaces, isAsConfigured } from "../../cluster/topology/global-keys.ts";
+import { followedBy } from "../../cluster/topology/succession.ts";
 
 type Known = Pick<PersistedPeerState, "clusterId" | "directoryId" | "directoryIds">;
 
@@ -35,11 +37,20 @@ export function clusterIdOf({ members }: Topology, self: MemberId, known: Known)
   return 1 + digest.subarray(0, CLUSTER_ID_BYTES).reduce((id, byte) => id * 256 + byte, 0);
 }
 
+/**
+ * The topology with which a new cluster begins to serve, if that is not the configured one. It needs no vote:
+ * every member would compute the same, and nothing else can be decided before the bootstrap.
+ */
+export function servingTopology(configured: Topology): Topology | null {
+  const namespaces = initialNamespaces(configured);
+  return namespaces && followedBy(configured, { namespaces });
+}
+
 export function classifyEmptyDirectory(topology: Topology, self: MemberId, known: Known): EmptyDirectoryKind {
   if (known.clusterId === 0) return "uninitialized";
   const bootstrapId = clusterIdOf(topology, self, known);
   if (bootstrapId === known.clusterId || !isCountedOn(topology, self)) return "new";
-  return bootstrapId === 0 && topology.epoch === 1 ? "undecided" : "lost";
+  return bootstrapId === 0 && isAsConfigured(topology) ? "undecided" : "lost";
 }
 
 /** Whether quorums rely on a member's data, unlike that of a new replica or of a filling region. */

@@ -29,22 +29,28 @@ import type { PeerLinks } from "../../cluster/peers/links.ts";
 import { randomId } from "../../cluster/peers/random-id.ts";
 import type { Random } from "../../ports/random.ts";
 import type { MemberId } from "../../model/member.ts";
-import type { Events } from "../../ports/events.ts";
 import type { Topology } from "../../model/topology.ts";
+import type { Events } from "../../ports/events.ts";
 import type { TimestampIssuer } from "../../replication/replica/timestamp-issuer.ts";
 import { localMembers } from "../../algorithms/ring/regions.ts";
 import type { AcceptorStore } from "../../storage/acceptor-store.ts";
 import { decisionsOf, takenOver, votesWithOthers } from "../../cluster/topology/handovers.ts";
 import type { HybridClock } from "../../algorithms/version/hlc.ts";
 import type { VoteRecovery } from "../voting/vote-recovery.ts";
-import { clusterIdOf, classifyEmptyDirectory } from "./bootstrap.ts";
+import { topologyText } from "../../algorithms/ring/topology-text.ts";
+import { isAsConfigured } from "../../cluster/topology/global-keys.ts";
+import type { LiveTopology } from "../../cluster/topology/live-topology.ts";
+import { membersWithout } from "../moves/proposal.ts";
+import type { TopologyChanges } from "../moves/topology-changes.ts";
+import { clusterIdOf, classifyEmptyDirectory, servingTopology } from "./bootstrap.ts";
 import { RecoveryGoal } from "./recovery-goal.ts";
 import type { RegionFence } from "./region-fence.ts";
 import { type RestoreCheck, heldText } from "./restore-check.ts";
 
 export interface RecoveryDeps {
   readonly self: MemberId;
-  readonly topology: Topology;
+  readonly topology: LiveTopology;
+  readonly changes: Pick<TopologyChanges, "receive">;
   readonly events: Events;
   readonly limits: Limits;
   readonly timers: Timers;
@@ -94,6 +100,8 @@ export class Recovery extends Timer {
   #phase: Phase = "none";
   #why = "";
   #beganMs = 0;
+  /** The epoch in which this member is to complete a bootstrap; 0 unless it was asked for one. */
+  #bootstrapEpoch = 0;
   /** The partitions to verify. Null outside the phases `meeting` and `comparing`. */
   #goal: RecoveryGoal | null = null;
   /** Identifies this region's handovers and shared decisions at the start of the current comparison. */
@@ -174,9 +182,9 @@ export class Recovery extends Timer {
 
   /** Bootstraps the cluster, unless this member belongs to one. Returns why that is impossible, or "". */
   bootstrap(): string {
-    const { self, topology, links, events } = this.#deps;
+    const { self, topology, links, changes } = this.#deps;
     if (links.memory.clusterId !== 0) return "";
-    if (topology.epoch > 1)
+    if (!isAsConfigured(topology))
       return "the cluster is already initialized, and this member is waiting to connect to one of its members";
     const refusal = this.#refusalAtStart();
     if (refusal !== "")
@@ -186,10 +194,25 @@ export class Recovery extends Timer {
       const reasons = missing.map(({ id, name }) => `${name} (${links.reason(id)})`);
       return `all configured members must be running, but these are not responding: ${listText(reasons)}; start them`;
     }
-    links.memory.clusterId = clusterIdOf(topology, self, links.memory);
-    events.event("warn", "bootstrapped", `the cluster ${topology.cluster} has been initialized`, {});
+    // With a member of an older release, the namespaces get their global keys as after an upgrade.
+    const next = servingTopology(topology.current);
+    const isAdopted = next !== null && membersWithout(next.protocol, next, this.#deps).length === 0;
+    if (isAdopted) changes.receive(topologyText(next));
+    this.#bootstrapEpoch = isAdopted ? next.epoch : topology.epoch;
+    this.#finishBootstrap();
     if (this.#phase === "empty") this.#classifyEmpty();
     return "";
+  }
+
+  /**
+   * Issues the cluster ID once the topology of the bootstrap is in use. Peers adopt the ID only from a member
+   * with the same topology, so none of them can serve a request under the earlier one.
+   */
+  #finishBootstrap(): void {
+    const { self, topology, links, events } = this.#deps;
+    if (links.memory.clusterId !== 0 || topology.epoch !== this.#bootstrapEpoch) return;
+    links.memory.clusterId = clusterIdOf(topology, self, links.memory);
+    events.event("warn", "bootstrapped", `the cluster ${topology.cluster} has been initialized`, {});
   }
 
   /** Starts a recovery in a member that is already running, and gives its directory a new ID. */
@@ -205,6 +228,7 @@ export class Recovery extends Timer {
   }
 
   override onTimer(nowMs: number): void {
+    this.#finishBootstrap();
     if (this.#phase === "empty") this.#classifyEmpty();
     else if (this.#phase === "meeting" || this.#phase === "comparing") this.#advance(nowMs);
     if (this.isActive && this.#phase !== "ending") this.#deps.timers.after(this, POLL_MS);
@@ -271,7 +295,7 @@ export class Recovery extends Timer {
   #emptyText(): string {
     const { self, topology, links } = this.#deps;
     const { clusterId, directoryIds } = links.memory;
-    if (clusterId === 0 && topology.epoch === 1)
+    if (clusterId === 0 && isAsConfigured(topology))
       return "its data directory is empty, and no member of an initialized cluster has connected to it. If the cluster is new, run 'kvorum init' once. If the cluster already has data, start its other members instead";
     const unmet = topology.members.map(({ id }) => id).filter((id) => id !== self && !directoryIds.has(id));
     const waits = unmet.length === 0 ? "" : `; it is waiting to connect to ${this.#namesOf(unmet)}`;

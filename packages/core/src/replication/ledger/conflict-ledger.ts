@@ -30,7 +30,7 @@ import type { Reducer } from "../../storage/records/reducer.ts";
 import { looksLikeLock } from "../../algorithms/merge/double-grant.ts";
 import type { Dot, Version } from "../../algorithms/version/dot.ts";
 import { type HybridClock, HLC_TICKS, msOfHlc } from "../../algorithms/version/hlc.ts";
-import { keepWinner, losersOf, winnerOf } from "../../algorithms/version/last-writer.ts";
+import { losersOf, withoutLosers } from "../../algorithms/version/last-writer.ts";
 import { versionCount } from "../../algorithms/version/record-layout.ts";
 import { ConflictIndex, type IndexedConflict } from "./conflict-index.ts";
 import { isMergeRecord } from "../../algorithms/version/record.ts";
@@ -134,10 +134,9 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
   reduce(storageKey: Bytes, record: Bytes): Bytes {
     if (versionCount(record) < 2) return record;
     if (isMergeRecord(record) || !this.#deps.placement.isLww(namespaceOfRecordKey(storageKey))) return record;
-    const winner = winnerOf(record);
-    assert(winner !== null, "a record with versions must have a winner");
-    for (const loser of losersOf(record)) this.#enter(storageKey, "concurrent", loser, winner.dot, "fsync");
-    return keepWinner(record);
+    const lost = losersOf(record);
+    for (const { loser, winner } of lost) this.#enter(storageKey, "concurrent", loser, winner.dot, "fsync");
+    return lost.length === 0 ? record : withoutLosers(record);
   }
 
   /** Logs siblings that an overwrite replaces unread. Must be called before the overwrite is stored. */

@@ -1,8 +1,8 @@
 /**
  * The route of writes whose effect does not depend on the old value: SET, DEL, EXPIRE and similar commands.
  * They need no proposer, so they work in a region that is isolated
- * (design/conditional-writes.md#ordering-with-plain-writes). Core still has the proposer decide an EXPIRE
- * where it can (design/conditional-writes.md#ttl-updates).
+ * (design/conditional-writes.md#ordering-with-plain-writes). Core still has the proposer decide them for a
+ * global key, and in one region also a DEL or an EXPIRE.
  */
 import { type Bytes, type PutResult, QUORUM, decisionOf } from "@kvorum/core";
 import { type ExpiryClock, type ExpiryTime, expiryTime } from "../../programs/commands/expiry-time.ts";
@@ -15,7 +15,7 @@ import { argument, latin1 } from "../../protocol/arguments.ts";
 import { fillDelete, fillExpire, fillPut, fillRead } from "../session/calls.ts";
 import type { CommandAccess } from "../session/command-info.ts";
 import { PutCall, type ReplySlot } from "../session/reply-slot.ts";
-import type { Session } from "../session/session.ts";
+import { type Session, namespaceOf } from "../session/session.ts";
 
 interface PlainWrite {
   readonly access: (args: readonly Bytes[]) => CommandAccess;
@@ -86,7 +86,7 @@ function put(
   else {
     // An absolute expiry in the past deletes the key, as Redis 7 sets the value and expires it at once.
     if (expiryMs !== 0 && slot.access !== "overwrite" && expiryMs <= member.nowMs())
-      fillDelete(slot.putCall, session, key);
+      fillDelete(slot.putCall, session, key, false);
     else fillPut(slot.putCall, session, key, argument(args, valueAt)).expiryMs = expiryMs;
     slot.put(member, replyOk);
   }
@@ -110,13 +110,13 @@ function mset(session: Session, slot: ReplySlot, args: readonly Bytes[]): boolea
 
 function del(session: Session, slot: ReplySlot, args: readonly Bytes[]): boolean {
   if (args.length === 2) {
-    fillDelete(slot.putCall, session, argument(args, 1));
+    fillDelete(slot.putCall, session, argument(args, 1), true);
     slot.put(session.frontend.member, replyExisted);
     return true;
   }
   // Deduplicate the keys, so that a key named twice is deleted and counted once.
   const requests = new Map<string, PutCall>();
-  for (const key of args.slice(1)) requests.set(latin1(key), fillDelete(new PutCall(), session, key));
+  for (const key of args.slice(1)) requests.set(latin1(key), fillDelete(new PutCall(), session, key, true));
   new WriteGather(session.frontend, slot, [...requests.values()], (asked, existed) =>
     asked.integer(existed.filter(Boolean).length),
   ).start();
@@ -129,19 +129,20 @@ function expire(session: Session, slot: ReplySlot, args: readonly Bytes[], time:
   const { error, expiryMs } = time;
   const isPast = time !== NO_EXPIRY && expiryMs <= member.nowMs();
   if (error !== "") slot.error(error);
-  else if (isPast && usesPaxos(session)) return false;
+  else if (isPast && usesPaxos(session) && namespaceOf(session)?.hasGlobalKeys !== true) return false;
   else {
-    if (isPast) fillDelete(slot.putCall, session, argument(args, 1));
+    if (isPast) fillDelete(slot.putCall, session, argument(args, 1), true);
     else fillExpire(slot.putCall, session, argument(args, 1), expiryMs);
     slot.put(member, replyExisted);
   }
   return true;
 }
 
-/** Whether the proposer decides this connection's changes of an expiry, so their replies are exact. */
-export function usesPaxos({ frontend: { member }, namespace, defaults }: Session): boolean {
-  const { topology } = member;
-  const info = topology.namespaces.find(({ id }) => id === namespace);
+/** Whether a proposer in this region can decide this connection's changes of an expiry. */
+export function usesPaxos(session: Session): boolean {
+  const { defaults, frontend } = session;
+  const { topology } = frontend.member;
+  const info = namespaceOf(session);
   if (info === undefined) return false;
   const { regions, from } = decisionOf(topology, info);
   return defaults.w === QUORUM && from === undefined && regions.includes(topology.region);

@@ -1,8 +1,8 @@
 /**
  * Runs the commands of a transaction: those of each key as one program, which is atomic. With one key, that
  * is a transaction as in Redis. With several it is only a batch: the keys are decided independently, and some
- * may fail while others succeed. A batch that overwrites or deletes each of its keys runs like MSET instead,
- * with one timestamp (design/requests.md#several-keys).
+ * may fail while others succeed. A transaction that only sets, deletes and expires its keys runs like MSET
+ * instead, as plain writes with one timestamp (`plain-parts.ts`).
  */
 import {
   type Bytes,
@@ -10,23 +10,21 @@ import {
   type ConditionalResult,
   EMPTY_BYTES,
   OUTCOMES,
-  POLICIES,
   assert,
 } from "@kvorum/core";
 import { keysAmong } from "../../access/key-flags.ts";
 import { type KeyCommand, callsOf, wrongArity } from "../../programs/commands/key-command.ts";
 import { KEY_COMMANDS } from "../../programs/commands/table.ts";
-import { accessOfSet } from "../../programs/commands/set-options.ts";
-import { type ProgramCaller, type Program, decodeAnswer } from "../../programs/program.ts";
+import { type ProgramCaller, type Program } from "../../programs/program.ts";
 import { argument, latin1 } from "../../protocol/arguments.ts";
 import { OK, type Reply, writeReply } from "../../protocol/reply.ts";
 import type { ReplyWriter } from "../../protocol/reply-writer.ts";
-import { fillDelete, fillPut } from "../session/calls.ts";
 import { NO_RESULT, fillProgram, repliesOf } from "../session/conditional-call.ts";
-import { ConditionalCall, PutCall, type ReplySlot } from "../session/reply-slot.ts";
+import { ConditionalCall, type ReplySlot } from "../session/reply-slot.ts";
 import { type Scope, scopeOf, timeLeftMs } from "../session/session.ts";
 import type { QueuedCommand, Watch } from "../session/transaction.ts";
 import { KeyGather, WriteGather, partialFailure } from "./key-gather.ts";
+import { type PlainPart, plainPartOf } from "./plain-parts.ts";
 
 /** The commands on one key. Those without a key form a part too, which runs at this member. */
 interface Part extends Program {
@@ -102,64 +100,26 @@ export function runBatch(
   };
   if (typeof keyless?.replies === "string") slot.error(keyless.replies);
   else if (keyed.length === 0) reply();
-  else if (watch !== null || !overwriteAll(scope, slot, keyed, reply))
+  else if (watch !== null || slot.access === "conditional" || !writeAllPlainly(scope, slot, keyed, reply))
     new Batch(scope, slot, keyed, watch?.fingerprint ?? null, reply).start();
 }
 
-/** Runs a batch as plain writes. Returns false instead if it needs the old value of any key, or Paxos. */
-function overwriteAll(scope: Scope, slot: ReplySlot, parts: readonly Part[], reply: () => void): boolean {
-  const { frontend, namespace } = scope;
-  const policy = frontend.member.topology.namespaces.find(({ id }) => id === namespace)?.policy;
-  if (parts.length < 2 || policy === undefined || !POLICIES[policy].hasPlainWrites) return false;
-  const writes: Overwrite[] = [];
+/** Runs a transaction as plain writes. Returns false instead if any of its keys needs Paxos. */
+function writeAllPlainly(scope: Scope, slot: ReplySlot, parts: readonly Part[], reply: () => void): boolean {
+  const writes: (PlainPart & { readonly part: Part })[] = [];
   for (const part of parts) {
-    const write = overwriteOf(scope, part);
-    if (write === null) return false;
-    writes.push(write);
+    const write = part.key === null ? null : plainPartOf(scope, part.key, part);
+    // Long replies are left to `Batch`, which limits their total size.
+    if (write === null || write.repliesIf(true).some(({ length }) => length > SHORT_REPLY_BYTES))
+      return false;
+    writes.push({ ...write, part });
   }
   const requests = writes.map(({ request }) => request);
-  new WriteGather(frontend, slot, requests, (_, existed) => {
-    for (const [at, write] of writes.entries()) write.setReplies(existed[at] === true);
+  new WriteGather(scope.frontend, slot, requests, (_, existed) => {
+    for (const [at, { part, repliesIf }] of writes.entries()) part.replies = repliesIf(existed[at] === true);
     reply();
   }).start();
   return true;
-}
-
-interface Overwrite {
-  readonly request: PutCall;
-  readonly setReplies: (existed: boolean) => void;
-}
-
-/** Stands in for the value that a part deletes with its first command. */
-const ANY_VALUE = { type: "string", value: EMPTY_BYTES, expiryMs: 0 } as const;
-
-const NONE_DELETED = Buffer.from(":0\r\n");
-
-/** The one write that has the effect of a part, if its first command replaces whatever the key holds. */
-function overwriteOf(scope: Scope, part: Part): Overwrite | null {
-  const { programs, member } = scope.frontend;
-  const { key, caller, commands } = part;
-  const [first = []] = commands;
-  const route = KEY_COMMANDS.find(argument(first, 0))?.plainWrite;
-  const isSet =
-    route === "mset" || route === "setex" || (route === "set" && accessOfSet(first) !== "conditional");
-  if (key === null || caller !== null || !(isSet || route === "del")) return null;
-  const nowMs = member.nowMs();
-  const { after, reply } = programs.apply(part, key, ANY_VALUE, nowMs);
-  const { replies } = decodeAnswer(reply, commands.length);
-  if (typeof replies === "string") return null;
-  // A SET with invalid options replaces nothing, and a put does not learn the result of a DEL before it.
-  if (after === "same" || (isSet ? latin1(argument(replies, 0)) !== "+OK\r\n" : after !== null)) return null;
-  // Collections and long replies are left to `Batch`, which limits their sizes.
-  if ((after !== null && after.type !== "string") || replies.some(({ length }) => length > SHORT_REPLY_BYTES))
-    return null;
-  const request =
-    after === null ? fillDelete(new PutCall(), scope, key) : fillPut(new PutCall(), scope, key, after.value);
-  request.expiryMs = after?.expiryMs ?? 0;
-  const setReplies = (existed: boolean): void => {
-    part.replies = isSet || existed ? replies : replies.with(0, NONE_DELETED);
-  };
-  return { request, setReplies };
 }
 
 function writeCombined(out: ReplyWriter, { eachKey, positions }: Source): void {

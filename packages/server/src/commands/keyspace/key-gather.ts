@@ -227,7 +227,8 @@ export class WriteGather extends KeyGather implements PutHandler {
 
   protected override reply(failure: string): void {
     if (failure === "") this.#done(this.slot, this.#existed);
-    else if (this.#written === 0 && !this.#indefinite) this.slot.error(failure);
+    else if (this.#requests.length === 1 || (this.#written === 0 && !this.#indefinite))
+      this.slot.error(failure);
     else
       this.slot.error(partialFailure(this.#requests.length - this.#written, this.#requests.length, failure));
   }

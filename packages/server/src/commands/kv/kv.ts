@@ -139,7 +139,7 @@ function put(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
 }
 
 function del(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
-  fillDelete(slot.putCall, session, argument(args, 1));
+  fillDelete(slot.putCall, session, argument(args, 1), false);
   write(session, slot, args, 2, DELETE_OPTIONS, replyDeleted);
 }
 

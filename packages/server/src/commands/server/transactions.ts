@@ -5,6 +5,7 @@
 import { type Bytes, fingerprintOf } from "@kvorum/core";
 import { isOwnRefusal } from "../../programs/commands/key-command.ts";
 import { runBatch } from "../keyspace/batch.ts";
+import { mayWritePlainly } from "../keyspace/plain-parts.ts";
 import { withScripts } from "../keyspace/with-scripts.ts";
 import { type Command, command } from "../session/command.ts";
 import type { KeyAccess } from "../session/command-info.ts";
@@ -115,13 +116,19 @@ function watch(session: Session, slot: ReplySlot, args: readonly Bytes[]): void 
   }
 }
 
-function keyAccessOfExec({ transaction, frontend }: Session, keyAccess: KeyAccess): number {
+function keyAccessOfExec(session: Session, keyAccess: KeyAccess): number {
+  const { transaction, frontend } = session;
   const { commands, keys, watched, bytes } = transaction;
   const all = watched === null ? [...keys.values()] : [...keys.values(), watched.key];
   if (!transaction.isOpen || all.length === 0) return 0;
   const isWrite = commands.some((each) => each.command.effect === "write" && each.command.firstKey > 0);
   const isOneSmall = keys.size === 1 && watched === null && bytes < frontend.member.limits.bulkBytesMin / 2;
-  keyAccess.access = !isWrite ? "read" : isOneSmall ? "conditional" : "exclusive";
+  const calls = commands.map(({ args }) => args);
+  keyAccess.access = !isWrite
+    ? "read"
+    : isOneSmall && !mayWritePlainly(session, calls)
+      ? "conditional"
+      : "exclusive";
   keyAccess.keys = all.length > ORDERED_KEYS_MAX ? null : all;
   return Math.min(keys.size, commands.filter((each) => each.command.carriesValues).length);
 }

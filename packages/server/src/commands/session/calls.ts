@@ -32,11 +32,14 @@ export function fillPut(call: PutCall, session: Scope, key: Bytes, value: Bytes)
   call.fallbacks = session.defaults.fallbacks;
   call.timeoutMs = timeLeftMs(session);
   call.wantReceipt = false;
+  call.isCounted = false;
   return call;
 }
 
-export function fillDelete(call: PutCall, session: Scope, key: Bytes): PutCall {
+/** With `isCounted`, the reply says whether this command has deleted the key, as that of DEL does. */
+export function fillDelete(call: PutCall, session: Scope, key: Bytes, isCounted: boolean): PutCall {
   fillPut(call, session, key, EMPTY_BYTES).kind = "delete";
+  call.isCounted = isCounted;
   return call;
 }
 

@@ -88,6 +88,7 @@ export class PutCall implements PutRequest {
   fallbacks: FallbackUse = "allow";
   timeoutMs = 0;
   wantReceipt = false;
+  isCounted = false;
   batch: PutRequest["batch"] = undefined;
 }
 

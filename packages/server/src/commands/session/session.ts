@@ -1,5 +1,5 @@
 /** State of a connection as commands see it, and the context that all connections share. */
-import type { Events, MemberApi, MemberId, NamespaceId } from "@kvorum/core";
+import type { Events, MemberApi, MemberId, NamespaceId, NamespaceInfo } from "@kvorum/core";
 import type { HostStatus } from "../../observability/host-status.ts";
 import type { LargeCollections } from "../../observability/large-collections.ts";
 import type { AccessLog } from "../../access/access-log.ts";
@@ -177,4 +177,9 @@ export interface ServerContext extends IterationEnd {
   /** Counts and logs a connection that the server closes on its own initiative. */
   closing(reason: CloseReason, text: string, address: string): void;
   dirty(connection: Flushable): void;
+}
+
+/** The namespace that a connection has selected, unless it has been deleted since. */
+export function namespaceOf({ frontend, namespace }: Scope): NamespaceInfo | undefined {
+  return frontend.member.topology.namespaces.find(({ id }) => id === namespace);
 }

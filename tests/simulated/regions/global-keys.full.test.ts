@@ -1,0 +1,324 @@
+/**
+ * The schedules that break simpler designs than that of global keys (design/regions.md#global-keys). Each has
+ * a planted bug that removes one rule.
+ */
+import { describe } from "vitest";
+import type { CoreCode } from "../../../packages/sim/src/environment/core-code.ts";
+import { patch } from "../../../packages/sim/src/mutants/mutant.ts";
+import { testPlanted } from "../../../packages/sim/src/schedules/planted.fixture.ts";
+import type { VirtualClusterOptions } from "../../fixtures/virtual-cluster.fixture.ts";
+import { ASIA, EU, Regions, US } from "./regions.fixture.ts";
+
+const GLOBAL = /^-QUORUM the key is global/;
+const KEYS = "algorithms/version/global-keys.ts";
+const NEVER_GLOBAL = patch(
+  KEYS,
+  "if (record === null || extensionLength(record) === 0) return false;",
+  "if (true) return false;",
+);
+
+function renewedLock(c: Regions): void {
+  c.expect(US, "SET lock us NX PX 8000", "OK");
+  c.expect(US, "INCR hits", 1);
+  c.settle();
+  c.isolate(US);
+  for (const renewal of ["PEXPIRE lock 60000", "SET lock us PX 60000", "PERSIST lock", "GETEX lock EX 60"])
+    c.expect(US + 1, renewal, GLOBAL);
+  for (const write of [
+    "DEL lock",
+    "UNLINK hits",
+    "SET hits 1000",
+    "EXPIRE hits 0",
+    "MULTI ; DEL hits ; EXEC",
+  ])
+    c.expect(US + 2, write, GLOBAL);
+  c.expect(US, "GET hits", "1");
+  c.sim.pass(6_000);
+  c.expect(EU, "SET lock eu NX", "OK");
+  c.heal();
+  c.expectEverywhere("GET lock", "eu");
+}
+
+function setBesideIncrements(c: Regions): void {
+  for (let round = 0; round < 6; round++) {
+    const key = `hits${round}`;
+    c.expect(EU, `INCR ${key}`, 1);
+    c.settle();
+    const [, count] = c.askConcurrently([
+      [US, `SET ${key} 1000`, 60_000 * round],
+      [EU, `INCR ${key}`, 100_000],
+    ]);
+    c.settle();
+    c.expectEverywhere(`GET ${key}`, count === 2 ? "1000" : "1001");
+  }
+}
+
+/** The value is long enough to be replaced by a tombstone once it has expired. */
+function expiredCopy(c: Regions): void {
+  const owner = "e".repeat(100);
+  c.expect(EU, `SET lock ${owner} NX PX 6000`, "OK");
+  c.settle();
+  c.isolate(US);
+  c.expect(EU, "PEXPIRE lock 600000", 1);
+  c.sim.pass(3_000);
+  c.expect(US, "GET lock", null);
+  c.expect(US, "DEL lock", GLOBAL);
+  c.expect(US, "SET lock us", GLOBAL);
+  c.heal();
+  c.expectEverywhere("GET lock", owner);
+}
+
+function contextsOfLock(c: Regions): void {
+  c.expect(EU, "SET lock eu NX PX 60000", "OK");
+  c.settle();
+  const context = c.contextOf(US, "lock");
+  c.isolate(US);
+  c.expect(US, `KV.DEL lock CONTEXT ${context}`, GLOBAL);
+  // These contexts come from another region, and name values that have never arrived here.
+  c.expect(EU, "SET other eu NX ; SET brief eu NX PX 3000", "OK");
+  c.expect(US, `KV.DEL other CONTEXT ${c.contextOf(EU, "other")}`, GLOBAL);
+  c.sim.pass(3_500);
+  const expired = c.contextOf(EU, "brief");
+  c.ask(US, `KV.PUT brief us CONTEXT ${expired}`);
+  c.check(
+    "the context of a plain write",
+    JSON.stringify(c.ask(US, "KV.EXPLAIN brief")).includes("cas."),
+    false,
+  );
+  c.heal();
+  c.expectEverywhere("MGET lock other", ["eu", "eu"]);
+}
+
+function cartAfterCondition(c: Regions, isLww: boolean): void {
+  c.ask(EU, "KV.PUT cart empty IFABSENT");
+  c.settle();
+  const context = c.contextOf(EU, "cart");
+  c.ask(EU, `KV.PUT cart apples CONTEXT ${context}`);
+  c.ask(US, `KV.PUT cart pears CONTEXT ${context}`);
+  c.settle();
+  c.check("the siblings", c.siblings(EU, "cart"), isLww ? ["pears"] : ["apples", "pears"]);
+  c.check("the ledger", c.ledger(EU, "cart"), isLww ? ["apples"] : []);
+  c.ask(US, `KV.PUT cart both CONTEXT ${c.contextOf(US, "cart")}`);
+  c.settle();
+  c.check("the merged cart", c.siblings(EU, "cart"), ["both"]);
+}
+
+/** The last region is cut off before the first conditional writes, so the keys are still plain there. */
+function latePlainWrites(c: Regions): void {
+  const far = c.members - 2;
+  c.expect(EU, "MSET id 10 lock old token old ; PEXPIRE lock 2000", 1);
+  c.settle();
+  c.isolate(far);
+  c.expect(EU, "INCR id ; INCR id", 12);
+  c.expect(EU, "DEL token ; SET token eu NX", "OK");
+  c.expect(EU, "SET lock eu NX", "OK");
+  c.expect(far, "PEXPIRE id 100", 1);
+  c.expect(far, "DEL token", 1);
+  c.expect(far, "SET lock far", "OK");
+  c.heal();
+  c.expectEverywhere("MGET id token lock", ["12", "eu", "eu"]);
+  c.expect(far, "SET lock other NX", null);
+  c.expect(far, "INCR id", 13);
+  c.expect(far, "SET lock next IFEQ eu", "OK");
+  c.settle();
+  c.check("the hidden value is logged", c.ledger(EU, "lock").includes("far"), true);
+}
+
+/** Two of the last region's five members are cut off, and write on fallbacks if they are not replicas. */
+function minorityOfRegion(c: Regions): void {
+  const keys = Array.from({ length: 30 }, (_, at) => `lock${at}`);
+  for (const key of keys) c.expect(EU, `SET ${key} held NX`, "OK");
+  c.settle();
+  c.cutOff([c.members - 1, c.members]);
+  c.sim.pass(3_500);
+  const replies = keys.map((key) => c.ask(c.members, `SET ${key} stolen`));
+  c.check("the schedule reaches a fallback", replies.includes("OK"), true);
+  c.heal();
+  for (const key of keys) c.expectEverywhere(`GET ${key}`, "held");
+}
+
+/** The proposer's region is cut off after the choice, and later deletes what it takes for a plain value. */
+function deleteInProposersRegion(c: Regions): void {
+  let missed = 0;
+  for (let round = 0; round < 3; round++) {
+    const key = `lock${round}`;
+    c.expect(EU, `SET ${key} old PX 500`, "OK");
+    c.settle();
+    c.after(150_000 + 20_000 * round, () => c.cutOff([1, 2, 3]));
+    c.expect(US, `SET ${key} us NX`, "OK");
+    c.sim.pass(3_500);
+    if (c.ask(EU, `DEL ${key}`) === 0) missed++;
+    c.heal();
+    c.expect(ASIA, `SET ${key} asia NX`, null);
+  }
+  c.check("the schedule cuts a region off before its commit", missed > 0, true);
+}
+
+function ownWrites(c: Regions): void {
+  for (let member = 1; member <= c.members; member++) {
+    c.expect(member, `SET stock${member} 3 ; DECR stock${member}`, 2);
+    c.expect(member, `SET lock${member} mine NX ; GET lock${member}`, "mine");
+    c.expect(member, `SET lock${member} again ; SET lock${member} last ; GET lock${member}`, "last");
+    c.expect(member, `SET read${member} mine ; WATCH read${member} ; GET read${member}`, "mine");
+    c.expect(member, `UNWATCH ; DEL lock${member} ; EXISTS lock${member}`, 0);
+  }
+}
+
+/** An increment that has missed a plain write is accepted only in its own region, and is completed later. */
+function unfinishedIncrement(c: Regions): void {
+  let unfinished = 0;
+  for (let round = 0; round < 3; round++) {
+    const key = `hits${round}`;
+    c.isolate(ASIA);
+    c.expect(ASIA, `SET ${key} 1000`, "OK");
+    c.after(90_000 + 10_000 * round, () => c.cutOff([1, 2, 3]));
+    c.expect(EU, `INCR ${key}`, /^-(UNKNOWN|TIMEOUT)/);
+    c.sim.healLinks([4, 5, 6, 7, 8, 9]);
+    c.sim.pass(8_000);
+    c.expect(US, `WATCH ${key} ; GET ${key}`, "1000");
+    c.ask(US, "UNWATCH");
+    if (JSON.stringify(c.ask(EU, `KV.EXPLAIN ${key}`)).includes('"unfinished":true')) unfinished++;
+    c.heal();
+    c.expect(EU, `INCR ${key}`, 1001);
+  }
+  c.check("the schedule leaves an unfinished proposal", unfinished > 0, true);
+}
+
+function plainKeysStayPlain(c: Regions): void {
+  const writes = [
+    "MSET a 1 b 1",
+    "MULTI ; MSET c 1 d 1 ; EXPIRE c 900 ; EXPIRE d 900 ; EXEC",
+    "MULTI ; SET e 1 ; EXPIRE e 900 ; EXEC",
+    "MULTI ; DEL f ; SET f 1 ; EXPIRE a 900 ; EXEC",
+    "SET g 1 ; SET g 2 NX ; EXPIRE g 900 NX ; WATCH g ; UNWATCH",
+    "SET h 1 NX ; DEL h",
+  ];
+  for (const commands of writes) c.ask(EU, commands);
+  c.settle();
+  c.isolate(US);
+  for (const key of "abcdefgh") c.check(`SET ${key} is local`, c.isLocal(EU, `SET ${key} 2`), true);
+  for (const key of "abcdefgh") c.expect(US, `SET ${key} 3`, "OK");
+  c.expect(US, "MULTI ; DEL a ; SET a 4 ; EXPIRE b 900 ; EXPIRE none 900 ; DEL c ; EXEC", [1, "OK", 1, 0, 1]);
+  c.expect(US, "EXPIRE d 0", 1);
+}
+
+function refusedAsWhole(c: Regions): void {
+  const keys = Array.from({ length: 150 }, (_, at) => `k${at}`);
+  const mset = (value: string): string => `MSET ${keys.map((key) => `${key} ${value}`).join(" ")}`;
+  c.expect(EU, `${mset("1")} ; INCR k149`, 2);
+  c.settle();
+  c.isolate(US);
+  for (const write of [mset("5"), `DEL ${keys.join(" ")}`, "MULTI ; SET k0 5 ; EXPIRE k149 1 ; EXEC"])
+    c.expect(US, write, /^-QUORUM one of the keys is global.*nothing was written/);
+  c.expect(US, "FLUSHDB", /^-QUORUM some keys may be global.*no keys were deleted/);
+  c.expect(
+    US,
+    `MGET ${keys.join(" ")}`,
+    keys.map((key) => (key === "k149" ? "2" : "1")),
+  );
+  c.heal();
+  c.expect(US, "FLUSHDB ; DBSIZE", 0);
+}
+
+describe.each<VirtualClusterOptions>([
+  { policy: "siblings", regions: 3 },
+  { policy: "lww", regions: 3 },
+  { policy: "siblings", regions: 2 },
+])("$policy in $regions regions", (options) => {
+  const isLww = options.policy === "lww";
+  const on =
+    (schedule: (c: Regions, isLww: boolean) => void, more: VirtualClusterOptions = {}) =>
+    (code: CoreCode): string[] => {
+      const cluster = new Regions(code, { ...options, ...more });
+      schedule(cluster, isLww);
+      return cluster.problems;
+    };
+  const hidesNothing = [
+    patch("algorithms/version/record.ts", "live.findLast(isGlobalVersion) ?? ", ""),
+    patch("algorithms/version/last-writer.ts", " || isLiveVersion(last, nowMs)", ""),
+  ];
+  const late = on(latePlainWrites);
+  testPlanted([
+    { bug: "a plain write renews a lock", patches: [NEVER_GLOBAL], run: on(renewedLock), problem: /PEXPIRE/ },
+    {
+      bug: "a SET of a counter is lost",
+      patches: [NEVER_GLOBAL],
+      run: on(setBesideIncrements),
+      problem: /GET hits/,
+    },
+    {
+      bug: "an expired value makes its key plain",
+      patches: [patch(KEYS, '(kind === "value" || expiryMs !== 0)', 'kind === "value" && expiryMs === 0')],
+      run: on(expiredCopy),
+      problem: /GET lock/,
+    },
+    {
+      bug: "a context frees a lock",
+      patches: [patch(KEYS, "return !isDeleted && ", "return false && ")],
+      run: on(contextsOfLock),
+      problem: /KV.DEL other/,
+    },
+    {
+      bug: "a write of a global key drops the siblings that it has not seen",
+      patches: [
+        patch("coordinator/cas/evaluate.ts", "hasContext(request) && rules.policy.hasPlainWrites", "false"),
+      ],
+      run: on(cartAfterCondition),
+      problem: /the siblings|the ledger/,
+    },
+    {
+      bug: "a later plain value hides a lock",
+      patches: hidesNothing,
+      run: late,
+      problem: /MGET id token lock/,
+    },
+    {
+      bug: "a plain TTL update reaches a counter",
+      patches: [patch("coordinator/cas/evaluate.ts", "keepsTtl && !isFirstGlobal", "keepsTtl")],
+      run: late,
+      problem: /INCR id/,
+    },
+    {
+      bug: "a write on fallbacks hides a lock",
+      patches: hidesNothing,
+      run: on(minorityOfRegion, { members: 5 * (options.regions ?? 1) }),
+      problem: /stolen/,
+    },
+    {
+      bug: "a conditional write misses the plain writes of its client",
+      patches: [patch("coordinator/cas/conditional-route.ts", "if (isLocal || ", "if (true || ")],
+      run: on(ownWrites),
+      problem: /DECR/,
+    },
+    {
+      bug: "a deleted key stays global",
+      patches: [patch(KEYS, ' && (kind === "value" || expiryMs !== 0)', "")],
+      run: on(plainKeysStayPlain),
+      problem: /SET h/,
+    },
+    {
+      bug: "a command on several keys stops at a global one",
+      patches: [patch("coordinator/write/batch-refusal.ts", "if (isGlobal) ", "if (false) ")],
+      run: on(refusedAsWhole),
+      problem: /MGET/,
+    },
+  ]);
+  if (options.regions === 3)
+    describe("with a majority of regions", () =>
+      testPlanted([
+        {
+          bug: "a plain write of the proposer's region overtakes a lock",
+          patches: [
+            patch("coordinator/cas/batch-rules.ts", "return ALL_REGIONS;", "return topology.region;"),
+          ],
+          run: on(deleteInProposersRegion),
+          problem: /asia NX/,
+        },
+        {
+          bug: "a serial read of a plain value needs no round",
+          patches: [patch(KEYS, "some(({ base }) => base === undefined)", "some(() => false)")],
+          run: on(unfinishedIncrement),
+          problem: /INCR hits/,
+        },
+      ]));
+});
