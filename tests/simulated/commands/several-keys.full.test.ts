@@ -120,7 +120,7 @@ testPlanted([
   {
     bug: "a batch that writes some keys skips the delete of an absent one",
     run: racing(["MSET", "DEL"]),
-    patches: [patch("coordinator/write/writes.ts", "batch.hasWritten = true", "batch.hasWritten = false")],
+    patches: [patch("coordinator/write/writes.ts", "this.#needsTombstone(write, place)", "false")],
     problem: /is mixed/,
   },
   {

@@ -1,7 +1,7 @@
 /**
  * Tests the gate of one-way features (design/upgrades.md#one-way-features) in a cluster with two releases:
  * this one, and a copy of it with the next protocol version. In that copy, pausing moves stands for a one-way
- * feature.
+ * feature. Another copy stands for the release before global keys.
  */
 import * as core from "@kvorum/core";
 import { IS_NIGHTLY } from "@kvorum/testkit";
@@ -11,6 +11,7 @@ import { patch } from "../mutants/mutant.ts";
 import { type Patch, loadPatchedCore, patchedSources } from "../mutants/patched-core.ts";
 import { Script } from "../scenarios/script.ts";
 import { addMember, change } from "../scenarios/topology-steps.ts";
+import { decide } from "./regions.fixture.ts";
 
 const NEXT = core.PROTOCOL_MAX + 1;
 const NEXT_RELEASE = [
@@ -105,4 +106,45 @@ test.each<[RegExp, ...Patch[]]>([
   const patches = [...NEXT_RELEASE, ...bug];
   expect(() => patchedSources(patches)).not.toThrow();
   if (IS_NIGHTLY) expect(upgrade(await loadPatchedCore(patches))).toEqual([expect.stringMatching(problem)]);
+});
+
+const BEFORE_GLOBAL_KEYS = [
+  patch("model/protocol.ts", `const PROTOCOL_MAX = ${core.PROTOCOL_MAX};`, "const PROTOCOL_MAX = 20;"),
+  patch("cluster/topology/global-keys.ts", "!topology.namespaces.some(isDue)", "true"),
+];
+
+test("three regions get global keys when the last member is upgraded, and keep their deciding region", async () => {
+  const older = await loadPatchedCore(BEFORE_GLOBAL_KEYS);
+  const upgraded = new Set<number>();
+  const codeOf = (id: number): CoreCode => (upgraded.has(id) ? core : older);
+  const shape = { regions: 3, replicas: 3, policy: "siblings" } as const;
+  const script = new Script({ members: 9, code: older, codeOf, change: shape });
+  const { sim } = script;
+  const stateOf = () => {
+    const { protocol, namespaces } = sim.latestTopology;
+    return [protocol, namespaces[0]?.hasGlobalKeys, namespaces[0]?.decision.regions];
+  };
+  script.form();
+  decide(script, 4, "lock", "held");
+  // The first member loses its disk too, and so has only its configuration to recognize the cluster by.
+  sim.member(1).loseDisk();
+  for (const id of sim.ids) {
+    expect(stateOf()).toEqual([19, undefined, [1]]);
+    sim.member(id).kill();
+    upgraded.add(id);
+    sim.member(id).bootEvenIfWiped();
+    expect(sim.passUntil(120_000, () => sim.isFullyUp(sim.ids))).toBe(true);
+    sim.pass(2_000);
+  }
+  expect(stateOf()).toEqual([21, true, [1]]);
+
+  sim.isolate([7, 8, 9]);
+  sim.pass(4_000);
+  expect(script.ended(script.remove(7, "lock")).code).toBe("QUORUM");
+  sim.healAll();
+  change(script, 1, { kind: "decide", namespace: 1, regions: null });
+  expect(sim.passUntil(60_000, () => sim.isSettled(sim.ids))).toBe(true);
+  sim.isolate([1, 2, 3]);
+  sim.pass(4_000);
+  script.ok(script.remove(7, "lock"));
 });

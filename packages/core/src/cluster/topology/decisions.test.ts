@@ -6,7 +6,10 @@ import { row, topologyOf } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { formTopology } from "../../algorithms/ring/form-topology.ts";
 import { seenBy } from "../../algorithms/ring/regions.ts";
 import { adopted, changed, joinedBy } from "../../fixtures/cluster/changes.fixture.ts";
+import { servingTopology } from "../../membership/recovery/bootstrap.ts";
+import { upgradedNamespaces } from "./global-keys.ts";
 import { awaitedHere, withReady } from "./handovers.ts";
+import { withCleanupDone } from "./namespace-region-change.ts";
 import { followedBy, successorViolation } from "./succession.ts";
 import { afterChange } from "./topology-request.ts";
 import { votersOf } from "./voters.ts";
@@ -61,7 +64,7 @@ test.each([
   ["", "strong", "at least three"],
   ["aab", "strong", "listed twice"],
   ["abx", "strong", "no such region"],
-  ["abc", "lww", "require the 'strong' policy"],
+  ["abc", "lww", "until the upgrade from 1.0.0-rc.3 is complete"],
 ])("the regions '%s' cannot decide under the policy %s", (names, policy, text) => {
   const next = afterChange(formed("abc", policy), decide(names), DEFAULT_LIMITS);
   expect(next?.ok === false && next.text).toContain(text);
@@ -157,7 +160,7 @@ test("an operator's list is kept until 'auto', even if it equals the automatic o
   expect(() => changed(pinned, { kind: "remove-region", region: "a" })).toThrow("deciders default auto");
   expect(decisionIn(changed(pinned, AUTO))?.regions).toEqual([1, 2, 3]);
   expect(afterChange(changed(pinned, AUTO), AUTO, DEFAULT_LIMITS)).toBeNull();
-  expect(() => changed(formed("abc", "lww"), AUTO)).toThrow("requires the 'strong' policy");
+  expect(() => changed(formed("abc", "lww"), AUTO)).toThrow("until the upgrade");
 });
 
 test("a namespace returns to all regions one region at a time, and a majority then decides it", () => {
@@ -168,4 +171,57 @@ test("a namespace returns to all regions one region at a time, and a majority th
   expect(afterChange(topology, request, DEFAULT_LIMITS)).toBeNull();
   const [info] = adopted(topology, changed(ready(ready(topology)), request)).namespaces;
   expect([info?.regions, info?.wasRestricted, info?.decision.regions]).toEqual([undefined, true, [1, 2, 3]]);
+});
+
+test.each([
+  ["ab", "lww", [1]],
+  ["abc", "siblings", [1, 2, 3]],
+])("a new cluster in the regions '%s' begins with global keys under %s", (names, policy, regions) => {
+  const configured = formed(names, policy);
+  expect([configured.protocol, decisionIn(configured)?.regions]).toEqual([19, [1]]);
+  const { protocol, namespaces } = adopted(configured, servingTopology(configured) ?? configured);
+  expect(protocol).toBe(21);
+  expect(namespaces[0]).toMatchObject({ hasGlobalKeys: true, isPinned: undefined });
+  expect(namespaces[0]?.decision).toEqual({ regions, since: 0, actorEpoch: 0 });
+});
+
+test.each([
+  ["a", "siblings"],
+  ["abc", "merge"],
+  ["abc", "strong"],
+])("the regions '%s' need no global keys under %s", (names, policy) => {
+  const configured = formed(names, policy);
+  expect([servingTopology(configured), upgradedNamespaces(configured)]).toEqual([null, null]);
+});
+
+test("an upgrade waits for a takeover, and keeps the deciding region until it is released", () => {
+  const taking = changed(formed("abc", "siblings"), decide("b"));
+  expect([taking.protocol, upgradedNamespaces(taking)]).toEqual([19, null]);
+  const before = ready(taking);
+  const upgraded = followedBy(before, { namespaces: upgradedNamespaces(before) ?? [] });
+  expect(upgraded.namespaces[0]).toMatchObject({
+    hasGlobalKeys: true,
+    isPinned: true,
+    decision: { regions: [2] },
+  });
+  const released = changed(upgraded, { kind: "decide", namespace: 1, regions: null });
+  expect(decisionIn(released)).toMatchObject({ regions: [2, 1, 3], from: [2] });
+});
+
+test("a namespace has global keys exactly while several regions store it", () => {
+  const place = (topology: Topology, names: string): Topology =>
+    ready(ready(changed(topology, { kind: "place", namespace: 1, regions: names.split("") })));
+  const stateOf = ({ namespaces: [info] }: Topology) => [info?.hasGlobalKeys, info?.decision.regions];
+  const cleaned = (topology: Topology): Topology =>
+    topology.members.reduce((current, { id }) => withCleanupDone(current, id, 1) ?? current, topology);
+  const configured = formed("abc", "siblings");
+  const two = cleaned(place(servingTopology(configured) ?? configured, "ab"));
+  const one = cleaned(place(two, "a"));
+  const twoAgain = place(one, "ac");
+  expect([two, one, twoAgain, place(twoAgain, "abc")].map(stateOf)).toEqual([
+    [true, [1]],
+    [undefined, [1]],
+    [true, [1]],
+    [true, [1, 2, 3]],
+  ]);
 });

@@ -18,7 +18,8 @@ export interface PlainPart {
   readonly repliesIf: (existed: boolean) => Bytes[];
 }
 
-type Kind = "set" | "del" | "expire" | "other write" | "read";
+/** A `dependent` command, such as a read, is possible only once the transaction has replaced the key. */
+type Kind = "set" | "del" | "expire" | "dependent" | "other write";
 
 /** Stands in for the key's old value, of which plain writes learn only whether there is one. */
 const ANY_VALUE: LiveValue = { type: "string", value: EMPTY_BYTES, expiryMs: 0 };
@@ -29,7 +30,7 @@ function kindOf(args: readonly Bytes[]): Kind {
   if (plainWrite === "set" && accessOfSet(args) !== "conditional") return "set";
   if (plainWrite === "del") return "del";
   if (typeof plainWrite === "object" && args.length === 3) return "expire";
-  return effect === "write" ? "other write" : "read";
+  return effect === "write" && plainWrite !== "persist" ? "other write" : "dependent";
 }
 
 /** Whether these commands may qualify as plain writes, so that they must not follow a conditional one. */
@@ -46,7 +47,7 @@ export function plainPartOf(scope: Scope, key: Bytes, program: Program): PlainPa
   // Up to the first command that replaces the key, only its existence may matter.
   const kinds = commands.map(kindOf);
   const first = kinds.findIndex((kind) => kind !== "expire");
-  if (caller !== null || kinds[first] === "read" || !mayWritePlainly(scope, commands)) return null;
+  if (caller !== null || kinds[first] === "dependent" || !mayWritePlainly(scope, commands)) return null;
   const nowMs = member.nowMs();
   const runOn = (before: LiveValue | null) => {
     const { after, reply } = programs.apply(program, key, before, nowMs);
