@@ -31,7 +31,6 @@ export interface StageDeps {
 export interface SendOptions {
   /** The fields of the reply that are printed, for a `KV` command. */
   readonly fields?: readonly string[];
-  readonly database?: number;
   /** Set if the command is not idempotent. It is then not repeated after an unknown outcome. */
   readonly isOnce?: true;
 }
@@ -93,8 +92,8 @@ export class Stage {
 
   /** Prints a Redis command that was sent to `member`, and its reply. */
   showReply(member: number, line: string, reply: Reply | Failure, options: SendOptions = {}): Promise<void> {
-    const { fields = [], database } = options;
-    const prompt = `member-${member}${database === undefined ? "" : `[${database}]`}>`;
+    const { fields = [] } = options;
+    const prompt = `member-${member}>`;
     const text =
       reply instanceof Failure
         ? wrapped("(error) ", reply.message.replace(`${reply.code}:`, reply.code))
@@ -227,7 +226,6 @@ export class Stage {
     const connection = await Connection.open(this.#deps.cluster.serverOf(member), HANG_MS);
     try {
       await connection.call(HANG_MS, "KV.DEFAULTS", "TIMEOUT", REQUEST_TIMEOUT_MS);
-      if (options.database !== undefined) await connection.call(HANG_MS, "SELECT", String(options.database));
       const replies = await connection.pipeline(HANG_MS, commands).catch((error: unknown) => {
         throw options.isOnce === true && error instanceof Unanswered ? new Inconclusive(error) : error;
       });

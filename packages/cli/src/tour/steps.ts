@@ -54,7 +54,7 @@ export const PARTS: readonly Part[] = [
   {
     shape: { regions: 3, members: 1 },
     description:
-      "The tour starts a new cluster with three regions. To keep it small, each has one member: member-1 is region-1, and so on. Database 0 has the merge policy, and database 1 the strong policy.",
+      "The tour starts a new cluster with three regions. To keep it small, each has one member: member-1 is region-1, and so on. One database with the default policy holds a shopping cart and a lock.",
     observer: 2,
     steps: [{ title: "A region is cut off", run: regions }],
   },
@@ -366,17 +366,16 @@ async function requestsDuring(stage: Stage, work: Promise<void>) {
 
 async function regions(stage: Stage): Promise<void> {
   const once = { isOnce: true } as const;
-  const strong = { database: 1 };
   await awaitLinks(stage, [1, 2, 3]);
   await stage.send(1, "KV.PUT cart milk W each_quorum");
   const cart = await stage.redis(1, "KV.GET cart", WITH_CONTEXT);
   await stage.dev("partition region-1");
   await awaitLinks(stage, [1], [2, 3]);
   await awaitLinks(stage, [2, 3], [1]);
-  const counts = [
-    await stage.redis(1, "INCRBY visits 10", once),
-    await stage.redis(2, "INCRBY visits 5", once),
-  ];
+  await stage.say("On each side, a client that has read the cart adds an item.");
+  await putWithContext(stage, 1, "cart", "milk,eggs", cart);
+  await putWithContext(stage, 2, "cart", "milk,tea", cart);
+  const carts = [await stage.redis(1, "GET cart"), await stage.redis(2, "GET cart")].map(textOf);
   await stage.admin(
     1,
     ["EXCHANGES"],
@@ -384,36 +383,26 @@ async function regions(stage: Stage): Promise<void> {
     ({ value }) => value.regions.filter(({ keys }) => keys > 0).length === 2,
   );
   await stage.check(
-    "Under merge, both sides of the network partition accept writes. Each sees only its own, and region-1 keeps its write in a queue for the others.",
-    isDeepStrictEqual(counts, [10, 5]),
-    counts,
+    "Plain reads and writes are local, so both sides serve the cart. Each sees only its own write, and region-1 keeps it in a queue for the others.",
+    isDeepStrictEqual(carts, ["milk,eggs", "milk,tea"]),
+    carts,
   );
-  await stage.say("On each side, a client that has read the shopping cart adds an item.");
-  await putWithContext(stage, 1, "cart", "milk,eggs", cart);
-  await putWithContext(stage, 2, "cart", "milk,tea", cart);
-  const granted = textOf(await stage.redis(2, "SET lock bob NX", { ...strong, ...once }));
-  await stage.refused(1, "SET lock ann NX", "QUORUM", strong);
+  await stage.refused(1, "SET lock ann NX", "QUORUM");
+  const granted = textOf(await stage.redis(2, "SET lock bob NX", once));
   await stage.check(
-    "Under strong, only the side with a majority of the regions accepts writes, so the lock was granted once.",
+    "A conditional write needs a majority of the regions, so only one side could grant the lock.",
     granted === "OK",
     granted,
   );
   await stage.pause();
-  // The reader may have added to the counter during the pause.
-  const sides = [await stage.send(1, "GET visits"), await stage.send(2, "GET visits")];
-  const total = String(sum(sides.map((side) => Number(textOf(side)))));
   await stage.dev("heal");
   await awaitLinks(stage, [1, 2, 3]);
-  const read = (): Promise<(string | null)[]> =>
-    Promise.all([1, 2, 3].map(async (member) => textOf(await stage.send(member, "GET visits"))));
-  await stage.until(`all regions count ${total} visits`, read, (all) =>
-    all.every((count) => count === total),
-  );
-  const found = [await stage.redis(1, "GET visits"), await stage.redis(1, "GET lock", strong)].map(textOf);
+  const retaken = await stage.redis(1, "SET lock ann NX", once);
+  const holder = textOf(await stage.redis(1, "GET lock"));
   await stage.check(
-    "The regions caught up by themselves. All three count the increments of both sides, and the lock has one holder.",
-    isDeepStrictEqual(found, [total, "bob"]),
-    found,
+    "The regions are connected again, and the lock has one holder everywhere.",
+    retaken === null && holder === "bob",
+    { retaken, holder },
   );
   const written = ["milk,eggs", "milk,tea"];
   const hasBoth = (values: readonly string[]): boolean => written.every((value) => values.includes(value));
