@@ -127,7 +127,7 @@ groups:
       - alert: KvorumLockConflict
         expr: time() - kvorum_lock_conflict_timestamp_seconds < 86400
         annotations:
-          summary: "Two regions may have granted the same lock. Review kvorum conflicts, and keep locks in a strong namespace."
+          summary: "Two regions may have granted the same lock. Review kvorum conflicts, and keep locks out of merge namespaces."
           runbook: docs/runbooks/application.md#find-locks-that-were-granted-twice
       - alert: KvorumAmbiguousWrites
         expr: >-

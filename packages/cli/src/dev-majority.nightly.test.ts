@@ -1,11 +1,10 @@
 /**
- * Checks that a `strong` namespace follows the majority of regions through a network partition and the loss,
- * addition, and removal of a region.
+ * Checks that the default namespace and a `strong` one follow the majority of regions through a network
+ * partition and the loss, addition, and removal of a region.
  */
 import { eventually } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { sandboxForFile } from "./fixtures/kvorum-process.fixture.ts";
-import { textLike } from "./fixtures/matching.fixture.ts";
 
 const { sandbox, base } = await sandboxForFile();
 
@@ -25,22 +24,15 @@ async function done(command: string): Promise<string> {
   return out;
 }
 
-test("a strong namespace follows the majority while regions are lost, added and removed", async () => {
-  const dev = await sandbox.dev(
-    "--regions",
-    "3",
-    "--members",
-    "1",
-    "--namespace",
-    "default:siblings",
-    "--port-base",
-    String(base),
-  );
+test("namespaces follow the majority while regions are lost, added and removed", async () => {
+  const dev = await sandbox.dev("--regions", "3", "--members", "1", "--port-base", String(base));
   expect((await at(2, "namespace create locks --policy strong")).code).toBe(0);
   expect((await at(2, "namespace deciders locks region-1,region-2")).err).toContain("at least three");
-  expect((await at(2, "namespace deciders default region-1,region-2,region-3")).err).toContain(
-    "'strong' policy",
+  await done("namespace deciders default region-1");
+  expect(await status()).toMatch(
+    /default needs region-1 for .* pinned .* kvorum namespace deciders default auto/,
   );
+  await done("namespace deciders default auto");
   await done("namespace deciders locks region-1");
   expect(await done("namespace deciders locks auto")).toContain(
     "a majority of region-1, region-2, region-3 decides conditional writes for namespace locks\n",
@@ -49,16 +41,16 @@ test("a strong namespace follows the majority while regions are lost, added and 
   await say("partition", "region-1");
   await eventually(async () => {
     const text = await status();
-    expect(text).toContain(
-      "region-1 cannot reach region-2, region-3. Rejected in region-1: reads and writes in namespace locks; cluster changes",
+    expect(text).toMatch(
+      /region-1 cannot reach region-2, region-3\. Rejected in region-1: conditional writes \(.*\) in namespace default, and reads and writes in namespace locks; cluster changes/,
     );
-    expect(text).toMatch(/Rejected in region-2, region-3: conditional writes \(.*\) in namespace default\./);
+    expect(text).toContain("all requests still work in region-2, region-3.");
   });
   expect([await lock(1, "door"), await lock(3, "door")]).toEqual([4, 0]);
 
   await say("kill", "1");
   const { err: loss } = await at(2, "region lost region-1");
-  expect(loss).toContain("may lack the latest ones. The affected namespaces are: default.");
+  expect(loss).toContain("of a plain key that has not been replicated: default.");
   expect(loss).toContain("would lose no acknowledged write: locks.");
   expect(loss).not.toContain("alone");
   await done("region lost region-1 --yes");
@@ -67,11 +59,7 @@ test("a strong namespace follows the majority while regions are lost, added and 
     { decides: ["region-2"], before: [] },
   ]);
 
-  expect(await at(2, "region add region-4")).toMatchObject({
-    code: 4,
-    err: textLike("kvorum namespace set default --policy merge"),
-  });
-  expect((await at(2, "region add region-4 --yes")).code).toBe(0);
+  expect((await at(2, "region add region-4")).code).toBe(0);
   expect(await say("add", "region-4")).toMatchObject({ code: 0 });
   expect(await done("region add region-4 --yes")).toBe("region-4 is serving clients\n");
   expect((await at(2, "namespace list")).out).toMatch(

@@ -35,7 +35,8 @@ export function DemoRegions(): JSX.Element | null {
         Every second, each region increments <KeyLink name="visits" /> and adds its own fruit to{" "}
         <KeyLink name="cart" />. Both keys are in the demo namespace, which uses the merge policy. Isolate a
         region with the controls below, and both sides keep accepting writes. Heal the network, and their
-        changes are merged.
+        changes are merged. In return, locks and conditions hold only within each region, unlike under the
+        default policy.
       </p>
       <div class="demo">
         <Table label="Values in each region" headers={["Region", "Visits", "Cart", "Writes"]} rows={rows} />

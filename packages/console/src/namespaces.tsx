@@ -14,19 +14,19 @@ const CELLS: Readonly<Record<Availability, readonly [Severity | null, label: str
     plain: [
       "warning",
       "limited",
-      "Reads, SET, and DEL work. Conditional writes, such as INCR, HSET, and SET NX, fail.",
+      "Reads work, and so do SET and DEL of plain keys. INCR, HSET, SET NX, and all writes of global keys fail.",
     ],
     full: ["error", "disks full", "Reads work, but some or all keys accept no new values."],
-    none: ["error", "no quorum", "Requests fail for some or all keys."],
+    none: ["error", "no quorum", "Reads fail for some or all keys, and writes may fail too."],
     moving: ["info", "moving", "The region rejects requests while it receives the data or hands it over."],
     absent: [null, "not stored", "Clients must connect to another region."],
     unknown: ["unknown", "unknown", "The region is unreachable from here, and may still be serving."],
   };
 
 const POLICIES: Readonly<Record<string, string>> = {
-  siblings: "Keeps all concurrent values.",
-  lww: "The last write wins.",
-  merge: "Writes are local. Locks hold within a region.",
+  siblings: "Keeps all concurrent values. Locks hold in all regions.",
+  lww: "The last write wins. Locks hold in all regions.",
+  merge: "Writes are local. Locks hold only within a region.",
   strong: "Linearizable. Locks hold in all regions.",
 };
 

@@ -21,16 +21,16 @@ import {
   withConfirmation,
   withoutLostKeys,
 } from "../client/confirmation.ts";
-import { POLICIES } from "@kvorum/core";
+import { POLICIES, decidesByMajority } from "@kvorum/core";
 
 const POLL_INTERVAL_MS = 200;
 
 const POLICIES_HELP = `
 Policies (docs/concepts/consistency.md):
-  siblings  keeps concurrent values; one region decides INCR, HSET and SET NX
-  lww       last write wins: like 'siblings', but keeps only the newest value
-  strong    all regions see one value; with three or more regions, any one
-            of them can fail; use it for locks
+  siblings  the default: GET and SET are local, while INCR, HSET, SET NX and
+            locks hold across regions; concurrent SETs are all kept
+  lww       last write wins: like 'siblings', but keeps only the newest SET
+  strong    all reads and writes cross regions, so no read is stale
   merge     active-active: counters, hashes and sets merge across regions;
             locks and conditional writes are enforced only within each region`;
 
@@ -42,12 +42,11 @@ Examples (docs/guides/place-namespace.md):
       Conditional writes are fast in region 'us', but fail in every region
       while 'us' is down.
   kvorum namespace deciders locks eu,us,asia
-      Tolerates the failure of any one region; requires the 'strong' policy.
-      A write takes three cross-region round trips from the first region
-      listed ('eu'), and four from any other region.
+      Tolerates the failure of any one region, but conditional writes take
+      round trips between regions. The first region ('eu') is preferred.
   kvorum namespace deciders locks auto
-      Restores the default of the 'strong' policy: a majority of the regions
-      that store the namespace, updated as regions are added or removed.`;
+      Restores the default: a majority of the regions that store the
+      namespace, updated as regions are added or removed.`;
 
 interface SetOptions extends CommonOptions, Pick<ConfirmationOptions, "yes"> {
   readonly policy?: string;
@@ -220,7 +219,7 @@ function addChanges(namespace: Command, terminal: Terminal): void {
   withCommonOptions(namespace.command("deciders"))
     .summary("override the regions that decide conditional writes")
     .description(
-      "Set which regions must approve a namespace's conditional writes, such as INCR and SET NX. If you list several regions, each write needs a majority of them. The command waits until the new regions have taken over. Conditional writes are rejected in the meantime, unless the policy is 'strong'. Namespaces with the 'merge' policy do not use this setting.",
+      "Set which regions must approve a namespace's conditional writes, such as INCR and SET NX. If you list several regions, each write needs a majority of them. The command waits until the new regions have taken over. A namespace that several regions store keeps serving in the meantime. Namespaces with the 'merge' policy do not use this setting.",
     )
     .argument("<name>")
     .argument("<regions>", "one region, three or more (such as eu,us,asia), or 'auto'")
@@ -294,10 +293,11 @@ function regionsText({ regions, change }: NamespaceRow): string {
     .join(", ");
 }
 
-function decidersText({ policy, regions, decides, before, isAutomatic }: NamespaceRow): string {
-  const decidedBy = regions?.length === 0 ? null : POLICIES[policy].decidedBy;
-  if (decidedBy === "each") return "every region";
-  const pinned = decidedBy === "majority" && !isAutomatic ? " (pinned)" : "";
+function decidersText(namespace: NamespaceRow): string {
+  const { policy, regions, decides, before, isAutomatic } = namespace;
+  if (regions?.length === 0) return "";
+  if (POLICIES[policy].decidedBy === "each") return "every region";
+  const pinned = decidesByMajority(namespace) && !isAutomatic ? " (pinned)" : "";
   return `${seatsText(decides)}${pinned}${before.length === 0 ? "" : ` (taking over from ${seatsText(before)})`}`;
 }
 

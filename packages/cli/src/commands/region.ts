@@ -1,6 +1,6 @@
 /** `kvorum region`: lists, adds and removes regions, and abandons one that is permanently lost. */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { SYSTEM_NAME } from "@kvorum/server/findings/region-handovers";
 import { askAdmin } from "../client/ask.ts";
@@ -14,7 +14,7 @@ import {
 } from "../client/confirmation.ts";
 import { usage, refusal } from "../shell/failure.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
-import { absencesText, dependencyRefusal, limitsText } from "../output/survival.ts";
+import { absencesText, limitsText } from "../output/survival.ts";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { lossPreview } from "./member.ts";
@@ -30,12 +30,13 @@ export function addRegion(program: Command, terminal: Terminal): void {
   withCommonOptions(region.command("add"))
     .summary("add a region")
     .description(
-      "Add a region. First, run this command to register the region's name. Next, install the region's machines with the scripts from kvorum setup, or start its members by hand. When they have joined, run this command again to copy all data to the region, which then starts serving clients.",
+      "Add a region. First, run this command to register the region's name. Next, install the region's machines with the scripts from kvorum setup, or start its members by hand. When they have joined, run this command again to copy all data to the region, which then starts serving clients. From the third region on, conditional writes (such as INCR) need a majority of the regions, so they survive the loss of one, and take round trips between regions.",
     )
     .argument("<name>")
     .option("--witness", "add a witness, which only breaks ties between the other regions")
     .option("--wait", "wait until enough members have joined and the region is serving")
-    .option("--yes", "add the region even if a namespace would still depend on a single region")
+    // Scripts for 1.0.0-rc.3 pass this option, which has no effect.
+    .addOption(new Option("--yes").hideHelp())
     .action((name: string, options: AddOptions) => add(terminal, name, options));
   withConfirmation(withCommonOptions(region.command("remove")))
     .summary("remove a region")
@@ -58,7 +59,7 @@ export function addRegion(program: Command, terminal: Terminal): void {
   withConfirmation(withCommonOptions(region.command("lost")))
     .summary("forcibly remove a permanently lost region")
     .description(
-      "Forcibly remove a permanently lost region. Do not use this for a temporary outage, which needs no action. If only the lost region executed a namespace's conditional writes (such as INCR), another region takes over. Tombstones, which accumulate while a region is down, can then be purged.",
+      "Forcibly remove a permanently lost region. Do not use this for a temporary outage, which needs no action. The remaining regions take over its part in deciding conditional writes (such as INCR). Tombstones, which accumulate while a region is down, can then be purged.",
     )
     .argument("<name>")
     .action(async (name: string, options: CommonOptions & ConfirmationOptions) => {
@@ -97,15 +98,13 @@ async function list(terminal: Terminal, options: CommonOptions): Promise<void> {
   terminal.out(table(["region", "members", "state"], rows));
 }
 
-interface AddOptions extends CommonOptions, Pick<ConfirmationOptions, "yes"> {
+interface AddOptions extends CommonOptions {
   readonly witness?: true;
   readonly wait?: true;
 }
 
 async function add(terminal: Terminal, name: string, options: AddOptions): Promise<void> {
   const { servers } = options;
-  const dependency = options.yes === true ? null : dependencyRefusal(await askPlacement(servers), name);
-  if (dependency !== null) throw dependency;
   await askAdmin(servers, "ADD-REGION", options.witness === true ? [name, "WITNESS"] : [name]);
   const regions = await (options.wait === true ? serving : settled)(terminal, servers, name);
   report(terminal, options, name, regions);
@@ -152,7 +151,7 @@ function report(terminal: Terminal, options: AddOptions, name: string, regions: 
   const region = regions.find((each) => each.name === name);
   if (region === undefined) return terminal.out(`${name} has been removed, and its members are stopping\n`);
   terminal.out(`${name} is ${stateText(region)}\n`);
-  // Repeating the command keeps its options, such as --config and --yes.
+  // Repeating the command keeps its options, such as --config.
   if (region.state === "announced")
     terminal.out(
       `Next, run the script from kvorum setup on each of its machines, and then repeat this command with --wait.\nWithout such scripts, see "Change regions by hand" in docs/guides/change-regions.md\n`,

@@ -9,7 +9,7 @@ import { askPlacement } from "../client/takeovers.ts";
 import { EXIT, Failure, type ExitCode } from "../shell/failure.ts";
 import type { Placement } from "@kvorum/server/findings/deciders";
 import { type Copy, copiesOf } from "@kvorum/server/findings/copies";
-import { conditionalNamespacesOf, findingsOf } from "@kvorum/server/findings/findings";
+import { findingsOf } from "@kvorum/server/findings/findings";
 import {
   isPlaceholder,
   isSlowLink,
@@ -69,10 +69,7 @@ export function addStatus(program: Command, terminal: Terminal, done: (code: Exi
       const snapshot = await poll(options);
       const { seen, health, placement } = snapshot;
       if (options.json === true) printJson(terminal, jsonOf(snapshot));
-      else
-        terminal.out(
-          statusText(seen, health, options) + survivalSection(placement, conditionalNamespacesOf(seen)),
-        );
+      else terminal.out(statusText(seen, health, options) + survivalSection(placement));
       done(health.errors.length === 0 ? EXIT.yes : EXIT.no);
     });
 }
@@ -150,7 +147,7 @@ async function watch(options: StatusOptions, terminal: Terminal): Promise<void> 
       const text =
         options.json === true
           ? `${JSON.stringify({ at, ...jsonOf(snapshot) })}\n`
-          : `${at}  ${statusText(seen, health, { ...options, before })}${survivalSection(placement, conditionalNamespacesOf(seen))}\n`;
+          : `${at}  ${statusText(seen, health, { ...options, before })}${survivalSection(placement)}\n`;
       before = seen;
       return text;
     } catch (error) {

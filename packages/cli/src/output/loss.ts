@@ -1,4 +1,5 @@
 /** Estimates the data loss from abandoning several members. */
+import { POLICIES } from "@kvorum/core";
 import { MAJORITY_REGIONS_MIN } from "@kvorum/core/terms";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { type Decision, type Placement, canVote, hasMajority } from "@kvorum/server/findings/deciders";
@@ -94,13 +95,19 @@ export function decisionLines(
     return hasMajority(seats, isLeft) ? "kept" : "restarted";
   };
   const isLost = (regions: readonly string[]): boolean => regions.length > 0 && !regions.some(isLeft);
+  const outcomeOf = (each: Placement["namespaces"][number]): string => {
+    const fate = isLost(each.regions ?? []) ? "lost" : fateOf(each);
+    return fate === "kept" && POLICIES[each.policy].hasPlainWrites ? "keptExceptPlain" : fate;
+  };
   const lines = Object.entries({
     lost: "No other region stores these namespaces, so they would be lost",
     restarted:
       "A lock could be granted twice, because the region that takes over conditional writes (such as SET NX) may lack the latest ones. The affected namespaces are",
     kept: "Most of the regions that vote on these namespaces' writes would remain, so the namespaces would lose no acknowledged write",
+    keptExceptPlain:
+      "These namespaces would lose no acknowledged conditional write, but any SET, DEL, or EXPIRE of a plain key that has not been replicated",
   }).flatMap(([fate, text]) => {
-    const some = namespaces.filter((each) => (isLost(each.regions ?? []) ? "lost" : fateOf(each)) === fate);
+    const some = namespaces.filter((each) => outcomeOf(each) === fate);
     return some.length === 0 ? [] : `${text}: ${some.map(({ name }) => name).join(", ")}.`;
   });
   const reduced = namespaces.filter(

@@ -1,7 +1,7 @@
 import type { Placement } from "@kvorum/server/findings/deciders";
 import { survivalOf, survivalTexts } from "@kvorum/server/findings/survival";
 import { expect, test } from "vitest";
-import { absencesText, dependencyRefusal, limitsText, survivalSection } from "./survival.ts";
+import { absencesText, limitsText } from "./survival.ts";
 
 type Namespace = Placement["namespaces"][number];
 
@@ -32,7 +32,7 @@ function clusterOf(
 }
 
 const strong = (...decides: (string | null)[]) => ({ policy: "strong" as const, decides });
-const lww = { policy: "lww" as const, decides: ["us"] };
+const lww = (...decides: string[]) => ({ policy: "lww", decides, hasGlobalKeys: true }) as const;
 
 test.each<[string, Partial<Namespace>, string]>([
   ["eu", { policy: "siblings" }, "zone"],
@@ -44,12 +44,19 @@ test.each<[string, Partial<Namespace>, string]>([
   ["eu us au", strong("eu", "us", "au"), "region"],
   ["eu us au", strong("us"), "zone; warning; deciders a auto"],
   ["eu us au za", strong("eu", "us", "au", "za", null), "region; warning; deciders a auto"],
-  ["eu us au", lww, "region-plain; note"],
+  ["eu us au", lww("eu", "us", "au"), "region"],
+  ["eu us au", lww("us"), "region-plain; warning; deciders a auto"],
+  ["eu us au", { policy: "lww", decides: ["us"] }, "region-plain; note"],
+  ["eu us", lww("us"), "region-plain; note; region add NAME"],
+  ["eu us au", { ...lww("us"), regions: ["eu", "us"] }, "region-plain; warning; regions a eu,us,au"],
+  ["eu us tie", { ...lww("us"), regions: ["eu", "us"] }, "region-plain; note; regions a eu,us,tie"],
+  ["eu us tie", lww("eu", "us", "tie"), "region"],
+  ["us tie", { policy: "lww", decides: ["us"], regions: ["us"] }, "zone; warning; region add NAME"],
   ["eu us tie", { regions: ["eu", "us"] }, "region"],
   ["eu us tie", { ...strong("eu"), regions: ["eu", "us"] }, "zone; warning; regions a eu,us,tie"],
   ["us tie", { regions: ["us"] }, "zone; warning; region add NAME"],
   ["us tie au", { regions: ["us"] }, "zone; warning; regions a us,au"],
-  ["us tie au", { ...lww, regions: ["us"] }, "zone; warning; regions a us,au"],
+  ["us tie au", { policy: "lww", decides: ["us"], regions: ["us"] }, "zone; warning; regions a us,au"],
   ["us au", { regions: ["us", "au"], change: { region: "au", state: "syncing", other: "us" } }, "zone"],
 ])("in the regions %s, the namespace %j survives: %s", (regions, namespace, expected) => {
   const cluster = clusterOf(regions, namespace);
@@ -61,33 +68,12 @@ test.each<[string, Partial<Namespace>, string]>([
   expect([...survives, ...(advice ?? [])].join("; ")).toBe(expected);
 });
 
-test.each<[string, Partial<Namespace>, string]>([
-  ["eu us au", lww, "regions a us,eu; regions a us; set a --policy merge; regions a all"],
-  ["eu us tie", { ...lww, regions: ["eu", "us"] }, "regions a us; set a --policy merge; regions a us,eu"],
-  ["us tie au", { ...lww, regions: ["us"] }, "set a --policy merge; regions a us,au"],
-])("in the regions %s, conditional writes to %j lead to the advice: %s", (regions, namespace, expected) => {
-  const [warning] = survivalTexts(clusterOf(regions, namespace), "warning", ["a"]);
-  expect(warning?.match(/(?<=kvorum namespace )[^;]+/g)?.join("; ")).toBe(expected);
-});
-
-test("status has no note about the deciding region of a namespace that has a warning about it", () => {
-  const cluster = clusterOf("eu us", lww, { ...lww, name: "b" });
-  expect(survivalSection(cluster, ["a"]).match(/note: namespace \w+/g)).toEqual(["note: namespace b"]);
-});
-
-test("namespaces with the same limit share a warning", () => {
-  expect(survivalTexts(clusterOf("eu us", lww, { ...lww, name: "b" }), "warning", ["a", "b"])).toEqual([
-    expect.stringMatching(/^namespace a needs us for conditional writes.* The same applies to b\./),
+test("pinned namespaces share a warning, which names the cost of a majority", () => {
+  expect(survivalTexts(clusterOf("eu us au", lww("us"), { ...lww("us"), name: "b" }), "warning")).toEqual([
+    expect.stringMatching(
+      /^namespace a needs us for conditional writes.* The same applies to b\..* round trips between regions, even in us\./,
+    ),
   ]);
-});
-
-test("adding a region is refused only while a namespace that spans regions would depend on one", () => {
-  expect(dependencyRefusal(clusterOf("us", lww), "eu")?.message).toMatch(
-    /would need us;.*:\n +kvorum namespace set a --policy merge\n.*--policy strong instead\.$/s,
-  );
-  expect(dependencyRefusal(clusterOf("us eu", lww), "au")?.message).toContain("regions a us\n");
-  expect(dependencyRefusal(clusterOf("us eu", lww), "eu")).toBeNull();
-  expect(dependencyRefusal(clusterOf("us", {}, strong(), { ...lww, regions: ["us"] }), "eu")).toBeNull();
 });
 
 test("a new region names the namespaces that it does not serve, unless it is a witness", () => {

@@ -161,8 +161,6 @@ export interface MemberStatus extends ReadersStatus {
   readonly hotKey: HotKeyRates;
   readonly caches: CacheStatus;
   readonly conflicts: ConflictStatus;
-  /** See `ConditionalUse.namespaces`. */
-  readonly conditionalNamespaces: readonly string[];
   readonly flushes: readonly FlushStatus[];
   readonly maintenance: MaintenanceStatus;
   readonly budget: BudgetStatus;

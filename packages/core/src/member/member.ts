@@ -67,7 +67,6 @@ import { latestClock } from "../algorithms/version/record.ts";
 import type { MessageHandler } from "../wire/messages.ts";
 import { Admission } from "../replication/replica/admission.ts";
 import { type Advice, adviceOf } from "../membership/moves/advice.ts";
-import { ConditionalUse } from "./conditional-use.ts";
 import type { MemberApi, MemberState, MemberStatus } from "./api.ts";
 import { ClientRouting } from "./client-routing.ts";
 import { coordinationOf, hashTreesOf } from "./coordination-deps.ts";
@@ -107,7 +106,6 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly #disk: DiskWatch;
   readonly #headroom: DiskHeadroom;
   readonly #coordinator: Coordinator;
-  readonly #conditionalUse: ConditionalUse;
   readonly #background: Background;
   readonly #recovery: Recovery;
   readonly #changes: TopologyChanges;
@@ -175,7 +173,6 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.hotRequests = coordination.hotRequests;
     this.#probes = coordination.probes;
     this.#replica = new Replica(coordination);
-    this.#conditionalUse = new ConditionalUse(this.topology, this.#timers);
     this.#coordinator = new Coordinator(coordination);
     const onAdopted = (): void => this.#onAdopted();
     this.#changes = new TopologyChanges({ ...coordination, topology, links: this.#links, onAdopted });
@@ -348,7 +345,6 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   conditional(request: ConditionalRequest, handler: ConditionalHandler, tag: number): void {
-    this.#conditionalUse.onRequest(request);
     this.#coordinator.conditional(request, handler, tag);
   }
 
@@ -455,7 +451,6 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       hotRequests: this.hotRequests,
       store: this.#store,
       conflicts: this.#ledger.status(),
-      conditionalNamespaces: this.#conditionalUse.namespaces,
       flushes: this.#coordinator.flushes.status(),
       view: this.#backgroundView(),
       budget: this.#budget.status(),

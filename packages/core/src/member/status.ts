@@ -35,7 +35,6 @@ export interface StatusSources {
   readonly hotRequests: HotRequests;
   readonly store: RecordStore;
   readonly conflicts: ConflictStatus;
-  readonly conditionalNamespaces: readonly string[];
   readonly flushes: MemberStatus["flushes"];
   readonly view: BackgroundView;
   readonly budget: BudgetStatus;
@@ -78,7 +77,6 @@ export function memberStatus(sources: StatusSources): MemberStatus {
     },
     caches: { entries: store.entries, valueBytes: store.valueBytes, hits: store.hits, misses: store.misses },
     conflicts,
-    conditionalNamespaces: sources.conditionalNamespaces,
     flushes: sources.flushes,
     maintenance,
     budget: sources.budget,

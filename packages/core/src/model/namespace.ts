@@ -56,7 +56,10 @@ export const POLICIES: Readonly<Record<ConflictPolicy, PolicyTraits>> = {
  * with plain writes needs global keys for that. Without them, it is stored in one region, or an upgrade from
  * 1.0.0-rc.3 is in progress, and that release lets only a single region decide.
  */
-export function decidesByMajority({ policy, hasGlobalKeys }: NamespaceInfo): boolean {
+export function decidesByMajority({
+  policy,
+  hasGlobalKeys,
+}: Pick<NamespaceInfo, "policy" | "hasGlobalKeys">): boolean {
   return POLICIES[policy].hasSerialReads || hasGlobalKeys === true;
 }
 

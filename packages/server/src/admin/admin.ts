@@ -58,6 +58,7 @@ type AdminStatus = ReportedStatus & {
   readonly clients: FrontendStats;
   readonly largeCollections: AdminAnswers["STATUS"]["largeCollections"];
   readonly refused: readonly RefusedCommand[];
+  readonly conditionalNamespaces: readonly [];
 };
 
 type AdminPartitionRange = AdminAnswers["RING"]["ranges"][number];
@@ -234,6 +235,7 @@ export function statusOf(
     clients: stats,
     largeCollections: largeCollectionsOf(frontend, user),
     refused: refused.recent(member.topology),
+    conditionalNamespaces: [],
   };
 }
 

@@ -101,8 +101,10 @@ const decision = z.object({ decides: list(text.nullable()), before: list(text.nu
  */
 const decided = namespace.extend({
   ...decision.shape,
-  /** True for a `strong` namespace whose deciding regions change automatically. */
+  /** True if the deciding regions change automatically with the namespace's regions. */
   isAutomatic: z.boolean(),
+  /** See `NamespaceInfo.hasGlobalKeys` in core. */
+  hasGlobalKeys: z.literal(true).optional(),
   change: z.object({ region: text, state: text, other: text }).nullable(),
 });
 
@@ -252,8 +254,8 @@ const status = z.object({
     overflowed: number,
     doubleGrants: list(z.object({ namespace: text, lastMs: number })),
   }),
-  /** The `siblings` and `lww` namespaces in which clients have made conditional writes in the last hour. */
-  conditionalNamespaces: list(text),
+  /** Unused and empty. The command and the console of 1.0.0-rc.3 reject a status without this field. */
+  conditionalNamespaces: list(text).optional(),
   /** See `FlushStatus` in core. */
   flushes: list(z.object({ namespace: text, startedMs: number, state: text })),
   /**

@@ -20,12 +20,11 @@ export function doubleGrantWarnings(statuses: readonly StatusRow[], { namespaces
 }
 
 function lockAdvice(namespaces: Placement["namespaces"]): string {
-  const strong = namespaces.filter(({ policy, regions }) => policy === "strong" && regions?.length !== 0);
-  const numbered = strong.find(({ name, database }) => database !== null || name === "default");
+  const safe = namespaces.filter(({ policy, regions }) => policy !== "merge" && regions?.length !== 0);
+  const numbered = safe.find(({ name, database }) => database !== null || name === "default");
   if (numbered !== undefined)
-    return `keep them in database ${numbered.database ?? 0} (namespace ${numbered.name}), which has the 'strong' policy`;
+    return `keep them in database ${numbered.database ?? 0} (namespace ${numbered.name}), where they hold across regions`;
   let free = 1;
   for (const taken = new Set(namespaces.map(({ database }) => database)); taken.has(free);) free++;
-  const command = strong[0] === undefined ? "create NAME --policy strong" : `set ${strong[0].name}`;
-  return `keep them in a database with the 'strong' policy: kvorum namespace ${command} --database ${free}`;
+  return `keep them in a database with the default policy: kvorum namespace create NAME --database ${free}`;
 }

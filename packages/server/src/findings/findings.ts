@@ -18,11 +18,6 @@ import { sharedHosts } from "./shared-hosts.ts";
 import { survivalTexts } from "./survival.ts";
 import { unsteadyLinks } from "./unsteady.ts";
 
-/** The namespaces in which the clients of any member have recently made conditional writes. */
-export function conditionalNamespacesOf(seen: readonly ObservedMember[]): string[] {
-  return seen.flatMap(({ status }) => status?.conditionalNamespaces ?? []);
-}
-
 /** The pending `moves`, if any, complete the progress that each member reports for its current batch. */
 export function findingsOf(
   all: readonly ObservedMember[],
@@ -80,7 +75,7 @@ export function findingsOf(
       ...shared,
       ...largeCollectionTexts(statuses.flatMap(({ largeCollections }) => largeCollections)),
       ...handovers.warnings,
-      ...survivalTexts(placement, "warning", conditionalNamespacesOf(seen)),
+      ...survivalTexts(placement, "warning"),
       ...doubleGrantWarnings(statuses, placement),
       ...flushWarnings(statuses, seen.length),
       ...backupWarnings(placement, respondingRegions),

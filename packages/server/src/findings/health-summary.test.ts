@@ -115,9 +115,11 @@ test("regions are evaluated separately, and unreachable regions are skipped", ()
       full: new Set(),
     }).detail;
   };
-  expect(detail(1, 2, 3, 4)).toContain("Conditional writes, such as INCR, are handled by another region.");
-  expect(detail(1, 4, 5, 6)).toContain(
-    "Conditional writes fail in every region because their deciding region has no quorum.",
+  expect(detail(1, 2, 3, 4)).toMatch(
+    /Other regions still decide conditional writes .* in namespace default\./,
+  );
+  expect(detail(1, 4, 5, 6)).toMatch(
+    /Too few regions can decide conditional writes .* can fail in every region/,
   );
   expect(said(topology, [4, 5, 6])).toBe(
     "warning: Keys are readable and writable in eu; us cannot be reached.",
@@ -169,6 +171,16 @@ test("a namespace that a majority of regions decides is refused only on the smal
   expect(said(takeover, [])).toMatch(/^ok/);
   const namespaces = takeover.namespaces.map((each) => ({ ...each, policy: "lww" as const }));
   expect(said({ ...takeover, namespaces }, [])).toContain("rejected during a takeover");
+  const global = (from: Topology): Topology => ({
+    ...from,
+    namespaces: from.namespaces.map((each) => ({ ...each, policy: "siblings", hasGlobalKeys: true })),
+  });
+  expect(said(global(takeover), [])).toMatch(/^ok/);
+  expect(said(global(takeover), [7, 8, 9])).toContain("Keys are readable and writable in eu and us;");
+  expect(said(global(takeover), [1, 2, 3], { self: 4 })).toContain(
+    "Some commands are rejected in us and asia;",
+  );
+  expect(said(global(topology), [1, 2, 3], { self: 4 })).toContain("readable and writable in us and asia;");
   const detail = (...up: MemberId[]): string =>
     healthSummaryOf(topology, {
       self: 1,
@@ -177,6 +189,6 @@ test("a namespace that a majority of regions decides is refused only on the smal
       serving: new Set(up),
       full: new Set(),
     }).detail;
-  expect(detail(1, 4, 5, 7, 8)).toContain("A majority of regions still serves locks.");
-  expect(detail(1, 4, 5)).toContain("Reads and writes of locks can fail in every region.");
+  expect(detail(1, 4, 5, 7, 8)).toContain("Other regions still decide reads and writes in namespace locks.");
+  expect(detail(1, 4, 5)).toContain("Too few regions can decide reads and writes in namespace locks,");
 });

@@ -3,6 +3,7 @@ import {
   type MemberId,
   QUORUM,
   type Topology,
+  decidesByMajority,
   decisionOf,
   electorateOf,
   fromAll,
@@ -114,7 +115,7 @@ function summaryOf(topology: Topology, known: ClusterObservation): HealthSummary
   if (reads.spare < 0)
     return failing(
       `${reads.share === 1 ? "Keys" : shareText(reads)}${reads.of}${reads.where} have no quorum${known.isMinority === true ? `, as seen from ${name}` : ""}.`,
-      `From the perspective of ${name}, ${lossText(reads.view, regions.length > 1)}${majoritiesText(topology, intact())} With the 'siblings' and 'lww' policies, SET and DEL succeed only if other members can stand in for the missing replicas. For the next step, run: kvorum status`,
+      `From the perspective of ${name}, ${lossText(reads.view, regions.length > 1 ? intact() : null)} With the 'siblings' and 'lww' policies, SET and DEL succeed only if other members can stand in for the missing replicas. For the next step, run: kvorum status`,
     );
   if (writes.spare < 0)
     return failing(
@@ -145,47 +146,39 @@ function summaryOf(topology: Topology, known: ClusterObservation): HealthSummary
 }
 
 /**
- * Describes which requests fail while the region of `view` lacks a quorum. Conditional writes depend on the
- * region that decides, not on the client's.
+ * Describes which requests fail while the region of `view` lacks a quorum. `intact` has the regions with
+ * quorums, and is null in a cluster of one region. Conditional writes depend on the regions that decide, not
+ * on the client's.
  */
-function lossText(view: Topology, hasOtherRegions: boolean): string {
-  if (!hasOtherRegions)
+function lossText(view: Topology, intact: readonly Topology[] | null): string {
+  if (intact === null)
     return "reads and conditional writes of these keys fail, and so do all writes with the 'strong' and 'merge' policies.";
-  const merged = view.namespaces.filter(
-    (info) => POLICIES[info.policy].decidedBy === "each" && isIn(info, view.region),
-  );
-  const decided = decidedIn(view);
-  const writes = merged.length === 0 ? "" : ` All writes to ${namesText(merged)} also fail in that region.`;
-  const local = `reads of these keys fail in that region.${writes}`;
-  if (decided.length === 0)
-    return merged.length === 0
-      ? `${local} Conditional writes, such as INCR, are handled by another region.`
-      : local;
-  const of = decided.length === view.namespaces.length ? "" : ` to ${namesText(decided)}`;
-  return `${local} Conditional writes${of} fail in every region because their deciding region has no quorum.`;
-}
-
-/** The availability of namespaces with several deciding regions, when only `intact` ones have quorums. */
-function majoritiesText(topology: Topology, intact: readonly Topology[]): string {
-  const shared = topology.namespaces.filter((info) => info.decision.regions.length > 1);
-  const served = shared.filter((info) => isDecidedBy(intact, info));
-  const others = shared.filter((info) => !served.includes(info));
+  const stored = view.namespaces.filter((info) => isIn(info, view.region));
+  const merged = stored.filter(({ policy }) => POLICIES[policy].decidedBy === "each");
+  const decided = stored.filter((info) => !merged.includes(info));
+  const served = decided.filter((info) => isDecidedBy(intact, info));
+  const refused = decided.filter((info) => !served.includes(info));
   return [
-    served.length === 0 ? "" : ` A majority of regions still serves ${namesText(served)}.`,
-    others.length === 0 ? "" : ` Reads and writes of ${namesText(others)} can fail in every region.`,
+    "local reads of these keys fail in that region.",
+    merged.length === 0 ? "" : ` All writes to ${namesText(merged)} also fail in that region.`,
+    served.length === 0 ? "" : ` Other regions still decide ${decidedText(served)}.`,
+    refused.length === 0
+      ? ""
+      : ` Too few regions can decide ${decidedText(refused)}, so these can fail in every region.`,
   ].join("");
 }
 
 /** Whether the regions of `views` can decide the namespace's conditional writes without any others. */
 function isDecidedBy(views: readonly Topology[], info: Topology["namespaces"][number]): boolean {
-  if (views[0] === undefined) return false;
-  const { regions, from } = decisionOf(views[0], info);
-  return from === undefined && holdsForMajority(regions, (id) => views.some(({ region }) => region === id));
+  if (views[0] === undefined || isSuspended(info)) return false;
+  const { regions, from = regions } = decisionOf(views[0], info);
+  return [regions, from].every((list) =>
+    holdsForMajority(list, (id) => views.some(({ region }) => region === id)),
+  );
 }
 
-/** The namespaces whose conditional writes the region of `view` decides for all regions. */
-function decidedIn(view: Topology): Topology["namespaces"] {
-  return view.namespaces.filter((info) => info.decision.regions.join() === String(view.region));
+function isSuspended(info: Topology["namespaces"][number]): boolean {
+  return info.decision.from !== undefined && !decidesByMajority(info);
 }
 
 /** The summary when the `reached` regions have quorums, and `unreachable` ones do not answer `name`. */
@@ -254,9 +247,7 @@ function marginOf(view: Topology, counting: ReadonlySet<MemberId>): Margin {
 
 /** Null unless a takeover suspends the conditional writes of some namespace. */
 function takeoverSummary(topology: Topology): HealthSummary | null {
-  const paused = topology.namespaces.filter(
-    ({ policy, decision }) => !POLICIES[policy].hasSerialReads && decision.from !== undefined,
-  );
+  const paused = topology.namespaces.filter(isSuspended);
   if (paused.length === 0) return null;
   return {
     level: "warning",

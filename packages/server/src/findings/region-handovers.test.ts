@@ -18,6 +18,7 @@ test("a takeover is an error only if it suspends requests, and has a cancel comm
   const placement = placementOf(
     ALL,
     { ...carts, policy: "lww", before: ["eu"] },
+    { ...carts, policy: "lww", hasGlobalKeys: true, before: ["eu"] },
     { ...carts, before: ALL },
     { ...carts, before: ["eu", "us", null] },
     { ...carts, decides: ALL, before: ALL },
@@ -30,6 +31,9 @@ test("a takeover is an error only if it suspends requests, and has a cancel comm
   const moving =
     "reads and writes in namespace carts are moving to us; until the data is copied, they also need 2 of";
   expect(warnings).toEqual([
+    expect.stringMatching(
+      /^conditional writes .* are moving to us; until the data is copied, they also need eu;/,
+    ),
     `${moving} eu, us, asia; to cancel the takeover: kvorum namespace deciders carts eu,us,asia`,
     `${moving} eu, us`,
     "reads and writes in namespace carts need the regions that lost no data until the consensus state of the lost members has been rebuilt",

@@ -1,4 +1,5 @@
 /** Describes unfinished handovers between regions, and their effect on requests. */
+import { decidesByMajority } from "@kvorum/core";
 import type { AdminAnswers } from "../admin/answers.ts";
 import type { AdviceRow } from "./advice.ts";
 import { type Decision, type Placement, seatsText } from "./deciders.ts";
@@ -46,13 +47,19 @@ export function takeoversOf({
 }: Placement): { name: string; text: string; isSuspended: boolean }[] {
   const all = [
     ...namespaces.map((each) => ({ ...each, requests: decidedText([each]) })),
-    { ...deciders.system, name: SYSTEM_NAME, policy: "strong", isAutomatic: true, requests: SYSTEM_REQUESTS },
+    {
+      ...deciders.system,
+      name: SYSTEM_NAME,
+      policy: "strong" as const,
+      isAutomatic: true,
+      requests: SYSTEM_REQUESTS,
+    },
   ];
   return all
     .filter(({ before }) => before.length > 0)
     .map((each) => {
-      const { name, policy, requests, decides, before } = each;
-      const isSuspended = policy !== "strong";
+      const { name, requests, decides, before } = each;
+      const isSuspended = !decidesByMajority(each);
       const previous = before.filter((region) => region !== null).join(", ");
       const text = isSuspended
         ? `${requests} are rejected until ${seatsText(decides)} has taken over from ${previous}`

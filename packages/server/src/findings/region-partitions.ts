@@ -3,7 +3,7 @@ import { holdsForMajority } from "@kvorum/core/terms";
 import { type Decision, type Placement, canVote, hasMajority } from "./deciders.ts";
 import { type ObservedMember, responds, serves } from "./health.ts";
 import { type RegionLink, cutFrom } from "./region-links.ts";
-import { POLICIES, type ConflictPolicy } from "@kvorum/core";
+import { POLICIES, type ConflictPolicy, decidesByMajority } from "@kvorum/core";
 import { groupBy } from "./group-by.ts";
 
 interface Namespace {
@@ -73,21 +73,33 @@ function cutTexts(cuts: readonly RegionLink[]): string[] {
   return [`${worst} cannot reach ${others.join(", ")}.`, ...cutTexts(rest)];
 }
 
+type Decided = Pick<Placement["namespaces"][number], "policy" | "hasGlobalKeys"> & Decision;
+
+/** Whether the regions for which `hasQuorum` holds can decide. Always true if each region decides. */
+function isDecided(namespace: Decided, hasQuorum: (region: string) => boolean): boolean {
+  const { decides, before } = namespace;
+  if (decides.length > 0 && !hasMajority(decides, hasQuorum)) return false;
+  return before.length === 0 || (decidesByMajority(namespace) && hasMajority(before, hasQuorum));
+}
+
+/** Whether reads need a quorum in the client's region. Under `strong`, other regions can stand in. */
+function readsLocally({ policy, decides }: Decided): boolean {
+  return !POLICIES[policy].hasSerialReads || decides.length === 0;
+}
+
 /**
  * The requests for a namespace that work in `region`, if it can use the quorums of the regions for which
- * `hasQuorum` holds. `plain` stands for reads and writes without a condition.
+ * `hasQuorum` holds. `plain` stands for reads, and for plain writes. With `none`, reads fail, though other
+ * regions may still decide conditional writes.
  */
 export function servedIn(
   region: string,
-  { policy, decides, before }: Pick<Namespace, "policy"> & Decision,
+  namespace: Decided,
   hasQuorum: (region: string) => boolean,
 ): "all" | "plain" | "none" {
-  const isDecided = decides.length === 0 ? hasQuorum(region) : hasMajority(decides, hasQuorum);
-  // Only `strong` never needs a quorum in the client's region.
-  if (POLICIES[policy].hasSerialReads)
-    return isDecided && (before.length === 0 || hasMajority(before, hasQuorum)) ? "all" : "none";
-  if (!hasQuorum(region)) return "none";
-  return isDecided && before.length === 0 ? "all" : "plain";
+  if (readsLocally(namespace) && !hasQuorum(region)) return "none";
+  if (isDecided(namespace, hasQuorum)) return "all";
+  return POLICIES[namespace.policy].hasPlainWrites ? "plain" : "none";
 }
 
 /** The members that count in quorums for `region`'s clients, even if silent to the observer. */
@@ -120,13 +132,13 @@ function rejectedIn(
       seen.filter(({ member }) => member.region === other),
       ({ member }) => counting.has(member.name),
     );
-  const failing = namespaces
-    .filter(({ regions, change }) => (regions?.includes(region) ?? true) && change?.region !== region)
-    .filter((each) => servedIn(region, each, hasQuorum) !== "all");
-  const local = failing.filter(({ policy }) => !POLICIES[policy].hasSerialReads && !hasQuorum(region));
+  const served = namespaces.filter(
+    ({ regions, change }) => (regions?.includes(region) ?? true) && change?.region !== region,
+  );
+  const local = served.filter((each) => readsLocally(each) && !hasQuorum(region));
   const { decides, before } = deciders.system;
   return [
-    decidedText(failing.filter((each) => !local.includes(each))),
+    decidedText(served.filter((each) => !isDecided(each, hasQuorum))),
     local.length === 0 ? "" : `requests that need a local quorum in ${namespacesText(local)}`,
     canVote(deciders, (member) => counting.has(member)) ? "" : "cluster changes",
     servedIn(region, { policy: "strong", decides, before }, hasQuorum) === "all" ? "" : SYSTEM_REQUESTS,
@@ -137,7 +149,8 @@ function rejectedIn(
 export function decidedText(namespaces: readonly Namespace[]): string {
   const strong = namespaces.filter(({ policy }) => POLICIES[policy].hasSerialReads);
   const others = namespaces.filter(({ policy }) => !POLICIES[policy].hasSerialReads);
-  const conditional = "conditional writes (such as INCR, HSET, SADD, SET NX and scripts)";
+  const conditional =
+    "conditional writes (such as INCR, HSET, SET NX, scripts, and any write of a global key)";
   return [
     ...(others.length === 0 ? [] : [`${conditional} in ${namespacesText(others)}`]),
     ...(strong.length === 0 ? [] : [`reads and writes in ${namespacesText(strong)}`]),

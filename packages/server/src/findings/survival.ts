@@ -6,7 +6,7 @@
 import { MAJORITY_REGIONS_MIN } from "@kvorum/core/terms";
 import { type Placement, hasMajority } from "./deciders.ts";
 import { namesText } from "./region-partitions.ts";
-import { POLICIES } from "@kvorum/core";
+import { POLICIES, decidesByMajority } from "@kvorum/core";
 
 type Cluster = Pick<Placement, "namespaces" | "regions">;
 type Namespace = Cluster["namespaces"][number];
@@ -41,15 +41,7 @@ export interface Survival {
   readonly limits: readonly Limit[];
 }
 
-export const POLICY_CHOICE =
-  "Change the policy, permanently, to 'merge' (local speed; locks hold within a region, and a destroyed region loses its latest writes) or 'strong' (requests cross regions; with three regions, locks hold everywhere and no write is lost)";
-
-/** `hasConditionalWrites` says that clients are known to make conditional writes in the namespace. */
-export function survivalOf(
-  namespace: Namespace,
-  { regions }: Pick<Cluster, "regions">,
-  hasConditionalWrites = false,
-): Survival {
+export function survivalOf(namespace: Namespace, { regions }: Pick<Cluster, "regions">): Survival {
   const { name, policy, n, decides, change } = namespace;
   if (namespace.regions?.length === 0) {
     const remedy = `To create it again, empty, run: kvorum namespace create ${name} --policy ${policy}`;
@@ -70,11 +62,11 @@ export function survivalOf(
   const limits = [
     serving.length < 2 || isChanging
       ? null
-      : regionLimit(namespace, serving, namesOf(stored), namesOf(needed), hasConditionalWrites),
+      : regionLimit(namespace, serving, namesOf(stored), namesOf(needed)),
     replicaLimit(namespace, stored),
   ];
   const acrossRegions =
-    needed.length === 0 ? "region" : hasSingleRegionPolicy(namespace) ? "region-plain" : null;
+    needed.length === 0 ? "region" : POLICIES[policy].hasPlainWrites ? "region-plain" : null;
   return {
     survives:
       (stored.length > 1 ? acrossRegions : null) ?? toleratedIn(needed.length > 0 ? needed : stored, n),
@@ -84,20 +76,14 @@ export function survivalOf(
 
 /**
  * Describes the limits of one level. Namespaces with the same limit share a text, which has the commands for
- * the first. `conditional` names those in which clients are known to make conditional writes.
+ * the first.
  */
-export function survivalTexts(
-  cluster: Cluster,
-  level: Limit["level"],
-  conditional: readonly string[] = [],
-): string[] {
+export function survivalTexts(cluster: Cluster, level: Limit["level"]): string[] {
   const groups = new Map<string, { text: string; remedy: string; others: Namespace[] }>();
   for (const namespace of cluster.namespaces)
-    for (const { cause, remedy } of survivalOf(
-      namespace,
-      cluster,
-      conditional.includes(namespace.name),
-    ).limits.filter((each) => each.level === level)) {
+    for (const { cause, remedy } of survivalOf(namespace, cluster).limits.filter(
+      (each) => each.level === level,
+    )) {
       const key = `${namespace.policy} ${namespace.regions?.join()} ${cause}`;
       const group = groups.get(key);
       if (group === undefined)
@@ -109,27 +95,6 @@ export function survivalTexts(
       `${text}. ${others.length === 0 ? "" : `The same applies to ${namesText(others)}. `}${remedy}`,
   );
 }
-
-/** Whether one region executes all the namespace's conditional writes, however many regions store it. */
-export function hasSingleRegionPolicy({ policy }: Namespace): boolean {
-  return POLICIES[policy].hasPlainWrites;
-}
-
-/** The commands that give a namespace the `merge` policy, after reducing `stored` to one region. */
-export function policyCommands({ name, decides, regions }: Namespace, stored: readonly string[]): string[] {
-  const ordered = stored.toSorted((a, b) => Number(decides.includes(b)) - Number(decides.includes(a)));
-  // Regions are added and removed one at a time.
-  const lists = ordered.map((_, at) => ordered.slice(0, at + 1).join());
-  const place = (list: string): string => `kvorum namespace regions ${name} ${list}`;
-  return [
-    ...lists.slice(0, -1).toReversed().map(place),
-    `kvorum namespace set ${name} --policy merge`,
-    ...(regions === null && lists.length > 1 ? ["all"] : lists.slice(1)).map(place),
-  ];
-}
-
-export const POLICY_CHANGE_COST =
-  "Only one region stores and serves the namespace during the change, so move its clients there first. After removing a region, wait a few minutes for it to delete its copy";
 
 function isStoredIn({ regions }: Namespace, region: string): boolean {
   return regions?.includes(region) ?? true;
@@ -163,52 +128,55 @@ function regionLimit(
   serving: readonly Region[],
   stored: readonly string[],
   needed: readonly string[],
-  hasConditionalWrites: boolean,
 ): Limit | null {
   const { name, policy, decides } = namespace;
+  const { hasPlainWrites, hasSerialReads } = POLICIES[policy];
   const hasLostRegion = decides.includes(null);
   if (needed.length === 0 && !hasLostRegion) return null;
-  const failure = `does not survive the loss of ${needed.join(" or ")}`;
-  if (hasSingleRegionPolicy(namespace) && stored.length > 1) {
-    const need = `needs ${needed.join(" and ")} for conditional writes, such as INCR, HSET and SET NX`;
-    return hasConditionalWrites
-      ? {
-          level: "warning",
-          cause: `${need}, and clients have made some in the last hour. They fail wherever that region cannot be reached`,
-          remedy: `${POLICY_CHOICE}. ${POLICY_CHANGE_COST}. Run, one at a time: ${policyCommands(namespace, stored).join("; ")}`,
-        }
-      : { level: "note", cause: need, remedy: "Reads, SET and DEL need only the client's region." };
+  const failure =
+    hasPlainWrites && stored.length > 1
+      ? `needs ${needed.join(" and ")} for conditional writes, such as INCR, HSET and SET NX`
+      : `does not survive the loss of ${needed.join(" or ")}`;
+  if (stored.length > 1 && !decidesByMajority(namespace))
+    return {
+      level: "note",
+      cause: `${failure}, until the upgrade from 1.0.0-rc.3 is complete`,
+      remedy: "Upgrade and start all members.",
+    };
+  const release = `run: kvorum namespace deciders ${name} auto`;
+  if (hasLostRegion) {
+    const reason = "still counts a lost region in its majority";
+    const cause = needed.length === 0 ? reason : `${failure}, because it ${reason}`;
+    return { level: "warning", cause, remedy: `To follow the current regions, ${release}` };
   }
-  if (hasLostRegion || stored.length >= MAJORITY_REGIONS_MIN) {
-    const reason = hasLostRegion
-      ? "still counts a lost region in its majority"
-      : "does not use a majority of its regions";
+  if (stored.length >= MAJORITY_REGIONS_MIN)
     return {
       level: "warning",
-      cause: needed.length === 0 ? reason : `${failure}, because it ${reason}`,
-      remedy: `To follow the current regions, run: kvorum namespace deciders ${name} auto`,
+      cause: `${failure}, because an operator or an upgrade has pinned it to that region`,
+      remedy: `With a majority of its regions, it would survive the loss of any one. In return, ${hasPlainWrites ? "conditional writes" : "all requests"} would take round trips between regions, even in ${needed.join(" and ")}. To accept that, ${release}`,
     };
-  }
-  const cause = `${failure}, because ${stored.length === 1 ? "no other region stores it" : "the 'strong' policy needs three regions for that"}`;
-  // A witness is too small for anything but the votes of strong namespaces.
+  const cause = `${failure}, because ${stored.length === 1 ? "no other region stores it" : "a majority needs three regions that store it"}`;
+  // A witness serves no clients, so a copy there helps only as a vote.
+  const canUseWitness = hasSerialReads || (hasPlainWrites && stored.length > 1);
   const [spare] = serving
-    .filter(
-      (region) => !stored.includes(region.name) && (POLICIES[policy].hasSerialReads || !region.isWitness),
-    )
+    .filter((region) => !stored.includes(region.name) && (canUseWitness || !region.isWitness))
     .toSorted((a, b) => Number(a.isWitness) - Number(b.isWitness));
   if (spare === undefined)
     return stored.length === 1
       ? { level: "warning", cause, remedy: "Add a region that can store it: kvorum region add NAME" }
       : { level: "note", cause, remedy: "Add a third region or a witness: kvorum region add NAME" };
-  const commands = [
-    ...(hasSingleRegionPolicy(namespace) && hasConditionalWrites ? policyCommands(namespace, stored) : []),
-    `kvorum namespace regions ${name} ${[...stored, spare.name].join()}`,
-  ];
-  const choice = commands.length > 1 ? `${POLICY_CHOICE}. ` : "";
+  const command = `kvorum namespace regions ${name} ${[...stored, spare.name].join()}`;
+  // Such a namespace stays off a witness by default, because one machine may be too small for it.
+  if (spare.isWitness && hasPlainWrites)
+    return {
+      level: "note",
+      cause,
+      remedy: `The witness can be the third, if it has room for the data. Conditional writes then take round trips between regions, even in ${needed.join(" and ")}. To store it there too, run: ${command}`,
+    };
   return {
     level: "warning",
     cause,
-    remedy: `If its data must stay in ${stored.join(" and ")}, no action is needed. Otherwise, store it in ${spare.name} too. ${choice}Run: ${commands.join("; ")}`,
+    remedy: `If its data must stay in ${stored.join(" and ")}, no action is needed. Otherwise, store it in ${spare.name} too. Run: ${command}`,
     addedRegion: spare.name,
   };
 }

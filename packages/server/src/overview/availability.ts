@@ -11,10 +11,10 @@ type Overview = AdminAnswers["OVERVIEW"];
  * Returns a row for each namespace, with one of these values for each region:
  *
  * - `all`: every command works.
- * - `plain`: reads and writes work, except for conditional writes.
+ * - `plain`: reads and plain writes work, but not conditional writes, which include all those of global keys.
  * - `full`: some keys accept no new values, because too many of their replicas are among the members with a
  *   `full` disk.
- * - `none`: some or all keys have no quorum.
+ * - `none`: some or all keys have no quorum for reads.
  * - `moving`: the region is receiving the data or handing it over.
  * - `absent`: the region does not store the namespace.
  * - `unknown`: no member of the region responds.
@@ -44,7 +44,7 @@ export function availabilityOf(
       if (state !== "serving" || change?.region === name) return "moving";
       const served = servedIn(name, namespace, (region) => reads(region, n));
       if (served !== servedIn(name, namespace, (region) => writes(region, n)))
-        return !POLICIES[policy].hasSerialReads && writes(name, n) ? "plain" : "full";
+        return POLICIES[policy].hasPlainWrites && writes(name, n) ? "plain" : "full";
       return served;
     }),
   );

@@ -5,6 +5,7 @@ import { membersOf } from "../admin/members-of.ts";
 import { decidersOf, namespacesOf } from "../admin/namespaces-of.ts";
 import { regionsOf } from "../admin/regions-of.ts";
 import { findingsOf } from "../findings/findings.ts";
+import { servedIn } from "../findings/region-partitions.ts";
 import type { StatusRow } from "../findings/health.ts";
 import { testPeer } from "../fixtures/resp/canned-status.fixture.ts";
 import { MemoryMember, testMember } from "../fixtures/resp/memory-member.fixture.ts";
@@ -14,7 +15,8 @@ import { overviewOf } from "./overview-of.ts";
 import { type MemberReport, trimmed } from "./report.ts";
 
 const IDS = [1, 2, 3, 4, 5, 6, 7, 8, 9];
-const regionOf = (id: number): string => ["au", "eu", "us"][Math.floor((id - 1) / 3)] ?? "";
+const REGIONS = ["au", "eu", "us"];
+const regionOf = (id: number): string => REGIONS[Math.floor((id - 1) / 3)] ?? "";
 
 function memberOf(self: number, zones = 3): MemoryMember {
   const members = IDS.map((id) => ({
@@ -109,7 +111,7 @@ function findingsWith(status: (id: number) => StatusRow | null) {
 const IN_AU =
   "Rejected in au: reads and writes in namespace locks; cluster changes; user changes and feed reads.";
 const IN_OTHERS =
-  "Rejected in eu, us: conditional writes (such as INCR, HSET, SADD, SET NX and scripts) in namespace default.";
+  "Rejected in eu, us: conditional writes (such as INCR, HSET, SET NX, scripts, and any write of a global key) in namespace default.";
 
 test("healthy regions serve everything that they store, and every link has a round-trip time", () => {
   const { table, links, findings } = consoleAt(1, isolating());
@@ -197,6 +199,17 @@ test("a dead member does not break its region's links", () => {
   expect(findings.errors).toEqual([expect.stringMatching(/^member-1 is not responding/)]);
 });
 
+test("with global keys, conditional writes need only a majority of the regions, also in a takeover", () => {
+  const inRegions = (hasQuorum: string, before: string[] = []): string[] => {
+    const namespace = { policy: "siblings", hasGlobalKeys: true, decides: REGIONS, before } as const;
+    return REGIONS.map((region) => servedIn(region, namespace, (other) => hasQuorum.includes(other)));
+  };
+  expect(inRegions("eu us")).toEqual(["none", "all", "all"]);
+  expect(inRegions("eu")).toEqual(["none", "plain", "none"]);
+  expect(inRegions("eu us", ["eu"])).toEqual(["none", "all", "all"]);
+  expect(inRegions("eu us", ["au"])).toEqual(["none", "plain", "plain"]);
+});
+
 test("a merge namespace is not available in a region without a quorum", () => {
   expect(consoleAt(4, isolating(1, 2)).table[2]).toBe("none all absent");
 });
@@ -234,7 +247,7 @@ test("a lock that two regions granted is reported once, for a day, with the data
     return findingsWith(status).warnings.filter((text) => text.includes("same lock"));
   };
   expect(warnings(23)).toEqual([
-    expect.stringMatching(/namespace carts.* 23h ago.* database 1 \(namespace locks\)/),
+    expect.stringMatching(/namespace carts.* 23h ago.* database 0 \(namespace default\)/),
   ]);
   expect(warnings(25)).toEqual([]);
 });

@@ -68,7 +68,7 @@ function protectionOf({ frontend, choice }: Session, name: string, info: Namespa
   if (!clearsCache(name, choice.database) || info?.database !== choice.database)
     return `because only FLUSHDB in databases 1 to ${AUTOMATIC_DATABASE_MAX} is allowed by default`;
   if (info.name === "default") return `because database ${choice.database} has the same keys as database 0`;
-  // With several regions, database 1 often holds the locks, and is also where Laravel expects its cache.
+  // After `setup --policy merge`, database 1 holds the locks, and is also where Laravel expects its cache.
   return info.policy === "strong" ? "in strong namespaces" : "";
 }
 
